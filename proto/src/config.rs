@@ -121,7 +121,8 @@ crate::section! {
         pub replicate_receiver_workers: usize = 1,
         /// No effect: accepted so that existing configuration files still load.
         pub replication_truncate_stale_peer_multiplier: u64 = 2,
-        /// Enable anti-entropy: compare data with other nodes and fetch what is missing.
+        /// Enable routine anti-entropy: compare data with other nodes and fetch what is missing. A node that knows
+        /// that it is missing data fetches it regardless.
         pub anti_entropy_enabled: bool = true,
         /// Seconds between anti-entropy runs. If a node knows that it is missing data, it fetches that data without
         /// waiting for the next run.

@@ -19,6 +19,25 @@ pub const PROTOCOL_VERSIONS: (u32, u32) = (1, 2);
 /// The first version of the protocol whose nodes know tokens, bucket ids, mappings and tasks.
 pub const ORGANIZATION_PROTOCOL: u32 = 2;
 
+impl v1::StateResponse {
+    /// The highest version of the protocol whose changes the database is known to understand.
+    #[must_use]
+    pub fn known_protocol(&self) -> u32 {
+        // Earlier releases do not report it.
+        self.protocol.max(required_protocol(self.uses_organization))
+    }
+}
+
+/// The lowest version of the protocol whose nodes understand a schema.
+#[must_use]
+pub fn required_protocol(uses_organization: bool) -> u32 {
+    if uses_organization {
+        ORGANIZATION_PROTOCOL
+    } else {
+        PROTOCOL_VERSIONS.0
+    }
+}
+
 /// The package `hyperbytedb.v1`, generated from the files in `proto/`.
 #[allow(clippy::all, clippy::too_many_lines)]
 pub mod v1 {

@@ -147,6 +147,13 @@ impl CheckLimits for v1::Introduction {
         check_limit("peers", self.peers.len(), MAX_MEMBERS)?;
         check_limit("peers heard", self.hears.len(), MAX_MEMBERS)?;
         check_limit("peers behind", self.behind.len(), MAX_MEMBERS)?;
+        check_limit("backlogs", self.backlog_ms.len(), MAX_MEMBERS)?;
+        check_limit("seen indexes", self.seen_indexes.len(), MAX_MEMBERS)?;
+        check_limit(
+            "intact watermarks",
+            self.intact_watermarks.len(),
+            MAX_WATERMARKS,
+        )?;
         check_limit("watermarks", self.watermarks.len(), MAX_WATERMARKS)?;
         check_limit("last runs", self.last_runs.len(), MAX_LAST_RUNS)
     }
@@ -183,6 +190,12 @@ impl CheckLimits for v1::RowsRequest {
 }
 
 impl CheckLimits for v1::CloseGapsRequest {
+    fn check(&self) -> Result<(), ClusterError> {
+        check_limit("watermarks", self.through.len(), MAX_WATERMARKS)
+    }
+}
+
+impl CheckLimits for v1::OpenGapsRequest {
     fn check(&self) -> Result<(), ClusterError> {
         check_limit("watermarks", self.through.len(), MAX_WATERMARKS)
     }

@@ -20,10 +20,12 @@
 //!
 //! `task` runs one session at a time, in this order of priority:
 //!
-//! 1. The initial sync of an incomplete node (`initial_sync`). It has no rate limit and runs even if anti-entropy is
-//!    disabled, because the node cannot answer queries until it ends.
-//! 2. A session with the peer that can close the most gaps.
-//! 3. A routine session at the configured interval, with each peer in turn.
+//! 1. The initial sync of an incomplete node (`initial_sync`). It has no rate limit, because the node
+//!    cannot answer queries until it ends.
+//! 2. A session for the points of lost files (`lost_files`), also without a rate limit.
+//! 3. A session with the peer that can close the most gaps. Entries that peers have from a silent origin count as a
+//!    gap too (`heartbeat::undelivered`).
+//! 4. A routine session at the configured interval, with each peer in turn. Only these can be disabled.
 //!
 //! Routine sessions skip two kinds of hours: those with unflushed points, because they differ while replication is
 //! under way, and those that are about to expire. An initial sync or a session that closes a gap must miss nothing, so
@@ -33,10 +35,12 @@
 //!
 //! A node that had discarded a tombstone could fetch the deleted points from a peer that still has them. `purge`
 //! therefore discards tombstones only when every member has all older writes and deletes, and commits that step through
-//! Raft.
+//! Raft. A node that is then reset to a state from before such a delete learns of the purge from a snapshot. Its
+//! database sets all older points aside, and fetches those that still exist in an initial sync.
 
 pub mod compare;
 pub mod initial_sync;
+pub mod lost_files;
 pub mod lost_gaps;
 pub mod plan;
 pub mod purge;

@@ -143,6 +143,7 @@ impl App {
 
     /// Waits until this node's database is no longer the one seen at startup, for instance because its disk was
     /// replaced. The replicator must then restart, or Raft would apply changes that build on ones the database lacks.
+    /// A failure of Raft calls for a restart too.
     pub async fn wait_until_outdated(&self) {
         let mut outdated = self.node.alarms.is_outdated.subscribe();
         if outdated.wait_for(|is_outdated| *is_outdated).await.is_err() {

@@ -25,6 +25,10 @@ use crate::raft::types::{Raft, to_members};
 
 /// The number of Raft log entries to retain even though a snapshot already covers them.
 const RETAINED_LOG_ENTRIES: u64 = 1000;
+/// With a very low `cluster.raft_snapshot_threshold`, the log retains at most this many times as many.
+const RETAINED_THRESHOLDS: u64 = 100;
+/// The delay before the process restarts after Raft has failed, in case it fails again.
+const RESTART_DELAY: Duration = Duration::from_secs(3);
 /// A leader stops reporting leadership when no majority has responded for this many election timeouts.
 const MAJORITY_TIMEOUTS: u64 = 5;
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
@@ -84,8 +88,8 @@ pub async fn restart(
     let raft = raft.map_err(Box::new)?;
     tracing::info!(raft_id = identity.raft_id(), "Raft started");
     node.raft.view.send_modify(|view| view.raft_id = id);
-    tokio::spawn(publish_raft_view(node.clone(), raft.clone()));
-    node.raft.handle.send_replace(Some(raft));
+    node.raft.handle.send_replace(Some(raft.clone()));
+    tokio::spawn(supervise(node.clone(), raft, id));
     Ok(())
 }
 
@@ -121,7 +125,11 @@ fn raft_config(node: &Node) -> Result<Config, Box<ConfigError>> {
         election_timeout_max: election_timeout_min + base_timeout_ms * 3 / 10,
         max_payload_entries: 64,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(cluster.raft_snapshot_threshold),
-        max_in_snapshot_log_to_keep: RETAINED_LOG_ENTRIES,
+        max_in_snapshot_log_to_keep: RETAINED_LOG_ENTRIES.min(
+            cluster
+                .raft_snapshot_threshold
+                .saturating_mul(RETAINED_THRESHOLDS),
+        ),
         replication_lag_threshold: RETAINED_LOG_ENTRIES * 2,
         install_snapshot_timeout: 120_000,
         ..Config::default()
@@ -130,8 +138,25 @@ fn raft_config(node: &Node) -> Result<Config, Box<ConfigError>> {
     .map_err(Box::new)
 }
 
+/// Restarts the process if Raft ends without being stopped. The node would otherwise keep its schema for good.
+async fn supervise(node: Arc<Node>, raft: Raft, raft_id: u64) {
+    publish_raft_view(&node, &raft).await;
+    let has_handle = node.raft.handle.borrow().is_some();
+    if !has_handle || node.raft.view.borrow().raft_id != raft_id {
+        return;
+    }
+    let state = raft.metrics().borrow().running_state.clone();
+    let error = state.err().unwrap_or(Fatal::Panicked);
+    tracing::error!(%error, "Raft has failed, so the replicator restarts");
+    node.raft.view.send_modify(|view| {
+        (view.is_leader, view.leader, view.lease_ms) = (false, 0, 0);
+    });
+    tokio::time::sleep(RESTART_DELAY).await;
+    node.alarms.is_outdated.send_replace(true);
+}
+
 /// Publishes the state of Raft while it runs.
-async fn publish_raft_view(node: Arc<Node>, raft: Raft) {
+async fn publish_raft_view(node: &Node, raft: &Raft) {
     let mut metrics = raft.metrics();
     let mut elected_at = None;
     loop {
@@ -151,7 +176,7 @@ async fn publish_raft_view(node: Arc<Node>, raft: Raft) {
         let may_run_queries = is_leader
             && !node.cluster_id().is_empty()
             && caught_up::may_run_continuous_queries(
-                &local_introduction(&node),
+                &local_introduction(node),
                 &node.live_cluster_peers(),
             );
         let members = to_members(&current.membership_config);

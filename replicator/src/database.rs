@@ -12,10 +12,10 @@ use proto::limits::{CheckLimits, MAX_CHUNK_BYTES, MAX_MESSAGE_BYTES};
 use proto::v1::database_client::DatabaseClient;
 use proto::v1::{
     ApplyRequest, ApplyResult, CloseGapsRequest, DigestsRequest, DigestsResponse, Fence,
-    FollowItem, FollowRequest, ProgressUpdate, RenewRequest, RowsChunk, RowsRequest,
-    SeriesDigestsRequest, SeriesDigestsResponse, SetFenceRequest, SetSyncingRequest, SnapshotChunk,
-    SnapshotHeader, SnapshotRequest, StateRequest, StateResponse, TablesRequest, TablesResponse,
-    Watermark,
+    FollowItem, FollowRequest, OpenGapsRequest, ProgressUpdate, RenewRequest, RowsChunk,
+    RowsRequest, SeriesDigestsRequest, SeriesDigestsResponse, SetFenceRequest, SetSyncingRequest,
+    SettleLossesRequest, SnapshotChunk, SnapshotHeader, SnapshotRequest, StateRequest,
+    StateResponse, TablesRequest, TablesResponse, Watermark,
 };
 use proto::{ClusterError, ErrorCode};
 use tokio::net::UnixStream;
@@ -271,6 +271,30 @@ impl LocalDatabase {
             Some(STATE_TIMEOUT),
         );
         let response = self.client.clone().close_gaps(request).await;
+        response
+            .map(drop)
+            .map_err(|status| self.convert_error(status))
+    }
+
+    /// Records that peers have WAL entries which their origin may never deliver.
+    ///
+    /// # Errors
+    /// When the database does not respond, or cannot store the record.
+    pub async fn open_gaps(&self, through: Vec<Watermark>) -> Result<(), ClusterError> {
+        let request = self.request(OpenGapsRequest { through }, Some(APPLY_TIMEOUT));
+        let response = self.client.clone().open_gaps(request).await;
+        response
+            .map(drop)
+            .map_err(|status| self.convert_error(status))
+    }
+
+    /// Updates the record of lost files after a session that has fetched everything.
+    ///
+    /// # Errors
+    /// When the database does not respond, or cannot store the record.
+    pub async fn settle_losses(&self, request: SettleLossesRequest) -> Result<(), ClusterError> {
+        let request = self.request(request, Some(APPLY_TIMEOUT));
+        let response = self.client.clone().settle_losses(request).await;
         response
             .map(drop)
             .map_err(|status| self.convert_error(status))

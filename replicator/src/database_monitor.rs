@@ -8,7 +8,9 @@ use daemon::throttle::WarningThrottle;
 use tokio::time::Instant;
 
 use crate::node::{DataIdentity, Node};
+use crate::raft::error::RaftStoreError;
 use crate::raft::identity::RaftIdentity;
+use crate::raft::log_store::LogStore;
 use crate::status;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -46,6 +48,7 @@ pub async fn watch(node: Arc<Node>) {
         {
             tracing::error!("{warning}: correct the system clock");
         }
+        update_seen_indexes(&node);
         let is_rolled_back = *node.alarms.is_rolled_back.borrow();
         if is_rolled_back && let Err(error) = renew_identity(&node).await {
             tracing::error!(
@@ -88,6 +91,8 @@ pub async fn refresh_state(node: &Node) {
         DataIdentity {
             cluster_id: state.cluster_id.clone(),
             db_id: state.db_id,
+            protocol: state.known_protocol(),
+            release: state.release.clone(),
         },
     );
     let is_replaced = previous.db_id != 0 && previous.db_id != state.db_id;
@@ -139,6 +144,52 @@ pub async fn was_rolled_back(node: &Node) -> bool {
         .flat_map(|heartbeat| &heartbeat.introduction.watermarks);
     watermarks
         .any(|watermark| watermark.log_id == state.log_id && watermark.position > last_position)
+}
+
+/// Remembers how far each member has come in the Raft log. A member that was reset cannot know that by itself.
+fn update_seen_indexes(node: &Node) {
+    let peers = node.live_cluster_peers().into_iter();
+    let mut indexes: Vec<(u64, u64)> = peers
+        .filter_map(|peer| Some((peer.sender?.raft_id, peer.applied_index)))
+        .collect();
+    if let Some(raft) = node.raft.handle.borrow().clone() {
+        let metrics = raft.metrics().borrow().clone();
+        // A later leader may remove entries that are not committed.
+        let stored = metrics.replication.into_iter().flatten();
+        indexes.extend(stored.filter_map(|(raft_id, matched)| {
+            Some((raft_id, matched.min(metrics.last_applied)?.index + 1))
+        }));
+    }
+    let members = node.raft.view.borrow().members.clone();
+    let mut seen = node.raft.seen_indexes.lock();
+    for (raft_id, index) in indexes {
+        let highest = seen.entry(raft_id).or_default();
+        *highest = index.max(*highest);
+    }
+    seen.retain(|raft_id, _| members.iter().any(|member| member.raft_id == *raft_id));
+}
+
+/// Whether peers have seen this member store Raft entries that it no longer has. If so, its disk was rolled back. It
+/// may have forgotten votes, and the leader would not send those entries again.
+///
+/// # Errors
+/// When the Raft log cannot be read.
+pub async fn has_lost_raft_entries(
+    node: &Node,
+    raft_id: u64,
+    raft_log: &LogStore,
+) -> Result<bool, RaftStoreError> {
+    // The heartbeats are read first, for the same reason as in `was_rolled_back`.
+    let peers = node.live_cluster_peers();
+    let seen = peers.iter().flat_map(|peer| &peer.seen_indexes);
+    let seen = seen.filter(|seen| seen.raft_id == raft_id);
+    let seen_index = seen.map(|seen| seen.index).max().unwrap_or(0);
+    if raft_log.last_index()? >= seen_index {
+        return Ok(false);
+    }
+    // The entries may have arrived in a snapshot.
+    let state = node.database.state().await;
+    Ok(state.is_ok_and(|state| state.applied.map_or(0, |applied| applied.index) < seen_index))
 }
 
 /// Gives the database new identities, so that it gets an initial sync from other nodes. Raft may have forgotten its

@@ -78,6 +78,10 @@ pub struct DataIdentity {
     pub cluster_id: Bytes,
     /// 0 until the database has responded once.
     pub db_id: u64,
+    /// The highest version of the protocol that the database knows; 0 until it has responded once.
+    pub protocol: u32,
+    /// The version of the database's program; empty if it is not known.
+    pub release: String,
 }
 
 /// The Raft instance of this node.
@@ -90,6 +94,8 @@ pub struct RaftState {
     pub applied: watch::Sender<u64>,
     /// Whether this process took part in bootstrapping the cluster.
     pub is_founder: AtomicBool,
+    /// By Raft id, the highest committed index that each member is known to have stored.
+    pub seen_indexes: Mutex<BTreeMap<u64, u64>>,
 }
 
 /// Replication of this node's entries to its peers.
@@ -106,9 +112,9 @@ pub struct ReplicationState {
 pub struct ProcessAlarms {
     /// The reason why the process must exit.
     pub fatal: watch::Sender<Option<String>>,
-    /// The database was replaced by another one, so the process must restart.
+    /// The database was replaced by another one, or Raft has failed, so the process must restart.
     pub is_outdated: watch::Sender<bool>,
-    /// Peers have entries of this node's WAL that its own disk has lost.
+    /// Peers know of entries of this node's WAL or Raft log that its own disk has lost.
     pub is_rolled_back: watch::Sender<bool>,
 }
 

@@ -47,6 +47,7 @@ pub fn status(node: &Node) -> StatusResponse {
         acknowledged: queue.map_or(0, |queue| queue.read(|queue| queue.acknowledged())),
         hint_bytes: node.replication.hint_log.bytes.load(Ordering::Relaxed),
         phase: introduction.phase,
+        release: introduction.replicator_release,
     }
 }
 
@@ -79,6 +80,8 @@ pub fn local_status(node: &Node) -> PeerStatus {
         last_heartbeat_ms: node.clock.now_ms(),
         raft_id: view.raft_id,
         schema_index: introduction.schema_index,
+        replicator_release: introduction.replicator_release,
+        database_release: introduction.database_release,
         ..PeerStatus::default()
     }
 }
@@ -97,6 +100,7 @@ pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
     let view = node.raft.view.borrow().clone();
     let queue = node.replication.queue.read().clone();
     let peer_timeout = node.peer_timeout();
+    let contacts = node.directory.contacts_within(peer_timeout);
     let peer_status = |peer: proto::config::PeerAddress| {
         let address = peer.address;
         let heartbeat = node.directory.last_heartbeat(&address);
@@ -144,7 +148,12 @@ pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
             node.clock.now_ms().saturating_sub(written_ms)
         });
         let lag_seconds = waited_ms.max(lag.2) as f64 / 1000.0;
+        // A peer that is rejected, perhaps for its version, still introduces itself.
+        let contact = contacts.iter().find(|contact| contact.address == address);
+        let latest = contact.map_or(&introduction, |contact| &contact.introduction);
         PeerStatus {
+            replicator_release: latest.replicator_release.clone(),
+            database_release: latest.database_release.clone(),
             node_id: match sender.node_id {
                 0 => listed_id(node, &address),
                 node_id => node_id,

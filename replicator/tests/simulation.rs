@@ -16,7 +16,9 @@ use std::time::Duration;
 use process_tests::random::{seed_or, seeds};
 use simulated::determinism::run_seeded;
 use simulated::operator::Operator;
-use simulated::{ClusterFault, DiskLoss, InjectedBug, NODES, SeededRng, SimulatedCluster};
+use simulated::{
+    CHECK_INTERVAL, ClusterFault, DiskLoss, InjectedBug, NODES, SeededRng, SimulatedCluster, reset,
+};
 
 /// How long faults are injected, in simulated time. The seed selects one of these durations. Some runs are long
 /// enough for tombstones to be purged.
@@ -26,10 +28,6 @@ const FAULT_DURATIONS: [Duration; 4] = [
     Duration::from_secs(40),
     Duration::from_secs(40),
 ];
-/// The time within which all nodes must converge after the faults end.
-const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(90);
-/// The interval between two checks.
-const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The prefix of the line with the summary of a run.
 const SUMMARY_PREFIX: &str = "summary: ";
@@ -76,21 +74,7 @@ fn simulate(seed: u64, bug: InjectedBug) -> String {
             cluster.check();
         }
     }
-    cluster.inject(&ClusterFault::Heal);
-    cluster.stop_clients();
-    let healed_at = cluster.elapsed();
-    while let Some(difference) = cluster.find_difference() {
-        assert!(
-            cluster.elapsed() < healed_at + CONVERGENCE_TIMEOUT,
-            "{difference}"
-        );
-        while cluster.elapsed() < last_check_at + CHECK_INTERVAL {
-            cluster.step();
-        }
-        last_check_at = cluster.elapsed();
-        cluster.check();
-    }
-    let elapsed = cluster.elapsed() - healed_at;
+    let elapsed = cluster.converge();
     let (summary, trace) = (cluster.summary(), cluster.trace());
     format!("{summary}, equal after {elapsed:?}, trace {trace:016x}")
 }
@@ -141,15 +125,25 @@ fn init_logging() {
 #[ignore = "run as a subprocess by the other tests"]
 fn single_run() {
     let seed = seed_or(0);
-    let bug = std::env::var("SIM_BUG").unwrap_or_default();
-    let bug = InjectedBug::ALL
-        .into_iter()
-        .find(|candidate| format!("{candidate:?}") == bug);
     init_logging();
-    let summary = run_seeded(seed, move || {
-        simulate(seed, bug.unwrap_or(InjectedBug::None))
-    });
+    let summary = run_seeded(seed, move || simulate(seed, injected_bug()));
     println!("\n{SUMMARY_PREFIX}{}", summary.unwrap());
+}
+
+#[test]
+#[ignore = "run as a subprocess by the other tests"]
+fn single_reset_run() {
+    let seed = seed_or(0);
+    init_logging();
+    let summary = run_seeded(seed, move || reset::run(seed, injected_bug()));
+    println!("\n{SUMMARY_PREFIX}{}", summary.unwrap());
+}
+
+fn injected_bug() -> InjectedBug {
+    let name = std::env::var("SIM_BUG").unwrap_or_default();
+    let mut bugs = InjectedBug::ALL.into_iter();
+    bugs.find(|bug| format!("{bug:?}") == name)
+        .unwrap_or(InjectedBug::None)
 }
 
 #[test]
@@ -169,6 +163,11 @@ fn cluster_converges_under_random_faults() {
 #[test]
 fn operator_neither_loses_nor_revives_points() {
     run_seeds("single_operator_run", seeds("SIM_SEEDS", 30));
+}
+
+#[test]
+fn node_reset_to_an_earlier_state_neither_revives_nor_loses_points() {
+    run_seeds("single_reset_run", seeds("SIM_SEEDS", 12));
 }
 
 fn run_seeds(test: &str, Range { start: first, end }: Range<u64>) {
@@ -212,9 +211,13 @@ fn injected_bugs_are_detected() {
         .into_iter()
         .filter(|bug| *bug != InjectedBug::None)
     {
-        let failing_seed = (0..30).find(|seed| simulate_in_subprocess(*seed, bug).is_err());
+        let test = match bug {
+            InjectedBug::Resets => "single_reset_run",
+            _ => "single_run",
+        };
+        let failing_seed = (0..30).find(|seed| run_in_subprocess(test, *seed, bug).is_err());
         let seed = failing_seed.unwrap_or_else(|| panic!("{bug:?} is not detected"));
-        let baseline = simulate_in_subprocess(seed, InjectedBug::None);
+        let baseline = run_in_subprocess(test, seed, InjectedBug::None);
         assert!(
             baseline.is_ok(),
             "seed {seed} fails without {bug:?}, too: {baseline:?}"

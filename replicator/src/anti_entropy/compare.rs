@@ -112,6 +112,7 @@ async fn compare_with_peer(
     check_schema_index(schema_index, remote.schema_index)?;
     let below = if request.flush { request.below } else { 0 };
     let peer_filters_versions = remote.version != 0;
+    let missing = remote.missing;
     let mut pairs = plan::pair_tables(local.tables, remote.tables, false);
     if below != 0 && peer_filters_versions {
         // The flush has put all earlier writes into files, and later ones do not count.
@@ -123,6 +124,7 @@ async fn compare_with_peer(
     pairs.retain(|pair| database.is_empty() || pair.id.database == database);
     let mut comparison = Comparison {
         tables: pairs.len() as u64,
+        missing,
         busy_hours: pairs.iter().map(|pair| pair.busy_hours.len() as u64).sum(),
         ..Comparison::default()
     };

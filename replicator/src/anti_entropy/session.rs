@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use proto::limits::MAX_SERIES;
-use proto::v1::{Cells, DigestScope, RowsRequest, SeriesDigestsRequest};
+use proto::v1::{Cells, DigestScope, RowsRequest, SeriesDigestsRequest, SettleLossesRequest};
 use proto::{ClusterError, ErrorCode};
 use tokio::time::Instant;
 
+use super::lost_files::SourceStanding;
 use super::plan::{self, RepairStep, TablePair};
 use super::replica::Replica;
 use crate::node::Node;
@@ -18,6 +19,17 @@ const STREAM_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time allowed for this node to apply schema changes that the peer has already applied.
 const SCHEMA_CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// What a session fetches, and what this node concludes from it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SessionKind {
+    /// Skips the hours that are being written to.
+    Routine,
+    /// Fetches everything, which may restore the points of lost files.
+    Full,
+    /// Fetches everything in place of writes that this node never received: in its initial sync, or to close a gap.
+    Replacement,
+}
 
 /// A session with a peer.
 pub struct RepairSession<'a> {
@@ -34,16 +46,18 @@ pub struct RepairSession<'a> {
 }
 
 impl<'a> RepairSession<'a> {
-    /// Fetches the data that a peer has and this node lacks. With `include_busy`, hours that are being written to are
-    /// included.
+    /// Fetches the data that a peer has and this node lacks.
     ///
     /// # Errors
     /// When either node does not respond, or their schemas differ. Rows that were already fetched are kept.
     pub async fn run(
         node: &'a Node,
         peer: &'a str,
-        include_busy: bool,
+        kind: SessionKind,
     ) -> Result<SessionReport, ClusterError> {
+        let include_busy = kind != SessionKind::Routine;
+        // This is judged before the peer flushes.
+        let source = include_busy.then(|| SourceStanding::new(node, peer));
         let (local_replica, peer_replica) = (Replica::Local(node), Replica::Remote(node, peer));
         let (local, remote) = tokio::try_join!(
             local_replica.tables(include_busy),
@@ -77,6 +91,23 @@ impl<'a> RepairSession<'a> {
         session.progress.0 = differing.iter().map(|(_, values)| values).sum();
         for (pair, _) in &differing {
             session.repair_table(pair).await?;
+        }
+        // A database of an earlier release reports nothing.
+        let is_known = |source: &SourceStanding| source.is_whole || !remote.completeness.is_empty();
+        if let Some(source) = source.filter(|it| is_known(it) && !local.completeness.is_empty()) {
+            // The peer may have lost a file during the session.
+            let mut reports = vec![
+                remote.completeness,
+                peer_replica.tables(false).await?.completeness,
+            ];
+            reports.retain(|report| !report.is_empty());
+            let request = SettleLossesRequest {
+                local: local.completeness,
+                source: reports,
+                is_source_up_to_date: source.is_up_to_date,
+                replaces_writes: kind == SessionKind::Replacement,
+            };
+            node.database.settle_losses(request).await?;
         }
         Ok(session.report)
     }

@@ -1,42 +1,43 @@
 //! The background task of anti-entropy.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use daemon::throttle::WarningThrottle;
 use proto::ClusterError;
+use proto::limits::MAX_WATERMARKS;
 use proto::v1::{Gap, Introduction, Member, StateResponse, Watermark};
 use tokio::time::Instant;
 
 use super::initial_sync::{InitialSync, SyncStep};
+use super::lost_files::LostFileRequests;
 use super::lost_gaps::{LostGaps, is_lost};
 use super::purge;
-use super::session::RepairSession;
+use super::session::{RepairSession, SessionKind};
 use crate::database_monitor::refresh_state;
-use crate::heartbeat::introduction::sender_address;
+use crate::heartbeat::introduction::{local_introduction, sender_address};
+use crate::heartbeat::undelivered::{covers, undelivered};
 use crate::node::Node;
 
 /// Interval between two checks.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay after a failed session.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
+/// The shortest time between two gaps in one WAL. An origin that only peers can reach keeps causing new ones, and each
+/// makes two nodes flush.
+const GAP_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Returns the gaps that fetching all data from `peer` would close. A gap qualifies if:
 ///
 /// - it is in the peer's own WAL, or
-/// - the peer is complete and has received the entries in the gap, or
+/// - the peer has the entries in the gap, or
 /// - the peer is complete and no member has that WAL any more, so the peer has all that is left of it.
 ///
 /// `wal_ids` are the WAL ids of all members, or `None` while some are unknown.
 fn gaps_closed_by(peer: &Introduction, gaps: &[Gap], wal_ids: Option<&[u64]>) -> Vec<Watermark> {
     let is_closable = |gap: &&Gap| {
-        let covers_gap = |watermark: &Watermark| {
-            watermark.origin_node == gap.origin_node
-                && watermark.log_id == gap.log_id
-                && watermark.position >= gap.through
-        };
-        let has_entries = || is_lost(gap, wal_ids) || peer.watermarks.iter().any(covers_gap);
-        peer.log_id == gap.log_id || peer.is_whole && has_entries()
+        peer.log_id == gap.log_id || covers(peer, gap) || peer.is_whole && is_lost(gap, wal_ids)
     };
     let closed = gaps.iter().filter(is_closable).map(|gap| Watermark {
         origin_node: gap.origin_node,
@@ -60,13 +61,20 @@ pub fn best_repair_peer(
     candidates.max_by_key(|(_, closed)| closed.len())
 }
 
-/// The WAL ids of the other members as they last reported them; `None` until each has sent a heartbeat.
-fn member_wal_ids(node: &Node) -> Option<Vec<u64>> {
-    let members = other_members(node);
-    let wal_id =
-        |address: &String| Some(node.directory.last_heartbeat(address)?.introduction.log_id);
-    let wal_ids: Option<Vec<u64>> = members.iter().map(wal_id).collect();
-    wal_ids.filter(|wal_ids| !wal_ids.is_empty())
+/// The ids of the WALs that the other members have, as they last reported: their own, and those whose gap they can
+/// fill. `None` until each has sent a heartbeat.
+fn member_wal_ids(node: &Node, gaps: &[Gap]) -> Option<Vec<u64>> {
+    let mut wal_ids = Vec::new();
+    for address in other_members(node) {
+        let member = node.directory.last_heartbeat(&address)?.introduction;
+        if member.log_id == 0 {
+            // Its database does not respond, and may have anything.
+            return None;
+        }
+        let covered = gaps.iter().filter(|gap| covers(&member, gap));
+        wal_ids.extend(covered.map(|gap| gap.log_id).chain([member.log_id]));
+    }
+    (!wal_ids.is_empty()).then_some(wal_ids)
 }
 
 /// Whether this node is the only member, so that it has no peer to fetch data from.
@@ -81,106 +89,178 @@ struct SessionPlan {
     peer: String,
     /// The gaps that the session closes.
     closed_gaps: Vec<Watermark>,
-    /// True if the session must fetch everything, because this node started empty or has a gap in a lost WAL.
-    is_full_sync: bool,
+    kind: SessionKind,
 }
 
-/// The next session of the initial sync; `None` once the node is complete.
-fn plan_initial_sync(
-    (node, initial_sync): (&Node, &InitialSync),
-    state: &StateResponse,
-    live_peers: &[Introduction],
-) -> Option<Result<SessionPlan, String>> {
-    if is_only_member(node) {
-        return None;
-    }
-    match initial_sync.next_step(&other_members(node), live_peers) {
-        SyncStep::FetchFrom(peer) => Some(Ok(SessionPlan {
+impl SessionPlan {
+    /// A session that also closes the gaps which the peer can close.
+    fn new(node: &Node, peer: &Introduction, gaps: &[Gap], kind: SessionKind) -> Self {
+        let closed_gaps = gaps_closed_by(peer, gaps, member_wal_ids(node, gaps).as_deref());
+        Self {
             peer: sender_address(peer),
-            closed_gaps: gaps_closed_by(peer, &state.gaps, member_wal_ids(node).as_deref()),
-            is_full_sync: true,
-        })),
-        SyncStep::Finish => None,
-        SyncStep::Wait(reason) => Some(Err(reason)),
+            kind: if closed_gaps.is_empty() {
+                kind
+            } else {
+                SessionKind::Replacement
+            },
+            closed_gaps,
+        }
     }
+}
+
+/// What the task remembers between sessions.
+struct SessionScheduler {
+    node: Arc<Node>,
+    syncing_round: u64,
+    initial_sync: InitialSync,
+    lost_files: LostFileRequests,
+    lost_gaps: LostGaps,
+    /// When a gap was last opened in each WAL.
+    gaps_opened_at: BTreeMap<u64, Instant>,
+    last_routine_at: Instant,
+    peer_index: usize,
+    throttle: WarningThrottle,
 }
 
 /// Runs sessions when they are due. Never returns.
 pub async fn run(node: Arc<Node>) {
-    let interval = Duration::from_secs(node.config.cluster.anti_entropy_interval_secs);
-    let (mut last_session_at, mut peer_index) = (Instant::now(), 0);
-    let (mut initial_sync, mut lost_gaps) = (InitialSync::default(), LostGaps::default());
-    let (mut throttle, mut syncing_round) = (WarningThrottle::default(), 0);
+    let mut scheduler = SessionScheduler {
+        node,
+        syncing_round: 0,
+        initial_sync: InitialSync::default(),
+        lost_files: LostFileRequests::default(),
+        lost_gaps: LostGaps::default(),
+        gaps_opened_at: BTreeMap::new(),
+        last_routine_at: Instant::now(),
+        peer_index: 0,
+        throttle: WarningThrottle::default(),
+    };
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
-        purge::maybe_purge(&node).await;
+        purge::maybe_purge(&scheduler.node).await;
+        scheduler.step().await;
+    }
+}
+
+impl SessionScheduler {
+    async fn step(&mut self) {
+        let node = self.node.clone();
+        let live_peers = live_members(&node);
+        self.open_gaps(&live_peers).await;
         let state = node.database_status.state.borrow().clone();
         let Some(state) = state.filter(|state| !state.cluster_id.is_empty()) else {
-            continue;
+            return;
         };
-        let live_peers = live_members(&node);
-        if state.syncing {
-            if std::mem::replace(&mut syncing_round, state.syncing_round) != state.syncing_round {
-                // The node has lost more points, perhaps some that it had just fetched.
-                initial_sync = InitialSync::default();
-            }
-            // The initial sync runs even if anti-entropy is disabled, because the node answers no queries until it is
-            // complete.
-            match plan_initial_sync((&node, &initial_sync), &state, &live_peers) {
-                None => {
-                    finish_initial_sync(&node, syncing_round).await;
-                    initial_sync = InitialSync::default();
-                }
-                Some(Ok(plan)) => {
-                    let mut peers = live_peers.iter();
-                    let was_complete =
-                        peers.any(|peer| peer.is_whole && sender_address(peer) == plan.peer);
-                    let peer = plan.peer.clone();
-                    let succeeded = run_session(&node, plan).await.is_ok();
-                    initial_sync.record_attempt(&peer, was_complete, succeeded);
-                    if !succeeded {
-                        tokio::time::sleep(RETRY_DELAY).await;
-                    }
-                }
-                Some(Err(reason)) if throttle.is_due() => tracing::warn!(
-                    "this node lacks points, and cannot fetch them from the other nodes: {reason}"
-                ),
-                Some(Err(_)) => {}
-            }
-            continue;
+        if std::mem::replace(&mut self.syncing_round, state.syncing_round) != state.syncing_round {
+            // The node has lost more points, perhaps some that it had just fetched.
+            self.initial_sync = InitialSync::default();
+            self.lost_files = LostFileRequests::default();
         }
-        if !node.config.cluster.anti_entropy_enabled || live_peers.is_empty() {
-            continue;
+        // A database of an earlier release treats a lost file like an initial sync.
+        if state.syncing && (!state.lacks_only_files || state.protocol == 0) {
+            return self.continue_initial_sync(&state, &live_peers).await;
         }
-        let wal_ids = member_wal_ids(&node);
-        let plan = match best_repair_peer(&state.gaps, &live_peers, wal_ids.as_deref()) {
-            Some((peer, closed_gaps)) => SessionPlan {
+        let interval = Duration::from_secs(node.config.cluster.anti_entropy_interval_secs);
+        if state.syncing
+            && let Some(peer) = self.lost_files.next_peer(&live_peers, interval)
+        {
+            let plan = SessionPlan::new(&node, peer, &state.gaps, SessionKind::Full);
+            let succeeded = run_session(&node, &plan).await.is_ok();
+            return self.lost_files.record(&plan.peer, succeeded);
+        }
+        if let Some(plan) = self.plan_repair(&state.gaps, &live_peers, interval) {
+            match run_session(&node, &plan).await {
+                Ok(()) if plan.kind == SessionKind::Routine => {}
+                Ok(()) => self.lost_gaps.record_fetch(&plan.peer),
+                Err(_) => tokio::time::sleep(RETRY_DELAY).await,
+            }
+        }
+    }
+
+    /// Has the database record the entries that peers have from a silent origin, so that it knows what it lacks.
+    async fn open_gaps(&mut self, live_peers: &[Introduction]) {
+        let (node, opened_at) = (&self.node, &mut self.gaps_opened_at);
+        let local = local_introduction(node);
+        // An origin that has not been contacted yet is not known to be silent.
+        if local.log_id == 0 || !node.directory.has_contacted_all() {
+            return;
+        }
+        opened_at.retain(|_, time| time.elapsed() < GAP_INTERVAL);
+        let mut lacking = undelivered(&local, live_peers);
+        lacking.retain(|watermark| !opened_at.contains_key(&watermark.log_id));
+        if lacking.is_empty() {
+            return;
+        }
+        lacking.truncate(MAX_WATERMARKS);
+        opened_at.extend(lacking.iter().map(|it| (it.log_id, Instant::now())));
+        if let Err(error) = node.database.open_gaps(lacking).await {
+            tracing::warn!(%error, "cannot record in the database that it lacks writes");
+        }
+        refresh_state(node).await;
+    }
+
+    async fn continue_initial_sync(&mut self, state: &StateResponse, live_peers: &[Introduction]) {
+        let node = &self.node;
+        let step = if is_only_member(node) {
+            SyncStep::Finish
+        } else {
+            (self.initial_sync).next_step(&other_members(node), live_peers)
+        };
+        match step {
+            SyncStep::Finish => {
+                finish_initial_sync(node, self.syncing_round).await;
+                self.initial_sync = InitialSync::default();
+            }
+            SyncStep::FetchFrom(peer) => {
+                let plan = SessionPlan::new(node, peer, &state.gaps, SessionKind::Replacement);
+                let succeeded = run_session(node, &plan).await.is_ok();
+                (self.initial_sync).record_attempt(&plan.peer, peer.is_whole, succeeded);
+                if !succeeded {
+                    tokio::time::sleep(RETRY_DELAY).await;
+                }
+            }
+            SyncStep::Wait(reason) if self.throttle.is_due() => tracing::warn!(
+                "this node lacks points, and cannot fetch them from the other nodes: {reason}"
+            ),
+            SyncStep::Wait(_) => {}
+        }
+    }
+
+    /// The session that closes the most gaps, or else the next routine one if it is due.
+    fn plan_repair(
+        &mut self,
+        gaps: &[Gap],
+        live_peers: &[Introduction],
+        interval: Duration,
+    ) -> Option<SessionPlan> {
+        let node = &self.node;
+        let (members, wal_ids) = (other_members(node), member_wal_ids(node, gaps));
+        if let Some((peer, closed_gaps)) = best_repair_peer(gaps, live_peers, wal_ids.as_deref()) {
+            return Some(SessionPlan {
                 peer,
                 closed_gaps,
-                is_full_sync: false,
-            },
-            None if last_session_at.elapsed() < interval => continue,
-            None => {
-                last_session_at = Instant::now();
-                peer_index = (peer_index + 1) % live_peers.len();
-                let peer = sender_address(&live_peers[peer_index]);
-                lost_gaps.update(&state.gaps, wal_ids.as_deref());
-                SessionPlan {
-                    closed_gaps: lost_gaps.closed_by(&peer, &other_members(&node)),
-                    is_full_sync: !lost_gaps.is_empty(),
-                    peer,
-                }
-            }
-        };
-        let (peer, fetches_everything) = (
-            plan.peer.clone(),
-            plan.is_full_sync || !plan.closed_gaps.is_empty(),
-        );
-        match run_session(&node, plan).await {
-            Ok(()) if fetches_everything => lost_gaps.record_fetch(&peer),
-            Ok(()) => {}
-            Err(_) => tokio::time::sleep(RETRY_DELAY).await,
+                kind: SessionKind::Replacement,
+            });
         }
+        self.lost_gaps.update(gaps, wal_ids.as_deref());
+        let can_close_lost_gaps = !self.lost_gaps.is_empty() && live_peers.len() == members.len();
+        let is_due =
+            node.config.cluster.anti_entropy_enabled && self.last_routine_at.elapsed() >= interval;
+        if live_peers.is_empty() || !is_due && !can_close_lost_gaps {
+            return None;
+        }
+        self.last_routine_at = Instant::now();
+        self.peer_index = (self.peer_index + 1) % live_peers.len();
+        let peer = sender_address(&live_peers[self.peer_index]);
+        Some(SessionPlan {
+            closed_gaps: self.lost_gaps.closed_by(&peer, &members),
+            kind: if self.lost_gaps.is_empty() {
+                SessionKind::Routine
+            } else {
+                SessionKind::Replacement
+            },
+            peer,
+        })
     }
 }
 
@@ -220,23 +300,13 @@ async fn finish_initial_sync(node: &Node, round: u64) {
 }
 
 /// Runs a session and closes the gaps that it covers.
-async fn run_session(node: &Node, plan: SessionPlan) -> Result<(), ClusterError> {
-    let SessionPlan {
-        peer,
-        closed_gaps,
-        is_full_sync,
-    } = plan;
-    let (peer, has_gaps) = (peer.as_str(), !closed_gaps.is_empty());
-    if has_gaps || is_full_sync {
-        tracing::info!(
-            peer,
-            gaps = closed_gaps.len(),
-            fills = is_full_sync,
-            "fetching missing data"
-        );
+async fn run_session(node: &Node, plan: &SessionPlan) -> Result<(), ClusterError> {
+    let (peer, closed_gaps) = (plan.peer.as_str(), &plan.closed_gaps);
+    if plan.kind != SessionKind::Routine {
+        tracing::info!(peer, gaps = closed_gaps.len(), "fetching missing data");
     }
     let started_at = Instant::now();
-    let outcome = RepairSession::run(node, peer, has_gaps || is_full_sync).await;
+    let outcome = RepairSession::run(node, peer, plan.kind).await;
     let at_ms = node.clock.now_ms();
     node.sessions.record(peer, (started_at, at_ms), &outcome);
     let report = outcome.inspect_err(|error| {
@@ -246,8 +316,10 @@ async fn run_session(node: &Node, plan: SessionPlan) -> Result<(), ClusterError>
         let (rows, elapsed) = (report.rows, started_at.elapsed());
         tracing::info!(peer, rows, took = ?elapsed, "fetched missing data");
     }
-    if has_gaps {
-        node.database.close_gaps(closed_gaps).await?;
+    if !closed_gaps.is_empty() {
+        node.database.close_gaps(closed_gaps.clone()).await?;
+    }
+    if plan.kind != SessionKind::Routine {
         refresh_state(node).await;
     }
     Ok(())

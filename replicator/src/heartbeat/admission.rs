@@ -3,7 +3,7 @@
 use proto::v1::{Introduction, Sender};
 use proto::{ClusterError, ErrorCode};
 
-use super::introduction::local_protocol;
+use super::introduction::{local_introduction, local_protocol, releases, sender_address};
 use crate::node::Node;
 
 /// The steps by which a node outside a cluster brings its points in. Joining discards what a node has.
@@ -24,9 +24,17 @@ pub fn check_peer(node: &Node, peer: &Introduction) -> Result<(), ClusterError> 
     let address = &sender.cluster_addr;
     let (protocol, own) = (peer.protocol.unwrap_or_default(), local_protocol(node));
     if protocol.max < own.min || protocol.min > own.max {
+        let local_introduction = local_introduction(node);
+        let (older, older_max, newer, newer_min) = if protocol.max < own.min {
+            (peer, protocol.max, &local.cluster_addr, own.min)
+        } else {
+            (&local_introduction, own.max, address, protocol.min)
+        };
         let message = format!(
-            "{address} supports protocol versions {} to {}, this node {} to {}: upgrade the older one",
-            protocol.min, protocol.max, own.min, own.max
+            "{} runs an older version ({}) that knows protocol {older_max}, but {newer} requires {newer_min}: upgrade \
+             both programs of the older one",
+            sender_address(older),
+            releases(older)
         );
         return reject(ErrorCode::Protocol, message);
     }

@@ -3,9 +3,11 @@
 use proto::v1::Introduction;
 
 use super::introduction::sender_address;
+use super::undelivered::undelivered;
 
 /// Whether another node has a backlog of undelivered entries for `node`.
-fn is_behind(node: &Introduction, introductions: &[Introduction]) -> bool {
+#[must_use]
+pub fn is_behind(node: &Introduction, introductions: &[Introduction]) -> bool {
     let address = sender_address(node);
     let mut lagging = introductions.iter().flat_map(|other| &other.behind);
     lagging.any(|lagging_address| *lagging_address == address)
@@ -17,12 +19,15 @@ pub fn is_caught_up(node: &Introduction, introductions: &[Introduction]) -> bool
     node.is_whole && !is_behind(node, introductions)
 }
 
-/// Whether this node may run continuous queries. It may not while a peer has a backlog for it. It must also be complete
-/// itself, unless no peer is: the missing entries may then never arrive, so one node runs the queries anyway.
+/// Whether this node may run continuous queries. It may not while a peer has a backlog for it, or has entries of a
+/// silent node that it lacks. It must also be complete itself, unless no peer is: the missing entries may then never
+/// arrive, so one node runs the queries anyway.
 #[must_use]
 pub fn may_run_continuous_queries(local: &Introduction, peers: &[Introduction]) -> bool {
     let has_complete_peer = peers.iter().any(|other| other.is_whole);
-    (local.is_whole || !has_complete_peer) && !is_behind(local, peers)
+    (local.is_whole || !has_complete_peer)
+        && !is_behind(local, peers)
+        && undelivered(local, peers).is_empty()
 }
 
 /// Whether this node lacks entries while at least one peer is caught up.
@@ -76,6 +81,21 @@ mod tests {
             &also_with_backlog,
             &[with_backlog]
         ));
+    }
+
+    #[test]
+    fn node_that_lacks_writes_of_a_silent_origin_may_not_run_continuous_queries() {
+        let mut witness = node("b", true, &[]);
+        witness.watermarks.push(proto::v1::Watermark {
+            origin_node: 3,
+            log_id: 7,
+            position: 1,
+        });
+        let mut local = node("a", true, &[]);
+        let peers = [witness];
+        assert!(!may_run_continuous_queries(&local, &peers));
+        local.watermarks.clone_from(&peers[0].watermarks);
+        assert!(may_run_continuous_queries(&local, &peers));
     }
 
     #[test]

@@ -1,24 +1,41 @@
 //! Builds the `Introduction`: the state that a node sends with every heartbeat.
 
-use proto::v1::{FenceKind, Introduction, Protocol, RaftPhase};
-use proto::{ORGANIZATION_PROTOCOL, PROTOCOL_VERSIONS};
+use proto::limits::MAX_MEMBERS;
+use proto::v1::{FenceKind, Introduction, Protocol, RaftPhase, SeenIndex};
+use proto::{PROTOCOL_VERSIONS, required_protocol};
 
+use super::undelivered::without_gaps;
 use crate::node::Node;
 
-/// The protocol versions that this node accepts now. Once its schema uses the organization, it rejects older nodes,
-/// which would skip those changes for good and so keep a revoked token or discard the points of a bucket.
+/// The version of this program.
+pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
+
+/// The protocol versions that both processes of this node accept now. Once its schema uses the organization, it rejects
+/// older nodes, which would skip those changes for good and so keep a revoked token or discard the points of a bucket.
 #[must_use]
 pub fn local_protocol(node: &Node) -> Protocol {
-    let state = node.database_status.state.borrow();
-    let uses_organization = state.as_ref().is_some_and(|state| state.uses_organization);
+    let database_protocol = node.database_status.identity.read().protocol;
     Protocol {
-        min: if uses_organization {
-            ORGANIZATION_PROTOCOL
-        } else {
-            PROTOCOL_VERSIONS.0
+        min: required_protocol(node.read_state(|state| state.uses_organization)),
+        max: match database_protocol {
+            0 => PROTOCOL_VERSIONS.1,
+            known => known.min(PROTOCOL_VERSIONS.1),
         },
-        max: PROTOCOL_VERSIONS.1,
     }
+}
+
+/// Describes the versions of a node's two programs.
+#[must_use]
+pub fn releases(node: &Introduction) -> String {
+    let [database, replicator] =
+        [&node.database_release, &node.replicator_release].map(|release| {
+            if release.is_empty() {
+                "unknown"
+            } else {
+                release
+            }
+        });
+    format!("database {database}, replicator {replicator}")
 }
 
 /// This node's state, as reported in heartbeats.
@@ -34,6 +51,16 @@ pub fn local_introduction(node: &Node) -> Introduction {
     };
     let state = state.unwrap_or_default();
     let is_complete = has_database && !state.syncing && state.gaps.is_empty();
+    let is_in_initial_sync = state.syncing && !state.lacks_only_files;
+    let intact_watermarks = if is_complete || is_in_initial_sync {
+        Vec::new()
+    } else {
+        without_gaps(&state.watermarks, &state.gaps)
+    };
+    let (behind, backlog_ms) = lagging_peers(node).into_iter().unzip();
+    let seen_indexes = node.raft.seen_indexes.lock().clone().into_iter();
+    let seen_indexes = seen_indexes.map(|(raft_id, index)| SeenIndex { raft_id, index });
+    let database_release = node.database_status.identity.read().release.clone();
     Introduction {
         protocol: Some(local_protocol(node)),
         sender: Some(sender),
@@ -59,25 +86,37 @@ pub fn local_introduction(node: &Node) -> Introduction {
         rejoining: raft.is_rejoining,
         has_own_schema: state.has_own_schema,
         settled_version: node.replicated_version.get(),
-        behind: lagging_peers(node),
+        behind,
+        backlog_ms,
         founding: state.member_list.and_then(|list| list.founding),
         fence: state.fence,
         schema_since_ms: state.schema_since_ms,
         runs_settled_ns: state.runs_settled_ns,
         hears: node.directory.heard_within(node.peer_timeout()),
+        intact_watermarks,
+        seen_indexes: seen_indexes.take(MAX_MEMBERS).collect(),
+        syncing_round: state.syncing_round,
+        replicator_release: RELEASE.to_string(),
+        database_release,
     }
 }
 
-/// The peers that lag so far behind that entries for them are written to the hint log.
-fn lagging_peers(node: &Node) -> Vec<String> {
+/// The peers that lag so far behind that entries for them are written to the hint log, each with the age in
+/// milliseconds of the oldest entry that it lacks.
+fn lagging_peers(node: &Node) -> Vec<(String, u64)> {
     let queue = node.replication.queue.read().clone();
     let Some(queue) = queue else {
         return Vec::new();
     };
+    let now_ms = node.clock.now_ms();
     queue.read(|queue| {
         let peers = queue.peers().iter();
         let lagging = peers.filter(|(_, cursor)| cursor.is_hinting);
-        lagging.map(|(address, _)| address.clone()).collect()
+        let with_age = lagging.map(|(address, _)| {
+            let written_ms = queue.oldest_pending_ms(address).unwrap_or(now_ms);
+            (address.clone(), now_ms.saturating_sub(written_ms))
+        });
+        with_age.collect()
     })
 }
 

@@ -8,7 +8,7 @@ use proto::{ClusterError, ErrorCode};
 
 use super::refusal;
 use crate::anti_entropy::replica::peer_client;
-use crate::anti_entropy::session::RepairSession;
+use crate::anti_entropy::session::{RepairSession, SessionKind};
 use crate::node::Node;
 
 /// A member may have to copy all data. A connection that breaks is noticed within seconds regardless.
@@ -41,11 +41,12 @@ pub async fn request(node: &Node, member: &str) -> Result<bool, ClusterError> {
 /// # Errors
 /// When either node does not respond.
 pub async fn serve(node: &Node, peer: &str) -> Result<FetchResponse, ClusterError> {
-    RepairSession::run(node, peer, true).await?;
+    RepairSession::run(node, peer, SessionKind::Full).await?;
     // The state is read afresh and after the session. Of two nodes that leave at once, each is fenced before it asks
     // the other, so at least one of them learns that the other does not stay.
     let state = node.database.state().await?;
     Ok(FetchResponse {
-        is_complete_member: MemberState::of(&state) == MemberState::Member,
+        // A member that has lost a file may need the peer's copy again.
+        is_complete_member: MemberState::of(&state) == MemberState::Member && !state.syncing,
     })
 }

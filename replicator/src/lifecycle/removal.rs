@@ -206,6 +206,9 @@ fn loss_warning(node: &Node, address: &str) -> String {
             "any of its points may be lost: no remaining member has finished copying them"
                 .to_string()
         }
+        _ if !staying_members(node, address).iter().any(|it| it.is_whole) => {
+            "any of its writes may be lost: every remaining member lacks some".to_string()
+        }
         0 => "writes that it had acknowledged but not replicated may be lost".to_string(),
         settled_ms => {
             let age_secs = node.clock.now_ms().saturating_sub(settled_ms) / 1000 + 1;

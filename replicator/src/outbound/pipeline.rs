@@ -54,8 +54,9 @@ pub struct PeerPipeline {
     pub origin: Arc<dyn Fn() -> RequestOrigin + Send + Sync>,
     /// Returns the reason why nothing may be sent now, if there is one.
     pub block_reason: Arc<dyn Fn() -> Option<String> + Send + Sync>,
-    /// Returns the ids of the peer's catalog and WAL as it last reported them; 0 if unknown.
-    pub peer_storage_ids: Arc<dyn Fn() -> (u64, u64) + Send + Sync>,
+    /// Returns the ids of the peer's catalog and WAL as it last reported them, and its syncing round, which changes
+    /// when it restarts, possibly from an earlier state. All are 0 if unknown.
+    pub peer_storage_ids: Arc<dyn Fn() -> (u64, u64, u64) + Send + Sync>,
     /// Set when the peer has entries of this WAL that this node has lost.
     pub is_rolled_back: watch::Sender<bool>,
     pub max_bytes: usize,
@@ -131,7 +132,7 @@ impl PeerPipeline {
         let mut warnings = WarningThrottle::new(WARNING_INTERVAL);
         // Ask the peer for its watermark first, because the saved cursors may be stale and the peer's disk may have
         // been replaced. No entry is dropped until the peer has answered.
-        let mut probed_ids: Option<(u64, u64)> = None;
+        let mut probed_ids: Option<(u64, u64, u64)> = None;
         loop {
             let storage_ids = (self.peer_storage_ids)();
             if probed_ids.is_none_or(|ids| storage_ids.0 != 0 && ids != storage_ids) {

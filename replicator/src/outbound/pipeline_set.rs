@@ -131,8 +131,12 @@ impl PipelineSet {
                     .unwrap_or_default();
                 match introduction.log_id {
                     // The peer's database does not respond.
-                    0 => (0, 0),
-                    wal_id => (introduction.sender.map_or(0, |sender| sender.db_id), wal_id),
+                    0 => (0, 0, 0),
+                    wal_id => (
+                        introduction.sender.map_or(0, |sender| sender.db_id),
+                        wal_id,
+                        introduction.syncing_round,
+                    ),
                 }
             }),
             is_rolled_back: self.node.alarms.is_rolled_back.clone(),

@@ -144,6 +144,19 @@ impl LogStore {
         Ok(purged.index + 1)
     }
 
+    /// The index of the last entry, even if it was purged, counting from 1. Returns 0 if there never was one.
+    ///
+    /// # Errors
+    /// When the disk cannot be read.
+    pub fn last_index(&self) -> std::result::Result<u64, RaftStoreError> {
+        let (from, to) = entry_key_range();
+        let last = self.disk.last(&from, &to)?;
+        match last.as_ref().and_then(|(key, _)| key.last_chunk()) {
+            Some(index) => Ok(u64::from_be_bytes(*index) + 1),
+            None => self.purged_index(),
+        }
+    }
+
     async fn write(&self, batch: DiskBatch) -> Result<()> {
         let disk = self.disk.clone();
         let poison = |message: String| {

@@ -14,9 +14,10 @@ use openraft::{
 };
 use prost::Message;
 use proto::limits::MAX_APPLY_ENTRIES;
+use proto::v1::change::Kind;
 use proto::v1::log_entry::Payload;
 use proto::v1::{ApplyRequest, Blank, Change, LogEntry, Membership, SnapshotHeader};
-use proto::{ClusterError, ErrorCode};
+use proto::{ClusterError, ErrorCode, ORGANIZATION_PROTOCOL, PROTOCOL_VERSIONS};
 use tokio::sync::watch;
 
 use super::types::{
@@ -45,6 +46,40 @@ impl StateMachine {
     pub fn new(database: LocalDatabase, applied: watch::Sender<u64>) -> Self {
         Self { database, applied }
     }
+
+    /// Checks that the database will not skip any of the changes, as earlier releases do with those that they do not
+    /// know. The two programs of a node may be of different releases.
+    async fn check_understood(
+        &self,
+        request: &ApplyRequest,
+    ) -> std::result::Result<(), ClusterError> {
+        for entry in &request.entries {
+            let Some(Payload::Change(change)) = &entry.payload else {
+                continue;
+            };
+            match change.kind {
+                Some(Kind::Organization(_)) => self.check_protocol(ORGANIZATION_PROTOCOL).await?,
+                // A database that reports its protocol stops at the change by itself, and tells clients.
+                None if self.database.state().await?.protocol == 0 => return Err(too_old_error()),
+                _ => {}
+            }
+        }
+        Ok(())
+    }
+
+    async fn check_protocol(&self, required: u32) -> std::result::Result<(), ClusterError> {
+        if required > PROTOCOL_VERSIONS.0
+            && self.database.state().await?.known_protocol() < required
+        {
+            return Err(too_old_error());
+        }
+        Ok(())
+    }
+}
+
+fn too_old_error() -> ClusterError {
+    let message = "the database of this node is older than its cluster's schema: upgrade it";
+    ClusterError::new(ErrorCode::Protocol, message)
 }
 
 /// Retries a call until it succeeds.
@@ -147,6 +182,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 entries: batch.to_vec(),
             };
             let results = retry_forever("applying a change", || async {
+                self.check_understood(&request).await?;
                 let results = self.database.apply(request.clone()).await?;
                 if results.len() == count {
                     Ok(results)
@@ -182,8 +218,9 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
     ) -> Result<()> {
         let bytes = snapshot.into_inner();
         let (header, data) = split_snapshot(&bytes).map_err(|error| corruption_error(&error))?;
-        retry_forever("installing a snapshot", || {
-            self.database.install_snapshot(header.clone(), data)
+        retry_forever("installing a snapshot", || async {
+            self.check_protocol(header.min_protocol).await?;
+            self.database.install_snapshot(header.clone(), data).await
         })
         .await;
         let applied = header.applied.map_or(0, |applied| applied.index);

@@ -14,7 +14,7 @@ use prost::Message;
 use proto::limits::CheckLimits;
 use proto::v1::change::Kind;
 use proto::v1::{
-    ApplyResult, Change, PeerProposeRequest, ProposeRequest, ProposeResponse, Sender,
+    ApplyResult, Change, Introduction, PeerProposeRequest, ProposeRequest, ProposeResponse, Sender,
     WaitAppliedRequest,
 };
 use proto::{ClusterError, ErrorCode, ORGANIZATION_PROTOCOL};
@@ -23,7 +23,9 @@ use tokio::time::Instant;
 use super::no_leader::no_leader_message;
 use crate::boxed::BoxFuture;
 use crate::database_monitor::refresh_state;
-use crate::heartbeat::introduction::{local_protocol, sender_address};
+use crate::heartbeat::introduction::{
+    local_introduction, local_protocol, releases, sender_address,
+};
 use crate::node::Node;
 use crate::raft::types::{Proposal, ProposalOutcome, Raft};
 
@@ -223,12 +225,21 @@ fn check_members_know_organization(node: &Node) -> Result<(), ClusterError> {
     }
     let members = node.raft.view.borrow().members.clone();
     let addresses = members.iter().map(|member| &member.cluster_addr);
-    for address in addresses.filter(|address| *address != node.address()) {
-        let heartbeat = node.directory.last_heartbeat(address);
-        let cause = match heartbeat.and_then(|heartbeat| heartbeat.introduction.protocol) {
-            Some(protocol) if protocol.max >= ORGANIZATION_PROTOCOL => continue,
-            Some(_) => "runs an older version: upgrade it",
-            None => "has not reported its version: start it, or remove it",
+    for address in addresses {
+        let introduction = if address == node.address() {
+            Some(local_introduction(node))
+        } else {
+            let heartbeat = node.directory.last_heartbeat(address);
+            heartbeat.map(|heartbeat| heartbeat.introduction)
+        };
+        // A replicator knows the version of its database only once that has responded.
+        let has_database = |it: &Introduction| it.sender.as_ref().is_some_and(|it| it.db_id != 0);
+        let cause = match introduction.filter(has_database) {
+            Some(member) if member.protocol.unwrap_or_default().max >= ORGANIZATION_PROTOCOL => {
+                continue;
+            }
+            Some(member) => format!("runs an older version ({}): upgrade it", releases(&member)),
+            None => "has not reported its version: start it, or remove it".to_string(),
         };
         let message = format!(
             "all nodes must support tokens and 2.x buckets before the first is created, but {address} {cause}"

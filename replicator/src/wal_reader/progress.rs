@@ -56,7 +56,7 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
     let peer_timeout = node.peer_timeout();
     let cursors = queue.read(|queue| queue.peers().clone());
     let acknowledged = queue.acknowledged.load(Ordering::Acquire);
-    let mut runs_settled_ns = 0;
+    let (mut runs_settled_ns, mut backlog_ms) = (0, 0);
     let peer_progress = |(address, cursor): (String, PeerCursor)| {
         let state = node.replication.pipeline(&address);
         let heartbeat = node.directory.last_heartbeat(&address);
@@ -67,7 +67,14 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
             .as_ref()
             .filter(|_| node.is_same_cluster(sender.as_ref()))
         {
-            runs_settled_ns = runs_settled_ns.max(heartbeat.introduction.runs_settled_ns);
+            let peer = &heartbeat.introduction;
+            runs_settled_ns = runs_settled_ns.max(peer.runs_settled_ns);
+            let mut backlogs = peer.behind.iter().zip(&peer.backlog_ms);
+            if let Some((_, age_ms)) = backlogs.find(|(behind, _)| *behind == node.address())
+                && heartbeat.received_at.elapsed() <= peer_timeout
+            {
+                backlog_ms = (*age_ms).max(backlog_ms);
+            }
         }
         let choose_id = |heartbeat_id: Option<u64>, response_id: u64| match response_id {
             0 => heartbeat_id.unwrap_or(0),
@@ -93,6 +100,10 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
             dropped_through: cursor.dropped_through,
             settled_version: (heartbeat.as_ref())
                 .map_or(0, |heartbeat| heartbeat.introduction.settled_version),
+            is_whole: node.is_same_cluster(sender.as_ref())
+                && heartbeat
+                    .as_ref()
+                    .is_some_and(|heartbeat| heartbeat.introduction.is_whole),
             alive: heartbeat
                 .is_some_and(|heartbeat| heartbeat.received_at.elapsed() <= peer_timeout),
             cluster_addr: address,
@@ -125,5 +136,6 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
         synced_percent: node.sessions.percent(),
         replicated_below: node.replicated_everywhere.load(Ordering::Relaxed),
         runs_settled_ns,
+        backlog_ms,
     }
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicU32, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -29,6 +29,8 @@ pub struct DiskState {
     pub last_position: u64,
     pub watermarks: BTreeMap<Origin, u64>,
     pub gaps: BTreeMap<Origin, Vec<(u64, u64)>>,
+    /// The positions up to which peers have entries that their origins may never deliver.
+    pub undelivered: BTreeMap<Origin, u64>,
     pub stored_positions: BTreeMap<Origin, Vec<u64>>,
     pub applied: Option<RaftPosition>,
     pub membership: Option<Membership>,
@@ -47,6 +49,9 @@ pub struct DiskState {
     pub schema_since_ms: u64,
     pub fence: Option<Fence>,
 }
+
+/// A copy of the disks, with their ids.
+pub struct DatabaseImage(DiskState, u64, u64);
 
 /// Records events across all databases, for checking invariants.
 #[derive(Debug, Default)]
@@ -70,6 +75,10 @@ pub struct DatabaseModel {
     /// The status with which `/write` rejects requests; 0 if it accepts them.
     pub reject_status: Arc<AtomicU16>,
     pub requests: Arc<AtomicU64>,
+    /// Changes when the database starts, or finds that it lacks points.
+    pub syncing_round: Arc<AtomicU64>,
+    /// The protocol version that it reports; 0 for an earlier release.
+    pub protocol: Arc<AtomicU32>,
     pub(super) wal_end: watch::Sender<u64>,
     /// If set, the model also reports its gaps and lets anti-entropy close them.
     pub observer: Option<Arc<ClusterObserver>>,
@@ -89,6 +98,8 @@ impl DatabaseModel {
             progress: Arc::default(),
             reject_status: Arc::default(),
             requests: Arc::default(),
+            syncing_round: Arc::default(),
+            protocol: Arc::new(AtomicU32::new(proto::PROTOCOL_VERSIONS.1)),
             wal_end: watch::Sender::new(0),
             observer: None,
             drops_writes: false,
@@ -205,9 +216,26 @@ impl DatabaseModel {
 
     /// Gives the catalog and the WAL new ids, and asks for an initial sync.
     pub fn renew(&self) {
-        self.disk.lock().is_syncing = true;
+        self.start_syncing(&mut self.disk.lock());
         self.catalog_id.fetch_add(0x100, Ordering::Relaxed);
         self.wal_id.fetch_add(0x100, Ordering::Relaxed);
+    }
+
+    pub(super) fn start_syncing(&self, disk: &mut DiskState) {
+        disk.is_syncing = true;
+        self.syncing_round.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub fn image(&self) -> DatabaseImage {
+        DatabaseImage(self.disk.lock().clone(), self.db_id(), self.wal_id())
+    }
+
+    /// Goes back to an earlier state of the disks.
+    pub fn reset_to(&self, DatabaseImage(disk, db_id, wal_id): DatabaseImage) {
+        *self.disk.lock() = disk;
+        *self.progress.lock() = ProgressUpdate::default();
+        self.catalog_id.store(db_id, Ordering::Relaxed);
+        self.wal_id.store(wal_id, Ordering::Relaxed);
     }
 
     pub fn member_state(&self) -> MemberState {
@@ -263,7 +291,13 @@ impl DatabaseModel {
     }
 
     pub fn acknowledged(&self) -> u64 {
-        self.progress.lock().acknowledged
+        let progress = self.progress.lock();
+        // Positions in an earlier WAL mean nothing.
+        if progress.log_id == self.wal_id() {
+            progress.acknowledged
+        } else {
+            0
+        }
     }
 
     pub(super) fn receive(
@@ -449,6 +483,8 @@ impl DatabaseModel {
             entry_format: 2,
             schema_index: disk.applied.map_or(0, |applied| applied.index),
             syncing: disk.is_syncing,
+            syncing_round: self.syncing_round.load(Ordering::Relaxed),
+            protocol: self.protocol.load(Ordering::Relaxed),
             version,
             purged_below: disk.points.purged_below,
             watermarks,
@@ -485,5 +521,12 @@ fn watermarks_and_gaps(disk: &DiskState) -> (Vec<Watermark>, Vec<Gap>) {
             through: *through,
         })
     });
-    (watermarks.collect(), gaps.collect())
+    let undelivered = disk.undelivered.iter().map(|(origin, through)| Gap {
+        origin_node: origin.0,
+        log_id: origin.1,
+        after: disk.watermarks.get(origin).copied().unwrap_or(0),
+        through: *through,
+    });
+    let undelivered = undelivered.filter(|gap| gap.after < gap.through);
+    (watermarks.collect(), gaps.chain(undelivered).collect())
 }

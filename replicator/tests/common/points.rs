@@ -49,6 +49,8 @@ pub enum ConflictRule {
     LastArrivalWinsTies,
     /// Tombstones are purged at once, even if older values may still arrive.
     PurgesImmediately,
+    /// A node that has missed a purged delete keeps its older values.
+    TrustsOldValues,
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -58,6 +60,8 @@ pub struct PointStore {
     pub tombstones: Vec<Tombstone>,
     /// Tombstones below this version were purged.
     pub purged_below: u64,
+    /// The highest version of a purged tombstone.
+    pub newest_purged: u64,
 }
 
 impl PointStore {
@@ -96,6 +100,9 @@ impl PointStore {
     }
 
     pub fn purge(&mut self, below: u64) {
+        let versions = self.tombstones.iter().map(|tombstone| tombstone.version);
+        let purged = versions.filter(|version| *version < below);
+        self.newest_purged = purged.fold(self.newest_purged, u64::max);
         self.tombstones
             .retain(|tombstone| tombstone.version >= below);
         self.purged_below = self.purged_below.max(below);

@@ -1,6 +1,7 @@
 //! The gRPC service of a model database.
 
 use std::pin::Pin;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use prost::Message;
@@ -42,7 +43,7 @@ impl Database for ModelService {
         Ok(Response::new(TablesResponse {
             schema_index: self.0.state_response().schema_index,
             tables: has_points.then_some(table).into_iter().collect(),
-            version: 0,
+            ..TablesResponse::default()
         }))
     }
 
@@ -117,16 +118,50 @@ impl Database for ModelService {
             let origin = (watermark.origin_node, watermark.log_id);
             let gaps = disk.gaps.entry(origin).or_default();
             gaps.retain(|(_, end)| *end > watermark.position);
+            let received = disk.watermarks.get(&origin).copied().unwrap_or(0);
+            let undelivered = disk.undelivered.get(&origin).copied().unwrap_or(0);
+            let through = undelivered.min(watermark.position);
+            if through > received {
+                // Their points have arrived as rows, which the final comparison checks.
+                disk.watermarks.insert(origin, through);
+                let stored = disk.stored_positions.entry(origin).or_default();
+                stored.extend(received + 1..=through);
+            }
         }
         disk.gaps.retain(|_, gaps| !gaps.is_empty());
         Ok(Response::new(CloseGapsResponse {}))
+    }
+
+    async fn open_gaps(
+        &self,
+        request: Request<OpenGapsRequest>,
+    ) -> Result<Response<OpenGapsResponse>, Status> {
+        let mut disk = self.0.disk.lock();
+        for watermark in request.into_inner().through {
+            let origin = (watermark.origin_node, watermark.log_id);
+            let through = disk.undelivered.entry(origin).or_default();
+            *through = watermark.position.max(*through);
+        }
+        Ok(Response::new(OpenGapsResponse {}))
+    }
+
+    async fn settle_losses(
+        &self,
+        _: Request<SettleLossesRequest>,
+    ) -> Result<Response<SettleLossesResponse>, Status> {
+        Err(Status::unimplemented("the model has no files to lose"))
     }
 
     async fn set_syncing(
         &self,
         request: Request<SetSyncingRequest>,
     ) -> Result<Response<SetSyncingResponse>, Status> {
-        self.0.disk.lock().is_syncing = request.into_inner().syncing;
+        let (request, mut disk) = (request.into_inner(), self.0.disk.lock());
+        if request.syncing {
+            self.0.start_syncing(&mut disk);
+        } else if request.round == self.0.syncing_round.load(Ordering::Relaxed) {
+            disk.is_syncing = false;
+        }
         Ok(Response::new(SetSyncingResponse {}))
     }
 
@@ -251,6 +286,7 @@ impl Database for ModelService {
             membership: disk.membership,
             membership_at: disk.membership_position,
             bytes: data.len() as u64,
+            min_protocol: 0,
         };
         let chunks = [
             SnapshotChunk {
@@ -279,9 +315,11 @@ impl Database for ModelService {
         let header = header.unwrap();
         assert_eq!(header.bytes, data.len() as u64);
         let mut disk = self.0.disk.lock();
-        SchemaModel::decode(data.as_slice())
-            .unwrap()
-            .install(&mut disk);
+        let schema = SchemaModel::decode(data.as_slice()).unwrap();
+        if schema.set_aside_untrusted(&mut disk) {
+            self.0.start_syncing(&mut disk);
+        }
+        schema.install(&mut disk);
         disk.applied = header.applied;
         disk.membership = header.membership;
         disk.membership_position = header.membership_at;

@@ -37,6 +37,8 @@ pub struct ClientHistory {
     pub writes: Mutex<Vec<AcknowledgedWrite>>,
     pub change_attempts: AtomicU64,
     pub is_stopped: AtomicBool,
+    pub are_deletes_stopped: AtomicBool,
+    pub are_changes_paused: AtomicBool,
     pub clocks: ClockChecker,
     pub observer: Arc<ClusterObserver>,
     /// With few fields, different nodes write to the same keys. With many, no later write hides the loss of a value.
@@ -69,12 +71,14 @@ impl SimulatedMachine {
             let has_database = self.model.disk.lock().schema_since_ms != 0;
             let takes_changes = self.model.member_state().allows(Duty::ChangeSchema);
             let is_in_main_cluster = !self.may_be_apart.load(Ordering::Relaxed);
-            if self.history.is_stopped.load(Ordering::Relaxed) || !takes_changes {
+            let is_paused = self.history.are_changes_paused.load(Ordering::Relaxed);
+            let deletes = !self.history.are_deletes_stopped.load(Ordering::Relaxed);
+            if self.history.is_stopped.load(Ordering::Relaxed) || is_paused || !takes_changes {
                 continue;
             }
             if !has_database {
                 self.create_database(node, is_in_main_cluster).await;
-            } else if is_in_main_cluster && self.rng.below(2) == 0 {
+            } else if is_in_main_cluster && (self.rng.below(2) == 0 || !deletes) {
                 self.create_database(node, true).await;
             } else if is_in_main_cluster {
                 self.delete(node).await;

@@ -31,10 +31,12 @@ pub enum InjectedBug {
     Identity,
     /// Databases trust their wall clocks.
     Clocks,
+    /// A database that was reset keeps the points whose delete it has missed.
+    Resets,
 }
 
 impl InjectedBug {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::None,
         Self::Hints,
         Self::Raft,
@@ -44,6 +46,7 @@ impl InjectedBug {
         Self::Ties,
         Self::Identity,
         Self::Clocks,
+        Self::Resets,
     ];
 }
 
@@ -69,6 +72,19 @@ impl SimulatedHintStore {
     /// Replaces the disk with an empty one.
     pub fn wipe(&self) {
         *self.inner.write() = MemoryHintStore::default();
+    }
+
+    pub fn image(&self) -> MemoryHintStore {
+        let (disk, image) = (self.inner.read(), MemoryHintStore::default());
+        for hinted in disk.wals().unwrap() {
+            let frames = disk.read(hinted.wal_id, 0, usize::MAX).unwrap();
+            image.append(hinted.wal_id, hinted.range, &frames).unwrap();
+        }
+        image
+    }
+
+    pub fn reset_to(&self, image: MemoryHintStore) {
+        *self.inner.write() = image;
     }
 }
 
@@ -120,15 +136,23 @@ impl SimulatedRaftDisk {
 
     /// Drops the content that did not survive the crash of the process.
     pub fn restart(&self) {
-        let visible = MemoryDisk::default();
+        *self.visible.write() = self.image();
+    }
+
+    /// A copy of the content that would survive a crash.
+    pub fn image(&self) -> MemoryDisk {
+        let image = MemoryDisk::default();
         let puts = self.durable.read().scan(&[], &[0xff; 17]).unwrap();
-        visible
-            .write(DiskBatch {
-                puts,
-                delete_range: None,
-            })
-            .unwrap();
-        *self.visible.write() = visible;
+        let batch = DiskBatch {
+            puts,
+            delete_range: None,
+        };
+        image.write(batch).unwrap();
+        image
+    }
+
+    pub fn reset_to(&self, image: MemoryDisk) {
+        *self.durable.write() = image;
     }
 
     /// Replaces the disk with an empty one.

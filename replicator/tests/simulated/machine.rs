@@ -66,7 +66,7 @@ pub struct SimulatedMachine {
     pub model: DatabaseModel,
     pub hints: Arc<SimulatedHintStore>,
     pub clock: Arc<SkewedClock>,
-    raft: Arc<SimulatedRaftDisk>,
+    pub(super) raft: Arc<SimulatedRaftDisk>,
     keeps_identity: bool,
     pub(super) rng: Arc<SeededRng>,
     pub(super) history: Arc<ClientHistory>,
@@ -107,6 +107,7 @@ impl SimulatedMachine {
         model.disk.lock().points.rule = match bug {
             InjectedBug::Deletes => ConflictRule::DeleteRemovesNewer,
             InjectedBug::Purges => ConflictRule::PurgesImmediately,
+            InjectedBug::Resets => ConflictRule::TrustsOldValues,
             InjectedBug::Ties => ConflictRule::LastArrivalWinsTies,
             _ => ConflictRule::NewestWins,
         };
@@ -195,6 +196,7 @@ impl SimulatedMachine {
         let mut runs = self.runs_database.subscribe();
         loop {
             runs.wait_for(|runs| *runs).await?;
+            self.model.syncing_round.fetch_add(1, Ordering::Relaxed);
             let server = ModelServer::start(config, self.model.clone(), &SimulatedSockets).await;
             tokio::select! {
                 () = self.run_writer() => {}

@@ -8,6 +8,7 @@ mod invariants;
 mod machine;
 mod network;
 pub mod operator;
+pub mod reset;
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::atomic::Ordering;
@@ -27,6 +28,10 @@ pub use machine::DiskLoss;
 use machine::SimulatedMachine;
 
 pub const NODES: usize = 3;
+/// The time within which all nodes must converge after the faults end.
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(90);
+/// The interval between two checks.
+pub const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A seeded random number generator (SplitMix64).
 pub struct SeededRng(Mutex<random::SeededRng>);
@@ -149,6 +154,33 @@ impl SimulatedCluster {
 
     pub fn step(&mut self) {
         self.sim.step().unwrap();
+    }
+
+    /// Lets time pass, and checks the invariants at intervals.
+    fn run_for(&mut self, duration: Duration) {
+        let end = self.elapsed() + duration;
+        while self.elapsed() < end {
+            let next_check = self.elapsed() + CHECK_INTERVAL;
+            while self.elapsed() < next_check {
+                self.step();
+            }
+            self.check();
+        }
+    }
+
+    /// Ends the faults and the clients' work, and returns how long the nodes take to become equal.
+    pub fn converge(&mut self) -> Duration {
+        self.inject(&ClusterFault::Heal);
+        self.stop_clients();
+        let healed_at = self.elapsed();
+        while let Some(difference) = self.find_difference() {
+            assert!(
+                self.elapsed() < healed_at + CONVERGENCE_TIMEOUT,
+                "{difference}"
+            );
+            self.run_for(CHECK_INTERVAL);
+        }
+        self.elapsed() - healed_at
     }
 
     pub fn stop_clients(&self) {

@@ -15,8 +15,8 @@ use super::client::ClientHistory;
 use super::command::OperatorCommand;
 use super::machine::{SimulatedMachine, address};
 use super::{
-    ClusterFault, DiskLoss, InjectedBug, NODES, SeededRng, SimulatedCluster, find_difference,
-    host_name,
+    CHECK_INTERVAL, ClusterFault, DiskLoss, InjectedBug, NODES, SeededRng, SimulatedCluster,
+    find_difference, host_name,
 };
 use crate::common::database::{ClusterObserver, DiskState};
 
@@ -26,7 +26,6 @@ const PROCEDURES: usize = 4;
 const TIMEOUT: Duration = Duration::from_secs(150);
 /// The longest time for which two clusters may both serve once they can reach each other.
 const MAX_SPLIT: Duration = Duration::from_secs(20);
-const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 pub struct Operator {
     cluster: SimulatedCluster,

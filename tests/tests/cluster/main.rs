@@ -9,6 +9,7 @@ mod clocks;
 mod dropped_fields;
 mod faults;
 mod iceberg;
+mod incomplete;
 mod member_states;
 mod mixed_versions;
 mod old_names;

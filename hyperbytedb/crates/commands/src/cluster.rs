@@ -178,11 +178,17 @@ fn peers(comparison: &Value) -> impl Iterator<Item = &Value> {
     comparison["peers"].as_array().into_iter().flatten()
 }
 
+/// What the node that made a comparison, or one of the peers in it, knows that it lacks.
+fn missing_points(node: &Value) -> Option<&str> {
+    node["missing"].as_str().filter(|text| !text.is_empty())
+}
+
 /// Returns true if all data was compared and is the same.
 fn all_equal(comparison: &Value) -> bool {
     let lists_none = |key: &str| comparison[key].as_array().is_none_or(Vec::is_empty);
     lists_none("syncing")
         && lists_none("not_members")
+        && missing_points(comparison).is_none()
         && peers(comparison).all(|peer| peer["state"] == "equal" && peer["busy_hours"] == 0)
 }
 
@@ -232,6 +238,9 @@ fn format_differences(comparison: &Value) -> String {
     for node in comparison["not_members"].as_array().into_iter().flatten() {
         let _written = writeln!(text, "{}, so not a member", format_value(node));
     }
+    if let Some(missing) = missing_points(comparison) {
+        let _written = writeln!(text, "this node is incomplete: {missing}");
+    }
     for peer in peers(comparison) {
         let (addr, state) = (format_value(&peer["addr"]), format_value(&peer["state"]));
         // Writing to a string cannot fail.
@@ -245,6 +254,9 @@ fn format_differences(comparison: &Value) -> String {
             ),
             _ => writeln!(text, "{addr}: {state}"),
         };
+        if let Some(missing) = missing_points(peer) {
+            let _written = writeln!(text, "  it reports: {missing}");
+        }
         for day in peer["differing"].as_array().into_iter().flatten() {
             let _written = writeln!(
                 text,

@@ -56,11 +56,8 @@ impl NodeSource {
         // The points that the node still lacks would be removed from the tables.
         let readable = replication::check_duty(&self.engine, Duty::ReadPoints);
         readable.map_err(|error| IcebergError::NodeUnavailable(error.into()))?;
-        if let Some(table) = self.engine.incomplete_tables().pop() {
-            let error = storage::StorageError::TableIncomplete(table);
-            return Err(IcebergError::NodeUnavailable(error.into()));
-        }
-        Ok(())
+        let complete = self.engine.check_nothing_missing();
+        complete.map_err(|error| IcebergError::NodeUnavailable(error.into()))
     }
 
     /// The fingerprints of the days in a time range, by day since 1970.

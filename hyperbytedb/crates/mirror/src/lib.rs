@@ -89,14 +89,15 @@ async fn read_manifest(bucket: &Bucket) -> Result<Option<Manifest>, MirrorError>
     let mut text = Vec::new();
     let decompressed = GzDecoder::new(compressed.as_slice()).read_to_end(&mut text);
     decompressed.map_err(|error| corrupt(&error))?;
-    let manifest: Manifest = serde_json::from_slice(&text).map_err(|error| corrupt(&error))?;
-    manifest.validate()?;
-    Ok(Some(manifest))
+    match Manifest::decode(&text) {
+        Err(error @ StorageError::CorruptRecord { .. }) => Err(corrupt(&error)),
+        manifest => Ok(Some(manifest?)),
+    }
 }
 
 fn encode_manifest(manifest: &Manifest) -> std::io::Result<Vec<u8>> {
     let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
-    serde_json::to_writer(&mut encoder, manifest)?;
+    encoder.write_all(&manifest.encode().map_err(std::io::Error::other)?)?;
     encoder.flush()?;
     encoder.finish()
 }

@@ -58,6 +58,7 @@ impl From<StorageError> for QueryError {
             StorageError::InvalidPolicy(message) => QueryError::Invalid(message),
             StorageError::ConcurrentRename(_)
             | StorageError::DatabaseReplaced(_)
+            | StorageError::WritesMissing { .. }
             | StorageError::TableIncomplete(_) => QueryError::Unavailable(error.to_string()),
             other if other.code().is_some() => QueryError::Invalid(other.to_string()),
             other => QueryError::Internal(other.to_string()),

@@ -7,11 +7,11 @@ use bytes::Bytes;
 use proto::limits::{MAX_SERIES, MAX_WATERMARKS};
 use proto::v1::{
     Cell, Cells, ComparedTable, DigestScope, DigestsRequest, DigestsResponse, RowsChunk,
-    RowsRequest, SeriesDigest, SeriesDigestsRequest, SeriesDigestsResponse, TableId, TablesRequest,
-    TablesResponse, Watermark,
+    RowsRequest, SeriesDigest, SeriesDigestsRequest, SeriesDigestsResponse, SettleLossesRequest,
+    TableId, TablesRequest, TablesResponse, Watermark,
 };
 use proto::{ClusterError, ErrorCode};
-use storage::{DigestQuery, Engine, TableName, Version, WalPosition};
+use storage::{Completeness, DigestQuery, Engine, FinishedFetch, TableName, Version, WalPosition};
 use tokio::sync::mpsc;
 use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
@@ -36,12 +36,17 @@ fn decode_table_name(id: Option<TableId>) -> Result<TableName, Status> {
 /// Lists the measurements.
 ///
 /// # Errors
-/// When the memtables cannot be flushed.
+/// When the memtables cannot be flushed, or a corrupt or untrusted file cannot be taken out of the catalog.
 pub fn list_tables(engine: &Engine, request: TablesRequest) -> Result<TablesResponse, Status> {
     let version = engine.write_position().1;
     if request.flush && engine.unflushed_bytes() > 0 {
         engine.flush().map_err(|error| storage_status(&error))?;
     }
+    let prepared = engine.prepare_comparison(request.flush);
+    prepared.map_err(|error| storage_status(&error))?;
+    let completeness = serde_json::to_vec(&engine.completeness());
+    let completeness = completeness.map_err(|error| Status::internal(error.to_string()))?;
+    let missing = engine.check_nothing_missing().err();
     let schema_index = engine.last_applied().schema_index;
     let mut tables = engine.anti_entropy_tables();
     tables.sort_by(|a, b| a.name.cmp(&b.name));
@@ -59,6 +64,8 @@ pub fn list_tables(engine: &Engine, request: TablesRequest) -> Result<TablesResp
         schema_index,
         tables: tables.collect(),
         version: version.0,
+        completeness: completeness.into(),
+        missing: missing.map(|error| error.to_string()).unwrap_or_default(),
     })
 }
 
@@ -187,15 +194,48 @@ pub async fn merge_rows(engine: &Engine, chunk: RowsChunk) -> Result<u64, Status
 pub async fn close_gaps(engine: Arc<Engine>, through: Vec<Watermark>) -> Result<(), Status> {
     run_blocking(move || {
         for watermark in through.into_iter().take(MAX_WATERMARKS) {
-            engine.close_gaps(WalPosition {
-                node: u64::from(watermark.origin_node),
-                wal_id: watermark.log_id,
-                position: watermark.position,
-            });
+            engine.close_gaps(wal_position(&watermark));
         }
         Ok(())
     })
     .await
+}
+
+/// Records entries that peers have and this node may never be sent.
+///
+/// # Errors
+/// When the catalog cannot be written.
+pub fn open_gaps(engine: &Engine, through: &[Watermark]) -> storage::Result<()> {
+    engine.record_undelivered(&through.iter().map(wal_position).collect::<Vec<_>>())
+}
+
+fn wal_position(watermark: &Watermark) -> WalPosition {
+    WalPosition {
+        node: u64::from(watermark.origin_node),
+        wal_id: watermark.log_id,
+        position: watermark.position,
+    }
+}
+
+/// Decodes the description of a finished session.
+///
+/// # Errors
+/// When a report in it is malformed.
+pub fn decode_fetch(request: &SettleLossesRequest) -> Result<FinishedFetch, ClusterError> {
+    let decode = |json: &Bytes| {
+        serde_json::from_slice::<Completeness>(json)
+            .map_err(|error| ClusterError::new(ErrorCode::Malformed, error.to_string()))
+    };
+    Ok(FinishedFetch {
+        lost: decode(&request.local)?.lost,
+        source: request
+            .source
+            .iter()
+            .map(decode)
+            .collect::<Result<_, _>>()?,
+        is_source_up_to_date: request.is_source_up_to_date,
+        replaces_writes: request.replaces_writes,
+    })
 }
 
 #[cfg(test)]

@@ -11,6 +11,7 @@ use super::alter_message::decode_pin;
 use super::change_message::decode_change;
 use super::cluster::Cluster;
 use super::convert::{decode_from_catalog, encode_for_catalog, storage_status};
+use super::error::ChangeDecodeError;
 
 /// Applies entries in order, each exactly once.
 ///
@@ -26,12 +27,26 @@ fn apply_entry(cluster: &Cluster, entry: LogEntry) -> Result<ApplyResult, Status
     let position = entry
         .at
         .ok_or_else(|| Status::invalid_argument("Raft log entry is missing its position"))?;
-    check_no_gap(engine.last_applied().index, position.index)?;
+    let applied_index = engine.last_applied().index;
+    check_no_gap(applied_index, position.index)?;
     let pins = match &entry.payload {
         Some(Payload::Change(change)) => change.pins.iter().map(decode_pin).collect(),
         _ => Vec::new(),
     };
-    let (content, rejection) = decode_payload(engine, entry.payload)?;
+    let (content, rejection) = match decode_payload(engine, entry.payload)? {
+        Ok(content) => (content, None),
+        // Retrying such a change would block all later ones on every node.
+        Err(error) if error.is_malformed() || position.index <= applied_index => {
+            let rejection = (ErrorCode::UnknownChange, error.to_string());
+            (RaftEntryContent::Blank, Some(rejection))
+        }
+        // Skipping it would make this node differ from the newer ones for good.
+        Err(error) => {
+            return Err(cluster
+                .stop_at_unknown_change(position.index, &error)
+                .into());
+        }
+    };
     let dropped = dropped_name(&content);
     let raft_entry = RaftEntry {
         index: position.index,
@@ -80,22 +95,21 @@ fn check_no_gap(applied: u64, index: u64) -> Result<(), ClusterError> {
     }
 }
 
-/// The content of an entry, or the reason why no node of this version can apply it.
-type DecodedPayload = (RaftEntryContent, Option<(ErrorCode, String)>);
+/// The content of an entry, or the reason why this version cannot apply it.
+type DecodedPayload = Result<RaftEntryContent, ChangeDecodeError>;
 
 fn decode_payload(engine: &Engine, payload: Option<Payload>) -> Result<DecodedPayload, Status> {
     use proto::v1::change::Kind;
     let change = match payload {
-        None | Some(Payload::Blank(_)) => return Ok((RaftEntryContent::Blank, None)),
+        None | Some(Payload::Blank(_)) => return Ok(Ok(RaftEntryContent::Blank)),
         Some(Payload::Membership(membership)) => {
             let header = SnapshotHeader {
                 membership: Some(membership),
                 ..SnapshotHeader::default()
             };
-            return Ok((
-                RaftEntryContent::Membership(encode_for_catalog(&header)),
-                None,
-            ));
+            return Ok(Ok(RaftEntryContent::Membership(encode_for_catalog(
+                &header,
+            ))));
         }
         Some(Payload::Change(change)) => change,
     };
@@ -103,23 +117,16 @@ fn decode_payload(engine: &Engine, payload: Option<Payload>) -> Result<DecodedPa
         Some(Kind::SetClusterId(set)) => {
             let replaces = (!set.replaces.is_empty()).then(|| hex(&set.replaces));
             let id = hex(&set.cluster_id);
-            (RaftEntryContent::ClusterId { id, replaces }, None)
+            Ok(RaftEntryContent::ClusterId { id, replaces })
         }
         Some(Kind::SetMembers(set)) => {
             let mut list: MemberList =
                 decode_from_catalog(engine.last_applied().members.as_deref())?;
             list.update(set);
-            (RaftEntryContent::Members(encode_for_catalog(&list)), None)
+            Ok(RaftEntryContent::Members(encode_for_catalog(&list)))
         }
-        Some(Kind::PurgeTombstones(purge)) => (RaftEntryContent::Purge(Version(purge.below)), None),
-        kind => match decode_change(kind) {
-            Ok(change) => (RaftEntryContent::Change(change), None),
-            // All nodes of this version reject the change. Retrying it instead would block all later changes.
-            Err(error) => (
-                RaftEntryContent::Blank,
-                Some((ErrorCode::UnknownChange, error.to_string())),
-            ),
-        },
+        Some(Kind::PurgeTombstones(purge)) => Ok(RaftEntryContent::Purge(Version(purge.below))),
+        kind => decode_change(kind).map(RaftEntryContent::Change),
     })
 }
 
@@ -151,22 +158,24 @@ fn hex(bytes: &[u8]) -> String {
 mod tests {
     use std::sync::Arc;
 
-    use super::*;
-    use proto::limits::CheckLimits;
+    use proto::v1::change::Kind;
     use proto::v1::{CreateDatabase, RaftPosition};
     use storage::EngineConfig;
 
-    /// An unknown change may come from a later version, for example.
-    #[tokio::test]
-    async fn unknown_change_is_rejected_and_next_is_applied() {
-        let directory = tempfile::tempdir().unwrap();
+    use super::*;
+
+    /// Applies a change and then creates a database. Returns the result, and the node.
+    fn apply_before_creation(
+        directory: &tempfile::TempDir,
+        first: Option<Kind>,
+    ) -> (Result<Vec<ApplyResult>, Status>, Cluster) {
         let engine = Engine::open(EngineConfig::in_directory(directory.path())).unwrap();
         let cluster = Cluster::new(Arc::new(engine), proto::config::Cluster::default());
         let create = CreateDatabase {
             name: "d".into(),
             policy: None,
         };
-        let kinds = [None, Some(proto::v1::change::Kind::CreateDatabase(create))];
+        let kinds = [first, Some(Kind::CreateDatabase(create))];
         let entry = |(index, kind)| LogEntry {
             at: Some(RaftPosition {
                 index,
@@ -183,14 +192,30 @@ mod tests {
         let request = ApplyRequest {
             entries: (1..).zip(kinds).map(entry).collect(),
         };
-        request.check().unwrap();
-        let results = apply(&cluster, request).unwrap();
-        let codes: Vec<&str> = results.iter().map(|result| result.code.as_str()).collect();
+        (apply(&cluster, request), cluster)
+    }
+
+    #[tokio::test]
+    async fn unknown_change_stops_the_node_before_it() {
+        let later_variant = Kind::Organization(r#"{"from_a_later_version":{}}"#.into());
+        for kind in [None, Some(later_variant)] {
+            let directory = tempfile::tempdir().unwrap();
+            let (result, cluster) = apply_before_creation(&directory, kind);
+            let error = ClusterError::from(result.unwrap_err());
+            assert_eq!(error.code, ErrorCode::UnknownChange);
+            assert_eq!(cluster.engine.last_applied().index, 0);
+            assert_eq!(cluster.unready_reason(), Some(error.message));
+        }
+    }
+
+    #[tokio::test]
+    async fn malformed_change_is_rejected_and_next_is_applied() {
+        let directory = tempfile::tempdir().unwrap();
+        let malformed = Kind::Organization("{".into());
+        let (results, cluster) = apply_before_creation(&directory, Some(malformed));
+        let codes: Vec<String> = results.unwrap().into_iter().map(|it| it.code).collect();
         assert_eq!(codes, [ErrorCode::UnknownChange.text(), ""]);
-        assert!(
-            cluster
-                .engine
-                .with_schema(|schema| schema.database("d").is_ok())
-        );
+        let engine = &cluster.engine;
+        assert!(engine.with_schema(|schema| schema.database("d").is_ok()));
     }
 }

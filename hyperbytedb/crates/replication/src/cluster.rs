@@ -65,6 +65,8 @@ pub struct Cluster {
     pub follow_generation: watch::Sender<u64>,
     pub read_index: super::schema::ReadIndexRounds,
     pub run_errors: super::last_runs::RunErrors,
+    /// The index of the last change that this version could not apply, and the reason.
+    pub(super) unknown_change: Mutex<Option<(u64, String)>>,
     status: tokio::sync::Mutex<Option<(Instant, StatusResponse)>>,
     recently_dropped: Mutex<VecDeque<(Instant, String)>>,
     started: Instant,
@@ -139,6 +141,7 @@ impl Cluster {
             follow_generation: watch::Sender::new(0),
             read_index: super::schema::ReadIndexRounds::default(),
             run_errors: super::last_runs::RunErrors::default(),
+            unknown_change: Mutex::default(),
             status: tokio::sync::Mutex::new(None),
             recently_dropped: Mutex::new(VecDeque::new()),
         }

@@ -32,6 +32,26 @@ pub enum ChangeDecodeError {
     CorruptDeleteCondition(serde_json::Error),
 }
 
+impl ChangeDecodeError {
+    /// Returns true if the message is malformed, so that nodes of all versions reject it. Any other may come from a
+    /// later version, whose nodes apply it.
+    #[must_use]
+    pub fn is_malformed(&self) -> bool {
+        match self {
+            Self::MissingNames => true,
+            Self::InvalidMigrationStep(error)
+            | Self::InvalidOrganizationChange(error)
+            | Self::CorruptDeleteCondition(error) => !error.is_data(),
+            Self::UnknownChange
+            | Self::UnsupportedChange
+            | Self::UnknownFieldType
+            | Self::UnknownPrivilege(_)
+            | Self::UnknownBackfillStep
+            | Self::UnknownBackfillState(_) => false,
+        }
+    }
+}
+
 /// The reason why the cluster did not fulfil a request.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum ReplicationError {

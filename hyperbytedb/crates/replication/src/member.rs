@@ -2,11 +2,12 @@
 
 use proto::member::{Duty, MemberState};
 use proto::v1::{Fence, MemberList};
+use proto::{ClusterError, ErrorCode};
 use storage::{Engine, MemberFacts, Schema};
 
 use super::cluster::Cluster;
 use super::convert::decode_from_catalog;
-use super::error::ReplicationError;
+use super::error::{ChangeDecodeError, ReplicationError};
 
 /// A record that cannot be read still fences the node.
 pub(super) fn decode_fence(facts: &MemberFacts) -> Option<Fence> {
@@ -81,6 +82,44 @@ impl Cluster {
             }
             outcome => outcome,
         }
+    }
+
+    /// The reason why clients should use another node, if there is one.
+    #[must_use]
+    pub fn unready_reason(&self) -> Option<String> {
+        if let Some((index, reason)) = self.unknown_change.lock().clone()
+            && index > self.engine.last_applied().index
+        {
+            return Some(reason);
+        }
+        if let Err(refusal) = self.check_duty(Duty::ReadPoints) {
+            return Some(refusal.to_string());
+        }
+        // If every node that responds has a gap, no answer would be worse than an incomplete one.
+        let progress = self.progress.borrow();
+        let has_better_peer = progress.peers.iter().any(|it| it.alive && it.is_whole);
+        drop(progress);
+        let gap = self.engine.check_no_gap().err();
+        gap.filter(|_| has_better_peer && !self.config.read_while_syncing)
+            .map(|error| error.to_string())
+    }
+
+    /// Records that this node cannot get past a change, and returns the error for its replicator.
+    pub(super) fn stop_at_unknown_change(
+        &self,
+        index: u64,
+        cause: &ChangeDecodeError,
+    ) -> ClusterError {
+        let reason = format!(
+            "node {} at {} cannot apply change {index} of its cluster, or any later one: {cause}. Upgrade its database \
+             and its replicator",
+            self.config.node_id, self.config.cluster_addr
+        );
+        let previous = self.unknown_change.lock().replace((index, reason.clone()));
+        if previous.is_none_or(|(previous, _)| previous != index) {
+            tracing::error!("{reason}");
+        }
+        ClusterError::new(ErrorCode::UnknownChange, reason)
     }
 
     /// Returns true if this node has neither a cluster nor a schema of its own.

@@ -8,9 +8,10 @@ use proto::v1::database_server::Database;
 use proto::v1::{
     ApplyRequest, ApplyResponse, CloseGapsRequest, CloseGapsResponse, DigestsRequest,
     DigestsResponse, FollowItem, FollowRequest, Gap, InstallSnapshotResponse, MemberList,
-    MergeRowsResponse, Positions, ProgressResponse, ProgressUpdate, RenewRequest, RenewResponse,
-    RowsChunk, RowsRequest, SeriesDigestsRequest, SeriesDigestsResponse, SetFenceRequest,
-    SetFenceResponse, SetSyncingRequest, SetSyncingResponse, SnapshotChunk, SnapshotRequest,
+    MergeRowsResponse, OpenGapsRequest, OpenGapsResponse, Positions, ProgressResponse,
+    ProgressUpdate, RenewRequest, RenewResponse, RowsChunk, RowsRequest, SeriesDigestsRequest,
+    SeriesDigestsResponse, SetFenceRequest, SetFenceResponse, SetSyncingRequest,
+    SetSyncingResponse, SettleLossesRequest, SettleLossesResponse, SnapshotChunk, SnapshotRequest,
     StateRequest, StateResponse, TablesRequest, TablesResponse, Watermark,
 };
 use storage::{Engine, Version};
@@ -71,13 +72,11 @@ impl DatabaseService {
         let syncing_round = engine.syncing_round();
         let facts = engine.member_facts();
         let purged_below = engine.purged_below();
-        let gaps = watermarks.iter().flat_map(|origin| {
-            origin.watermark.gaps.iter().map(|gap| Gap {
-                origin_node: origin.node as u32,
-                log_id: origin.wal_id,
-                after: gap.after,
-                through: gap.through,
-            })
+        let gaps = engine.gaps().into_iter().map(|(origin, gap)| Gap {
+            origin_node: origin.node as u32,
+            log_id: origin.wal_id,
+            after: gap.after,
+            through: gap.through,
         });
         Ok(StateResponse {
             node_id: self.cluster.config.node_id,
@@ -119,6 +118,8 @@ impl DatabaseService {
             runs_settled_ns: engine.runs_settled_ns(),
             uses_organization: self.cluster.uses_organization(),
             lacks_only_files: facts.is_some_and(|facts| !facts.is_in_initial_sync),
+            protocol: proto::PROTOCOL_VERSIONS.1,
+            release: env!("CARGO_PKG_VERSION").to_string(),
         })
     }
 }
@@ -245,6 +246,27 @@ impl Database for DatabaseService {
         let engine = self.cluster.engine.clone();
         anti_entropy::close_gaps(engine, request.into_inner().through).await?;
         Ok(Response::new(CloseGapsResponse {}))
+    }
+
+    async fn open_gaps(
+        &self,
+        request: Request<OpenGapsRequest>,
+    ) -> Result<Response<OpenGapsResponse>, Status> {
+        let request = request.into_inner();
+        request.check().map_err(Status::from)?;
+        self.change_engine(move |engine| anti_entropy::open_gaps(engine, &request.through))
+            .await?;
+        Ok(Response::new(OpenGapsResponse {}))
+    }
+
+    async fn settle_losses(
+        &self,
+        request: Request<SettleLossesRequest>,
+    ) -> Result<Response<SettleLossesResponse>, Status> {
+        let fetch = anti_entropy::decode_fetch(request.get_ref())?;
+        self.change_engine(move |engine| engine.settle_losses(&fetch))
+            .await?;
+        Ok(Response::new(SettleLossesResponse {}))
     }
 
     async fn set_syncing(

@@ -25,6 +25,7 @@ pub fn to_chunks(engine: &Engine) -> Result<Vec<SnapshotChunk>, Status> {
         membership,
         membership_at,
         bytes: data.len() as u64,
+        min_protocol: proto::required_protocol(!snapshot.organization.is_unused()),
     };
     let first = SnapshotChunk {
         header: Some(header),

@@ -1,5 +1,6 @@
 //! Backups: a snapshot of an engine's data, as files and a manifest, and restoring an engine from one.
 
+mod encoding;
 mod files;
 mod recover;
 mod restore;
@@ -153,7 +154,7 @@ impl Engine {
     /// contains every write that was acknowledged before the call.
     ///
     /// # Errors
-    /// When there is no such database, the memtables cannot be flushed, or a table lacks the points of a lost file.
+    /// When there is no such database, the memtables cannot be flushed, or the node knows that it lacks points.
     pub fn backup(&self, database: Option<&str>) -> Result<Backup> {
         self.flush()?;
         let backup = self.backup_without_flush(database)?;
@@ -161,6 +162,7 @@ impl Engine {
         for table in &tables {
             self.check_complete(table)?;
         }
+        self.check_no_gap()?;
         Ok(backup)
     }
 

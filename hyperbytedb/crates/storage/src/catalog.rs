@@ -33,6 +33,7 @@ pub mod digests;
 pub mod file;
 pub mod membership;
 pub mod migration;
+pub mod missing;
 pub mod names;
 pub mod offline;
 pub mod organization;
@@ -77,6 +78,9 @@ const ORGANIZATION: u8 = b'O';
 const TOKEN: u8 = b'T';
 const MAPPING: u8 = b'M';
 const TASK: u8 = b'K';
+const LOST_FILE: u8 = b'L';
+const UNDELIVERED: u8 = b'U';
+const UNTRUSTED: u8 = b'R';
 
 /// The base format of the records. Version 1 kept tombstones below tables, and did not record its format.
 const FORMAT_BASE: u64 = 2;

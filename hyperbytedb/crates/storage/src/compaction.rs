@@ -11,6 +11,7 @@
 mod picker;
 mod purge_deleted;
 mod rewrite;
+pub(crate) mod set_aside;
 mod throttle;
 pub(crate) mod worker;
 

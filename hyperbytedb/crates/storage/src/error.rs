@@ -41,10 +41,16 @@ pub enum StorageError {
     LastAdmin(String),
     #[error(
         "{:?}.{:?}.{:?} has lost a file on this node, and cannot be read until its points have been fetched from \
-         another node; query another node",
+         another node; query another node. If no node has them, put the file back, or accept the loss with DELETE or \
+         DROP SHARD",
         .0.database, .0.policy, .0.measurement
     )]
     TableIncomplete(std::sync::Arc<crate::TableName>),
+    #[error(
+        "this node lacks writes that node {node} has accepted, until it has fetched them from a node that has them; \
+         use another node"
+    )]
+    WritesMissing { node: u64 },
     #[error("{0}")]
     InvalidPolicy(String),
     #[error("database {0:?} already exists: drop or rename it first")]
@@ -278,6 +284,7 @@ impl StorageError {
             | StorageError::CorruptReplicatedEntry { .. }
             | StorageError::SchemaBehind { .. }
             | StorageError::TableIncomplete(_)
+            | StorageError::WritesMissing { .. }
             | StorageError::PointTooLarge { .. } => None,
         }
     }

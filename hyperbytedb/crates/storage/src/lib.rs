@@ -62,6 +62,7 @@ pub use catalog::database::{
     DEFAULT_POLICY, Database, Policy, PolicyChange, shard_duration_for, shard_group,
 };
 pub use catalog::file::{FileEntry, tag_column};
+pub use catalog::missing::LostPoints;
 pub use catalog::names::{MeasurementNames, Rename};
 pub use catalog::offline::set_password_offline;
 pub use catalog::organization::{
@@ -87,9 +88,9 @@ pub use ddl::apply::{RaftEntry, RaftEntryContent};
 pub use digest::Digest;
 pub use disk::DiskFull;
 pub use engine::{
-    AntiEntropyTable, ContentStats, DayFingerprint, Engine, EngineStatus, Environment, FileList,
-    LocalEntries, MemberFacts, ReplicateRequest, ReplicateResult, ReplicationPosition,
-    WriteOptions, WriteRequest,
+    AntiEntropyTable, Completeness, ContentStats, DayFingerprint, Engine, EngineStatus,
+    Environment, FileList, FinishedFetch, LocalEntries, MemberFacts, ReplicateRequest,
+    ReplicateResult, ReplicationPosition, WriteOptions, WriteRequest,
 };
 pub use error::{MigrationError, OrganizationError, Result, StorageError, TaskRefusal};
 pub use files::{FileHandle, PendingBytes, RemoteStore};

@@ -1,13 +1,23 @@
 //! Quarantines corrupt files on a cluster node. Because other nodes hold the same points, a corrupt file can be removed
 //! from the catalog, and anti-entropy then restores its points. Until then, reads of its table fail. The file itself is
 //! renamed and stays on disk.
+//!
+//! The loss stays on record until a peer that is known to have the points has supplied them, the file is put back
+//! (`scrub::returned_files`), or the points are deleted or expire.
 
 use std::fs::File;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use points::TimeSpan;
 
 use crate::catalog::CatalogTransaction;
+use crate::catalog::file::FileEntry;
+use crate::catalog::missing::LostPoints;
+use crate::catalog::record::{SeriesPredicate, TableName};
+use crate::clock::Version;
 use crate::error::{Result, StorageError};
 use crate::files::{DirectoryListing, FileHandle, SUMMARY_DIRECTORY};
 use crate::state::EngineState;
@@ -127,17 +137,132 @@ fn quarantine_file(
         _ => {}
     }
     let _positions = state.positions.lock();
-    if table.is_dropped() {
+    let is_listed = table.read().files.iter().any(|other| other.id == file.id);
+    let created = creation_version(state, &table.stored_name);
+    let Some(created) = created.filter(|_| is_listed && !table.is_dropped()) else {
         return Ok(());
-    }
+    };
     let mut changes = CatalogTransaction::default();
     changes.remove_file_entry(&table.stored_name, file);
-    let replication = &state.replication;
-    let missing = replication.missing.read().clone();
-    let missing = missing.and_table(table.stored_name.clone());
-    replication.commit_missing(&state.catalog, changes, missing)?;
+    let lost = LostPoints {
+        table: table.stored_name.clone(),
+        created,
+        times: file.time_ranges(),
+        versions: file.versions(),
+    };
+    let entry = FileEntry {
+        clean_seq: file.clean_seq(),
+        ..FileEntry::clone(file)
+    };
+    state
+        .replication
+        .commit_loss(&state.catalog, changes, |missing| {
+            missing.lost.insert(Arc::new(lost), Some(Arc::new(entry)));
+        })?;
     table.write().files.retain(|other| other.id != file.id);
     state.data_files.release(file);
     crate::metrics::record_quarantined_file();
     Ok(())
+}
+
+/// Quarantines the files that readers have recorded as corrupt or missing. Recheck them first.
+///
+/// # Errors
+/// When the catalog cannot be written, or the data directory is empty.
+pub(crate) fn quarantine_corrupt_files(state: &EngineState) -> Result<()> {
+    let data = &state.data_files;
+    if state.replication.source.is_none() || data.corrupt_paths().is_empty() {
+        return Ok(());
+    }
+    check_mounted(state)?;
+    for table in state.tables() {
+        for file in table.files() {
+            if let Some(error) = data.corruption(&file.path) {
+                quarantine_file(state, &table, &file, &error.to_string())?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// When a table's policy was created; `None` if it has been dropped.
+fn creation_version(state: &EngineState, table: &TableName) -> Option<Version> {
+    state.policy_for(table).map(|policy| policy.created)
+}
+
+/// Loads the record of missing points, after the schema. Returns the paths of the lost files.
+///
+/// # Errors
+/// When the record cannot be read.
+pub(crate) fn load_missing_points(state: &EngineState) -> Result<Vec<String>> {
+    let (mut missing, undescribed) = state.catalog.missing_points()?;
+    for table in undescribed {
+        let lost = LostPoints {
+            created: creation_version(state, &table).unwrap_or_default(),
+            table,
+            times: vec![TimeSpan::ALL],
+            versions: (Version::ZERO, state.clock.newest()),
+        };
+        missing.lost.insert(Arc::new(lost), None);
+    }
+    for table in missing.tables() {
+        // A node that took over a peer's loss may have no other point of the table.
+        state.get_or_create_table(table);
+    }
+    let mut paths = Vec::new();
+    for (_, file) in missing.lost_files() {
+        // A later delete must apply to the file if it returns.
+        let last_tombstone = &state.inventory.last_tombstone;
+        last_tombstone.fetch_max(file.clean_seq, Ordering::Relaxed);
+        paths.push(file.path.clone());
+    }
+    *state.replication.missing.write() = missing;
+    Ok(paths)
+}
+
+/// Returns true if no lost point could be visible any more, because all are deleted, dropped or expired.
+pub(crate) fn is_obsolete(state: &EngineState, lost: &LostPoints) -> bool {
+    let policy = state.policy_for(&lost.table);
+    let Some(policy) = policy.filter(|policy| policy.created == lost.created) else {
+        return true;
+    };
+    let schema = state.schema.read();
+    let tombstones = schema.tombstones(&lost.table.database).iter();
+    let covering = tombstones.filter(|tombstone| {
+        tombstone.tombstone.series == SeriesPredicate::All
+            && tombstone.fields().is_none()
+            && tombstone.applies_to_table(&lost.table)
+            && tombstone.hides_versions(lost.versions)
+    });
+    let mut gone: Vec<TimeSpan> = covering
+        .map(|tombstone| tombstone.tombstone.time_span())
+        .collect();
+    drop(schema);
+    let cutoff = state.removal_cutoff(&policy);
+    gone.extend(cutoff.map(|cutoff| TimeSpan::new(i64::MIN, cutoff.saturating_sub(1))));
+    gone.retain(|hole| !hole.is_empty());
+    let remainder = gone.iter().fold(lost.times.clone(), |spans, hole| {
+        let parts = spans.iter().flat_map(|span| span.subtract(&[*hole]));
+        parts.collect()
+    });
+    remainder.is_empty()
+}
+
+/// Removes the losses from the record that are [obsolete](is_obsolete).
+///
+/// # Errors
+/// When the catalog cannot be written.
+pub(crate) fn forget_obsolete_losses(state: &EngineState) -> Result<()> {
+    let replication = &state.replication;
+    let mut obsolete: Vec<_> = replication.missing.read().lost.keys().cloned().collect();
+    obsolete.retain(|lost| is_obsolete(state, lost));
+    if obsolete.is_empty() {
+        return Ok(());
+    }
+    let _positions = state.positions.lock();
+    replication.commit_missing(&state.catalog, CatalogTransaction::default(), |missing| {
+        for lost in &obsolete {
+            missing.lost.remove(lost);
+        }
+    })
 }

@@ -1,12 +1,16 @@
 //! The scrubber verifies the checksums of every file once a week, so that a corrupt byte is found while another copy
 //! exists, and not years later by a query.
 
+mod returned_files;
+
 use std::collections::HashSet;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use points::calendar::WEEK_NS;
 
+use self::returned_files::ReturnedFiles;
+use crate::error::Result;
 use crate::files::FileHandle;
 use crate::quarantine;
 use crate::state::EngineState;
@@ -14,6 +18,8 @@ use crate::table::Table;
 
 /// The interval between searches for files that are due.
 const POLL_INTERVAL: Duration = Duration::from_secs(600);
+/// The interval at which a cluster node attends to corrupt and lost files.
+const REPAIR_INTERVAL: Duration = Duration::from_secs(1);
 /// Limits the read rate, to leave disk bandwidth for other work.
 const BYTES_PER_SECOND: u64 = 32 << 20;
 /// Spreads the scrub times of consecutive file ids over the week (Knuth's multiplicative hash).
@@ -21,14 +27,40 @@ const HASH_MULTIPLIER: u64 = 0x9E37_79B9_7F4A_7C15;
 
 /// Verifies files when they are due, until stopped.
 pub(crate) fn scrub_loop(state: &EngineState) {
-    let mut last_poll = state.clock.now_ns();
+    let (mut last_poll, mut polled_at) = (state.clock.now_ns(), Instant::now());
+    let mut returned_files = ReturnedFiles::default();
+    let interval = match state.replication.source {
+        Some(_) => REPAIR_INTERVAL,
+        None => POLL_INTERVAL,
+    };
     while !state.scrub.is_stopped() {
-        state.scrub.wait(state.scrub.generation(), POLL_INTERVAL);
-        recheck_corrupt_files(state, u64::MAX);
-        let now = state.clock.now_ns();
-        scrub(state, (last_poll, now));
-        last_poll = now;
+        state.scrub.wait(state.scrub.generation(), interval);
+        let attended = review_damage(state).and(returned_files.restore(state));
+        if let Err(error) = attended {
+            // `/health` keeps reporting the file.
+            tracing::debug!(%error, "cannot update the record of lost files; will retry");
+        }
+        if polled_at.elapsed() >= POLL_INTERVAL {
+            let now = state.clock.now_ns();
+            polled_at = Instant::now();
+            scrub(state, (last_poll, now));
+            last_poll = now;
+        }
     }
+}
+
+/// Brings the records of corrupt and lost files up to date. A cluster node quarantines the corrupt ones.
+///
+/// # Errors
+/// When the catalog cannot be written, or the data directory is empty.
+pub(crate) fn review_damage(state: &EngineState) -> Result<()> {
+    recheck_corrupt_files(state, u64::MAX);
+    if state.scrub.is_stopped() {
+        // The recheck was cut short.
+        return Ok(());
+    }
+    quarantine::quarantine_corrupt_files(state)?;
+    quarantine::forget_obsolete_losses(state)
 }
 
 /// Forgets the corrupt files that are intact again or have left the catalog. Reads at most `max_bytes`, and returns

@@ -2,6 +2,7 @@
 //!
 //! Take locks in this order:
 //!
+//! 0. `ReplicationState::setting_aside`
 //! 1. `FlushState::running`, `RetentionState::running`, `SummaryStore::writing` or a compaction claim
 //! 2. `positions` or `FileInventory::orphans`
 //! 3. `schema`

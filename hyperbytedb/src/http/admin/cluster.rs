@@ -81,6 +81,7 @@ async fn metrics(cluster: &Cluster) -> Value {
     };
     let peers: Vec<Value> = status.peers.iter().map(peer_json).collect();
     status.degraded.extend(cluster.unconfirmed_warning());
+    status.degraded.extend(missing_points(cluster));
     json!({
         "mode": "master-master",
         "node_id": cluster.config.node_id,
@@ -98,6 +99,12 @@ async fn metrics(cluster: &Cluster) -> Value {
         "peer_count": peers.len(),
         "peers": peers,
     })
+}
+
+/// Describes a gap or a lost file of this node.
+fn missing_points(cluster: &Cluster) -> Option<String> {
+    let missing = cluster.engine.check_nothing_missing().err();
+    missing.map(|error| error.to_string())
 }
 
 fn peer_json(peer: &PeerStatus) -> Value {
@@ -188,7 +195,12 @@ async fn replicas(cluster: &Cluster, request: &HttpRequest) -> Result<Value, Htt
     });
     // As text, because the number is too large for some readers of JSON.
     let as_of = response.below.to_string();
-    Ok(json!({ "schema_index": response.schema_index, "as_of": as_of, "peers": peers }))
+    Ok(json!({
+        "schema_index": response.schema_index,
+        "as_of": as_of,
+        "missing": missing_points(cluster).unwrap_or_default(),
+        "peers": peers,
+    }))
 }
 
 /// Returns the name by which users know a table. `id` holds the stored names, which nodes use when comparing tables.
@@ -221,7 +233,8 @@ fn comparison_json(peer: &Comparison, schema: &Schema) -> Value {
     let state = match (peer.error.is_empty(), differing.is_empty()) {
         (false, _) => "unknown",
         (true, false) => "differs",
-        (true, true) => "equal",
+        (true, true) if peer.missing.is_empty() => "equal",
+        (true, true) => "incomplete",
     };
     let session = peer.last_session.clone().unwrap_or_default();
     json!({
@@ -229,6 +242,7 @@ fn comparison_json(peer: &Comparison, schema: &Schema) -> Value {
         "addr": peer.cluster_addr,
         "state": state,
         "error": peer.error,
+        "missing": peer.missing,
         "measurements": peer.tables,
         "busy_hours": peer.busy_hours,
         "differing": differing,

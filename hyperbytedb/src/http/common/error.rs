@@ -373,6 +373,8 @@ fn write_status(error: &WriteError) -> StatusCode {
             StorageError::WriteBufferFull { .. }
             | StorageError::DiskFull(_)
             | StorageError::SchemaBehind { .. }
+            | StorageError::TableIncomplete(_)
+            | StorageError::WritesMissing { .. }
             | StorageError::DatabaseReplaced(_)
             | StorageError::Stopped(_) => StatusCode::SERVICE_UNAVAILABLE,
             StorageError::CorruptReplicatedEntry { .. } => StatusCode::BAD_REQUEST,

@@ -4,9 +4,9 @@ use daemon::worker::PanickedWorkers;
 use http_server::layers::VERSION;
 use hyper::{Response, StatusCode};
 use mirror::MirrorStatus;
-use replication::{Cluster, Duty, MemberState};
+use replication::{Cluster, MemberState};
 use services::monitor::Diagnostics;
-use storage::{Engine, StorageError};
+use storage::Engine;
 
 use crate::http::common::request::RequestParameters;
 use crate::http::common::response::{HttpResponse, ResponseBody, json, no_content};
@@ -68,9 +68,8 @@ impl HealthProbe<'_> {
     }
 
     fn unready_reason(&self) -> Option<String> {
-        let refusal = || self.cluster?.check_duty(Duty::ReadPoints).err();
         write_failure_reason(self.engine, self.panicked_workers)
-            .or_else(|| Some(refusal()?.to_string()))
+            .or_else(|| self.cluster?.unready_reason())
     }
 }
 
@@ -110,8 +109,8 @@ fn data_loss_message(engine: &Engine) -> Option<String> {
             copy_path.display()
         ));
     }
-    if let Some(table) = engine.incomplete_tables().pop() {
-        return Some(StorageError::TableIncomplete(table).to_string());
+    if let Err(error) = engine.check_nothing_missing() {
+        return Some(error.to_string());
     }
     let (file_count, first_error) = engine.corrupt_files()?;
     Some(format!(

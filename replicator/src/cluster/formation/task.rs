@@ -13,8 +13,7 @@ use tokio::time::Instant;
 use super::plan::{FormationStep, FormationView, PeerView, has_enough_founders, next_step};
 use super::{founding::unseen_peers, standalone};
 use crate::cluster::{RaftStartError, restart, start, stop};
-use crate::database_monitor::refresh_state;
-use crate::database_monitor::was_rolled_back;
+use crate::database_monitor::{has_lost_raft_entries, refresh_state, was_rolled_back};
 use crate::heartbeat::introduction::{is_outranked, local_introduction, sender_address};
 use crate::node::Node;
 use crate::raft::error::RaftStoreError;
@@ -113,7 +112,9 @@ pub async fn run(
             current_phase(Some(identity), &raft_log)?,
             is_rejoining,
         );
-        if was_rolled_back(&node).await {
+        if was_rolled_back(&node).await
+            || has_lost_raft_entries(&node, identity.raft_id(), &raft_log).await?
+        {
             // The Raft log may have been rolled back too, and may have lost votes. This process will restart.
             node.alarms.is_rolled_back.send_replace(true);
             return std::future::pending().await;
@@ -140,6 +141,13 @@ async fn take_steps(
     let (mut timers, mut throttle) = (FormationTimers::default(), WarningThrottle::default());
     let started_at = Instant::now();
     loop {
+        // A virtual machine may be reset together with its memory, or while its peers are out of reach.
+        if let Some(identity) = &identity
+            && has_lost_raft_entries(node, identity.raft_id(), raft_log).await?
+        {
+            node.alarms.is_rolled_back.send_replace(true);
+            return std::future::pending().await;
+        }
         let phase = current_phase(identity.as_ref(), raft_log)?;
         publish_phase(node, identity.as_ref(), phase, is_rejoining);
         let mut view = build_view(node, phase, is_rejoining);

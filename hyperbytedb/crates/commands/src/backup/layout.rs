@@ -1,8 +1,6 @@
 //! Where the manifest and the files of a backup are. The manifest is written last, so a backup only exists once its
 //! manifest does. A location may hold backups of both layouts.
 
-use std::fs::File;
-
 use chrono::DateTime;
 use client::output::CommandError;
 use storage::FileEntry;
@@ -60,9 +58,7 @@ impl StoredBackup {
             let Some(text) = store.read(&layout.manifest_key(name))? else {
                 continue;
             };
-            let manifest: Manifest =
-                serde_json::from_slice(&text).map_err(|error| format!("{name}: {error}"))?;
-            manifest.validate()?;
+            let manifest = Manifest::decode(&text).map_err(|error| format!("{name}: {error}"))?;
             return Ok(Self {
                 name: name.to_string(),
                 manifest,
@@ -74,7 +70,7 @@ impl StoredBackup {
 
     pub fn write_manifest(&self, store: &FileStore) -> Result<(), CommandError> {
         store.put(&self.manifest_key(), &mut |path| {
-            serde_json::to_writer(File::create(path)?, &self.manifest)?;
+            std::fs::write(path, self.manifest.encode()?)?;
             Ok(true)
         })
     }

@@ -9,7 +9,7 @@ use query::error::QueryError;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, count_cell, text_cell};
 use replication::SchemaChanger;
-use storage::{Engine, MeasurementScope, SchemaChange, SeriesPredicate};
+use storage::{Engine, MeasurementScope, SchemaChange, SeriesPredicate, TimeSpan, shard_group};
 
 /// A shard group with its only shard.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,6 +29,15 @@ pub struct Shard {
 #[derive(Debug, Default)]
 pub struct ShardIds(Mutex<BTreeMap<(String, String, i64), u64>>);
 
+/// The starts of the shards that overlap a time range.
+fn shard_starts(time: TimeSpan, duration_ns: i64) -> impl Iterator<Item = i64> {
+    let first = shard_group(time.first, duration_ns);
+    let groups = std::iter::successors(Some(first), move |group| {
+        (group.last < time.last).then(|| shard_group(group.last + 1, duration_ns))
+    });
+    groups.map(|group| group.first)
+}
+
 impl ShardIds {
     /// All shards that hold points, sorted by id.
     pub fn list(&self, engine: &Engine) -> Vec<Shard> {
@@ -46,6 +55,10 @@ impl ShardIds {
             let mut starts = BTreeSet::new();
             for table in tables.iter().filter(|t| t.policy() == policy.name) {
                 starts.extend(table.shard_groups(policy.shard_duration_ns));
+                // An operator accepts the loss of a file by dropping its shards.
+                for time in engine.lost_times(table) {
+                    starts.extend(shard_starts(time, policy.shard_duration_ns));
+                }
             }
             for start in starts {
                 let end = start.saturating_add(policy.shard_duration_ns);

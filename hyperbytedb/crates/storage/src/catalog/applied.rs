@@ -29,6 +29,9 @@ pub struct LastApplied {
     /// points older than this version can only arrive in files.
     #[serde(default)]
     pub purged_below: Version,
+    /// No purged tombstone has a higher version. Earlier releases do not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub newest_purged: Option<Version>,
     /// The members at that time, in the encoding of the consensus layer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub membership: Option<String>,
@@ -38,6 +41,22 @@ pub struct LastApplied {
     /// Information on the members, in the encoding of the consensus layer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub members: Option<String>,
+}
+
+impl LastApplied {
+    /// An upper bound for the versions of the purged tombstones.
+    #[must_use]
+    pub fn newest_purged(&self) -> Version {
+        self.newest_purged.unwrap_or(self.purged_below)
+    }
+
+    /// Returns true if a delete may lie between this position and a `later` one that has already purged it. A purge
+    /// waits for all members, so this happens only to a node that was reset to an earlier state.
+    #[must_use]
+    pub fn has_missed_purged_delete(&self, later: &Self) -> bool {
+        later.schema_index > self.schema_index
+            && later.newest_purged() > self.version.max(self.purged_below)
+    }
 }
 
 /// The result of a change.

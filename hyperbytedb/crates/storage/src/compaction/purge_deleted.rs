@@ -74,13 +74,18 @@ pub(crate) fn next_action(
     if !has_deleted_points {
         return Ok(Some(PurgeAction::MarkClean(file, newest_seq)));
     }
+    Ok(Some(PurgeAction::Rewrite(rewrite_job(state, table, &file))))
+}
+
+/// The job that rewrites one file by itself.
+pub(crate) fn rewrite_job(state: &EngineState, table: &Table, file: &FileHandle) -> CompactionJob {
     let partition_ns = state.partition_ns(&table.stored_name);
     let slot = TimeSlot::containing(file.time_span(), partition_ns);
-    Ok(Some(PurgeAction::Rewrite(CompactionJob {
+    CompactionJob {
         kind: CompactionKind::Purge,
         inputs: vec![file.id],
         layout: OutputLayout::single_file(slot, partition_ns),
-    })))
+    }
 }
 
 /// Returns true if a tombstone matches one of the file's series and overlaps its time range. Reads only the footer.

@@ -75,9 +75,21 @@ pub(crate) fn run(
     job: &CompactionJob,
     is_urgent: bool,
 ) -> std::result::Result<CompactionStats, CompactionError> {
+    run_without(state, table, job, is_urgent, None)
+}
+
+/// Like [`run`], and also leaves out what a tombstone hides that the table does not have.
+pub(crate) fn run_without(
+    state: &EngineState,
+    table: &Arc<Table>,
+    job: &CompactionJob,
+    is_urgent: bool,
+    hidden: Option<Arc<DatabaseTombstone>>,
+) -> std::result::Result<CompactionStats, CompactionError> {
     let retained_since = retained_since(state, table);
-    let inputs = snapshot_inputs(table, &job.inputs, retained_since)
+    let mut inputs = snapshot_inputs(table, &job.inputs, retained_since)
         .ok_or(CompactionError::InputsChanged)?;
+    inputs.tombstones.extend(hidden);
     let mut pending = PendingFiles {
         state,
         files: Vec::new(),

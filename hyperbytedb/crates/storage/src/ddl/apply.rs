@@ -220,6 +220,7 @@ fn apply_once(state: &EngineState, entry: &RaftEntry) -> Result<Option<ChangeRej
             None
         }
         RaftEntryContent::Purge(below) => {
+            next.newest_purged = Some(newest_purged(state, &next, *below));
             next.purged_below = next.purged_below.max(*below);
             None
         }
@@ -270,6 +271,25 @@ fn apply_once(state: &EngineState, entry: &RaftEntry) -> Result<Option<ChangeRej
         context.commit(state, CatalogTransaction::default())?;
     }
     Ok(rejection)
+}
+
+/// The value of [`LastApplied::newest_purged`] after a purge. It is the same on every node, because none has discarded
+/// a tombstone that the previous purge did not cover.
+fn newest_purged(state: &EngineState, previous: &LastApplied, below: Version) -> Version {
+    let schema = state.schema.read();
+    let mut newest = previous.newest_purged();
+    for database in schema.stored_names() {
+        let tombstones = schema.tombstones(database).iter();
+        let versions = tombstones.map(|tombstone| tombstone.tombstone.version);
+        let purged = versions.filter(|version| (previous.purged_below..below).contains(version));
+        newest = purged.fold(newest, Version::max);
+    }
+    // The versions of a migration's tombstones do not say when they were made.
+    let migration = schema.migration.as_ref();
+    if migration.is_some_and(|migration| migration.needs_tombstones(previous.purged_below)) {
+        newest = newest.max(previous.version.min(below));
+    }
+    newest
 }
 
 /// Converts an error caused by the change itself into a rejection. Returns `None` if the error is local to this node.

@@ -53,7 +53,17 @@ pub(crate) fn install(state: &EngineState, snapshot: &SchemaSnapshot) -> Result<
         let plan = InstallPlan::new(state, snapshot, positions.visible)?;
         let mut transaction = CatalogTransaction::default();
         plan.write(state, snapshot, &mut transaction);
-        state.catalog.commit(transaction)?;
+        if has_untrusted_points(state, snapshot) {
+            let replication = &state.replication;
+            replication.commit_loss(&state.catalog, transaction, |missing| {
+                missing.anywhere = true;
+                missing.untrusted_below = Some(snapshot.applied.purged_below);
+                // These files could not be put back without the tombstones either.
+                missing.lost.values_mut().for_each(|file| *file = None);
+            })?;
+        } else {
+            state.catalog.commit(transaction)?;
+        }
         state.clock.observe(snapshot.applied.version);
         state
             .applied
@@ -67,6 +77,20 @@ pub(crate) fn install(state: &EngineState, snapshot: &SchemaSnapshot) -> Result<
             .schedule_cleanup(tombstone, tables, state.config.delete_timeout)?;
     }
     Ok(())
+}
+
+/// Returns true if this node may have points whose delete it has missed, and which the snapshot no longer mentions.
+fn has_untrusted_points(state: &EngineState, snapshot: &SchemaSnapshot) -> bool {
+    let has_old_points = |table: &Arc<Table>| {
+        let inner = table.read();
+        let mut sources = inner.source_bounds();
+        sources.any(|(_, (oldest, _))| oldest < snapshot.applied.purged_below)
+    };
+    let has_lost_files = !state.replication.missing.read().lost.is_empty();
+    let applied = state.applied.last_applied();
+    state.replication.source.is_some()
+        && applied.has_missed_purged_delete(&snapshot.applied)
+        && (has_lost_files || state.tables().iter().any(has_old_points))
 }
 
 /// The parts of this node's schema that are removed, and the new tombstones.

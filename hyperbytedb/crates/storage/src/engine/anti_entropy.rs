@@ -126,6 +126,7 @@ impl Engine {
         name: &TableName,
         read: impl FnOnce(&TableSnapshot<'_>) -> Result<T> + Send,
     ) -> Result<T> {
+        self.check_trusted()?;
         let table = self.state.schema.read().stored_table(name).cloned();
         let Some(table) = table else {
             return Ok(T::default());
@@ -156,6 +157,7 @@ impl Engine {
     /// # Errors
     /// When an entry is corrupt, memory or a disk is full, or the WAL cannot be written. Nothing is stored then.
     pub async fn write_repair_rows(&self, entries: Vec<Bytes>) -> Result<usize> {
+        self.check_trusted()?;
         wait_for_capacity(&self.state, Waiter::Repair).await?;
         let mut pending = Vec::with_capacity(entries.len());
         for bytes in entries {
@@ -188,11 +190,17 @@ impl Engine {
     /// opens them again.
     pub fn close_gaps(&self, position: WalPosition) {
         let _positions = self.state.positions.lock();
-        self.state
-            .replication
-            .watermarks
-            .lock()
-            .close_gaps(position);
+        let replication = &self.state.replication;
+        let wal = (position.node, position.wal_id);
+        let undelivered = replication.missing.read().undelivered.get(&wal).copied();
+        let mut watermarks = replication.watermarks.lock();
+        watermarks.close_gaps(position);
+        if let Some(through) = undelivered {
+            watermarks.advance(WalPosition {
+                position: through.min(position.position),
+                ..position
+            });
+        }
     }
 
     /// The highest version of any point of a measurement, or of a whole database; zero if there are no points.
@@ -215,7 +223,8 @@ impl Engine {
         self.state.clock.excess_skew_ms()
     }
 
-    /// The entries of other nodes' WALs that are lost for good.
+    /// The entries of other WALs that replication will not deliver, or may never: the gaps that their origins have
+    /// declared, and the entries that only other peers have received.
     #[must_use]
     pub fn gaps(&self) -> Vec<(WalPosition, WalGap)> {
         let watermarks = self.watermarks();
@@ -228,7 +237,20 @@ impl Engine {
             let gaps = entry.watermark.gaps.iter();
             gaps.map(move |gap| (gap_end(gap), *gap))
         });
-        gaps.collect()
+        let mut gaps: Vec<_> = gaps.collect();
+        let undelivered = self.state.replication.missing.read().undelivered.clone();
+        for ((node, wal_id), through) in undelivered {
+            let after = self.watermark(node, wal_id);
+            if after < through {
+                let end = WalPosition {
+                    node,
+                    wal_id,
+                    position: through,
+                };
+                gaps.push((end, WalGap { after, through }));
+            }
+        }
+        gaps
     }
 }
 

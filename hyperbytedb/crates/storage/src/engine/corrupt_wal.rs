@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use rocksdb_files::CORRUPT_COPY_SUFFIX;
 
 use crate::catalog::CatalogTransaction;
-use crate::catalog::membership::MissingPoints;
+
 use crate::config::SyncPolicy;
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
@@ -66,10 +66,12 @@ pub(super) fn report(state: &EngineState, missing: &MissingEntries) -> Result<()
         return Ok(());
     }
     if state.replication.source.is_some() {
-        let (transaction, missing) = (CatalogTransaction::default(), MissingPoints::Anywhere);
+        let transaction = CatalogTransaction::default();
         state
             .replication
-            .commit_missing(&state.catalog, transaction, missing)?;
+            .commit_loss(&state.catalog, transaction, |missing| {
+                missing.anywhere = true
+            })?;
     }
     for copy in copies {
         std::fs::remove_file(&copy)

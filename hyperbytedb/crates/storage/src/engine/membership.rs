@@ -1,18 +1,16 @@
-//! What the engine records about this node's place in its cluster: missing points, the fence, and its identity.
+//! What the engine records about this node's place in its cluster: the fence, its identity, and settled runs.
 
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use crate::catalog::membership::MissingPoints;
 use crate::catalog::record::TableName;
 use crate::catalog::{CatalogIdentity, CatalogTransaction};
 use crate::clock::Version;
 use crate::engine::Engine;
 use crate::engine::recovery::random_id;
-use crate::error::{Result, StorageError};
+use crate::error::Result;
 use crate::state::Arrival;
-use crate::table::Table;
 
 /// The facts from which the member state of a node follows.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,7 +29,7 @@ impl Engine {
         let replication = &self.state.replication;
         replication.source.as_ref()?;
         let has_cluster_id = self.state.applied.has_cluster_id();
-        let is_in_initial_sync = *replication.missing.read() == MissingPoints::Anywhere;
+        let is_in_initial_sync = replication.missing.read().anywhere;
         Some(MemberFacts {
             has_cluster_id,
             is_in_initial_sync,
@@ -49,84 +47,6 @@ impl Engine {
         transaction.put_fence(fence.as_deref());
         self.state.catalog.commit(transaction)?;
         *self.state.replication.fence.write() = fence;
-        Ok(())
-    }
-
-    /// Returns true if this node must fetch points from all other members, because it joined empty or has lost files.
-    /// A node that merely has gaps in its peers' WALs does not count, since it still has its earlier data.
-    #[must_use]
-    pub fn is_syncing(&self) -> bool {
-        *self.state.replication.missing.read() != MissingPoints::None
-    }
-
-    /// A number that changes whenever this node finds that it lacks points.
-    #[must_use]
-    pub fn syncing_round(&self) -> u64 {
-        self.state.replication.syncing_round.load(Ordering::Relaxed)
-    }
-
-    /// Records durably that this node needs an initial sync.
-    ///
-    /// # Errors
-    /// When the catalog cannot be written.
-    pub fn start_syncing(&self) -> Result<()> {
-        let _positions = self.state.positions.lock();
-        self.set_missing(MissingPoints::Anywhere)
-    }
-
-    /// Records durably that this node has fetched the points that it lacked in `round`. If it has lost more since, it
-    /// keeps syncing.
-    ///
-    /// # Errors
-    /// When the catalog cannot be written.
-    pub fn finish_syncing(&self, round: u64) -> Result<()> {
-        let _positions = self.state.positions.lock();
-        if round != self.syncing_round() {
-            return Ok(());
-        }
-        self.set_missing(MissingPoints::None)
-    }
-
-    fn set_missing(&self, missing: MissingPoints) -> Result<()> {
-        let mut transaction = CatalogTransaction::default();
-        // The cluster existed before this node joined it.
-        transaction.set_new(false);
-        let state = &self.state;
-        state
-            .replication
-            .commit_missing(&state.catalog, transaction, missing)
-    }
-
-    /// The tables that have lost files whose points have not been fetched yet, by their current names.
-    #[must_use]
-    pub fn incomplete_tables(&self) -> Vec<Arc<TableName>> {
-        let replication = &self.state.replication;
-        let missing = replication.missing.read().clone();
-        let (MissingPoints::InTables(names), Some(_)) = (missing, &replication.source) else {
-            return Vec::new();
-        };
-        let schema = self.state.schema.read();
-        let tables = names.iter().filter_map(|name| schema.stored_table(name));
-        tables.map(|table| table.name()).collect()
-    }
-
-    /// Checks that a table may be read.
-    ///
-    /// # Errors
-    /// When it has lost a file whose points have not been fetched yet.
-    pub fn check_complete(&self, table: &Table) -> Result<()> {
-        let replication = &self.state.replication;
-        let source = replication.source.as_ref();
-        if source.is_none_or(|source| source.config.reads_incomplete_tables) {
-            return Ok(());
-        }
-        let is_incomplete = match &*replication.missing.read() {
-            MissingPoints::InTables(names) => names.contains(&table.stored_name),
-            MissingPoints::None | MissingPoints::Anywhere => false,
-        };
-        if is_incomplete {
-            return Err(StorageError::TableIncomplete(table.name()));
-        }
         Ok(())
     }
 
@@ -150,7 +70,7 @@ impl Engine {
     pub fn reset_identity(&self) -> Result<()> {
         let _positions = self.state.positions.lock();
         // This comes first: once the ids have changed, nothing else shows that data is missing.
-        self.set_missing(MissingPoints::Anywhere)?;
+        self.record_missing_anywhere()?;
         let identity = CatalogIdentity {
             db_id: random_id(),
             wal_id: random_id(),

@@ -53,6 +53,8 @@ pub(crate) fn recover(state: &EngineState) -> Result<Option<DeferredSweep>> {
     };
     let is_matching_wal = load_or_create_identity(state)?;
     let mut cataloged = load_catalog(state, position)?;
+    // A lost file that was put back is no orphan.
+    cataloged.extend(quarantine::load_missing_points(state)?);
     let mut files = Vec::new();
     for table in state.tables() {
         files.extend_from_slice(&table.read().files);
@@ -116,7 +118,7 @@ fn load_catalog(state: &EngineState, position: FlushPosition) -> Result<Cataloge
     state.applied.notify_waiters();
     *state.replication.watermarks.lock() = state.catalog.watermarks()?;
     let replication = &state.replication;
-    *replication.missing.write() = state.catalog.missing_points()?;
+
     *replication.fence.write() = state.catalog.fence()?;
     replication
         .syncing_round

@@ -11,6 +11,7 @@ use crate::ddl::apply::RaftEntry;
 use crate::ddl::{self, ChangeContext};
 use crate::engine::Engine;
 use crate::error::Result;
+use crate::quarantine;
 use tokio::sync::watch;
 
 impl Engine {
@@ -85,7 +86,10 @@ impl Engine {
     /// # Errors
     /// When this node cannot apply the change now; the caller must retry the same entry.
     pub fn apply(&self, entry: &RaftEntry) -> Result<Option<ChangeRejection>> {
-        ddl::apply::apply(&self.state, entry)
+        let rejection = ddl::apply::apply(&self.state, entry)?;
+        // A delete is how an operator accepts the loss of a file.
+        quarantine::forget_obsolete_losses(&self.state)?;
+        Ok(rejection)
     }
 
     /// The whole schema, for another node.

@@ -139,6 +139,7 @@ fn remove_obsolete_tombstones(
                     && tombstone.tombstone.version < purged_below
                     && (tombstone.tombstone.wal_position <= position || removes_early)
                     && !affects_any_file(&schema, database, tombstone)
+                    && !affects_lost_file(state, database, tombstone)
             });
             let seqs: Vec<u64> = tombstones
                 .inspect(|tombstone| {
@@ -194,5 +195,15 @@ fn affects_any_file(schema: &Schema, database: &str, tombstone: &DatabaseTombsto
             .files
             .iter()
             .any(|file| tombstone.applies_to_file(file))
+    })
+}
+
+/// Returns true if the tombstone is needed in case a lost file is put back.
+fn affects_lost_file(state: &EngineState, database: &str, tombstone: &DatabaseTombstone) -> bool {
+    let missing = state.replication.missing.read();
+    missing.lost_files().any(|(lost, file)| {
+        lost.table.database == database
+            && tombstone.applies_to_table(&lost.table)
+            && tombstone.applies_to_entry(file, file.clean_seq)
     })
 }

@@ -10,7 +10,7 @@
 
 pub mod access;
 pub mod chunk_reader;
-mod corrupt_files;
+pub(crate) mod corrupt_files;
 pub mod delta;
 pub mod dictionary_cache;
 pub mod encoding;

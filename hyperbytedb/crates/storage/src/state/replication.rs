@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use parking_lot::{Mutex, RwLock};
 use points::TimeSpan;
 
-use crate::catalog::membership::MissingPoints;
+use crate::catalog::missing::MissingPoints;
 use crate::catalog::record::TableName;
 use crate::catalog::{Catalog, CatalogTransaction};
 use crate::config::ReplicationConfig;
@@ -43,6 +43,8 @@ pub(crate) struct ReplicationState {
     pub missing: RwLock<MissingPoints>,
     /// Changes whenever points are found to be missing, so that a sync that began earlier cannot declare them fetched.
     pub syncing_round: AtomicU64,
+    /// Held while untrusted files are set aside.
+    pub setting_aside: Mutex<()>,
     pub fence: RwLock<Option<String>>,
     /// By the current name of the table.
     pub arrivals: Mutex<HashMap<Arc<TableName>, Arrival>>,
@@ -65,23 +67,39 @@ impl ReplicationState {
             watermarks: Mutex::default(),
             missing: RwLock::default(),
             syncing_round: AtomicU64::new(0),
+            setting_aside: Mutex::default(),
             fence: RwLock::default(),
             arrivals: Mutex::default(),
             runs_settled_ns: AtomicI64::new(0),
         }
     }
 
-    /// Commits a transaction together with a new record of the missing points.
+    /// Commits a transaction together with a change to the record of missing points. Call it under the `positions`
+    /// lock.
     pub fn commit_missing(
         &self,
         catalog: &Catalog,
         mut transaction: CatalogTransaction,
-        missing: MissingPoints,
+        change: impl FnOnce(&mut MissingPoints),
     ) -> Result<()> {
-        transaction.put_missing_points(&missing);
+        let old = self.missing.read().clone();
+        let mut new = old.clone();
+        change(&mut new);
+        transaction.put_missing_points(&old, &new);
         catalog.commit(transaction)?;
+        *self.missing.write() = new;
+        Ok(())
+    }
+
+    /// Like [`Self::commit_missing`], for a change after which a running sync must begin again.
+    pub fn commit_loss(
+        &self,
+        catalog: &Catalog,
+        transaction: CatalogTransaction,
+        change: impl FnOnce(&mut MissingPoints),
+    ) -> Result<()> {
+        self.commit_missing(catalog, transaction, change)?;
         self.syncing_round.fetch_add(1, Ordering::Relaxed);
-        *self.missing.write() = missing;
         Ok(())
     }
 

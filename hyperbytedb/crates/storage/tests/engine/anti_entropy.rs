@@ -6,8 +6,8 @@ use std::path::Path;
 
 use proptest::prelude::*;
 use storage::{
-    DigestCell, DigestQuery, Engine, FileLayout, HOUR_NS, ReplicationConfig, TimeSpan, Version,
-    WriteOrigin,
+    DigestCell, DigestQuery, Engine, FileLayout, FinishedFetch, HOUR_NS, ReplicationConfig,
+    TimeSpan, Version, WriteOrigin,
 };
 
 use crate::change_helpers::{ApplyChanges, AtVersion, DeleteRequest};
@@ -28,7 +28,7 @@ fn version(step: u64) -> Version {
     Version((1_700_000_100_000 << 22) + step)
 }
 
-fn open_node(directory: &Path, node: u64) -> Engine {
+pub fn open_node(directory: &Path, node: u64) -> Engine {
     open(directory, |config| {
         config.node_id = node;
         config.replication = Some(ReplicationConfig::default());
@@ -48,7 +48,8 @@ fn digest_cells(engine: &Engine, cell_hours: i64) -> Vec<DigestCell> {
 }
 
 /// Copies rows from `peer` to `engine` for every hour and series whose digests differ.
-fn repair(engine: &Engine, peer: &Engine) {
+pub fn repair(engine: &Engine, peer: &Engine) {
+    engine.prepare_comparison(false).unwrap();
     let local_cells = digest_cells(engine, 1);
     for cell in digest_cells(peer, 1)
         .iter()
@@ -71,6 +72,13 @@ fn repair(engine: &Engine, peer: &Engine) {
         block_on(engine.write_repair_rows(entries)).unwrap();
     }
     engine.flush().unwrap();
+    let fetch = FinishedFetch {
+        lost: engine.completeness().lost,
+        source: vec![peer.completeness()],
+        is_source_up_to_date: true,
+        replaces_writes: engine.completeness().is_in_initial_sync,
+    };
+    engine.settle_losses(&fetch).unwrap();
     engine.finish_syncing(engine.syncing_round()).unwrap();
 }
 

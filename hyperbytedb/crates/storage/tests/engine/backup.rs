@@ -173,3 +173,26 @@ fn manifest_rejects_paths_outside_its_directory() {
         assert!(manifest.validate().is_err(), "{path}");
     }
 }
+
+#[test]
+fn manifest_with_any_flipped_bit_is_refused_and_earlier_releases_read_an_intact_one() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open(directory.path(), |_| {});
+    let fields = [("v", float(1.0))];
+    write(&engine, batch("m", &[("a", 1, &fields)]));
+    let manifest = engine.backup(None).unwrap().manifest;
+    let mut bytes = manifest.encode().unwrap();
+    assert_eq!(Manifest::decode(&bytes).unwrap(), manifest);
+    // Earlier releases read and write plain JSON.
+    assert_eq!(
+        serde_json::from_slice::<Manifest>(&bytes).unwrap(),
+        manifest
+    );
+    let earlier = serde_json::to_vec(&manifest).unwrap();
+    assert_eq!(Manifest::decode(&earlier).unwrap(), manifest);
+    for bit in 0..bytes.len() * 8 {
+        bytes[bit / 8] ^= 1 << (bit % 8);
+        assert!(Manifest::decode(&bytes).is_err(), "bit {bit}");
+        bytes[bit / 8] ^= 1 << (bit % 8);
+    }
+}

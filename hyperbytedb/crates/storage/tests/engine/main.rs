@@ -22,6 +22,7 @@ mod formats;
 mod inspect;
 mod listing;
 mod migration;
+mod missing_points;
 mod model;
 mod monitoring;
 mod organization;

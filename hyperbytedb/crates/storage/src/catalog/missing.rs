@@ -1,0 +1,141 @@
+//! The record of what a cluster node may lack. Any source may add to it. Only a repair or an operator takes from it.
+//!
+//! Earlier releases know only the key `SYNCING`, which is kept up to date for them, and ignore the other keys.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use points::TimeSpan;
+use serde::{Deserialize, Serialize};
+
+use super::file::FileEntry;
+use super::record::TableName;
+use super::transaction::encode;
+use super::{Catalog, CatalogTransaction, LOST_FILE, SYNCING, UNDELIVERED, UNTRUSTED, decode};
+use crate::clock::Version;
+use crate::error::Result;
+
+/// The points that a node must fetch from the other members. Gaps that a WAL's origin declares are kept with the
+/// watermarks instead, because they arrive in the WAL.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct MissingPoints {
+    /// Any table may lack points: the node joined empty, was reset, or has lost a part of its WAL.
+    pub anywhere: bool,
+    /// The points of lost files. With each comes the file's entry, if the operator may put the file back on this node.
+    pub lost: BTreeMap<Arc<LostPoints>, Option<Arc<FileEntry>>>,
+    /// By node and WAL id, the position up to which a peer has entries that their origin may never deliver.
+    pub undelivered: BTreeMap<(u64, u64), u64>,
+    /// Values below this version may have been deleted while the node was away, and have yet to be set aside.
+    pub untrusted_below: Option<Version>,
+}
+
+/// Describes the points of a lost file in terms that are the same on all nodes.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct LostPoints {
+    /// The stored name.
+    pub table: TableName,
+    /// When the table's policy was created, which tells it from a later one with the same name.
+    pub created: Version,
+    pub times: Vec<TimeSpan>,
+    /// The lowest and the highest version.
+    pub versions: (Version, Version),
+}
+
+impl LostPoints {
+    /// Returns true if the two may have a value in common.
+    #[must_use]
+    pub fn overlaps(&self, other: &Self) -> bool {
+        let is_shared = |span: &TimeSpan| other.times.iter().any(|time| time.overlaps(*span));
+        self.versions.0 <= other.versions.1
+            && other.versions.0 <= self.versions.1
+            && self.table == other.table
+            && self.times.iter().any(is_shared)
+    }
+
+    /// Returns true if these points were written before a purge, and so had reached all members of that time.
+    #[must_use]
+    pub fn predates(&self, purged_below: Version) -> bool {
+        // The version of a migrated value does not say when it arrived.
+        !self.versions.0.is_migrated() && self.versions.1 < purged_below
+    }
+
+    fn key(&self) -> Vec<u8> {
+        [vec![LOST_FILE], encode(self)].concat()
+    }
+}
+
+impl MissingPoints {
+    /// The stored names of the tables that have lost files.
+    #[must_use]
+    pub fn tables(&self) -> BTreeSet<&TableName> {
+        self.lost.keys().map(|lost| &lost.table).collect()
+    }
+
+    /// The files that an operator may put back.
+    pub fn lost_files(&self) -> impl Iterator<Item = (&Arc<LostPoints>, &Arc<FileEntry>)> {
+        let lost = self.lost.iter();
+        lost.filter_map(|(lost, file)| Some((lost, file.as_ref()?)))
+    }
+}
+
+impl Catalog {
+    /// Returns the record, and the tables in which an earlier release has noted a loss without describing it.
+    ///
+    /// # Errors
+    /// When a record cannot be read.
+    pub fn missing_points(&self) -> Result<(MissingPoints, BTreeSet<TableName>)> {
+        let description = "the missing points";
+        let mut missing = MissingPoints::default();
+        self.kv.scan_prefix(&[LOST_FILE], |key, value| {
+            let file: Option<FileEntry> = decode(description, value)?;
+            let lost = Arc::new(decode(description, &key[1..])?);
+            missing.lost.insert(lost, file.map(Arc::new));
+            Ok(())
+        })?;
+        if let Some(value) = self.kv.get(&[UNDELIVERED])? {
+            let positions: Vec<((u64, u64), u64)> = decode(description, &value)?;
+            missing.undelivered.extend(positions);
+        }
+        if let Some(value) = self.kv.get(&[UNTRUSTED])? {
+            missing.untrusted_below = decode(description, &value)?;
+        }
+        let mut tables = BTreeSet::new();
+        match self.kv.get(&[SYNCING])? {
+            None => {}
+            Some(value) if value.is_empty() => missing.anywhere = true,
+            Some(value) => tables = decode(description, &value)?,
+        }
+        missing.anywhere |= missing.untrusted_below.is_some();
+        let described = missing.tables();
+        tables.retain(|table| !described.contains(table));
+        Ok((missing, tables))
+    }
+}
+
+impl CatalogTransaction {
+    /// Replaces the record `old` by `new`.
+    pub fn put_missing_points(&mut self, old: &MissingPoints, new: &MissingPoints) {
+        for lost in old.lost.keys().filter(|lost| !new.lost.contains_key(*lost)) {
+            self.batch.delete(lost.key());
+        }
+        for (lost, file) in &new.lost {
+            if old.lost.get(lost) != Some(file) {
+                self.batch.put(lost.key(), encode(&file.as_deref()));
+            }
+        }
+        if old.undelivered != new.undelivered {
+            let positions: Vec<_> = new.undelivered.iter().collect();
+            self.batch.put([UNDELIVERED], encode(&positions));
+        }
+        if old.untrusted_below != new.untrusted_below {
+            self.batch.put([UNTRUSTED], encode(&new.untrusted_below));
+        }
+        if new.anywhere {
+            self.batch.put([SYNCING], []);
+        } else if new.lost.is_empty() {
+            self.batch.delete([SYNCING]);
+        } else {
+            self.batch.put([SYNCING], encode(&new.tables()));
+        }
+    }
+}

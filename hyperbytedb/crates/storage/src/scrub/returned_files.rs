@@ -1,0 +1,104 @@
+//! Takes a lost file into the catalog again once an operator has put an intact copy at its path.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use crate::catalog::CatalogTransaction;
+use crate::catalog::corruption::FileState;
+use crate::catalog::file::FileEntry;
+use crate::catalog::missing::LostPoints;
+use crate::clock::Version;
+use crate::ddl::index_cleanup::remove_empty_series;
+use crate::error::{Result, StorageError};
+use crate::parquet::corrupt_files::file_state;
+use crate::state::EngineState;
+use crate::table::Table;
+
+/// The copies that were found unusable, by path. They are not read again until they change.
+#[derive(Default)]
+pub(super) struct ReturnedFiles(HashMap<String, FileState>);
+
+impl ReturnedFiles {
+    /// Restores all lost files that are back.
+    ///
+    /// # Errors
+    /// When the catalog cannot be written.
+    pub fn restore(&mut self, state: &EngineState) -> Result<()> {
+        let missing = state.replication.missing.read().clone();
+        for (lost, file) in missing.lost_files() {
+            let copy = file_state(&state.data_files.local_path(file));
+            // A shorter file may still be being copied.
+            let Some(copy) = copy.filter(|copy| copy.bytes == file.bytes) else {
+                continue;
+            };
+            if self.0.get(&file.path) == Some(&copy) {
+                continue;
+            }
+            let table = state.get_or_create_table(&lost.table);
+            match read_series(state, &table, file) {
+                Ok(keys) => restore_file(state, &table, (lost, file), &keys)?,
+                Err(error) => {
+                    tracing::error!(%error, "the file that was put back is not usable");
+                    state.data_files.release(file);
+                    self.0.insert(file.path.clone(), copy);
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Verifies a file, and returns the keys of its series.
+fn read_series(state: &EngineState, table: &Table, file: &FileEntry) -> Result<Vec<Vec<u8>>> {
+    let data = &state.data_files;
+    let is_column_reused = table.read().columns.iter().any(|column| {
+        let mut stored = file.columns.iter();
+        stored.any(|stored| stored.physical == column.physical && stored != column)
+    });
+    if is_column_reused {
+        return Err(StorageError::CorruptFile {
+            path: data.local_path(file),
+            message: "one of its fields was dropped and has another type now".into(),
+        });
+    }
+    data.verify(file)?;
+    let footer = data.footer_uncached(file)?;
+    let (mut series, mut keys) = (data.series_reader(file, &footer)?, Vec::new());
+    while let Some((key, _)) = series.current() {
+        keys.push(key.to_vec());
+        let advanced = series.advance();
+        advanced.ok_or_else(|| data.corrupt_series_error(file))?;
+    }
+    Ok(keys)
+}
+
+fn restore_file(
+    state: &EngineState,
+    table: &Table,
+    (lost, file): (&LostPoints, &Arc<FileEntry>),
+    keys: &[Vec<u8>],
+) -> Result<()> {
+    let mut transaction = CatalogTransaction::default();
+    transaction.replace_files(&lost.table, std::iter::empty(), std::iter::once(&**file));
+    // A delete has meanwhile removed the series from the index that had points only in this file.
+    for key in keys {
+        transaction.put_series(&lost.table, key);
+    }
+    let positions = state.positions.lock();
+    let replication = &state.replication;
+    let is_wanted = matches!(replication.missing.read().lost.get(lost), Some(Some(_)));
+    if !is_wanted || table.is_dropped() {
+        return Ok(());
+    }
+    // Readers must find the file as soon as the record is gone, so the table stays locked meanwhile.
+    let mut inner = table.write();
+    replication.commit_missing(&state.catalog, transaction, |missing| {
+        missing.lost.remove(lost);
+    })?;
+    let series = inner.register_series(keys).new_ids;
+    inner.replace_files(&[], vec![state.new_file_handle(FileEntry::clone(file))]);
+    let watch = inner.watch(Version::ZERO);
+    drop((inner, positions));
+    tracing::info!(file = file.path, "a lost file is back");
+    remove_empty_series(state, table, &watch, series.into_iter().collect())
+}
