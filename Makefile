@@ -97,15 +97,16 @@ rolling: build ## upgrade a cluster from the programs in EARLIER_BUILD=DIR, and 
 sim: setup ## a thousand clusters in simulated time, each with different faults
 	SIM_SEEDS=$${SIM_SEEDS:-1000} cargo test --release --workspace $(WITHOUT_ENGINE) --test simulation -- --nocapture
 
-# Properties on many new cases: PROPTEST_RNG_SEED=7 repeats a run.
+# Properties on many new cases: PROPTEST_RNG_SEED=7 repeats a run. The SQL engine's process tests need privileges.
 laws: PROPTEST_RNG_SEED ?= $(shell date +%s)
 laws: PROPTEST_CASES ?= 1000
 laws: setup ## every property test on a thousand new cases
-	PROPTEST_RNG_SEED=$(PROPTEST_RNG_SEED) PROPTEST_CASES=$(PROPTEST_CASES) cargo test --release --workspace $(WITHOUT_ENGINE) --lib --test engine
+	PROPTEST_RNG_SEED=$(PROPTEST_RNG_SEED) PROPTEST_CASES=$(PROPTEST_CASES) cargo test --release --workspace $(WITHOUT_ENGINE) --lib
+	PROPTEST_RNG_SEED=$(PROPTEST_RNG_SEED) PROPTEST_CASES=$(PROPTEST_CASES) cargo test --release --workspace --exclude hyperbytedb-engine --test engine
 
 # Catalogs, logs, and what replicators keep, damaged in ways that a seed decides: DAMAGE_SEED=7 repeats one.
 damage: setup ## a thousand corrupt catalogs and WALs; no point may be lost silently
-	DAMAGE_SEEDS=$${DAMAGE_SEEDS:-1000} cargo test --release --workspace $(WITHOUT_ENGINE) --lib --test engine -- damage corrupt
+	DAMAGE_SEEDS=$${DAMAGE_SEEDS:-1000} cargo test --release --workspace --exclude hyperbytedb-engine --lib --test engine -- damage corrupt
 
 # Nodes whose bucket fails, for long: BUCKET_SEED=7 repeats one.
 bucket: ## nodes whose S3 service fails

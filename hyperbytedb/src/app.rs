@@ -176,6 +176,7 @@ impl App {
             http,
             clickhouse: ClickHouseBackends {
                 reads: reads.clone(),
+                cluster: components.cluster.clone(),
                 statistics: statistics.clone(),
                 max_decompressed_body_bytes: config.server.decompressed_body_limit(),
             },

@@ -44,7 +44,7 @@ const MODULES: &[(&str, Levels)] = &[
             &["compress", "error"],
             &["gzip"],
             &["request"],
-            &["target"],
+            &["retry", "target"],
         ],
     ),
     (

@@ -197,11 +197,35 @@ impl Cluster {
 
     /// Runs `query` on each running node, and panics unless the second column of the result contains all of `numbers`.
     pub fn assert_contains(&self, database: &str, query: &str, numbers: &BTreeSet<u64>) {
+        self.assert_contains_within(Duration::ZERO, (database, query), numbers);
+    }
+
+    /// Like [`Cluster::assert_contains`], but waits for the points. Equal counts do not show that they have arrived,
+    /// since nodes may lack different ones.
+    pub fn wait_for_points(&self, database: &str, query: &str, numbers: &BTreeSet<u64>) {
+        self.assert_contains_within(RECOVERY_TIMEOUT, (database, query), numbers);
+    }
+
+    fn assert_contains_within(
+        &self,
+        timeout: Duration,
+        (database, query): (&str, &str),
+        numbers: &BTreeSet<u64>,
+    ) {
         for node in self.nodes.iter().filter(|node| node.database.is_some()) {
-            let rows = node.client().rows(database, query);
-            let actual = rows.iter().filter_map(|row| row[1].as_u64());
-            let actual: BTreeSet<u64> = actual.collect();
-            let lost: Vec<&u64> = numbers.difference(&actual).collect();
+            let mut lost = Vec::new();
+            wait::within(timeout, || {
+                // A node that is still syncing responds with an error, and so with no rows.
+                let response = node
+                    .client()
+                    .try_query(database, query)
+                    .expect(query)
+                    .json();
+                let rows = response["results"][0]["series"][0]["values"].as_array();
+                let actual = rows.into_iter().flatten().filter_map(|row| row[1].as_u64());
+                lost = numbers.difference(&actual.collect()).copied().collect();
+                lost.is_empty().then_some(())
+            });
             assert!(lost.is_empty(), "{} has lost {lost:?}", node.address);
         }
     }

@@ -9,4 +9,5 @@ pub mod gzip;
 pub mod query_cost;
 pub mod request;
 pub mod response;
+pub mod retry;
 pub mod target;

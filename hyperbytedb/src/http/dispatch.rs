@@ -39,6 +39,7 @@ use super::common::error::HttpError;
 use super::common::format::ResponseFormat;
 use super::common::request::{Admission, HttpRequest};
 use super::common::response::{HttpResponse, json, no_content};
+use super::common::retry::RetryAfterMiss;
 use super::route_table::{self, Route, RouteAction};
 use super::v1::{ping, policies_as_buckets, query, remote_read, remote_write, write};
 use super::v2::{delete, management};
@@ -136,6 +137,22 @@ pub fn check_head(
     }
 }
 
+/// Returns false for routes that may have written before they miss something. Their services catch up with the cluster
+/// where they look it up.
+fn is_repeatable(action: RouteAction) -> bool {
+    !matches!(
+        action,
+        RouteAction::Query
+            | RouteAction::QueryV2
+            | RouteAction::Write
+            | RouteAction::WriteV2
+            | RouteAction::WriteV3
+            | RouteAction::PrometheusWrite
+            | RouteAction::Import
+            | RouteAction::Migration
+    )
+}
+
 /// Increments the total request counter and, if the route supports the method, the route's own counter.
 pub fn count_request(path: &str, method: &Method, statistics: &Statistics) {
     statistics.requests.add(1);
@@ -180,19 +197,15 @@ impl RouteBackends {
         unknown_page: Option<UnknownPage>,
     ) -> Result<HttpResponse, HttpError> {
         let route = route_table::find(request.uri.path()).ok_or(HttpError::NotFound)?;
-        if request.identity.name().is_some() {
-            // Privileges may have changed while the body was arriving.
-            request.identity = self
-                .engine
-                .with_schema(|schema| request.identity.refreshed(schema));
-        }
+        // Privileges may have changed while the body was arriving.
+        request.refresh_identity(&self.engine);
         route.check_method(&request.method)?;
         let format =
             ResponseFormat::from_headers(&request.headers, request.is_param_true("pretty"));
         let mut response = if request.method == Method::OPTIONS {
             ping::options()
         } else {
-            let response = self.dispatch(route, request, unknown_page).await;
+            let response = self.dispatch_with_retry(route, request, unknown_page).await;
             response.unwrap_or_else(|error| error.to_response(format))
         };
         request.client.mark(&mut response);
@@ -206,6 +219,26 @@ impl RouteBackends {
             }
         }
         Ok(compress(response, headers))
+    }
+
+    async fn dispatch_with_retry(
+        &self,
+        route: &Route,
+        request: &mut HttpRequest,
+        unknown_page: Option<UnknownPage>,
+    ) -> Result<HttpResponse, HttpError> {
+        let cluster = self
+            .cluster
+            .as_deref()
+            .filter(|_| is_repeatable(route.action));
+        let retry = RetryAfterMiss::prepare(cluster, request);
+        let (error, retry) = match (self.dispatch(route, request, unknown_page).await, retry) {
+            (Err(error), Some(retry)) => (error, retry),
+            (outcome, _) => return outcome,
+        };
+        let request = Box::pin(retry.request_after(&error)).await?;
+        let mut request = request.ok_or(error)?;
+        Box::pin(self.dispatch(route, &mut request, unknown_page)).await
     }
 
     /// Serves a management route of InfluxDB 2.x. Those for buckets also have the answers of 1.x.
@@ -244,6 +277,7 @@ impl RouteBackends {
     ) -> Result<HttpResponse, HttpError> {
         let (statistics, engine) = (&self.statistics, &self.engine);
         let (parameters, queries) = (&request.parameters, &self.query);
+        let cluster = self.cluster.as_deref();
         if let Some(duty) = route.duty {
             queries.check_duty(duty)?;
         }
@@ -261,7 +295,7 @@ impl RouteBackends {
             }
             RouteAction::Sql => Box::pin(sql::handle(&self.reads, request)).await,
             RouteAction::Write if route_table::has_wal_entries(&request.headers) => {
-                Box::pin(replicate::handle(self.cluster.as_deref(), request)).await
+                Box::pin(replicate::handle(cluster, request)).await
             }
             RouteAction::Write => write::handle(self.write.clone(), request, engine).await,
             RouteAction::WriteV2 => write::handle_v2(self.write.clone(), request, engine).await,
@@ -288,7 +322,7 @@ impl RouteBackends {
             RouteAction::Ping => Ok(ping::ping(parameters)),
             RouteAction::Status => Ok(no_content()),
             RouteAction::Health => Ok(self.probe().health()),
-            RouteAction::Ready => Ok(self.probe().ready(parameters, &self.diagnostics)),
+            RouteAction::Ready => Box::pin(self.probe().ready(parameters, &self.diagnostics)).await,
             RouteAction::Metrics => monitoring::metrics(&request.method, self.scrape.as_ref()),
             RouteAction::DebugVars => {
                 let vars = debug_vars(statistics, engine, &self.diagnostics);
@@ -305,7 +339,7 @@ impl RouteBackends {
             }
             RouteAction::Storage => Ok(compaction::usage(engine)),
             RouteAction::Compact => Box::pin(self.compactions.handle(engine, request)).await,
-            RouteAction::Backup => Box::pin(self.backups.handle(engine, request)).await,
+            RouteAction::Backup => Box::pin(self.backups.handle(engine, cluster, request)).await,
             RouteAction::Export => Box::pin(backup::export(&self.reads, engine, request)).await,
             RouteAction::Iceberg => {
                 Box::pin(iceberg::handle(self.iceberg_export.as_ref(), request)).await
@@ -328,7 +362,7 @@ impl RouteBackends {
             RouteAction::Cardinality => cardinality::count(engine, parameters),
             RouteAction::Files => files::list(engine, &self.data_dir, request),
             RouteAction::Cluster(operation) => {
-                Box::pin(cluster::handle(operation, self.cluster.as_deref(), request)).await
+                Box::pin(cluster::handle(operation, cluster, request)).await
             }
         }
     }

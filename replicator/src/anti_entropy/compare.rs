@@ -79,6 +79,9 @@ async fn fetch_digests(
     scopes: &[DigestScope],
     schema_index: u64,
 ) -> Result<(Vec<Cells>, Vec<Cells>), ClusterError> {
+    if scopes.is_empty() {
+        return Ok((Vec::new(), Vec::new()));
+    }
     let (local, remote) =
         tokio::try_join!(local_replica.digests(scopes), peer_replica.digests(scopes))?;
     check_schema_index(schema_index, local.1)?;

@@ -41,8 +41,8 @@ pub fn min_replicated_version(
         .filter(|version| *version > 0)
 }
 
-/// Updates the version below which this node's writes have reached all peers. If this node is the leader, also proposes
-/// a purge when one is due.
+/// Updates the version below which this node's writes have reached all peers, and the one below which all
+/// nodes' writes have. If this node is the leader, also proposes a purge when one is due.
 pub async fn maybe_purge(node: &Arc<Node>) {
     let Some(state) = node.database_status.state.borrow().clone() else {
         return;
@@ -83,7 +83,7 @@ pub async fn maybe_purge(node: &Arc<Node>) {
     let visible = state.positions.map_or(0, |positions| positions.visible);
     let wal_head = (visible, state.version);
     let replicated_version = node.replicated_version.update(wal_head, confirmed);
-    if !raft.is_leader || state.syncing || !state.gaps.is_empty() {
+    if state.syncing || !state.gaps.is_empty() {
         return;
     }
     let heartbeats = node
@@ -101,6 +101,9 @@ pub async fn maybe_purge(node: &Arc<Node>) {
     };
     node.replicated_everywhere
         .store(purge_below, Ordering::Relaxed);
+    if !raft.is_leader {
+        return;
+    }
     let interval_ms = node.config.cluster.anti_entropy_interval_secs * 1000 * INTERVALS_PER_PURGE;
     if purge_below
         < state

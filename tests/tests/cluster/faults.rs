@@ -263,7 +263,7 @@ fn no_write_or_delete_is_lost_under_random_faults_as_root() {
     ] {
         cluster.wait_converged("d", query, |_| true);
     }
-    cluster.assert_contains("d", "SELECT v FROM m", &writes.acknowledged);
+    cluster.wait_for_points("d", "SELECT v FROM m", &writes.acknowledged);
     let rows = cluster.client(wiped).rows("d", "SELECT v FROM old");
     assert_only_deleted_series_are_gone(&rows, &deleted, &attempted);
 }

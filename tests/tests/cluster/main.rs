@@ -6,6 +6,7 @@
 mod anti_entropy;
 mod bootstrap;
 mod clocks;
+mod cut_off;
 mod dropped_fields;
 mod faults;
 mod iceberg;

@@ -64,11 +64,8 @@ fn partitioned_or_paused_nodes_converge_as_root() {
         let databases = response.to_string();
         databases.contains("\"e\"") && !databases.contains("\"f\"")
     });
-    let count = writes.acknowledged.len() as u64;
-    cluster.wait_converged("d", "SELECT count(v) FROM m", |response| {
-        response["results"][0]["series"][0]["values"][0][1].as_u64() >= Some(count)
-    });
-    cluster.assert_contains("d", "SELECT v FROM m", &writes.acknowledged);
+    cluster.wait_for_points("d", "SELECT v FROM m", &writes.acknowledged);
+    cluster.wait_converged("d", "SELECT v FROM m", |_| true);
     cluster.wait_converged("d", "SELECT v FROM old", |response| {
         response["results"][0]["series"][0]["values"] == serde_json::json!([[2, 2]])
     });

@@ -314,12 +314,12 @@ fn processes_that_are_killed_lose_no_acknowledged_write() {
     }
     let writes = writers.stop();
     assert!(writes.acknowledged.len() > 20, "{writes:?}");
+    cluster.wait_for_points("d", "SELECT v FROM m", &writes.acknowledged);
     for query in ["SELECT count(v) FROM m", "SELECT * FROM same"] {
         cluster.wait_converged("d", query, |response| {
             response["results"][0]["series"][0]["values"].is_array()
         });
     }
-    cluster.assert_contains("d", "SELECT v FROM m", &writes.acknowledged);
 }
 
 #[test]

@@ -26,10 +26,30 @@ pub enum AuthError {
     /// Any client may normally create the first admin. This is refused while an admin might already exist elsewhere.
     #[error("cannot determine yet whether an admin user exists: {0}; try again")]
     NoAdminYet(String),
+    /// The token is unknown to a node that cannot ask its cluster for new ones.
+    #[error("this node does not know the token and is cut off from its cluster; try another node")]
+    UnconfirmedToken,
     /// Too many password checks are pending.
     #[error("too many concurrent logins; try again")]
     Busy,
     /// The route is for admins only.
     #[error("{name:?} is not an admin: {path} is for admins only")]
     AdminRequired { name: String, path: String },
+}
+
+impl AuthError {
+    /// Returns true if a later schema may accept the same credentials. A bearer token that is not stored fails as a JSON
+    /// Web Token.
+    #[must_use]
+    pub fn depends_on_schema(&self) -> bool {
+        matches!(
+            self,
+            Self::Failed
+                | Self::BearerDisabled
+                | Self::Token(_)
+                | Self::UnknownToken
+                | Self::InactiveToken
+                | Self::UserNotFound
+        )
+    }
 }

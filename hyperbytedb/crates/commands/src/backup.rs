@@ -13,7 +13,7 @@ use bytes::Bytes;
 use clap::{Args, Subcommand};
 use client::connection::{Connection, HttpSession, encode_parameter};
 use client::output::{
-    CommandError, format_bytes, format_count, format_time, print, print_json, report_outcome,
+    CommandError, format_bytes, format_count, format_time, print, print_json, report_outcome, warn,
 };
 use client::progress::ProgressDisplay;
 use crossbeam_channel::Sender;
@@ -93,6 +93,8 @@ enum BackupSubcommand {
 struct StartedBackup {
     id: String,
     manifest: Manifest,
+    /// Why the node may be stale.
+    warning: Option<String>,
 }
 
 #[must_use]
@@ -123,7 +125,16 @@ pub(crate) fn create_backup(
     };
     let response = session.send(Method::POST, &path, "", Bytes::new(), START_TIMEOUT)?;
     let body = session.check_status(response)?;
-    let StartedBackup { id, manifest } = serde_json::from_slice(&session.read_to_end(body)?)?;
+    let StartedBackup {
+        id,
+        manifest,
+        warning,
+    } = serde_json::from_slice(&session.read_to_end(body)?)?;
+    if let Some(warning) = &warning {
+        warn(&format!(
+            "warning: the backup may lack recent writes and changes, because {warning}"
+        ));
+    }
     manifest.validate()?;
     let backup = StoredBackup::new(manifest, layout);
     // If this fails, copying gets its normal share of CPU time, which is harmless.
@@ -145,7 +156,7 @@ pub(crate) fn create_backup(
     if command.json {
         print_json(&serde_json::json!({
             "manifest": name, "files": backup.manifest.files().count(), "bytes": total_bytes,
-            "files_copied": files_copied, "bytes_copied": bytes_copied,
+            "files_copied": files_copied, "bytes_copied": bytes_copied, "warning": warning,
         }));
     } else {
         print(&format!(

@@ -5,8 +5,9 @@ mod removal;
 use std::fmt::Write;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use clap::{Args, Subcommand};
-use client::connection::{Connection, ConnectionError};
+use client::connection::{Connection, ConnectionError, is_access_denied};
 use client::output::{format_table, format_value, print, redraw};
 use hyper::Method;
 use serde_json::{Value, json};
@@ -81,7 +82,30 @@ pub fn run(command: &ClusterCommand) -> Result<(), ConnectionError> {
     Ok(())
 }
 
+/// Fails if no retry can help: the node denies access, or has no cluster. Other failures are left to the actual request.
+fn check_access(connection: &Connection) -> Result<(), ConnectionError> {
+    let mut session = connection.session()?;
+    let response = session.send(
+        Method::GET,
+        "/cluster/leader",
+        "",
+        Bytes::new(),
+        REQUEST_TIMEOUT,
+    );
+    match response {
+        Ok(response) if response.status == 404 => Err(ConnectionError::Rejected(format!(
+            "the node at {} is not part of a cluster: its cluster.enabled is off",
+            connection.redacted_url()
+        ))),
+        Ok(response) if is_access_denied(response.status) => {
+            session.check_status(response).map(drop)
+        }
+        _ => Ok(()),
+    }
+}
+
 fn execute(command: &ClusterCommand) -> Result<String, ConnectionError> {
+    check_access(&command.connection)?;
     let get = |path| {
         command
             .connection
@@ -169,8 +193,11 @@ fn compare(connection: &Connection, wait_secs: u64) -> Result<Value, ConnectionE
         match comparison {
             Ok(comparison) if is_timed_out || all_equal(&comparison) => return Ok(comparison),
             Err(error) if is_timed_out => return Err(error),
-            _ => std::thread::sleep(COMPARE_INTERVAL),
+            // The node may not have been listening when access was first checked.
+            Err(_) => check_access(connection)?,
+            Ok(_) => {}
         }
+        std::thread::sleep(COMPARE_INTERVAL);
     }
 }
 
@@ -273,6 +300,12 @@ fn format_differences(comparison: &Value) -> String {
     text
 }
 
+/// A process that has not responded yet has no known version, and early releases report none.
+fn format_version(version: &Value) -> String {
+    let version = version.as_str().filter(|version| !version.is_empty());
+    version.unwrap_or("unknown").to_string()
+}
+
 /// Formats `/cluster/leader` and `/cluster/metrics` as text.
 fn format_status(status: &Value) -> String {
     let (leader, metrics) = (&status["leader"], &status["metrics"]);
@@ -285,6 +318,8 @@ fn format_status(status: &Value) -> String {
             "seconds",
             "hinted",
             "clock, ms",
+            "database",
+            "replicator",
         ]
         .map(str::to_string)
         .to_vec(),
@@ -296,6 +331,8 @@ fn format_status(status: &Value) -> String {
             "-".to_string(),
             "-".to_string(),
             format_value(&metrics["clock_offset_ms"]),
+            format_version(&metrics["database_version"]),
+            format_version(&metrics["replicator_version"]),
         ],
     ];
     for peer in metrics["peers"].as_array().into_iter().flatten() {
@@ -307,6 +344,8 @@ fn format_status(status: &Value) -> String {
             format!("{:.1}", peer["lag_seconds"].as_f64().unwrap_or(0.0)),
             format_value(&peer["hint_bytes"]),
             format_value(&peer["clock_offset_ms"]),
+            format_version(&peer["database_version"]),
+            format_version(&peer["replicator_version"]),
         ]);
     }
     let mut text = format_table(&rows);
@@ -359,6 +398,7 @@ mod tests {
             "leader": { "leader_addr": "a:1" },
             "metrics": {
                 "node_id": 1, "node_addr": "a:1", "state": "active", "clock_offset_ms": 0,
+                "database_version": "0.2.0", "replicator_version": "0.1.0",
                 "peers": [{ "node_id": 2, "addr": "b:1", "state": "disconnected", "lag_entries": 7,
                     "lag_seconds": 1.26, "hint_bytes": 99, "clock_offset_ms": 3 }],
                 "degraded": ["clock: wrong"],
@@ -366,9 +406,9 @@ mod tests {
         });
         assert_eq!(
             format_status(&status),
-            "node  address  state           behind  seconds  hinted  clock, ms\n\
-             1     a:1      active (local)  -       -        -       0\n\
-             2     b:1      disconnected    7       1.3      99      3\n\
+            "node  address  state           behind  seconds  hinted  clock, ms  database  replicator\n\
+             1     a:1      active (local)  -       -        -       0          0.2.0     0.1.0\n\
+             2     b:1      disconnected    7       1.3      99      3          unknown   unknown\n\
              a:1 is the leader\n! clock: wrong\n"
         );
         assert!(format_status(&json!({})).contains("no leader"));

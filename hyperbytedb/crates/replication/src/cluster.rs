@@ -53,6 +53,8 @@ pub struct ReplicatorProgress {
     pub has_cluster_time: bool,
     /// Every member has all writes below this version; zero if that is not known.
     pub replicated_below: Version,
+    /// The age of the oldest write that a responding peer has yet to deliver to this node; zero for ordinary lag.
+    pub backlog: Duration,
 }
 
 /// This node's view of its cluster.

@@ -27,11 +27,11 @@ pub async fn receive_updates(
         }
         Ok(())
     };
-    let mut reports = std::pin::pin!(reports);
+
     // The stream shows that the replicator is up, so the cluster can be queried now.
     tokio::select! {
-        result = &mut reports => result,
-        () = cluster.catch_up_after_start() => reports.await,
+        result = reports => result,
+        never = cluster.keep_confirming() => match never {},
     }
 }
 
@@ -50,6 +50,7 @@ async fn apply_update(cluster: &Arc<Cluster>, update: ProgressUpdate) -> Result<
         progress.has_cluster_time |= update.clock.is_some();
         progress.lease_until = lease_until;
         progress.synced_percent = update.synced_percent;
+        progress.backlog = Duration::from_millis(update.backlog_ms);
         progress.replicated_below = Version(update.replicated_below);
         progress.consumed_bytes = progress.consumed_bytes.max(update.consumed);
         if is_current_wal {

@@ -1,9 +1,11 @@
 //! Linearizable reads of the schema, which see every change that was committed before them.
 
+use std::convert::Infallible;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use proto::v1::ReadIndexRequest;
 use tokio::sync::SetOnce;
 
@@ -21,6 +23,9 @@ const FIRST_CATCH_UP_WAIT: Duration = Duration::from_secs(5);
 /// The delay between attempts of the first catch-up.
 const CATCH_UP_RETRY_DELAY: Duration = Duration::from_millis(100);
 
+/// The interval at which a node confirms that its schema is current.
+const CONFIRM_INTERVAL: Duration = Duration::from_secs(1);
+
 /// Lets concurrent linearizable reads share one read-index request to the cluster, called a round.
 #[derive(Default)]
 pub struct ReadIndexRounds {
@@ -30,6 +35,8 @@ pub struct ReadIndexRounds {
     has_caught_up: SetOnce<()>,
     /// The deadline for requests that wait for the first catch-up. It is set by the first request that waits.
     wait_deadline: OnceLock<Instant>,
+    /// This node has applied every change that was committed before this time.
+    confirmed_at: Mutex<Option<Instant>>,
 }
 
 struct ReadIndexRound {
@@ -46,11 +53,61 @@ impl Cluster {
     /// When no majority responds, or this node falls behind.
     pub async fn catch_up(&self) -> Result<(), ReplicationError> {
         // Boxed, because otherwise the future of every write would have to reserve space for it.
-        let index = Box::pin(self.read_index()).await?;
+        Box::pin(self.confirm(self.read_index())).await
+    }
+
+    /// The index of the last change that this node has applied.
+    #[must_use]
+    pub fn applied_index(&self) -> u64 {
+        *self.engine.watch_applied().borrow()
+    }
+
+    /// Catches up after a lookup has missed, and returns true if another may succeed. `seen_index` is the
+    /// [`applied_index`](Self::applied_index) from before the lookup.
+    ///
+    /// # Errors
+    /// The same as for [`Cluster::catch_up`].
+    pub async fn catch_up_after_miss(&self, seen_index: u64) -> Result<bool, ReplicationError> {
+        self.catch_up().await?;
+        Ok(self.applied_index() > seen_index)
+    }
+
+    /// Says why this node may lack changes or writes that are older than `max_lag`. `None` if it has no such reason.
+    pub async fn staleness(&self, max_lag: Duration) -> Option<String> {
+        let confirmed_at = *self.read_index.confirmed_at.lock();
+        if confirmed_at.is_none_or(|time| time.elapsed() >= max_lag)
+            && let Err(error) = self.catch_up().await
+        {
+            let duration = match confirmed_at {
+                Some(time) => format!("for {} s", time.elapsed().as_secs()),
+                None => "since it started".to_string(),
+            };
+            return Some(format!(
+                "this node may be stale: it has been cut off from its cluster {duration} ({error})"
+            ));
+        }
+        let backlog = self.progress.borrow().backlog;
+        (backlog > max_lag).then(|| {
+            format!(
+                "this node is stale: a peer has yet to deliver writes that are up to {} s old",
+                backlog.as_secs()
+            )
+        })
+    }
+
+    /// Waits until this node has applied the index that `read_index` requests, and records that it was current.
+    async fn confirm(
+        &self,
+        read_index: impl Future<Output = Result<u64, ReplicationError>>,
+    ) -> Result<(), ReplicationError> {
+        let started = Instant::now();
+        let index = read_index.await?;
         let mut applied = self.engine.watch_applied();
         let reached = applied.wait_for(|applied| *applied >= index);
         match tokio::time::timeout(APPLY_TIMEOUT, reached).await {
             Ok(Ok(_)) => {
+                let mut confirmed_at = self.read_index.confirmed_at.lock();
+                *confirmed_at = Some(started).max(*confirmed_at);
                 let _is_first = self.read_index.has_caught_up.set(());
                 Ok(())
             }
@@ -60,10 +117,18 @@ impl Cluster {
         }
     }
 
-    /// Retries until the first catch-up after startup has succeeded.
-    pub(super) async fn catch_up_after_start(&self) {
-        while !self.read_index.has_caught_up.initialized() && self.catch_up().await.is_err() {
-            tokio::time::sleep(CATCH_UP_RETRY_DELAY).await;
+    /// Catches up after startup and then regularly, so that this node knows since when it is cut off. It shares no round
+    /// with requests, which would otherwise wait for its timeouts.
+    pub(super) async fn keep_confirming(&self) -> Infallible {
+        loop {
+            // A failure shows in the age of the last success.
+            let _failed = self.confirm(self.request_read_index()).await;
+            let delay = if self.read_index.has_caught_up.initialized() {
+                CONFIRM_INTERVAL
+            } else {
+                CATCH_UP_RETRY_DELAY
+            };
+            tokio::time::sleep(delay).await;
         }
     }
 
@@ -96,17 +161,21 @@ impl Cluster {
             tokio::time::sleep_until((round.ended_at + MIN_ROUND_INTERVAL).into()).await;
         }
         let number = rounds.rounds_started.fetch_add(1, Ordering::AcqRel) + 1;
-        let mut request = tonic::Request::new(ReadIndexRequest {});
-        request.set_timeout(ROUND_TIMEOUT);
-        let response = self.replicator.clone().read_index(request).await;
-        let index = response
-            .map(|response| response.into_inner().index)
-            .map_err(|status| self.convert_error(status));
+        let index = self.request_read_index().await;
         *last_round = Some(ReadIndexRound {
             number,
             ended_at: Instant::now(),
             index: index.clone(),
         });
         index
+    }
+
+    async fn request_read_index(&self) -> Result<u64, ReplicationError> {
+        let mut request = tonic::Request::new(ReadIndexRequest {});
+        request.set_timeout(ROUND_TIMEOUT);
+        let response = self.replicator.clone().read_index(request).await;
+        response
+            .map(|response| response.into_inner().index)
+            .map_err(|status| self.convert_error(status))
     }
 }

@@ -18,6 +18,7 @@ use http_server::server::LAST_BACKUP_TIME;
 use hyper::{Method, StatusCode};
 use metrics::gauge;
 use parking_lot::Mutex;
+use replication::Cluster;
 use serde_json::json;
 use services::statements::{ExportRead, ExportWriter, ReadResponse, ReadService, ResponseChunk};
 use services::write::WriteError;
@@ -73,6 +74,7 @@ impl ActiveBackups {
     pub async fn handle(
         &self,
         engine: &Arc<Engine>,
+        cluster: Option<&Cluster>,
         request: &HttpRequest,
     ) -> Result<HttpResponse, HttpError> {
         let parameters = &request.parameters;
@@ -80,7 +82,11 @@ impl ActiveBackups {
         match request.method {
             Method::POST => {
                 let database = parameters.get("database").map(str::to_string);
-                self.begin(engine.clone(), database).await
+                let warning = match cluster {
+                    Some(cluster) => cluster.staleness(Duration::ZERO).await,
+                    None => None,
+                };
+                self.begin(engine.clone(), database, warning).await
             }
             Method::DELETE => {
                 let removed = self.0.lock().remove(id);
@@ -134,6 +140,7 @@ impl ActiveBackups {
         &self,
         engine: Arc<Engine>,
         database: Option<String>,
+        warning: Option<String>,
     ) -> Result<HttpResponse, HttpError> {
         if self.0.lock().len() >= MAX_BACKUPS {
             return Err(HttpError::TooManyBackups(MAX_BACKUPS));
@@ -143,7 +150,10 @@ impl ActiveBackups {
             result.unwrap_or_else(|_| Err(StorageError::Stopped("a backup failed".into())));
         let backup = Arc::new(backup.map_err(storage_error)?);
         let id = uuid::Uuid::new_v4().simple().to_string();
-        let body = json!({ "id": id, "manifest": backup.manifest });
+        let mut body = json!({ "id": id, "manifest": backup.manifest });
+        if let Some(warning) = warning {
+            body["warning"] = warning.into();
+        }
         let active = ActiveBackup {
             backup,
             last_request: Instant::now(),

@@ -16,6 +16,7 @@ use http_server::layers::Authorizable;
 use hyper::header::{HeaderValue, ORIGIN};
 use hyper::{Request, StatusCode};
 use query::scan_stats::ScanStats;
+use replication::Cluster;
 use services::monitor::Statistics;
 use services::statements::{ReadResponse, ReadService, ResponseChunk, ResponseChunks, SqlRequest};
 use sql::{SqlError, SqlStatement};
@@ -27,11 +28,14 @@ use crate::http::common::error::HttpError;
 use crate::http::common::format::ResponseFormat;
 use crate::http::common::request::HttpRequest;
 use crate::http::common::response::{HttpResponse, respond};
+use crate::http::common::retry::RetryAfterMiss;
 use crate::http::dispatch::{Dispatcher, count_request, count_response};
 
 /// The services and limits behind ClickHouse's HTTP interface.
 pub struct ClickHouseBackends {
     pub reads: ReadService,
+    /// `None` for a standalone node.
+    pub cluster: Option<Arc<Cluster>>,
     pub statistics: Arc<Statistics>,
     /// The node's limit for a body after decompression, in bytes.
     pub max_decompressed_body_bytes: usize,
@@ -109,7 +113,7 @@ async fn handle(call: StatementCall, request: Request<Bytes>) -> HttpResponse {
     count_request(request.uri().path(), request.method(), statistics);
     let body_bytes_max = backends.max_decompressed_body_bytes.min(BODY_BYTES_MAX);
     let mut request = HttpRequest::new(request, body_bytes_max);
-    let result = answer(&backends.reads, head, &mut request).await;
+    let result = answer_with_retry(&backends, head, &mut request).await;
     let mut response = result.unwrap_or_else(|failure| {
         let mut response = failure.error.to_response(ResponseFormat::default());
         response.extensions_mut().insert(failure.exception);
@@ -120,6 +124,22 @@ async fn handle(call: StatementCall, request: Request<Bytes>) -> HttpResponse {
     }
     count_response(response.status(), statistics);
     response
+}
+
+async fn answer_with_retry(
+    backends: &ClickHouseBackends,
+    head: RequestHead,
+    request: &mut HttpRequest,
+) -> Result<HttpResponse, StatementFailure> {
+    let Some(retry) = RetryAfterMiss::prepare(backends.cluster.as_deref(), request) else {
+        return answer(&backends.reads, head, request).await;
+    };
+    let failure = match answer(&backends.reads, head.clone(), request).await {
+        Err(failure) => failure,
+        response => return response,
+    };
+    let mut request = retry.request_after(&failure.error).await?.ok_or(failure)?;
+    answer(&backends.reads, head, &mut request).await
 }
 
 async fn answer(

@@ -175,9 +175,9 @@ impl HttpError {
             | HttpError::Forbidden(_)
             | HttpError::ForgedReplicationHeader(_)
             | HttpError::Write(WriteError::Forbidden(_)) => StatusCode::FORBIDDEN,
-            HttpError::Auth(AuthError::Busy | AuthError::NoAdminYet(_)) => {
-                StatusCode::SERVICE_UNAVAILABLE
-            }
+            HttpError::Auth(
+                AuthError::Busy | AuthError::NoAdminYet(_) | AuthError::UnconfirmedToken,
+            ) => StatusCode::SERVICE_UNAVAILABLE,
             HttpError::Auth(_) => StatusCode::UNAUTHORIZED,
             HttpError::Prometheus(error) => match error {
                 PrometheusError::Query(QueryError::Timeout) => StatusCode::SERVICE_UNAVAILABLE,

@@ -6,6 +6,7 @@ use http_server::layers::{BodyMemory, Replicated, RequestId, query_string};
 use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Uri};
+use storage::Engine;
 
 use super::client::ClientKind;
 use super::error::HttpError;
@@ -31,6 +32,7 @@ pub struct Admission {
 }
 
 /// A request together with the identity of its sender.
+#[derive(Clone)]
 pub struct HttpRequest {
     pub method: Method,
     pub uri: Uri,
@@ -71,6 +73,13 @@ impl HttpRequest {
             memory: head.extensions.get::<BodyMemory>().cloned(),
             body,
             max_decompressed_bytes,
+        }
+    }
+
+    /// Gives the sender the privileges that it has now.
+    pub fn refresh_identity(&mut self, engine: &Engine) {
+        if self.identity.name().is_some() {
+            self.identity = engine.with_schema(|schema| self.identity.refreshed(schema));
         }
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use api_v2::{ApiError, ErrorCode};
 use auth::{
     AuthError, AuthenticatedUser, Authenticator, Credentials, Forbidden, Identity, PublicRoutes,
+    header_token,
 };
 use http_server::layers::{AuthGate, HeadError, PeerAuth, PeerCertificate, query_string};
 use hyper::header::{AUTHORIZATION, ORIGIN};
@@ -107,6 +108,24 @@ impl HttpGate {
         })
     }
 
+    /// Checks the credentials of a request. If they are refused, they may have just been created through another node.
+    async fn authenticate(&self, request: &Parts, query: &str) -> Result<Identity, AuthError> {
+        let cluster = self.cluster.as_deref();
+        let Some(cluster) = cluster.filter(|_| self.authenticator.is_enabled()) else {
+            return self.authenticator.identify(request, query).await;
+        };
+        let seen_index = cluster.applied_index();
+        let refusal = match self.authenticator.identify(request, query).await {
+            Err(error) if error.depends_on_schema() => error,
+            outcome => return outcome,
+        };
+        match cluster.catch_up_after_miss(seen_index).await {
+            Ok(true) => self.authenticator.identify(request, query).await,
+            Err(_) if header_token(&request.headers).is_some() => Err(AuthError::UnconfirmedToken),
+            _ => Err(refusal),
+        }
+    }
+
     /// Identifies the user of a request. If this node has no admin, it first catches up with the cluster: the node may
     /// merely have been wiped, restored or just started, and a stranger could otherwise create an admin for all nodes.
     async fn identify_user(&self, request: &Parts) -> Result<Identity, HttpError> {
@@ -119,7 +138,7 @@ impl HttpGate {
             Box::pin(cluster.wait_for_first_catch_up()).await;
         }
         let query = query_string(&request.uri, &request.extensions);
-        let identity = self.authenticator.identify(request, query).await?;
+        let identity = self.authenticate(request, query).await?;
         if identity == Identity::Server && is_copy_user(request) {
             return Ok(Identity::User(Arc::new(AuthenticatedUser::unprivileged(
                 COPY_USER,

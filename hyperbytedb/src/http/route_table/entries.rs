@@ -87,8 +87,10 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
     },
     Route {
         description: "Returns the start time and uptime of this node. It returns 503 while the node cannot store \
-        writes, or its [member state](clustering.md#member-states) allows no queries. With `allow_unjoined=true`, a \
-        node that has not joined its cluster yet counts as ready.",
+        writes, its [member state](clustering.md#member-states) allows no queries, or it has \
+        [a gap](clustering.md#what-a-node-lacks) that a peer does not have. With `allow_unjoined=true`, a node that \
+        has not joined its cluster yet counts as ready. With a duration such as `max_lag=30s`, it also returns 503 \
+        while the node [may be stale](clustering.md#a-node-that-is-cut-off) by more than that.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/ready""#,
         ..Route::probe("/ready", "GET, HEAD", RouteAction::Ready)
     },
@@ -345,7 +347,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     Route {
         duty: Some(Duty::ReadPoints),
         description: "Used by `hyperbytedb backup`. `POST` starts a backup and returns its `id` and file list. `GET` \
-        with the parameters `id` and `file` downloads one of these files. `DELETE` with `id` ends the backup.",
+        with the parameters `id` and `file` downloads one of these files. `DELETE` with `id` ends the backup. The \
+        response to `POST` has a `warning` if the node [may be stale](clustering.md#a-node-that-is-cut-off).",
         example: r#"curl --fail --request POST "$HYPERBYTEDB_URL/api/v1/backup?database=home""#,
         ..Route::for_admins("/api/v1/backup", "GET, POST, DELETE", RouteAction::Backup)
     },
@@ -511,8 +514,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::for_admins("/debug/log-level", "GET, PUT", RouteAction::LogLevel)
     },
     Route {
-        description: "Returns this node's view of its peers: the state of each peer and its replication lag, measured \
-        in WAL entries.",
+        description: "Returns this node's view of its peers: the state of each peer, the versions of its two \
+        processes, and its replication lag, measured in WAL entries.",
         ..Route::for_admins(
             "/cluster/metrics",
             "GET",
@@ -538,7 +541,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     Route {
         description: "Compares this node's data with its peers' data. `database` limits the comparison to one database. \
         `flush=true` compares all writes up to now, also those that have not been flushed yet. To compare up to the \
-        same moment again, pass the `as_of` of the response.",
+        same moment again, pass the `as_of` of the response. `missing` says \
+        [what a node lacks](clustering.md#what-a-node-lacks); a peer that is otherwise equal is then `incomplete`.",
         ..Route::for_admins(
             "/cluster/replicas",
             "GET",

@@ -1,5 +1,7 @@
 //! `/ping`, `/health`, `/ready`, `/status`.
 
+use std::time::Duration;
+
 use daemon::worker::PanickedWorkers;
 use http_server::layers::VERSION;
 use hyper::{Response, StatusCode};
@@ -8,6 +10,7 @@ use replication::{Cluster, MemberState};
 use services::monitor::Diagnostics;
 use storage::Engine;
 
+use crate::http::common::error::HttpError;
 use crate::http::common::request::RequestParameters;
 use crate::http::common::response::{HttpResponse, ResponseBody, json, no_content};
 
@@ -36,6 +39,10 @@ impl HealthProbe<'_> {
         let problem = self
             .unready_reason()
             .or_else(|| data_loss_message(self.engine));
+        self.verdict(problem)
+    }
+
+    fn verdict(&self, problem: Option<String>) -> HttpResponse {
         let (status, verdict) = match problem {
             None => (StatusCode::OK, "pass"),
             Some(_) => (StatusCode::SERVICE_UNAVAILABLE, "fail"),
@@ -51,26 +58,49 @@ impl HealthProbe<'_> {
     }
 
     /// `/ready` of InfluxDB 2.x: reports this node's start time and uptime, or why clients should use another node.
-    pub fn ready(&self, parameters: &RequestParameters, diagnostics: &Diagnostics) -> HttpResponse {
+    ///
+    /// # Errors
+    /// When `max_lag` is not a duration.
+    pub async fn ready(
+        &self,
+        parameters: &RequestParameters,
+        diagnostics: &Diagnostics,
+    ) -> Result<HttpResponse, HttpError> {
+        let max_lag = parameters.get("max_lag").map(parse_max_lag).transpose()?;
         // A rolling update restarts the members that will admit a new node only after that node is ready.
         let is_excused = parameters.get("allow_unjoined") == Some("true")
             && self.cluster.map(Cluster::member_state) == Some(MemberState::Unjoined)
             && write_failure_reason(self.engine, self.panicked_workers).is_none();
         if !is_excused && self.unready_reason().is_some() {
-            return self.health();
+            return Ok(self.health());
+        }
+        if let Some((cluster, max_lag)) = self.cluster.zip(max_lag).filter(|_| !is_excused)
+            && let Some(reason) = cluster.staleness(max_lag).await
+        {
+            return Ok(self.verdict(Some(reason)));
         }
         let body = serde_json::json!({
             "status": "ready",
             "started": diagnostics.started(),
             "up": format!("{}s", diagnostics.uptime_seconds()),
         });
-        json(StatusCode::OK, &body)
+        Ok(json(StatusCode::OK, &body))
     }
 
     fn unready_reason(&self) -> Option<String> {
         write_failure_reason(self.engine, self.panicked_workers)
             .or_else(|| self.cluster?.unready_reason())
     }
+}
+
+fn parse_max_lag(text: &str) -> Result<Duration, HttpError> {
+    let lag_ns = influxql::parse_duration(text).ok();
+    let lag_ns = lag_ns.and_then(|lag_ns| u64::try_from(lag_ns).ok());
+    lag_ns.map(Duration::from_nanos).ok_or_else(|| {
+        HttpError::Parameter(format!(
+            "max_lag must be a duration such as 30s, not {text:?}"
+        ))
+    })
 }
 
 fn ready_message(probe: &HealthProbe<'_>) -> String {

@@ -1,7 +1,9 @@
 //! Tokens in a cluster.
 
-use process_tests::cluster::RECOVERY_TIMEOUT;
+use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
 use process_tests::{Cluster, wait};
+
+use serde_json::{Value, json};
 
 use super::{Caller, OPERATOR, on_bucket, setup_body};
 
@@ -45,7 +47,7 @@ fn revoked_token_is_dead_on_every_node_also_one_that_was_down_or_wiped() {
 
     cluster.nodes[2].kill();
     wait::until("the token is revoked", RECOVERY_TIMEOUT, || {
-        let reply = operator(&cluster, 0).api("DELETE", &path, &serde_json::Value::Null);
+        let reply = operator(&cluster, 0).api("DELETE", &path, &Value::Null);
         [204, 404].contains(&reply.status).then_some(())
     });
     cluster.nodes[2].start();
@@ -61,4 +63,65 @@ fn revoked_token_is_dead_on_every_node_also_one_that_was_down_or_wiped() {
     assert!([422, 503].contains(&set_up(operator(&cluster, 2))));
     wait_for_status("the other token is back", 204, || write(&cluster, 2, &kept));
     assert_eq!(write(&cluster, 2, &revoked), 401);
+}
+
+/// Starts a cluster with authentication, and returns it with the operator's caller for each node.
+fn start_and_set_up(count: usize) -> (Cluster, Vec<Caller>) {
+    let mut cluster = Cluster::new(count);
+    cluster.set("auth", "enabled", "true");
+    cluster.set("cluster", "secret", "\"what-all-nodes-share\"");
+    cluster.nodes.iter_mut().for_each(ClusterNode::start);
+    let operators: Vec<Caller> = (0..count)
+        .map(|index| Caller::new(cluster.client(index), OPERATOR))
+        .collect();
+    wait::until("the set-up is done", RECOVERY_TIMEOUT, || {
+        let reply = operators[0].api("POST", "setup", &setup_body());
+        [201, 422].contains(&reply.status).then_some(())
+    });
+    for operator in &operators {
+        wait_for_status("the node is ready", 200, || {
+            operator.client.get("/ready?max_lag=0s").status
+        });
+    }
+    (cluster, operators)
+}
+
+#[test]
+fn new_token_bucket_and_task_are_found_on_another_node_at_once() {
+    let (_cluster, operators) = start_and_set_up(3);
+    for round in 0..18 {
+        let (creator, user) = (&operators[round % 3], &operators[(round + 1) % 3]);
+        let name = format!("bucket{round}");
+        let script = format!("from(bucket: \"{name}\") |> range(start: -1h)");
+        let bucket = creator.create_bucket(&name);
+        user.expect(200, ("POST", "query"), &json!({ "query": script }));
+
+        let flux = format!("option task = {{name: \"t\", every: 1d}}\n{script}");
+        let task = creator.expect(201, ("POST", "tasks"), &json!({ "flux": flux }));
+        user.get(&format!("tasks/{}", task["id"].as_str().unwrap()));
+
+        let (token, _) = creator.create_token(&[on_bucket("write", &bucket)]);
+        assert_eq!(user.with(&token.token).write(&bucket, "m v=1").status, 204);
+    }
+}
+
+#[test]
+fn node_that_is_cut_off_answers_an_unknown_token_with_503() {
+    let (mut cluster, operators) = start_and_set_up(2);
+    let stranger = operators[0].with("unknown");
+    assert_eq!(stranger.write("first", "m v=1").status, 401);
+
+    cluster.nodes[1].kill();
+    let reply = stranger.write("first", "m v=1");
+    assert_eq!(reply.status, 503, "{}", reply.text());
+    assert_eq!(operators[0].write("first", "m v=1").status, 204);
+    let wrong_password = cluster
+        .client(0)
+        .get("/query?q=SHOW+DATABASES&u=root&p=wrong");
+    assert_eq!(wrong_password.status, 401);
+
+    cluster.nodes[1].start();
+    wait_for_status("the token is refused", 401, || {
+        stranger.write("first", "m v=1").status
+    });
 }

@@ -342,3 +342,28 @@ fn cluster_node_that_missed_a_run_keeps_answering_with_the_earlier_points() {
         (count == Some(POINTS + 1)).then_some(())
     });
 }
+
+#[test]
+fn finish_through_a_follower_of_a_healthy_cluster_doubts_no_node() {
+    let files = small_influxdb().stop();
+    let mut cluster = Cluster::new(3);
+    cluster.set("cluster", "heartbeat_interval_secs", "1");
+    cluster.set("cluster", "heartbeat_miss_threshold", "60");
+    let cluster = cluster.start_all();
+    cluster.wait_for_voters();
+    let follower = &cluster.nodes[(cluster.leader() + 1) % 3];
+    let arguments = [
+        "migrate",
+        "finish",
+        "--to",
+        &follower.url(),
+        "--from",
+        path_str(files.path()),
+    ];
+    let output = follower.sandbox.command(&arguments).output().unwrap();
+    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
+    assert!(
+        text.contains("migration finished") && !text.contains("arrived"),
+        "{text}"
+    );
+}

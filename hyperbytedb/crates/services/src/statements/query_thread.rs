@@ -7,8 +7,8 @@ use std::thread::{Builder, JoinHandle};
 use tokio::runtime::Handle;
 use tokio::task;
 
-/// The nice value of query threads, which gives priority to short queries. When writers saturate all CPUs, a query
-/// thread still gets a third of the CPU time of a writer thread.
+/// What query threads add to the nice value of the process, which gives priority to short queries. When writers
+/// saturate all CPUs, a query thread still gets a third of the CPU time of a writer thread.
 const NICE: i32 = 5;
 
 /// Runs a query on a dedicated low-priority thread, where it may block. Runtime threads are unsuitable because an
@@ -21,7 +21,7 @@ pub fn spawn<T: Send + 'static>(run: impl FnOnce() -> T + Send + 'static) -> tas
     let runtime = Handle::current();
     let run = move || {
         // On Linux, each thread has its own priority. If the call is refused, the query keeps its normal share.
-        let _result = rustix::process::setpriority_process(None, NICE);
+        let _result = rustix::process::nice(NICE);
         storage::long_work::begin();
         let _entered = runtime.enter();
         run()
@@ -44,7 +44,10 @@ pub fn spawn_in_span<T: Send + 'static>(
 
 #[cfg(test)]
 mod tests {
-    use super::spawn;
+    use super::{NICE, spawn};
+
+    /// The nice value of the lowest priority.
+    const MAX_NICE: i32 = 19;
 
     #[tokio::test]
     async fn query_thread_has_lower_priority_and_its_panic_is_reported() {
@@ -52,10 +55,8 @@ mod tests {
         let before = priority();
         let read_priorities = move || (priority(), std::thread::spawn(priority).join().unwrap());
         let (query_priority, child_priority) = spawn(read_priorities).await.unwrap();
-        assert!(
-            query_priority > before && query_priority == child_priority,
-            "{before} {query_priority} {child_priority}"
-        );
+        let expected = (before + NICE).min(MAX_NICE);
+        assert_eq!((query_priority, child_priority), (expected, expected));
         assert_eq!(priority(), before);
         let panicked = spawn(move || assert!(before > query_priority, "expected panic"));
         assert!(panicked.await.is_err());

@@ -58,7 +58,7 @@ pub struct QueryServiceParts {
 #[derive(Clone)]
 pub struct QueryService {
     pub(super) engine: Arc<Engine>,
-    changes: SchemaChanger,
+    pub(super) changes: SchemaChanger,
     pub(super) schema: Arc<dyn SchemaView>,
     pub(super) reader: Arc<DirectReader>,
     pub(super) write: WriteService,

@@ -76,7 +76,7 @@ impl<'a> NodeStorage<'a> {
             let message = "to: this request may only read".to_owned();
             return Err(to_flux(FluxError::Script(message)));
         }
-        let granted = self.service.engine.with_schema(|schema| {
+        let lookup = |schema: &Schema| {
             let bucket = authorize(&self.identity.refreshed(schema), name, access, schema)?;
             if let Some(requester) = self.requester() {
                 authorize(&requester.refreshed(schema), name, access, schema)?;
@@ -86,7 +86,18 @@ impl<'a> NodeStorage<'a> {
                 database: schema.pin(&bucket.database.name),
                 policy: bucket.policy.name.clone(),
             })
-        });
+        };
+        let mut granted = self.service.engine.with_schema(lookup);
+        if let Err(refusal) = &granted {
+            // Another node may have just created it. The script cannot start again, since it may have written.
+            match (self.service.changes.catch_up(), refusal) {
+                (Ok(()), _) => granted = self.service.engine.with_schema(lookup),
+                (Err(error), FluxError::BucketNotFound(_)) => {
+                    granted = Err(FluxError::Query(error.into()));
+                }
+                (Err(_), _) => {}
+            }
+        }
         granted.map_err(to_flux)
     }
 
