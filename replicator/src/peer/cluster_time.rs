@@ -61,8 +61,12 @@ const JUMP_THRESHOLD_NS: i64 = 1_000_000_000;
 
 /// Cluster time. It is tracked as an offset from the monotonic clock, so that a jump of this node's wall clock does not
 /// affect it.
-#[derive(Debug, Default)]
-pub struct ClusterTime(Mutex<Option<TimeEstimate>>);
+#[derive(Debug)]
+pub struct ClusterTime {
+    /// The offset that this node's wall clock had at startup.
+    initial_offset_ns: i64,
+    estimate: Mutex<Option<TimeEstimate>>,
+}
 
 /// An estimate of cluster time, relative to the monotonic clock, in nanoseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -74,11 +78,33 @@ struct TimeEstimate {
 }
 
 impl ClusterTime {
-    /// Returns cluster time in nanoseconds since 1970. `offsets` holds the offset of each wall clock (this node's and
-    /// its peers') from this node's monotonic clock. The estimate is remembered for later calls only with
+    #[must_use]
+    pub fn new(initial_offset_ns: i64) -> Self {
+        Self {
+            initial_offset_ns,
+            estimate: Mutex::default(),
+        }
+    }
+
+    /// Returns cluster time in nanoseconds since 1970. `offsets` holds the offset of each wall clock (first this node's,
+    /// then its peers') from this node's monotonic clock. The estimate is remembered for later calls only with
     /// `has_enough_samples`, that is, once all peers have been contacted.
-    pub fn now_ns(&self, offsets: Vec<i64>, monotonic_ns: i64, has_enough_samples: bool) -> i64 {
-        let mut previous = self.0.lock();
+    pub fn now_ns(
+        &self,
+        mut offsets: Vec<i64>,
+        monotonic_ns: i64,
+        has_enough_samples: bool,
+    ) -> i64 {
+        let mut previous = self.estimate.lock();
+        let initial_ns = self.initial_offset_ns;
+        let has_jumped =
+            |offset: i64| offset.saturating_sub(initial_ns).saturating_abs() > JUMP_THRESHOLD_NS;
+        // A jump before the first estimate is as suspect as a later one, unless a peer agrees with the new time.
+        match offsets[..] {
+            [local] if previous.is_none() && has_jumped(local) => offsets[0] = initial_ns,
+            [local, _] if previous.is_none() && has_jumped(local) => offsets.push(initial_ns),
+            _ => {}
+        }
         let estimate = estimate_time(*previous, offsets, monotonic_ns);
         if has_enough_samples {
             *previous = Some(estimate);
@@ -159,7 +185,7 @@ mod tests {
     /// Feeds in one set of clock offsets per second, and returns the final offset of cluster time from the monotonic
     /// clock, in seconds.
     fn final_offset_secs(readings: &[&[i64]]) -> i64 {
-        let time = ClusterTime::default();
+        let time = ClusterTime::new(readings[0][0] * SECOND);
         let mut offset = 0;
         for (second, clocks) in (0..).zip(readings) {
             let clocks = clocks.iter().map(|clock| clock * SECOND).collect();
@@ -188,9 +214,20 @@ mod tests {
 
     #[test]
     fn estimate_is_not_retained_before_peers_are_contacted() {
-        let time = ClusterTime::default();
+        let time = ClusterTime::new(3600 * SECOND);
         assert_eq!(time.now_ns(vec![3600 * SECOND], 0, false), 3600 * SECOND);
         assert_eq!(time.now_ns(vec![3600 * SECOND, 0], 0, true), 0);
+    }
+
+    #[test]
+    fn jump_before_the_first_estimate_is_trusted_only_if_a_peer_agrees() {
+        let first_estimate = |clocks: &[i64]| {
+            let clocks = clocks.iter().map(|clock| clock * SECOND).collect();
+            ClusterTime::new(0).now_ns(clocks, 0, true) / SECOND
+        };
+        assert_eq!(first_estimate(&[197]), 0);
+        assert_eq!(first_estimate(&[-197, 0]), 0);
+        assert_eq!(first_estimate(&[197, 197]), 197);
     }
 
     #[test]
@@ -219,6 +256,6 @@ mod tests {
             returned_ns: 0,
         };
         let _no_overflow = extreme.measure();
-        let _no_overflow = ClusterTime::default().now_ns(vec![i64::MAX], i64::MAX, true);
+        let _no_overflow = ClusterTime::new(i64::MIN).now_ns(vec![i64::MAX], i64::MAX, true);
     }
 }

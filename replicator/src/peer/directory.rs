@@ -98,8 +98,8 @@ impl PeerDirectory {
             scheme,
             secret: secret.parse().ok().filter(|_| !secret.is_empty()),
             peers: Mutex::default(),
+            cluster_time: ClusterTime::new(clock.now_ns().saturating_sub(clock.monotonic_ns())),
             clock,
-            cluster_time: ClusterTime::default(),
         };
         for peer in peers
             .into_iter()
@@ -411,7 +411,9 @@ impl PeerDirectory {
         };
         let fresh_peers = peers.values().filter(is_fresh);
         let peer_offsets = fresh_peers.filter_map(|info| info.clock_samples.offset_ns());
-        let offsets = peer_offsets.chain([self.wall_clock_offset_ns()]).collect();
+        let offsets = std::iter::once(self.wall_clock_offset_ns())
+            .chain(peer_offsets)
+            .collect();
         self.cluster_time
             .now_ns(offsets, self.clock.monotonic_ns(), is_time_known(&peers))
     }

@@ -59,6 +59,9 @@ pub enum FormationStep {
     Initialize,
     /// The other nodes have formed a cluster that does not include this node's Raft identity, so discard the identity.
     DiscardIdentity,
+    /// A node with a schema has appeared before enough founders did. Discard the unused identity, so that it can
+    /// bootstrap the cluster.
+    Withdraw,
     /// An operator must act; the messages say how.
     Blocked(Vec<String>),
 }
@@ -266,6 +269,11 @@ fn plan_initialize(view: &FormationView<'_>) -> FormationStep {
     if view.peers.iter().any(|peer| peer.phase == RaftPhase::Begun) {
         return FormationStep::Wait;
     }
+    // The other empty nodes wait for a node with a schema, so they will never become founders.
+    let brings_schema = |peer: &PeerView| peer.phase == RaftPhase::Undecided && peer.has_schema;
+    if !has_enough_founders(view) && view.peers.iter().any(brings_schema) {
+        return FormationStep::Withdraw;
+    }
     let founders = founders(view);
     let rank = founders
         .iter()
@@ -361,6 +369,24 @@ mod tests {
             next_step(&view(&seeds, Founding, &[peer("a", Begun)])),
             FormationStep::Wait
         );
+    }
+
+    #[test]
+    fn lone_founder_makes_way_for_a_node_with_a_schema() {
+        let seeds = seeds();
+        let with_schema = PeerView {
+            has_schema: true,
+            ..peer("a", Undecided)
+        };
+        let step = |phase| {
+            next_step(&view(
+                &seeds,
+                Founding,
+                &[with_schema.clone(), peer("c", phase)],
+            ))
+        };
+        assert_eq!(step(Undecided), FormationStep::Withdraw);
+        assert_eq!(step(Founding), FormationStep::Initialize);
     }
 
     #[test]

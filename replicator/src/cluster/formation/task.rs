@@ -186,6 +186,18 @@ async fn take_steps(
                 identity = None;
                 is_rejoining = true;
             }
+            FormationStep::Withdraw => {
+                stop(node).await;
+                // A vote that has arrived meanwhile must not be forgotten, since a founder's id can be used again.
+                if let Some(identity) = &identity
+                    && raft_log.is_initialized()?
+                {
+                    restart(node, identity, raft_log).await?;
+                } else {
+                    discard_identity(directory, raft_log)?;
+                    identity = None;
+                }
+            }
             FormationStep::Blocked(messages) => {
                 if started_at.elapsed() >= STARTUP_GRACE_PERIOD && throttle.is_due() {
                     for message in messages {

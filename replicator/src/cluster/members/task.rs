@@ -28,8 +28,10 @@ const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 const CLUSTER_ID_RETRY_DELAY: Duration = Duration::from_millis(200);
 /// A leader hands over leadership when its database has been silent for this long.
 const DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long to wait for another node to become leader. This spans several election timeouts.
-const HANDOVER_TIMEOUT: Duration = Duration::from_secs(8);
+/// The number of times that a handover asks a voter to stand for election.
+const HANDOVER_ATTEMPTS: usize = 4;
+/// Each attempt lasts this many election timeouts, in which the voters' leases for the old leader expire.
+const TIMEOUTS_PER_ATTEMPT: u64 = 3;
 /// The minimum interval between two handovers. It is needed because the next leader may be no better.
 const MIN_HANDOVER_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the leader waits for every running founder to send a heartbeat, before it removes the absent ones.
@@ -366,18 +368,28 @@ impl Drop for HandoverGuard {
 pub async fn hand_over(node: &Arc<Node>) {
     let raft = node.raft.handle.borrow().clone();
     let _guard = raft.map(HandoverGuard::new);
-    request_election(node).await;
+    let timeout_ms = node
+        .config
+        .cluster
+        .raft_election_timeout_ms
+        .saturating_mul(TIMEOUTS_PER_ATTEMPT);
     let mut views = node.raft.view.subscribe();
-    let new_leader = views.wait_for(|view| !view.is_leader && view.leader != 0);
-    if tokio::time::timeout(HANDOVER_TIMEOUT, new_leader)
-        .await
-        .is_err()
-    {
-        tracing::warn!("no other node has taken over leadership yet");
+    for attempt in 0..HANDOVER_ATTEMPTS {
+        request_election(node, attempt).await;
+        let new_leader = views.wait_for(|view| !view.is_leader && view.leader != 0);
+        if tokio::time::timeout(Duration::from_millis(timeout_ms), new_leader)
+            .await
+            .is_ok()
+        {
+            return;
+        }
     }
+    tracing::warn!("no other node has taken over leadership yet");
 }
 
-async fn request_election(node: &Arc<Node>) {
+/// Each attempt begins with the next voter. A candidate stops accepting this node's entries, so it cannot win if another
+/// voter has received a later one.
+async fn request_election(node: &Arc<Node>, attempt: usize) {
     let view = node.raft.view.borrow().clone();
     let voters = view.members.iter().filter(|member| member.voter);
     let other_voters = voters.filter(|member| member.cluster_addr != node.address());
@@ -399,6 +411,8 @@ async fn request_election(node: &Arc<Node>) {
             peer.applied_index,
         ))
     });
+    let first = attempt.checked_rem(candidates.len()).unwrap_or(0);
+    candidates.rotate_left(first);
     for (_, address) in candidates {
         let Some(mut client) = node.directory.client(&address) else {
             continue;
