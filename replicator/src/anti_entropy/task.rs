@@ -39,12 +39,15 @@ fn gaps_closed_by(peer: &Introduction, gaps: &[Gap], wal_ids: Option<&[u64]>) ->
     let is_closable = |gap: &&Gap| {
         peer.log_id == gap.log_id || covers(peer, gap) || peer.is_whole && is_lost(gap, wal_ids)
     };
-    let closed = gaps.iter().filter(is_closable).map(|gap| Watermark {
+    gaps.iter().filter(is_closable).map(gap_end).collect()
+}
+
+fn gap_end(gap: &Gap) -> Watermark {
+    Watermark {
         origin_node: gap.origin_node,
         log_id: gap.log_id,
         position: gap.through,
-    });
-    closed.collect()
+    }
 }
 
 /// Returns the peer that can close the most gaps, together with those gaps.
@@ -159,6 +162,9 @@ impl SessionScheduler {
         // A database of an earlier release treats a lost file like an initial sync.
         if state.syncing && (!state.lacks_only_files || state.protocol == 0) {
             return self.continue_initial_sync(&state, &live_peers).await;
+        }
+        if !state.gaps.is_empty() && is_only_member(&node) {
+            return close_all_gaps(&node, &state.gaps).await;
         }
         let interval = Duration::from_secs(node.config.cluster.anti_entropy_interval_secs);
         if state.syncing
@@ -295,6 +301,15 @@ pub fn live_members(node: &Node) -> Vec<Introduction> {
 async fn finish_initial_sync(node: &Node, round: u64) {
     if let Err(error) = node.database.set_syncing(false, round).await {
         tracing::warn!(%error, "cannot mark the initial sync as complete in the database");
+    }
+    refresh_state(node).await;
+}
+
+/// The last member has everything that is left of the WALs of removed nodes.
+async fn close_all_gaps(node: &Node, gaps: &[Gap]) {
+    let ends = gaps.iter().map(gap_end).collect();
+    if let Err(error) = node.database.close_gaps(ends).await {
+        tracing::warn!(%error, "cannot close the gaps that removed nodes have left");
     }
     refresh_state(node).await;
 }

@@ -1,5 +1,7 @@
 //! Members whose address has changed since they were added.
 
+use proto::v1::Introduction;
+
 use crate::node::Node;
 
 /// Whether the member registered at `cluster_addr` may have moved. If so, a node at another address that has the same
@@ -12,6 +14,17 @@ pub fn may_have_moved(node: &Node, cluster_addr: &str) -> bool {
     let raft = node.raft.view.borrow();
     let voters = raft.members.iter().filter(|member| member.voter);
     voters.count() <= 2 && !is_live(node, cluster_addr)
+}
+
+/// Whether a member has moved in entries that this node has yet to receive. A new node begins with the oldest
+/// membership, and would otherwise reject for ever the leader that has those entries.
+#[must_use]
+pub fn has_missed_move(node: &Node, old_address: &str, new_address: &str) -> bool {
+    let last_log_index = node.raft.view.borrow().last_log_index;
+    let knows_better = |peer: &Introduction| {
+        peer.applied_index > last_log_index && peer.peers.iter().any(|it| it == new_address)
+    };
+    !is_live(node, old_address) && node.live_cluster_peers().iter().any(knows_better)
 }
 
 /// Whether a node has sent a heartbeat recently. This node itself counts as live.

@@ -18,7 +18,7 @@ use proto::v1::{
 use proto::{ClusterError, ErrorCode};
 use tonic::{Request, Response, Status, Streaming};
 
-use crate::heartbeat::address_change::may_have_moved;
+use crate::heartbeat::address_change::{has_missed_move, may_have_moved};
 use crate::heartbeat::admission::check_peer;
 use crate::heartbeat::introduction::local_introduction;
 use crate::lifecycle::fetch;
@@ -348,7 +348,11 @@ impl PeerService {
             return Ok(());
         };
         let member_addr = self.registered_address(sender);
-        match member_addr.filter(|member_addr| !may_have_moved(&self.node, member_addr)) {
+        let has_moved = |member_addr: &str| {
+            may_have_moved(&self.node, member_addr)
+                || has_missed_move(&self.node, member_addr, &sender.cluster_addr)
+        };
+        match member_addr.filter(|member_addr| !has_moved(member_addr)) {
             None => Ok(()),
             Some(member_addr) => Err(ClusterError::new(
                 ErrorCode::SameNodeId,
