@@ -39,7 +39,7 @@ pub struct QueryRequest {
     pub policy: Option<String>,
     /// Creates the encoder of the results.
     pub new_encoder: EncoderFactory,
-    /// Send every document at once instead of buffering (`chunked=true`).
+    /// Send documents promptly instead of waiting for a full buffer (`chunked=true`).
     pub chunked: bool,
     /// The number of rows after which the response ends, counted over all statements.
     pub row_limit: Option<usize>,

@@ -423,14 +423,13 @@ impl<'a> RequestExecution<'a> {
 
     /// Encodes rows and sends them once there are enough.
     fn encode(&mut self, chunk: &SeriesChunk) {
-        let (max_rows, min_bytes) = if self.request.chunked {
-            (usize::MAX, 0)
-        } else {
-            (SLICE_ROWS, CHUNK_BYTES)
-        };
+        let chunked = self.request.chunked;
+        let max_rows = if chunked { usize::MAX } else { SLICE_ROWS };
         let mut encode_slice = |slice: &SeriesChunk| {
             self.encoder.write_chunk(slice, &mut self.stream.buffer);
-            self.stream.send_if(self.stream.buffer.len() > min_bytes);
+            let is_full = self.stream.buffer.len() > CHUNK_BYTES;
+            self.stream
+                .send_if(is_full || chunked && self.stream.is_due());
         };
         if chunk.rows() <= max_rows {
             return encode_slice(chunk);

@@ -12,6 +12,9 @@ use super::admission::QueryPermit;
 
 /// The number of bytes that are buffered before they are sent.
 pub const CHUNK_BYTES: usize = 64 << 10;
+/// A response that is wanted promptly is sent at most this often, unless a chunk is full. Waking the connection's thread
+/// costs more than encoding a small series.
+const PROMPT_INTERVAL: Duration = Duration::from_millis(5);
 /// The number of chunks that may wait for a slow client.
 const MAX_PENDING_CHUNKS: usize = 4;
 /// A client that leaves its pending chunks unread for this long is treated as disconnected. A stalled connection is
@@ -37,8 +40,8 @@ pub struct ResultStream {
     sender: Option<mpsc::Sender<ResponseChunk>>,
     /// Kept free for [`ResultStream::break_off`].
     reason_slot: Option<mpsc::OwnedPermit<ResponseChunk>>,
-    /// A chunk was sent, and with it the status.
-    has_started: bool,
+    /// When the last chunk was sent. The status goes with the first.
+    last_sent: Option<Instant>,
     is_abandoned: bool,
     /// The limit of a buffered response in bytes.
     max_bytes: usize,
@@ -77,7 +80,7 @@ impl ResultStream {
             cancelled,
             sender: Some(sender),
             reason_slot: None,
-            has_started: false,
+            last_sent: None,
             is_abandoned: false,
             max_bytes: usize::MAX,
             client_timeout,
@@ -89,7 +92,7 @@ impl ResultStream {
     /// Returns true if a chunk was sent, so that an error can no longer become a status.
     #[must_use]
     pub fn has_started(&self) -> bool {
-        self.has_started
+        self.last_sent.is_some()
     }
 
     /// Buffers about `max_bytes` bytes and sends nothing.
@@ -100,7 +103,7 @@ impl ResultStream {
             cancelled,
             sender: None,
             reason_slot: None,
-            has_started: false,
+            last_sent: None,
             is_abandoned: false,
             max_bytes,
             client_timeout: Duration::MAX,
@@ -115,6 +118,13 @@ impl ResultStream {
         self.buffer.len() > self.max_bytes
     }
 
+    /// Returns true if a client that wants its results promptly should get the buffer now.
+    #[must_use]
+    pub fn is_due(&self) -> bool {
+        self.last_sent
+            .is_none_or(|time| time.elapsed() >= PROMPT_INTERVAL)
+    }
+
     /// Sends the buffer if the condition holds.
     pub fn send_if(&mut self, condition: bool) {
         if condition && self.sender.is_some() && !self.buffer.is_empty() {
@@ -126,8 +136,8 @@ impl ResultStream {
 
     /// Sends a chunk that is not in the buffer.
     pub fn send_part(&mut self, chunk: Bytes) {
-        self.has_started = true;
         self.send(ResponseChunk::Part(chunk));
+        self.last_sent = Some(Instant::now());
     }
 
     /// Ends a failed response with the buffer, which holds the reason. This never waits, and also follows a lost chunk.
