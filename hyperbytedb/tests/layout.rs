@@ -86,8 +86,9 @@ const PROCESS_CRATES: [&str; 3] = ["daemon", "observability", "proto"];
 /// `migrate`, `commands`) and the server's libraries do not use each other.
 #[rustfmt::skip]
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
-    ("flux", &["flux-syntax", "influxql"]),
+    ("flux", &["flux-syntax", "holt-winters", "influxql", "points"]),
     ("flux-syntax", &[]),
+    ("holt-winters", &[]),
     ("http-client", &[]),
     ("influxdb-files", &[]),
     ("influxql", &[]),
@@ -99,7 +100,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("file-formats", &["points"]),
     ("listener-formats", &["points"]),
     ("storage", &["points"]),
-    ("query", &["influxql", "points", "storage"]),
+    ("query", &["holt-winters", "influxql", "points", "storage"]),
     ("flux-reader", &["flux", "query", "storage"]),
     ("config", &["influxql", "listener-formats", "origins", "points"]),
     ("storage-settings", &["config", "s3", "storage"]),

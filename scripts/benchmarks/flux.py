@@ -1,4 +1,4 @@
-"""Flux: five dashboard panels beside the same panels in InfluxQL, on one node."""
+"""Flux: dashboard panels beside the same panels in InfluxQL, on one node."""
 
 import contextlib
 import csv
@@ -58,6 +58,22 @@ def panels(days: int) -> list[Panel]:
             f"{select('mean', first)} GROUP BY time(10m), region",
         ),
         Panel("The last value of each host", f"{source(first)} |> last()", f"{select('last', first)} GROUP BY *"),
+        Panel(
+            "`keep` of the region, then `aggregateWindow` per 10 minutes",
+            f'{source(first)} |> keep(columns: ["_time", "_value", "region"]) |> aggregateWindow(every: 10m, fn: mean)',
+            f"{select('mean', first)} GROUP BY time(10m), region",
+        ),
+        Panel(
+            "`hasPrefix` on a tag, then per minute, 6 h",
+            f'import "strings"\n{source(recent)} |> filter(fn: (r) => strings.hasPrefix(v: r.host, prefix: "{host}")) '
+            "|> aggregateWindow(every: 1m, fn: mean)",
+            f"{select('mean', recent)} AND host =~ /^{host}/ GROUP BY time(1m), *",
+        ),
+        Panel(
+            "`sort` by time, then `limit`",
+            f'{source(first)} |> sort(columns: ["_time"], desc: true) |> limit(n: 1)',
+            f"{select('last', first)} GROUP BY *",
+        ),
         Panel(
             "Tag values",
             'import "influxdata/influxdb/schema"\n'

@@ -9,6 +9,7 @@ import { activeSelection } from '../explorer/selection'
 import { QuerySession, type QueryState } from '../explorer/session'
 import { RangeSelect, RefreshSelect, ZoneSelect } from '../explorer/time-controls'
 import { SchemaTree } from '../explorer/tree'
+import { fluxChoicesAt } from '../flux/completion'
 import { rangeText, usesRange } from '../influxql/range'
 import { explained, hasPassword } from '../influxql/statements'
 import { type Language, languageOf, rememberLanguage } from '../language'
@@ -165,7 +166,11 @@ function Statements({ session, state, database }: PartProps): JSX.Element {
   const explain = explanation(text, language)
   const run = (): void => void session.run(database)
   const complete = async (text: string, index: number): Promise<Choices | undefined> =>
-    language === 'influxql' ? choicesAt(text, index, database, draft.rp) : undefined
+    language === 'flux'
+      ? fluxChoicesAt(text, index)
+      : language === 'influxql'
+        ? choicesAt(text, index, database, draft.rp)
+        : undefined
   return (
     <div class="ask">
       <Editor

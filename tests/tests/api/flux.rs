@@ -112,9 +112,9 @@ fn invalid_request_or_script_is_refused_with_its_cause() {
         ),
         (json!({"query": "x = 1\ny = )"}), 400, "line 2, column 5"),
         (
-            json!({"query": format!("{read} |> holtWinters()")}),
+            json!({"query": format!("{read} |> forecast()")}),
             400,
-            "holtWinters",
+            "forecast",
         ),
         (
             json!({"query": read.replace("db", "none")}),

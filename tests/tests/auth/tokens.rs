@@ -5,6 +5,7 @@ mod cluster;
 mod deletes;
 mod lifecycle;
 mod mappings;
+mod queries;
 mod requests;
 mod rights;
 mod sessions;

@@ -229,10 +229,7 @@ fn flux_panels_and_variables_that_need_a_missing_function_are_named() {
     let read = "from(bucket: \"d\") |> range(start: v.timeRangeStart)";
     let panel = |title, step| json!({ "title": title, "targets": [{ "query": format!("{read} |> {step}") }] });
     let variable = json!({ "name": "rooms", "type": "query", "query": "// All\nimport \"sql\"\nsql.from(query: \"\")" });
-    let panels = [
-        panel("Load", "mean()"),
-        panel("Forecast", "holtWinters(n: 3)"),
-    ];
+    let panels = [panel("Load", "mean()"), panel("Forecast", "forecast(n: 3)")];
     let model = json!({ "title": "Home", "panels": panels, "templating": { "list": [variable] } });
     fs::write(sandbox.path().join("home.json"), model.to_string()).expect("a file");
     let arguments = [
@@ -247,7 +244,7 @@ fn flux_panels_and_variables_that_need_a_missing_function_are_named() {
     let output = sandbox.command(&arguments).output().expect("doctor");
     let report = String::from_utf8_lossy(&output.stdout);
     for expected in [
-        "lacks holtWinters\n  dashboards: Home / Forecast\n",
+        "lacks forecast\n  dashboards: Home / Forecast\n",
         "sql.from\n  dashboards: Home / variable rooms\n",
         "all the functions that it uses\n  dashboards: Home / Load\n",
     ] {

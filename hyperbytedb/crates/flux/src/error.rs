@@ -96,7 +96,9 @@ impl Error {
     /// Sets the place and the name of the failing call, unless the error arose deeper.
     pub(crate) fn in_call(mut self, function: &'static str, span: Span) -> Self {
         if self.0.span == Span::NONE && self.0.kind != ErrorKind::Node {
-            self.0.function.get_or_insert(function);
+            self.0
+                .function
+                .get_or_insert(crate::functions::short_name(function));
         }
         self.at(span)
     }

@@ -1,99 +1,145 @@
-//! The table of all functions and constants. The manual's list and the console's completion are made from it.
+//! The table of all functions, constants and options. The native ones are declared in the modules here; the others are
+//! written in Flux (`library`).
 
 pub(crate) mod aggregate_window;
 mod aggregates;
+mod arguments;
+mod arrays;
+mod bitwise;
 mod call;
 pub(crate) mod columns;
 mod convert;
+mod csv_from;
 mod date;
+mod declare;
 mod dict;
+mod diff;
+mod display;
+mod encodings;
 mod find;
+mod forecasts;
 pub(crate) mod group;
+mod histograms;
+mod indicators;
 mod join;
+mod json;
+mod library;
 pub(crate) mod listings;
 pub(crate) mod map;
 mod math;
 pub(crate) mod pivot;
+mod polyline;
 pub(crate) mod reducers;
 mod regexp;
 pub(crate) mod rows;
 #[cfg(test)]
 mod scalar_tests;
-mod schema;
 mod sequences;
 pub(crate) mod sources;
 mod states;
 mod strings;
 mod timezone;
 pub(crate) mod to;
+mod types;
 pub(crate) mod window;
 
-use std::fmt::Write;
 use std::sync::LazyLock;
 
+use flux_syntax::{Expr, ExprKind, Statement};
 use foldhash::HashMap;
 
+use self::arguments::Argument;
 use crate::error::Result;
 use crate::time::Duration;
-use crate::value::{Array, Callable, Value};
+use crate::value::{Array, Value};
 
 pub(crate) use call::Call;
+pub(crate) use library::Definition;
 
 const PACKAGES: &[&[Function]] = &[
-    sources::FUNCTIONS,
-    rows::FUNCTIONS,
-    columns::FUNCTIONS,
-    group::FUNCTIONS,
-    window::FUNCTIONS,
     aggregates::FUNCTIONS,
-    sequences::FUNCTIONS,
-    states::FUNCTIONS,
-    listings::FUNCTIONS,
-    pivot::FUNCTIONS,
-    join::FUNCTIONS,
-    find::FUNCTIONS,
-    to::FUNCTIONS,
+    arrays::FUNCTIONS,
+    arrays::WITH_FUNCTIONS,
+    bitwise::FUNCTIONS,
+    columns::FUNCTIONS,
+    convert::CONSTANTS,
     convert::FUNCTIONS,
-    schema::SCHEMA,
-    schema::V1,
+    csv_from::FUNCTIONS,
+    date::CONSTANTS,
     date::FUNCTIONS,
-    timezone::FUNCTIONS,
-    strings::FUNCTIONS,
-    regexp::FUNCTIONS,
     dict::FUNCTIONS,
+    diff::FUNCTIONS,
+    display::FUNCTIONS,
+    encodings::FUNCTIONS,
+    encodings::OF_TABLES,
+    find::FUNCTIONS,
+    forecasts::FUNCTIONS,
+    group::FUNCTIONS,
+    histograms::BINS,
+    histograms::FUNCTIONS,
+    indicators::FUNCTIONS,
+    join::FUNCTIONS,
+    json::FUNCTIONS,
+    json::OF_TABLES,
+    listings::FUNCTIONS,
+    math::CONSTANTS,
     math::FUNCTIONS,
+    pivot::FUNCTIONS,
+    polyline::FUNCTIONS,
+    regexp::FUNCTIONS,
+    rows::FUNCTIONS,
+    sequences::FUNCTIONS,
+    sources::FUNCTIONS,
+    states::FUNCTIONS,
+    strings::FUNCTIONS,
+    timezone::CONSTANTS,
+    timezone::FUNCTIONS,
+    to::FUNCTIONS,
+    types::CATCH,
+    types::CONSTANTS,
+    types::FUNCTIONS,
+    window::FUNCTIONS,
 ];
 
+/// The path of the package that needs no import.
+pub(crate) const UNIVERSE: &str = "universe";
+
 /// The first parts of the paths in InfluxDB's library. A script may import any of its packages; it only fails if it uses
-/// a function that is not in the table.
+/// a member that is missing here.
 const STANDARD_PACKAGES: &str = "array bitwise contrib csv date dict experimental generate http influxdata internal \
     interpolate join json kafka math pagerduty planner profiler pushbullet regexp runtime sampledata slack socket sql \
     strings system testing timezone types universe";
 
-/// All functions and constants.
-pub fn functions() -> impl Iterator<Item = &'static Function> {
+fn natives() -> impl Iterator<Item = &'static Function> {
     PACKAGES.iter().copied().flatten()
 }
 
-/// Finds a member of a package. What needs no import is in `universe`.
+/// Every function, constant and option that a script can name.
+pub fn functions() -> impl Iterator<Item = &'static Function> {
+    natives()
+        .chain(library::functions())
+        .filter(|function| !function.is_private())
+}
+
+/// Finds a member of a package, also a private one.
 pub(crate) fn find(path: &str, member: &str) -> Option<&'static Function> {
     static BY_PATH: LazyLock<HashMap<&str, HashMap<&str, &Function>>> = LazyLock::new(|| {
         let mut packages: HashMap<_, HashMap<_, _>> = HashMap::default();
-        for function in functions() {
-            let member = function.name.rsplit('.').next().unwrap_or_default();
-            packages
-                .entry(function.import_path().unwrap_or("universe"))
-                .or_default()
-                .insert(member, function);
+        for function in natives().chain(library::functions()) {
+            let (path, member) = function.path_and_member();
+            packages.entry(path).or_default().insert(member, function);
         }
         packages
     });
-    let path = match (path, member) {
-        ("influxdata/influxdb", "from" | "to" | "buckets") => "universe",
-        ("experimental/array", "from") => "array",
-        _ => path,
-    };
     BY_PATH.get(path)?.get(member).copied()
+}
+
+/// The shortest path of a package with this name.
+pub(crate) fn import_path(name: &str) -> Option<&'static str> {
+    functions()
+        .filter_map(Function::import_path)
+        .filter(|path| short_name(path) == name)
+        .min_by_key(|path| path.len())
 }
 
 pub(crate) fn is_standard_package(path: &str) -> bool {
@@ -102,20 +148,18 @@ pub(crate) fn is_standard_package(path: &str) -> bool {
         .any(|known| path.split('/').next() == Some(known))
 }
 
-/// The path of the package with this name.
-pub(crate) fn import_path(name: &str) -> Option<&'static str> {
-    functions()
-        .filter_map(Function::import_path)
-        .find(|path| path.rsplit('/').next() == Some(name))
+/// The last part of a path, or of a name that begins with one.
+pub(crate) fn short_name(name: &str) -> &str {
+    name.rsplit('/').next().unwrap_or(name)
 }
 
-/// A function or a constant that scripts can use.
+/// A function, a constant or an option.
 #[derive(Debug)]
 pub struct Function {
-    /// With the name of its package, if it needs an import: `mean`, `schema.tagValues`.
+    /// With the path of its package, if it needs an import: `mean`, `experimental/json.parse`.
     pub name: &'static str,
     pub parameters: &'static [Parameter],
-    /// One sentence.
+    /// One or two sentences.
     pub summary: &'static str,
     pub(crate) body: Body,
 }
@@ -124,80 +168,74 @@ pub struct Function {
 pub(crate) enum Body {
     /// Computes a value from values. It may be called for rows whose result is not used.
     Scalar(fn(&Call<'_>) -> Result<Value>),
-    /// Takes or returns a stream.
+    /// Takes or returns a stream, or calls a function. It never gets the values of several rows at once.
     Tables(fn(&Call<'_>) -> Result<Value>),
     Constant(fn() -> Value),
+    /// Written in Flux.
+    Defined(Definition),
 }
 
 impl Function {
-    const fn scalar(
-        name: &'static str,
-        parameters: &'static [Parameter],
-        summary: &'static str,
-        body: fn(&Call<'_>) -> Result<Value>,
-    ) -> Self {
-        Self {
-            name,
-            parameters,
-            summary,
-            body: Body::Scalar(body),
-        }
+    #[must_use]
+    pub fn path_and_member(&self) -> (&'static str, &'static str) {
+        self.name.split_once('.').unwrap_or((UNIVERSE, self.name))
     }
 
-    const fn tables(
-        name: &'static str,
-        parameters: &'static [Parameter],
-        summary: &'static str,
-        body: fn(&Call<'_>) -> Result<Value>,
-    ) -> Self {
-        Self {
-            name,
-            parameters,
-            summary,
-            body: Body::Tables(body),
-        }
-    }
-
-    const fn constant(name: &'static str, summary: &'static str, value: fn() -> Value) -> Self {
-        Self {
-            name,
-            parameters: &[],
-            summary,
-            body: Body::Constant(value),
-        }
-    }
-
-    /// What a script must import, if anything.
+    /// `None` if it needs no import.
     #[must_use]
     pub fn import_path(&self) -> Option<&'static str> {
-        Some(match self.name.split_once('.')?.0 {
-            "schema" => "influxdata/influxdb/schema",
-            "v1" => "influxdata/influxdb/v1",
-            "aggregate" => "experimental/aggregate",
-            package => package,
-        })
+        self.name.split_once('.').map(|(path, _)| path)
+    }
+
+    /// As a script writes it after the import: `json.parse`.
+    #[must_use]
+    pub fn short_name(&self) -> &'static str {
+        short_name(self.name)
+    }
+
+    /// The function for which this is only another name, or else this one.
+    #[must_use]
+    pub fn original(&self) -> &Self {
+        let twin = match self.body {
+            Body::Defined(definition) => definition.twin(),
+            _ => None,
+        };
+        twin.map_or(self, Self::original)
     }
 
     #[must_use]
     pub fn is_constant(&self) -> bool {
-        matches!(self.body, Body::Constant(_))
+        match self.original().body {
+            Body::Scalar(_) | Body::Tables(_) => false,
+            Body::Constant(_) => true,
+            Body::Defined(definition) => !matches!(definition.value.kind, ExprKind::Function(_)),
+        }
     }
 
-    /// Such as `limit(<-tables, n, offset: 0)`. An optional parameter without a fixed default ends in `?`.
+    /// Returns true if `option package.name = …` may set it.
+    #[must_use]
+    pub fn is_option(&self) -> bool {
+        matches!(self.body, Body::Defined(definition) if definition.is_option)
+    }
+
+    /// Returns true if only the library may use it.
+    pub(crate) fn is_private(&self) -> bool {
+        self.path_and_member().1.starts_with('_')
+    }
+
+    /// Such as `limit(<-tables, n, offset: 0)`.
     #[must_use]
     pub fn signature(&self) -> String {
         if self.is_constant() {
-            return self.name.to_string();
+            return self.short_name().to_string();
         }
-        let parameters: Vec<_> = self.parameters.iter().map(Parameter::signature).collect();
-        format!("{}({})", self.name, parameters.join(", "))
-    }
-
-    pub(crate) fn value(&'static self) -> Value {
-        match self.body {
-            Body::Constant(value) => value(),
-            _ => Value::Function(Callable::Builtin(self)),
-        }
+        let parameters: Vec<_> = self
+            .original()
+            .parameters
+            .iter()
+            .map(Parameter::signature)
+            .collect();
+        format!("{}({})", self.short_name(), parameters.join(", "))
     }
 
     pub(crate) fn writes(&self) -> bool {
@@ -208,123 +246,132 @@ impl Function {
 
     /// The place of a parameter, or the message for an unknown one.
     pub(crate) fn position(&self, name: &str) -> Result<usize, String> {
-        self.parameters.iter().position(|parameter| parameter.name == name).ok_or_else(|| {
-            if matches!(name, "host" | "token") && self.parameters.iter().any(|parameter| parameter.name == "org") {
-                format!("the parameter {name} of {} is not supported: a script cannot reach other servers", self.name)
-            } else {
-                format!("there is no parameter {name} in {}", self.signature())
-            }
-        })
+        let place = self
+            .parameters
+            .iter()
+            .position(|parameter| parameter.name == name);
+        place.ok_or_else(|| unknown_parameter(name, self.short_name(), &self.signature()))
+    }
+}
+
+fn unknown_parameter(name: &str, function: &str, signature: &str) -> String {
+    match name {
+        "host" | "token" | "url" | "file" => {
+            format!(
+                "the parameter {name} of {function} is not supported: a script cannot reach files or other servers"
+            )
+        }
+        _ => format!("there is no parameter {name} in {signature}"),
     }
 }
 
 #[derive(Debug)]
 pub struct Parameter {
     pub name: &'static str,
-    passing: Passing,
+    pub is_piped: bool,
+    pub is_optional: bool,
+    /// As a script would write it.
+    pub(crate) default: Option<&'static str>,
 }
-
-#[derive(Debug)]
-enum Passing {
-    Required,
-    Piped,
-    Optional(Literal),
-}
-
-/// The default of a parameter.
-#[derive(Debug, Clone, Copy)]
-enum Literal {
-    /// The function decides what it means that the argument is not given.
-    Absent,
-    Bool(bool),
-    Int(i64),
-    Float(f64),
-    String(&'static str),
-    /// In nanoseconds.
-    Duration(i64),
-    Strings(&'static [&'static str]),
-}
-
-const fn required(name: &'static str) -> Parameter {
-    Parameter {
-        name,
-        passing: Passing::Required,
-    }
-}
-
-const fn piped(name: &'static str) -> Parameter {
-    Parameter {
-        name,
-        passing: Passing::Piped,
-    }
-}
-
-const fn optional(name: &'static str, default: Literal) -> Parameter {
-    Parameter {
-        name,
-        passing: Passing::Optional(default),
-    }
-}
-
-/// An optional parameter without a default.
-const fn maybe(name: &'static str) -> Parameter {
-    optional(name, Literal::Absent)
-}
-
-const TABLES: Parameter = piped("tables");
-const COLUMN: Parameter = optional("column", Literal::String("_value"));
-const COLUMNS: Parameter = optional("columns", Literal::Strings(&["_value"]));
-const TIME_COLUMN: Parameter = optional("timeColumn", Literal::String("_time"));
-const UNIT: Parameter = optional("unit", Literal::Duration(crate::time::SECOND_NS));
 
 impl Parameter {
-    #[must_use]
-    pub fn is_piped(&self) -> bool {
-        matches!(self.passing, Passing::Piped)
+    /// `default` has at most one element.
+    const fn new<T: Argument>(
+        name: &'static str,
+        is_piped: bool,
+        default: &[&'static str],
+    ) -> Self {
+        Self {
+            // Some names are keywords of Rust.
+            name: if let [b'r', b'#', ..] = name.as_bytes() {
+                name.split_at(2).1
+            } else {
+                name
+            },
+            is_piped,
+            is_optional: T::IS_OPTIONAL || !default.is_empty(),
+            default: if let [text] = default {
+                Some(text)
+            } else {
+                None
+            },
+        }
     }
 
     /// Returns true if a call that does not name this parameter lacks it.
     pub(crate) fn is_lacking(&self, call_is_piped: bool) -> bool {
-        match self.passing {
-            Passing::Required => true,
-            Passing::Piped => !call_is_piped,
-            Passing::Optional(_) => false,
+        !(self.is_optional || self.is_piped && call_is_piped)
+    }
+
+    /// The default of a native function's parameter.
+    pub(crate) fn default_value(&self) -> Option<Value> {
+        static DEFAULTS: LazyLock<HashMap<&str, Value>> = LazyLock::new(|| {
+            let texts = natives()
+                .flat_map(|function| function.parameters)
+                .filter_map(|parameter| parameter.default);
+            texts
+                .filter_map(|text| Some((text, parse_literal(text)?)))
+                .collect()
+        });
+        DEFAULTS.get(self.default?).cloned()
+    }
+
+    /// An optional parameter without a fixed default ends in `?`.
+    pub(crate) fn signature(&self) -> String {
+        match self.default {
+            _ if self.is_piped => format!("<-{}", self.name),
+            Some(default) => format!("{}: {default}", self.name),
+            None if self.is_optional => format!("{}?", self.name),
+            None => self.name.to_string(),
         }
     }
+}
 
-    pub(crate) fn default(&self) -> Option<Value> {
-        let Passing::Optional(default) = self.passing else {
-            return None;
-        };
-        Some(match default {
-            Literal::Absent => return None,
-            Literal::Bool(value) => value.into(),
-            Literal::Int(number) => number.into(),
-            Literal::Float(number) => number.into(),
-            Literal::String(text) => text.into(),
-            Literal::Duration(nanoseconds) => Value::Duration(Duration::from_ns(nanoseconds)),
-            Literal::Strings(texts) => {
-                Value::Array(Array::new(texts.iter().map(|&text| text.into()).collect()))
-            }
+fn parse_literal(text: &str) -> Option<Value> {
+    fn value(expr: &Expr) -> Option<Value> {
+        Some(match &expr.kind {
+            ExprKind::Identifier(name) => Value::Bool(name.parse().ok()?),
+            ExprKind::Int(number) => Value::Int(*number),
+            ExprKind::Float(number) => Value::Float(*number),
+            ExprKind::String(text) => Value::String(text.clone()),
+            ExprKind::Duration(duration) => Value::Duration(Duration::from(*duration)),
+            ExprKind::Array(elements) => Value::Array(Array::new(
+                elements.iter().map(value).collect::<Option<_>>()?,
+            )),
+            _ => return None,
         })
     }
+    flux_syntax::parse(text)
+        .ok()?
+        .statements
+        .first()
+        .map(Statement::value)
+        .and_then(value)
+}
 
-    fn signature(&self) -> String {
-        let mut text = format!("{}{}", if self.is_piped() { "<-" } else { "" }, self.name);
-        // Writing to a string cannot fail.
-        let _ = match self.passing {
-            Passing::Required | Passing::Piped => Ok(()),
-            Passing::Optional(Literal::Absent) => write!(text, "?"),
-            Passing::Optional(Literal::Bool(value)) => write!(text, ": {value}"),
-            Passing::Optional(Literal::Int(number)) => write!(text, ": {number}"),
-            Passing::Optional(Literal::Float(number)) => write!(text, ": {number:?}"),
-            Passing::Optional(Literal::String(default)) => write!(text, ": {default:?}"),
-            Passing::Optional(Literal::Duration(0)) => write!(text, ": 0s"),
-            Passing::Optional(Literal::Duration(nanoseconds)) => {
-                write!(text, ": {}", Duration::from_ns(nanoseconds))
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_default_is_a_literal_and_every_name_is_declared_once() {
+        for function in natives() {
+            for parameter in function.parameters {
+                assert_eq!(
+                    parameter.default.is_some(),
+                    parameter.default_value().is_some(),
+                    "{}",
+                    function.name
+                );
             }
-            Passing::Optional(Literal::Strings(texts)) => write!(text, ": {texts:?}"),
-        };
-        text
+        }
+        for function in functions() {
+            let (path, member) = function.path_and_member();
+            assert!(
+                std::ptr::eq(find(path, member).unwrap(), function),
+                "{}",
+                function.name
+            );
+        }
     }
 }

@@ -9,7 +9,8 @@
 //!    and hands filters and aggregates to the node.
 //! 4. The operations pull tables from each other, one at a time. Only those that merge tables hold more than one.
 //!
-//! Types are checked when values meet; nothing is inferred. Every function is an entry of the table in `functions`.
+//! Types are checked when values meet; nothing is inferred. Every function is an entry of the table in `functions`,
+//! whether it is native or written in Flux.
 
 mod csv;
 mod error;

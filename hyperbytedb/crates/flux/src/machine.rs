@@ -22,7 +22,7 @@ use crate::stream::{Run, Settings, Stream};
 use crate::time::Location;
 use crate::value::{Array, Callable, Closure, Dictionary, Record, Value, depth_above};
 
-pub(crate) use calls::check_parameters;
+pub(crate) use calls::{Origin, check_parameters};
 pub(crate) use operators::{comparison, equal, order};
 pub(crate) use rows::{RowFunction, table_of_records};
 
@@ -45,6 +45,8 @@ pub(crate) struct Machine<'a> {
     spent: Cell<(usize, usize)>,
     unchecked_steps: Cell<usize>,
     call_depth: Cell<usize>,
+    /// The script's call of the function of the library that is being evaluated.
+    caller: Cell<Option<Origin>>,
     /// The number of rows, while they are evaluated together.
     rows: Cell<Option<usize>>,
     /// Whether `null and true` is null, not false.
@@ -62,6 +64,7 @@ impl<'a> Machine<'a> {
             spent: Cell::new((0, 0)),
             unchecked_steps: Cell::new(0),
             call_depth: Cell::new(run.map_or(0, |run| run.call_depth)),
+            caller: Cell::new(None),
             rows: Cell::new(None),
             has_three_truth_values: false,
             patterns: RefCell::new(HashMap::new()),
@@ -292,17 +295,7 @@ impl<'a> Machine<'a> {
                     lambda.captures.len(),
                 )
             }
-            Kind::Member { object, name } => match self.evaluate(object, frame)? {
-                Value::Record(record) => {
-                    self.work(record.values().len() / 32)?;
-                    Ok(record.get(name).cloned().unwrap_or(Value::Null))
-                }
-                Value::Null => Ok(Value::Null),
-                other => Err(expected(
-                    &format!("a record with the member {name:?}"),
-                    &other,
-                )),
-            },
+            Kind::Member { object, name } => self.member(&self.evaluate(object, frame)?, name),
             Kind::Index { array, index } => {
                 let operands = [self.evaluate(array, frame)?, self.evaluate(index, frame)?];
                 self.for_each_row(&operands, |operands| {
@@ -325,6 +318,24 @@ impl<'a> Machine<'a> {
                 branches,
                 otherwise,
             } => self.conditional(branches, otherwise, frame),
+        }
+    }
+
+    fn member(&self, object: &Value, name: &str) -> Result<Value> {
+        match object {
+            Value::Record(record) => {
+                self.work(record.values().len() / 32)?;
+                Ok(record.get(name).cloned().unwrap_or(Value::Null))
+            }
+            Value::Dynamic(inner) if matches!(**inner, Value::Record(_)) => {
+                Ok(self.member(inner, name)?.to_dynamic())
+            }
+
+            Value::Null => Ok(Value::Null),
+            other => Err(expected(
+                &format!("a record with the member {name:?}"),
+                other.without_dynamic(),
+            )),
         }
     }
 

@@ -1,5 +1,6 @@
 //! A script with its names resolved: variables are numbered, and functions and literals are values.
 
+mod names;
 mod resolve;
 mod uses;
 
@@ -94,9 +95,11 @@ pub(crate) struct Invocation {
     pub arguments: Vec<(Name, Expr)>,
 }
 
-/// A function of the script.
+/// A function that is written in Flux.
 #[derive(Clone)]
 pub(crate) struct Lambda {
+    /// Only of a function of the library.
+    pub name: Option<&'static str>,
     pub parameters: Vec<(Name, Passing)>,
     /// Evaluated where the function is written: the variables that it uses, and the defaults.
     pub captures: Vec<Expr>,
@@ -194,7 +197,7 @@ impl Program {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Missing {
     pub span: Span,
-    /// Such as `holtWinters`, `http.post` or `from(host:)`.
+    /// Such as `geo.filterRows`,  `http.post` or `from(host:)`.
     pub name: String,
     /// The error that the script would get.
     pub message: String,

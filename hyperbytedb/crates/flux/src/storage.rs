@@ -51,7 +51,12 @@ pub struct Bucket {
     pub name: String,
     pub id: String,
     pub organization_id: String,
+    /// Empty if the name does not include it.
     pub retention_policy: String,
+    /// What InfluxQL calls the bucket, and whether that is the default policy.
+    pub database: String,
+    pub policy: String,
+    pub is_default: bool,
     /// 0 means forever.
     pub retention_period_ns: i64,
 }

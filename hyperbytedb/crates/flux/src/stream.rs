@@ -15,6 +15,7 @@ use flux_syntax::Span;
 
 use crate::error::Result;
 use crate::limits::Limits;
+use crate::machine::Origin;
 use crate::storage::{Budget, Storage};
 use crate::table::{Table, is_time_or_value};
 use crate::time::Location;
@@ -240,7 +241,7 @@ impl Stream {
     pub fn new(
         operation: Arc<dyn Operation>,
         inputs: Vec<Self>,
-        (function, span): (&'static str, Span),
+        Origin { function, span }: Origin,
         depth: usize,
     ) -> Self {
         let key = operation.key(inputs.first().map_or(KeyShape::Any, |input| input.key));
@@ -258,7 +259,15 @@ impl Stream {
 
     /// Another operation or other inputs for the same call.
     pub fn replaced(&self, operation: Arc<dyn Operation>, inputs: Vec<Self>) -> Self {
-        Self::new(operation, inputs, (self.function, self.span), self.depth)
+        Self::new(
+            operation,
+            inputs,
+            Origin {
+                function: self.function,
+                span: self.span,
+            },
+            self.depth,
+        )
     }
 
     /// The operation, if it is a `T`.

@@ -30,12 +30,15 @@ pub(crate) enum Value {
     UInt(u64),
     Float(f64),
     String(Arc<str>),
+    Bytes(Arc<[u8]>),
     Time(i64),
     Duration(Duration),
     Regex(Arc<Pattern>),
     Array(Array),
     Dictionary(Dictionary),
     Record(Record),
+    /// Any other value. Its members and elements are dynamic too.
+    Dynamic(Arc<Value>),
     Function(Callable),
     Stream(Stream),
     /// A value for each row, while a function is evaluated for many rows at once. Never constant.
@@ -45,6 +48,8 @@ pub(crate) enum Value {
 impl Value {
     pub fn type_name(&self) -> &'static str {
         match self {
+            Self::Bytes(_) => "bytes",
+            Self::Dynamic(_) => "dynamic",
             Self::Duration(_) => "duration",
             Self::Regex(_) => "regular expression",
             Self::Array(_) => "array",
@@ -59,6 +64,20 @@ impl Value {
 
     pub fn is_null(&self) -> bool {
         matches!(self, Self::Null | Self::TypedNull(_))
+    }
+
+    pub fn to_dynamic(&self) -> Self {
+        match self {
+            Self::Dynamic(_) => self.clone(),
+            other => Self::Dynamic(Arc::new(other.clone())),
+        }
+    }
+
+    pub fn without_dynamic(&self) -> &Self {
+        match self {
+            Self::Dynamic(inner) => inner,
+            other => other,
+        }
     }
 
     /// The type of a column that can hold the value.
@@ -105,6 +124,7 @@ impl Value {
                 *depth as usize
             }
             Self::Record(record) => record.0.depth,
+            Self::Dynamic(inner) => 1 + inner.depth(),
             Self::Function(Callable::Script(closure)) => closure.depth,
             Self::Stream(stream) => stream.depth,
             _ => 0,

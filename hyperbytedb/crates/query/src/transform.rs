@@ -1,7 +1,7 @@
 //! Transformations: functions that compute new values from a group's ordered values.
 
 mod average;
-mod holt_winters;
+
 mod integral;
 
 use influxql::ast::DataType;
@@ -118,10 +118,14 @@ impl Transform {
                 every,
             } => {
                 let points: Vec<(i64, f64)> = float_points(&series).collect();
-                let check = &|| budget.check();
-                let forecast =
-                    holt_winters::forecast(&points, *horizon, *season, *fit, *every, check);
-                float_series(forecast?)
+                let request = holt_winters::Request {
+                    language: holt_winters::Language::InfluxQl,
+                    horizon: *horizon,
+                    season: *season,
+                    with_fit: *fit,
+                    every: *every,
+                };
+                float_series(holt_winters::forecast(&points, request, &|| budget.check())?.points)
             }
         })
     }

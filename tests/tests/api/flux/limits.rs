@@ -59,3 +59,27 @@ fn windows_are_limited_by_default_and_by_the_configured_number_of_buckets() {
         assert_refused(&windows(refused), 400, "windows");
     }
 }
+
+#[test]
+fn list_of_all_hosts_is_answered() {
+    const DEVICES: usize = 30_000;
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE db");
+    let lines: Vec<_> = (0..DEVICES)
+        .map(|device| format!("m,host=device-{device} v=1i 1"))
+        .collect();
+    node.client().write("db", &lines.join("\n"));
+    let tests: Vec<_> = (0..DEVICES)
+        .map(|device| format!("r.host == \"device-{device}\""))
+        .collect();
+    let listed = send(
+        &node,
+        "",
+        &format!(
+            "{READ} |> filter(fn: (r) => {}) |> group() |> count()",
+            tests.join(" or ")
+        ),
+    );
+    assert_eq!(column(&listed, "_value"), [DEVICES.to_string()]);
+}

@@ -187,3 +187,26 @@ fn to_needs_the_right_to_write_and_rights_follow_a_renamed_bucket() {
     assert_eq!(call(&node, "DELETE", &target, ROOT, "").status, 204);
     assert_eq!(run(&node, token, &read("renamed/week")).status, 401);
 }
+
+#[test]
+fn monitor_writes_its_statuses_with_the_rights_of_the_script() {
+    let sandbox = Sandbox::new().with("auth", "enabled", "true");
+    let node = start(&sandbox);
+    influxql(&node, "CREATE DATABASE _monitoring");
+    let import = r#"import "influxdata/influxdb/monitor" import "influxdata/influxdb/schema""#;
+    let check = format!(
+        r#"{import} from(bucket: "db") |> range(start: 0) |> schema.fieldsAsCols()
+        |> monitor.check(data: {{_check_id: "1", _check_name: "c", _type: "t", tags: {{}}}}, messageFn: (r) => r.v, warn: (r) => true)"#
+    );
+    let statuses = format!("{import} monitor.from(start: -1h)");
+    assert_ne!(run(&node, ANN, &check).status, 200);
+    assert_eq!(column(&run(&node, ROOT, &statuses), "_level"), [""; 0]);
+    assert_eq!(column(&run(&node, ROOT, &check), "_level"), ["warn"]);
+    assert_eq!(
+        column(&run(&node, ROOT, &statuses), "_message"),
+        ["db/autogen"]
+    );
+    assert_refused(&run(&node, ANN, &statuses), 404, "_monitoring");
+    let logs = format!("{import} monitor.logs(start: -1h, fn: (r) => true)");
+    assert_eq!(column(&run(&node, ROOT, &logs), "_level"), [""; 0]);
+}

@@ -101,7 +101,7 @@ fn only_visible_influxql_targets_are_collected() {
 #[test]
 fn flux_with_variables_is_reported_with_its_missing_functions() {
     let variables = json!([
-        { "name": "smooth", "type": "custom", "query": "mean,skew", "current": { "value": "skew" } },
+        { "name": "smooth", "type": "custom", "query": "mean,kurtosis", "current": { "value": "kurtosis" } },
         { "name": "host", "type": "query", "query": "buckets()", "current": { "value": "$__all" } },
         { "name": "ip", "type": "custom", "query": "10.0.0.1,::1", "current": { "value": "$__all" } },
     ]);
@@ -118,16 +118,16 @@ fn flux_with_variables_is_reported_with_its_missing_functions() {
         ),
         ("${host}()", complete),
         (
-            "holtWinters(n: 1) |> holtWinters(n: 2) |> histogram()",
-            "lacks histogram, holtWinters",
+            "forecast(n: 1) |> forecast(n: 2) |> wavelet()",
+            "lacks forecast, wavelet",
         ),
         (
             "aggregateWindow(every: v.windowPeriod, fn: ${smooth})",
-            "lacks skew",
+            "lacks kurtosis",
         ),
         (
-            "filter(fn: (r) => r.ip == \"$ip\") |> holtWinters()",
-            "lacks holtWinters",
+            "filter(fn: (r) => r.ip == \"$ip\") |> forecast()",
+            "lacks forecast",
         ),
         ("mean(", "found the end of the script"),
     ] {

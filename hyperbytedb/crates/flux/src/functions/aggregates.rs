@@ -1,158 +1,123 @@
 //! The functions that reduce each table to one row.
 
+use std::sync::Arc;
+
+use super::arguments::{FoldFn, Length, List, Text, choice};
 use super::columns::{Reach, rewrite};
+use super::declare::declare;
 use super::reducers::{Reduce, Reducer};
-use super::{
-    COLUMN, Call, Function, Literal, Parameter, TABLES, TIME_COLUMN, UNIT, maybe, optional,
-    required,
-};
+use super::{Call, Function};
 use crate::error::{Error, Result};
 use crate::machine::RowFunction;
+use crate::stream::Stream;
 use crate::stream::each_table;
 use crate::table::{Column, START, STOP, TIME, Table, VALUE, is_time_or_value, out_of_order};
-use crate::value::{Name, Value};
-use crate::vector::{Row, Vector};
+use crate::value::{Closure, Name, Record, Value};
+use crate::vector::{Row, Type, Vector};
 
-const PLAIN: &[Parameter] = &[TABLES, COLUMN];
-const METHOD: Parameter = optional("method", Literal::String("estimate_tdigest"));
-const COMPRESSION: Parameter = optional("compression", Literal::Float(0.0));
+pub(super) const FUNCTIONS: &[Function] = declare! {
+    Tables, call;
+    /// Counts the rows, with those that are null.
+    tables: Stream |> "count"(column: Name = "_value") => call.then(tables, Reduce { reducer: Reducer::Count, column });
+    /// Adds up the values.
+    tables: Stream |> "sum"(column: Name = "_value") => call.then(tables, Reduce { reducer: Reducer::Sum, column });
+    /// Averages the values.
+    tables: Stream |> "mean"(column: Name = "_value") => call.then(tables, Reduce { reducer: Reducer::Mean, column });
+    /// Subtracts the smallest value from the largest.
+    tables: Stream |> "spread"(column: Name = "_value") => call.then(tables, Reduce { reducer: Reducer::Spread, column });
+    /// Computes the skewness of the values.
+    tables: Stream |> "skew"(column: Name = "_value") => call.then(tables, Reduce { reducer: Reducer::Skew, column });
+    /// Selects the row with the smallest value.
+    tables: Stream |> "min"(column: Name = "_value") => call.then(tables, Reduce { reducer: Reducer::Min, column });
+    /// Selects the row with the largest value.
+    tables: Stream |> "max"(column: Name = "_value") => call.then(tables, Reduce { reducer: Reducer::Max, column });
+    /// Selects the first row with a value.
+    tables: Stream |> "first"(column: Name = "_value") => call.then(tables, Reduce { reducer: Reducer::First, column });
+    /// Selects the last row with a value.
+    tables: Stream |> "last"(column: Name = "_value") => call.then(tables, Reduce { reducer: Reducer::Last, column });
+    /// Computes the standard deviation of a `sample` or a `population`.
+    tables: Stream |> "stddev"(column: Name = "_value", mode: Text = "sample") => {
+        let of_sample = choice("mode", mode, &[("sample", true), ("population", false)])?;
+        call.then(tables, Reduce { reducer: Reducer::Stddev { of_sample }, column })
+    };
+    /// Computes a quantile. No method estimates, so `compression` has no effect.
+    tables: Stream |> "quantile"(q: f64, column: Name = "_value", method: Text = "estimate_tdigest", compression: f64 = 0.0) =>
+        call.then(tables, Reduce { reducer: quantile(q, method, compression)?, column });
+    /// Computes the quantile 0.5.
+    tables: Stream |> "median"(column: Name = "_value", method: Text = "estimate_tdigest", compression: f64 = 0.0) =>
+        call.then(tables, Reduce { reducer: quantile(0.5, method, compression)?, column });
+    /// Computes the area under the values. With `interpolate: "linear"`, it extends them to `_start` and `_stop`.
+    tables: Stream |> "integral"(unit: Length = 1s, column: Name = "_value", timeColumn: Name = "_time", interpolate: Option<Text>) => {
+        let extends = interpolate == Some("linear");
+        call.then(tables, each_table(move |table, _| {
+            let (area, _) = integral(&table, &column, &timeColumn, unit as f64, extends)?;
+            Ok(with_float(table, column.clone(), area))
+        }))
+    };
+    /// Averages the values over time.
+    tables: Stream |> "timeWeightedAvg"(unit: Length) => call.then(tables, each_table(move |table, _| {
+        let (area, length) = integral(&table, VALUE, TIME, unit as f64, true)?;
+        Ok(with_float(table, VALUE.into(), area * unit as f64 / length))
+    }));
+    /// Computes the covariance of two float columns or, with `pearsonr`, their correlation.
+    tables: Stream |> "covariance"(columns: List<Name>, pearsonr: bool = false, valueDst: Name = "_value") => {
+        let columns = <[Name; 2]>::try_from(columns).map_err(|_| Error::script("the argument columns must name two columns"))?;
+        call.then(tables, each_table(move |table, _| {
+            let value = covariance(&table, &columns, pearsonr)?;
+            Ok(with_float(table.into_aggregate(Vec::new(), 1), valueDst.clone(), value))
+        }))
+    };
+    /// Folds the rows into a record, with `fn: (r, accumulator) => …`.
+    tables: Stream |> "reduce"(r#fn: FoldFn, identity: Record) => fold(call, tables, r#fn, identity.clone());
+};
 
-pub(super) const FUNCTIONS: &[Function] = &[
-    Function::tables(
-        "count",
-        PLAIN,
-        "Counts the rows, with those that are null.",
-        |call| reduce(call, Reducer::Count),
-    ),
-    Function::tables("sum", PLAIN, "Adds up the values.", |call| {
-        reduce(call, Reducer::Sum)
-    }),
-    Function::tables("mean", PLAIN, "Averages the values.", |call| {
-        reduce(call, Reducer::Mean)
-    }),
-    Function::tables(
-        "spread",
-        PLAIN,
-        "Subtracts the smallest value from the largest.",
-        |call| reduce(call, Reducer::Spread),
-    ),
-    Function::tables(
-        "min",
-        PLAIN,
-        "Selects the row with the smallest value.",
-        |call| reduce(call, Reducer::Min),
-    ),
-    Function::tables(
-        "max",
-        PLAIN,
-        "Selects the row with the largest value.",
-        |call| reduce(call, Reducer::Max),
-    ),
-    Function::tables(
-        "first",
-        PLAIN,
-        "Selects the first row with a value.",
-        |call| reduce(call, Reducer::First),
-    ),
-    Function::tables(
-        "last",
-        PLAIN,
-        "Selects the last row with a value.",
-        |call| reduce(call, Reducer::Last),
-    ),
-    Function::tables(
-        "stddev",
-        &[TABLES, COLUMN, optional("mode", Literal::String("sample"))],
-        "Computes the standard deviation of a `sample` or a `population`.",
-        |call| {
-            reduce(
-                call,
-                Reducer::Stddev {
-                    of_sample: call.choice("mode", &["sample", "population"])? == 0,
-                },
-            )
-        },
-    ),
-    Function::tables(
-        "quantile",
-        &[TABLES, required("q"), COLUMN, METHOD, COMPRESSION],
-        "Computes a quantile. No method estimates, so `compression` has no effect.",
-        |call| quantile(call, call.float("q")?),
-    ),
-    Function::tables(
-        "median",
-        &[TABLES, COLUMN, METHOD, COMPRESSION],
-        "Computes the quantile 0.5.",
-        |call| quantile(call, 0.5),
-    ),
-    Function::tables(
-        "integral",
-        &[TABLES, UNIT, COLUMN, TIME_COLUMN, maybe("interpolate")],
-        "Computes the area under the values. With `interpolate: \"linear\"`, it extends them to `_start` and `_stop`.",
-        |call| {
-            let (column, times, unit) = (
-                call.name("column")?,
-                call.name("timeColumn")?,
-                call.positive_ns("unit")?,
-            );
-            let extends = call.optional("interpolate", Call::string)? == Some("linear");
-            call.then(each_table(move |table, _| {
-                let (area, _) = integral(&table, &column, &times, unit as f64, extends)?;
-                Ok(with_float(table, column.clone(), area))
-            }))
-        },
-    ),
-    Function::tables(
-        "timeWeightedAvg",
-        &[TABLES, required("unit")],
-        "Averages the values over time.",
-        |call| {
-            let unit = call.positive_ns("unit")? as f64;
-            call.then(each_table(move |table, _| {
-                let (area, length) = integral(&table, VALUE, TIME, unit, true)?;
-                Ok(with_float(table, VALUE.into(), area * unit / length))
-            }))
-        },
-    ),
-    Function::tables(
-        "reduce",
-        &[TABLES, required("fn"), required("identity")],
-        "Folds the rows into a record, with `fn: (r, accumulator) => …`.",
-        fold,
-    ),
-];
-
-fn reduce(call: &Call<'_>, reducer: Reducer) -> Result<Value> {
-    call.then(Reduce {
-        reducer,
-        column: call.name("column")?,
-    })
-}
-
-fn quantile(call: &Call<'_>, share: f64) -> Result<Value> {
+fn quantile(share: f64, method: &str, compression: f64) -> Result<Reducer> {
     if !(0.0..=1.0).contains(&share) {
         return Err(Error::script("the argument q must be between 0.0 and 1.0"));
     }
-    let method = call.choice(
-        "method",
-        &["estimate_tdigest", "exact_mean", "exact_selector"],
-    )?;
-    if method > 0 && call.float("compression")? > 0.0 {
+    let methods = [
+        ("estimate_tdigest", Reducer::Quantile(share)),
+        ("exact_mean", Reducer::ExactMean(share)),
+        ("exact_selector", Reducer::ExactSelector(share)),
+    ];
+    let reducer = choice("method", method, &methods)?;
+    if reducer != Reducer::Quantile(share) && compression > 0.0 {
         return Err(Error::script(
             "the argument compression is only valid for the method estimate_tdigest",
         ));
     }
-    reduce(
-        call,
-        [
-            Reducer::Quantile,
-            Reducer::ExactMean,
-            Reducer::ExactSelector,
-        ][method](share),
-    )
+    Ok(reducer)
 }
 
-fn with_float(table: Table, name: Name, value: f64) -> Table {
+/// Of the rows that have both values.
+fn covariance(table: &Table, [x, y]: &[Name; 2], is_correlation: bool) -> Result<f64> {
+    let columns = [
+        table.typed_column(x, Type::Float)?,
+        table.typed_column(y, Type::Float)?,
+    ];
+    let [xs, ys] = columns.map(|column| column.floats(table.rows));
+    let rows = || (0..table.rows).filter(|&row| columns.iter().all(|column| column.is_valid(row)));
+    let count = rows().count() as f64;
+    let mean = |values: &[f64]| rows().map(|row| values[row]).sum::<f64>() / count;
+    let products = |one: &[f64], other: &[f64]| {
+        let means = (mean(one), mean(other));
+        rows()
+            .map(|row| (one[row] - means.0) * (other[row] - means.1))
+            .sum::<f64>()
+    };
+    let divisor = if is_correlation {
+        (products(&xs, &xs) * products(&ys, &ys)).sqrt()
+    } else {
+        count - 1.0
+    };
+    Ok(if count < 2.0 {
+        f64::NAN
+    } else {
+        products(&xs, &ys) / divisor
+    })
+}
+
+pub(super) fn with_float(table: Table, name: Name, value: f64) -> Table {
     table.into_aggregate(
         vec![Column::new(name, Vector::Constant(Value::Float(value)))],
         1,
@@ -220,14 +185,11 @@ fn integral(
     Ok((sum, between(start, stop)))
 }
 
-fn fold(call: &Call<'_>) -> Result<Value> {
-    let (closure, identity) = (
-        call.closure("fn", &["r", "accumulator"])?,
-        call.record("identity")?.clone(),
-    );
+fn fold(call: &Call<'_>, tables: Stream, closure: Arc<Closure>, identity: Record) -> Result<Value> {
     let touches_only_values = identity.names().iter().all(|name| is_time_or_value(name));
     rewrite(
         call,
+        tables,
         Reach {
             touches_only_values,
             ..Reach::default()

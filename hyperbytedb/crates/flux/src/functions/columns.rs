@@ -2,122 +2,63 @@
 
 use std::sync::Arc;
 
+use super::arguments::{Any, ColumnFn, Names, RowFn};
 use super::convert::convert_column;
+use super::declare::declare;
 use super::map::Map;
-use super::{COLUMN, Call, Function, Literal, TABLES, TIME_COLUMN, maybe, optional, required};
+use super::{Call, Function};
 use crate::error::{Error, Result};
 use crate::machine::{RowFunction, expected};
 use crate::memory::Hold;
+use crate::stream::Stream;
 
 use crate::stream::{Bounds, Input, KeyShape, Operation, PointUse, RowWise, Run, Tables};
-use crate::table::{Column, START, STOP, TIME, Table, VALUE, concat_vectors, is_time_or_value};
+use crate::table::{Column, TIME, Table, VALUE, concat_vectors, is_time_or_value};
 use crate::time::Duration;
-use crate::value::{Closure, Name, Value};
+use crate::value::{Closure, Name, Record, Value};
 use crate::vector::{Cell, NO_ROW, Row, Type, Vector};
 
-const COLUMNS_OR_FN: &[super::Parameter] = &[TABLES, maybe("columns"), maybe("fn")];
-
-pub(super) const FUNCTIONS: &[Function] = &[
-    Function::tables(
-        "map",
-        &[TABLES, required("fn"), maybe("mergeKey")],
-        "Replaces each row by the record that `fn` returns. As in InfluxDB 2.9, `mergeKey` has no effect.",
-        |call| call.then(Map(call.closure("fn", &["r"])?)),
-    ),
-    Function::tables(
-        "keep",
-        COLUMNS_OR_FN,
-        "Keeps only the columns that are named, or for which `fn` is true.",
-        |call| choose(call, true),
-    ),
-    Function::tables(
-        "drop",
-        COLUMNS_OR_FN,
-        "Removes the columns that are named, or for which `fn` is true.",
-        |call| choose(call, false),
-    ),
-    Function::tables(
-        "rename",
-        COLUMNS_OR_FN,
-        "Renames columns by a record of new names, or by `fn`.",
-        rename,
-    ),
-    Function::tables(
-        "duplicate",
-        &[TABLES, required("column"), required("as")],
-        "Copies a column.",
-        |call| {
-            call.then(Duplicate {
-                from: call.name("column")?,
-                to: call.name("as")?,
-            })
-        },
-    ),
-    Function::tables(
-        "set",
-        &[TABLES, required("key"), required("value")],
-        "Sets a column to a string.",
-        |call| {
-            let (name, value) = (
-                call.name("key")?,
-                Vector::Constant(Value::String(call.name("value")?)),
-            );
-            replace(
-                call,
-                (name.clone(), PointUse::for_columns([&name])),
-                move |_| Ok(Some(value.clone())),
-            )
-        },
-    ),
-    Function::tables(
-        "fill",
-        &[TABLES, COLUMN, maybe("value"), maybe("usePrevious")],
-        "Replaces the nulls of a column by `value`, or by the previous value.",
-        fill,
-    ),
-    Function::tables(
-        "timeShift",
-        &[
-            TABLES,
-            required("duration"),
-            optional("columns", Literal::Strings(&[START, STOP, TIME])),
-        ],
-        "Adds a duration to time columns.",
-        |call| {
-            call.then(TimeShift {
-                duration: call.duration("duration")?,
-                columns: call.names("columns")?,
-            })
-        },
-    ),
-    Function::tables(
-        "truncateTimeColumn",
-        &[TABLES, required("unit"), TIME_COLUMN],
-        "Rounds times down to a unit.",
-        truncate,
-    ),
-    Function::tables("toBool", &[TABLES], "Converts `_value` to bool.", |call| {
-        convert(call, Type::Bool)
-    }),
-    Function::tables(
-        "toFloat",
-        &[TABLES],
-        "Converts `_value` to float.",
-        |call| convert(call, Type::Float),
-    ),
-    Function::tables("toInt", &[TABLES], "Converts `_value` to int.", |call| {
-        convert(call, Type::Int)
-    }),
-    Function::tables(
-        "toString",
-        &[TABLES],
-        "Converts `_value` to string.",
-        |call| convert(call, Type::String),
-    ),
-    Function::tables("toUInt", &[TABLES], "Converts `_value` to uint.", |call| {
-        convert(call, Type::UInt)
-    }),
-];
+pub(super) const FUNCTIONS: &[Function] = declare! {
+    Tables, call;
+    /// Replaces each row by the record that `fn` returns. As in InfluxDB 2.9, `mergeKey` has no effect.
+    tables: Stream |> "map"(r#fn: RowFn, mergeKey: Option<Any>) => call.then(tables, Map(r#fn));
+    /// Keeps only the columns that are named, or for which `fn` is true.
+    tables: Stream |> "keep"(columns: Option<Names>, r#fn: Option<ColumnFn>) => choose(call, tables, Chosen::new(columns, r#fn)?, true);
+    /// Removes the columns that are named, or for which `fn` is true.
+    tables: Stream |> "drop"(columns: Option<Names>, r#fn: Option<ColumnFn>) => choose(call, tables, Chosen::new(columns, r#fn)?, false);
+    /// Renames columns by a record of new names, or by `fn`.
+    tables: Stream |> "rename"(columns: Option<Record>, r#fn: Option<ColumnFn>) => rename(call, tables, Chosen::new(columns.cloned(), r#fn)?);
+    /// Copies a column.
+    tables: Stream |> "duplicate"(column: Name, r#as: Name) => call.then(tables, Duplicate { from: column, to: r#as });
+    /// Sets a column to a string.
+    tables: Stream |> "set"(key: Name, value: Name) => set(call, tables, &Record::from_pairs([(key, Value::String(value))]));
+    /// Sets a column for each member of a record.
+    tables: Stream |> "experimental.set"(o: Record) => set(call, tables, o);
+    /// Replaces the nulls of a column by `value`, or by the previous value.
+    tables: Stream |> "fill"(column: Name = "_value", value: Option<Any>, usePrevious: Option<bool>) => {
+        if value.is_some() == usePrevious.unwrap_or(false) {
+            return Err(Error::script("give either the argument value or usePrevious: true"));
+        }
+        fill(call, tables, column, value.cloned())
+    };
+    /// Adds a duration to time columns.
+    tables: Stream |> "timeShift"(duration: Duration, columns: Names = ["_start", "_stop", "_time"]) =>
+        call.then(tables, TimeShift { duration, columns });
+    /// Rounds times down to a unit.
+    tables: Stream |> "truncateTimeColumn"(unit: Duration, timeColumn: Name = "_time") => truncate(call, tables, timeColumn, unit);
+    /// Converts `_value` to bool.
+    tables: Stream |> "toBool"() => convert(call, tables, Type::Bool);
+    /// Converts `_value` to float.
+    tables: Stream |> "toFloat"() => convert(call, tables, Type::Float);
+    /// Converts `_value` to int.
+    tables: Stream |> "toInt"() => convert(call, tables, Type::Int);
+    /// Converts `_value` to string.
+    tables: Stream |> "toString"() => convert(call, tables, Type::String);
+    /// Converts `_value` to time.
+    tables: Stream |> "toTime"() => convert(call, tables, Type::Time);
+    /// Converts `_value` to uint.
+    tables: Stream |> "toUInt"() => convert(call, tables, Type::UInt);
+};
 
 /// The keys after an operation that may change or remove key columns, but adds none.
 pub(super) fn key_after(touches_only_values: bool, input: KeyShape) -> KeyShape {
@@ -174,21 +115,23 @@ where
 }
 
 /// Adds an operation that may change the key, unless it touches only `_time` and `_value`.
-pub(super) fn rewrite<F>(call: &Call<'_>, reach: Reach, change: F) -> Result<Value>
+pub(super) fn rewrite<F>(call: &Call<'_>, tables: Stream, reach: Reach, change: F) -> Result<Value>
 where
     F: Fn(Table, Run<'_>) -> Result<Option<Table>> + Send + Sync + 'static,
 {
-    call.then(Rewrite { reach, change })
+    call.then(tables, Rewrite { reach, change })
 }
 
 /// Sets one column. `None` drops the table.
 fn replace(
     call: &Call<'_>,
+    tables: Stream,
     (name, points): (Name, PointUse),
     values: impl Fn(&Table) -> Result<Option<Vector>> + Send + Sync + 'static,
 ) -> Result<Value> {
     rewrite(
         call,
+        tables,
         Reach {
             touches_only_values: is_time_or_value(&name),
             renames: false,
@@ -237,36 +180,75 @@ impl Operation for Keep {
     }
 }
 
-/// The argument `fn`, unless `columns` is given instead.
-fn column_function(call: &Call<'_>) -> Result<Option<Arc<Closure>>> {
-    if call.given("columns").is_some() == call.given("fn").is_some() {
-        return Err(Error::script("give either the argument columns or fn"));
-    }
-    call.optional("fn", |call, name| call.closure(name, &["column"]))
+/// Either the argument `columns` or `fn`.
+enum Chosen<T> {
+    Listed(T),
+    Computed(Arc<Closure>),
 }
 
-fn choose(call: &Call<'_>, keeps_chosen: bool) -> Result<Value> {
-    if let Some(closure) = column_function(call)? {
-        return rewrite(
-            call,
-            Reach {
-                points: Some(PointUse::Ignores { keeps_time: false }),
-                ..Reach::default()
-            },
-            move |table, run| {
-                let function = RowFunction::new(&closure, run);
-                retain(table, |name| {
-                    match function.call(&mut [("column", Value::String(name.clone()))])? {
-                        Value::Bool(is_chosen) => Ok(is_chosen == keeps_chosen),
-                        other => Err(expected("fn to return a bool", &other)),
-                    }
-                })
-            },
-        );
+impl<T> Chosen<T> {
+    fn new(columns: Option<T>, function: Option<Arc<Closure>>) -> Result<Self> {
+        match (columns, function) {
+            (Some(columns), None) => Ok(Self::Listed(columns)),
+            (None, Some(function)) => Ok(Self::Computed(function)),
+            _ => Err(Error::script("give either the argument columns or fn")),
+        }
     }
-    let names = call.names("columns")?;
+}
+
+fn check_cell(value: &Value) -> Result<()> {
+    value
+        .column_type()
+        .map(drop)
+        .ok_or_else(|| expected("a value that a column can hold", value))
+}
+
+fn set(call: &Call<'_>, tables: Stream, values: &Record) -> Result<Value> {
+    values.values().iter().try_for_each(check_cell)?;
+    let reach = Reach {
+        touches_only_values: values.names().iter().all(|name| is_time_or_value(name)),
+        renames: false,
+        points: Some(PointUse::for_columns(values.names().iter())),
+    };
+    let values = values.clone();
+    rewrite(call, tables, reach, move |mut table, _| {
+        values
+            .iter()
+            .for_each(|(name, value)| table.set(name, Vector::Constant(value.clone())));
+        Ok(Some(table))
+    })
+}
+
+fn choose(
+    call: &Call<'_>,
+    tables: Stream,
+    chosen: Chosen<Vec<Name>>,
+    keeps_chosen: bool,
+) -> Result<Value> {
+    let names = match chosen {
+        Chosen::Listed(names) => names,
+        Chosen::Computed(closure) => {
+            return rewrite(
+                call,
+                tables,
+                Reach {
+                    points: Some(PointUse::Ignores { keeps_time: false }),
+                    ..Reach::default()
+                },
+                move |table, run| {
+                    let function = RowFunction::new(&closure, run);
+                    retain(table, |name| {
+                        match function.call(&mut [("column", Value::String(name.clone()))])? {
+                            Value::Bool(is_chosen) => Ok(is_chosen == keeps_chosen),
+                            other => Err(expected("fn to return a bool", &other)),
+                        }
+                    })
+                },
+            );
+        }
+    };
     if keeps_chosen {
-        return call.then(Keep(names));
+        return call.then(tables, Keep(names));
     }
     let touches_only_values = names.iter().all(|name| is_time_or_value(name));
     let keeps_time = !names.iter().any(|name| &**name == TIME);
@@ -275,7 +257,7 @@ fn choose(call: &Call<'_>, keeps_chosen: bool) -> Result<Value> {
         renames: false,
         points: Some(PointUse::Ignores { keeps_time }),
     };
-    rewrite(call, reach, move |table, _| {
+    rewrite(call, tables, reach, move |table, _| {
         retain(table, |name| Ok(!names.contains(name)))
     })
 }
@@ -301,24 +283,27 @@ fn renamed(
     Ok(Some(table))
 }
 
-fn rename(call: &Call<'_>) -> Result<Value> {
-    if let Some(closure) = column_function(call)? {
-        return rewrite(
-            call,
-            Reach {
-                touches_only_values: false,
-                renames: true,
-                points: Some(PointUse::Any),
-            },
-            move |table, run| {
-                let function = RowFunction::new(&closure, run);
-                renamed(table, |name| {
-                    function.call(&mut [("column", Value::String(name.clone()))])
-                })
-            },
-        );
-    }
-    let names = call.record("columns")?.clone();
+fn rename(call: &Call<'_>, tables: Stream, chosen: Chosen<Record>) -> Result<Value> {
+    let names = match chosen {
+        Chosen::Listed(names) => names,
+        Chosen::Computed(closure) => {
+            return rewrite(
+                call,
+                tables,
+                Reach {
+                    touches_only_values: false,
+                    renames: true,
+                    points: Some(PointUse::Any),
+                },
+                move |table, run| {
+                    let function = RowFunction::new(&closure, run);
+                    renamed(table, |name| {
+                        function.call(&mut [("column", Value::String(name.clone()))])
+                    })
+                },
+            );
+        }
+    };
     if let Some(other) = names
         .values()
         .iter()
@@ -335,7 +320,7 @@ fn rename(call: &Call<'_>) -> Result<Value> {
         renames: true,
         points: Some(PointUse::for_columns(names.names().iter().chain(new_names))),
     };
-    rewrite(call, reach, move |table, _| {
+    rewrite(call, tables, reach, move |table, _| {
         names
             .names()
             .iter()
@@ -382,19 +367,12 @@ impl Operation for Duplicate {
     }
 }
 
-fn fill(call: &Call<'_>) -> Result<Value> {
-    let name = call.name("column")?;
-    let value = call.given("value").cloned();
-    if value.is_some() == call.optional("usePrevious", Call::bool)?.unwrap_or(false) {
-        return Err(Error::script(
-            "give either the argument value or usePrevious: true",
-        ));
-    }
-    if let Some(other) = value.as_ref().filter(|value| value.column_type().is_none()) {
-        return Err(expected("a value that a column can hold", other));
-    }
+/// Without a value, it uses the previous one.
+fn fill(call: &Call<'_>, tables: Stream, name: Name, value: Option<Value>) -> Result<Value> {
+    value.iter().try_for_each(check_cell)?;
     rewrite(
         call,
+        tables,
         Reach {
             touches_only_values: is_time_or_value(&name),
             renames: false,
@@ -521,14 +499,10 @@ impl Operation for TimeShift {
     }
 }
 
-fn truncate(call: &Call<'_>) -> Result<Value> {
-    let (name, unit, location) = (
-        call.name("timeColumn")?,
-        call.duration("unit")?,
-        call.location()?,
-    );
+fn truncate(call: &Call<'_>, tables: Stream, name: Name, unit: Duration) -> Result<Value> {
+    let location = call.location();
     location.truncate(0, unit)?;
-    replace(call, (name.clone(), PointUse::Any), move |table| {
+    replace(call, tables, (name.clone(), PointUse::Any), move |table| {
         let truncated = || {
             map_times(table.typed_column(&name, Type::Time)?, table.rows, |time| {
                 location.truncate(time, unit)
@@ -539,17 +513,20 @@ fn truncate(call: &Call<'_>) -> Result<Value> {
 }
 
 /// Like `map`, this drops empty tables.
-fn convert(call: &Call<'_>, kind: Type) -> Result<Value> {
+fn convert(call: &Call<'_>, tables: Stream, kind: Type) -> Result<Value> {
     let points = if kind == Type::Float {
         PointUse::ToFloat
     } else {
         PointUse::Any
     };
-    replace(call, (VALUE.into(), points), move |table| {
-        match table.find(VALUE) {
+    replace(
+        call,
+        tables,
+        (VALUE.into(), points),
+        move |table| match table.find(VALUE) {
             _ if table.rows == 0 => Ok(None),
             Some(column) => convert_column(&column.values, table.rows, kind).map(Some),
             None => Ok(Some(Vector::Constant(Value::TypedNull(kind)))),
-        }
-    })
+        },
+    )
 }

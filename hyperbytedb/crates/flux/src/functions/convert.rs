@@ -1,103 +1,55 @@
-//! Conversions, and the other functions of values that need no package of their own.
+//! Conversions, and the clock.
 
-use super::{Call, Function, maybe, piped, required};
+use super::Function;
+use super::arguments::Any;
+use super::declare::{constants, declare};
 use crate::error::{Error, Result};
-use crate::machine::equal;
+
 use crate::text;
 use crate::time::{DAY_NS, Duration};
 use crate::value::Value;
 use crate::vector::{Builder, Cell, Type, Vector};
 use crate::windows::INFINITE;
 
-/// A longer set is hashed, since it is usually searched once for each table or row.
-const MAX_UNHASHED_SET: usize = 8;
+pub(super) const CONSTANTS: &[Function] = constants! {
+    /// The longest duration.
+    "inf" => Value::Duration(INFINITE);
+};
 
-const V: &[super::Parameter] = &[required("v")];
-
-pub(super) const FUNCTIONS: &[Function] = &[
-    Function::scalar(
-        "bool",
-        V,
-        "Converts 0, 1, \"true\" or \"false\" to bool.",
-        |call| convert(call.value("v")?, Type::Bool),
-    ),
-    Function::scalar("float", V, "Converts a value to float.", |call| {
-        convert(call.value("v")?, Type::Float)
-    }),
-    Function::scalar(
-        "int",
-        V,
-        "Converts a value to int. Times and durations give nanoseconds.",
-        |call| convert(call.value("v")?, Type::Int),
-    ),
-    Function::scalar("uint", V, "Converts a value to uint.", |call| {
-        convert(call.value("v")?, Type::UInt)
-    }),
-    Function::scalar("string", V, "Converts a value to string.", |call| {
-        convert(call.value("v")?, Type::String)
-    }),
-    Function::scalar(
-        "time",
-        V,
-        "Converts nanoseconds or a string to time.",
-        |call| convert(call.value("v")?, Type::Time),
-    ),
-    Function::scalar(
-        "duration",
-        V,
-        "Converts nanoseconds or a string to duration.",
-        duration,
-    ),
-    Function::constant("inf", "The longest duration.", || Value::Duration(INFINITE)),
-    Function::scalar(
-        "contains",
-        &[required("value"), required("set")],
-        "Tells whether an array has a value.",
-        contains,
-    ),
-    Function::scalar(
-        "length",
-        &[piped("arr")],
-        "The number of elements of an array.",
-        |call| Ok(Value::Int(call.array("arr")?.len() as i64)),
-    ),
-    Function::scalar(
-        "now",
-        &[],
-        "The time of the request, or of the option `now`.",
-        |call| Ok(Value::Time(call.now())),
-    ),
-    Function::scalar("today", &[], "The last midnight before `now()`.", |call| {
-        call.location()?
-            .truncate(call.now(), Duration::from_ns(DAY_NS))
-            .map(Value::Time)
-    }),
-    Function::scalar("system.time", &[], "The time of the node's clock.", |_| {
-        Ok(Value::Time(
-            chrono::Utc::now().timestamp_nanos_opt().unwrap_or(i64::MAX),
-        ))
-    }),
-    Function::scalar(
-        "experimental.addDuration",
-        &[required("d"), required("to"), maybe("location")],
-        "Adds a duration to a time.",
-        |call| {
-            call.location()?
-                .add(call.time("to")?, call.duration("d")?)
-                .map(Value::Time)
-        },
-    ),
-    Function::scalar(
-        "experimental.subDuration",
-        &[required("d"), required("from"), maybe("location")],
-        "Subtracts a duration from a time.",
-        |call| {
-            call.location()?
-                .add(call.time("from")?, call.duration("d")?.negated())
-                .map(Value::Time)
-        },
-    ),
-];
+pub(super) const FUNCTIONS: &[Function] = declare! {
+    Scalar, call;
+    /// Converts 0, 1, "true" or "false" to bool.
+    "bool"(v: Any) => convert(v, Type::Bool);
+    /// Converts a value to float.
+    "float"(v: Any) => convert(v, Type::Float);
+    /// Converts a value to int. Times and durations give nanoseconds.
+    "int"(v: Any) => convert(v, Type::Int);
+    /// Converts a value to uint.
+    "uint"(v: Any) => convert(v, Type::UInt);
+    /// Converts a value to string.
+    "string"(v: Any) => match v.without_dynamic() {
+        Value::Bytes(bytes) => call.new_string(String::from_utf8_lossy(bytes)),
+        _ => convert(v, Type::String),
+    };
+    /// Converts nanoseconds or a string to time.
+    "time"(v: Any) => convert(v, Type::Time);
+    /// Converts nanoseconds or a string to duration.
+    "duration"(v: Any) => duration(v.without_dynamic());
+    /// Converts a string to bytes.
+    "bytes"(v: Any) => match v.without_dynamic() {
+        Value::String(text) => call.new_bytes(text.as_bytes()),
+        same @ Value::Bytes(_) => Ok(same.clone()),
+        other => Err(cannot_convert(other, "bytes")),
+    };
+    /// The time of the request, or of the option `now`.
+    "now"() => Ok(Value::Time(call.now()));
+    /// The last midnight before `now()`.
+    "today"() => call.location().truncate(call.now(), Duration::from_ns(DAY_NS)).map(Value::Time);
+    /// The time of the node's clock.
+    "system.time"() => Ok(Value::Time(chrono::Utc::now().timestamp_nanos_opt().unwrap_or(i64::MAX)));
+    /// The version of Flux that is followed.
+    "runtime.version"() => Ok("v0.200.0".into());
+};
 
 fn cannot_convert(value: &Value, wanted: &str) -> Error {
     let shown = match value.cell() {
@@ -148,7 +100,8 @@ fn convert_cell(cell: Cell<'_>, kind: Type) -> Option<Cell<'static>> {
     })
 }
 
-fn convert(value: &Value, kind: Type) -> Result<Value> {
+pub(super) fn convert(value: &Value, kind: Type) -> Result<Value> {
+    let value = value.without_dynamic();
     let converted = match (value, kind) {
         (Value::Null | Value::TypedNull(_), _) => Some(Value::TypedNull(kind)),
         (Value::String(_), Type::String) => Some(value.clone()),
@@ -190,8 +143,7 @@ pub(super) fn convert_column(values: &Vector, rows: usize, kind: Type) -> Result
     Ok(builder.finish())
 }
 
-fn duration(call: &Call<'_>) -> Result<Value> {
-    let value = call.value("v")?;
+fn duration(value: &Value) -> Result<Value> {
     let duration = match value {
         Value::Null => return Ok(Value::Null),
         Value::Duration(duration) => Some(*duration),
@@ -203,34 +155,4 @@ fn duration(call: &Call<'_>) -> Result<Value> {
     duration
         .map(Value::Duration)
         .ok_or_else(|| cannot_convert(value, "duration"))
-}
-
-fn contains(call: &Call<'_>) -> Result<Value> {
-    let (value, set) = (call.value("value")?, call.array("set")?);
-    if let Value::Array(array) = call.value("set")?
-        && set.len() > MAX_UNHASHED_SET
-    {
-        call.work(if array.is_unhashed() { set.len() } else { 1 })?;
-        if let Some(is_member) = array.has(value) {
-            return Ok(is_member.into());
-        }
-    }
-    if value.is_null() {
-        return Ok(false.into());
-    }
-    call.work(set.len() / 4)?;
-    for member in set.iter().filter(|member| !member.is_null()) {
-        if std::mem::discriminant(member) != std::mem::discriminant(value) {
-            // ioBroker finds boolean fields by the beginning of InfluxDB's message.
-            return Err(Error::script(format!(
-                "type conflict: {} != {}; the value must have the type of the elements of set",
-                member.type_name(),
-                value.type_name()
-            )));
-        }
-        if equal(call.machine, value, member)? {
-            return Ok(true.into());
-        }
-    }
-    Ok(false.into())
 }

@@ -2,80 +2,99 @@
 
 use chrono::{Datelike, NaiveDateTime, Timelike};
 
-use super::{Call, Function, Parameter, maybe, required};
+use super::Function;
+use super::arguments::Time;
+use super::declare::{constants, declare};
 use crate::error::{Error, Result};
-use crate::time::{Duration, civil};
+use crate::time::{Duration, Location, civil};
 use crate::value::Value;
 
-const LOCATION: Parameter = maybe("location");
-const TIME: &[Parameter] = &[required("t")];
-const LOCAL_TIME: &[Parameter] = &[required("t"), LOCATION];
+pub(super) const CONSTANTS: &[Function] = constants! {
+    /// 0, a result of `date.weekDay`.
+    "date.Sunday" => Value::Int(0);
+    /// 1, a result of `date.weekDay`.
+    "date.Monday" => Value::Int(1);
+    /// 2, a result of `date.weekDay`.
+    "date.Tuesday" => Value::Int(2);
+    /// 3, a result of `date.weekDay`.
+    "date.Wednesday" => Value::Int(3);
+    /// 4, a result of `date.weekDay`.
+    "date.Thursday" => Value::Int(4);
+    /// 5, a result of `date.weekDay`.
+    "date.Friday" => Value::Int(5);
+    /// 6, a result of `date.weekDay`.
+    "date.Saturday" => Value::Int(6);
+    /// 1, a result of `date.month`.
+    "date.January" => Value::Int(1);
+    /// 2, a result of `date.month`.
+    "date.February" => Value::Int(2);
+    /// 3, a result of `date.month`.
+    "date.March" => Value::Int(3);
+    /// 4, a result of `date.month`.
+    "date.April" => Value::Int(4);
+    /// 5, a result of `date.month`.
+    "date.May" => Value::Int(5);
+    /// 6, a result of `date.month`.
+    "date.June" => Value::Int(6);
+    /// 7, a result of `date.month`.
+    "date.July" => Value::Int(7);
+    /// 8, a result of `date.month`.
+    "date.August" => Value::Int(8);
+    /// 9, a result of `date.month`.
+    "date.September" => Value::Int(9);
+    /// 10, a result of `date.month`.
+    "date.October" => Value::Int(10);
+    /// 11, a result of `date.month`.
+    "date.November" => Value::Int(11);
+    /// 12, a result of `date.month`.
+    "date.December" => Value::Int(12);
+};
 
-#[rustfmt::skip]
-pub(super) const FUNCTIONS: &[Function] = &[
-    Function::scalar("date.add", &[required("d"), required("to"), LOCATION], "Moves the clock forward by a duration.",
-        |call| call.location()?.add(call.time("to")?, call.duration("d")?).map(Value::Time)),
-    Function::scalar("date.sub", &[required("d"), required("from"), LOCATION], "Moves the clock back by a duration.",
-        |call| call.location()?.add(call.time("from")?, call.duration("d")?.negated()).map(Value::Time)),
-    Function::scalar("date.truncate", &[required("t"), required("unit"), LOCATION],
-        "The start of the window of length `unit` that contains a time.",
-        |call| call.location()?.truncate(call.time("t")?, call.duration("unit")?).map(Value::Time)),
-    Function::scalar("date.scale", &[required("d"), required("n")], "Multiplies a duration.", scale),
-    Function::scalar("date.time", LOCAL_TIME, "What the clocks show, as a time in UTC.",
-        |call| clock(call).map(Value::Time)),
-    Function::scalar("date.year", LOCAL_TIME, "The year.", |call| local(call, |time| time.year().unsigned_abs())),
-    Function::scalar("date.quarter", LOCAL_TIME, "The quarter, from 1 to 4.",
-        |call| local(call, |time| time.month0() / 3 + 1)),
-    Function::scalar("date.month", LOCAL_TIME, "The month, from 1 to 12.", |call| local(call, Datelike::month)),
-    Function::scalar("date.week", LOCAL_TIME, "The ISO week, from 1 to 53.",
-        |call| local(call, |time| time.iso_week().week())),
-    Function::scalar("date.yearDay", LOCAL_TIME, "The day of the year, from 1.", |call| local(call, Datelike::ordinal)),
-    Function::scalar("date.monthDay", LOCAL_TIME, "The day of the month, from 1.", |call| local(call, Datelike::day)),
-    Function::scalar("date.weekDay", LOCAL_TIME, "The day of the week, from 0 for Sunday.",
-        |call| local(call, |time| time.weekday().num_days_from_sunday())),
-    Function::scalar("date.hour", LOCAL_TIME, "The hour, from 0 to 23.", |call| local(call, Timelike::hour)),
-    Function::scalar("date.minute", LOCAL_TIME, "The minute of the hour.", |call| local(call, Timelike::minute)),
-    Function::scalar("date.second", TIME, "The second of the minute.", |call| utc(call, Timelike::second)),
-    Function::scalar("date.millisecond", TIME, "The millisecond of the second.",
-        |call| utc(call, |time| time.nanosecond() / 1_000_000)),
-    Function::scalar("date.microsecond", TIME, "The microsecond of the second.",
-        |call| utc(call, |time| time.nanosecond() / 1000)),
-    Function::scalar("date.nanosecond", TIME, "The nanosecond of the second.", |call| utc(call, Timelike::nanosecond)),
-    Function::constant("date.Sunday", "0, a result of `date.weekDay`.", || Value::Int(0)),
-    Function::constant("date.Monday", "1, a result of `date.weekDay`.", || Value::Int(1)),
-    Function::constant("date.Tuesday", "2, a result of `date.weekDay`.", || Value::Int(2)),
-    Function::constant("date.Wednesday", "3, a result of `date.weekDay`.", || Value::Int(3)),
-    Function::constant("date.Thursday", "4, a result of `date.weekDay`.", || Value::Int(4)),
-    Function::constant("date.Friday", "5, a result of `date.weekDay`.", || Value::Int(5)),
-    Function::constant("date.Saturday", "6, a result of `date.weekDay`.", || Value::Int(6)),
-    Function::constant("date.January", "1, a result of `date.month`.", || Value::Int(1)),
-    Function::constant("date.February", "2, a result of `date.month`.", || Value::Int(2)),
-    Function::constant("date.March", "3, a result of `date.month`.", || Value::Int(3)),
-    Function::constant("date.April", "4, a result of `date.month`.", || Value::Int(4)),
-    Function::constant("date.May", "5, a result of `date.month`.", || Value::Int(5)),
-    Function::constant("date.June", "6, a result of `date.month`.", || Value::Int(6)),
-    Function::constant("date.July", "7, a result of `date.month`.", || Value::Int(7)),
-    Function::constant("date.August", "8, a result of `date.month`.", || Value::Int(8)),
-    Function::constant("date.September", "9, a result of `date.month`.", || Value::Int(9)),
-    Function::constant("date.October", "10, a result of `date.month`.", || Value::Int(10)),
-    Function::constant("date.November", "11, a result of `date.month`.", || Value::Int(11)),
-    Function::constant("date.December", "12, a result of `date.month`.", || Value::Int(12)),
-];
+pub(super) const FUNCTIONS: &[Function] = declare! {
+    Scalar, call;
+    /// Moves the clock forward by a duration.
+    "date.add"(d: Duration, to: Time, location: Location) => location.add(to, d).map(Value::Time);
+    /// Moves the clock back by a duration.
+    "date.sub"(d: Duration, from: Time, location: Location) => location.add(from, d.negated()).map(Value::Time);
+    /// The start of the window of length `unit` that contains a time.
+    "date.truncate"(t: Time, unit: Duration, location: Location) => location.truncate(t, unit).map(Value::Time);
+    /// Multiplies a duration.
+    "date.scale"(d: Duration, n: i64) => scale(d, n);
+    /// What the clocks show, as a time in UTC.
+    "date.time"(t: Time, location: Location) => Ok(Value::Time(location.clock_at(t)));
+    /// The year.
+    "date.year"(t: Time, location: Location) => part(location.clock_at(t), |time| time.year().unsigned_abs());
+    /// The quarter, from 1 to 4.
+    "date.quarter"(t: Time, location: Location) => part(location.clock_at(t), |time| time.month0() / 3 + 1);
+    /// The month, from 1 to 12.
+    "date.month"(t: Time, location: Location) => part(location.clock_at(t), Datelike::month);
+    /// The ISO week, from 1 to 53.
+    "date.week"(t: Time, location: Location) => part(location.clock_at(t), |time| time.iso_week().week());
+    /// The day of the year, from 1.
+    "date.yearDay"(t: Time, location: Location) => part(location.clock_at(t), Datelike::ordinal);
+    /// The day of the month, from 1.
+    "date.monthDay"(t: Time, location: Location) => part(location.clock_at(t), Datelike::day);
+    /// The day of the week, from 0 for Sunday.
+    "date.weekDay"(t: Time, location: Location) => part(location.clock_at(t), |time| time.weekday().num_days_from_sunday());
+    /// The hour, from 0 to 23.
+    "date.hour"(t: Time, location: Location) => part(location.clock_at(t), Timelike::hour);
+    /// The minute of the hour.
+    "date.minute"(t: Time, location: Location) => part(location.clock_at(t), Timelike::minute);
+    /// The second of the minute.
+    "date.second"(t: Time) => part(t, Timelike::second);
+    /// The millisecond of the second.
+    "date.millisecond"(t: Time) => part(t, |time| time.nanosecond() / 1_000_000);
+    /// The microsecond of the second.
+    "date.microsecond"(t: Time) => part(t, |time| time.nanosecond() / 1000);
+    /// The nanosecond of the second.
+    "date.nanosecond"(t: Time) => part(t, Timelike::nanosecond);
+};
 
-fn clock(call: &Call<'_>) -> Result<i64> {
-    Ok(call.location()?.clock_at(call.time("t")?))
+fn part(clock: i64, part: fn(&NaiveDateTime) -> u32) -> Result<Value> {
+    Ok(Value::Int(part(&civil(clock)).into()))
 }
 
-fn local(call: &Call<'_>, part: fn(&NaiveDateTime) -> u32) -> Result<Value> {
-    Ok(Value::Int(part(&civil(clock(call)?)).into()))
-}
-
-fn utc(call: &Call<'_>, part: fn(&NaiveDateTime) -> u32) -> Result<Value> {
-    Ok(Value::Int(part(&civil(call.time("t")?)).into()))
-}
-
-fn scale(call: &Call<'_>) -> Result<Value> {
-    let (duration, factor) = (call.duration("d")?, call.int("n")?);
+fn scale(duration: Duration, factor: i64) -> Result<Value> {
     match (
         duration.months.checked_mul(factor),
         duration.nanoseconds.checked_mul(factor),

@@ -1,37 +1,28 @@
 //! Regrouping.
 
-use super::{Function, Literal, TABLES, optional, required};
+use super::Function;
+use super::arguments::{Names, Text, choice};
+use super::declare::declare;
 use crate::error::Result;
+use crate::stream::Stream;
 use crate::stream::{Input, KeyShape, Operation, PointUse, RowWise, Tables};
 use crate::table::{TIME, VALUE, is_time_or_value};
 use crate::value::{Name, Value};
 use crate::vector::Vector;
 
-pub(super) const FUNCTIONS: &[Function] = &[
-    Function::tables(
-        "group",
-        &[
-            TABLES,
-            optional("columns", Literal::Strings(&[])),
-            optional("mode", Literal::String("by")),
-        ],
-        "Groups rows by some columns or, with the mode `except`, by all others.",
-        |call| {
-            let grouping =
-                [Grouping::By, Grouping::Except][call.choice("mode", &["by", "except"])?];
-            call.then(Group(grouping(call.names("columns")?)))
-        },
-    ),
-    Function::tables(
-        "experimental.group",
-        &[TABLES, required("columns"), required("mode")],
-        "Adds columns to the group key. The mode must be `extend`.",
-        |call| {
-            call.choice("mode", &["extend"])?;
-            call.then(Group(Grouping::Extend(call.names("columns")?)))
-        },
-    ),
-];
+pub(super) const FUNCTIONS: &[Function] = declare! {
+    Tables, call;
+    /// Groups rows by some columns or, with the mode `except`, by all others.
+    tables: Stream |> "group"(columns: Names = [], mode: Text = "by") => {
+        let is_inverted = choice("mode", mode, &[("by", false), ("except", true)])?;
+        call.then(tables, Group(if is_inverted { Grouping::Except(columns) } else { Grouping::By(columns) }))
+    };
+    /// Adds columns to the group key. The mode must be `extend`.
+    tables: Stream |> "experimental.group"(columns: Names, mode: Text) => {
+        choice("mode", mode, &[("extend", ())])?;
+        call.then(tables, Group(Grouping::Extend(columns)))
+    };
+};
 
 pub(crate) enum Grouping {
     By(Vec<Name>),

@@ -4,60 +4,38 @@ mod tables;
 
 use std::collections::BTreeMap;
 
-use super::{Call, Function, Literal, optional, piped, required};
+use super::arguments::{Names, PairFn, SidesFn, Text, choice};
+use super::declare::declare;
+use super::{Call, Function};
 use crate::error::{Error, Result};
 use crate::machine::expected;
 use crate::memory::Hold;
+use crate::stream::Stream;
 use crate::stream::{Input, KeyShape, Merger, Operation, Run, Tables};
 use crate::table::{Column, Table, check_rows, common_type, concat_vectors};
-use crate::value::{Name, Value};
+use crate::value::{Name, Record, Value};
 use crate::vector::{Cell, Row, Vector, sorted_rows};
+use tables::JoinTables;
 
 /// The memory of an entry for two tables that have matching rows.
 const PAIR_BYTES: usize = 160;
 /// The matching rows between two checks of the budget.
 const CHECK_PAIRS: usize = 1 << 14;
 
-const METHOD: super::Parameter = optional("method", Literal::String("inner"));
-const WITH_CONDITION: &[super::Parameter] = &[
-    piped("left"),
-    required("right"),
-    required("on"),
-    required("as"),
-];
-
-pub(super) const FUNCTIONS: &[Function] = &[
-    Function::tables(
-        "join",
-        &[piped("tables"), required("on"), METHOD],
-        "Joins two streams on some columns. Other columns that both have get the name of their stream as a suffix.",
-        join,
-    ),
-    Function::tables(
-        "join.inner",
-        WITH_CONDITION,
-        "Joins tables with the same key, and keeps the rows that match.",
-        |call| tables::on_condition(call, false),
-    ),
-    Function::tables(
-        "join.left",
-        WITH_CONDITION,
-        "Joins tables with the same key, and keeps all rows of `left`.",
-        |call| tables::on_condition(call, true),
-    ),
-    Function::tables(
-        "join.time",
-        &[piped("left"), required("right"), required("as"), METHOD],
-        "Joins tables with the same key on `_time`. The method is `inner`, `left`, `right` or `full`.",
-        tables::on_time,
-    ),
-    Function::tables(
-        "experimental.join",
-        &[required("left"), required("right"), required("fn")],
-        "Joins tables with the same key on `_time`, and keeps the rows that match.",
-        tables::experimental,
-    ),
-];
+pub(super) const FUNCTIONS: &[Function] = declare! {
+    Tables, call;
+    /// Joins two streams on some columns. Other columns that both have get the name of their stream as a suffix.
+    tables: Record |> "join"(on: Names, method: Text = "inner") => {
+        choice("method", method, &[("inner", ())])?;
+        join(call, tables, on)
+    };
+    /// Joins tables with the same key. The method is `inner`, `left`, `right` or `full`.
+    left: Stream |> "join.tables"(right: Stream, on: PairFn, r#as: PairFn, method: Text) =>
+        call.combine(vec![left, right], JoinTables::on_condition(&on, r#as, method)?).map(Value::Stream);
+    /// Joins tables with the same key on `_time`, and keeps the rows that match.
+    "experimental.join"(left: Stream, right: Stream, r#fn: SidesFn) =>
+        call.combine(vec![left, right], JoinTables::experimental(r#fn)).map(Value::Stream);
+};
 
 fn collect(tables: Tables<'_>, held: &mut Hold) -> Result<Vec<Table>> {
     tables
@@ -147,9 +125,7 @@ struct Join {
     on: Vec<Name>,
 }
 
-fn join(call: &Call<'_>) -> Result<Value> {
-    call.choice("method", &["inner"])?;
-    let mut on = call.names("on")?;
+fn join(call: &Call<'_>, tables: &Record, mut on: Vec<Name>) -> Result<Value> {
     // The order of the rows follows the names, however the script lists them.
     on.sort_unstable();
     if on.is_empty() {
@@ -158,7 +134,7 @@ fn join(call: &Call<'_>) -> Result<Value> {
         ));
     }
     let mut sides = Vec::new();
-    for (name, value) in call.record("tables")?.iter() {
+    for (name, value) in tables.iter() {
         let Value::Stream(stream) = value else {
             return Err(expected("a stream of tables", value));
         };

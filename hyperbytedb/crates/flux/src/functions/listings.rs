@@ -1,57 +1,30 @@
 //! The functions that list the values or the columns of each table.
 
-use super::{COLUMN, Function, TABLES, required};
+use super::Function;
+use super::arguments::Names;
+use super::declare::declare;
 use crate::error::{Error, Result};
+use crate::stream::Stream;
 use crate::stream::{Input, KeyShape, Operation, Run, Tables, each_table};
 use crate::table::{Column, Table, VALUE, is_time_or_value};
 use crate::value::{Name, Value};
 use crate::vector::{Cell, Classes, NO_ROW, Row, Vector};
 
-pub(super) const FUNCTIONS: &[Function] = &[
-    Function::tables(
-        "distinct",
-        &[TABLES, COLUMN],
-        "Lists the values of a column in `_value`.",
-        |call| call.then(Distinct(call.name("column")?)),
-    ),
-    Function::tables(
-        "mode",
-        &[TABLES, COLUMN],
-        "Lists the most frequent values; null if all are equally frequent.",
-        |call| {
-            let column = call.name("column")?;
-            call.then(each_table(move |table, run| {
-                list(table, &column, run, most_frequent)
-            }))
-        },
-    ),
-    Function::tables(
-        "keys",
-        &[TABLES, COLUMN],
-        "Lists the columns of the group key.",
-        |call| {
-            call.then(ListColumns {
-                column: call.name("column")?,
-                only_key: true,
-            })
-        },
-    ),
-    Function::tables("columns", &[TABLES, COLUMN], "Lists the columns.", |call| {
-        call.then(ListColumns {
-            column: call.name("column")?,
-            only_key: false,
-        })
-    }),
-    Function::tables(
-        "keyValues",
-        &[TABLES, required("keyColumns")],
-        "Lists the values of some columns in `_key` and `_value`.",
-        |call| {
-            let names = call.names("keyColumns")?;
-            call.then(each_table(move |table, run| key_values(table, &names, run)))
-        },
-    ),
-];
+pub(super) const FUNCTIONS: &[Function] = declare! {
+    Tables, call;
+    /// Lists the values of a column in `_value`.
+    tables: Stream |> "distinct"(column: Name = "_value") => call.then(tables, Distinct(column));
+    /// Lists the most frequent values; null if all are equally frequent.
+    tables: Stream |> "mode"(column: Name = "_value") =>
+        call.then(tables, each_table(move |table, run| list(table, &column, run, most_frequent)));
+    /// Lists the columns of the group key.
+    tables: Stream |> "keys"(column: Name = "_value") => call.then(tables, ListColumns { column, only_key: true });
+    /// Lists the columns.
+    tables: Stream |> "columns"(column: Name = "_value") => call.then(tables, ListColumns { column, only_key: false });
+    /// Lists the values of some columns in `_key` and `_value`.
+    tables: Stream |> "keyValues"(keyColumns: Names) =>
+        call.then(tables, each_table(move |table, run| key_values(table, &keyColumns, run)));
+};
 
 /// Lists the rows that `choose` picks. A key column lists its value, and a missing one an empty string.
 fn list(

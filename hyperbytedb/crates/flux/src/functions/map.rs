@@ -87,6 +87,9 @@ impl Operation for Map {
                 return Ok(None);
             }
             let mut mapped = function.records(&[("r", &table)])?;
+            if mapped.columns.is_empty() {
+                return Ok(None);
+            }
             mapped.seams.clone_from(&table.seams);
             let keeps_key = self.touches_only_values();
             let places = mapped.places();

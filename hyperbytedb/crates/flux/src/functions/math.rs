@@ -2,154 +2,195 @@
 
 use std::f64::consts::{E, FRAC_2_SQRT_PI, LN_2, LN_10, LOG2_E, LOG10_E, PI, SQRT_2};
 
-use super::call::wrong_type;
-use super::{Call, Function, Parameter, required};
+use super::arguments::Nullable;
+use super::declare::{constants, declare};
+use super::{Call, Function};
 use crate::error::{Error, Result};
 use crate::value::{Record, Value};
 
 /// The time of a Bessel function grows with its order.
 const MAX_BESSEL_ORDER: i64 = 100_000;
 
-const X: &[Parameter] = &[required("x")];
-const F: &[Parameter] = &[required("f")];
-const XY: &[Parameter] = &[required("x"), required("y")];
-const NX: &[Parameter] = &[required("n"), required("x")];
+type Float = Nullable<f64>;
+type Int = Nullable<i64>;
 
-#[rustfmt::skip]
-pub(super) const FUNCTIONS: &[Function] = &[
-    Function::constant("math.pi", "π.", || Value::Float(PI)),
-    Function::constant("math.e", "Euler's number.", || Value::Float(E)),
-    Function::constant("math.phi", "The golden ratio.", || Value::Float(phi())),
-    Function::constant("math.sqrt2", "The square root of 2.", || Value::Float(SQRT_2)),
-    Function::constant("math.sqrte", "The square root of e.", || Value::Float(0.5_f64.exp())),
-    Function::constant("math.sqrtpi", "The square root of π.", || Value::Float(1.772_453_850_905_516)),
-    Function::constant("math.sqrtphi", "The square root of the golden ratio.", || Value::Float(phi().sqrt())),
-    Function::constant("math.ln2", "The natural logarithm of 2.", || Value::Float(LN_2)),
-    Function::constant("math.ln10", "The natural logarithm of 10.", || Value::Float(LN_10)),
-    Function::constant("math.log2e", "The binary logarithm of e.", || Value::Float(LOG2_E)),
-    Function::constant("math.log10e", "The decimal logarithm of e.", || Value::Float(LOG10_E)),
-    Function::constant("math.maxfloat", "The largest finite float.", || Value::Float(f64::MAX)),
-    Function::constant("math.smallestNonzeroFloat", "The smallest positive float.", || Value::Float(f64::from_bits(1))),
-    Function::constant("math.maxint", "The largest integer.", || Value::Int(i64::MAX)),
-    Function::constant("math.minint", "The smallest integer.", || Value::Int(i64::MIN)),
-    Function::constant("math.maxuint", "The largest unsigned integer.", || Value::UInt(u64::MAX)),
-    Function::scalar("math.abs", X, "The absolute value.", |call| unary(call, "x", f64::abs)),
-    Function::scalar("math.ceil", X, "Rounds up.", |call| unary(call, "x", f64::ceil)),
-    Function::scalar("math.floor", X, "Rounds down.", |call| unary(call, "x", f64::floor)),
-    Function::scalar("math.trunc", X, "Rounds towards zero.", |call| unary(call, "x", f64::trunc)),
-    Function::scalar("math.round", X, "Rounds halves away from zero.", |call| unary(call, "x", f64::round)),
-    Function::scalar("math.roundtoeven", X, "Rounds halves to the even number.",
-        |call| unary(call, "x", f64::round_ties_even)),
-    Function::scalar("math.sqrt", X, "The square root.", |call| unary(call, "x", f64::sqrt)),
-    Function::scalar("math.cbrt", X, "The cube root.", |call| unary(call, "x", f64::cbrt)),
-    Function::scalar("math.exp", X, "e to the power of `x`.", |call| unary(call, "x", f64::exp)),
-    Function::scalar("math.exp2", X, "2 to the power of `x`.", |call| unary(call, "x", f64::exp2)),
-    Function::scalar("math.expm1", X, "`exp(x) - 1`, accurate near zero.", |call| unary(call, "x", f64::exp_m1)),
-    Function::scalar("math.log", X, "The natural logarithm.", |call| unary(call, "x", f64::ln)),
-    Function::scalar("math.log2", X, "The binary logarithm.", |call| unary(call, "x", f64::log2)),
-    Function::scalar("math.log10", X, "The decimal logarithm.", |call| unary(call, "x", f64::log10)),
-    Function::scalar("math.log1p", X, "`log(1 + x)`, accurate near zero.", |call| unary(call, "x", f64::ln_1p)),
-    Function::scalar("math.logb", X, "The binary exponent, as a float.", |call| unary(call, "x", binary_exponent)),
-    Function::scalar("math.sin", X, "The sine.", |call| unary(call, "x", f64::sin)),
-    Function::scalar("math.cos", X, "The cosine.", |call| unary(call, "x", f64::cos)),
-    Function::scalar("math.tan", X, "The tangent.", |call| unary(call, "x", f64::tan)),
-    Function::scalar("math.asin", X, "The arcsine.", |call| unary(call, "x", f64::asin)),
-    Function::scalar("math.acos", X, "The arccosine.", |call| unary(call, "x", f64::acos)),
-    Function::scalar("math.atan", X, "The arctangent.", |call| unary(call, "x", f64::atan)),
-    Function::scalar("math.sinh", X, "The hyperbolic sine.", |call| unary(call, "x", f64::sinh)),
-    Function::scalar("math.cosh", X, "The hyperbolic cosine.", |call| unary(call, "x", f64::cosh)),
-    Function::scalar("math.tanh", X, "The hyperbolic tangent.", |call| unary(call, "x", f64::tanh)),
-    Function::scalar("math.asinh", X, "The inverse hyperbolic sine.", |call| unary(call, "x", libm::asinh)),
-    Function::scalar("math.acosh", X, "The inverse hyperbolic cosine.", |call| unary(call, "x", acosh)),
-    Function::scalar("math.atanh", X, "The inverse hyperbolic tangent.", |call| unary(call, "x", libm::atanh)),
-    Function::scalar("math.erf", X, "The error function.", |call| unary(call, "x", libm::erf)),
-    Function::scalar("math.erfc", X, "The complementary error function.", |call| unary(call, "x", libm::erfc)),
-    Function::scalar("math.erfinv", X, "The inverse of `math.erf`.", |call| unary(call, "x", inverse_erf)),
-    Function::scalar("math.erfcinv", X, "The inverse of `math.erfc`.",
-        |call| unary(call, "x", |x| inverse_erf(1.0 - x))),
-    Function::scalar("math.gamma", X, "The gamma function.", |call| unary(call, "x", libm::tgamma)),
-    Function::scalar("math.j0", X, "The Bessel function of the first kind and order 0.",
-        |call| unary(call, "x", libm::j0)),
-    Function::scalar("math.j1", X, "The Bessel function of the first kind and order 1.",
-        |call| unary(call, "x", libm::j1)),
-    Function::scalar("math.y0", X, "The Bessel function of the second kind and order 0.",
-        |call| unary(call, "x", libm::y0)),
-    Function::scalar("math.y1", X, "The Bessel function of the second kind and order 1.",
-        |call| unary(call, "x", libm::y1)),
-    Function::scalar("math.signbit", X, "Whether `x` is negative or `-0`.",
-        |call| unary(call, "x", f64::is_sign_negative)),
-    Function::scalar("math.jn", NX, "The Bessel function of the first kind and order `n`.",
-        |call| bessel(call, libm::jn)),
-    Function::scalar("math.yn", NX, "The Bessel function of the second kind and order `n`.",
-        |call| bessel(call, libm::yn)),
-    Function::scalar("math.pow", XY, "`x` to the power of `y`.", |call| binary(call, ["x", "y"], f64::powf)),
-    Function::scalar("math.mod", XY, "The remainder, with the sign of `x`.",
-        |call| binary(call, ["x", "y"], |x, y| x % y)),
-    Function::scalar("math.remainder", XY, "The remainder of IEEE 754.",
-        |call| binary(call, ["x", "y"], libm::remainder)),
-    Function::scalar("math.mMax", XY, "The larger value.", |call| binary(call, ["x", "y"], max)),
-    Function::scalar("math.mMin", XY, "The smaller value.", |call| binary(call, ["x", "y"], |x, y| -max(-x, -y))),
-    Function::scalar("math.dim", XY, "`x - y`, but at least 0.",
-        |call| binary(call, ["x", "y"], |x, y| max(x - y, 0.0))),
-    Function::scalar("math.copysign", XY, "`x` with the sign of `y`.",
-        |call| binary(call, ["x", "y"], f64::copysign)),
-    Function::scalar("math.nextafter", XY, "The next float after `x` towards `y`.",
-        |call| binary(call, ["x", "y"], libm::nextafter)),
-    Function::scalar("math.atan2", &[required("y"), required("x")], "The angle of a point.",
-        |call| binary(call, ["y", "x"], f64::atan2)),
-    Function::scalar("math.hypot", &[required("p"), required("q")], "The square root of `p² + q²`.",
-        |call| binary(call, ["p", "q"], f64::hypot)),
-    Function::scalar("math.pow10", &[required("n")], "10 to the power of `n`.",
-        |call| Ok(int(call, "n")?.map_or(Value::Null, power_of_ten))),
-    Function::scalar("math.ilogb", X, "The binary exponent, as an integer.",
-        |call| unary(call, "x", |x| i64::from(if x.is_nan() { i32::MAX } else { binary_exponent(x) as i32 }))),
-    Function::scalar("math.frexp", F, "`frac` and `exp`, such that `f` is `frac * 2 ^ exp`.",
-        |call| unary(call, "f", |f| record(["frac", "exp"], libm::frexp(f), |exp| Value::Int(exp.into())))),
-    Function::scalar("math.ldexp", &[required("frac"), required("exp")], "`frac * 2 ^ exp`.", ldexp),
-    Function::scalar("math.modf", F, "The whole part `int` and the fraction `frac`.",
-        |call| unary(call, "f", |f| record(["int", "frac"], (f.trunc(), f % 1.0), Value::Float))),
-    Function::scalar("math.sincos", X, "`sin` and `cos`.",
-        |call| unary(call, "x", |x| record(["sin", "cos"], x.sin_cos(), Value::Float))),
-    Function::scalar("math.lgamma", X, "The logarithm `lgamma` and the `sign` of the gamma function.",
-        |call| unary(call, "x", |x| record(["lgamma", "sign"], libm::lgamma_r(x), |sign| i64::from(sign).into()))),
-    Function::scalar("math.NaN", &[], "The float that is not a number.", |_| Ok(Value::Float(f64::NAN))),
-    Function::scalar("math.isNaN", F, "Whether `f` is not a number.", |call| unary(call, "f", f64::is_nan)),
-    Function::scalar("math.mInf", &[required("sign")], "Infinity, which is negative if `sign` is.",
-        |call| Ok(int(call, "sign")?.map_or(Value::Null, |sign| f64::INFINITY.copysign(sign as f64).into()))),
-    Function::scalar("math.isInf", &[required("f"), required("sign")], "Whether `f` is infinite, with this sign unless that is 0.",
-        is_infinite),
-    Function::scalar("math.float64bits", F, "The bits of a float.",
-        |call| unary(call, "f", |f| Value::UInt(f.to_bits()))),
-    Function::scalar("math.float64frombits", &[required("b")], "The float with these bits.",
-        from_bits),
-];
+pub(super) const CONSTANTS: &[Function] = constants! {
+    /// π.
+    "math.pi" => Value::Float(PI);
+    /// Euler's number.
+    "math.e" => Value::Float(E);
+    /// The golden ratio.
+    "math.phi" => Value::Float(phi());
+    /// The square root of 2.
+    "math.sqrt2" => Value::Float(SQRT_2);
+    /// The square root of e.
+    "math.sqrte" => Value::Float(0.5_f64.exp());
+    /// The square root of π.
+    "math.sqrtpi" => Value::Float(1.772_453_850_905_516);
+    /// The square root of the golden ratio.
+    "math.sqrtphi" => Value::Float(phi().sqrt());
+    /// The natural logarithm of 2.
+    "math.ln2" => Value::Float(LN_2);
+    /// The natural logarithm of 10.
+    "math.ln10" => Value::Float(LN_10);
+    /// The binary logarithm of e.
+    "math.log2e" => Value::Float(LOG2_E);
+    /// The decimal logarithm of e.
+    "math.log10e" => Value::Float(LOG10_E);
+    /// The largest finite float.
+    "math.maxfloat" => Value::Float(f64::MAX);
+    /// The smallest positive float.
+    "math.smallestNonzeroFloat" => Value::Float(f64::from_bits(1));
+    /// The largest integer.
+    "math.maxint" => Value::Int(i64::MAX);
+    /// The smallest integer.
+    "math.minint" => Value::Int(i64::MIN);
+    /// The largest unsigned integer.
+    "math.maxuint" => Value::UInt(u64::MAX);
+};
 
-fn nullable<T>(call: &Call<'_>, name: &str, read: impl FnOnce() -> Result<T>) -> Result<Option<T>> {
-    match call.value(name)? {
-        Value::Null => Ok(None),
-        _ => read().map(Some),
-    }
+pub(super) const FUNCTIONS: &[Function] = declare! {
+    Scalar, call;
+    /// The absolute value.
+    "math.abs"(x: Float) => unary(x, f64::abs);
+    /// Rounds up.
+    "math.ceil"(x: Float) => unary(x, f64::ceil);
+    /// Rounds down.
+    "math.floor"(x: Float) => unary(x, f64::floor);
+    /// Rounds towards zero.
+    "math.trunc"(x: Float) => unary(x, f64::trunc);
+    /// Rounds halves away from zero.
+    "math.round"(x: Float) => unary(x, f64::round);
+    /// Rounds halves to the even number.
+    "math.roundtoeven"(x: Float) => unary(x, f64::round_ties_even);
+    /// The square root.
+    "math.sqrt"(x: Float) => unary(x, f64::sqrt);
+    /// The cube root.
+    "math.cbrt"(x: Float) => unary(x, f64::cbrt);
+    /// e to the power of `x`.
+    "math.exp"(x: Float) => unary(x, f64::exp);
+    /// 2 to the power of `x`.
+    "math.exp2"(x: Float) => unary(x, f64::exp2);
+    /// `exp(x) - 1`, accurate near zero.
+    "math.expm1"(x: Float) => unary(x, f64::exp_m1);
+    /// The natural logarithm.
+    "math.log"(x: Float) => unary(x, f64::ln);
+    /// The binary logarithm.
+    "math.log2"(x: Float) => unary(x, f64::log2);
+    /// The decimal logarithm.
+    "math.log10"(x: Float) => unary(x, f64::log10);
+    /// `log(1 + x)`, accurate near zero.
+    "math.log1p"(x: Float) => unary(x, f64::ln_1p);
+    /// The binary exponent, as a float.
+    "math.logb"(x: Float) => unary(x, binary_exponent);
+    /// The sine.
+    "math.sin"(x: Float) => unary(x, f64::sin);
+    /// The cosine.
+    "math.cos"(x: Float) => unary(x, f64::cos);
+    /// The tangent.
+    "math.tan"(x: Float) => unary(x, f64::tan);
+    /// The arcsine.
+    "math.asin"(x: Float) => unary(x, f64::asin);
+    /// The arccosine.
+    "math.acos"(x: Float) => unary(x, f64::acos);
+    /// The arctangent.
+    "math.atan"(x: Float) => unary(x, f64::atan);
+    /// The hyperbolic sine.
+    "math.sinh"(x: Float) => unary(x, f64::sinh);
+    /// The hyperbolic cosine.
+    "math.cosh"(x: Float) => unary(x, f64::cosh);
+    /// The hyperbolic tangent.
+    "math.tanh"(x: Float) => unary(x, f64::tanh);
+    /// The inverse hyperbolic sine.
+    "math.asinh"(x: Float) => unary(x, libm::asinh);
+    /// The inverse hyperbolic cosine.
+    "math.acosh"(x: Float) => unary(x, acosh);
+    /// The inverse hyperbolic tangent.
+    "math.atanh"(x: Float) => unary(x, libm::atanh);
+    /// The error function.
+    "math.erf"(x: Float) => unary(x, libm::erf);
+    /// The complementary error function.
+    "math.erfc"(x: Float) => unary(x, libm::erfc);
+    /// The inverse of `math.erf`.
+    "math.erfinv"(x: Float) => unary(x, inverse_erf);
+    /// The inverse of `math.erfc`.
+    "math.erfcinv"(x: Float) => unary(x, |x| inverse_erf(1.0 - x));
+    /// The gamma function.
+    "math.gamma"(x: Float) => unary(x, libm::tgamma);
+    /// The Bessel function of the first kind and order 0.
+    "math.j0"(x: Float) => unary(x, libm::j0);
+    /// The Bessel function of the first kind and order 1.
+    "math.j1"(x: Float) => unary(x, libm::j1);
+    /// The Bessel function of the second kind and order 0.
+    "math.y0"(x: Float) => unary(x, libm::y0);
+    /// The Bessel function of the second kind and order 1.
+    "math.y1"(x: Float) => unary(x, libm::y1);
+    /// Whether `x` is negative or `-0`.
+    "math.signbit"(x: Float) => unary(x, f64::is_sign_negative);
+    /// The Bessel function of the first kind and order `n`.
+    "math.jn"(n: Int, x: Float) => bessel(call, n.zip(x), libm::jn);
+    /// The Bessel function of the second kind and order `n`.
+    "math.yn"(n: Int, x: Float) => bessel(call, n.zip(x), libm::yn);
+    /// `x` to the power of `y`.
+    "math.pow"(x: Float, y: Float) => binary(x, y, f64::powf);
+    /// The remainder, with the sign of `x`.
+    "math.mod"(x: Float, y: Float) => binary(x, y, |x, y| x % y);
+    /// The remainder of IEEE 754.
+    "math.remainder"(x: Float, y: Float) => binary(x, y, libm::remainder);
+    /// The larger value.
+    "math.mMax"(x: Float, y: Float) => binary(x, y, max);
+    /// The smaller value.
+    "math.mMin"(x: Float, y: Float) => binary(x, y, |x, y| -max(-x, -y));
+    /// `x - y`, but at least 0.
+    "math.dim"(x: Float, y: Float) => binary(x, y, |x, y| max(x - y, 0.0));
+    /// `x` with the sign of `y`.
+    "math.copysign"(x: Float, y: Float) => binary(x, y, f64::copysign);
+    /// The next float after `x` towards `y`.
+    "math.nextafter"(x: Float, y: Float) => binary(x, y, libm::nextafter);
+    /// The angle of a point.
+    "math.atan2"(y: Float, x: Float) => binary(y, x, f64::atan2);
+    /// The square root of `p² + q²`.
+    "math.hypot"(p: Float, q: Float) => binary(p, q, f64::hypot);
+    /// 10 to the power of `n`.
+    "math.pow10"(n: Int) => Ok(n.map_or(Value::Null, power_of_ten));
+    /// The binary exponent, as an integer.
+    "math.ilogb"(x: Float) => unary(x, |x| i64::from(if x.is_nan() { i32::MAX } else { binary_exponent(x) as i32 }));
+    /// `frac` and `exp`, such that `f` is `frac * 2 ^ exp`.
+    "math.frexp"(f: Float) => unary(f, |f| record(["frac", "exp"], libm::frexp(f), |exp| Value::Int(exp.into())));
+    /// `frac * 2 ^ exp`.
+    "math.ldexp"(frac: Float, exp: Int) => Ok(frac.zip(exp).map_or(Value::Null, ldexp));
+    /// The whole part `int` and the fraction `frac`.
+    "math.modf"(f: Float) => unary(f, |f| record(["int", "frac"], (f.trunc(), f % 1.0), Value::Float));
+    /// `sin` and `cos`.
+    "math.sincos"(x: Float) => unary(x, |x| record(["sin", "cos"], x.sin_cos(), Value::Float));
+    /// The logarithm `lgamma` and the `sign` of the gamma function.
+    "math.lgamma"(x: Float) => unary(x, |x| record(["lgamma", "sign"], libm::lgamma_r(x), |sign| i64::from(sign).into()));
+    /// The float that is not a number.
+    "math.NaN"() => Ok(Value::Float(f64::NAN));
+    /// Whether `f` is not a number.
+    "math.isNaN"(f: Float) => unary(f, f64::is_nan);
+    /// Infinity, which is negative if `sign` is.
+    "math.mInf"(sign: Int) => Ok(sign.map_or(Value::Null, |sign| f64::INFINITY.copysign(sign as f64).into()));
+    /// Whether `f` is infinite, with this sign unless that is 0.
+    "math.isInf"(f: Float, sign: Int) =>
+        Ok(f.zip(sign).map_or(Value::Null, |(f, sign)| (f.is_infinite() && f.signum() * sign as f64 >= 0.0).into()));
+    /// The bits of a float.
+    "math.float64bits"(f: Float) => unary(f, |f| Value::UInt(f.to_bits()));
+    /// The float with these bits.
+    "math.float64frombits"(b: Nullable<u64>) => Ok(b.map_or(Value::Null, |bits| f64::from_bits(bits).into()));
+};
+
+fn unary<T: Into<Value>>(x: Option<f64>, function: fn(f64) -> T) -> Result<Value> {
+    Ok(x.map_or(Value::Null, |x| function(x).into()))
 }
 
-fn float(call: &Call<'_>, name: &str) -> Result<Option<f64>> {
-    nullable(call, name, || call.float(name))
+fn binary(x: Option<f64>, y: Option<f64>, function: fn(f64, f64) -> f64) -> Result<Value> {
+    Ok(x.zip(y).map_or(Value::Null, |(x, y)| function(x, y).into()))
 }
 
-fn int(call: &Call<'_>, name: &str) -> Result<Option<i64>> {
-    nullable(call, name, || call.int(name))
-}
-
-fn unary<T: Into<Value>>(call: &Call<'_>, name: &str, function: fn(f64) -> T) -> Result<Value> {
-    Ok(float(call, name)?.map_or(Value::Null, |x| function(x).into()))
-}
-
-fn binary(
-    call: &Call<'_>,
-    [first, second]: [&str; 2],
-    function: fn(f64, f64) -> f64,
-) -> Result<Value> {
-    let arguments = float(call, first)?.zip(float(call, second)?);
-    Ok(arguments.map_or(Value::Null, |(a, b)| function(a, b).into()))
+fn ldexp((fraction, exponent): (f64, i64)) -> Value {
+    // Beyond these exponents, every float overflows or vanishes.
+    libm::ldexp(fraction, exponent.clamp(-4096, 4096) as i32).into()
 }
 
 fn record<T>(
@@ -163,8 +204,12 @@ fn record<T>(
     ]))
 }
 
-fn bessel(call: &Call<'_>, function: fn(i32, f64) -> f64) -> Result<Value> {
-    let Some((order, x)) = int(call, "n")?.zip(float(call, "x")?) else {
+fn bessel(
+    call: &Call<'_>,
+    arguments: Option<(i64, f64)>,
+    function: fn(i32, f64) -> f64,
+) -> Result<Value> {
+    let Some((order, x)) = arguments else {
         return Ok(Value::Null);
     };
     if !(-MAX_BESSEL_ORDER..=MAX_BESSEL_ORDER).contains(&order) {
@@ -177,29 +222,6 @@ fn bessel(call: &Call<'_>, function: fn(i32, f64) -> f64) -> Result<Value> {
     // At these two places Go's zero has no sign.
     let is_plain_zero = result == 0.0 && (x == 0.0 || x.is_infinite());
     Ok(if is_plain_zero { 0.0 } else { result }.into())
-}
-
-fn ldexp(call: &Call<'_>) -> Result<Value> {
-    let arguments = float(call, "frac")?.zip(int(call, "exp")?);
-    // Beyond these exponents, every float overflows or vanishes.
-    Ok(arguments.map_or(Value::Null, |(fraction, exponent)| {
-        libm::ldexp(fraction, exponent.clamp(-4096, 4096) as i32).into()
-    }))
-}
-
-fn from_bits(call: &Call<'_>) -> Result<Value> {
-    match call.value("b")? {
-        Value::Null => Ok(Value::Null),
-        Value::UInt(bits) => Ok(f64::from_bits(*bits).into()),
-        other => Err(wrong_type("b", "a uint", other)),
-    }
-}
-
-fn is_infinite(call: &Call<'_>) -> Result<Value> {
-    let arguments = float(call, "f")?.zip(int(call, "sign")?);
-    Ok(arguments.map_or(Value::Null, |(f, sign)| {
-        (f.is_infinite() && (sign == 0 || (sign < 0) == (f < 0.0))).into()
-    }))
 }
 
 fn phi() -> f64 {

@@ -2,39 +2,31 @@
 
 use foldhash::{HashMap, HashMapExt};
 
-use super::{Function, TABLES, required};
+use super::Function;
+use super::arguments::Names;
+use super::declare::declare;
 use crate::error::{Error, Result};
 use crate::memory::Hold;
 use crate::storage::FIELD;
+use crate::stream::Stream;
 use crate::stream::{Input, KeyShape, Merger, Operation, Run, Tables};
-use crate::table::{Column, GroupKey, TIME, Table, VALUE, check_rows, concat_vectors};
+use crate::table::{Column, GroupKey, Table, VALUE, check_rows, concat_vectors};
 use crate::text;
-use crate::value::Name;
+use crate::value::{Name, Value};
 use crate::vector::{Cell, Classes, NO_ROW, Row, Vector};
 
-pub(super) const FUNCTIONS: &[Function] = &[Function::tables(
-    "pivot",
-    &[
-        TABLES,
-        required("rowKey"),
-        required("columnKey"),
-        required("valueColumn"),
-    ],
-    "Makes a row for each value of `rowKey`, and a column for each value of `columnKey`.",
-    |call| {
-        let (row_key, column_key) = (call.names("rowKey")?, call.names("columnKey")?);
-        if let Some(both) = row_key.iter().find(|name| column_key.contains(name)) {
-            return Err(Error::script(format!(
-                "the column {both:?} is in both rowKey and columnKey"
-            )));
+pub(super) const FUNCTIONS: &[Function] = declare! {
+    Tables, call;
+    /// Makes a row for each value of `rowKey`, and a column for each value of `columnKey`.
+    tables: Stream |> "pivot"(rowKey: Names, columnKey: Names, valueColumn: Name) => {
+        if let Some(both) = rowKey.iter().find(|name| columnKey.contains(name)) {
+            return Err(Error::script(format!("the column {both:?} is in both rowKey and columnKey")));
         }
-        call.then(Pivot {
-            row_key,
-            column_key,
-            value: call.name("valueColumn")?,
-        })
-    },
-)];
+        call.then(tables, Pivot { row_key: rowKey, column_key: columnKey, value: valueColumn })
+    };
+    /// Makes a table with `_field` and `_value` of each column that is neither in the key nor among `otherColumns`.
+    tables: Stream |> "experimental.unpivot"(otherColumns: Names = ["_time"]) => call.then(tables, Unpivot(otherColumns));
+};
 
 /// Values, and the rows of the result that they go to.
 type Placed = (Vector, Vec<Row>);
@@ -46,14 +38,6 @@ pub(crate) struct Pivot {
 }
 
 impl Pivot {
-    pub fn of_fields() -> Self {
-        Self {
-            row_key: vec![TIME.into()],
-            column_key: vec![FIELD.into()],
-            value: VALUE.into(),
-        }
-    }
-
     /// Returns true if a column of the key stays there.
     pub fn keeps_key_column(&self, name: &Name) -> bool {
         *name != self.value && !self.column_key.contains(name)
@@ -246,6 +230,44 @@ impl Operation for Pivot {
     }
 
     /// A new column can have any name, but is never in the key.
+    fn key(&self, input: KeyShape) -> KeyShape {
+        input.max(KeyShape::Tags)
+    }
+}
+
+/// The columns that every table of the result keeps.
+struct Unpivot(Vec<Name>);
+
+impl Operation for Unpivot {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        let mut merger = Merger::new(input.run);
+        for table in input.tables {
+            let table = table?;
+            self.0
+                .iter()
+                .filter(|name| &***name != FIELD)
+                .try_for_each(|name| table.column(name).map(drop))?;
+            let (kept, fields): (Vec<_>, Vec<_>) = table
+                .columns
+                .into_iter()
+                .partition(|column| column.in_key || self.0.contains(&column.name));
+            for field in fields {
+                let rows: Vec<Row> = (0..table.rows as Row)
+                    .filter(|&row| field.values.is_valid(row as usize))
+                    .collect();
+                let mut part = Table::new(kept.clone(), table.rows);
+                let in_key = !self.0.iter().any(|name| &**name == FIELD);
+                part.put(Column {
+                    in_key,
+                    ..Column::key(FIELD, Value::String(field.name))
+                });
+                part.put(Column::new(VALUE, field.values));
+                merger.push(part.select(&rows)?)?;
+            }
+        }
+        Ok(merger.finish())
+    }
+
     fn key(&self, input: KeyShape) -> KeyShape {
         input.max(KeyShape::Tags)
     }

@@ -30,6 +30,7 @@ pub(crate) enum Reducer {
     Sum,
     Mean,
     Spread,
+    Skew,
     Stddev {
         of_sample: bool,
     },
@@ -127,7 +128,7 @@ impl Ranges<'_> {
     }
 
     fn floats(&self, reduce: impl FnMut(Valid<'_>) -> Option<f64>) -> Result<Vector> {
-        Ok(Vector::from_options(Type::Float, self.map(reduce)?)?)
+        Vector::from_options(Type::Float, self.map(reduce)?)
     }
 }
 
@@ -153,6 +154,17 @@ fn interpolated(values: &mut [f64], position: impl Fn(f64) -> f64) -> Option<f64
     Some(above.map_or(below, |above| {
         below * (1.0 - position.fract()) + above * position.fract()
     }))
+}
+
+fn skew(rows: &Valid<'_>, values: &[f64]) -> Option<f64> {
+    let count = Some(rows.clone().count() as f64).filter(|count| *count > 0.0)?;
+    let mean = rows.clone().map(|row| values[row]).sum::<f64>() / count;
+    let moment = |power| {
+        rows.clone()
+            .map(|row| (values[row] - mean).powi(power))
+            .sum::<f64>()
+    };
+    Some(count.sqrt() * moment(3) / moment(2).powf(1.5))
 }
 
 fn stddev(rows: Valid<'_>, values: &[f64], of_sample: bool) -> Option<f64> {
@@ -382,6 +394,7 @@ impl Reduce {
                 let min = best(rows, |row, other| values[row] < values[other])?;
                 Some(values[max] - values[min])
             }),
+            Reducer::Skew => ranges.floats(|rows| skew(&rows, values)),
             Reducer::Stddev { of_sample } => ranges.floats(|rows| stddev(rows, values, of_sample)),
             Reducer::Quantile(share) => {
                 ranges.floats(|rows| quantile(rows, true, &|count| share * count - 0.5))

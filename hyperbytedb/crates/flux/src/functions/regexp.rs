@@ -2,45 +2,44 @@
 
 use regex::Captures;
 
-use super::strings::{limit, parts_between};
-use super::{Call, Function, Parameter, required};
+use super::arguments::{MaxCount, Regex, Text};
+use super::declare::declare;
+use super::strings::parts_between;
+use super::{Call, Function};
 use crate::error::Result;
 use crate::pattern::Pattern;
 use crate::value::{Array, Value};
 
-const R: Parameter = required("r");
-const V: Parameter = required("v");
-
 /// Finding one match can read all the remaining text. It seldom does, so this many matches count as one such search.
 const MATCHES_PER_SEARCH: usize = 16;
 
-#[rustfmt::skip]
-pub(super) const FUNCTIONS: &[Function] = &[
-    Function::scalar("regexp.compile", &[V], "The regular expression with this text.",
-        |call| call.compile_regex(call.string("v")?).map(Value::Regex)),
-    Function::scalar("regexp.getString", &[R], "The text of a regular expression.",
-        |call| call.new_string(call.regex("r")?.source().into())),
-    Function::scalar("regexp.quoteMeta", &[V], "The text of a regular expression that matches exactly `v`.",
-        quote_meta),
-    Function::scalar("regexp.matchRegexpString", &[R, V], "Whether `v` has a match.",
-        |call| search(call).map(|(pattern, text)| pattern.regex().is_match(text).into())),
-    Function::scalar("regexp.findString", &[R, V], "The first match, or the empty string.", find),
-    Function::scalar("regexp.findStringIndex", &[R, V], "The start and the end of the first match, or an empty array.",
-        find_index),
-    Function::scalar("regexp.replaceAllString", &[R, V, required("t")],
-        "Replaces every match by `t`, in which `$1` and `$name` stand for groups.", replace_all),
-    Function::scalar("regexp.splitRegexp", &[R, V, required("i")],
-        "The parts between the matches; at most `i` unless that is negative.", split),
-];
+pub(super) const FUNCTIONS: &[Function] = declare! {
+    Scalar, call;
+    /// The regular expression with this text.
+    "regexp.compile"(v: Text) => call.machine.pattern(v).map(Value::Regex);
+    /// The text of a regular expression.
+    "regexp.getString"(r: Regex) => call.new_string(r.source());
+    /// The text of a regular expression that matches exactly `v`.
+    "regexp.quoteMeta"(v: Text) => call.new_string(quote_meta(v));
+    /// Whether `v` has a match.
+    "regexp.matchRegexpString"(r: Regex, v: Text) => Ok(search(call, r, v)?.is_match(v).into());
+    /// The first match, or the empty string.
+    "regexp.findString"(r: Regex, v: Text) => call.new_string(search(call, r, v)?.find(v).map_or("", |found| found.as_str()));
+    /// The start and the end of the first match, or an empty array.
+    "regexp.findStringIndex"(r: Regex, v: Text) => find_index(call, r, v);
+    /// Replaces every match by `t`, in which `$1` and `$name` stand for groups.
+    "regexp.replaceAllString"(r: Regex, v: Text, t: Text) => replace_all(call, r, v, t);
+    /// The parts between the matches; at most `i` unless that is negative.
+    "regexp.splitRegexp"(r: Regex, v: Text, i: MaxCount) => split(call, r, v, i);
+};
 
-/// The arguments `r` and `v`, once a search is paid for.
-fn search<'a>(call: &Call<'a>) -> Result<(&'a Pattern, &'a str)> {
-    let (pattern, text) = (call.regex("r")?, call.string("v")?);
+/// The expression, once a search in `text` is paid for.
+fn search<'a>(call: &Call<'_>, pattern: &'a Pattern, text: &str) -> Result<&'a regex::Regex> {
     call.work(pattern.search_steps(text.len()))?;
-    Ok((pattern, text))
+    Ok(pattern.regex())
 }
 
-fn quote_meta(call: &Call<'_>) -> Result<Value> {
+fn quote_meta(text: &str) -> String {
     let escaped = |c: char| {
         r"\.+*?()|[]{}^$"
             .contains(c)
@@ -48,18 +47,11 @@ fn quote_meta(call: &Call<'_>) -> Result<Value> {
             .into_iter()
             .chain([c])
     };
-    call.new_string(call.string("v")?.chars().flat_map(escaped).collect())
+    text.chars().flat_map(escaped).collect()
 }
 
-fn find(call: &Call<'_>) -> Result<Value> {
-    let (pattern, text) = search(call)?;
-    let found = pattern.regex().find(text);
-    call.new_string(found.map_or("", |found| found.as_str()).into())
-}
-
-fn find_index(call: &Call<'_>) -> Result<Value> {
-    let (pattern, text) = search(call)?;
-    let found = pattern.regex().find(text);
+fn find_index(call: &Call<'_>, pattern: &Pattern, text: &str) -> Result<Value> {
+    let found = search(call, pattern, text)?.find(text);
     let ends = found
         .into_iter()
         .flat_map(|found| [found.start(), found.end()]);
@@ -68,11 +60,9 @@ fn find_index(call: &Call<'_>) -> Result<Value> {
     )))
 }
 
-fn split(call: &Call<'_>) -> Result<Value> {
-    let (pattern, text) = search(call)?;
+fn split(call: &Call<'_>, pattern: &Pattern, text: &str, max_parts: usize) -> Result<Value> {
     // An empty match at either end separates nothing.
-    let matches = pattern
-        .regex()
+    let matches = search(call, pattern, text)?
         .find_iter(text)
         .filter(|found| found.end() > 0 && found.start() < text.len());
     let gaps = matches.map(|found| {
@@ -80,7 +70,7 @@ fn split(call: &Call<'_>) -> Result<Value> {
         Ok((found.start(), found.end()))
     });
     let has_parts = !text.is_empty() || !pattern.source().is_empty();
-    parts_between(call, text, gaps, if has_parts { limit(call)? } else { 0 })
+    parts_between(call, text, gaps, if has_parts { max_parts } else { 0 })
 }
 
 /// A part of the text that replaces a match.
@@ -134,11 +124,10 @@ fn parse_template<'a>(
     pieces
 }
 
-fn replace_all(call: &Call<'_>) -> Result<Value> {
-    let (pattern, text) = search(call)?;
-    let template = parse_template(call.string("t")?, |name| pattern.group_number(name));
+fn replace_all(call: &Call<'_>, pattern: &Pattern, text: &str, template: &str) -> Result<Value> {
+    let template = parse_template(template, |name| pattern.group_number(name));
     let (mut replaced, mut copied, mut allowed_bytes) = (String::new(), 0, text.len());
-    for captures in pattern.regex().captures_iter(text) {
+    for captures in search(call, pattern, text)?.captures_iter(text) {
         call.work(template.len() + pattern.search_steps(text.len() - copied) / MATCHES_PER_SEARCH)?;
         let found = captures.get_match();
         replaced.push_str(&text[copied..found.start()]);

@@ -3,132 +3,65 @@
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
-use super::call::wrong_type;
-use super::{COLUMN, COLUMNS, Call, Function, Literal, TABLES, maybe, optional, required};
+use super::arguments::{Bound, Count, Names, Positive, RowFn, Text, choice};
+use super::declare::declare;
+use super::{Call, Function};
 use crate::error::{Error, Result};
 use crate::machine::RowFunction;
+use crate::stream::Stream;
 use crate::stream::{Bounds, Input, KeyShape, Operation, PointUse, RowWise, Tables, each_table};
 use crate::table::{Column, START, STOP, TIME, Table};
-use crate::time::SECOND_NS;
+use crate::time::{Location, SECOND_NS};
 use crate::value::{Closure, Name, Value};
 use crate::vector::{Classes, Row, Type, Vector, sorted_rows};
 
-const OFFSET: super::Parameter = optional("offset", Literal::Int(0));
-
-pub(super) const FUNCTIONS: &[Function] = &[
-    Function::tables(
-        "range",
-        &[TABLES, required("start"), maybe("stop")],
-        "Keeps the rows from `start` to before `stop`, which defaults to now.",
-        |call| call.then(Range(bounds(call)?)),
-    ),
-    Function::tables(
-        "filter",
-        &[
-            TABLES,
-            required("fn"),
-            optional("onEmpty", Literal::String("drop")),
-        ],
-        "Keeps the rows for which `fn` is true.",
-        |call| {
-            let keeps_empty = call.choice("onEmpty", &["drop", "keep"])? == 1;
-            call.then(Filter {
-                condition: call.closure("fn", &["r"])?,
-                keeps_empty,
-            })
-        },
-    ),
-    Function::tables(
-        "sort",
-        &[TABLES, COLUMNS, optional("desc", Literal::Bool(false))],
-        "Sorts the rows of each table. Nulls come first, and NaN last.",
-        |call| {
-            call.then(Sort {
-                columns: call.names("columns")?,
-                descending: call.bool("desc")?,
-            })
-        },
-    ),
-    Function::tables(
-        "limit",
-        &[TABLES, required("n"), OFFSET],
-        "Keeps the first `n` rows of each table.",
-        |call| {
-            let (count, offset) = (call.count("n")?, call.count("offset")?);
-            let drops_empty = offset == 0 && call.stream("tables")?.operation::<Sort>().is_some();
-            call.then(Limit {
-                count,
-                offset,
-                drops_empty,
-            })
-        },
-    ),
-    Function::tables(
-        "tail",
-        &[TABLES, required("n"), OFFSET],
-        "Keeps the last `n` rows of each table.",
-        |call| {
-            call.then(Tail {
-                count: call.count("n")?,
-                offset: call.count("offset")?,
-            })
-        },
-    ),
-    Function::tables(
-        "top",
-        &[TABLES, required("n"), COLUMNS],
-        "Keeps the `n` largest rows of each table.",
-        |call| extremes(call, true),
-    ),
-    Function::tables(
-        "bottom",
-        &[TABLES, required("n"), COLUMNS],
-        "Keeps the `n` smallest rows of each table.",
-        |call| extremes(call, false),
-    ),
-    Function::tables(
-        "sample",
-        &[
-            TABLES,
-            required("n"),
-            optional("pos", Literal::Int(-1)),
-            COLUMN,
-        ],
-        "Keeps every `n`th row from row `pos` on, or from a random one.",
-        sample,
-    ),
-    Function::tables(
-        "unique",
-        &[TABLES, COLUMN],
-        "Keeps the first row with each value of a column.",
-        |call| {
-            let column = call.name("column")?;
-            call.then(each_table(move |table, run| {
-                let classes =
-                    Classes::of_values(&table.column(&column)?.values, table.rows, run.budget)?;
-                table.select(&classes.firsts)
-            }))
-        },
-    ),
-];
-
-/// The arguments `start` and `stop`. A month before now has its mean length here.
-pub(super) fn bounds(call: &Call<'_>) -> Result<Bounds> {
-    let time = |name: &str| {
-        match call.given(name) {
-        None => Ok(call.now()),
-        Some(Value::Time(time)) => Ok(*time),
-        Some(Value::Duration(duration)) => Ok(call.now().saturating_add(duration.approximate_ns())),
-        Some(Value::Int(seconds)) => seconds.checked_mul(SECOND_NS).ok_or_else(|| {
-            Error::script(format!("the argument {name} counts seconds and is too large; for nanoseconds use time(v: …)"))
-        }),
-        Some(other) => Err(wrong_type(name, "a time, a duration or an int", other)),
-    }
+pub(super) const FUNCTIONS: &[Function] = declare! {
+    Tables, call;
+    /// Keeps the rows from `start` to before `stop`, which defaults to now.
+    tables: Stream |> "range"(start: Bound, stop: Option<Bound>) =>
+        call.then(tables, Range(Bounds { start, stop: stop.unwrap_or(call.now()) }));
+    /// Keeps the rows for which `fn` is true.
+    tables: Stream |> "filter"(r#fn: RowFn, onEmpty: Text = "drop") => {
+        let keeps_empty = choice("onEmpty", onEmpty, &[("drop", false), ("keep", true)])?;
+        call.then(tables, Filter { condition: r#fn, keeps_empty })
     };
-    Ok(Bounds {
-        start: time("start")?,
-        stop: time("stop")?,
-    })
+    /// Keeps the rows from the hour `start` to the end of the hour `stop`, which may be on the next day.
+    tables: Stream |> "hourSelection"(start: i64, stop: i64, location: Location, timeColumn: Name = "_time") => {
+        if ![start, stop].iter().all(|hour| (0..24).contains(hour)) {
+            return Err(Error::script("start and stop must be hours from 0 to 23"));
+        }
+        let is_kept = move |time| (location.clock_at(time).div_euclid(3600 * SECOND_NS) - start).rem_euclid(24) <= (stop - start).rem_euclid(24);
+        call.then(tables, each_table(move |table, _| with_times(table, &timeColumn, is_kept)))
+    };
+    /// Sorts the rows of each table. Nulls come first, and NaN last.
+    tables: Stream |> "sort"(columns: Names = ["_value"], desc: bool = false) => call.then(tables, Sort { columns, descending: desc });
+    /// Keeps the first `n` rows of each table.
+    tables: Stream |> "limit"(n: Count, offset: Count = 0) => {
+        let drops_empty = offset == 0 && tables.operation::<Sort>().is_some();
+        call.then(tables, Limit { count: n, offset, drops_empty })
+    };
+    /// Keeps the last `n` rows of each table.
+    tables: Stream |> "tail"(n: Count, offset: Count = 0) => call.then(tables, Tail { count: n, offset });
+    /// Keeps the first rows of the first tables.
+    tables: Stream |> "experimental.preview"(nrows: Count = 5, ntables: Count = 5) =>
+        call.then(call.behind(tables, FirstTables(ntables))?, Limit { count: nrows, offset: 0, drops_empty: false });
+    /// Keeps every `n`th row from row `pos` on, or from a random one.
+    tables: Stream |> "sample"(n: Positive, pos: Option<i64>, column: Name = "_value") =>
+        sample(call, tables, n, pos.and_then(|first| usize::try_from(first).ok()), column);
+    /// Keeps the first row with each value of a column.
+    tables: Stream |> "unique"(column: Name = "_value") => call.then(tables, each_table(move |table, run| {
+        let classes = Classes::of_values(&table.column(&column)?.values, table.rows, run.budget)?;
+        table.select(&classes.firsts)
+    }));
+};
+
+/// Keeps the rows whose time passes a test.
+fn with_times(table: Table, column: &str, is_kept: impl Fn(i64) -> bool) -> Result<Table> {
+    let column = table.typed_column(column, Type::Time)?;
+    let times = column.ints(table.rows);
+    let rows = (0..table.rows).filter(|&row| column.is_valid(row) && is_kept(times[row]));
+    let rows: Vec<Row> = rows.map(|row| row as Row).collect();
+    table.select(&rows)
 }
 
 pub(crate) struct Range(pub Bounds);
@@ -136,11 +69,7 @@ pub(crate) struct Range(pub Bounds);
 impl Range {
     fn apply(&self, table: Table) -> Result<Table> {
         let Bounds { start, stop } = self.0;
-        let column = table.typed_column(TIME, Type::Time)?;
-        let times = column.ints(table.rows);
-        let rows = (0..table.rows)
-            .filter(|&row| column.is_valid(row) && (start..stop).contains(&times[row]));
-        let rows: Vec<Row> = rows.map(|row| row as Row).collect();
+        let mut table = with_times(table, TIME, |time| (start..stop).contains(&time))?;
         let common = (
             table.key_time(START).map_or(start, |old| old.max(start)),
             table.key_time(STOP).map_or(stop, |old| old.min(stop)),
@@ -150,7 +79,7 @@ impl Range {
         } else {
             (start, stop)
         };
-        let mut table = table.select(&rows)?;
+
         for (name, time) in [(STOP, stop), (START, start)] {
             let column = Column::key(name, Value::Time(time));
             match table.position(name) {
@@ -273,39 +202,40 @@ impl Operation for Tail {
     }
 }
 
-fn extremes(call: &Call<'_>, descending: bool) -> Result<Value> {
-    let sorted = call.behind(
-        call.stream("tables")?,
-        Sort {
-            columns: call.names("columns")?,
-            descending,
-        },
-    )?;
-    call.behind(
-        sorted,
-        Limit {
-            count: call.count("n")?,
-            offset: 0,
-            drops_empty: true,
-        },
-    )
-    .map(Value::Stream)
+struct FirstTables(usize);
+
+impl Operation for FirstTables {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        // The others still pass, since an earlier step may write them.
+        let mut seen = 0;
+        Ok(input.map(move |table| {
+            seen += 1;
+            Ok((seen <= self.0).then_some(table))
+        }))
+    }
 }
 
-fn sample(call: &Call<'_>) -> Result<Value> {
-    let (step, column) = (call.positive("n")?, call.name("column")?);
-    let first = usize::try_from(call.int("pos")?).ok();
+fn sample(
+    call: &Call<'_>,
+    tables: Stream,
+    step: usize,
+    first: Option<usize>,
+    column: Name,
+) -> Result<Value> {
     if first.is_some_and(|first| first >= step) {
         return Err(Error::script("the argument pos must be less than n"));
     }
-    call.then(each_table(move |table, _| {
-        table.column(&column)?;
-        let first =
-            first.unwrap_or_else(|| std::hash::RandomState::new().hash_one(0) as usize % step);
-        let rows: Vec<Row> = (first..table.rows)
-            .step_by(step)
-            .map(|row| row as Row)
-            .collect();
-        table.select(&rows)
-    }))
+    call.then(
+        tables,
+        each_table(move |table, _| {
+            table.column(&column)?;
+            let first =
+                first.unwrap_or_else(|| std::hash::RandomState::new().hash_one(0) as usize % step);
+            let rows: Vec<Row> = (first..table.rows)
+                .step_by(step)
+                .map(|row| row as Row)
+                .collect();
+            table.select(&rows)
+        }),
+    )
 }

@@ -1,121 +1,50 @@
 //! The functions that compute each row from the rows before it.
 
-use super::{
-    COLUMNS, Call, Function, Literal, Parameter, TABLES, TIME_COLUMN, UNIT, optional, required,
-};
+use super::Function;
+use super::arguments::{Length, Names, Positive};
+use super::declare::declare;
 use crate::error::{Error, Result};
+use crate::stream::Stream;
 use crate::stream::{Input, Operation, Tables, each_table};
 use crate::table::{Column, TIME, Table, VALUE};
 use crate::time::Duration;
-use crate::value::{Name, Value};
+use crate::value::Name;
 use crate::vector::{Cell, Row, Type, Vector};
 use crate::windows::Counter;
 
-const NON_NEGATIVE: Parameter = optional("nonNegative", Literal::Bool(false));
-const INITIAL_ZERO: Parameter = optional("initialZero", Literal::Bool(false));
-
-pub(super) const FUNCTIONS: &[Function] = &[
-    Function::tables(
-        "derivative",
-        &[
-            TABLES,
-            UNIT,
-            NON_NEGATIVE,
-            COLUMNS,
-            TIME_COLUMN,
-            INITIAL_ZERO,
-        ],
-        "Computes the change from the previous value per `unit`.",
-        |call| {
-            call.then(Derivative {
-                unit: call.duration("unit")?,
-                non_negative: call.bool("nonNegative")?,
-                initial_zero: call.bool("initialZero")?,
-                columns: call.names("columns")?,
-                times: call.name("timeColumn")?,
-            })
-        },
-    ),
-    Function::tables(
-        "difference",
-        &[
-            TABLES,
-            NON_NEGATIVE,
-            COLUMNS,
-            optional("keepFirst", Literal::Bool(false)),
-            INITIAL_ZERO,
-        ],
-        "Subtracts the previous value.",
-        |call| {
-            let (non_negative, keeps_first) = (call.bool("nonNegative")?, call.bool("keepFirst")?);
-            let rule = Difference {
-                non_negative,
-                keeps_first,
-                initial_zero: call.bool("initialZero")?,
-            };
-            let columns = call.names("columns")?;
-            call.then(each_table(move |table, _| rule.apply(table, &columns)))
-        },
-    ),
-    Function::tables(
-        "increase",
-        &[TABLES, COLUMNS],
-        "Adds up the increases of a counter, across its resets.",
-        |call| {
-            let rule = Difference {
-                non_negative: true,
-                keeps_first: true,
-                initial_zero: true,
-            };
-            let columns = call.names("columns")?;
-            let steps = call.behind(
-                call.stream("tables")?,
-                each_table(move |table, _| rule.apply(table, &columns)),
-            )?;
-            let columns = call.names("columns")?;
-            call.behind(
-                steps,
-                each_table(move |table, _| cumulative_sum(table, &columns)),
-            )
-            .map(Value::Stream)
-        },
-    ),
-    Function::tables(
-        "cumulativeSum",
-        &[TABLES, COLUMNS],
-        "Adds up the values so far.",
-        |call| {
-            let columns = call.names("columns")?;
-            call.then(each_table(move |table, _| cumulative_sum(table, &columns)))
-        },
-    ),
-    Function::tables(
-        "movingAverage",
-        &[TABLES, required("n")],
-        "Averages the values of the last `n` rows.",
-        |call| call.then(MovingAverage(call.positive("n")?)),
-    ),
-    Function::tables(
-        "elapsed",
-        &[
-            TABLES,
-            UNIT,
-            TIME_COLUMN,
-            optional("columnName", Literal::String("elapsed")),
-        ],
-        "Adds the time since the previous row, in whole units.",
-        elapsed,
-    ),
-    Function::tables(
-        "interpolate.linear",
-        &[TABLES, required("every")],
-        "Inserts rows at each step of `every`.",
-        |call| call.then(Interpolate(call.positive_ns("every")?)),
-    ),
-];
+pub(super) const FUNCTIONS: &[Function] = declare! {
+    Tables, call;
+    /// Computes the change from the previous value per `unit`.
+    tables: Stream |> "derivative"(
+        unit: Duration = 1s, nonNegative: bool = false, columns: Names = ["_value"], timeColumn: Name = "_time", initialZero: bool = false
+    ) => call.then(tables, Derivative { unit, non_negative: nonNegative, initial_zero: initialZero, columns, times: timeColumn });
+    /// Subtracts the previous value.
+    tables: Stream |> "difference"(
+        nonNegative: bool = false, columns: Names = ["_value"], keepFirst: bool = false, initialZero: bool = false
+    ) => {
+        let rule = Difference { non_negative: nonNegative, keeps_first: keepFirst, initial_zero: initialZero };
+        call.then(tables, each_table(move |table, _| rule.apply(table, &columns)))
+    };
+    /// Adds up the values so far.
+    tables: Stream |> "cumulativeSum"(columns: Names = ["_value"]) =>
+        call.then(tables, each_table(move |table, _| cumulative_sum(table, &columns)));
+    /// Averages the values of the last `n` rows.
+    tables: Stream |> "movingAverage"(n: Positive) => call.then(tables, MovingAverage(n));
+    /// Adds the time since the previous row, in whole units.
+    tables: Stream |> "elapsed"(unit: Length = 1s, timeColumn: Name = "_time", columnName: Name = "elapsed") =>
+        call.then(tables, each_table(move |table, _| {
+            let times = table.times(&timeColumn)?;
+            let gaps = times.windows(2).map(|pair| pair[1].saturating_sub(pair[0]) / unit);
+            let mut result = table.slice(table.rows.min(1)..table.rows)?;
+            result.set(&columnName, Vector::new(Type::Int, gaps.collect(), None)?);
+            Ok(result)
+        }));
+    /// Inserts rows at each step of `every`.
+    tables: Stream |> "interpolate.linear"(every: Length) => call.then(tables, Interpolate(every));
+};
 
 /// The named columns that the table has. They must be numbers outside the key.
-fn numbers<'a>(table: &'a Table, names: &[Name]) -> Result<Vec<&'a Column>> {
+pub(super) fn numbers<'a>(table: &'a Table, names: &[Name]) -> Result<Vec<&'a Column>> {
     let found: Vec<_> = names.iter().filter_map(|name| table.find(name)).collect();
     match found
         .iter()
@@ -124,6 +53,22 @@ fn numbers<'a>(table: &'a Table, names: &[Name]) -> Result<Vec<&'a Column>> {
         Some(column) => Err(column.unsupported()),
         None => Ok(found),
     }
+}
+
+/// The times and the numbers of the rows that have both. They must be in the order of time.
+pub(super) fn points(table: &Table, times: &Name, values: &Name) -> Result<Vec<(i64, f64)>> {
+    table.column(values)?;
+    let (clock, values) = (
+        table.typed_column(times, Type::Time)?,
+        &numbers(table, std::slice::from_ref(values))?[0].values,
+    );
+    let (instants, floats) = (clock.ints(table.rows), values.floats(table.rows));
+    let rows = (0..table.rows).filter(|&row| clock.is_valid(row) && values.is_valid(row));
+    let points: Vec<_> = rows.map(|row| (instants[row], floats[row])).collect();
+    if !points.is_sorted_by_key(|(time, _)| *time) {
+        return Err(crate::table::out_of_order(times));
+    }
+    Ok(points)
 }
 
 /// For each of `rows`: the row, and the last one before it that has a value. `None` if it has none itself.
@@ -144,7 +89,7 @@ fn exact_change(values: &Vector, row: usize, previous: usize) -> Option<i128> {
     }
 }
 
-pub(super) struct Derivative {
+struct Derivative {
     unit: Duration,
     non_negative: bool,
     initial_zero: bool,
@@ -153,16 +98,6 @@ pub(super) struct Derivative {
 }
 
 impl Derivative {
-    pub fn of_counters(unit: Duration) -> Self {
-        Self {
-            unit,
-            non_negative: true,
-            initial_zero: false,
-            columns: vec![VALUE.into()],
-            times: TIME.into(),
-        }
-    }
-
     fn apply(&self, table: &Table) -> Result<Table> {
         let times = table.ascending_times(&self.times)?;
         // Of rows with the same time, the first one counts.
@@ -369,23 +304,6 @@ impl Operation for MovingAverage {
             },
         )))
     }
-}
-
-fn elapsed(call: &Call<'_>) -> Result<Value> {
-    let (unit, times, name) = (
-        call.positive_ns("unit")?,
-        call.name("timeColumn")?,
-        call.name("columnName")?,
-    );
-    call.then(each_table(move |table, _| {
-        let times = table.times(&times)?;
-        let gaps = times
-            .windows(2)
-            .map(|pair| pair[1].saturating_sub(pair[0]) / unit);
-        let mut result = table.slice(table.rows.min(1)..table.rows)?;
-        result.set(&name, Vector::new(Type::Int, gaps.collect(), None)?);
-        Ok(result)
-    }))
 }
 
 /// The step in nanoseconds.

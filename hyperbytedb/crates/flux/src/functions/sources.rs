@@ -1,65 +1,45 @@
 //! Where streams begin and end.
 
-use super::{Call, Function, Literal, TABLES, maybe, optional, piped, required};
+use super::arguments::{Any, Bound, Count, List, Text};
+use super::declare::declare;
+use super::{Call, Function};
 use crate::error::{Error, Result};
 use crate::machine::{expected, table_of_records};
+use crate::memory::Hold;
 use crate::storage::{Bucket, BucketRef};
-use crate::stream::{Input, KeyShape, Merger, Operation, PointUse, RowWise, Tables};
-use crate::table::{Column, Table};
-use crate::value::{Name, Value};
+use crate::stream::concat_with_nulls;
+use crate::stream::{
+    Bounds, Input, KeyShape, Merger, Operation, PointUse, RowWise, Stream, Tables,
+};
+use crate::table::{Column, GroupKey, TIME, Table, VALUE};
+use crate::value::{Array, Name, Value};
 use crate::vector::{Type, Vector};
 
-pub(super) const FUNCTIONS: &[Function] = &[
-    Function::tables(
-        "from",
-        &[
-            maybe("bucket"),
-            maybe("bucketID"),
-            maybe("org"),
-            maybe("orgID"),
-        ],
-        "Reads a bucket, with a table for each series and field. `range` must follow.",
-        |call| {
-            call.combine(Vec::new(), FromBucket(bucket(call)?))
-                .map(Value::Stream)
-        },
-    ),
-    Function::tables(
-        "buckets",
-        &[maybe("org"), maybe("orgID")],
-        "Lists the buckets that you may read.",
-        |call| call.combine(Vec::new(), Buckets).map(Value::Stream),
-    ),
-    Function::tables(
-        "array.from",
-        &[piped("rows")],
-        "Makes a table of an array of records. `experimental/array` has it too.",
-        array_from,
-    ),
-    Function::tables(
-        "union",
-        &[required("tables")],
-        "Combines streams, and merges tables with the same key.",
-        union,
-    ),
-    Function::tables(
-        "yield",
-        &[TABLES, optional("name", Literal::String("_result"))],
-        "Makes the stream a result, and passes it on.",
-        |call| {
-            let stream = call.behind(call.stream("tables")?, Yield(call.name("name")?))?;
-            call.machine.effects.borrow_mut().push(stream.clone());
-            Ok(Value::Stream(stream))
-        },
-    ),
-];
+pub(super) const FUNCTIONS: &[Function] = declare! {
+    Tables, call;
+    /// Reads a bucket, with a table for each series and field. `range` must follow.
+    "from"(bucket: Option<Text>, bucketID: Option<Text>, org: Option<Any>, orgID: Option<Any>) =>
+        call.source(FromBucket(bucket_ref(bucket, bucketID)?));
+    /// Lists the buckets that you may read.
+    "buckets"(org: Option<Any>, orgID: Option<Any>) => call.source(Buckets { as_databases: false });
+    /// Lists the database and the retention policy of each bucket that you may read.
+    "influxdata/influxdb/v1.databases"(org: Option<Any>, orgID: Option<Any>) => call.source(Buckets { as_databases: true });
+    /// Makes a table of an array of records.
+    rows: Array |> "array.from"() => array_from(call, rows);
+    /// Makes `count` rows at even steps, with the values of `fn: (n) => …`.
+    "generate.from"(start: Bound, stop: Bound, count: Count, r#fn: Any) => generate(call, Bounds { start, stop }, count, r#fn);
+    /// Combines streams, and merges tables with the same key.
+    "union"(tables: List<Stream>) => union(call, tables);
+    /// Makes the stream a result, and passes it on.
+    tables: Stream |> "yield"(name: Name = "_result") => {
+        let stream = call.behind(tables, Yield(name))?;
+        call.machine.effects.borrow_mut().push(stream.clone());
+        Ok(Value::Stream(stream))
+    };
+};
 
-/// The argument `bucket` or `bucketID`.
-pub(super) fn bucket(call: &Call<'_>) -> Result<BucketRef> {
-    match (
-        call.optional("bucket", Call::string)?,
-        call.optional("bucketID", Call::string)?,
-    ) {
+pub(super) fn bucket_ref(name: Option<&str>, id: Option<&str>) -> Result<BucketRef> {
+    match (name, id) {
         (Some(name), None) => Ok(BucketRef::Name(name.to_string())),
         (None, Some(id)) => Ok(BucketRef::Id(id.to_string())),
         _ => Err(Error::script("give either the argument bucket or bucketID")),
@@ -89,7 +69,9 @@ impl Operation for Yield {
     }
 }
 
-struct Buckets;
+struct Buckets {
+    as_databases: bool,
+}
 
 impl Operation for Buckets {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
@@ -101,32 +83,97 @@ impl Operation for Buckets {
             .iter()
             .map(|bucket| bucket.retention_period_ns)
             .collect();
-        let columns = vec![
-            texts("name", |bucket| &bucket.name)?,
-            texts("id", |bucket| &bucket.id)?,
-            Column {
-                in_key: true,
-                ..texts("organizationID", |bucket| &bucket.organization_id)?
-            },
-            texts("retentionPolicy", |bucket| &bucket.retention_policy)?,
-            Column::new("retentionPeriod", Vector::new(Type::Int, periods, None)?),
-        ];
+        let organization = Column {
+            in_key: true,
+            ..texts("organizationID", |bucket| &bucket.organization_id)?
+        };
+        let periods = Column::new("retentionPeriod", Vector::new(Type::Int, periods, None)?);
+        let columns = if self.as_databases {
+            let defaults =
+                Vector::from_bools(buckets.iter().map(|bucket| Some(bucket.is_default)))?;
+            vec![
+                organization,
+                texts("databaseName", |bucket| &bucket.database)?,
+                texts("retentionPolicy", |bucket| &bucket.policy)?,
+                periods,
+                Column::new("default", defaults),
+                texts("bucketId", |bucket| &bucket.id)?,
+            ]
+        } else {
+            vec![
+                texts("name", |bucket| &bucket.name)?,
+                texts("id", |bucket| &bucket.id)?,
+                organization,
+                texts("retentionPolicy", |bucket| &bucket.retention_policy)?,
+                periods,
+            ]
+        };
         let mut merger = Merger::new(input.run);
         merger.add(Table::new(columns, buckets.len()))?;
         Ok(merger.finish())
     }
 }
 
-struct Given(Table);
+/// Tables that the evaluation has built or found. No two have the same key.
+pub(super) struct Given(pub Vec<Table>);
 
 impl Operation for Given {
     fn open<'a>(&'a self, _: Input<'a>) -> Result<Tables<'a>> {
-        Ok(Box::new(std::iter::once(Ok(self.0.clone()))))
+        Ok(Box::new(self.0.iter().cloned().map(Ok)))
     }
 }
 
-fn array_from(call: &Call<'_>) -> Result<Value> {
-    let rows = call.array("rows")?;
+/// Tables from the text of a script. Rows may disagree with the key of their table, and keys may repeat.
+pub(super) struct Written(pub Vec<Table>);
+
+impl Operation for Written {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        // Unlike `Merger`, this keeps the order of the text.
+        let (mut places, mut groups) = (foldhash::HashMap::default(), Vec::<Vec<Table>>::new());
+        let mut held = Hold::new();
+        for table in &self.0 {
+            table.clone().split(input.run.budget, |part| {
+                held.add(part.overhead_bytes())?;
+                let place = *places.entry(GroupKey::of(&part)).or_insert(groups.len());
+                groups.resize_with(groups.len().max(place + 1), Vec::new);
+                groups[place].push(part);
+                Ok(())
+            })?;
+        }
+        Ok(Box::new(groups.into_iter().map(move |parts| {
+            held.release(parts.iter().map(Table::overhead_bytes).sum());
+            concat_with_nulls(parts, input.run)
+        })))
+    }
+}
+
+fn generate(
+    call: &Call<'_>,
+    Bounds { start, stop }: Bounds,
+    count: usize,
+    function: &Value,
+) -> Result<Value> {
+    let step = stop
+        .saturating_sub(start)
+        .checked_div(count as i64)
+        .unwrap_or(0);
+    let (mut times, mut values) = (Vec::new(), Vec::new());
+    for number in 0..count as i64 {
+        call.reserve(16)?;
+        times.push(start.saturating_add(number.saturating_mul(step)));
+        match call.invoke(function, &mut [("n", Value::Int(number))], None)? {
+            Value::Int(value) => values.push(value),
+            other => return Err(expected("fn to return an int", &other)),
+        }
+    }
+    let columns = vec![
+        Column::new(TIME, Vector::new(Type::Time, times, None)?),
+        Column::new(VALUE, Vector::new(Type::Int, values, None)?),
+    ];
+    call.source(Given(vec![Table::new(columns, count)]))
+}
+
+fn array_from(call: &Call<'_>, rows: &[Value]) -> Result<Value> {
     let Some(Value::Record(first)) = rows.first() else {
         return Err(Error::script(
             "the argument rows must be an array of at least one record",
@@ -159,8 +206,7 @@ fn array_from(call: &Call<'_>) -> Result<Value> {
         )?;
     }
     call.work(first.values().len())?;
-    call.combine(Vec::new(), Given(table_of_records(rows)?))
-        .map(Value::Stream)
+    call.source(Given(vec![table_of_records(rows)?]))
 }
 
 pub(crate) struct Union;
@@ -186,24 +232,14 @@ impl Operation for Union {
     }
 }
 
-fn union(call: &Call<'_>) -> Result<Value> {
-    let elements = call.array("tables")?;
-    if elements.len() < 2 {
+fn union(call: &Call<'_>, mut streams: Vec<Stream>) -> Result<Value> {
+    if streams.len() < 2 {
         return Err(Error::script(
             "the argument tables must have at least two streams",
         ));
     }
-    call.work(elements.len())?;
+    // As in InfluxDB, a stream that is named twice counts once.
     let mut seen = foldhash::HashSet::default();
-    let mut inputs = Vec::new();
-    for element in elements {
-        let Value::Stream(stream) = element else {
-            return Err(expected("a stream of tables", element));
-        };
-        // As in InfluxDB, a stream that is named twice counts once.
-        if seen.insert(stream.id()) {
-            inputs.push(stream.clone());
-        }
-    }
-    call.combine(inputs, Union).map(Value::Stream)
+    streams.retain(|stream| seen.insert(stream.id()));
+    call.combine(streams, Union).map(Value::Stream)
 }

@@ -1,105 +1,85 @@
 //! The package `strings`. As in Go, positions count bytes, except in `strlen` and `substring`, and a change of case
 //! maps each character to exactly one.
 
-use super::{Call, Function, Parameter, required};
+use super::arguments::{Count, List, MaxCount, Text};
+use super::declare::declare;
+use super::{Call, Function};
 use crate::error::{Error, Result};
 use crate::value::{Array, Value};
 
-const V: Parameter = required("v");
-const T: Parameter = required("t");
-const I: Parameter = required("i");
-const CUTSET: &[Parameter] = &[V, required("cutset")];
-const PREFIX: &[Parameter] = &[V, required("prefix")];
-const SUFFIX: &[Parameter] = &[V, required("suffix")];
-const SUBSTR: &[Parameter] = &[V, required("substr")];
-const CHARS: &[Parameter] = &[V, required("chars")];
-
-#[rustfmt::skip]
-pub(super) const FUNCTIONS: &[Function] = &[
-    Function::scalar("strings.toUpper", &[V], "Upper case.", |call| map_characters(call, upper)),
-    Function::scalar("strings.toLower", &[V], "Lower case.", |call| map_characters(call, lower)),
-    Function::scalar("strings.toTitle", &[V], "Title case for all letters.", |call| map_characters(call, title)),
-    Function::scalar("strings.title", &[V], "Title case for the first letter of each word.", title_words),
-    Function::scalar("strings.trim", CUTSET, "Removes these characters from both ends.",
-        |call| call.new_string(call.string("v")?.trim_matches(any_of(call.string("cutset")?)).into())),
-    Function::scalar("strings.trimLeft", CUTSET, "Removes these characters from the start.",
-        |call| call.new_string(call.string("v")?.trim_start_matches(any_of(call.string("cutset")?)).into())),
-    Function::scalar("strings.trimRight", CUTSET, "Removes these characters from the end.",
-        |call| call.new_string(call.string("v")?.trim_end_matches(any_of(call.string("cutset")?)).into())),
-    Function::scalar("strings.trimSpace", &[V], "Removes white space from both ends.",
-        |call| call.new_string(call.string("v")?.trim().into())),
-    Function::scalar("strings.trimPrefix", PREFIX, "Removes a prefix, if it is there.",
-        |call| strip(call, "prefix", |text, prefix| text.strip_prefix(prefix))),
-    Function::scalar("strings.trimSuffix", SUFFIX, "Removes a suffix, if it is there.",
-        |call| strip(call, "suffix", |text, suffix| text.strip_suffix(suffix))),
-    Function::scalar("strings.hasPrefix", PREFIX, "Whether `v` begins with this text.",
-        |call| inspect(call, "prefix", |text, prefix| text.starts_with(prefix))),
-    Function::scalar("strings.hasSuffix", SUFFIX, "Whether `v` ends with this text.",
-        |call| inspect(call, "suffix", |text, suffix| text.ends_with(suffix))),
-    Function::scalar("strings.containsStr", SUBSTR, "Whether `v` contains this text.",
-        |call| inspect(call, "substr", |text, part| text.contains(part))),
-    Function::scalar("strings.containsAny", CHARS, "Whether `v` contains one of these characters.",
-        |call| inspect(call, "chars", |text, characters| text.contains(any_of(characters)))),
-    Function::scalar("strings.equalFold", &[V, T], "Whether two strings are equal but for their case.",
-        |call| inspect(call, "t", |a, b| a.chars().map(fold).eq(b.chars().map(fold)))),
-    Function::scalar("strings.compare", &[V, T], "-1, 0 or 1, as `v` sorts before, with or after `t`.",
-        |call| inspect(call, "t", |a, b| a.cmp(b) as i64)),
-    Function::scalar("strings.countStr", SUBSTR, "How often a text occurs, without overlaps.",
-        |call| inspect(call, "substr", |text, part| text.matches(part).count() as i64)),
-    Function::scalar("strings.index", SUBSTR, "The byte at which a text first occurs, or -1.",
-        |call| inspect(call, "substr", |text, part| position(text.find(part)))),
-    Function::scalar("strings.lastIndex", SUBSTR, "The byte at which a text last occurs, or -1.",
-        |call| inspect(call, "substr", |text, part| position(text.rfind(part)))),
-    Function::scalar("strings.indexAny", CHARS, "The byte at which one of these characters first occurs, or -1.",
-        |call| inspect(call, "chars", |text, characters| position(text.find(any_of(characters))))),
-    Function::scalar("strings.lastIndexAny", CHARS, "The byte at which one of these characters last occurs, or -1.",
-        |call| inspect(call, "chars", |text, characters| position(text.rfind(any_of(characters))))),
-    Function::scalar("strings.isDigit", &[V], "Whether one ASCII character is a digit.",
-        |call| classify(call, u8::is_ascii_digit)),
-    Function::scalar("strings.isLetter", &[V], "Whether one ASCII character is a letter.",
-        |call| classify(call, u8::is_ascii_alphabetic)),
-    Function::scalar("strings.isLower", &[V], "Whether one ASCII character is in lower case.",
-        |call| classify(call, u8::is_ascii_lowercase)),
-    Function::scalar("strings.isUpper", &[V], "Whether one ASCII character is in upper case.",
-        |call| classify(call, u8::is_ascii_uppercase)),
-    Function::scalar("strings.strlen", &[V], "The number of characters.",
-        |call| Ok(Value::Int(call.string("v")?.chars().count() as i64))),
-    Function::scalar("strings.substring", &[V, required("start"), required("end")],
-        "The characters from `start` to before `end`, counted from 0.", substring),
-    Function::scalar("strings.repeat", &[V, I], "`v`, `i` times.", repeat),
-    Function::scalar("strings.replace", &[V, T, required("u"), I],
-        "Replaces the first `i` occurrences of `t` by `u`, or all if `i` is negative.",
-        |call| replace(call, limit(call)?)),
-    Function::scalar("strings.replaceAll", &[V, T, required("u")], "Replaces every `t` by `u`.",
-        |call| replace(call, usize::MAX)),
-    Function::scalar("strings.split", &[V, T], "The parts between the separators `t`.",
-        |call| split(call, usize::MAX, false)),
-    Function::scalar("strings.splitN", &[V, T, I],
-        "Like `strings.split`, but at most `i` parts unless that is negative.",
-        |call| split(call, limit(call)?, false)),
-    Function::scalar("strings.splitAfter", &[V, T], "Like `strings.split`, but each part keeps its separator.",
-        |call| split(call, usize::MAX, true)),
-    Function::scalar("strings.splitAfterN", &[V, T, I], "Like `strings.splitN`, but each part keeps its separator.",
-        |call| split(call, limit(call)?, true)),
-    Function::scalar("strings.joinStr", &[required("arr"), V], "Joins strings, with `v` between them.", join),
-];
-
-fn inspect<T: Into<Value>>(
-    call: &Call<'_>,
-    other: &str,
-    function: fn(&str, &str) -> T,
-) -> Result<Value> {
-    Ok(function(call.string("v")?, call.string(other)?).into())
-}
-
-fn strip(
-    call: &Call<'_>,
-    part: &str,
-    function: for<'a> fn(&'a str, &str) -> Option<&'a str>,
-) -> Result<Value> {
-    let text = call.string("v")?;
-    call.new_string(function(text, call.string(part)?).unwrap_or(text).into())
-}
+pub(super) const FUNCTIONS: &[Function] = declare! {
+    Scalar, call;
+    /// Upper case.
+    "strings.toUpper"(v: Text) => call.new_string(v.chars().map(upper).collect::<String>());
+    /// Lower case.
+    "strings.toLower"(v: Text) => call.new_string(v.chars().map(lower).collect::<String>());
+    /// Title case for all letters.
+    "strings.toTitle"(v: Text) => call.new_string(v.chars().map(title).collect::<String>());
+    /// Title case for the first letter of each word.
+    "strings.title"(v: Text) => call.new_string(title_words(v));
+    /// Removes these characters from both ends.
+    "strings.trim"(v: Text, cutset: Text) => call.new_string(v.trim_matches(any_of(cutset)));
+    /// Removes these characters from the start.
+    "strings.trimLeft"(v: Text, cutset: Text) => call.new_string(v.trim_start_matches(any_of(cutset)));
+    /// Removes these characters from the end.
+    "strings.trimRight"(v: Text, cutset: Text) => call.new_string(v.trim_end_matches(any_of(cutset)));
+    /// Removes white space from both ends.
+    "strings.trimSpace"(v: Text) => call.new_string(v.trim());
+    /// Removes a prefix, if it is there.
+    "strings.trimPrefix"(v: Text, prefix: Text) => call.new_string(v.strip_prefix(prefix).unwrap_or(v));
+    /// Removes a suffix, if it is there.
+    "strings.trimSuffix"(v: Text, suffix: Text) => call.new_string(v.strip_suffix(suffix).unwrap_or(v));
+    /// Whether `v` begins with this text.
+    "strings.hasPrefix"(v: Text, prefix: Text) => Ok(Value::from(v.starts_with(prefix)));
+    /// Whether `v` ends with this text.
+    "strings.hasSuffix"(v: Text, suffix: Text) => Ok(Value::from(v.ends_with(suffix)));
+    /// Whether `v` contains this text.
+    "strings.containsStr"(v: Text, substr: Text) => Ok(Value::from(v.contains(substr)));
+    /// Whether `v` contains one of these characters.
+    "strings.containsAny"(v: Text, chars: Text) => Ok(Value::from(v.contains(any_of(chars))));
+    /// Whether two strings are equal but for their case.
+    "strings.equalFold"(v: Text, t: Text) => Ok(Value::from(v.chars().map(fold).eq(t.chars().map(fold))));
+    /// -1, 0 or 1, as `v` sorts before, with or after `t`.
+    "strings.compare"(v: Text, t: Text) => Ok(Value::from(v.cmp(t) as i64));
+    /// How often a text occurs, without overlaps.
+    "strings.countStr"(v: Text, substr: Text) => Ok(Value::from(v.matches(substr).count() as i64));
+    /// The byte at which a text first occurs, or -1.
+    "strings.index"(v: Text, substr: Text) => Ok(Value::from(position(v.find(substr))));
+    /// The byte at which a text last occurs, or -1.
+    "strings.lastIndex"(v: Text, substr: Text) => Ok(Value::from(position(v.rfind(substr))));
+    /// The byte at which one of these characters first occurs, or -1.
+    "strings.indexAny"(v: Text, chars: Text) => Ok(Value::from(position(v.find(any_of(chars)))));
+    /// The byte at which one of these characters last occurs, or -1.
+    "strings.lastIndexAny"(v: Text, chars: Text) => Ok(Value::from(position(v.rfind(any_of(chars)))));
+    /// Whether one ASCII character is a digit.
+    "strings.isDigit"(v: Text) => classify(v, u8::is_ascii_digit);
+    /// Whether one ASCII character is a letter.
+    "strings.isLetter"(v: Text) => classify(v, u8::is_ascii_alphabetic);
+    /// Whether one ASCII character is in lower case.
+    "strings.isLower"(v: Text) => classify(v, u8::is_ascii_lowercase);
+    /// Whether one ASCII character is in upper case.
+    "strings.isUpper"(v: Text) => classify(v, u8::is_ascii_uppercase);
+    /// The number of characters.
+    "strings.strlen"(v: Text) => Ok(Value::Int(v.chars().count() as i64));
+    /// The characters from `start` to before `end`, counted from 0.
+    "strings.substring"(v: Text, start: i64, end: i64) => call.new_string(substring(v, start, end));
+    /// `v`, `i` times.
+    "strings.repeat"(v: Text, i: Count) => repeat(call, v, i);
+    /// Replaces the first `i` occurrences of `t` by `u`, or all if `i` is negative.
+    "strings.replace"(v: Text, t: Text, u: Text, i: MaxCount) => replace(call, v, [t, u], i);
+    /// Replaces every `t` by `u`.
+    "strings.replaceAll"(v: Text, t: Text, u: Text) => replace(call, v, [t, u], usize::MAX);
+    /// The parts between the separators `t`.
+    "strings.split"(v: Text, t: Text) => split(call, v, t, usize::MAX, false);
+    /// Like `strings.split`, but at most `i` parts unless that is negative.
+    "strings.splitN"(v: Text, t: Text, i: MaxCount) => split(call, v, t, i, false);
+    /// Like `strings.split`, but each part keeps its separator.
+    "strings.splitAfter"(v: Text, t: Text) => split(call, v, t, usize::MAX, true);
+    /// Like `strings.splitN`, but each part keeps its separator.
+    "strings.splitAfterN"(v: Text, t: Text, i: MaxCount) => split(call, v, t, i, true);
+    /// Joins strings, with `v` between them.
+    "strings.joinStr"(arr: List<Text>, v: Text) => join(call, &arr, v);
+};
 
 fn position(found: Option<usize>) -> i64 {
     found.map_or(-1, |index| index as i64)
@@ -112,13 +92,8 @@ fn any_of(characters: &str) -> impl Fn(char) -> bool + use<> {
     move |character| sorted.binary_search(&character).is_ok()
 }
 
-/// The parameter `i`, where a negative number means no limit.
-pub(super) fn limit(call: &Call<'_>) -> Result<usize> {
-    Ok(usize::try_from(call.int("i")?).unwrap_or(usize::MAX))
-}
-
-fn classify(call: &Call<'_>, test: fn(&u8) -> bool) -> Result<Value> {
-    match call.string("v")?.as_bytes() {
+fn classify(text: &str, test: fn(&u8) -> bool) -> Result<Value> {
+    match text.as_bytes() {
         [byte] => Ok(test(byte).into()),
         _ => Err(Error::script("v must be one ASCII character")),
     }
@@ -163,11 +138,7 @@ fn fold(character: char) -> char {
     }
 }
 
-fn map_characters(call: &Call<'_>, map: fn(char) -> char) -> Result<Value> {
-    call.new_string(call.string("v")?.chars().map(map).collect())
-}
-
-fn title_words(call: &Call<'_>) -> Result<Value> {
+fn title_words(text: &str) -> String {
     let separates = |c: char| {
         if c.is_ascii() {
             !c.is_ascii_alphanumeric() && c != '_'
@@ -175,45 +146,35 @@ fn title_words(call: &Call<'_>) -> Result<Value> {
             c.is_whitespace()
         }
     };
-    let text = call.string("v")?;
     let pairs = std::iter::once(' ').chain(text.chars()).zip(text.chars());
-    call.new_string(
-        pairs
-            .map(|(before, c)| if separates(before) { title(c) } else { c })
-            .collect(),
-    )
+    pairs
+        .map(|(before, c)| if separates(before) { title(c) } else { c })
+        .collect()
 }
 
-fn substring(call: &Call<'_>) -> Result<Value> {
-    let index = |name| {
-        call.int(name)
-            .map(|index| usize::try_from(index).unwrap_or(0))
-    };
-    call.new_string(
-        call.string("v")?
-            .chars()
-            .take(index("end")?)
-            .skip(index("start")?)
-            .collect(),
-    )
+fn substring(text: &str, start: i64, end: i64) -> String {
+    let [start, end] = [start, end].map(|index| usize::try_from(index).unwrap_or(0));
+    text.chars().take(end).skip(start).collect()
 }
 
-fn repeat(call: &Call<'_>) -> Result<Value> {
-    let text = call.string("v")?;
-    let count = call.count("i")?;
+fn repeat(call: &Call<'_>, text: &str, count: usize) -> Result<Value> {
     call.reserve(text.len().saturating_mul(count))?;
     call.new_string(text.repeat(count))
 }
 
-fn replace(call: &Call<'_>, max_count: usize) -> Result<Value> {
-    let (text, old, new) = (call.string("v")?, call.string("t")?, call.string("u")?);
+fn replace(call: &Call<'_>, text: &str, [old, new]: [&str; 2], max_count: usize) -> Result<Value> {
     let count = text.matches(old).take(max_count).count();
     call.reserve((text.len() - count * old.len()).saturating_add(count.saturating_mul(new.len())))?;
     call.new_string(text.replacen(old, new, count))
 }
 
-fn split(call: &Call<'_>, max_parts: usize, keeps_separator: bool) -> Result<Value> {
-    let (text, separator) = (call.string("v")?, call.string("t")?);
+fn split(
+    call: &Call<'_>,
+    text: &str,
+    separator: &str,
+    max_parts: usize,
+    keeps_separator: bool,
+) -> Result<Value> {
     // An empty separator stands between the characters, but not at the ends.
     let is_inside = |start: &usize| !separator.is_empty() || (1..text.len()).contains(start);
     let starts = text
@@ -257,8 +218,7 @@ pub(super) fn parts_between(
     Ok(Value::Array(Array::new(parts.collect())))
 }
 
-fn join(call: &Call<'_>) -> Result<Value> {
-    let (parts, separator) = (call.strings("arr")?, call.string("v")?);
+fn join(call: &Call<'_>, parts: &[&str], separator: &str) -> Result<Value> {
     let separators = separator
         .len()
         .saturating_mul(parts.len().saturating_sub(1));

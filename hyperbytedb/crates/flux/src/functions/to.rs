@@ -4,11 +4,14 @@ use std::sync::Arc;
 
 use arrow_array::Int64Array;
 
-use super::sources::bucket;
-use super::{Call, Function, Literal, TABLES, TIME_COLUMN, maybe, optional};
+use super::arguments::{Any, Names, RowFn, Text};
+use super::declare::declare;
+use super::sources::bucket_ref;
+use super::{Call, Function};
 use crate::error::{Error, Result};
 use crate::machine::RowFunction;
 use crate::storage::{BucketRef, FIELD, MEASUREMENT, Points};
+use crate::stream::Stream;
 use crate::stream::{Input, Operation, Run, Tables};
 use crate::table::{Column, TIME, Table, VALUE, is_bound};
 use crate::value::{Closure, Name, Value};
@@ -17,58 +20,24 @@ use crate::vector::{Cell, Classes, NO_ROW, Row, Type, Vector};
 /// The size from which points are handed to storage.
 const BATCH_BYTES: usize = 1 << 20;
 
-pub(super) const FUNCTIONS: &[Function] = &[
-    Function::tables(
-        "to",
-        &[
-            TABLES,
-            maybe("bucket"),
-            maybe("bucketID"),
-            maybe("org"),
-            maybe("orgID"),
-            TIME_COLUMN,
-            optional("measurementColumn", Literal::String(MEASUREMENT)),
-            maybe("tagColumns"),
-            maybe("fieldFn"),
-        ],
-        "Writes `_value` as the field `_field`, with the other string columns as tags. Rows without a value or a time are skipped.",
-        |call| {
-            let fields = call.optional("fieldFn", |call, name| call.closure(name, &["r"]))?;
-            let layout = Layout {
-                time: call.name("timeColumn")?,
-                measurement: call.name("measurementColumn")?,
-                tags: call.optional("tagColumns", Call::names)?,
-                field_sources: fields
-                    .iter()
-                    .flat_map(|closure| closure.lambda.row_uses().members)
-                    .collect(),
-                fields,
-            };
-            add(call, Some(layout))
-        },
-    ),
-    Function::tables(
-        "experimental.to",
-        &[
-            TABLES,
-            maybe("bucket"),
-            maybe("bucketID"),
-            maybe("org"),
-            maybe("orgID"),
-        ],
-        "Writes pivoted tables: the key gives the tags, and the other columns are fields.",
-        |call| add(call, None),
-    ),
-];
+pub(super) const FUNCTIONS: &[Function] = declare! {
+    Tables, call;
+    /// Writes `_value` as the field `_field`, with the other string columns as tags. Rows without a value or a time are skipped.
+    tables: Stream |> "to"(
+        bucket: Option<Text>, bucketID: Option<Text>, org: Option<Any>, orgID: Option<Any>, timeColumn: Name = "_time",
+        measurementColumn: Name = "_measurement", tagColumns: Option<Names>, fieldFn: Option<RowFn>
+    ) => {
+        let field_sources = fieldFn.iter().flat_map(|closure| closure.lambda.row_uses().members).collect();
+        let layout = Layout { time: timeColumn, measurement: measurementColumn, tags: tagColumns, fields: fieldFn, field_sources };
+        add(call, tables, To { bucket: bucket_ref(bucket, bucketID)?, layout: Some(layout) })
+    };
+    /// Writes pivoted tables: the key gives the tags, and the other columns are fields.
+    tables: Stream |> "experimental.to"(bucket: Option<Text>, bucketID: Option<Text>, org: Option<Any>, orgID: Option<Any>) =>
+        add(call, tables, To { bucket: bucket_ref(bucket, bucketID)?, layout: None });
+};
 
-fn add(call: &Call<'_>, layout: Option<Layout>) -> Result<Value> {
-    let stream = call.behind(
-        call.stream("tables")?,
-        To {
-            bucket: bucket(call)?,
-            layout,
-        },
-    )?;
+fn add(call: &Call<'_>, tables: Stream, to: To) -> Result<Value> {
+    let stream = call.behind(tables, to)?;
     call.machine.effects.borrow_mut().push(stream.clone());
     Ok(Value::Stream(stream))
 }

@@ -1,197 +1,57 @@
 //! Windows, and the functions that are made of them.
 
+use super::arguments::Any;
 use super::columns::Duplicate;
-use super::group::{Group, Grouping};
-use super::reducers::{Reduce, Reducer};
-use super::sequences::Derivative;
-use super::{
-    COLUMN, Call, Function, Literal, Parameter, TABLES, TIME_COLUMN, UNIT, maybe, optional,
-    required,
-};
+use super::declare::declare;
+use super::{Call, Function};
 use crate::error::{Error, Result};
 use crate::machine::expected;
 
 use crate::stream::{Bounds, Input, KeyShape, Merger, Operation, Stream, Tables};
-use crate::table::{Column, START, STOP, TIME, Table, VALUE, is_time_or_value};
-use crate::time::Duration;
+use crate::table::{Column, START, STOP, TIME, Table, is_time_or_value};
+use crate::time::{Duration, Location};
 use crate::value::{Name, Value};
 use crate::vector::{NO_ROW, Type};
 use crate::windows::{Counter, Grid, WindowRules};
 
-const PERIOD: Parameter = optional("period", Literal::Duration(0));
-const OFFSET: Parameter = optional("offset", Literal::Duration(0));
-
-pub(super) const FUNCTIONS: &[Function] = &[
-    Function::tables(
-        "window",
-        &[
-            TABLES,
-            optional("every", Literal::Duration(0)),
-            PERIOD,
-            OFFSET,
-            maybe("location"),
-            TIME_COLUMN,
-            optional("startColumn", Literal::String(START)),
-            optional("stopColumn", Literal::String(STOP)),
-            optional("createEmpty", Literal::Bool(false)),
-        ],
-        "Makes a table of each window of time.",
-        |call| {
-            let (time_column, bounds) = (
-                call.name("timeColumn")?,
-                [call.name("startColumn")?, call.name("stopColumn")?],
-            );
-            call.then(Windowing {
-                grid: grid(call)?,
-                creates_empty: call.bool("createEmpty")?,
-                time_column,
-                bounds,
-            })
-        },
-    ),
-    Function::tables(
-        "aggregateWindow",
-        &[
-            TABLES,
-            required("every"),
-            required("fn"),
-            PERIOD,
-            OFFSET,
-            maybe("location"),
-            COLUMN,
-            optional("timeSrc", Literal::String(STOP)),
-            optional("timeDst", Literal::String(TIME)),
-            optional("createEmpty", Literal::Bool(true)),
-        ],
-        "Applies `fn` to each window, and stamps the result with the window's end.",
-        |call| {
-            let stamp = Duplicate {
-                from: call.name("timeSrc")?,
-                to: call.name("timeDst")?,
-            };
-            in_windows(
-                call,
-                call.stream("tables")?,
-                call.bool("createEmpty")?,
-                stamp,
-                |windows| {
-                    let arguments = &mut [("column", Value::String(call.name("column")?))];
-                    match call.machine.call(
-                        call.value("fn")?,
-                        arguments,
-                        Some(Value::Stream(windows)),
-                        call.span,
-                    )? {
-                        Value::Stream(reduced) => Ok(reduced),
-                        other => Err(expected("fn to return a stream", &other)),
-                    }
-                },
-            )
-        },
-    ),
-    Function::tables(
-        "timedMovingAverage",
-        &[TABLES, required("every"), required("period"), COLUMN],
-        "Averages the last `period` at each step of `every`.",
-        |call| {
-            let mean = Reduce {
-                reducer: Reducer::Mean,
-                column: call.name("column")?,
-            };
-            in_windows(
-                call,
-                call.stream("tables")?,
-                false,
-                stamp_stop(),
-                |windows| call.behind(windows, mean),
-            )
-        },
-    ),
-    Function::tables(
-        "aggregate.rate",
-        &[
-            TABLES,
-            required("every"),
-            optional("groupColumns", Literal::Strings(&[])),
-            UNIT,
-        ],
-        "Adds up the mean rates of increase of counters, in each window and group.",
-        rate,
-    ),
-];
-
-fn grid(call: &Call<'_>) -> Result<Grid> {
-    let length = |name| {
-        Ok::<_, Error>(
-            call.optional(name, Call::duration)?
-                .unwrap_or(Duration::ZERO),
-        )
+pub(super) const FUNCTIONS: &[Function] = declare! {
+    Tables, call;
+    /// Makes a table of each window of time.
+    tables: Stream |> "window"(
+        every: Duration = 0s, period: Duration = 0s, offset: Duration = 0s, location: Location, timeColumn: Name = "_time",
+        startColumn: Name = "_start", stopColumn: Name = "_stop", createEmpty: bool = false
+    ) => {
+        let grid = Grid::new(every, period, offset, location)?;
+        call.then(tables, Windowing { grid, creates_empty: createEmpty, time_column: timeColumn, bounds: [startColumn, stopColumn] })
     };
-    Grid::new(
-        length("every")?,
-        length("period")?,
-        length("offset")?,
-        call.location()?,
-    )
-}
+    /// Applies `fn` to each window, and stamps the result with the window's end.
+    tables: Stream |> "aggregateWindow"(
+        every: Duration, r#fn: Any, period: Duration = 0s, offset: Duration = 0s, location: Location, column: Name = "_value",
+        timeSrc: Name = "_stop", timeDst: Name = "_time", createEmpty: bool = true
+    ) => {
+        let windowing = Windowing::new(Grid::new(every, period, offset, location)?, createEmpty, TIME.into());
+        let windows = Value::Stream(call.behind(tables, windowing)?);
+        match call.invoke(r#fn, &mut [("column", Value::String(column))], Some(windows))? {
+            Value::Stream(reduced) => join_windows(call, reduced, createEmpty, Duplicate { from: timeSrc, to: timeDst }),
+            other => Err(expected("fn to return a stream", &other)),
+        }
+    };
+    /// Gives each empty table a row of nulls.
+    tables: Stream |> "experimental/table.fill"() => call.then(tables, FillEmpty);
+};
 
-fn stamp_stop() -> Duplicate {
-    Duplicate {
-        from: STOP.into(),
-        to: TIME.into(),
-    }
-}
-
-/// Builds `window |> reduce |> duplicate |> window(every: inf)`, which the planner makes one operation of if it can.
-fn in_windows(
+/// Adds `duplicate |> window(every: inf)` to `window |> reduce`. The planner makes one operation of them if it can.
+fn join_windows(
     call: &Call<'_>,
-    input: Stream,
+    mut reduced: Stream,
     creates_empty: bool,
     stamp: Duplicate,
-    reduce: impl FnOnce(Stream) -> Result<Stream>,
 ) -> Result<Value> {
-    let windowing = |grid, creates_empty, time_column| Windowing {
-        grid,
-        creates_empty,
-        time_column,
-        bounds: [START.into(), STOP.into()],
-    };
-    let mut reduced =
-        reduce(call.behind(input, windowing(grid(call)?, creates_empty, TIME.into()))?)?;
     if creates_empty {
         reduced = call.behind(reduced, FillEmpty)?;
     }
-    let whole = windowing(Grid::infinite(), false, stamp.to.clone());
-    call.behind(call.behind(reduced, stamp)?, whole)
-        .map(Value::Stream)
-}
-
-fn rate(call: &Call<'_>) -> Result<Value> {
-    let rates = call.behind(
-        call.stream("tables")?,
-        Derivative::of_counters(call.duration("unit")?),
-    )?;
-    in_windows(call, rates, true, stamp_stop(), |windows| {
-        let means = call.behind(
-            windows,
-            Reduce {
-                reducer: Reducer::Mean,
-                column: VALUE.into(),
-            },
-        )?;
-        let grouped = call.behind(means, Group(Grouping::By(call.names("groupColumns")?)))?;
-        let grouped = call.behind(
-            grouped,
-            Group(Grouping::Extend(vec![START.into(), STOP.into()])),
-        )?;
-        call.behind(
-            grouped,
-            Reduce {
-                reducer: Reducer::Sum,
-                column: VALUE.into(),
-            },
-        )
-    })
+    let whole = Windowing::new(Grid::infinite(), false, stamp.to.clone());
+    call.then(call.behind(reduced, stamp)?, whole)
 }
 
 pub(super) fn known(bounds: Option<Bounds>) -> Result<Bounds> {
@@ -207,6 +67,15 @@ pub(crate) struct Windowing {
 }
 
 impl Windowing {
+    fn new(grid: Grid, creates_empty: bool, time_column: Name) -> Self {
+        Self {
+            grid,
+            creates_empty,
+            time_column,
+            bounds: [START.into(), STOP.into()],
+        }
+    }
+
     pub fn has_usual_bounds(&self) -> bool {
         &*self.bounds[0] == START && &*self.bounds[1] == STOP
     }

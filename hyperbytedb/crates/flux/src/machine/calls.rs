@@ -8,6 +8,13 @@ use crate::functions::{Body, Call, Function};
 use crate::program::{Expr, Invocation, Kind, Lambda, Passing};
 use crate::value::{Callable, Closure, Value};
 
+/// The call that a script wrote, for errors.
+#[derive(Clone, Copy)]
+pub(crate) struct Origin {
+    pub function: &'static str,
+    pub span: Span,
+}
+
 /// The arguments of a call. Their values are taken.
 type Arguments<'a, 'n> = &'a mut [(&'n str, Value)];
 
@@ -89,7 +96,7 @@ impl Machine<'_> {
         };
         match callee {
             Value::Function(Callable::Builtin(function))
-                if lacks_type && function.import_path() == Some("math") =>
+                if lacks_type && function.path_and_member().0 == "math" =>
             {
                 Err(Error::script(
                     "the argument is null; test the row with exists, or fill() it first",
@@ -100,6 +107,14 @@ impl Machine<'_> {
         }
     }
 
+    /// A call inside the library has no place, and counts as the script's call that led to it.
+    fn origin(&self, function: &'static str, span: Span) -> Origin {
+        self.caller
+            .get()
+            .filter(|_| span == Span::NONE)
+            .unwrap_or(Origin { function, span })
+    }
+
     pub fn call(
         &self,
         callee: &Value,
@@ -108,12 +123,23 @@ impl Machine<'_> {
         span: Span,
     ) -> Result<Value> {
         match callee {
-            Value::Function(Callable::Builtin(function)) => self
-                .call_builtin(function, arguments, piped, span)
-                .map_err(|error| error.in_call(function.name, span)),
-            Value::Function(Callable::Script(closure)) => self
-                .call_closure(closure, arguments, piped)
-                .map_err(|error| error.at(span)),
+            Value::Function(Callable::Builtin(function)) => {
+                let origin = self.origin(function.name, span);
+                self.call_builtin(function, arguments, piped, origin)
+                    .map_err(|error| error.in_call(origin.function, origin.span))
+            }
+            Value::Function(Callable::Script(closure)) => match closure.lambda.name {
+                Some(name) => {
+                    let origin = self.origin(name, span);
+                    let outer = self.caller.replace(Some(origin));
+                    let result = self.call_closure(closure, arguments, piped);
+                    self.caller.set(outer);
+                    result.map_err(|error| error.in_call(origin.function, origin.span))
+                }
+                None => self
+                    .call_closure(closure, arguments, piped)
+                    .map_err(|error| error.at(span)),
+            },
             other => Err(expected("a function", other).at(span)),
         }
     }
@@ -173,7 +199,7 @@ impl Machine<'_> {
         function: &'static Function,
         arguments: Arguments<'_, '_>,
         piped: Option<Value>,
-        span: Span,
+        origin: Origin,
     ) -> Result<Value> {
         let parameters = function.parameters;
         let mut places = vec![None; parameters.len()];
@@ -182,7 +208,7 @@ impl Machine<'_> {
         }
         pipe_into(
             &mut places,
-            parameters.iter().position(|parameter| parameter.is_piped()),
+            parameters.iter().position(|parameter| parameter.is_piped),
             piped,
         )?;
         for (place, parameter) in places.iter_mut().zip(parameters) {
@@ -190,11 +216,11 @@ impl Machine<'_> {
                 if parameter.is_lacking(false) {
                     return Err(missing_argument(parameter.name));
                 }
-                *place = parameter.default();
+                *place = parameter.default_value();
             }
         }
         let result = match function.body {
-            Body::Scalar(body) => self.call_scalar(function, body, places, span)?,
+            Body::Scalar(body) => self.call_scalar(function, body, places, origin)?,
             // A table function could keep a vector beyond the rows that it belongs to.
             Body::Tables(_) if self.rows.get().is_some() => {
                 return Err(vectors::needs_single_rows());
@@ -203,9 +229,11 @@ impl Machine<'_> {
                 function,
                 arguments: &places,
                 machine: self,
-                span,
+                origin,
             })?,
-            Body::Constant(value) => value(),
+            Body::Constant(_) | Body::Defined(_) => {
+                return Err(Error::script("this is no native function"));
+            }
         };
         self.check_depth(result.depth())?;
         Ok(result)
@@ -216,7 +244,7 @@ impl Machine<'_> {
         function: &'static Function,
         body: fn(&Call<'_>) -> Result<Value>,
         mut places: Vec<Option<Value>>,
-        span: Span,
+        origin: Origin,
     ) -> Result<Value> {
         let apply = |places: &mut [Option<Value>]| {
             let mut null_type = None;
@@ -227,6 +255,7 @@ impl Machine<'_> {
                         *value = Value::Null;
                     }
                     Value::String(text) => self.work(text.len() / 256)?,
+                    Value::Bytes(bytes) => self.work(bytes.len() / 256)?,
                     _ => {}
                 }
             }
@@ -236,7 +265,7 @@ impl Machine<'_> {
                         function,
                         arguments: places,
                         machine: self,
-                        span,
+                        origin,
                     })?,
                     null_type,
                 ) {
@@ -247,6 +276,16 @@ impl Machine<'_> {
         };
         if self.rows.get().is_none() {
             return apply(&mut places);
+        }
+        // The rows of a column without nulls all have one type.
+        if let Some(Some(tested)) = places
+            .first_mut()
+            .filter(|_| function.name.starts_with("types."))
+            && let Value::Vector(vector) = tested
+            && self.row_count() > 0
+            && vector.nulls(self.row_count()).is_none()
+        {
+            *tested = vector.value(0);
         }
         let given: Vec<Value> = places.iter().flatten().cloned().collect();
         if let Some(converted) = self.convert_vector(function.name, &given) {

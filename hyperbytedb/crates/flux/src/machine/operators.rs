@@ -216,6 +216,10 @@ pub(crate) fn equal(machine: &Machine<'_>, left: &Value, right: &Value) -> Resul
         (Value::Duration(left), Value::Duration(right)) => Ok(left == right),
         (Value::Regex(left), Value::Regex(right)) => Ok(left == right),
         (Value::Float(left), Value::Float(right)) => Ok(left == right),
+        (Value::Dynamic(left), Value::Dynamic(right)) => equal(machine, left, right),
+        (Value::Bytes(left), Value::Bytes(right)) => {
+            machine.work(left.len() / 256).map(|()| left == right)
+        }
         (Value::String(left), Value::String(right)) => {
             machine.work(left.len().min(right.len()) / 256)?;
             Ok(left == right)
@@ -226,7 +230,7 @@ pub(crate) fn equal(machine: &Machine<'_>, left: &Value, right: &Value) -> Resul
 
 pub(super) fn unary(operator: UnaryOperator, operand: Value) -> Result<Value> {
     Ok(match (operator, operand) {
-        (UnaryOperator::Exists, operand) => Value::Bool(!operand.is_null()),
+        (UnaryOperator::Exists, operand) => Value::Bool(!operand.without_dynamic().is_null()),
         (UnaryOperator::Not, operand) => truth_value(truth(&operand)?.map(|value| !value)),
         (UnaryOperator::Plus, _) => {
             return Err(Error::script("Flux has no plus sign; leave it out"));
@@ -277,6 +281,9 @@ pub(super) fn connect(
 }
 
 pub(super) fn index(array: &Value, index: &Value) -> Result<Value> {
+    if let Value::Dynamic(inner) = array {
+        return Ok(self::index(inner, index)?.to_dynamic());
+    }
     let Value::Array(array) = array else {
         return Err(expected("an array", array));
     };

@@ -86,6 +86,7 @@ fn conjunction(condition: &Closure, operands: Vec<Expr>) -> Arc<Closure> {
         },
     };
     let lambda = Lambda {
+        name: None,
         parameters: lambda.parameters.clone(),
         captures: Vec::new(),
         statements: Vec::new(),

@@ -5,46 +5,23 @@ use std::sync::Arc;
 use flux_syntax::{self as ast, ExprKind, ParameterKind, Span, StringPart};
 use foldhash::{HashMap, HashMapExt, HashSet, HashSetExt};
 
+use super::names::{Names, Scope};
 use super::{Effect, Expr, Invocation, Kind, Lambda, Missing, Passing, Program, Statement};
 use crate::error::{Error, Result};
 use crate::functions::{self, Function};
 use crate::limits::Limits;
 use crate::pattern::Pattern;
-use crate::value::{Array, Callable, Name, Value};
-
-/// The variables of the script, or of one function.
-#[derive(Default)]
-struct Scope {
-    /// `Kind::Local` or `Kind::Captured`.
-    names: HashMap<Name, Kind>,
-    /// The names that cannot be assigned again. Options can.
-    assigned: HashSet<Name>,
-    locals: usize,
-    captures: Vec<Expr>,
-}
-
-impl Scope {
-    fn declare(&mut self, name: &Name) {
-        self.names.insert(name.clone(), Kind::Local(self.locals));
-        self.locals += 1;
-    }
-
-    fn capture(&mut self, value: Expr) -> usize {
-        self.captures.push(value);
-        self.captures.len() - 1
-    }
-}
+use crate::value::{Array, Name, Value};
 
 pub(super) struct Resolver<'a> {
     /// `None` only looks for what is missing.
     limits: Option<&'a Limits>,
-    scope: Scope,
-    outer_scopes: Vec<Scope>,
-    /// The path of each imported name.
-    imports: HashMap<Name, Arc<str>>,
+    pub(super) names: Names,
+    /// The statements of the program so far. The definitions that a statement needs of the library stand before it.
+    pub(super) statements: Vec<Statement>,
     patterns: HashMap<Arc<str>, Arc<Pattern>>,
     pattern_steps: usize,
-    may_write: bool,
+    pub(super) may_write: bool,
     pub missing: Vec<Missing>,
 }
 
@@ -52,9 +29,8 @@ impl<'a> Resolver<'a> {
     pub fn new(limits: Option<&'a Limits>) -> Self {
         Self {
             limits,
-            scope: Scope::default(),
-            outer_scopes: Vec::new(),
-            imports: HashMap::new(),
+            names: Names::default(),
+            statements: Vec::new(),
             patterns: HashMap::new(),
             pattern_steps: 0,
             may_write: false,
@@ -62,14 +38,14 @@ impl<'a> Resolver<'a> {
         }
     }
 
-    fn refuse(&self, span: Span, message: String) -> Result<Kind> {
+    pub(super) fn refuse(&self, span: Span, message: String) -> Result<Kind> {
         match self.limits {
             Some(_) => Err(Error::script(message).at(span)),
             None => Ok(Kind::Constant(Value::Null)),
         }
     }
 
-    fn lack(&mut self, span: Span, name: String, message: String) -> Result<Kind> {
+    pub(super) fn lack(&mut self, span: Span, name: String, message: String) -> Result<Kind> {
         self.missing.push(Missing {
             span,
             name,
@@ -82,7 +58,6 @@ impl<'a> Resolver<'a> {
         &mut self,
         scripts: impl Iterator<Item = &'s ast::Script>,
     ) -> Result<Program> {
-        let mut statements = Vec::new();
         for script in scripts {
             for import in &script.imports {
                 if !functions::is_standard_package(&import.path) {
@@ -92,15 +67,17 @@ impl<'a> Resolver<'a> {
                         format!("there is no package {:?}", import.path),
                     )?;
                 }
-                self.imports
+                self.names
+                    .imports
                     .insert(import.name.text.clone(), import.path.clone());
             }
             for statement in options_first(&script.statements) {
-                statements.push(self.statement(statement)?);
+                let statement = self.statement(statement)?;
+                self.statements.push(statement);
             }
         }
         Ok(Program {
-            statements,
+            statements: std::mem::take(&mut self.statements),
             may_write: self.may_write,
         })
     }
@@ -110,7 +87,7 @@ impl<'a> Resolver<'a> {
         let effect = match statement {
             ast::Statement::Expr(_) => Effect::Result,
             ast::Statement::Variable(ast::Variable { name, .. }) => {
-                if !self.scope.assigned.insert(name.text.clone()) {
+                if !self.names.scope.assigned.insert(name.text.clone()) {
                     self.refuse(
                         name.span,
                         format!(
@@ -119,7 +96,7 @@ impl<'a> Resolver<'a> {
                         ),
                     )?;
                 }
-                self.scope.declare(&name.text);
+                self.names.scope.declare(&name.text);
                 Effect::Variable
             }
             ast::Statement::Option {
@@ -127,17 +104,9 @@ impl<'a> Resolver<'a> {
                 package: Some(package),
                 name,
                 ..
-            } => {
-                let name = format!("{}.{}", package.text, name.text);
-                self.lack(
-                    *span,
-                    name.clone(),
-                    format!("the option {name} is not supported"),
-                )?;
-                Effect::Result
-            }
+            } => self.set_option(package, name, *span)?,
             ast::Statement::Option { name, .. } => {
-                self.scope.declare(&name.text);
+                self.names.scope.declare(&name.text);
                 match &*name.text {
                     "now" => Effect::SetNow,
                     "location" => Effect::SetLocation,
@@ -146,76 +115,6 @@ impl<'a> Resolver<'a> {
             }
         };
         Ok(Statement { effect, value })
-    }
-
-    /// Finds a variable, and captures it in each function between its scope and the current one.
-    fn variable(&mut self, name: &Name, span: Span) -> Option<Kind> {
-        let mut scopes: Vec<_> = self
-            .outer_scopes
-            .iter_mut()
-            .chain([&mut self.scope])
-            .collect();
-        let home = scopes
-            .iter()
-            .rposition(|scope| scope.names.contains_key(name))?;
-        let mut kind = scopes[home].names.get(name)?.clone();
-        for scope in &mut scopes[home + 1..] {
-            kind = Kind::Captured(scope.capture(Expr { span, kind }));
-            scope.names.insert(name.clone(), kind.clone());
-        }
-        Some(kind)
-    }
-
-    fn builtin(&mut self, function: &'static Function) -> Kind {
-        self.may_write |= function.writes();
-        Kind::Constant(function.value())
-    }
-
-    fn identifier(&mut self, name: &Name, span: Span, is_called: bool) -> Result<Kind> {
-        if let Some(variable) = self.variable(name, span) {
-            return Ok(variable);
-        }
-        match functions::find("universe", name) {
-            _ if self.imports.contains_key(name) => self.refuse(
-                span,
-                format!("{name} is a package; name one of its members"),
-            ),
-            Some(function) => Ok(self.builtin(function)),
-            None if matches!(&**name, "true" | "false") => {
-                Ok(Kind::Constant(Value::Bool(&**name == "true")))
-            }
-            None if is_called => self.lack(
-                span,
-                name.to_string(),
-                format!("the function {name} is unknown or not supported"),
-            ),
-            None => self.refuse(span, format!("undefined identifier {name}{}", advice(name))),
-        }
-    }
-
-    fn member(&mut self, object: &ast::Expr, member: &ast::Name, span: Span) -> Result<Kind> {
-        if let ExprKind::Identifier(name) = &object.kind
-            && self.variable(name, span).is_none()
-            && let Some(path) = self.imports.get(name)
-        {
-            if let Some(function) = functions::find(path, &member.text) {
-                return Ok(self.builtin(function));
-            }
-            let name = format!(
-                "{}.{}",
-                path.rsplit('/').next().unwrap_or_default(),
-                member.text
-            );
-            return self.lack(
-                span,
-                name.clone(),
-                format!("the function {name} is unknown or not supported"),
-            );
-        }
-        Ok(Kind::Member {
-            object: self.boxed(object)?,
-            name: member.text.clone(),
-        })
     }
 
     fn pattern(&mut self, source: &Arc<str>) -> Result<Value> {
@@ -239,7 +138,7 @@ impl<'a> Resolver<'a> {
         Ok(Value::Regex(pattern))
     }
 
-    fn boxed(&mut self, expr: &ast::Expr) -> Result<Box<Expr>> {
+    pub(super) fn boxed(&mut self, expr: &ast::Expr) -> Result<Box<Expr>> {
         self.expr(expr).map(Box::new)
     }
 
@@ -254,10 +153,11 @@ impl<'a> Resolver<'a> {
             .collect()
     }
 
-    fn expr(&mut self, expr: &ast::Expr) -> Result<Expr> {
-        let kind = crate::with_stack(|| self.kind(expr)).map_err(|error| error.at(expr.span))?;
+    pub(super) fn expr(&mut self, expr: &ast::Expr) -> Result<Expr> {
+        let kind = crate::with_stack(|| self.kind(expr))
+            .map_err(|error| error.at(self.names.place(expr.span)))?;
         Ok(Expr {
-            span: expr.span,
+            span: self.names.place(expr.span),
             kind,
         })
     }
@@ -266,7 +166,7 @@ impl<'a> Resolver<'a> {
     fn callee(&mut self, expr: &ast::Expr) -> Result<Expr> {
         match &expr.kind {
             ExprKind::Identifier(name) => Ok(Expr {
-                span: expr.span,
+                span: self.names.place(expr.span),
                 kind: self.identifier(name, expr.span, true)?,
             }),
             _ => self.expr(expr),
@@ -287,7 +187,7 @@ impl<'a> Resolver<'a> {
             ExprKind::Interpolation(parts) => {
                 let parts = parts.iter().map(|part| match part {
                     StringPart::Text(text) => Ok(Expr {
-                        span: expr.span,
+                        span: self.names.place(expr.span),
                         kind: Kind::Constant(Value::String(text.clone())),
                     }),
                     StringPart::Expr(inner) => self.expr(inner),
@@ -318,7 +218,7 @@ impl<'a> Resolver<'a> {
             ExprKind::Unary {
                 operator: ast::UnaryOperator::Plus,
                 operand,
-            } if !self.outer_scopes.is_empty() => self.expr(operand)?.kind,
+            } if !self.names.outer_scopes.is_empty() => self.expr(operand)?.kind,
             ExprKind::Unary { operator, operand } => Kind::Unary {
                 operator: *operator,
                 operand: self.boxed(operand)?,
@@ -380,8 +280,9 @@ impl<'a> Resolver<'a> {
             scope.assigned.insert(name.text.clone());
             scope.declare(&name.text);
         }
-        self.outer_scopes
-            .push(std::mem::replace(&mut self.scope, scope));
+        self.names
+            .outer_scopes
+            .push(std::mem::replace(&mut self.names.scope, scope));
         let statements = function
             .body
             .statements
@@ -389,8 +290,12 @@ impl<'a> Resolver<'a> {
             .map(|statement| self.statement(statement))
             .collect::<Result<_>>()?;
         let result = self.expr(&function.body.result)?;
-        let scope = std::mem::replace(&mut self.scope, self.outer_scopes.pop().unwrap_or_default());
+        let scope = std::mem::replace(
+            &mut self.names.scope,
+            self.names.outer_scopes.pop().unwrap_or_default(),
+        );
         Ok(Lambda {
+            name: None,
             parameters,
             captures: scope.captures,
             statements,
@@ -400,12 +305,16 @@ impl<'a> Resolver<'a> {
 
     fn invocation(&mut self, call: &ast::Call, is_piped: bool) -> Result<Invocation> {
         let callee = self.callee(&call.callee)?;
-        if let Kind::Constant(Value::Function(Callable::Builtin(function))) = callee.kind {
+        let named = self
+            .names
+            .function(&call.callee)
+            .filter(|function| !function.is_constant() && !function.is_option());
+        if let Some(function) = named.map(Function::original) {
             for ast::Property { name, .. } in &call.arguments {
                 if let Err(message) = function.position(&name.text) {
                     self.lack(
                         name.span,
-                        format!("{}({}:)", function.name, name.text),
+                        format!("{}({}:)", function.short_name(), name.text),
                         message,
                     )?;
                 }
@@ -424,11 +333,13 @@ impl<'a> Resolver<'a> {
                     call.span,
                     format!(
                         "{}: the argument {} is missing",
-                        function.name, lacking.name
+                        function.short_name(),
+                        lacking.name
                     ),
                 )?;
             }
         }
+        let span = self.names.place(call.span);
         let arguments = call.arguments.iter().map(|ast::Property { name, value }| {
             Ok((
                 name.text.clone(),
@@ -440,7 +351,7 @@ impl<'a> Resolver<'a> {
             ))
         });
         Ok(Invocation {
-            span: call.span,
+            span,
             callee,
             arguments: arguments.collect::<Result<_>>()?,
         })
@@ -457,18 +368,6 @@ fn array(elements: Vec<Expr>) -> Kind {
     literals.map_or(Kind::Array(elements), |values| {
         Kind::Constant(Value::Array(Array::new(values)))
     })
-}
-
-/// What may have been meant by an undefined name.
-fn advice(name: &str) -> String {
-    match (name, functions::import_path(name)) {
-        (_, Some(path)) => format!("; add import {path:?}"),
-        ("v", _) => {
-            "; outside a dashboard, replace its variables or add option v = {…}".to_string()
-        }
-        ("null", _) => "; test for a value with exists".to_string(),
-        _ => String::new(),
-    }
 }
 
 /// Moves the options that need no variable to the front, so that they hold for the whole script.

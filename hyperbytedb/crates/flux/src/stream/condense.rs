@@ -40,6 +40,9 @@ pub(crate) struct Spans {
     pub bounds: Bounds,
 }
 
+/// The rows in an order in which those of a span are adjacent, unless they already are, and the ranges of the spans.
+type Division = (Option<Vec<Row>>, Vec<Range<usize>>);
+
 impl Spans {
     /// A span for each time.
     pub const INSTANTS: Self = Self {
@@ -67,8 +70,7 @@ impl Spans {
         )
     }
 
-    /// The rows in an order in which those of a span are adjacent, unless they already are, and the ranges of the spans.
-    fn divide(self, table: &Table, run: Run<'_>) -> Result<(Option<Vec<Row>>, Vec<Range<usize>>)> {
+    fn divide(self, table: &Table, run: Run<'_>) -> Result<Division> {
         let column = table.typed_column(TIME, Type::Time)?;
         let times = column.ints(table.rows);
         let is_inside = |row: usize| {

@@ -29,12 +29,20 @@ fn unknown_function_or_parameter_is_named_with_its_position_before_anything_is_r
     let find = format!("x = {READ} |> findRecord(fn: (key) => true, idx: 0)\n");
     for (line, wanted) in [
         (
-            format!("{READ} |> holtWinters()"),
-            "line 2, column 48: the function holtWinters",
+            format!("{READ} |> forecast()"),
+            "line 2, column 48: the function forecast",
         ),
         (
             format!("{READ} |> limit(n: 1, skip: 2)"),
             "line 2, column 60: there is no parameter skip",
+        ),
+        (
+            format!("{READ} |> top(n: 1, skip: 2)"),
+            "line 2, column 58: there is no parameter skip in top(<-tables, n, columns",
+        ),
+        (
+            format!("{READ} |> highestMax()"),
+            "line 2, column 48: highestMax: the argument n is missing",
         ),
         (
             format!("{READ} |> limit()"),
@@ -77,12 +85,12 @@ fn error_in_the_data_names_the_position_of_its_cause() {
 #[test]
 fn missing_lists_unknown_functions_and_parameters_but_no_variables() {
     let script = r#"import "http"
-        from(bucket: v.bucket, host: "h") |> aggregateWindow(every: v.period, fn: skew) |> map(fn: (r) => http.post(url: r.url))"#;
+        from(bucket: v.bucket, host: "h") |> aggregateWindow(every: v.period, fn: kurtosis) |> map(fn: (r) => http.post(url: r.url))"#;
     let names: Vec<_> = flux::missing(&flux_syntax::parse(script).unwrap())
         .into_iter()
         .map(|missing| missing.name)
         .collect();
-    assert_eq!(names, ["from(host:)", "skew", "http.post"]);
+    assert_eq!(names, ["from(host:)", "kurtosis", "http.post"]);
 }
 
 #[test]

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod corpus;
+mod library;
 mod limits;
 mod memory;
 mod numbers;

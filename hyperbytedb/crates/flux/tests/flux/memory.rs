@@ -348,6 +348,9 @@ impl Storage for Memory {
             id: format!("{:016x}", name.len()),
             organization_id: format!("{:016x}", 1),
             retention_policy: String::new(),
+            database: name.to_string(),
+            policy: "autogen".to_string(),
+            is_default: true,
             retention_period_ns: 0,
         };
         Ok(vec![bucket("corpus"), bucket("scratch")])

@@ -66,16 +66,12 @@ impl Random {
 
     fn call(&mut self, function: &flux::Function) -> String {
         let mut arguments = Vec::new();
-        let signature = function.signature();
         for parameter in function
             .parameters
             .iter()
-            .filter(|parameter| !parameter.is_piped())
+            .filter(|parameter| !parameter.is_piped)
         {
-            let is_optional = [":", "?"]
-                .iter()
-                .any(|mark| signature.contains(&format!("{}{mark}", parameter.name)));
-            if !is_optional || self.below(3) == 0 {
+            if !parameter.is_optional || self.below(3) == 0 {
                 arguments.push(format!(
                     "{}: {}",
                     parameter.name,
@@ -83,7 +79,11 @@ impl Random {
                 ));
             }
         }
-        format!("{}({})", function.name, arguments.join(", "))
+        format!(
+            "{}({})",
+            function.name.replace(['/', '-'], "_"),
+            arguments.join(", ")
+        )
     }
 
     fn expression(&mut self, kind: &str, depth: usize) -> String {
@@ -118,14 +118,16 @@ fn random_calls_of_all_functions_never_panic() {
         .collect();
     let imports: String = paths
         .iter()
-        .map(|path| format!("import \"{path}\"\n"))
+        .map(|path| format!("import {} \"{path}\"\n", path.replace(['/', '-'], "_")))
         .collect();
-    let (piped, others): (Vec<_>, Vec<_>) = flux::functions().partition(|function| {
-        function
-            .parameters
-            .first()
-            .is_some_and(flux::Parameter::is_piped)
-    });
+    let (piped, others): (Vec<_>, Vec<_>) = flux::functions()
+        .filter(|function| function.original().name == function.name)
+        .partition(|function| {
+            function
+                .parameters
+                .first()
+                .is_some_and(|first| first.is_piped)
+        });
     let options = Options {
         limits: Limits {
             max_windows: 500,

@@ -7,16 +7,16 @@ use flux_syntax::BinaryOperator;
 
 use super::{Class, Matches, collect};
 use crate::error::{Error, Result};
-use crate::functions::Call;
+use crate::functions::arguments::choice;
 use crate::machine::RowFunction;
 use crate::memory::Hold;
 use crate::program::{Expr, Kind};
 use crate::stream::{Input, KeyShape, Merger, Operation, Tables};
 use crate::table::{Column, GroupKey, TIME, Table};
-use crate::value::{Closure, Name, Value};
+use crate::value::{Closure, Name};
 use crate::vector::{NO_ROW, Row};
 
-struct JoinTables {
+pub(super) struct JoinTables {
     /// The columns that must be equal, for each side.
     on: [Vec<Name>; 2],
     /// For each side, whether its rows stay without a match.
@@ -27,39 +27,8 @@ struct JoinTables {
     allows_no_tables: bool,
 }
 
-fn add(call: &Call<'_>, on: [Vec<Name>; 2], keeps: [bool; 2]) -> Result<Value> {
-    let is_experimental = call.given("fn").is_some();
-    let (argument, parameters) = if is_experimental {
-        ("fn", ["left", "right"])
-    } else {
-        ("as", ["l", "r"])
-    };
-    let join = JoinTables {
-        on,
-        keeps,
-        build: call.closure(argument, &parameters)?,
-        parameters,
-        allows_no_tables: is_experimental,
-    };
-    call.combine(vec![call.stream("left")?, call.stream("right")?], join)
-        .map(Value::Stream)
-}
-
-pub(super) fn on_time(call: &Call<'_>) -> Result<Value> {
-    let method = call.choice("method", &["inner", "left", "right", "full"])?;
-    add(
-        call,
-        [vec![TIME.into()], vec![TIME.into()]],
-        [method & 1 != 0, method & 2 != 0],
-    )
-}
-
-pub(super) fn experimental(call: &Call<'_>) -> Result<Value> {
-    add(call, [vec![TIME.into()], vec![TIME.into()]], [false, false])
-}
-
-pub(super) fn on_condition(call: &Call<'_>, keeps_left: bool) -> Result<Value> {
-    let condition = call.closure("on", &["l", "r"])?;
+/// The columns of each side that a condition compares.
+fn compared_columns(condition: &Closure) -> Result<[Vec<Name>; 2]> {
     let lambda = &condition.lambda;
     let member = |expr: &Expr| {
         expr.local_member()
@@ -83,7 +52,7 @@ pub(super) fn on_condition(call: &Call<'_>, keeps_left: bool) -> Result<Value> {
     let pairs = pairs.ok_or_else(|| {
         Error::script("the argument on must have the form (l, r) => l.a == r.a and l.b == r.b")
     })?;
-    add(call, pairs.into(), [keeps_left, false])
+    Ok(pairs.into())
 }
 
 /// Stands in for the missing partner of `other`: its key, and the remaining columns of `like`, without rows.
@@ -98,6 +67,32 @@ fn stand_in(other: &Table, like: &Table) -> Result<Table> {
 }
 
 impl JoinTables {
+    pub fn on_condition(condition: &Closure, build: Arc<Closure>, method: &str) -> Result<Self> {
+        let methods = [
+            ("inner", [false, false]),
+            ("left", [true, false]),
+            ("right", [false, true]),
+            ("full", [true, true]),
+        ];
+        Ok(Self {
+            on: compared_columns(condition)?,
+            keeps: choice("method", method, &methods)?,
+            build,
+            parameters: ["l", "r"],
+            allows_no_tables: false,
+        })
+    }
+
+    pub fn experimental(build: Arc<Closure>) -> Self {
+        Self {
+            on: [vec![TIME.into()], vec![TIME.into()]],
+            keeps: [false, false],
+            build,
+            parameters: ["left", "right"],
+            allows_no_tables: true,
+        }
+    }
+
     fn join(
         &self,
         left: &Table,

@@ -326,7 +326,7 @@ impl ScanUnits {
         budget: &ScanBudget,
     ) -> Result<Arc<Rows>, QueryError> {
         budget.add(rows.len() as u64, rows.data_bytes() as u64);
-        Ok(self.apply_filter(rows)?)
+        self.apply_filter(rows)
     }
 
     /// Reads a time slice of the view, or of some of its series.

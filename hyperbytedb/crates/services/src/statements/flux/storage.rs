@@ -208,6 +208,12 @@ impl Storage for NodeStorage<'_> {
                 } else {
                     bucket.policy.name.clone()
                 },
+                database: bucket.database.name.clone(),
+                policy: bucket.policy.name.clone(),
+                is_default: bucket
+                    .database
+                    .policy(None)
+                    .is_ok_and(|default| default.name == bucket.policy.name),
                 retention_period_ns: bucket.policy.duration_ns,
             };
             visible.map(describe).collect()

@@ -1,0 +1,52 @@
+//! Forecasts. InfluxQL's `holt_winters` has the same model.
+
+use holt_winters::{Forecast, Language, MAX_VALUES, Request};
+
+use super::Function;
+use super::arguments::{Count, Length};
+use super::declare::declare;
+use super::sequences::points;
+use crate::error::{Error, Result};
+use crate::memory::check_room;
+use crate::stream::{Run, Stream, each_table};
+use crate::table::{Column, TIME, VALUE};
+use crate::value::{Name, Value};
+use crate::vector::{Type, Vector};
+use crate::windows::Counter;
+
+pub(super) const FUNCTIONS: &[Function] = declare! {
+    Tables, call;
+    /// Predicts `n` values that are `interval` apart. A season has `seasonality` values. `withFit` also returns the fitted past.
+    tables: Stream |> "holtWinters"(
+        n: Count, interval: Length, withFit: bool = false, column: Name = "_value", timeColumn: Name = "_time",
+        seasonality: Count = 0, withMinSSE: bool = false
+    ) => {
+        let request = Request { language: Language::Flux, horizon: n, season: seasonality, with_fit: withFit, every: interval };
+        call.then(tables, each_table(move |table, run| {
+            let forecast = forecast(&points(&table, &timeColumn, &column)?, request, run)?;
+            let (times, values): (Vec<_>, Vec<_>) = forecast.points.into_iter().unzip();
+            let rows = times.len();
+            let mut columns = vec![
+                Column::new(TIME, Vector::new(Type::Time, times, None)?),
+                Column::new(VALUE, Vector::new(Type::Float, values, None)?),
+            ];
+            columns.extend(withMinSSE.then(|| Column::new("minSSE", Vector::Constant(Value::Float(forecast.squared_error)))));
+            Ok(table.into_aggregate(columns, rows))
+        }))
+    };
+};
+
+fn forecast(points: &[(i64, f64)], request: Request, run: Run<'_>) -> Result<Forecast> {
+    let span = points
+        .first()
+        .zip(points.last())
+        .map_or(0, |(first, last)| first.0.abs_diff(last.0));
+    if span / request.every.unsigned_abs() >= MAX_VALUES.unsigned_abs() {
+        return Err(Error::limit(format!(
+            "a table spans more than {MAX_VALUES} intervals; use a longer interval"
+        )));
+    }
+    Counter::new(run).expect(request.horizon as i128)?;
+    check_room(request.search_bytes(points.len()))?;
+    holt_winters::forecast(points, request, &|| run.check())
+}

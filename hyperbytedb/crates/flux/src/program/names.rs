@@ -1,0 +1,264 @@
+//! What a name means: a variable, or a member of a package.
+//!
+//! A member that is written in Flux becomes a variable of the script when it is first used. The variable is named like
+//! `path.member`, which no script can write, and the definition sees none of the script's own names.
+
+use std::sync::Arc;
+
+use flux_syntax::{self as ast, ExprKind, Span};
+use foldhash::{HashMap, HashSet};
+
+use super::resolve::Resolver;
+use super::{Effect, Expr, Kind, Statement};
+use crate::error::Result;
+use crate::functions::{self, Body, Definition, Function, UNIVERSE};
+use crate::value::{Callable, Name, Value};
+
+/// The variables of the script, or of one function.
+#[derive(Default)]
+pub(super) struct Scope {
+    /// `Kind::Local` or `Kind::Captured`.
+    names: HashMap<Name, Kind>,
+    /// The names that cannot be assigned again. Options can.
+    pub assigned: HashSet<Name>,
+    locals: usize,
+    pub captures: Vec<Expr>,
+}
+
+impl Scope {
+    pub fn declare(&mut self, name: &Name) {
+        self.names.insert(name.clone(), Kind::Local(self.locals));
+        self.locals += 1;
+    }
+
+    pub fn capture(&mut self, value: Expr) -> usize {
+        self.captures.push(value);
+        self.captures.len() - 1
+    }
+}
+
+/// The names that are known at one place.
+#[derive(Default)]
+pub(super) struct Names {
+    pub scope: Scope,
+    /// The first one is that of the script.
+    pub outer_scopes: Vec<Scope>,
+    /// The path of each name that the script imports.
+    pub imports: HashMap<Name, Arc<str>>,
+    /// The definition of the library that is being resolved.
+    definition: Option<Definition>,
+    /// The options of packages that a definition has captured.
+    used_options: HashSet<&'static str>,
+}
+
+impl Names {
+    /// The library has no places, so that its errors get those of the script.
+    pub fn place(&self, span: Span) -> Span {
+        self.definition.map_or(span, |_| Span::NONE)
+    }
+
+    /// The number of the scope that has a variable.
+    fn home(&self, name: &str) -> Option<usize> {
+        let count = self.outer_scopes.len();
+        let home = if self.scope.names.contains_key(name) {
+            count
+        } else {
+            self.outer_scopes
+                .iter()
+                .rposition(|scope| scope.names.contains_key(name))?
+        };
+        (home > 0 || self.definition.is_none() || name.contains('.')).then_some(home)
+    }
+
+    /// Finds a variable, and captures it in each function between its scope and the current one.
+    fn variable(&mut self, name: &Name, span: Span) -> Option<Kind> {
+        let (home, span) = (self.home(name)?, self.place(span));
+        let mut scopes = self
+            .outer_scopes
+            .iter_mut()
+            .chain([&mut self.scope])
+            .skip(home);
+        let mut kind = scopes.next()?.names.get(name)?.clone();
+        for scope in scopes {
+            kind = Kind::Captured(scope.capture(Expr { span, kind }));
+            scope.names.insert(name.clone(), kind.clone());
+        }
+        Some(kind)
+    }
+
+    /// The path of an imported package, unless a variable hides it.
+    fn package(&self, name: &str) -> Option<&str> {
+        match self.definition {
+            _ if self.home(name).is_some() => None,
+            Some(definition) => definition.import(name),
+            None => self.imports.get(name).map(|path| &**path),
+        }
+    }
+
+    fn find(&self, path: Option<&str>, name: &str) -> Option<&'static Function> {
+        match (self.definition, path) {
+            (Some(definition), None) => definition.find(name),
+            (Some(_), Some(path)) => functions::find(path, name),
+            (None, _) => functions::find(path.unwrap_or(UNIVERSE), name)
+                .filter(|function| !function.is_private()),
+        }
+    }
+
+    /// The member of a package that an expression names.
+    pub fn function(&self, expr: &ast::Expr) -> Option<&'static Function> {
+        match &expr.kind {
+            ExprKind::Identifier(name) if self.home(name).is_none() => self.find(None, name),
+            ExprKind::Member { object, name } => match &object.kind {
+                ExprKind::Identifier(package) => {
+                    self.find(Some(self.package(package)?), &name.text)
+                }
+                _ => None,
+            },
+            _ => None,
+        }
+    }
+}
+
+fn variable_name(function: &Function) -> Name {
+    let (path, member) = function.path_and_member();
+    format!("{path}.{member}").into()
+}
+
+impl Resolver<'_> {
+    pub(super) fn identifier(&mut self, name: &Name, span: Span, is_called: bool) -> Result<Kind> {
+        if let Some(variable) = self.names.variable(name, span) {
+            return Ok(variable);
+        }
+        match self.names.find(None, name) {
+            _ if self.names.package(name).is_some() => self.refuse(
+                span,
+                format!("{name} is a package; name one of its members"),
+            ),
+            Some(function) => self.function(function, span),
+            None if matches!(&**name, "true" | "false") => {
+                Ok(Kind::Constant(Value::Bool(&**name == "true")))
+            }
+            None if is_called => self.lack_function(name.to_string(), span),
+            None => self.refuse(span, format!("undefined identifier {name}{}", advice(name))),
+        }
+    }
+
+    pub(super) fn member(
+        &mut self,
+        object: &ast::Expr,
+        member: &ast::Name,
+        span: Span,
+    ) -> Result<Kind> {
+        if let ExprKind::Identifier(name) = &object.kind
+            && let Some(path) = self.names.package(name)
+        {
+            return match self.names.find(Some(path), &member.text) {
+                Some(function) => self.function(function, span),
+                None => self.lack_function(
+                    format!("{}.{}", functions::short_name(path), member.text),
+                    span,
+                ),
+            };
+        }
+        Ok(Kind::Member {
+            object: self.boxed(object)?,
+            name: member.text.clone(),
+        })
+    }
+
+    /// Declares the variable of `option package.name = …`.
+    pub(super) fn set_option(
+        &mut self,
+        package: &ast::Name,
+        name: &ast::Name,
+        span: Span,
+    ) -> Result<Effect> {
+        let written = format!("{}.{}", package.text, name.text);
+        let found = self
+            .names
+            .package(&package.text)
+            .and_then(|path| self.names.find(Some(path), &name.text));
+        let Some(option) = found.filter(|function| function.is_option()) else {
+            self.lack(
+                span,
+                written.clone(),
+                format!("the option {written} is not supported"),
+            )?;
+            return Ok(Effect::Result);
+        };
+        if self.names.used_options.contains(option.name) {
+            self.refuse(
+                span,
+                format!("set the option {written} before the functions that use it"),
+            )?;
+        }
+        self.names.scope.declare(&variable_name(option));
+        Ok(Effect::Variable)
+    }
+
+    fn lack_function(&mut self, name: String, span: Span) -> Result<Kind> {
+        let message = format!("the function {name} is unknown or not supported");
+        self.lack(span, name, message)
+    }
+
+    fn function(&mut self, function: &'static Function, span: Span) -> Result<Kind> {
+        let function = function.original();
+        let definition = match function.body {
+            Body::Defined(definition) => definition,
+            Body::Constant(value) => return Ok(Kind::Constant(value())),
+            Body::Scalar(_) | Body::Tables(_) => {
+                self.may_write |= function.writes();
+                return Ok(Kind::Constant(Value::Function(Callable::Builtin(function))));
+            }
+        };
+        if definition.is_option && self.names.definition.is_some() {
+            self.names.used_options.insert(function.name);
+        }
+        let name = variable_name(function);
+        if self.names.home(&name).is_none() {
+            self.define(function, definition, &name)?;
+        }
+        Ok(self
+            .names
+            .variable(&name, span)
+            .unwrap_or(Kind::Constant(Value::Null)))
+    }
+
+    /// Adds the statement of a definition, in the scope of the script.
+    fn define(
+        &mut self,
+        function: &'static Function,
+        definition: Definition,
+        name: &Name,
+    ) -> Result<()> {
+        let mut scopes = std::mem::take(&mut self.names.outer_scopes);
+        scopes.push(std::mem::take(&mut self.names.scope));
+        self.names.scope = scopes.remove(0);
+        let outer = self.names.definition.replace(definition);
+        let mut value = self.expr(definition.value)?;
+        if let Kind::Function(lambda) = &mut value.kind {
+            Arc::make_mut(lambda).name = Some(function.name);
+        }
+        self.statements.push(Statement {
+            effect: Effect::Variable,
+            value,
+        });
+        self.names.scope.declare(name);
+        self.names.definition = outer;
+        scopes.insert(0, std::mem::take(&mut self.names.scope));
+        self.names.scope = scopes.pop().unwrap_or_default();
+        self.names.outer_scopes = scopes;
+        Ok(())
+    }
+}
+
+/// What may have been meant by an undefined name.
+fn advice(name: &str) -> String {
+    match name {
+        "v" => "; outside a dashboard, replace its variables or add option v = {…}".to_string(),
+        "null" => "; test for a value with exists".to_string(),
+        _ => functions::import_path(name)
+            .map(|path| format!("; add import {path:?}"))
+            .unwrap_or_default(),
+    }
+}

@@ -1,0 +1,124 @@
+//! The Nelder-Mead search of Flux. Its coefficients depend on the number of dimensions (Gao and Han, 2012).
+
+use crate::EPSILON;
+
+const FIRST_SIZE: f64 = 0.05;
+/// The search ends after so many iterations without an improvement.
+const PATIENCE: usize = 100;
+
+type Objective<'a> = &'a mut dyn FnMut(&[f64]) -> f64;
+
+/// The value of the objective, and the point.
+type Vertex = (f64, Vec<f64>);
+
+struct Simplex {
+    /// The best one first.
+    vertices: Vec<Vertex>,
+    /// Of all but the worst vertex.
+    centroid: Vec<f64>,
+}
+
+pub(crate) fn minimise(objective: Objective<'_>, start: &[f64]) -> Vertex {
+    let corner = |axis: usize| {
+        let point: Vec<_> = start
+            .iter()
+            .enumerate()
+            .map(|(other, x)| if other == axis { x + FIRST_SIZE } else { *x })
+            .collect();
+        (objective(&point), point)
+    };
+    let vertices: Vec<_> = (0..=start.len()).map(corner).collect();
+    let (mut best, mut idle) = (vertices[start.len()].0, 0);
+    let mut simplex = Simplex::new(vertices);
+    loop {
+        let value = simplex.vertices[0].0;
+        (best, idle) = if best - value > EPSILON {
+            (value, 0)
+        } else {
+            (best, idle + 1)
+        };
+        if idle == PATIENCE {
+            return simplex.vertices.swap_remove(0);
+        }
+        simplex.step(objective);
+    }
+}
+
+impl Simplex {
+    fn new(mut vertices: Vec<Vertex>) -> Self {
+        vertices.sort_by(|one, other| one.0.total_cmp(&other.0));
+        let size = vertices.len() - 1;
+        let mean = |axis: usize| {
+            vertices[..size]
+                .iter()
+                .map(|(_, point)| point[axis])
+                .sum::<f64>()
+                / size as f64
+        };
+        Self {
+            centroid: (0..size).map(mean).collect(),
+            vertices,
+        }
+    }
+
+    fn step(&mut self, objective: Objective<'_>) {
+        let size = self.centroid.len();
+        let (expansion, contraction) = (1.0 + 2.0 / size as f64, 0.75 - 1.0 / (2.0 * size as f64));
+        let (worst, from) = &self.vertices[size];
+        let mut beyond = |factor: f64| {
+            let point: Vec<_> = self
+                .centroid
+                .iter()
+                .zip(from)
+                .map(|(centre, x)| (centre - x) * factor + centre)
+                .collect();
+            (objective(&point), point)
+        };
+        let reflected = beyond(1.0);
+        let better = if reflected.0 < self.vertices[0].0 {
+            Some(beyond(expansion))
+                .filter(|expanded| expanded.0 < reflected.0)
+                .or(Some(reflected))
+        } else if reflected.0 < self.vertices[size - 1].0 {
+            Some(reflected)
+        } else if reflected.0 < *worst {
+            Some(beyond(contraction)).filter(|outside| outside.0 <= reflected.0)
+        } else {
+            Some(beyond(-contraction)).filter(|inside| inside.0 < *worst)
+        };
+        match better {
+            Some(vertex) => self.replace_worst(vertex),
+            None => self.shrink(objective),
+        }
+    }
+
+    fn replace_worst(&mut self, vertex: Vertex) {
+        let size = self.centroid.len();
+        let place = self.vertices[..size].partition_point(|other| other.0 < vertex.0);
+        self.vertices.pop();
+        self.vertices.insert(place, vertex);
+        let (share, added, removed) = (
+            1.0 / size as f64,
+            &self.vertices[place].1,
+            &self.vertices[size].1,
+        );
+        for (axis, centre) in self.centroid.iter_mut().enumerate() {
+            *centre = *centre - share * removed[axis] + share * added[axis];
+        }
+    }
+
+    fn shrink(&mut self, objective: Objective<'_>) {
+        let (factor, best) = (
+            1.0 - 1.0 / self.centroid.len() as f64,
+            self.vertices[0].1.clone(),
+        );
+        for (value, point) in &mut self.vertices[1..] {
+            point
+                .iter_mut()
+                .zip(&best)
+                .for_each(|(x, centre)| *x = (*x - centre) * factor + centre);
+            *value = objective(point);
+        }
+        *self = Self::new(std::mem::take(&mut self.vertices));
+    }
+}
