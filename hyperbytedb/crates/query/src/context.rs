@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use storage::{IndexBudget, SeriesFilter, SeriesSet, SeriesSource, Table, long_work};
 
 use crate::error::QueryError;
-use crate::read::SERIES_PER_COST_UNIT;
-use crate::scan_budget::ScanBudget;
+
+use crate::scan_budget::{SERIES_PER_COST_UNIT, ScanBudget};
 
 /// Decides which databases a client may list.
 pub trait DatabaseAccess: fmt::Debug + Send + Sync {

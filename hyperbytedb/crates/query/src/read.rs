@@ -8,7 +8,6 @@ mod layout;
 mod open;
 mod plan;
 
-pub use cost::SERIES_PER_COST_UNIT;
 pub use direct::{
     DirectReader, NewestPoints, PartialAggregates, SeriesPoints, SeriesScan, SeriesStream,
     TableColumn, TablePeriod, TableRange, aggregate_table, scan_table,

@@ -7,6 +7,9 @@ use std::time::{Duration, Instant};
 use crate::error::QueryError;
 use crate::scan_stats::ScanStats;
 
+/// The number of series that can be checked against a filter per cost unit.
+pub const SERIES_PER_COST_UNIT: u64 = 16;
+
 /// Counts the rows and bytes that are read for a statement. The byte count is the size of the decoded columns.
 #[derive(Debug, Default)]
 pub struct ScanBudget {

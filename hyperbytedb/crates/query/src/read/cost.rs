@@ -3,9 +3,6 @@
 /// The number of values that can be aggregated per cost unit.
 pub const VALUES_PER_COST_UNIT: u64 = 32;
 
-/// The number of series that can be checked against a filter per cost unit.
-pub const SERIES_PER_COST_UNIT: u64 = 16;
-
 /// The cost of opening a file that was not opened recently.
 pub const FILE_OPEN_COST: u64 = 100;
 

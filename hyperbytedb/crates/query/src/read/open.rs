@@ -5,10 +5,11 @@ use std::sync::Arc;
 
 use storage::{Engine, ReadView, TableName, TimeSpan};
 
-use super::cost::{FILE_OPEN_COST, SERIES_PER_COST_UNIT};
+use super::cost::FILE_OPEN_COST;
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::scan::{Condition, Predicate, Scan};
+use crate::scan_budget::SERIES_PER_COST_UNIT;
 use crate::scan_budget::ScanBudget;
 
 /// The views of some tables at one moment.

@@ -415,3 +415,32 @@ fn grouping_by_low_cardinality_tag_reads_no_keys() {
     });
     assert_eq!(key_reads, 0);
 }
+
+/// An index to which a series is added each time that a search has released it.
+struct Growing(std::cell::RefCell<SeriesIndex>, std::cell::Cell<usize>);
+
+impl SeriesSource for Growing {
+    fn with_index<R>(&self, f: impl FnOnce(&SeriesIndex) -> R) -> R {
+        let host = format!("new{}", self.1.replace(self.1.get() + 1));
+        self.0
+            .borrow_mut()
+            .insert(&encode_key(&TagSet(vec![("host".into(), host)])));
+        f(&self.0.borrow())
+    }
+}
+
+#[test]
+fn long_search_lets_writes_in_and_ends_when_its_statement_stops() {
+    let filter = SeriesFilter::Match {
+        key: "host".into(),
+        pattern: ValuePattern::new(Regex::new("t.*7$").unwrap()),
+    };
+    let search = |budget: &IndexBudget| {
+        let source = Growing(large_index().into(), 0.into());
+        (source.select_within(&filter, budget).len(), source.1.get())
+    };
+    let (found, locks) = search(&IndexBudget::unlimited());
+    assert!(found == 2000 && locks > 1000, "{found} {locks}");
+    let stopping = IndexBudget::unlimited().with_stop(|| true);
+    assert!(search(&stopping).1 < locks / 10 && stopping.is_exhausted());
+}
