@@ -147,6 +147,12 @@ fn expand_former_crates(filter: &str) -> String {
     let mut directives = Vec::new();
     for directive in filter.split(',') {
         let (target, level) = directive.split_once('=').unwrap_or((directive, "trace"));
+        // The modules of this crate were rearranged.
+        let target = if target.starts_with("continuous_queries::") {
+            "continuous_queries"
+        } else {
+            target
+        };
         if let Some((_, successors)) = FORMER_CRATES.iter().find(|(name, _)| *name == target) {
             directives.extend(successors.split(' ').map(|name| format!("{name}={level}")));
         }

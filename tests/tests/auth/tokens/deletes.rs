@@ -170,3 +170,34 @@ fn random_predicates_delete_the_series_that_a_model_selects() {
     }
     assert_eq!(values(&operator, "first..login"), [0].into());
 }
+
+#[test]
+fn influx_on_an_open_node_deletes_from_one_policy_and_refuses_an_empty_script() {
+    let sandbox = process_tests::Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run(
+        "CREATE DATABASE home; CREATE RETENTION POLICY archive ON home DURATION INF REPLICATION 1",
+    );
+    client.write("home", "m v=1 1");
+    let _response = client.query("home", "SELECT v INTO archive.m FROM m");
+    let influx = |words: &str| {
+        sandbox
+            .command(&["influx"])
+            .args(words.split(' '))
+            .args(["--host", node.url()])
+            .output()
+            .unwrap()
+    };
+    assert!(
+        influx("delete -b home --start 1970-01-01T00:00:00Z --stop 1971-01-01T00:00:00Z")
+            .status
+            .success()
+    );
+    assert_eq!(
+        ["m", "archive.m"].map(|name| client.rows("home", &format!("SELECT v FROM {name}")).len()),
+        [0, 1]
+    );
+    let refusal = influx("task update --id 0000000000000001 -f /dev/null").stderr;
+    assert!(String::from_utf8_lossy(&refusal).contains("empty"));
+}

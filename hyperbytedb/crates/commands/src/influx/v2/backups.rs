@@ -187,6 +187,9 @@ fn select_from_influxdb(
 }
 
 fn restore_from_influxdb(call: &Call<'_>, request: &RestoreRequest<'_>) -> Result {
+    if call.skips_verification() && request.node.url.starts_with("https:") {
+        return Err("for a backup of InfluxDB, set SSL_CERT_FILE instead of --skip-verify".into());
+    }
     let installation = match InfluxSource::find(request.directory, &FindOptions::default())? {
         source @ InfluxSource::V2Backup { .. } => influxdb_files::open(&source)?.installation,
         _ => None,

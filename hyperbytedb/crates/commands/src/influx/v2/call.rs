@@ -227,7 +227,7 @@ impl<'a> Call<'a> {
         })
     }
 
-    fn skips_verification(&self) -> bool {
+    pub fn skips_verification(&self) -> bool {
         self.is_on("skip-verify") || self.outer.is_set("unsafeSsl")
     }
 
@@ -247,7 +247,7 @@ impl<'a> Call<'a> {
         let token = self
             .setting("token")
             .or(Some(config.token).filter(|token| !token.is_empty()));
-        // The credentials of this container's administrator are never sent to another node.
+        // As in InfluxData's program, a config's token goes to any `--host`. The variables of the first start do not.
         let init = |name| init_secret(name).filter(|_| address.is_local);
         let login = match (
             token.or_else(|| init("ADMIN_TOKEN")),

@@ -145,8 +145,19 @@ pub(super) fn delete(call: &Call<'_>) -> Result {
     if let Some(predicate) = call.flags.get("predicate") {
         body["predicate"] = predicate.into();
     }
-    call.post(&format!("/api/v2/delete?{}", bucket_query(call)?), &body)
-        .map(drop)
+    let mut path = format!("/api/v2/delete?{}", bucket_query(call)?);
+    // Without a stored token, the name of a database would mean all its policies. A token that may only write finds no bucket.
+    let name = call
+        .id_or_name("bucket")
+        .filter(|name| storage::ResourceId::parse(name).is_none());
+    let found = name.and_then(|name| super::buckets::select(call, Some(&name), None).ok());
+    if let Some(id) = found
+        .as_ref()
+        .and_then(|buckets| buckets.first()?["id"].as_str())
+    {
+        path = format!("{path}&bucketID={}", super::call::checked_id(id)?);
+    }
+    call.post(&path, &body).map(drop)
 }
 
 pub(super) fn open_shell(call: &Call<'_>) -> Result {

@@ -49,6 +49,13 @@ pub(super) fn update(call: &Call<'_>) -> Result {
     let (path, status) = (call.item_path(TASKS)?, call.flags.get("status"));
     let has_script = status.is_none() || call.flags.is_set("file") || call.operand()?.is_some();
     let script = has_script.then(|| call.script()).transpose()?;
+    // The route takes an empty script for none.
+    if script
+        .as_ref()
+        .is_some_and(|script| script.trim().is_empty())
+    {
+        return Err("the script is empty".into());
+    }
     TASK.print(
         call,
         call.patch(&path, &json!({ "flux": script, "status": status }))?,
