@@ -11,6 +11,7 @@ import { Running } from './pages/running'
 import { Schema } from './pages/schema'
 import { Statements } from './pages/statements'
 import { Storage } from './pages/storage'
+import { Streams } from './pages/streams'
 import { Subscriptions } from './pages/subscriptions'
 import { Tasks } from './pages/tasks'
 import { Tokens } from './pages/tokens'
@@ -39,6 +40,7 @@ export const PAGES: { group: string; pages: [string, string, Component, Requirem
       ['continuous', 'Continuous queries', ContinuousQueries, 'read'],
       ['tasks', 'Tasks', Tasks, 'admin'],
       ['subscriptions', 'Subscriptions', Subscriptions, 'admin'],
+      ['streams', 'Streams', Streams, 'admin'],
     ],
   },
   {

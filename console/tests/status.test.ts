@@ -11,6 +11,8 @@ import {
   targetDatabase,
 } from '../src/server/continuous-status'
 import { expiryStatus, type PolicyRow, rowStatus, sizeStatus } from '../src/server/storage-status'
+import { lossStatus, streamStatus } from '../src/server/stream-status'
+import type { Stream } from '../src/server/streams'
 import { stateStatus as taskStatus } from '../src/server/task-status'
 import type { Task } from '../src/server/tasks'
 import type { Status } from '../src/status'
@@ -132,4 +134,20 @@ test('a task is called scheduled only if it is active, on time, and its last run
   equal(state({ status: 'inactive' }), 'inactive')
   equal(state({ nextRunAt: '2026-01-01T11:00:00Z' }), 'overdue')
   equal(state({ lastRunStatus: 'failed', lastRunError: 'no bucket' }), 'failing\nno bucket')
+})
+
+test('a stream is good only while it is answered and keeps up, and shows what it has lost', () => {
+  const idle = {
+    remainingBytesToBeSynced: 0,
+    lagSeconds: 0,
+    refusedPoints: 0,
+    expiredPoints: 0,
+    latestResponseCode: 204,
+  }
+  const stream = (changes: Partial<Stream>) => ({ ...idle, ...changes }) as Stream
+  equal(streamStatus(stream({})).text, 'up to date')
+  equal(streamStatus(stream({ latestResponseCode: undefined })).tone, 'faint')
+  equal(streamStatus(stream({ remainingBytesToBeSynced: 5, lagSeconds: 90 })).tone, 'doubtful')
+  equal(streamStatus(stream({ latestErrorMessage: 'refused' })).tone, 'bad')
+  equal(lossStatus(stream({ refusedPoints: 1, expiredPoints: 2 })).text, '3 points')
 })

@@ -196,6 +196,20 @@ tests:
         exp_samples: []
   - interval: 1m
     input_series:
+      - {series: "hyperbytedb_stream_lag_seconds{instance=\"a\"}", values: "700x30"}
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count(ALERTS{alertname="StreamBehind", alertstate="firing"})
+        exp_samples: [{labels: "{}", value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_stream_lag_seconds{instance=\"a\"}", values: "2x30"}
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count(ALERTS{alertname="StreamBehind", alertstate="firing"})
+        exp_samples: []
+  - interval: 1m
+    input_series:
       - {series: "hyperbytedb_replicator_raft_is_leader{instance=\"a\"}", values: "0x20"}
       - {series: "hyperbytedb_replicator_raft_is_leader{instance=\"b\"}", values: "0x20"}
     promql_expr_test:

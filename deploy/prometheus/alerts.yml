@@ -107,6 +107,14 @@ groups:
           summary: "Flux tasks fail"
           description: "The last run of {{ $value }} tasks has failed on {{ $labels.instance }}."
           runbook_url: docs/runbook.md#tasksfail
+      - alert: StreamBehind
+        expr: "hyperbytedb_stream_lag_seconds > 600"
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A replication stream is behind"
+          description: "A stream of {{ $labels.instance }} is {{ $value | humanizeDuration }} behind."
+          runbook_url: docs/runbook.md#streambehind
       - alert: NoLeader
         expr: "sum(hyperbytedb_replicator_raft_is_leader) == 0"
         for: 1m

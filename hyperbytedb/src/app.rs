@@ -150,6 +150,7 @@ impl App {
             )?);
         }
         start_scheduler(&config, &services, &mut workers);
+        workers.start(streams::StreamWorker::new(services.streams.clone()));
         if let Some(pool) = engines.clone() {
             let storage = engine.clone();
             workers.start(EngineReaper { pool, storage });

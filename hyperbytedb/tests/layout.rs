@@ -123,7 +123,10 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("scheduler", &[
         "auth", "flux", "influxql", "points", "query", "replication", "services", "storage", "task-script",
     ]),
-    ("api-v2", &["auth", "flux-syntax", "query", "replication", "scheduler", "services", "storage", "task-script"]),
+    ("streams", &["http-client", "points", "replication", "services", "storage"]),
+    ("api-v2", &[
+        "auth", "flux-syntax", "query", "replication", "scheduler", "services", "storage", "streams", "task-script",
+    ]),
     ("iceberg-node", &[
         "auth", "config", "export-formats", "file-store", "iceberg", "points", "query", "replication", "services",
         "sql", "storage", "storage-settings",

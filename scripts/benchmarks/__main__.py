@@ -32,6 +32,7 @@ from . import (
     small_writes,
     sql,
     startup,
+    streams,
     summary,
     tsbs,
     wide,
@@ -64,6 +65,7 @@ PARTS = {
     "bucket": bucket.run,
     "bucket_load": bucket_load.run,
     "backup": backup.run,
+    "streams": streams.run,
     "iceberg": iceberg.run,
     "migration": migration.run,
 }

@@ -283,6 +283,12 @@ def backup(part: ReportPart) -> Rows:
     yield "other", ("Relative write throughput during an unthrottled backup", part.cell("the same, as fast", "ratio"))
 
 
+def streams(part: ReportPart) -> Rows:
+    yield "workloads", (part.find(r"Data: (.*)\."),)
+    yield "other", ("Backlog of a replication stream, rows/s", part.cell("rows/s", "value"))
+    yield "other", ("Extra memory of its source, MB", part.cell("extra memory", "value"))
+
+
 def iceberg(part: ReportPart) -> Rows:
     data = part.find(r"([\d,]+ rows a day of two integer fields)")
     yield "workloads", (f"{data}, compacted, exported to the same disk; the writes have rows as in `ingest`",)
@@ -312,7 +318,7 @@ SELECTIONS: Mapping[str, Callable[[ReportPart], Rows]] = {
     select.__name__: select
     for select in (
         *(ingest, small_writes, graphite, compare, compare_large, realistic, long_range, clients, cardinality, floats),
-        *(startup, formats, wide, flux, sql, scaling, compaction, cluster, bucket, bucket_load, backup, iceberg),
-        migration,
+        *(startup, formats, wide, flux, sql, scaling, compaction, cluster, bucket, bucket_load, backup, streams),
+        *(iceberg, migration),
     )
 }

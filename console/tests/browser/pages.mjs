@@ -25,6 +25,7 @@ const PAGES = [
   ['continuous', {}, HOSTILE],
   ['tasks', {}, HOSTILE],
   ['subscriptions', {}, HOSTILE],
+  ['streams', {}, 'No streams'],
   ['users', {}, 'No users yet'],
   ['tokens', {}, 'No tokens yet'],
   ['cluster', {}, 'db3.example.com:8086 differs'],

@@ -24,6 +24,7 @@ use services::write::WriteService;
 use sql::EnginePool;
 use storage::{Engine, Environment, RemoteStore, SchemaChange};
 use storage_settings::engine_config;
+use streams::StreamService;
 use tower::Layer;
 
 use super::{AppError, settings};
@@ -76,6 +77,7 @@ pub struct NodeServices {
     pub(super) write: WriteService,
     pub(super) query: QueryService,
     pub(super) reads: ReadService,
+    pub(super) streams: StreamService,
     /// `None` if SQL is turned off.
     pub(super) engines: Option<Arc<EnginePool>>,
 }
@@ -118,6 +120,14 @@ impl NodeServices {
         Ok(Self {
             authenticator: Arc::new(build_authenticator(config, &components)),
             reads: ReadService::new(query.clone(), engines.clone()),
+            streams: StreamService {
+                engine: components.engine.clone(),
+                cluster: components.cluster.clone(),
+                changes: components.schema_changer(),
+                statistics: components.statistics.clone(),
+                settings: settings::streams(config),
+                running: Arc::default(),
+            },
             engines,
             query,
             write,
@@ -193,6 +203,7 @@ impl NodeServices {
                 engine: components.engine.clone(),
                 changes: components.schema_changer(),
                 tasks: self.tasks(config),
+                streams: self.streams.clone(),
             },
             authenticator: self.authenticator.clone(),
             engine: components.engine.clone(),

@@ -3,6 +3,7 @@
 
 use std::path::Path;
 use std::time::Duration;
+use streams::StreamSettings;
 
 use auth::{AuthSettings, PublicRoutes};
 use config::{Config, Server};
@@ -58,12 +59,22 @@ pub fn peer_auth(config: &Config) -> PeerAuth {
 pub fn subscriptions(config: &Config) -> Option<subscriber::DeliverySettings> {
     let section = &config.subscriptions;
     let duration = |text: &str| config::parse_positive_duration(text).unwrap_or_default();
+    let StreamSettings { timeout, ca_file } = streams(config);
     section.enabled.then(|| subscriber::DeliverySettings {
         max_buffer_bytes: section.buffer_max_mb << 20,
         max_buffer_age: duration(&section.buffer_max_age),
-        timeout: duration(&section.timeout),
-        ca_file: (!section.ca_path.is_empty()).then(|| section.ca_path.clone().into()),
+        timeout,
+        ca_file,
     })
+}
+
+/// Streams reach their destinations as subscriptions do.
+pub fn streams(config: &Config) -> StreamSettings {
+    let section = &config.subscriptions;
+    StreamSettings {
+        timeout: config::parse_positive_duration(&section.timeout).unwrap_or_default(),
+        ca_file: (!section.ca_path.is_empty()).then(|| section.ca_path.clone().into()),
+    }
 }
 
 /// The settings of continuous queries and tasks, if they are enabled.

@@ -16,7 +16,8 @@ pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
 pub fn local_protocol(node: &Node) -> Protocol {
     let database_protocol = node.database_status.identity.read().protocol;
     Protocol {
-        min: required_protocol(node.read_state(|state| state.uses_organization)),
+        min: node
+            .read_state(|state| required_protocol(state.uses_organization, state.uses_streams)),
         max: match database_protocol {
             0 => PROTOCOL_VERSIONS.1,
             known => known.min(PROTOCOL_VERSIONS.1),

@@ -17,7 +17,7 @@ use proto::v1::{
     ApplyResult, Change, Introduction, PeerProposeRequest, ProposeRequest, ProposeResponse, Sender,
     WaitAppliedRequest,
 };
-use proto::{ClusterError, ErrorCode, ORGANIZATION_PROTOCOL};
+use proto::{ClusterError, ErrorCode, ORGANIZATION_PROTOCOL, STREAMS_PROTOCOL};
 use tokio::time::Instant;
 
 use super::no_leader::no_leader_message;
@@ -217,10 +217,10 @@ fn check_version(
     }
 }
 
-/// Rejects the first change of the organization unless every member is known to understand it. After that change,
+/// Rejects the first change that needs a protocol unless every member is known to have it. After that change,
 /// older nodes are no longer admitted, so a member that is down cannot keep a token from being revoked.
-fn check_members_know_organization(node: &Node) -> Result<(), ClusterError> {
-    if local_protocol(node).min >= ORGANIZATION_PROTOCOL {
+fn check_members_know(node: &Node, protocol: u32, features: &str) -> Result<(), ClusterError> {
+    if local_protocol(node).min >= protocol {
         return Ok(());
     }
     let members = node.raft.view.borrow().members.clone();
@@ -235,14 +235,14 @@ fn check_members_know_organization(node: &Node) -> Result<(), ClusterError> {
         // A replicator knows the version of its database only once that has responded.
         let has_database = |it: &Introduction| it.sender.as_ref().is_some_and(|it| it.db_id != 0);
         let cause = match introduction.filter(has_database) {
-            Some(member) if member.protocol.unwrap_or_default().max >= ORGANIZATION_PROTOCOL => {
+            Some(member) if member.protocol.unwrap_or_default().max >= protocol => {
                 continue;
             }
             Some(member) => format!("runs an older version ({}): upgrade it", releases(&member)),
             None => "has not reported its version: start it, or remove it".to_string(),
         };
         let message = format!(
-            "all nodes must support tokens and 2.x buckets before the first is created, but {address} {cause}"
+            "all nodes must support {features} before the first is created, but {address} {cause}"
         );
         return Err(ClusterError::new(ErrorCode::Protocol, message));
     }
@@ -283,8 +283,12 @@ pub async fn commit_as_leader(
         let message = "the cluster is still being formed";
         return Err(ClusterError::new(ErrorCode::NotReady, message));
     }
-    if matches!(kind, Some(Kind::Organization(_))) {
-        check_members_know_organization(node)?;
+    match kind {
+        Some(Kind::Organization(_)) => {
+            check_members_know(node, ORGANIZATION_PROTOCOL, "tokens and 2.x buckets")?
+        }
+        Some(Kind::Stream(_)) => check_members_know(node, STREAMS_PROTOCOL, "remotes")?,
+        _ => {}
     }
     let change = request.change.as_ref().map(Message::encode_to_vec);
     let proposal = Proposal {

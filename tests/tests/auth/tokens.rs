@@ -9,6 +9,7 @@ mod queries;
 mod requests;
 mod rights;
 mod sessions;
+mod streams;
 mod users;
 
 use process_tests::client::url_encode;

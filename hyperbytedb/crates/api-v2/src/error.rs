@@ -119,6 +119,8 @@ impl From<OrganizationError> for ApiError {
         let code = match error {
             OrganizationError::BucketNotFound
             | OrganizationError::TokenNotFound
+            | OrganizationError::RemoteNotFound
+            | OrganizationError::StreamNotFound
             | OrganizationError::MappingNotFound => ErrorCode::NotFound,
             OrganizationError::TooMany(..) => ErrorCode::Unprocessable,
             _ => ErrorCode::Conflict,

@@ -10,6 +10,8 @@ mod mappings;
 mod organization;
 mod page;
 mod permissions;
+mod remotes;
+mod replications;
 mod request;
 mod routes;
 mod tasks;
@@ -21,7 +23,8 @@ use auth::Identity;
 use hyper::Method;
 use replication::SchemaChanger;
 use scheduler::TaskService;
-use storage::{Engine, OrganizationChange, Schema, SchemaChange};
+use storage::{Engine, OrganizationChange, Schema, SchemaChange, StreamChange};
+use streams::StreamService;
 
 pub use buckets::RetentionRule;
 pub use error::{ApiError, ErrorCode};
@@ -35,6 +38,7 @@ pub struct Management {
     pub engine: Arc<Engine>,
     pub changes: SchemaChanger,
     pub tasks: TaskService,
+    pub streams: StreamService,
 }
 
 impl Management {
@@ -57,6 +61,11 @@ impl Management {
     fn read<T>(&self, request: &ApiRequest, read: impl FnOnce(&Schema, &Identity) -> T) -> T {
         self.engine
             .with_schema(|schema| read(schema, &request.identity.refreshed(schema)))
+    }
+
+    fn change_streams(&self, change: StreamChange) -> Result<(), ApiError> {
+        self.engine.check_stream_change(&change)?;
+        Ok(self.changes.apply(&SchemaChange::Stream(change))?)
     }
 
     fn apply(&self, change: OrganizationChange) -> Result<(), ApiError> {

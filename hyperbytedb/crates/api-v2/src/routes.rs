@@ -5,10 +5,10 @@
 
 use storage::{Action, ResourceId, ResourceType};
 
-use self::Need::{Create, Nothing, Read, Write};
+use self::Need::{Admin, Create, Nothing, Read, Write};
 use crate::{
     ApiError, ApiRequest, ApiResponse, ErrorCode, Management, authorizations, buckets, logins,
-    mappings, organization, parse_id, tasks, users,
+    mappings, organization, parse_id, remotes, replications, tasks, users,
 };
 
 /// What the sender must be allowed to do.
@@ -21,6 +21,8 @@ enum Need {
     /// Change the resource with the first id in the path.
     Write(ResourceType),
     Create(ResourceType),
+    /// Be an admin. Whoever manages streams can send any bucket anywhere, so no permission is enough.
+    Admin,
 }
 
 /// Gets the ids in the path.
@@ -70,6 +72,17 @@ const ROUTES: &[(&str, &str, Need, Handler)] = {
         ("GET", "dbrps/*", Nothing, |node, request, ids| mappings::get(node, request, ids[0])),
         ("PATCH", "dbrps/*", Write(Dbrp), |node, request, ids| mappings::update(node, request, ids[0])),
         ("DELETE", "dbrps/*", Write(Dbrp), |node, request, ids| mappings::delete(node, request, ids[0])),
+        ("GET", "remotes", Admin, |node, request, _| remotes::list(node, request)),
+        ("POST", "remotes", Admin, |node, request, _| remotes::create(node, request)),
+        ("GET", "remotes/*", Admin, |node, _, ids| remotes::get(node, ids[0])),
+        ("PATCH", "remotes/*", Admin, |node, request, ids| remotes::update(node, request, ids[0])),
+        ("DELETE", "remotes/*", Admin, |node, _, ids| remotes::delete(node, ids[0])),
+        ("GET", "replications", Admin, |node, request, _| replications::list(node, request)),
+        ("POST", "replications", Admin, |node, request, _| replications::create(node, request)),
+        ("GET", "replications/*", Admin, |node, _, ids| replications::get(node, ids[0])),
+        ("PATCH", "replications/*", Admin, |node, request, ids| replications::update(node, request, ids[0])),
+        ("DELETE", "replications/*", Admin, |node, _, ids| replications::delete(node, ids[0])),
+        ("POST", "replications/*/validate", Admin, |node, _, ids| replications::validate_stored(node, ids[0])),
         ("GET", "tasks", Nothing, |node, request, _| tasks::list(&node.tasks, request)),
         ("POST", "tasks", Create(Tasks), |node, request, _| tasks::create(&node.tasks, request)),
         ("GET", "tasks/*", Read(Tasks), |node, _, ids| tasks::get(&node.tasks, ids[0])),
@@ -111,6 +124,13 @@ pub(crate) fn serve(node: &Management, request: &ApiRequest) -> Result<ApiRespon
         let ids: Vec<ResourceId> = ids.into_iter().map(parse_id).collect::<Result<_, _>>()?;
         match need {
             Nothing => {}
+            Admin if request.identity.is_admin() => {}
+            Admin => {
+                return Err(ApiError::new(
+                    ErrorCode::Unauthorized,
+                    "remotes and replications require an admin or an operator token",
+                ));
+            }
             Read(resource) => request.require(Action::Read, resource, Some(ids[0]))?,
             Write(resource) => request.require(Action::Write, resource, Some(ids[0]))?,
             Create(resource) => request.require(Action::Write, resource, None)?,
@@ -126,7 +146,7 @@ mod tests {
 
     #[test]
     fn every_change_but_the_setup_needs_the_right_to_write() {
-        for &(method, pattern, need, _) in ROUTES {
+        for &(method, pattern, need, _) in ROUTES.iter().filter(|route| !matches!(route.2, Admin)) {
             let needs_write = matches!(need, Write(_) | Create(_));
             assert_eq!(
                 needs_write,

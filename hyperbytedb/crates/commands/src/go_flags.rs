@@ -60,6 +60,8 @@ impl FlagError {
 pub(crate) struct GoFlags {
     /// The values of each flag, in their order.
     values: BTreeMap<&'static str, Vec<String>>,
+    /// The switches that were given as `-name=false`.
+    switched_off: Vec<&'static str>,
     /// The arguments after the flags.
     pub(crate) operands: Vec<String>,
 }
@@ -118,6 +120,7 @@ impl GoFlags {
                 }
                 (FlagKind::Switch, Some("0" | "f" | "F" | "false" | "FALSE" | "False")) => {
                     flags.values.remove(name);
+                    flags.switched_off.push(name);
                 }
                 (FlagKind::Switch, _) => {
                     return Err(FlagError::InvalidValue(name, "true or false"));
@@ -150,6 +153,11 @@ impl GoFlags {
 
     pub(crate) fn is_set(&self, name: &str) -> bool {
         self.get(name).is_some()
+    }
+
+    /// `None` unless the switch is named, also as `-name=false`.
+    pub(crate) fn switch(&self, name: &str) -> Option<bool> {
+        (self.is_set(name) || self.switched_off.contains(&name)).then(|| self.is_set(name))
     }
 
     /// Returns true if a flag was given with an empty value.

@@ -70,6 +70,31 @@ pub async fn connect(
         .map_err(|_| HttpClientError::ConnectTimeout)?
 }
 
+/// A connection to one server that is kept from request to request, and opened again when it has failed.
+#[derive(Default)]
+pub struct KeptConnection(Option<SendRequest<Full<Bytes>>>);
+
+impl KeptConnection {
+    /// Connects, unless the connection is still open.
+    ///
+    /// # Errors
+    /// As [`connect`].
+    pub async fn open(
+        &mut self,
+        url: &Url,
+        tls: Option<Arc<ClientConfig>>,
+    ) -> Result<&mut SendRequest<Full<Bytes>>, HttpClientError> {
+        if let Some(mut kept) = self.0.take()
+            && kept.ready().await.is_ok()
+        {
+            return Ok(self.0.insert(kept));
+        }
+        let mut new = connect(url, tls).await?;
+        new.ready().await?;
+        Ok(self.0.insert(new))
+    }
+}
+
 /// Performs the HTTP handshake on a connection.
 ///
 /// # Errors

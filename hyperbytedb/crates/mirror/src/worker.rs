@@ -312,11 +312,14 @@ async fn verify(
 }
 
 /// Hashes the parts of a manifest that matter for a restore. This excludes the time of the manifest and the last runs
-/// of continuous queries and tasks, which change constantly.
+/// of continuous queries and tasks and the progress of streams, which change constantly.
 fn hash_manifest(manifest: &Manifest) -> u64 {
     let mut organization = manifest.organization.clone();
     for task in organization.tasks.values_mut() {
         (task.latest_completed_ns, task.finished) = Default::default();
+    }
+    if let Some(streams) = &mut organization.streams {
+        streams.forget_progress();
     }
     let hashed_parts = (
         &manifest.databases,

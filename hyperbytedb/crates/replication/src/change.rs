@@ -268,6 +268,10 @@ impl Cluster {
             SchemaChange::CreateSubscription { .. } | SchemaChange::DropSubscription { .. } => true,
             // Each node checks tokens and resolves bucket ids and mappings by itself.
             SchemaChange::Organization(_) => true,
+            // A write to any node after a stream's creation must get a higher version than its cursor.
+            SchemaChange::Stream(change) => {
+                !matches!(change, storage::StreamChange::Progress { .. })
+            }
             // The user's tokens end with it.
             SchemaChange::DropUser { .. } => self.uses_organization(),
             SchemaChange::CreateDatabase { name, .. } | SchemaChange::CreatePolicy { name, .. } => {

@@ -229,10 +229,16 @@ impl Cluster {
     /// The time before which every write to any member has reached this node, in nanoseconds since 1970.
     #[must_use]
     pub fn replicated_until_ns(&self) -> Option<i64> {
+        self.replicated_below().map(Version::time_ns)
+    }
+
+    /// The version below which every write to any member has reached this node.
+    #[must_use]
+    pub fn replicated_below(&self) -> Option<Version> {
         let version = self.progress.borrow().replicated_below;
         // The replicator learns of a gap only after the database has recorded it.
         let is_complete = !self.engine.is_syncing() && self.engine.gaps().is_empty();
-        (is_complete && version != Version::ZERO).then(|| version.time_ns())
+        (is_complete && version != Version::ZERO).then_some(version)
     }
 
     /// Names the nodes that may have acknowledged writes below `version` which this node lacks. `None` if it has all.

@@ -117,6 +117,10 @@ impl DatabaseService {
             schema_since_ms: oldest_creation.map_or(0, |version| version.millis().max(1)),
             runs_settled_ns: engine.runs_settled_ns(),
             uses_organization: self.cluster.uses_organization(),
+            uses_streams: self
+                .cluster
+                .engine
+                .with_schema(|schema| schema.organization.streams.is_some()),
             lacks_only_files: facts.is_some_and(|facts| !facts.is_in_initial_sync),
             protocol: proto::PROTOCOL_VERSIONS.1,
             release: env!("CARGO_PKG_VERSION").to_string(),

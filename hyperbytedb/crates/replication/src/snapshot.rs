@@ -25,7 +25,10 @@ pub fn to_chunks(engine: &Engine) -> Result<Vec<SnapshotChunk>, Status> {
         membership,
         membership_at,
         bytes: data.len() as u64,
-        min_protocol: proto::required_protocol(!snapshot.organization.is_unused()),
+        min_protocol: proto::required_protocol(
+            !snapshot.organization.is_unused(),
+            snapshot.organization.streams.is_some(),
+        ),
     };
     let first = SnapshotChunk {
         header: Some(header),

@@ -170,10 +170,14 @@ impl Subscriber {
         }
     }
 
-    /// The identity of the cluster, or of this server if it is standalone.
     fn identity(&self) -> String {
-        let applied = self.0.engine.last_applied();
-        let cluster = applied.cluster_id.filter(|id| !id.is_empty());
-        cluster.unwrap_or_else(|| format!("{:016x}", self.0.engine.identity().db_id))
+        server_identity(&self.0.engine)
     }
+}
+
+/// The identity of the cluster, or of this server if it is standalone.
+#[must_use]
+pub fn server_identity(engine: &Engine) -> String {
+    let cluster = engine.last_applied().cluster_id.filter(|id| !id.is_empty());
+    cluster.unwrap_or_else(|| format!("{:016x}", engine.identity().db_id))
 }

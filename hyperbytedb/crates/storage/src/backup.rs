@@ -33,7 +33,9 @@ const MANIFEST_FORMAT_ALTERED: u32 = 2;
 /// The manifest format used if there is a migration. Older releases would misread its tombstones.
 const MANIFEST_FORMAT_MIGRATION: u32 = 3;
 /// The manifest format used if the organization is in use. Older releases would drop its tokens, mappings and tasks.
-pub(crate) const MANIFEST_FORMAT_ORGANIZATION: u32 = 4;
+const MANIFEST_FORMAT_ORGANIZATION: u32 = 4;
+/// The manifest format used once there has been a remote. Older releases would drop the streams.
+pub(crate) const MANIFEST_FORMAT_STREAMS: u32 = 5;
 
 /// The contents of a backup, with the files that hold them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -93,12 +95,12 @@ impl Manifest {
                 message: format!("{:?} is not a valid data file path", file.path),
             });
         }
-        if self.format <= MANIFEST_FORMAT_ORGANIZATION {
+        if self.format <= MANIFEST_FORMAT_STREAMS {
             Ok(())
         } else {
             Err(StorageError::NewerFormat {
                 format: self.format.into(),
-                supported: MANIFEST_FORMAT_ORGANIZATION.into(),
+                supported: MANIFEST_FORMAT_STREAMS.into(),
             })
         }
     }
@@ -195,7 +197,9 @@ impl Engine {
             Some(_) => Organization::default(),
         };
         let manifest = Manifest {
-            format: if !organization.is_unused() {
+            format: if organization.streams.is_some() {
+                MANIFEST_FORMAT_STREAMS
+            } else if !organization.is_unused() {
                 MANIFEST_FORMAT_ORGANIZATION
             } else if schema.migration.is_some() {
                 MANIFEST_FORMAT_MIGRATION

@@ -41,6 +41,7 @@ pub mod permission;
 pub mod pin;
 pub mod record;
 pub mod snapshot;
+pub mod stream;
 pub mod task;
 mod transaction;
 mod upgrade;
@@ -78,6 +79,7 @@ const ORGANIZATION: u8 = b'O';
 const TOKEN: u8 = b'T';
 const MAPPING: u8 = b'M';
 const TASK: u8 = b'K';
+const STREAMS: u8 = b'S';
 const LOST_FILE: u8 = b'L';
 const UNDELIVERED: u8 = b'U';
 const UNTRUSTED: u8 = b'R';
@@ -99,7 +101,9 @@ const FORMAT_MIGRATION: u64 = 6;
 /// Version 6 plus the organization, whose tokens and bucket ids an older release would ignore or lose. Set by its first
 /// change.
 const FORMAT_ORGANIZATION: u64 = 7;
-pub(crate) const FORMAT_LATEST: u64 = FORMAT_ORGANIZATION;
+/// Version 7 plus replication streams, whose unsent points an older release would remove. Set by the first remote.
+const FORMAT_STREAMS: u64 = 8;
+pub(crate) const FORMAT_LATEST: u64 = FORMAT_STREAMS;
 
 /// The position up to which the WAL is flushed, and the state of the clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]

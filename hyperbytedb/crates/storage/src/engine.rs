@@ -11,6 +11,7 @@ mod recovery;
 mod replicate;
 mod schema_changes;
 mod status;
+mod streams;
 mod usage;
 mod wal_stream;
 mod write;
@@ -21,6 +22,7 @@ pub use membership::MemberFacts;
 pub use missing::{Completeness, FinishedFetch};
 pub use replicate::{ReplicateRequest, ReplicateResult};
 pub use status::{ContentStats, EngineStatus};
+pub use streams::{StreamReader, Unsent};
 pub use wal_stream::{LocalEntries, ReplicationPosition};
 pub use write::{WriteOptions, WriteRequest};
 

@@ -192,6 +192,14 @@ pub enum OrganizationError {
     MappingExists,
     #[error("unable to find DBRP")]
     MappingNotFound,
+    #[error("remote connection not found")]
+    RemoteNotFound,
+    #[error("the replication {0:?} uses this remote: delete that first")]
+    RemoteInUse(String),
+    #[error("replication not found")]
+    StreamNotFound,
+    #[error("a {0} with the name {1:?} already exists")]
+    NameTaken(&'static str, String),
     #[error("the limit of {1} {0} is reached: delete some")]
     TooMany(&'static str, usize),
 }

@@ -76,6 +76,10 @@ pub use catalog::record::{
     Tombstone, User, V1Login,
 };
 pub use catalog::snapshot::SchemaSnapshot;
+pub use catalog::stream::{
+    Refusals, Remote, RemoteBucket, Secret, Stream, StreamChange, StreamDefinition, StreamPass,
+    StreamPosition, StreamProgress, Streams,
+};
 pub use catalog::task::{
     FinishedRun, MAX_FINISHED_RUNS, MAX_REQUESTED_RUNS, MAX_TASKS, RequestedRun, Task, TaskChange,
     TaskDefinition, TaskOwner, TaskSchedule,
@@ -90,7 +94,7 @@ pub use disk::DiskFull;
 pub use engine::{
     AntiEntropyTable, Completeness, ContentStats, DayFingerprint, Engine, EngineStatus,
     Environment, FileList, FinishedFetch, LocalEntries, MemberFacts, ReplicateRequest,
-    ReplicateResult, ReplicationPosition, WriteOptions, WriteRequest,
+    ReplicateResult, ReplicationPosition, StreamReader, Unsent, WriteOptions, WriteRequest,
 };
 pub use error::{MigrationError, OrganizationError, Result, StorageError, TaskRefusal};
 pub use files::{FileHandle, PendingBytes, RemoteStore};

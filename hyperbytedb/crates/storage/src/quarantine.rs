@@ -238,7 +238,7 @@ pub(crate) fn is_obsolete(state: &EngineState, lost: &LostPoints) -> bool {
         .map(|tombstone| tombstone.tombstone.time_span())
         .collect();
     drop(schema);
-    let cutoff = state.removal_cutoff(&policy);
+    let cutoff = state.removal_cutoff(&lost.table, &policy);
     gone.extend(cutoff.map(|cutoff| TimeSpan::new(i64::MIN, cutoff.saturating_sub(1))));
     gone.retain(|hole| !hole.is_empty());
     let remainder = gone.iter().fold(lost.times.clone(), |spans, hole| {

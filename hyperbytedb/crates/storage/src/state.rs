@@ -193,13 +193,36 @@ impl EngineState {
         policy.map_or(longest_ns, |policy| policy.partition_ns(longest_ns))
     }
 
-    /// The time before which points of a policy are removed from disk, in nanoseconds since 1970; `None` if the policy
-    /// keeps them forever, or while the clock is not trusted.
-    pub fn removal_cutoff(&self, policy: &Policy) -> Option<i64> {
+    /// The time before which points of a table are removed from disk, in nanoseconds since 1970; `None` if its policy
+    /// keeps them forever, or while the clock is not trusted. Streams delay it, unless a disk is filling up.
+    pub fn removal_cutoff(&self, table: &TableName, policy: &Policy) -> Option<i64> {
         if policy.duration_ns == 0 {
             return None;
         }
-        Some(self.retained_since(policy, self.expiry_time_ns()?))
+        let now_ns = self.expiry_time_ns()?;
+        let held_ns = self
+            .schema
+            .read()
+            .streams_of(table)
+            .map(|stream| stream.holds_from_ns(now_ns))
+            .min();
+        let held_ns = held_ns.filter(|_| !self.disks.is_low_on_space());
+        Some(self.retained_since(
+            policy,
+            held_ns.map_or(now_ns, |held_ns| held_ns.min(now_ns)),
+        ))
+    }
+
+    /// Returns true if a file of a table must store a version for each value. Without them, a stream would send again
+    /// what it has delivered.
+    pub fn needs_versions(&self, table: &TableName, (oldest, newest): (Version, Version)) -> bool {
+        self.config.layout.needs_versions((oldest, newest))
+            || oldest != newest
+                && self
+                    .schema
+                    .read()
+                    .streams_of(table)
+                    .any(|stream| stream.progress.cursor <= newest)
     }
 
     /// The time of the oldest points in a policy that continuous queries can rely on at `now_ns`, in nanoseconds since

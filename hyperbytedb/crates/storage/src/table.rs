@@ -1,7 +1,7 @@
 //! One measurement in one retention policy: its schema, series, memtable and files.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
@@ -64,6 +64,8 @@ pub(crate) struct TableInner {
     pub schema_changed: bool,
     /// Watches that record which series are written to while a search for empty series is running.
     watches: Vec<Weak<WriteWatch>>,
+    /// For each stream that reads the table, the lowest version that has arrived since it last did.
+    pub marks: Vec<Weak<AtomicU64>>,
 }
 
 /// The series of a write.
@@ -242,7 +244,15 @@ impl TableInner {
             }
             None => false,
         });
+        self.lower_marks(run.min_version);
         self.memtable.push(run)
+    }
+
+    /// Tells the streams that values from a version on have arrived.
+    pub fn lower_marks(&mut self, version: Version) {
+        let lower = |mark: Arc<AtomicU64>| mark.fetch_min(version.0, Ordering::Relaxed);
+        self.marks
+            .retain(|mark| mark.upgrade().map(lower).is_some());
     }
 
     /// Adds one of the database's tombstones. `matched` holds the series that it matches, if already computed.

@@ -120,6 +120,8 @@ pub enum HttpError {
     /// An error that only clients of InfluxDB 2.x get.
     #[error("{0}")]
     V2(#[from] ApiError),
+    #[error(transparent)]
+    Ring(#[from] streams::ring::Ring),
     #[error("{0}")]
     Query(#[from] QueryError),
     #[error("{0}")]
@@ -224,6 +226,7 @@ impl HttpError {
             HttpError::Write(error) => write_status(error),
             HttpError::PartialV2(_) => StatusCode::UNPROCESSABLE_ENTITY,
             HttpError::V2(error) => error.code.status(),
+            HttpError::Ring(_) => StatusCode::LOOP_DETECTED,
             HttpError::Query(_) => StatusCode::SERVICE_UNAVAILABLE,
             HttpError::Flux(error) => flux_status(error),
             HttpError::Sql(error) => sql_status(error),

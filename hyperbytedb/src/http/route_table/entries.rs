@@ -224,6 +224,25 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::management("/api/v2/dbrps/{id}", "GET, PATCH, DELETE, OPTIONS")
     },
     Route {
+        description: "`GET` lists the [remotes](streams.md#routes), and `POST` creates one. Only for admins.",
+        ..Route::management("/api/v2/remotes", "GET, POST, OPTIONS")
+    },
+    Route {
+        description: "Returns, changes or deletes a remote. Only for admins.",
+        ..Route::management("/api/v2/remotes/{id}", "GET, PATCH, DELETE, OPTIONS")
+    },
+    Route {
+        description: "`GET` lists the [replication streams](streams.md#routes), and `POST` creates one. Only for admins.",
+        ..Route::management("/api/v2/replications", "GET, POST, OPTIONS")
+    },
+    Route {
+        description: "Returns, changes or deletes a stream. `POST` on `ID/validate` tests its destination. Only for admins.",
+        ..Route::management(
+            "/api/v2/replications/{id}",
+            "GET, POST, PATCH, DELETE, OPTIONS",
+        )
+    },
+    Route {
         description: "`GET` lists the [tasks](tasks.md#routes), and `POST` creates one.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/tasks?status=active""#,
         ..Route::management("/api/v2/tasks", "GET, POST, OPTIONS")

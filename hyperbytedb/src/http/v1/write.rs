@@ -12,6 +12,7 @@ use services::write::{
     BodyFormat, Consistency, WriteError, WriteRequest, WriteService, check_current_name,
 };
 use storage::{Action, Engine, MigratedWrite, OldNamePolicy, Version, WriteOrigin};
+use streams::ring;
 use tower::{Service, ServiceExt};
 
 use crate::http::common::client::ClientKind;
@@ -26,6 +27,7 @@ pub const IMPORT_HEADER: HeaderName = HeaderName::from_static("x-hyperbytedb-imp
 pub const WRITE_REFUSAL: &str = "insufficient permissions for write";
 /// Parsed once, because a `&str` name is parsed on each lookup.
 const DELIVERED_BY: HeaderName = HeaderName::from_static(DELIVERED_BY_HEADER);
+const STREAM_SENDER: HeaderName = HeaderName::from_static(ring::SENDER_HEADER);
 
 /// Stores the points of an InfluxDB 1.x request.
 ///
@@ -38,7 +40,7 @@ pub async fn handle(
     engine: &Engine,
 ) -> Result<HttpResponse, HttpError> {
     let validated = check(&request.parameters, &request.identity, engine)?;
-    store(service, request, validated).await
+    store(service, request, validated, engine).await
 }
 
 /// Validates the head of an InfluxDB 1.x write, and returns its target, precision and consistency level.
@@ -78,7 +80,7 @@ pub async fn handle_v2(
         request.client,
         engine,
     )?;
-    store(service, request, validated).await
+    store(service, request, validated, engine).await
 }
 
 /// Like [`check`], for an InfluxDB 2.x request.
@@ -191,7 +193,15 @@ async fn store(
     mut service: Authorize<WriteService>,
     request: &mut HttpRequest,
     (target, precision, consistency): (RequestTarget, Precision, ConsistencyLevel),
+    engine: &Engine,
 ) -> Result<HttpResponse, HttpError> {
+    let sender = request
+        .headers
+        .get(STREAM_SENDER)
+        .and_then(|sender| sender.to_str().ok());
+    let feeds = sender
+        .map(|sender| ring::admit(engine, sender, &target.database, target.policy.as_deref()))
+        .transpose()?;
     let format = match body_format(&request.headers)? {
         BodyFormat::LineProtocol if request.client == ClientKind::V2 => BodyFormat::LineProtocolV2,
         format => format,
@@ -240,7 +250,11 @@ async fn store(
             }
             other => other.into(),
         })?;
-    Ok(no_content())
+    let mut response = no_content();
+    if let Some(feeds) = feeds.and_then(|feeds| feeds.try_into().ok()) {
+        response.headers_mut().insert(ring::FEEDS_HEADER, feeds);
+    }
+    Ok(response)
 }
 
 /// Determines the format of a body from its `Content-Type`. Any media type other than the MessagePack ones means line

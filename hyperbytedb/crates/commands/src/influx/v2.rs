@@ -7,6 +7,7 @@ mod call;
 mod configs;
 mod output;
 mod points;
+mod streams;
 mod tasks;
 
 use std::ffi::OsString;
@@ -67,6 +68,14 @@ const COMMANDS: &[Command] = &[
     ("task list", "id,i user-id,n limit", false, tasks::list),
     ("task update", "id,i status file,f", true, tasks::update),
     ("task delete", "id,i", false, tasks::delete),
+    ("remote create", streams::REMOTE_FLAGS, false, streams::create_remote),
+    ("remote list", "name,n remote-url", false, streams::list_remotes),
+    ("remote update", streams::REMOTE_FLAGS, false, streams::update_remote),
+    ("remote delete", "id,i", false, streams::delete_remote),
+    ("replication create", streams::STREAM_FLAGS, false, streams::create),
+    ("replication list", "name,n remote-id local-bucket-id", false, streams::list),
+    ("replication update", streams::STREAM_FLAGS, false, streams::update),
+    ("replication delete", "id,i", false, streams::delete),
     ("write", "bucket,b bucket-id precision,p file,f format header skipHeader compression", true, points::write),
     ("query", "file,f raw,r!", true, points::query),
     ("delete", "bucket,b bucket-id start stop predicate,p", false, points::delete),
@@ -90,10 +99,10 @@ const REFUSED_COMMANDS: [(&str, &str); 7] = [
     ("org", "a node has one organization, which `influx setup` names"),
     ("user", "a user cannot be renamed; create another one"),
     ("task", "call the routes in docs/tasks.md, or InfluxData's own `influx`"),
-    ("auth bucket v1", "`influx help` lists those that it has"),
+    ("auth bucket remote replication v1", "`influx help` lists those that it has"),
     ("apply dashboards export stacks telegrafs template", "use Grafana, and files for Telegraf; see docs/from-influxdb-2.md"),
     ("server-config", "use `influxd config`"),
-    ("bucket-schema completion remote replication scripts secret", "the node has no such feature; see docs/from-influxdb-2.md"),
+    ("bucket-schema completion scripts secret", "the node has no such feature; see docs/from-influxdb-2.md"),
 ];
 
 /// Runs the command that follows the flags of 1.x, which init scripts put first. Returns `None` if 2.x has no such command.

@@ -71,7 +71,18 @@ pub struct Statistics {
     pub continuous_skipped: Counter,
     pub tasks: TaskStatistics,
     pub subscriptions: SubscriptionStatistics,
+    pub streams: StreamStatistics,
     listeners: Mutex<Vec<Arc<ListenerStatistics>>>,
+}
+
+/// What the replication streams have done on this node.
+#[derive(Debug, Default)]
+pub struct StreamStatistics {
+    pub sent: Counter,
+    pub refused: Counter,
+    pub expired: Counter,
+    /// How long the unsent points of the slowest stream have been waiting, in nanoseconds.
+    pub lag_ns: Counter,
 }
 
 /// The runs of Flux tasks on this node.

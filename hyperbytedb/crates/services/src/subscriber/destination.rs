@@ -7,9 +7,9 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
-use http_client::HttpClientError;
+use http_client::{HttpClientError, KeptConnection};
 use hyper::body::Incoming;
-use hyper::client::conn::http1::SendRequest;
+
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use hyper::{Method, Request, Response, StatusCode};
 use percent_encoding::percent_decode_str;
@@ -76,7 +76,7 @@ pub struct SubscriptionDestination {
     url: Url,
     tls: Option<Arc<ClientConfig>>,
     timeout: Duration,
-    connection: Option<SendRequest<Full<Bytes>>>,
+    connection: KeptConnection,
 }
 
 impl SubscriptionDestination {
@@ -86,7 +86,7 @@ impl SubscriptionDestination {
             tls: tls.filter(|_| url.scheme() == "https"),
             url,
             timeout,
-            connection: None,
+            connection: KeptConnection::default(),
         }
     }
 
@@ -123,21 +123,17 @@ impl SubscriptionDestination {
         request: Request<Full<Bytes>>,
     ) -> Result<(StatusCode, Option<u64>), HttpClientError> {
         // Taken out of `self`, so that a failed connection is not reused.
-        let mut cached = self.connection.take();
-        if let Some(connection) = &mut cached
-            && connection.ready().await.is_err()
-        {
-            cached = None;
-        }
-        let mut connection = match cached {
-            Some(cached) => cached,
-            None => http_client::connect(&self.url, self.tls.clone()).await?,
-        };
-        connection.ready().await?;
-        let response = connection.send_request(request).await?;
+        let mut connection = std::mem::take(&mut self.connection);
+        let response = connection
+            .open(&self.url, self.tls.clone())
+            .await?
+            .send_request(request)
+            .await?;
         let outcome = (response.status(), rejected_points(response).await);
         // After 413, the destination may never read the rest of the body.
-        self.connection = (outcome.0 != StatusCode::PAYLOAD_TOO_LARGE).then_some(connection);
+        if outcome.0 != StatusCode::PAYLOAD_TOO_LARGE {
+            self.connection = connection;
+        }
         Ok(outcome)
     }
 

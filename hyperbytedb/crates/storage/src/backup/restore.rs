@@ -7,6 +7,7 @@ use std::thread::ScopedJoinHandle;
 use super::Manifest;
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::{TableName, Tombstone};
+use crate::catalog::stream::Streams;
 use crate::catalog::{Catalog, CatalogTransaction, FlushPosition, TableRecord};
 use crate::clock::{SystemClock, WallClock};
 use crate::config::EngineConfig;
@@ -108,7 +109,9 @@ pub fn restore_from(
         transaction.put_tombstone(database, &tombstone);
     }
     transaction.put_migration(manifest.migration.as_ref());
-    transaction.put_organization(&manifest.organization);
+    let mut organization = manifest.organization.clone();
+    organization.streams.iter_mut().for_each(Streams::pause);
+    transaction.put_organization(&organization);
     for user in &manifest.users {
         transaction.put_user(user);
     }

@@ -9,6 +9,7 @@ use crate::catalog::record::{
     BackfillProgress, BackfillRange, ContinuousQuery, DeclaredType, MeasurementScope, Privilege,
     SeriesPredicate, Subscription,
 };
+use crate::catalog::stream::StreamChange;
 use crate::catalog::task::TaskChange;
 use crate::clock::Version;
 
@@ -126,6 +127,7 @@ pub enum SchemaChange {
         id: u64,
         change: TaskChange,
     },
+    Stream(StreamChange),
 }
 
 impl SchemaChange {
@@ -134,7 +136,7 @@ impl SchemaChange {
     pub fn affects_points(&self) -> bool {
         !matches!(
             self,
-            SchemaChange::Backfill { .. } | SchemaChange::Task { .. }
+            SchemaChange::Backfill { .. } | SchemaChange::Task { .. } | SchemaChange::Stream(_)
         )
     }
 
@@ -142,7 +144,9 @@ impl SchemaChange {
     #[must_use]
     pub fn concerns_organization(&self) -> bool {
         match self {
-            SchemaChange::Organization(_) | SchemaChange::Task { .. } => true,
+            SchemaChange::Organization(_) | SchemaChange::Task { .. } | SchemaChange::Stream(_) => {
+                true
+            }
             SchemaChange::Migration(MigrationStep::Apply { change, .. }) => {
                 change.concerns_organization()
             }

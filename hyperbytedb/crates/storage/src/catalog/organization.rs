@@ -1,4 +1,4 @@
-//! What InfluxDB 2.x adds to the schema: one organization with its tokens, mappings and tasks.
+//! What InfluxDB 2.x adds to the schema: one organization with its tokens, mappings, tasks and streams.
 //!
 //! The first change of any of it stores the organization's profile. That raises the formats of the catalog and of
 //! backups, and the lowest protocol version of the cluster. Until then, an older release can take over.
@@ -11,10 +11,12 @@ use serde::{Deserialize, Serialize};
 use super::bucket::{BucketLabel, NewBucket};
 use super::permission::{Permission, ResourceId};
 use super::record::V1Login;
+use super::stream::Streams;
 use super::task::Task;
 use super::transaction::{encode, with_number};
 use super::{
-    Catalog, CatalogTransaction, FORMAT_ORGANIZATION, MAPPING, ORGANIZATION, TASK, TOKEN, decode,
+    Catalog, CatalogTransaction, FORMAT_ORGANIZATION, FORMAT_STREAMS, MAPPING, ORGANIZATION,
+    STREAMS, TASK, TOKEN, decode,
 };
 use crate::error::Result;
 
@@ -82,6 +84,9 @@ pub struct Organization {
     pub(crate) mappings: BTreeMap<String, Vec<Mapping>>,
     /// By id.
     pub tasks: BTreeMap<u64, Task>,
+    /// `None` until the first remote, which raises the formats and the protocol once more.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub streams: Option<Streams>,
 }
 
 /// A change of the organization. The caller supplies all ids, hashes and times.
@@ -181,6 +186,7 @@ impl Catalog {
     pub fn organization(&self) -> Result<Organization> {
         let mut organization = Organization {
             profile: self.records(ORGANIZATION, "the organization")?.pop(),
+            streams: self.records(STREAMS, "the replication streams")?.pop(),
             ..Organization::default()
         };
         for token in self.records::<Token>(TOKEN, "a token")? {
@@ -208,7 +214,7 @@ impl Catalog {
 impl CatalogTransaction {
     /// Replaces all records of the organization.
     pub fn put_organization(&mut self, organization: &Organization) {
-        for kind in [ORGANIZATION, TOKEN, MAPPING, TASK] {
+        for kind in [ORGANIZATION, TOKEN, MAPPING, TASK, STREAMS] {
             self.remove_prefix(&[kind]);
         }
         if let Some(profile) = &organization.profile {
@@ -223,6 +229,14 @@ impl CatalogTransaction {
         for task in organization.tasks.values() {
             self.put_task(task);
         }
+        if let Some(streams) = &organization.streams {
+            self.put_streams(streams);
+        }
+    }
+
+    pub fn put_streams(&mut self, streams: &Streams) {
+        self.batch.put([STREAMS], encode(streams));
+        self.format = self.format.max(FORMAT_STREAMS);
     }
 
     pub fn put_profile(&mut self, profile: &OrganizationProfile) {

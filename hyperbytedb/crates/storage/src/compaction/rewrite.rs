@@ -159,7 +159,8 @@ fn attribute_error(
 fn retained_since(state: &EngineState, table: &Table) -> i64 {
     let policy = state.policy_for(&table.stored_name);
     let policy = policy.filter(|_| state.config.retention.enabled);
-    let retained_since = policy.and_then(|policy| state.removal_cutoff(&policy));
+    let retained_since =
+        policy.and_then(|policy| state.removal_cutoff(&table.stored_name, &policy));
     retained_since.unwrap_or(i64::MIN)
 }
 
@@ -321,7 +322,7 @@ impl<'a> OutputWriters<'a> {
     fn spec(&self, index: usize) -> FileSpec {
         let files = &self.inputs.files;
         let versions = Version::bounds(files.iter().map(|file| file.versions()));
-        let keep_versions = self.state.config.layout.needs_versions(versions);
+        let keep_versions = self.state.needs_versions(&self.table.stored_name, versions);
         let lookup_count = self.inputs.columns.len();
         let lookups: Vec<_> = files
             .iter()

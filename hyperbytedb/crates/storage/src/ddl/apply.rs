@@ -11,6 +11,7 @@ use points::TimeSpan;
 use crate::catalog::CatalogTransaction;
 use crate::catalog::applied::{AppliedResult, ChangeRejection, LastApplied};
 use crate::catalog::change::SchemaChange;
+use crate::catalog::database::PolicyChange;
 use crate::catalog::migration::{ChangeAuthor, MigrationStep};
 use crate::catalog::pin::DatabasePin;
 use crate::clock::Version;
@@ -46,17 +47,25 @@ pub(crate) fn perform(
     migration::record_change_without_effect(state, context)
 }
 
+fn create_database(
+    state: &EngineState,
+    context: &ChangeContext<'_>,
+    name: &str,
+    policy: Option<&(String, PolicyChange)>,
+) -> Result<()> {
+    let policy = policy.map(|(name, change)| (&**name, change));
+    database::create_database(state, context, name, policy)
+}
+
 fn dispatch(state: &EngineState, context: &ChangeContext<'_>, change: &SchemaChange) -> Result<()> {
     use SchemaChange::*;
 
     match change {
         Migration(step) => migration::apply_step(state, context, step),
         Organization(change) => organization::change_organization(state, context, change),
+        Stream(change) => organization::change_streams(state, context, change),
         Task { id, change } => organization::change_task(state, context, *id, change),
-        CreateDatabase { name, policy } => {
-            let policy = policy.as_ref().map(|(name, change)| (&**name, change));
-            database::create_database(state, context, name, policy)
-        }
+        CreateDatabase { name, policy } => create_database(state, context, name, policy.as_ref()),
         DropDatabase { name } => database::drop_database(state, context, name),
         CreatePolicy {
             database,

@@ -1,4 +1,4 @@
-//! Changes of the organization: its buckets, tokens, mappings and tasks.
+//! Changes of the organization: its buckets, tokens, mappings, tasks and streams.
 
 use crate::catalog::CatalogTransaction;
 use crate::catalog::bucket::{BucketLabel, NewBucket};
@@ -6,6 +6,7 @@ use crate::catalog::database::{Database, Policy};
 use crate::catalog::organization::{Mapping, OrganizationChange, OrganizationProfile, Token};
 use crate::catalog::permission::ResourceId;
 use crate::catalog::record::User;
+use crate::catalog::stream::{StreamChange, Streams};
 use crate::catalog::task::{Task, TaskChange};
 use crate::clock::Version;
 use crate::ddl::ChangeContext;
@@ -28,6 +29,7 @@ enum Edit {
     RemoveMapping(ResourceId),
     Task(Box<Task>),
     RemoveTask(u64),
+    Streams(Streams),
 }
 
 pub(crate) fn change_organization(
@@ -52,6 +54,18 @@ pub(crate) fn change_task(
         Ok(vec![task.map_or(Edit::RemoveTask(id), |task| {
             Edit::Task(Box::new(task))
         })])
+    })
+}
+
+pub(crate) fn change_streams(
+    state: &EngineState,
+    context: &ChangeContext<'_>,
+    change: &StreamChange,
+) -> Result<()> {
+    commit(state, context, |schema, version| {
+        Ok(vec![Edit::Streams(super::stream::plan(
+            schema, change, version,
+        )?)])
     })
 }
 
@@ -100,6 +114,7 @@ impl Edit {
             Edit::RemoveMapping(id) => transaction.remove_mapping(*id),
             Edit::Task(task) => transaction.put_task(task),
             Edit::RemoveTask(id) => transaction.remove_task(*id),
+            Edit::Streams(streams) => transaction.put_streams(streams),
         }
     }
 
@@ -122,6 +137,7 @@ impl Edit {
                 organization.insert_mapping(mapping);
             }
             Edit::RemoveMapping(id) => organization.remove_mapping(id),
+            Edit::Streams(streams) => organization.streams = Some(streams),
             Edit::Task(task) => {
                 organization.tasks.insert(task.id, *task);
             }

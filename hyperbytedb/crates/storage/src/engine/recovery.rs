@@ -149,6 +149,15 @@ fn load_catalog(state: &EngineState, position: FlushPosition) -> Result<Cataloge
     }
     loader.schema.users = state.catalog.users()?;
     loader.schema.organization = state.catalog.organization()?;
+    // After a restart with a clock that was set back, new writes must not get versions that a stream has passed.
+    let progress = loader.schema.streams().map(|(stream, _)| &stream.progress);
+    let passed = progress.map(|progress| {
+        progress
+            .pass
+            .as_ref()
+            .map_or(progress.cursor, |pass| pass.end.max(progress.cursor))
+    });
+    loader.max_version = passed.fold(loader.max_version, Version::max);
     loader.schema.migration = state.catalog.migration()?;
     if let Some(migration) = &loader.schema.migration {
         loader.max_version = loader

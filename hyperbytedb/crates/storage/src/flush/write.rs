@@ -123,9 +123,7 @@ impl TableFlush<'_> {
                 series_key: &series_key,
                 keep_versions: self
                     .state
-                    .config
-                    .layout
-                    .needs_versions(rows.version_bounds()),
+                    .needs_versions(&self.table.stored_name, rows.version_bounds()),
                 clean_seq: self.tombstones.newest_seq(),
                 partition_ns: (slot.level > 0).then_some(self.split_rules.partition_ns),
             };
@@ -194,7 +192,7 @@ impl TableFlush<'_> {
     fn file_spec(&self, slot: TimeSlot, series_key: &dyn Fn(SeriesId) -> Vec<u8>) -> FileSpec {
         let (id, path) = self.next_id_and_path(slot);
         let versions = Version::bounds(self.runs.iter().map(SortedRun::versions));
-        let keep_versions = self.state.config.layout.needs_versions(versions);
+        let keep_versions = self.state.needs_versions(&self.table.stored_name, versions);
         let columns = self.runs.iter().flat_map(|run| &run.rows.columns);
         let columns: BTreeSet<ColumnId> = columns.map(|column| column.id).collect();
         let fields = columns.into_iter().map(|id| FieldColumn {

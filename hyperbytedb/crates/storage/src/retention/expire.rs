@@ -139,7 +139,8 @@ fn removable_files(
     let policy = state.policy_for(&table.stored_name);
     let expiring_policy =
         policy.filter(|policy| scope == RemovalScope::DeletedOrExpired && policy.duration_ns > 0);
-    let expiry = expiring_policy.and_then(|policy| Some((state.removal_cutoff(&policy)?, policy)));
+    let expiry = expiring_policy
+        .and_then(|policy| Some((state.removal_cutoff(&table.stored_name, &policy)?, policy)));
     let inner = table.read();
     let is_removable = |file: &&Arc<FileHandle>| {
         let cutoff = expiry.as_ref().map(|(cutoff, _)| *cutoff);

@@ -97,6 +97,7 @@ fn restore_file(
     })?;
     let series = inner.register_series(keys).new_ids;
     inner.replace_files(&[], vec![state.new_file_handle(FileEntry::clone(file))]);
+    inner.lower_marks(file.min_version);
     let watch = inner.watch(Version::ZERO);
     drop((inner, positions));
     tracing::info!(file = file.path, "a lost file is back");

@@ -201,11 +201,11 @@ fn newer_catalog_format_is_rejected() {
     {
         let meta = directory.path().join("meta");
         let catalog = rocksdb::DB::open_default(meta).unwrap();
-        catalog.put(b"v", b"8").unwrap();
+        catalog.put(b"v", b"9").unwrap();
     }
     let result = Engine::open(EngineConfig::in_directory(directory.path()));
     let error = result.err().unwrap();
-    assert!(matches!(error, StorageError::NewerFormat { format: 8, .. }));
+    assert!(matches!(error, StorageError::NewerFormat { format: 9, .. }));
     assert!(error.to_string().contains("newer version"));
 }
 

@@ -37,5 +37,6 @@ mod retention;
 mod schema_simulation;
 mod startup;
 mod steady_state;
+mod streams;
 mod wal_corruption;
 mod write;

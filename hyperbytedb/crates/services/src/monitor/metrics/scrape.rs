@@ -85,6 +85,10 @@ pub(super) mod names {
     pub const TASK_SKIPPED: &str = "hyperbytedb_task_skipped_runs_total";
     pub const TASKS_FAILING: &str = "hyperbytedb_tasks_failing";
     pub const TASK_LAG: &str = "hyperbytedb_task_lag_seconds";
+    pub const STREAM_SENT: &str = "hyperbytedb_stream_points_total";
+    pub const STREAM_REFUSED: &str = "hyperbytedb_stream_refused_points_total";
+    pub const STREAM_EXPIRED: &str = "hyperbytedb_stream_expired_points_total";
+    pub const STREAM_LAG: &str = "hyperbytedb_stream_lag_seconds";
     pub const SUBSCRIPTION_POINTS: &str = "hyperbytedb_subscription_points_total";
     pub const SUBSCRIPTION_LOST: &str = "hyperbytedb_subscription_points_lost_total";
     pub const SUBSCRIPTION_FAILURES: &str = "hyperbytedb_subscription_failures_total";
@@ -194,6 +198,9 @@ fn update_counters(stats: &Statistics) {
         (names::TASK_RUNS, &stats.tasks.runs),
         (names::TASK_ERRORS, &stats.tasks.failed),
         (names::TASK_SKIPPED, &stats.tasks.skipped),
+        (names::STREAM_SENT, &stats.streams.sent),
+        (names::STREAM_REFUSED, &stats.streams.refused),
+        (names::STREAM_EXPIRED, &stats.streams.expired),
         (
             names::SUBSCRIPTION_POINTS,
             &stats.subscriptions.points_written,
@@ -208,6 +215,7 @@ fn update_counters(stats: &Statistics) {
     set_gauge(names::CQ_RUNNING, stats.continuous_running.get());
     gauge!(names::CQ_LAG).set(stats.continuous_lag_ns.get() as f64 / 1e9);
     set_gauge(names::TASKS_FAILING, stats.tasks.failing.get());
+    gauge!(names::STREAM_LAG).set(stats.streams.lag_ns.get() as f64 / 1e9);
     gauge!(names::TASK_LAG).set(stats.tasks.lag_ns.get() as f64 / 1e9);
     update_listener_metrics(&stats.listeners());
 }

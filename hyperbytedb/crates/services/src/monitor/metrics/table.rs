@@ -525,6 +525,22 @@ const METRICS: &[Metric] = &[
         "Seconds since the oldest unfinished run of a Flux task became due. 0 on a node that runs no tasks.",
     ),
     counter(
+        names::STREAM_SENT,
+        "Points that replication streams have delivered, repeats included.",
+    ),
+    counter(
+        names::STREAM_REFUSED,
+        "Points of replication streams that their destinations have refused.",
+    ),
+    counter(
+        names::STREAM_EXPIRED,
+        "Points that expired before a replication stream could send them.",
+    ),
+    gauge(
+        names::STREAM_LAG,
+        "Seconds by which the slowest replication stream is behind. 0 on a node that runs no streams.",
+    ),
+    counter(
         names::SUBSCRIPTION_POINTS,
         "Points delivered to subscription destinations.",
     ),

@@ -7,6 +7,8 @@ use crate::catalog::bucket::Bucket;
 use crate::catalog::database::Database;
 use crate::catalog::organization::Mapping;
 use crate::catalog::permission::ResourceId;
+use crate::catalog::record::TableName;
+use crate::catalog::stream::{Remote, Stream};
 
 /// The names of the database and the policy of each bucket. Entries of dropped buckets linger, so lookups check the id.
 #[derive(Default)]
@@ -69,6 +71,36 @@ impl Schema {
     #[must_use]
     pub fn may_have_mappings(&self) -> bool {
         !self.organization.mappings.is_empty()
+    }
+
+    /// All replication streams with their buckets.
+    pub fn streams(&self) -> impl Iterator<Item = (&Stream, Bucket<'_>)> {
+        let streams = self
+            .organization
+            .streams
+            .iter()
+            .flat_map(|all| all.streams.values());
+        streams.filter_map(|stream| Some((stream, self.bucket_by_id(stream.definition.bucket)?)))
+    }
+
+    pub fn remotes(&self) -> impl Iterator<Item = &Remote> {
+        self.organization
+            .streams
+            .iter()
+            .flat_map(|all| all.remotes.values())
+    }
+
+    /// The streams that copy a table, which is given by its stored name.
+    pub(crate) fn streams_of<'a>(
+        &'a self,
+        table: &'a TableName,
+    ) -> impl Iterator<Item = &'a Stream> {
+        let has_table = |bucket: &Bucket<'_>| {
+            bucket.database.stored_name() == table.database && bucket.policy.name == table.policy
+        };
+        self.streams()
+            .filter(move |(_, bucket)| has_table(bucket))
+            .map(|(stream, _)| stream)
     }
 
     /// All mappings with their buckets, sorted by database.

@@ -1,0 +1,141 @@
+//! `remotes`: the servers that replication streams write to. No answer has a remote's token.
+
+use auth::generate_id;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use storage::{OrganizationError, Remote, ResourceId, Secret, StreamChange};
+
+use crate::organization::check_parameters;
+use crate::request::{check_length, non_empty};
+use crate::{ApiError, ApiRequest, ApiResponse, Management, check_organization, parse_id};
+
+#[derive(Deserialize)]
+struct RemoteBody {
+    #[serde(rename = "orgID")]
+    org_id: Option<String>,
+    name: Option<String>,
+    description: Option<String>,
+    #[serde(rename = "remoteURL")]
+    url: Option<String>,
+    /// Any JSON, since the error for a wrong type would repeat the value.
+    #[serde(rename = "remoteAPIToken")]
+    token: Option<Value>,
+    #[serde(rename = "remoteOrgID")]
+    remote_org_id: Option<String>,
+    #[serde(rename = "allowInsecureTLS")]
+    allows_insecure_tls: Option<bool>,
+}
+
+fn to_json(node: &Management, remote: &Remote) -> Value {
+    let mut answer = json!({
+        "id": remote.id,
+        "orgID": node.engine.with_schema(|schema| schema.organization.id()),
+        "name": remote.name,
+        "description": remote.description,
+        "remoteURL": remote.url,
+        "allowInsecureTLS": remote.allows_insecure_tls,
+    });
+    if let Some(id) = remote.organization {
+        answer["remoteOrgID"] = json!(id);
+    }
+    answer
+}
+
+pub(crate) fn find(node: &Management, id: ResourceId) -> Result<Remote, ApiError> {
+    let found = node
+        .engine
+        .with_schema(|schema| schema.remotes().find(|remote| remote.id == id).cloned());
+    Ok(found.ok_or(OrganizationError::RemoteNotFound)?)
+}
+
+pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
+    let mut remotes: Vec<Remote> = node.engine.with_schema(|schema| {
+        check_parameters(request, schema).map(|_| schema.remotes().cloned().collect())
+    })?;
+    let (name, url) = (request.parameter("name"), request.parameter("remoteURL"));
+    remotes.retain(|remote| {
+        name.is_none_or(|name| name == remote.name) && url.is_none_or(|url| url == remote.url)
+    });
+    let remotes: Vec<_> = remotes.iter().map(|remote| to_json(node, remote)).collect();
+    Ok(ApiResponse::ok(json!({ "remotes": remotes })))
+}
+
+pub(crate) fn get(node: &Management, id: ResourceId) -> Result<ApiResponse, ApiError> {
+    Ok(ApiResponse::ok(to_json(node, &find(node, id)?)))
+}
+
+pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
+    let blank = Remote {
+        id: generate_id(),
+        name: String::new(),
+        description: String::new(),
+        url: String::new(),
+        token: Secret::default(),
+        organization: None,
+        allows_insecure_tls: false,
+    };
+    put(node, request, blank).map(ApiResponse::created)
+}
+
+pub(crate) fn update(
+    node: &Management,
+    request: &ApiRequest,
+    id: ResourceId,
+) -> Result<ApiResponse, ApiError> {
+    put(node, request, find(node, id)?).map(ApiResponse::ok)
+}
+
+pub(crate) fn delete(node: &Management, id: ResourceId) -> Result<ApiResponse, ApiError> {
+    node.change_streams(StreamChange::DropRemote(id))?;
+    Ok(ApiResponse::no_content())
+}
+
+/// Replaces a text if the member is given.
+pub(crate) fn set_text(
+    text: &mut String,
+    member: &str,
+    given: Option<String>,
+) -> Result<(), ApiError> {
+    check_length(member, given.as_ref())?;
+    *text = given.unwrap_or_else(|| std::mem::take(text));
+    Ok(())
+}
+
+pub(crate) fn check_name(name: &str) -> Result<(), ApiError> {
+    if name.trim().is_empty() || name.contains(char::is_control) {
+        return Err(ApiError::invalid(
+            "name is missing or has control characters",
+        ));
+    }
+    Ok(())
+}
+
+fn put(node: &Management, request: &ApiRequest, mut remote: Remote) -> Result<Value, ApiError> {
+    let body: RemoteBody = request.json()?;
+    node.engine.with_schema(|schema| {
+        check_organization(&schema.organization, non_empty(body.org_id.as_ref()))
+    })?;
+    set_text(&mut remote.name, "name", body.name)?;
+    set_text(&mut remote.description, "description", body.description)?;
+    set_text(&mut remote.url, "remoteURL", body.url)?;
+    let token = body.token.map(|token| match token {
+        Value::String(text) if !text.contains(char::is_control) => Ok(text),
+        _ => Err(ApiError::invalid(
+            "remoteAPIToken must be a text without line breaks or other control characters",
+        )),
+    });
+    set_text(&mut remote.token.0, "remoteAPIToken", token.transpose()?)?;
+    if body.remote_org_id.is_some() {
+        remote.organization = non_empty(body.remote_org_id.as_ref())
+            .map(parse_id)
+            .transpose()?;
+    }
+    remote.allows_insecure_tls = body
+        .allows_insecure_tls
+        .unwrap_or(remote.allows_insecure_tls);
+    check_name(&remote.name)?;
+    streams::parse_url(&remote.url).map_err(|error| ApiError::invalid(error.to_string()))?;
+    let answer = to_json(node, &remote);
+    node.change_streams(StreamChange::PutRemote(remote))?;
+    Ok(answer)
+}

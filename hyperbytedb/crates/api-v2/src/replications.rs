@@ -1,0 +1,238 @@
+//! `replications`: the streams that copy buckets to remotes.
+
+use std::ops::RangeInclusive;
+
+use auth::generate_id;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use storage::{
+    OrganizationError, RemoteBucket, ResourceId, Stream, StreamChange, StreamDefinition,
+};
+
+use crate::organization::check_parameters;
+use crate::remotes::{self, check_name, set_text};
+use crate::request::{check_length, non_empty};
+use crate::{ApiError, ApiRequest, ApiResponse, Management, check_organization, parse_id};
+
+/// InfluxDB's bounds and defaults.
+const MIN_QUEUE_BYTES: u64 = 33_554_430;
+const AGE_SECONDS: RangeInclusive<i64> = 60..=5_184_000;
+const DEFAULT_AGE_SECONDS: i64 = 604_800;
+
+const SECOND_NS: i64 = 1_000_000_000;
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct StreamBody {
+    #[serde(rename = "orgID")]
+    org_id: Option<String>,
+    name: Option<String>,
+    description: Option<String>,
+    #[serde(rename = "remoteID")]
+    remote_id: Option<String>,
+    #[serde(rename = "localBucketID")]
+    local_bucket_id: Option<String>,
+    remote_bucket_name: Option<String>,
+    #[serde(rename = "remoteBucketID")]
+    remote_bucket_id: Option<String>,
+    max_queue_size_bytes: Option<u64>,
+    max_age_seconds: Option<i64>,
+    drop_non_retryable_data: Option<bool>,
+    send_history: Option<bool>,
+}
+
+impl StreamBody {
+    fn remote_bucket(&self) -> Result<Option<RemoteBucket>, ApiError> {
+        check_length("remoteBucketName", self.remote_bucket_name.as_ref())?;
+        Ok(match non_empty(self.remote_bucket_name.as_ref()) {
+            Some(name) => Some(RemoteBucket::Name(name.to_string())),
+            None => given_id(self.remote_bucket_id.as_ref())?.map(RemoteBucket::Id),
+        })
+    }
+
+    /// Returns the definition with the members that are given.
+    fn change(
+        self,
+        node: &Management,
+        mut definition: StreamDefinition,
+    ) -> Result<StreamDefinition, ApiError> {
+        node.engine.with_schema(|schema| {
+            check_organization(&schema.organization, non_empty(self.org_id.as_ref()))
+        })?;
+        if given_id(self.local_bucket_id.as_ref())?.is_some_and(|id| id != definition.bucket) {
+            return Err(ApiError::invalid(
+                "localBucketID cannot be changed: create another replication",
+            ));
+        }
+        definition.remote = given_id(self.remote_id.as_ref())?.unwrap_or(definition.remote);
+        definition.remote_bucket = self.remote_bucket()?.unwrap_or(definition.remote_bucket);
+        definition.drops_refused = self
+            .drop_non_retryable_data
+            .unwrap_or(definition.drops_refused);
+        definition.queue_bytes_max = self
+            .max_queue_size_bytes
+            .unwrap_or(definition.queue_bytes_max);
+        if definition.queue_bytes_max < MIN_QUEUE_BYTES {
+            return Err(ApiError::invalid(format!(
+                "maxQueueSizeBytes must be at least {MIN_QUEUE_BYTES}"
+            )));
+        }
+        definition.age_ns_max = match self.max_age_seconds {
+            None => definition.age_ns_max,
+            Some(0) => DEFAULT_AGE_SECONDS * SECOND_NS,
+            Some(seconds) if AGE_SECONDS.contains(&seconds) => seconds * SECOND_NS,
+            Some(_) => {
+                let (least, most) = AGE_SECONDS.into_inner();
+                return Err(ApiError::invalid(format!(
+                    "maxAgeSeconds must be 0, or from {least} to {most}"
+                )));
+            }
+        };
+        set_text(&mut definition.name, "name", self.name)?;
+        set_text(&mut definition.description, "description", self.description)?;
+        check_name(&definition.name)?;
+        Ok(definition)
+    }
+}
+
+fn given_id(text: Option<&String>) -> Result<Option<ResourceId>, ApiError> {
+    non_empty(text).map(parse_id).transpose()
+}
+
+fn to_json(node: &Management, stream: &Stream) -> Value {
+    let (definition, status) = (&stream.definition, node.streams.status(stream));
+    let (progress, refusals) = (&status.progress, status.progress.refusals.as_ref());
+    let (bucket_name, bucket_id) = match &definition.remote_bucket {
+        RemoteBucket::Name(name) => (name.as_str(), None),
+        RemoteBucket::Id(id) => ("", Some(id)),
+    };
+    let mut answer = json!({
+        "id": stream.id,
+        "orgID": node.engine.with_schema(|schema| schema.organization.id()),
+        "name": definition.name,
+        "description": definition.description,
+        "remoteID": definition.remote,
+        "localBucketID": definition.bucket,
+        "remoteBucketID": bucket_id,
+        // InfluxDB spells it this way in answers.
+        "RemoteBucketName": bucket_name,
+        "maxQueueSizeBytes": definition.queue_bytes_max,
+        "maxAgeSeconds": definition.age_ns_max / SECOND_NS,
+        "dropNonRetryableData": definition.drops_refused,
+        "currentQueueSizeBytes": 0,
+        "remainingBytesToBeSynced": status.unsent_bytes,
+        "latestResponseCode": progress.status,
+        "latestErrorMessage": progress.error,
+        "lagSeconds": status.lag.as_secs(),
+        "expiredPoints": progress.expired_points,
+        "refusedPoints": refusals.map_or(0, |refusals| refusals.lines),
+        "latestRefusal": refusals.map(|refusals| &refusals.reason),
+    });
+    if let Some(members) = answer.as_object_mut() {
+        members.retain(|_, value| !value.is_null());
+    }
+    answer
+}
+
+fn find(node: &Management, id: ResourceId) -> Result<Stream, ApiError> {
+    let found = node.engine.with_schema(|schema| {
+        schema
+            .streams()
+            .map(|(stream, _)| stream)
+            .find(|stream| stream.id == id)
+            .cloned()
+    });
+    Ok(found.ok_or(OrganizationError::StreamNotFound)?)
+}
+
+pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
+    let (remote, bucket) = (
+        request.id_parameter("remoteID")?,
+        request.id_parameter("localBucketID")?,
+    );
+    let mut streams: Vec<Stream> = node.engine.with_schema(|schema| {
+        check_parameters(request, schema)
+            .map(|_| schema.streams().map(|(stream, _)| stream.clone()).collect())
+    })?;
+    streams.retain(|Stream { definition, .. }| {
+        request
+            .parameter("name")
+            .is_none_or(|name| name == definition.name)
+            && remote.is_none_or(|id| id == definition.remote)
+            && bucket.is_none_or(|id| id == definition.bucket)
+    });
+    let streams: Vec<_> = streams.iter().map(|stream| to_json(node, stream)).collect();
+    Ok(ApiResponse::ok(json!({ "replications": streams })))
+}
+
+pub(crate) fn get(node: &Management, id: ResourceId) -> Result<ApiResponse, ApiError> {
+    Ok(ApiResponse::ok(to_json(node, &find(node, id)?)))
+}
+
+pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
+    let body: StreamBody = request.json()?;
+    let missing = |member: &str| ApiError::invalid(format!("{member} is missing"));
+    let defaults = StreamDefinition {
+        name: String::new(),
+        description: String::new(),
+        remote: given_id(body.remote_id.as_ref())?.ok_or_else(|| missing("remoteID"))?,
+        bucket: given_id(body.local_bucket_id.as_ref())?.ok_or_else(|| missing("localBucketID"))?,
+        remote_bucket: body
+            .remote_bucket()?
+            .ok_or_else(|| missing("remoteBucketName or remoteBucketID"))?,
+        queue_bytes_max: 2 * MIN_QUEUE_BYTES,
+        age_ns_max: DEFAULT_AGE_SECONDS * SECOND_NS,
+        drops_refused: false,
+    };
+    let (id, sends_history) = (generate_id(), body.send_history == Some(true));
+    let definition = body.change(node, defaults)?;
+    let change = StreamChange::Create {
+        id,
+        definition: definition.clone(),
+        sends_history,
+    };
+    if request.flag("validate")? == Some(true) {
+        node.engine.check_stream_change(&change)?;
+        return validate(node, &definition);
+    }
+    node.change_streams(change)?;
+    Ok(ApiResponse::created(to_json(node, &find(node, id)?)))
+}
+
+pub(crate) fn update(
+    node: &Management,
+    request: &ApiRequest,
+    id: ResourceId,
+) -> Result<ApiResponse, ApiError> {
+    let (stream, body) = (find(node, id)?, request.json::<StreamBody>()?);
+    let sends_history = body.send_history == Some(true);
+    let definition = body.change(node, stream.definition)?;
+    if request.flag("validate")? == Some(true) {
+        return validate(node, &definition);
+    }
+    node.change_streams(StreamChange::Update {
+        id,
+        definition,
+        sends_history,
+    })?;
+    get(node, id)
+}
+
+pub(crate) fn delete(node: &Management, id: ResourceId) -> Result<ApiResponse, ApiError> {
+    node.change_streams(StreamChange::Drop(id))?;
+    Ok(ApiResponse::no_content())
+}
+
+pub(crate) fn validate_stored(node: &Management, id: ResourceId) -> Result<ApiResponse, ApiError> {
+    validate(node, &find(node, id)?.definition)
+}
+
+fn validate(node: &Management, definition: &StreamDefinition) -> Result<ApiResponse, ApiError> {
+    let outcome = node
+        .streams
+        .validate(&remotes::find(node, definition.remote)?, definition);
+    outcome.map_err(|error| {
+        ApiError::invalid(format!("replication parameters fail validation: {error}"))
+    })?;
+    Ok(ApiResponse::no_content())
+}

@@ -1,0 +1,371 @@
+//! Reads the values that a replication stream has yet to send.
+//!
+//! Only the files and runs that reach the stream's cursor are merged, and lower versions are hidden as by a tombstone. What
+//! remains are winning values, so late points, overwrites and repeats all end correctly at the destination.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Weak};
+
+use points::calendar::DAY_NS;
+use points::{Table as PointTable, TimeSpan};
+
+use crate::anti_entropy::{CHUNK_LIMITS, chunk_to_batch};
+use crate::catalog::permission::ResourceId;
+use crate::catalog::stream::{StreamChange, StreamPosition};
+use crate::clock::Version;
+use crate::ddl;
+use crate::engine::Engine;
+use crate::error::Result;
+use crate::read::series_merge::{MergedBatch, SeriesKeyFn, SeriesMergeSpec, SeriesMerger};
+use crate::rows::ColumnId;
+use crate::rows::merge::{MergeOptions, TombstoneFilter, merge};
+use crate::series::SeriesId;
+use crate::table::Table;
+
+/// The files and runs that may begin in a window after its first day. It bounds the memory of a merge.
+const MAX_LATER_SOURCES: usize = 16;
+
+/// Takes points and returns how many. If that is not all, the reading stops.
+type Visit<'a> = &'a mut dyn FnMut(&PointTable) -> usize;
+
+/// The values of a bucket from some version on, within a range of times.
+#[derive(Debug, Clone, Copy)]
+pub struct Unsent {
+    pub bucket: ResourceId,
+    pub cursor: Version,
+    pub times: TimeSpan,
+}
+
+/// Reads a bucket pass after pass. It remembers what has arrived since it last read each table, so that a cursor which
+/// must stay behind causes no repeats.
+#[derive(Default)]
+pub struct StreamReader {
+    /// By the stored name of the measurement.
+    marks: HashMap<String, Mark>,
+    /// Where the current pass continues; `None` at its beginning.
+    pub position: Option<StreamPosition>,
+}
+
+struct Mark {
+    table: Weak<Table>,
+    /// The lowest version that has arrived since the table's last reading began.
+    arrived: Arc<AtomicU64>,
+    /// The lowest version of the reading that has not finished.
+    reading: Option<Version>,
+}
+
+impl Mark {
+    fn new(table: &Arc<Table>) -> Self {
+        let arrived = Arc::new(AtomicU64::new(Version::ZERO.0));
+        let mut inner = table.write();
+        inner.marks.retain(|mark| mark.strong_count() > 0);
+        inner.marks.push(Arc::downgrade(&arrived));
+        Self {
+            table: Arc::downgrade(table),
+            arrived,
+            reading: None,
+        }
+    }
+
+    /// A reading that begins in the middle of the table must leave the mark for the next one.
+    fn lowest_version(&mut self, is_whole: bool) -> Version {
+        let taken = || {
+            if is_whole {
+                Version(self.arrived.swap(u64::MAX, Ordering::Relaxed))
+            } else {
+                Version::ZERO
+            }
+        };
+        *self.reading.get_or_insert_with(taken)
+    }
+}
+
+impl StreamReader {
+    /// Continues the pass. Returns true at its end, and false if `visit` has stopped it. No file is held afterwards.
+    ///
+    /// # Errors
+    /// When a file is missing or corrupt. The next call tries it again.
+    pub fn read(&mut self, engine: &Engine, unsent: Unsent, visit: Visit<'_>) -> Result<bool> {
+        for table in engine.bucket_tables(unsent.bucket) {
+            let name = &table.stored_name.measurement;
+            if self
+                .position
+                .as_ref()
+                .is_some_and(|position| position.measurement > *name)
+            {
+                continue;
+            }
+            let mut position = self
+                .position
+                .clone()
+                .filter(|position| position.measurement == *name);
+            if self
+                .marks
+                .get(name)
+                .is_none_or(|mark| mark.table.as_ptr() != Arc::as_ptr(&table))
+            {
+                self.marks.insert(name.clone(), Mark::new(&table));
+            }
+            let Some(mark) = self.marks.get_mut(name) else {
+                continue;
+            };
+            let cursor = mark.lowest_version(position.is_none()).max(unsent.cursor);
+            if cursor.0 != u64::MAX {
+                let outcome = read_table(
+                    engine,
+                    &table,
+                    Unsent { cursor, ..unsent },
+                    &mut position,
+                    visit,
+                );
+                self.position = position.or(self.position.take());
+                if !outcome? {
+                    return Ok(false);
+                }
+            }
+            mark.reading = None;
+        }
+        self.marks.retain(|_, mark| mark.table.strong_count() > 0);
+        self.position = None;
+        Ok(true)
+    }
+}
+
+/// The next times from `first` on that are merged together, given those of all sources.
+fn next_window(first: i64, mut sources: Vec<TimeSpan>) -> Option<TimeSpan> {
+    sources.retain(|source| source.last >= first);
+    sources.sort_unstable();
+    let first = sources.first()?.first.max(first);
+    let day_end = first.saturating_add(DAY_NS - 1 - first.rem_euclid(DAY_NS));
+    let excess = sources
+        .iter()
+        .filter(|source| source.first > day_end)
+        .nth(MAX_LATER_SOURCES);
+    Some(TimeSpan::new(
+        first,
+        excess.map_or(i64::MAX, |source| source.first - 1),
+    ))
+}
+
+/// The times and the size in bytes of each file and run that has a version from `cursor` on.
+fn sources(table: &Table, cursor: Version) -> Vec<(TimeSpan, u64)> {
+    let inner = table.read();
+    let files = inner.files.iter().filter(|file| file.max_version >= cursor);
+    let runs = inner
+        .memtable
+        .runs()
+        .iter()
+        .chain(&inner.frozen)
+        .filter(|run| run.max_version >= cursor);
+    let files = files.map(|file| (file.time_span(), file.bytes));
+    files
+        .chain(runs.map(|run| (run.time_span(), run.bytes as u64)))
+        .collect()
+}
+
+/// Reads from `position` on, and keeps it at the first point that was not taken.
+fn read_table(
+    engine: &Engine,
+    table: &Table,
+    unsent: Unsent,
+    position: &mut Option<StreamPosition>,
+    visit: Visit<'_>,
+) -> Result<bool> {
+    engine.check_complete(table)?;
+    let mut first = Some(unsent.times.first);
+    loop {
+        if let Some(position) = position {
+            if !read_window(engine, table, unsent, position, visit)? {
+                return Ok(false);
+            }
+            first = position
+                .window
+                .last
+                .checked_add(1)
+                .map(|next| next.max(unsent.times.first));
+        }
+        let times = sources(table, unsent.cursor)
+            .into_iter()
+            .map(|(times, _)| times)
+            .collect();
+        let Some(window) = first
+            .and_then(|first| next_window(first, times))
+            .filter(|window| window.first <= unsent.times.last)
+        else {
+            // A later failure must not lead back into this table. No name lies between its own and this one.
+            *position = Some(StreamPosition {
+                measurement: format!("{}\0", table.stored_name.measurement),
+                window: TimeSpan::ALL,
+                series: Vec::new(),
+                time: i64::MIN,
+            });
+            return Ok(true);
+        };
+        *position = Some(StreamPosition {
+            measurement: table.stored_name.measurement.clone(),
+            window,
+            series: Vec::new(),
+            time: i64::MIN,
+        });
+    }
+}
+
+fn read_window(
+    engine: &Engine,
+    table: &Table,
+    unsent: Unsent,
+    position: &mut StreamPosition,
+    visit: Visit<'_>,
+) -> Result<bool> {
+    let time = TimeSpan::new(
+        position.window.first.max(unsent.times.first),
+        position.window.last.min(unsent.times.last),
+    );
+    if time.first > time.last {
+        return Ok(true);
+    }
+    let is_needed =
+        |times: TimeSpan, newest: Version| newest >= unsent.cursor && times.overlaps(time);
+    let inner = table.read();
+    let files: Vec<_> = inner
+        .files
+        .iter()
+        .filter(|file| is_needed(file.time_span(), file.max_version))
+        .cloned()
+        .collect();
+    let runs = inner.memtable.runs().iter().chain(&inner.frozen);
+    let runs: Vec<_> = runs
+        .filter(|run| is_needed(run.time_span(), run.max_version))
+        .map(|run| run.rows.clone())
+        .collect();
+    let tombstones: Vec<_> = inner
+        .tombstones
+        .iter()
+        .map(|entry| entry.definition.clone())
+        .collect();
+    let (columns, multi_type_fields) = inner.read_columns();
+    drop(inner);
+
+    let series_key: SeriesKeyFn<'_> = &|id| table.read().series.key(id).to_vec();
+    let first_key = position.series.clone();
+    let runs: Vec<_> = runs.iter().map(|rows| (&**rows, series_key)).collect();
+    let is_ahead = |key: &[u8]| key >= first_key.as_slice();
+    let mut merger = SeriesMerger::new(SeriesMergeSpec {
+        data_files: &engine.state.data_files,
+        files: &files,
+        runs: &runs,
+        filter: Some(&is_ahead),
+        columns: &columns,
+        tombstones: &tombstones,
+        time,
+        max_rows: CHUNK_LIMITS.0,
+        max_bytes: CHUNK_LIMITS.1,
+    })?;
+    while let Some(MergedBatch { keys, rows }) = merger.next_batch()? {
+        let resumed = (keys.first() == Some(&position.series)).then_some(position.time);
+        let sent = Sent {
+            cursor: unsent.cursor,
+            first_series_before: resumed.unwrap_or(i64::MIN),
+        };
+        let rows = multi_type_fields.cast(merge(
+            &[&rows],
+            &MergeOptions {
+                tombstones: &sent,
+                ..MergeOptions::default()
+            },
+        ));
+        let (batch, _) = chunk_to_batch(
+            &table.name(),
+            MergedBatch {
+                keys: keys.clone(),
+                rows,
+            },
+            &columns,
+        );
+        for points in &batch.tables {
+            let taken = visit(points);
+            // After a whole batch, a corrupt file would cause the last point to be repeated, which is harmless.
+            if let Some(row) = points
+                .times
+                .len()
+                .checked_sub(1)
+                .map(|last| last.min(taken))
+            {
+                position
+                    .series
+                    .clone_from(&keys[points.series_indexes[row] as usize]);
+                position.time = points.times[row];
+            }
+            if taken < points.times.len() {
+                return Ok(false);
+            }
+        }
+    }
+    Ok(true)
+}
+
+/// Hides the values of a batch that have been delivered.
+struct Sent {
+    cursor: Version,
+    first_series_before: i64,
+}
+
+impl TombstoneFilter for Sent {
+    fn hides(&self, series: SeriesId, time: i64, version: Version) -> bool {
+        version < self.cursor || series == 0 && time < self.first_series_before
+    }
+
+    fn hides_value(&self, _: ColumnId, series: SeriesId, time: i64, version: Version) -> bool {
+        self.hides(series, time, version)
+    }
+
+    fn may_hide(&self) -> bool {
+        true
+    }
+}
+
+impl Engine {
+    /// In the order of their stored names, which is the same on all nodes.
+    fn bucket_tables(&self, bucket: ResourceId) -> Vec<Arc<Table>> {
+        let schema = self.state.schema.read();
+        let Some(bucket) = schema.bucket_by_id(bucket) else {
+            return Vec::new();
+        };
+        let mut tables = schema.tables(Some(&bucket.database.name));
+        tables.retain(|table| table.policy() == bucket.policy.name);
+        tables.sort_by(|one, other| {
+            one.stored_name
+                .measurement
+                .cmp(&other.stored_name.measurement)
+        });
+        tables
+    }
+
+    /// The size of the files and runs of a bucket that have a version from `cursor` on. It is 0 only if there is none.
+    #[must_use]
+    pub fn unsent_bytes(&self, bucket: ResourceId, cursor: Version) -> u64 {
+        let tables = self.bucket_tables(bucket);
+        tables
+            .iter()
+            .flat_map(|table| sources(table, cursor))
+            .map(|(_, bytes)| bytes)
+            .sum()
+    }
+
+    /// Returns true if streams no longer keep expired points on disk.
+    #[must_use]
+    pub fn is_low_on_space(&self) -> bool {
+        self.state.disks.is_low_on_space()
+    }
+
+    /// Checks that a change could be applied now.
+    ///
+    /// # Errors
+    /// The reason why it would be rejected.
+    pub fn check_stream_change(&self, change: &StreamChange) -> Result<()> {
+        let version = self.state.clock.next();
+        ddl::stream::plan(&self.state.schema.read(), change, version)?;
+        Ok(())
+    }
+}

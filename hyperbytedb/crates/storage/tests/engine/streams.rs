@@ -1,0 +1,321 @@
+//! What a replication stream reads, and what the engine keeps for it.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use storage::{
+    Engine, EngineConfig, PolicyChange, Remote, RemoteBucket, ResourceId, SchemaChange, Secret,
+    Stream, StreamChange, StreamDefinition, StreamReader, TimeSpan, Unsent, Version,
+};
+use test_support::random::SeededRng;
+
+use crate::change_helpers::ApplyChanges;
+use crate::common::{ManualClocks, Value, batch, float, open, visible_values, write};
+use crate::formats::copy_fixture;
+
+const HOUR: i64 = 3_600_000_000_000;
+const DAY: i64 = 24 * HOUR;
+const ID: ResourceId = ResourceId(7);
+
+fn change(engine: &Engine, change: StreamChange) {
+    engine.apply_change(&SchemaChange::Stream(change)).unwrap();
+}
+
+fn create_stream(engine: &Engine, sends_history: bool) {
+    let (name, description) = ("far".to_string(), String::new());
+    let definition = StreamDefinition {
+        name: name.clone(),
+        description: description.clone(),
+        remote: ID,
+        bucket: engine.with_schema(|schema| schema.bucket("db").unwrap().id()),
+        remote_bucket: RemoteBucket::Id(ID),
+        queue_bytes_max: 0,
+        age_ns_max: 2 * DAY,
+        drops_refused: false,
+    };
+    let (url, token) = (String::new(), Secret::default());
+    change(
+        engine,
+        StreamChange::PutRemote(Remote {
+            id: ID,
+            name,
+            description,
+            url,
+            token,
+            organization: None,
+            allows_insecure_tls: false,
+        }),
+    );
+    change(
+        engine,
+        StreamChange::Create {
+            id: ID,
+            definition,
+            sends_history,
+        },
+    );
+}
+
+fn stream(engine: &Engine) -> Stream {
+    engine.with_schema(|schema| schema.streams().next().unwrap().0.clone())
+}
+
+/// The text of each value by series, time and field.
+type Values = BTreeMap<(String, i64, String), String>;
+
+/// Takes at most `limit` points, and returns whether the pass has ended.
+fn read(
+    engine: &Engine,
+    reader: &mut StreamReader,
+    cursor: Version,
+    mut limit: usize,
+    values: &mut Values,
+) -> bool {
+    let stream = stream(engine);
+    let unsent = Unsent {
+        bucket: stream.definition.bucket,
+        cursor,
+        times: TimeSpan::new(stream.progress.first_time_ns, i64::MAX),
+    };
+    let mut visit = |points: &points::Table| {
+        let taken = points.times.len().min(limit);
+        limit -= taken;
+        for row in 0..taken {
+            let mut line = Vec::new();
+            points.write_row(row, &mut line).unwrap();
+            let line = String::from_utf8(line).unwrap();
+            let parts: Vec<_> = line.split(' ').collect();
+            for (field, value) in parts[1]
+                .split(',')
+                .map(|field| field.split_once('=').unwrap())
+            {
+                values.insert(
+                    (parts[0].to_string(), points.times[row], field.to_string()),
+                    value.to_string(),
+                );
+            }
+        }
+        taken
+    };
+    reader.read(engine, unsent, &mut visit).unwrap()
+}
+
+fn read_all(engine: &Engine, reader: &mut StreamReader, cursor: Version) -> Values {
+    let mut values = Values::new();
+    assert!(read(engine, reader, cursor, usize::MAX, &mut values));
+    values
+}
+
+#[test]
+fn interrupted_passes_deliver_the_latest_values_and_none_from_before_the_stream() {
+    for seed in 0..8 {
+        let (directory, mut rng) = (tempfile::tempdir().unwrap(), SeededRng::new(seed));
+        let engine = open(directory.path(), |_| {});
+        let (mut model, mut delivered) = (Values::new(), Values::new());
+        write(
+            &engine,
+            batch("m0", &[("h0", 0, &[("before", Value::Int(0))])]),
+        );
+        create_stream(&engine, false);
+        let (mut reader, mut progress) = (StreamReader::default(), stream(&engine).progress);
+        let mut end = engine.write_position().1;
+        for step in 0..400 {
+            match rng.below(20) {
+                0 => engine.flush().unwrap(),
+                1 => engine.compact(None).unwrap(),
+                // A restart forgets the marks.
+                2 => {
+                    let position = reader.position.take();
+                    reader = StreamReader::default();
+                    reader.position = position;
+                }
+                3..=9 => {
+                    if read(
+                        &engine,
+                        &mut reader,
+                        progress.cursor,
+                        rng.below(9),
+                        &mut delivered,
+                    ) {
+                        progress.advance(end);
+                        change(
+                            &engine,
+                            StreamChange::Progress {
+                                id: ID,
+                                revision: 0,
+                                progress: Box::new(progress.clone()),
+                            },
+                        );
+                        // A silent member holds the cursor back.
+                        end = if rng.below(3) == 0 {
+                            end
+                        } else {
+                            engine.write_position().1
+                        };
+                    }
+                }
+                _ => {
+                    let [measurement, host, field] =
+                        ["m", "h", "f"].map(|kind| format!("{kind}{}", rng.below(2)));
+                    let time = rng.below(25) as i64 * DAY + rng.below(2) as i64;
+                    write(
+                        &engine,
+                        batch(
+                            &measurement,
+                            &[(&host, time, &[(&field, Value::Int(step))])],
+                        ),
+                    );
+                    model.insert(
+                        (format!("{measurement},host={host}"), time, field),
+                        format!("{step}i"),
+                    );
+                }
+            }
+        }
+        for _ in 0..2 {
+            assert!(read(
+                &engine,
+                &mut reader,
+                progress.cursor,
+                usize::MAX,
+                &mut delivered
+            ));
+        }
+        assert_eq!(delivered, model, "seed {seed}");
+        assert!(read_all(&engine, &mut reader, progress.cursor).is_empty());
+    }
+}
+
+#[test]
+fn expired_points_stay_for_a_stream_until_its_maximum_age_and_are_no_part_of_a_later_history() {
+    let (directory, clocks) = (
+        tempfile::tempdir().unwrap(),
+        ManualClocks::new(20_000 * DAY),
+    );
+    let engine = Engine::open_with(
+        EngineConfig::in_directory(directory.path()),
+        clocks.environment(),
+    )
+    .unwrap();
+    let policy = PolicyChange {
+        duration_ns: Some(HOUR),
+        ..PolicyChange::default()
+    };
+    engine.create_database("db", None).unwrap();
+    engine.alter_policy("db", "autogen", &policy).unwrap();
+    let write_now = |host| {
+        write(
+            &engine,
+            batch("m", &[(host, clocks.now(), &[("v", float(1.0))])]),
+        )
+    };
+    write_now("expired");
+    clocks.advance(2 * HOUR);
+    write_now("history");
+    create_stream(&engine, true);
+    write_now("new");
+    engine.flush().unwrap();
+    let unsent_after = |ns| {
+        clocks.advance(ns);
+        engine.expire().unwrap();
+        let values = read_all(&engine, &mut StreamReader::default(), Version::ZERO);
+        values
+            .into_keys()
+            .map(|(series, ..)| series)
+            .collect::<Vec<_>>()
+    };
+    assert_eq!(unsent_after(0), ["m,host=history", "m,host=new"]);
+    assert_eq!(unsent_after(2 * DAY), ["m,host=history", "m,host=new"]);
+    assert!(visible_values(&engine, "m").is_empty());
+    assert_eq!(unsent_after(DAY), [""; 0]);
+}
+
+/// The fixture was left by killing the last build without streams. It has a token and a task, and one of its two points
+/// is only in the WAL.
+#[test]
+fn format_7_stays_until_the_first_remote() {
+    let directory = copy_fixture("format-7");
+    let format = || {
+        rocksdb::DB::open_default(directory.path().join("meta"))
+            .unwrap()
+            .get(b"v")
+            .unwrap()
+            .unwrap()
+    };
+    let open = |directory: &Path| Engine::open(EngineConfig::in_directory(directory)).unwrap();
+    let check = |engine: &Engine| {
+        assert!(
+            visible_values(engine, "m")
+                .into_values()
+                .eq([1.0, 2.0].map(float))
+        );
+        engine.with_schema(|schema| {
+            assert_eq!(
+                [
+                    schema.organization.tokens.len(),
+                    schema.organization.tasks.len()
+                ],
+                [1, 1]
+            )
+        });
+        engine.backup(None).unwrap().manifest.format
+    };
+    assert_eq!(check(&open(directory.path())), 4);
+    assert_eq!(format(), b"7");
+    create_stream(&open(directory.path()), true);
+    assert_eq!(
+        (format(), check(&open(directory.path()))),
+        (b"8".to_vec(), 5)
+    );
+    let engine = open(directory.path());
+    assert_eq!(
+        read_all(
+            &engine,
+            &mut StreamReader::default(),
+            stream(&engine).progress.cursor
+        )
+        .len(),
+        2
+    );
+}
+
+#[test]
+fn write_after_a_restart_with_an_earlier_clock_lies_above_the_cursor() {
+    let directory = tempfile::tempdir().unwrap();
+    let open_at = |now_ns| {
+        Engine::open_with(
+            EngineConfig::in_directory(directory.path()),
+            ManualClocks::new(now_ns).environment(),
+        )
+        .unwrap()
+    };
+    let engine = open_at(20_000 * DAY);
+    engine.create_database("db", None).unwrap();
+    create_stream(&engine, false);
+    let cursor = stream(&engine).progress.cursor;
+    drop(engine);
+    let engine = open_at(20_000 * DAY + 2 * HOUR);
+    let mut progress = Box::new(stream(&engine).progress);
+    progress.advance(engine.write_position().1);
+    change(
+        &engine,
+        StreamChange::Progress {
+            id: ID,
+            revision: 0,
+            progress,
+        },
+    );
+    drop(engine);
+    let engine = open_at(20_000 * DAY + HOUR);
+    write(&engine, batch("m", &[("a", 1, &[("v", float(1.0))])]));
+    assert!(stream(&engine).progress.cursor > cursor);
+    assert_eq!(
+        read_all(
+            &engine,
+            &mut StreamReader::default(),
+            stream(&engine).progress.cursor
+        )
+        .len(),
+        1
+    );
+}
