@@ -27,7 +27,8 @@ pub fn may_run_continuous_queries(local: &Introduction, peers: &[Introduction]) 
     let has_complete_peer = peers.iter().any(|other| other.is_whole);
     (local.is_whole || !has_complete_peer)
         && !is_behind(local, peers)
-        && undelivered(local, peers).is_empty()
+        // A database of an earlier release cannot record them as a gap, so they would never arrive.
+&& (local.database_release.is_empty() || undelivered(local, peers).is_empty())
 }
 
 /// Whether this node lacks entries while at least one peer is caught up.
@@ -52,6 +53,7 @@ mod tests {
                 ..Sender::default()
             }),
             is_whole: is_complete,
+            database_release: "1".into(),
             behind: lagging_peers.iter().map(ToString::to_string).collect(),
             ..Introduction::default()
         }
