@@ -267,6 +267,11 @@ impl RouteBackends {
         flux::handle(&self.reads, request, unknown_page, &self.statements).await
     }
 
+    fn list_continuous_queries(&self) -> HttpResponse {
+        let list = tokio::task::block_in_place(|| self.continuous_queries.to_json());
+        json(StatusCode::OK, &list)
+    }
+
     /// Handlers that wait are boxed, because otherwise the future of every request would have to reserve space for the
     /// largest of them. The line protocol handler is small, so it is not boxed.
     async fn dispatch(
@@ -333,10 +338,7 @@ impl RouteBackends {
             RouteAction::Statements => {
                 monitoring::statements(&request.method, parameters, &self.statements)
             }
-            RouteAction::ContinuousQueries => {
-                let list = tokio::task::block_in_place(|| self.continuous_queries.to_json());
-                Ok(json(StatusCode::OK, &list))
-            }
+            RouteAction::ContinuousQueries => Ok(self.list_continuous_queries()),
             RouteAction::Storage => Ok(compaction::usage(engine)),
             RouteAction::Compact => Box::pin(self.compactions.handle(engine, request)).await,
             RouteAction::Backup => Box::pin(self.backups.handle(engine, cluster, request)).await,
