@@ -217,6 +217,7 @@ fn edit_in_storage_rebuilds_only_the_crates_that_need_it() {
         "services",
         "sql",
         "storage-settings",
+        "streams",
         "task-script",
     ]);
     assert_eq!(rebuilt, expected);

@@ -45,8 +45,8 @@ impl Destination {
 }
 
 fn rows(caller: &Caller, statement: &str) -> Value {
-    let mut answer: Value = serde_json::from_str(&caller.run("first", statement)).unwrap();
-    answer["results"][0]["series"][0]["values"].take()
+    let answer: Value = serde_json::from_str(&caller.run("first", statement)).unwrap();
+    answer["results"][0]["series"][0]["values"].clone()
 }
 
 /// Returns the path of a new stream of the bucket `first`.

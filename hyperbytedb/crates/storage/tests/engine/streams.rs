@@ -199,6 +199,7 @@ fn expired_points_stay_for_a_stream_until_its_maximum_age_and_are_no_part_of_a_l
     .unwrap();
     let policy = PolicyChange {
         duration_ns: Some(HOUR),
+        shard_duration_ns: Some(HOUR),
         ..PolicyChange::default()
     };
     engine.create_database("db", None).unwrap();
