@@ -46,7 +46,9 @@ impl StreamBody {
         check_length("remoteBucketName", self.remote_bucket_name.as_ref())?;
         Ok(match non_empty(self.remote_bucket_name.as_ref()) {
             Some(name) => Some(RemoteBucket::Name(name.to_string())),
-            None => given_id(self.remote_bucket_id.as_ref())?.map(RemoteBucket::Id),
+            None => {
+                given_id("remoteBucketID", self.remote_bucket_id.as_ref())?.map(RemoteBucket::Id)
+            }
         })
     }
 
@@ -59,12 +61,15 @@ impl StreamBody {
         node.engine.with_schema(|schema| {
             check_organization(&schema.organization, non_empty(self.org_id.as_ref()))
         })?;
-        if given_id(self.local_bucket_id.as_ref())?.is_some_and(|id| id != definition.bucket) {
+        if given_id("localBucketID", self.local_bucket_id.as_ref())?
+            .is_some_and(|id| id != definition.bucket)
+        {
             return Err(ApiError::invalid(
                 "localBucketID cannot be changed: create another replication",
             ));
         }
-        definition.remote = given_id(self.remote_id.as_ref())?.unwrap_or(definition.remote);
+        definition.remote =
+            given_id("remoteID", self.remote_id.as_ref())?.unwrap_or(definition.remote);
         definition.remote_bucket = self.remote_bucket()?.unwrap_or(definition.remote_bucket);
         definition.drops_refused = self
             .drop_non_retryable_data
@@ -95,8 +100,9 @@ impl StreamBody {
     }
 }
 
-fn given_id(text: Option<&String>) -> Result<Option<ResourceId>, ApiError> {
-    non_empty(text).map(parse_id).transpose()
+fn given_id(member: &str, text: Option<&String>) -> Result<Option<ResourceId>, ApiError> {
+    let id = non_empty(text).map(parse_id).transpose();
+    id.map_err(|error| ApiError::invalid(format!("{member}: {error}")))
 }
 
 fn to_json(node: &Management, stream: &Stream) -> Value {
@@ -175,8 +181,10 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
     let defaults = StreamDefinition {
         name: String::new(),
         description: String::new(),
-        remote: given_id(body.remote_id.as_ref())?.ok_or_else(|| missing("remoteID"))?,
-        bucket: given_id(body.local_bucket_id.as_ref())?.ok_or_else(|| missing("localBucketID"))?,
+        remote: given_id("remoteID", body.remote_id.as_ref())?
+            .ok_or_else(|| missing("remoteID"))?,
+        bucket: given_id("localBucketID", body.local_bucket_id.as_ref())?
+            .ok_or_else(|| missing("localBucketID"))?,
         remote_bucket: body
             .remote_bucket()?
             .ok_or_else(|| missing("remoteBucketName or remoteBucketID"))?,

@@ -139,12 +139,18 @@ impl Destination {
         }
         // The route is missing, not the bucket. That may also be a proxy's doing, so the other route is only tried.
         self.is_old = !self.is_old;
-        let other = self.exchange(body).await;
-        if !matches!(&other, Ok((answer, is_json)) if answer.status != StatusCode::NOT_FOUND || *is_json)
-        {
-            self.is_old = !self.is_old;
+        match self.exchange(body).await {
+            Ok((other, _)) if other.status.is_success() => Ok(other),
+            other => {
+                self.is_old = !self.is_old;
+                let (other, _) = other?;
+                let message = format!(
+                    "{}; the other route for writes answered {}: {}",
+                    answer.message, other.status, other.message
+                );
+                Ok(Answer { message, ..answer })
+            }
         }
-        Ok(other?.0)
     }
 
     /// Also tells whether the body of the answer was JSON.
