@@ -276,6 +276,10 @@ fn tombstones_are_purged_without_resurrecting_points() {
     cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(2));
     cluster.change_schema(1, "d", "DELETE FROM m WHERE h = 'a'");
     cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(1));
+    // A file that was flushed before the delete needs its tombstone, and would be rewritten only after ten minutes.
+    for node in &cluster.nodes {
+        node.run("compact --wait");
+    }
     let is_purged = |cluster: &Cluster, index: usize| {
         let text = cluster.client(index).get("/metrics").text();
         let line = text
