@@ -178,7 +178,7 @@ fn removed_or_restored_node_rejects_new_first_admin() {
         (response.status == 200).then_some(())
     });
     // It can no longer ask its cluster about unknown credentials, so those may get 503.
-unauthenticated_status(cluster.client(2), "removed");
+    unauthenticated_status(cluster.client(2), "removed");
     check_privileges(cluster.client(0), "member");
 
     cluster.nodes[1].kill();
