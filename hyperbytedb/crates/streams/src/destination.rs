@@ -140,7 +140,11 @@ impl Destination {
         // The route is missing, not the bucket. That may also be a proxy's doing, so the other route is only tried.
         self.is_old = !self.is_old;
         match self.exchange(body).await {
-            Ok((other, _)) if other.status.is_success() => Ok(other),
+            Ok((other, _))
+                if other.status.is_success() || other.message.contains("partial write") =>
+            {
+                Ok(other)
+            }
             other => {
                 self.is_old = !self.is_old;
                 let (other, _) = other?;
