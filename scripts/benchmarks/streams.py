@@ -19,7 +19,7 @@ def run(context: Context) -> Section:
     section.versions = [node_version()]
     lines = context.cached(f"cpu-{context.hosts}-24.txt", lambda out: generate.cpu(out, context.hosts, 24))
     with context.servers() as start:
-        source, destination = start(Node), start(Node)
+        source, destination = start(Node), start(Node, name="destination")
         for node in (source, destination):
             Client(node).query("CREATE DATABASE bench")
         rows = load(source, "/write?db=bench", lines, CONNECTIONS, LINES_PER_REQUEST)["lines"]
@@ -39,7 +39,9 @@ def run(context: Context) -> Section:
 
 
 def call(client: Client, path: str, body: dict[str, Any] | None = None) -> Any:
-    client.connection.request("POST" if body else "GET", f"/api/v2/{path}", json.dumps(body) if body else None)
+    method, content = ("POST", json.dumps(body)) if body else ("GET", None)
+    # Without a token, buckets are listed with the ids of 1.x. A node without authentication takes any token.
+    client.connection.request(method, f"/api/v2/{path}", content, {"Authorization": "Token any"})
     response = client.connection.getresponse()
     text = response.read()
     if response.status >= 300:
