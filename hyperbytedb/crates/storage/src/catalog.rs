@@ -20,6 +20,7 @@ use crate::clock::trust::ClockRecord;
 use crate::error::{Result, StorageError};
 use crate::faults::{FaultInjector, NoFaults};
 use crate::kv::{KvPurpose, KvStore};
+use crate::series::load::KeyBatch;
 use crate::wal::{Wal, WalWatermark, Watermarks};
 
 pub mod applied;
@@ -40,6 +41,7 @@ pub mod organization;
 pub mod permission;
 pub mod pin;
 pub mod record;
+mod series;
 pub mod snapshot;
 pub mod stream;
 pub mod task;
@@ -189,9 +191,15 @@ pub trait CatalogVisitor {
     /// # Errors
     /// An error aborts the scan.
     fn visit_table(&mut self, table: TableName, record: TableRecord) -> Result<()>;
+    /// Receives all series of a table, in the order of their keys.
+    ///
     /// # Errors
     /// An error aborts the scan.
-    fn visit_series(&mut self, table: TableName, key: &[u8]) -> Result<()>;
+    fn visit_series(
+        &mut self,
+        table: TableName,
+        keys: &mut dyn Iterator<Item = KeyBatch>,
+    ) -> Result<()>;
     /// # Errors
     /// An error aborts the scan.
     fn visit_file(&mut self, table: TableName, file: FileEntry) -> Result<()>;
@@ -436,23 +444,21 @@ impl Catalog {
     /// # Errors
     /// When a record cannot be read, or when the visitor fails.
     pub fn visit(&self, visitor: &mut dyn CatalogVisitor) -> Result<()> {
-        for kind in [TABLE, SERIES, FILE] {
-            self.kv.scan_prefix(&[kind], |key, value| {
-                let (table, rest) =
-                    split_table_key(key).ok_or_else(|| truncated_key_error("a table"))?;
-                match kind {
-                    TABLE => {
-                        let record = decode(&table.measurement, value)?;
-                        visitor.visit_table(table, record)
-                    }
-                    SERIES => visitor.visit_series(table, rest),
-                    _ => {
-                        let file = decode(&table.measurement, value)?;
-                        visitor.visit_file(table, file)
-                    }
-                }
-            })?;
-        }
+        let table_name = |key: &[u8]| {
+            let (table, _) = split_table_key(key).ok_or_else(|| truncated_key_error("a table"))?;
+            Ok::<TableName, StorageError>(table)
+        };
+        self.kv.scan_prefix(&[TABLE], |key, value| {
+            let table = table_name(key)?;
+            let record = decode(&table.measurement, value)?;
+            visitor.visit_table(table, record)
+        })?;
+        self.visit_series(visitor)?;
+        self.kv.scan_prefix(&[FILE], |key, value| {
+            let table = table_name(key)?;
+            let file = decode(&table.measurement, value)?;
+            visitor.visit_file(table, file)
+        })?;
         self.kv.scan_prefix(&[TOMBSTONE], |key, value| {
             let (database, _) =
                 split_name(&key[1..]).ok_or_else(|| truncated_key_error("a delete"))?;

@@ -31,6 +31,7 @@ use crate::catalog::{Catalog, CatalogVisitor, TableRecord};
 use crate::config::EngineConfig;
 use crate::error::Result;
 use crate::files::LocalStore;
+use crate::series::load::KeyBatch;
 
 /// Read-only access to the directories of an engine.
 pub struct Inspector {
@@ -110,8 +111,12 @@ impl CatalogVisitor for CatalogRecords {
         Ok(())
     }
 
-    fn visit_series(&mut self, table: TableName, _key: &[u8]) -> Result<()> {
-        self.tables.entry(table).or_default().series += 1;
+    fn visit_series(
+        &mut self,
+        table: TableName,
+        keys: &mut dyn Iterator<Item = KeyBatch>,
+    ) -> Result<()> {
+        self.tables.entry(table).or_default().series = keys.map(|batch| batch.count() as u64).sum();
         Ok(())
     }
 

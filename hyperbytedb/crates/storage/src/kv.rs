@@ -275,6 +275,11 @@ impl KvStore {
         })
     }
 
+    #[must_use]
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
     /// The names of the column families at the time of opening, without the default one.
     #[must_use]
     pub fn families(&self) -> &[String] {

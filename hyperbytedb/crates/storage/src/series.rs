@@ -13,6 +13,7 @@ use crate::series::tag_index::{SeriesSet, TagIndex};
 
 pub mod budget;
 pub mod filter;
+pub mod load;
 pub mod order;
 pub mod select;
 pub mod tag_index;
@@ -22,6 +23,9 @@ pub mod witness;
 
 /// The keys of dropped series are not worth freeing until they take more than this many bytes.
 const MIN_RECLAIM_BYTES: usize = 1 << 20;
+
+/// Comparing a key with this many neighbouring ones takes about as long as one lookup in a large hash table.
+const MAX_NEARBY_SERIES: usize = 16;
 
 /// Identifies a series within its measurement. Valid until the process exits.
 pub type SeriesId = u32;
@@ -96,7 +100,9 @@ pub fn encode_key(tags: &TagSet) -> Vec<u8> {
 fn take_text<'k>(rest: &mut &'k [u8]) -> Option<Cow<'k, str>> {
     let mut zero = rest.iter().position(|byte| *byte == 0)?;
     if rest.get(zero + 1) != Some(&0xFF) {
-        let text = String::from_utf8_lossy(&rest[..zero]);
+        // Strict validation is several times faster than lossy decoding.
+        let bytes = &rest[..zero];
+        let text = str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::from);
         *rest = rest.get(zero + 2..).unwrap_or_default();
         return Some(text);
     }
@@ -153,6 +159,20 @@ impl SeriesIndex {
     pub fn find(&self, key: &[u8]) -> Option<SeriesId> {
         let hash = self.hasher.hash_one(key);
         self.slots.find(hash, |id| self.key(*id) == key).copied()
+    }
+
+    /// As [`SeriesIndex::find`], for keys that are looked up in ascending order. `next_id` is kept between the calls.
+    ///
+    /// Series that were loaded at startup have their ids in the order of their keys. Comparing with the keys just after
+    /// the previous one then reads memory in order, whereas the hash table of a large index misses the cache every time.
+    pub fn find_next(&self, key: &[u8], next_id: &mut SeriesId) -> Option<SeriesId> {
+        let mut nearby = (*next_id..self.ends.len() as SeriesId).take(MAX_NEARBY_SERIES);
+        let found = nearby
+            .find(|id| self.key(*id) >= key)
+            .filter(|id| self.key(*id) == key && (self.drop_count == 0 || self.is_live(*id)))
+            .or_else(|| self.find(key))?;
+        *next_id = found.saturating_add(1);
+        Some(found)
     }
 
     /// Returns the id of a key, creating it if necessary, and whether it is new.

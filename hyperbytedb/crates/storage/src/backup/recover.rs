@@ -18,6 +18,7 @@ use crate::faults::NoFaults;
 use crate::files::LocalStore;
 use crate::lock::LOCK_FILE;
 use crate::orphans::ORPHAN_SUFFIX;
+use crate::series::load::KeyBatch;
 use crate::wal::Wal;
 
 /// The subdirectory of the catalog directory to which a corrupt catalog is moved.
@@ -137,7 +138,7 @@ impl CatalogVisitor for SalvagedCatalog {
         Ok(())
     }
 
-    fn visit_series(&mut self, _: TableName, _: &[u8]) -> Result<()> {
+    fn visit_series(&mut self, _: TableName, _: &mut dyn Iterator<Item = KeyBatch>) -> Result<()> {
         Ok(())
     }
 

@@ -8,6 +8,7 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::panic::resume_unwind;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -28,6 +29,8 @@ use crate::orphans::{self, CatalogedPaths, DeferredSweep};
 use crate::quarantine;
 use crate::rows::Versions;
 use crate::rows::merge::TombstoneFilter;
+use crate::series::SeriesIndex;
+use crate::series::load::KeyBatch;
 use crate::state::EngineState;
 use crate::table::schema::Schema;
 use crate::table::tombstone::DatabaseTombstone;
@@ -139,6 +142,7 @@ fn load_catalog(state: &EngineState, position: FlushPosition) -> Result<Cataloge
         max_tombstone_seq: 0,
         garbage: CatalogedPaths::default(),
         purge: state.inventory.purge.clone(),
+        meta_dir: state.config.meta_dir.clone(),
     };
     for database in state.catalog.databases()? {
         let policies = database.policies.iter().map(|policy| policy.created);
@@ -254,6 +258,7 @@ struct CatalogLoader {
     /// Files that the purger removes as soon as it starts.
     garbage: CatalogedPaths,
     purge: PurgeQueue,
+    meta_dir: PathBuf,
 }
 
 impl CatalogVisitor for CatalogLoader {
@@ -266,11 +271,15 @@ impl CatalogVisitor for CatalogLoader {
         Ok(())
     }
 
-    fn visit_series(&mut self, table: TableName, key: &[u8]) -> Result<()> {
+    fn visit_series(
+        &mut self,
+        table: TableName,
+        keys: &mut dyn Iterator<Item = KeyBatch>,
+    ) -> Result<()> {
         let table = self.schema.get_or_create_table(&table);
-        let mut inner = table.write();
-        inner.series.insert(key);
-        inner.series.first_unpersisted = inner.series.issued_ids();
+        table.write().series = SeriesIndex::load(keys).map_err(|error| {
+            StorageError::io("cannot load the series in", &self.meta_dir, error)
+        })?;
         Ok(())
     }
 

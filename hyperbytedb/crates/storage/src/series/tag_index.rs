@@ -125,7 +125,19 @@ impl TagIndex {
     }
 }
 
+impl FromIterator<(Box<str>, TagValues)> for TagIndex {
+    fn from_iter<I: IntoIterator<Item = (Box<str>, TagValues)>>(keys: I) -> Self {
+        let keys = keys.into_iter().collect();
+        Self { keys }
+    }
+}
+
 impl TagValues {
+    /// `series` must be the union of the values' series.
+    pub(super) fn new(values: BTreeMap<CompactString, Postings>, series: SeriesSet) -> Self {
+        Self { values, series }
+    }
+
     fn insert(&mut self, value: &str, id: SeriesId) {
         self.series.insert(id);
         if value.len() > size_of::<CompactString>()
@@ -188,6 +200,21 @@ impl TagValues {
 }
 
 impl Postings {
+    /// Adds series, which is fastest if they are ascending.
+    pub(super) fn extend(&mut self, mut ids: impl Iterator<Item = SeriesId>) {
+        loop {
+            if let Postings::Many(postings) = self
+                && let PostingList::Set(set) = &mut **postings
+            {
+                return set.extend(ids);
+            }
+            match ids.next() {
+                Some(id) => self.insert(id),
+                None => return,
+            }
+        }
+    }
+
     fn insert(&mut self, id: SeriesId) {
         match self {
             Postings::One(existing) if *existing == id => {}

@@ -9,6 +9,7 @@ use regex::Regex;
 
 use crate::series::budget::IndexBudget;
 use crate::series::filter::{SeriesFilter, ValuePattern};
+use crate::series::load::KeyBatch;
 use crate::series::select::SeriesSource;
 use crate::series::tag_index::{SeriesSet, collect_series};
 use crate::series::witness::{TagListing, WitnessSearch, max_search_steps};
@@ -116,6 +117,18 @@ fn apply_steps(steps: &[(bool, Tags)]) -> (SeriesIndex, Model) {
     (index, model)
 }
 
+/// The series of each tag key, followed by those of each of its values.
+fn tag_index_contents(index: &SeriesIndex) -> Vec<(String, Vec<SeriesId>)> {
+    let mut contents = Vec::new();
+    for (key, values) in index.tag_index().keys() {
+        contents.push((key.to_owned(), values.series().iter().collect()));
+        for (value, postings) in values.iter() {
+            contents.push((value.to_owned(), postings.series().newest_first().collect()));
+        }
+    }
+    contents
+}
+
 fn series_tags(index: &SeriesIndex, id: SeriesId) -> Tags {
     index.tags(id).0.into_iter().collect()
 }
@@ -184,6 +197,46 @@ proptest! {
         rng_seed: RngSeed::Fixed(test_support::random::seed_or(1)),
         ..ProptestConfig::default()
     })]
+
+    #[test]
+    fn find_next_agrees_with_find_in_any_order(steps in steps()) {
+        let (index, _) = apply_steps(&steps);
+        let mut next_id = 0;
+        for (_, tags) in steps {
+            let key = encode_key(&TagSet(tags.into_iter().collect()));
+            prop_assert_eq!(index.find_next(&key, &mut next_id), index.find(&key));
+        }
+    }
+
+    #[test]
+    fn loaded_index_equals_one_that_was_built_series_by_series(
+        steps in steps(),
+        is_sorted: bool,
+        batch_len in 1..50_usize,
+    ) {
+        let (written, _) = apply_steps(&steps);
+        let mut keys: Vec<&[u8]> = written.ids().map(|id| written.key(id)).collect();
+        if is_sorted {
+            keys.sort_unstable();
+        }
+        let mut loaded = SeriesIndex::load(keys.chunks(batch_len).map(|keys| {
+            let mut batch = KeyBatch::default();
+            keys.iter().for_each(|key| batch.push(key));
+            batch
+        })).unwrap();
+        let mut inserted = SeriesIndex::default();
+        for key in &keys {
+            prop_assert_eq!(loaded.find(key), Some(inserted.insert(key).0));
+        }
+        prop_assert_eq!(loaded.first_unpersisted, keys.len());
+        prop_assert_eq!(loaded.live(), inserted.live());
+        prop_assert_eq!(tag_index_contents(&loaded), tag_index_contents(&inserted));
+        for (_, tags) in steps {
+            let key = encode_key(&TagSet(tags.into_iter().collect()));
+            prop_assert_eq!(loaded.insert(&key), inserted.insert(&key));
+        }
+        prop_assert_eq!(tag_index_contents(&loaded), tag_index_contents(&inserted));
+    }
 
     #[test]
     fn search_is_exact_unless_its_budget_is_exhausted(
