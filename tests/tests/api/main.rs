@@ -15,6 +15,7 @@ mod http;
 mod http_settings;
 mod kill_query;
 mod limits;
+mod many_series;
 mod overlapping_sources;
 mod page_skipping;
 mod patterns;

@@ -109,6 +109,7 @@ pub use read::cast_report::{CastReport, LossyValue};
 pub use read::file_part::{ColumnPresence, FilePart};
 pub use read::merge_part::{MergePart, ReadPlan};
 pub use read::page_bounds::PageBounds;
+pub use read::part_stream::FileSection;
 pub use read::run_part::RunPart;
 pub use read::summary_part::{BlockValues, SummaryBlocks, SummaryPart};
 pub use read::summary_plan::{SummaryCall, SummaryPlan, SummaryQuery};

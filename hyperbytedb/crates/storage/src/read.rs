@@ -41,6 +41,7 @@ pub mod file_part;
 pub mod merge_part;
 mod overlap;
 pub mod page_bounds;
+pub mod part_stream;
 mod row_bytes;
 pub mod run_part;
 pub mod series_merge;

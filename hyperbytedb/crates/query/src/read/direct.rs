@@ -23,6 +23,7 @@ mod summaries;
 mod sums;
 mod table_scan;
 mod top_n;
+mod unit_list;
 mod units;
 
 use std::sync::Arc;

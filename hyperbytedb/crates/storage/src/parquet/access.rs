@@ -8,7 +8,7 @@ use parking_lot::RwLock;
 use points::TimeSpan;
 
 use super::corrupt_files::{CorruptFiles, file_state, find_corruption};
-use super::footer::{Footer, FooterCache, corruption_error};
+use super::footer::{Footer, FooterCache, MANY_SERIES, corruption_error};
 use super::page_cache::PageCache;
 use super::read::{self, ReadMode, RowRange};
 use super::series_ranges::SeriesReader;
@@ -133,13 +133,27 @@ impl DataFiles {
         &self.store
     }
 
-    /// The parsed footer of a file.
+    /// The parsed footer of a file, with its list of series.
     ///
     /// # Errors
     /// When the file is missing or corrupt; the message names it.
     pub fn footer(&self, file: &FileEntry) -> Result<Arc<Footer>> {
+        self.cached_footer(file, true)
+    }
+
+    /// The parsed footer of a file, for reading rows whose positions are known. It may lack a long list of series.
+    ///
+    /// # Errors
+    /// When the file is missing or corrupt; the message names it.
+    pub fn footer_for_rows(&self, file: &FileEntry) -> Result<Arc<Footer>> {
+        self.cached_footer(file, file.series < MANY_SERIES)
+    }
+
+    fn cached_footer(&self, file: &FileEntry, with_series: bool) -> Result<Arc<Footer>> {
         let open = || self.get_or_open(file);
-        let footer = self.footers.get(&self.local_path(file), &file.path, &open);
+        let footer = self
+            .footers
+            .get(&self.local_path(file), &file.path, &open, with_series);
         footer.inspect_err(|error| self.record_failure(file, error))
     }
 

@@ -1,5 +1,6 @@
 //! The series of one file, and their ids in the table's index.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -10,6 +11,12 @@ use crate::series::{SeriesId, SeriesIndex};
 
 /// Higher than any series id.
 const NO_SERIES: SeriesId = SeriesId::MAX;
+
+/// Returns true if searching a file for each selected series is faster than visiting all its series.
+#[must_use]
+pub fn is_narrow_selection(selection: &SeriesSet, file_series: u64) -> bool {
+    selection.len() < file_series / 32
+}
 
 /// A file's list of series.
 pub struct FileSeries {
@@ -66,7 +73,7 @@ impl FileSeries {
     ) {
         match selection {
             Some(selection)
-                if self.is_sorted && selection.len() < self.list.count() as u64 / 32 =>
+                if self.is_sorted && is_narrow_selection(selection, self.list.count() as u64) =>
             {
                 let locate = |id| Some((self.list.find(index.key(id))?, id));
                 let live = selection.iter().filter(|id| index.is_live(*id));
@@ -76,13 +83,23 @@ impl FileSeries {
                     visit(position, id);
                 }
             }
-            selection => {
-                for (position, id) in self.ids(index).ids.iter().enumerate() {
-                    if *id != NO_SERIES && selection.is_none_or(|selection| selection.contains(*id))
-                    {
-                        visit(position, *id);
-                    }
-                }
+            selection => self.visit_at(0..self.list.count(), index, selection, visit),
+        }
+    }
+
+    /// As [`FileSeries::visit`], but only for some positions.
+    pub fn visit_at(
+        &self,
+        positions: Range<usize>,
+        index: &SeriesIndex,
+        selection: Option<&SeriesSet>,
+        mut visit: impl FnMut(usize, SeriesId),
+    ) {
+        let ids = self.ids(index);
+        let ids = ids.ids.iter().enumerate().take(positions.end);
+        for (position, id) in ids.skip(positions.start) {
+            if *id != NO_SERIES && selection.is_none_or(|selection| selection.contains(*id)) {
+                visit(position, *id);
             }
         }
     }

@@ -1,6 +1,7 @@
 //! Parsed and cached footers of Parquet files: the positions of each series' rows, and the times of the pages.
 
 use std::io;
+use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -23,13 +24,17 @@ use crate::files::ReadAt;
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex};
 
+/// From this many series on, a file's list of series is decoded only for readers that search it.
+pub const MANY_SERIES: u64 = 32_768;
+
 /// The parsed footer of a file.
 pub struct Footer {
     pub metadata: ArrowReaderMetadata,
     /// The indices of the columns, sorted by their names.
     leaves_by_name: Vec<usize>,
-    /// Empty if the footer is read only once: see [`Footer::series_reader`].
+    /// Empty unless `has_series_list` is set: see [`Footer::series_reader`].
     series: FileSeries,
+    has_series_list: bool,
     /// The pages of the column `time`, over all row groups.
     pub pages: Vec<TimePage>,
     pub intervals: RegularIntervals,
@@ -47,6 +52,12 @@ impl Footer {
     #[must_use]
     pub fn series_reader(&self) -> Option<SeriesReader> {
         find_metadata_value(&self.metadata, SERIES_KEY).and_then(SeriesReader::new)
+    }
+
+    /// Returns true if the list of series is decoded, which visiting the spans requires.
+    #[must_use]
+    pub fn has_series_list(&self) -> bool {
+        self.has_series_list
     }
 
     /// The index of a column in the file.
@@ -127,6 +138,19 @@ impl Footer {
         let visit_position = |position, id| visit(self.series.span(position), id);
         self.series.visit(index, selection, visit_position);
     }
+
+    /// As [`Footer::visit_spans`], but only for some positions in the list of series.
+    pub fn visit_spans_at(
+        &self,
+        positions: Range<usize>,
+        index: &SeriesIndex,
+        selection: Option<&SeriesSet>,
+        visit: &mut dyn FnMut(SeriesSpan, SeriesId),
+    ) {
+        let visit_position = |position, id| visit(self.series.span(position), id);
+        self.series
+            .visit_at(positions, index, selection, visit_position);
+    }
 }
 
 /// The row range and time bounds of one page of the `time` column.
@@ -181,15 +205,24 @@ impl FooterCache {
         read_footer(local_path, open()?, (dictionaries, pages), with_series)
     }
 
-    /// The footer of a file. `open` opens the file, and errors name it as `local_path`.
+    /// The footer of a file. `open` opens the file, and errors name it as `local_path`. Without `with_series`, the
+    /// footer may lack its list of series.
     ///
     /// # Errors
     /// When the file is missing or corrupt; the message names it.
-    pub fn get(&self, local_path: &Path, path: &str, open: &OpenFileFn<'_>) -> Result<Arc<Footer>> {
-        if let Some(footer) = self.footers.lock().get(path) {
+    pub fn get(
+        &self,
+        local_path: &Path,
+        path: &str,
+        open: &OpenFileFn<'_>,
+        with_series: bool,
+    ) -> Result<Arc<Footer>> {
+        if let Some(footer) = self.footers.lock().get(path)
+            && (footer.has_series_list || !with_series)
+        {
             return Ok(footer.clone());
         }
-        let footer = self.read(local_path, open, true)?;
+        let footer = self.read(local_path, open, with_series)?;
         let footer = Arc::new(footer);
         let mut footers = self.footers.lock();
         let mut bytes = self.bytes.load(Ordering::Relaxed) + footer.bytes;
@@ -318,6 +351,7 @@ fn read_footer(
         metadata,
         leaves_by_name,
         series,
+        has_series_list: with_series,
         pages,
         intervals,
         cache_id: dictionaries.allocate_file_id(),

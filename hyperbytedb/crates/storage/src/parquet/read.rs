@@ -72,7 +72,7 @@ pub fn select_series_rows(
     time: TimeSpan,
     ranges: &mut Vec<RowRange>,
 ) {
-    let series_time = TimeSpan::new(span.min_time, span.max_time);
+    let series_time = span.time();
     if !series_time.overlaps(time) {
         return;
     }

@@ -12,6 +12,7 @@ use std::io::{BufRead, BufReader, Cursor, Read};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use points::TimeSpan;
 use points::varint::{push_varint, take_varint, unzigzag, zigzag};
 
 /// The rows of one series in a file that is being written.
@@ -32,6 +33,13 @@ pub struct SeriesSpan {
     /// Nanoseconds, both ends included.
     pub min_time: i64,
     pub max_time: i64,
+}
+
+impl SeriesSpan {
+    #[must_use]
+    pub fn time(&self) -> TimeSpan {
+        TimeSpan::new(self.min_time, self.max_time)
+    }
 }
 
 /// The series of one file in row order, as listed in its footer. All keys share one buffer, so a series takes the
@@ -253,12 +261,7 @@ impl SeriesReader {
             return None;
         }
         self.key.truncate(prefix_len);
-        let bytes_read = (&mut self.input)
-            .take(suffix_len)
-            .read_to_end(&mut self.key);
-        if bytes_read.ok()? as u64 != suffix_len {
-            return None;
-        }
+        self.read_suffix(suffix_len as usize)?;
         let rows = self.read_varint()?;
         let min_time = self.last_time.wrapping_add(unzigzag(self.read_varint()?));
         let max_time = min_time.wrapping_add(self.read_varint()? as i64);
@@ -273,7 +276,29 @@ impl SeriesReader {
         Some(())
     }
 
+    /// Appends the next `len` bytes to the key.
+    fn read_suffix(&mut self, mut len: usize) -> Option<()> {
+        while len > 0 {
+            let buffer = self.input.fill_buf().ok().filter(|rest| !rest.is_empty())?;
+            let count = len.min(buffer.len());
+            self.key.extend_from_slice(&buffer[..count]);
+            self.input.consume(count);
+            len -= count;
+        }
+        Some(())
+    }
+
+    #[inline]
     fn read_varint(&mut self) -> Option<u64> {
+        let mut rest = self.input.buffer();
+        let Some(value) = take_varint(&mut rest) else {
+            return self.read_varint_across_buffers();
+        };
+        self.input.consume(self.input.buffer().len() - rest.len());
+        Some(value)
+    }
+
+    fn read_varint_across_buffers(&mut self) -> Option<u64> {
         let mut bytes = [0; 10];
         for index in 0..bytes.len() {
             self.input.read_exact(&mut bytes[index..=index]).ok()?;

@@ -9,8 +9,11 @@ use points::TimeSpan;
 use crate::error::{Result, StorageError};
 use crate::long_work;
 use crate::parquet::read::ReadMode;
+use crate::read::file_part::FilePart;
+use crate::read::part_stream::FileSection;
 use crate::read::view::ReadView;
 use crate::series::SeriesId;
+use crate::series::tag_index::{SeriesSet, collect_series};
 use crate::table::overlaps::{Overlap, SourceId};
 
 /// The maximum number of rows that one reader checks for duplicates. The check of an overlap cannot be cancelled.
@@ -67,6 +70,42 @@ impl ReadView {
     }
 
     fn has_duplicates(&self, time: TimeSpan) -> Result<bool> {
+        let view = self.within(time);
+        if view.streamable_part_bytes() == 0 {
+            return self.has_common_points(time);
+        }
+        // With very many series, each has few points, and most are in only one of the sources.
+        let shared = view.series_in_several_sources()?;
+        Ok(!shared.is_empty() && view.for_series(shared).has_common_points(time)?)
+    }
+
+    /// The series that may have rows of the view in more than one source. Reads no rows of files.
+    fn series_in_several_sources(&self) -> Result<SeriesSet> {
+        let (mut seen, mut shared) = (SeriesSet::new(), SeriesSet::new());
+        let mut add = |series: Vec<SeriesId>| {
+            let series = collect_series(series);
+            shared |= &seen & &series;
+            seen |= series;
+        };
+        for section in self
+            .files
+            .iter()
+            .flat_map(|file| FileSection::split(file, 1))
+        {
+            let mut stream = self.stream_parts(&section)?;
+            while let Some(parts) = stream.next_parts(u64::MAX)? {
+                long_work::yield_if_due();
+                let series = parts.iter().flat_map(FilePart::series_rows);
+                add(series.map(|(series, _)| series).collect());
+            }
+        }
+        for run in &self.runs {
+            add(run.series_rows(None).map(|rows| rows.series).collect());
+        }
+        Ok(shared)
+    }
+
+    fn has_common_points(&self, time: TimeSpan) -> Result<bool> {
         for slice in self.split_windows(&[time]) {
             long_work::yield_if_due();
             let files = self.read_files(slice, &[], ReadMode::ValuesOnly)?;
@@ -78,7 +117,7 @@ impl ReadView {
                 );
             }
             for run in self.runs_within(slice) {
-                for series_rows in run.series_rows(None) {
+                for series_rows in run.series_rows(self.selection()) {
                     series_rows.visit_time_ranges(&run.rows, &[slice], &mut |range| {
                         series_times.push((series_rows.series, &run.rows.times[range]));
                     });

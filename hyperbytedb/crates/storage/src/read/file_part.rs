@@ -42,6 +42,27 @@ impl FilePart {
         }
     }
 
+    /// Groups ascending row ranges into parts of about `max_rows` rows. No range is cut.
+    pub(crate) fn from_ranges(
+        file: &Arc<FileHandle>,
+        ranges: Vec<RowRange>,
+        max_rows: u64,
+    ) -> Vec<Self> {
+        let mut parts: Vec<FilePart> = Vec::new();
+        for range in ranges {
+            match parts.last_mut() {
+                Some(part) if part.rows + range.rows <= max_rows => part.push(range),
+                _ => parts.push(FilePart::new(file.clone(), range)),
+            }
+        }
+        parts
+    }
+
+    #[must_use]
+    pub fn file(&self) -> &FileEntry {
+        &self.file
+    }
+
     pub(crate) fn push(&mut self, range: RowRange) {
         self.rows += range.rows;
         self.ranges.push(range);
@@ -302,14 +323,7 @@ impl ReadView {
     /// When the file is missing or corrupt.
     pub fn file_parts(&self, file: &Arc<FileHandle>, max_rows: u64) -> Result<Vec<FilePart>> {
         let (_, ranges) = self.rows_in_file(file, self.time)?;
-        let mut parts: Vec<FilePart> = Vec::new();
-        for range in ranges {
-            match parts.last_mut() {
-                Some(part) if part.rows + range.rows <= max_rows => part.push(range),
-                _ => parts.push(FilePart::new(file.clone(), range)),
-            }
-        }
-        Ok(parts)
+        Ok(FilePart::from_ranges(file, ranges, max_rows))
     }
 
     /// Reads one part in the view's time range, without merging. Valid only outside the windows.
@@ -317,13 +331,13 @@ impl ReadView {
     /// # Errors
     /// When the file is missing or corrupt.
     pub fn read_part(&self, part: &FilePart, columns: &[ColumnId]) -> Result<Rows> {
-        let footer = self.data_files.footer(&part.file)?;
+        let footer = self.data_files.footer_for_rows(&part.file)?;
         self.read_ranges(&part.file, &footer, &part.ranges, columns)
     }
 
     /// Like [`ReadView::read_part`], but returns the columns as stored, without casts, and with versions for merging.
     pub(crate) fn read_part_to_merge(&self, part: &FilePart, columns: &[ColumnId]) -> Result<Rows> {
-        let footer = self.data_files.footer(&part.file)?;
+        let footer = self.data_files.footer_for_rows(&part.file)?;
         let (file, projection) = (&part.file, self.file_projection(&part.file, columns));
         let data = &self.data_files;
         data.read(
@@ -335,21 +349,21 @@ impl ReadView {
         )
     }
 
-    /// Returns whether none, some or all rows of the part's file have a value in a column, according to the footer.
+    /// Returns whether none, some or all rows of a file have a value in a column, according to the footer.
     ///
     /// # Errors
     /// When the file is missing or corrupt.
-    pub fn column_presence(&self, part: &FilePart, column: ColumnId) -> Result<ColumnPresence> {
-        if self.needs_cast(&part.file, &[column]) {
+    pub fn column_presence(&self, file: &FileEntry, column: ColumnId) -> Result<ColumnPresence> {
+        if self.needs_cast(file, &[column]) {
             return Ok(ColumnPresence::Some);
         }
-        let footer = self.data_files.footer(&part.file)?;
+        let footer = self.data_files.footer_for_rows(file)?;
         let definition = &self.columns[column as usize];
         // In a file without the field, a tag column may have the same name.
-        let mut tags = part.file.tag_keys.iter();
+        let mut tags = file.tag_keys.iter();
         let is_field = footer.column_index(&definition.physical).is_some()
-            && !tags.any(|key| part.file.tag_column(key) == definition.physical);
-        if !is_field || self.is_field_dropped(&part.file, &definition.name) {
+            && !tags.any(|key| file.tag_column(key) == definition.physical);
+        if !is_field || self.is_field_dropped(file, &definition.name) {
             return Ok(ColumnPresence::None);
         }
         Ok(match has_no_nulls(&footer, &definition.physical) {

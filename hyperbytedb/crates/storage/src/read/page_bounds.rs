@@ -41,7 +41,7 @@ impl ReadView {
         let Some((_, physical)) = self.file_projection(&part.file, &[column]).pop() else {
             return Ok(part.within_rows(&[]));
         };
-        let footer = self.data_files.footer(&part.file)?;
+        let footer = self.data_files.footer_for_rows(&part.file)?;
         let Some(leaf) = footer.column_index(&physical) else {
             return Ok(part.clone());
         };

@@ -27,7 +27,7 @@ impl ReadView {
         let mut text_bytes = 0;
         if !texts.is_empty() {
             for file in self.files_within(time) {
-                let footer = self.data_files.footer(file)?;
+                let footer = self.data_files.footer_for_rows(file)?;
                 let projection = self.file_projection(file, &texts);
                 let lengths = projection.iter().map(|(_, name)| footer.text_bytes(name));
                 text_bytes = lengths.sum::<u64>().max(text_bytes);

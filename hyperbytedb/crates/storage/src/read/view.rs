@@ -462,12 +462,19 @@ impl ReadView {
     /// The approximate number of rows that are merged for a slice.
     #[must_use]
     pub fn estimate_slice_rows(&self, slice: TimeSpan) -> u64 {
-        let selected = self.selection.as_ref().map(SeriesSet::len);
-        let file_rows = |file: &Arc<FileHandle>| match selected {
+        let file_rows = self
+            .files_within(slice)
+            .map(|file| self.estimate_file_rows(file));
+        file_rows.sum::<u64>() + self.estimate_memory_rows(slice)
+    }
+
+    /// The approximate number of the selected series' rows in a file, at any time.
+    #[must_use]
+    pub fn estimate_file_rows(&self, file: &FileEntry) -> u64 {
+        match self.selection.as_ref().map(SeriesSet::len) {
             Some(selected) if selected < file.series => file.rows / file.series * selected,
             _ => file.rows,
-        };
-        self.files_within(slice).map(file_rows).sum::<u64>() + self.estimate_memory_rows(slice)
+        }
     }
 
     /// The approximate number of rows of a run within a slice of time.

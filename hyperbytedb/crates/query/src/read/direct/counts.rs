@@ -65,7 +65,7 @@ fn field_presence(
 ) -> Result<ColumnPresence, QueryError> {
     let mut combined = ColumnPresence::None;
     for column in &field.columns {
-        match units.view.column_presence(unit, *column)? {
+        match units.view.column_presence(unit.file(), *column)? {
             ColumnPresence::All => return Ok(ColumnPresence::All),
             ColumnPresence::Some => combined = ColumnPresence::Some,
             ColumnPresence::None => {}

@@ -8,8 +8,8 @@ use arrow_array::Array;
 use parking_lot::Mutex;
 use storage::long_work;
 use storage::{
-    ColumnId, FilePart, MergePart, ReadPlan, ReadView, Rows, RunPart, SeriesId, SeriesSet,
-    SummaryPart, SummaryPlan, TimeSpan,
+    ColumnId, FilePart, FileSection, MergePart, ReadPlan, ReadView, Rows, RunPart, SeriesId,
+    SeriesSet, SummaryPart, SummaryPlan, TimeSpan,
 };
 
 use super::counts;
@@ -17,6 +17,7 @@ use super::filter::{RowFilter, set_indices};
 use super::first_last::{self, SeriesEnd, required_end};
 use super::limit::LimitScan;
 use super::summaries;
+use super::unit_list::UnitList;
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::read::cost::{
@@ -29,6 +30,9 @@ use crate::scan_budget::ScanBudget;
 
 /// How much slower an aggregate is, at worst, if it must buffer its values.
 const SLOW_AGGREGATE_FACTOR: u64 = 8;
+
+/// An aggregate streams the units of files with many series if listing them would take this fraction of its memory limit.
+const UNIT_LIST_DIVISOR: usize = 8;
 
 /// A unit of work: rows that are read together.
 pub enum ScanUnit {
@@ -47,6 +51,8 @@ pub struct ScanUnits {
     /// Empty if the scan uses summaries. Also empty if only the first or last rows of each series are read, in which
     /// case units are created on demand.
     pub list: Vec<ScanUnit>,
+    /// The files of an aggregate whose units are not in `list`, but are created while they are read.
+    pub streamed: Vec<FileSection>,
     /// The summaries that replace rows of an aggregate.
     pub summaries: Vec<SummaryPart>,
     /// If the scan uses summaries, the units of each time range that they do not cover.
@@ -139,6 +145,7 @@ impl ScanUnits {
             view,
             layout,
             list: Vec::new(),
+            streamed: Vec::new(),
             summaries: plan.parts,
             gaps,
             rows,
@@ -180,21 +187,33 @@ impl ScanUnits {
             view.examine_overlaps(|rows| context.scan_budget.check(rows / VALUES_PER_COST_UNIT))?;
         }
         view.skip_duplicate_free_overlaps();
-        let (list, rows) = match end {
-            Some(_) => (Vec::new(), first_last::read_cost(view.series().len())),
-            None if let Some(limit_scan) = limit_scan => (Vec::new(), limit_scan.max_rows(&view)),
+        let may_stream = matches!(scan.output, ScanOutput::Aggregates { .. })
+            && view.streamable_part_bytes() > (context.max_memory_bytes / UNIT_LIST_DIVISOR) as u64;
+        let list_units = |plan: ReadPlan, max_rows: u64| {
+            UnitList::new(&view, plan, max_rows, may_stream.then_some(max_threads))
+        };
+        let UnitList {
+            list,
+            streamed,
+            rows,
+        } = match end {
+            Some(_) => UnitList::on_demand(first_last::read_cost(view.series().len())),
+            None if let Some(limit_scan) = limit_scan => {
+                UnitList::on_demand(limit_scan.max_rows(&view))
+            }
             // Counting reads few values, so its units can be larger than the CPU cache.
             None if filter.is_none() && counts::is_count_only(&scan.output) => {
-                Self::list_units(&view, view.separate_read_plan(), COUNT_UNIT_ROWS)?
+                list_units(view.separate_read_plan(), COUNT_UNIT_ROWS)?
             }
             None => {
                 let unit_rows = rows_per_unit(layout.fields.len());
-                let (list, rows) = Self::list_units(&view, view.read_plan(unit_rows)?, unit_rows)?;
-                if list.len() < thread_count(rows) {
-                    let rows_per_thread = rows.div_ceil(thread_count(rows) as u64);
-                    Self::list_units(&view, view.read_plan(rows_per_thread)?, rows_per_thread)?
+                let units = list_units(view.read_plan(unit_rows)?, unit_rows)?;
+                let threads = thread_count(units.rows);
+                if units.list.len() + units.streamed.len() < threads {
+                    let rows_per_thread = units.rows.div_ceil(threads as u64);
+                    list_units(view.read_plan(rows_per_thread)?, rows_per_thread)?
                 } else {
-                    (list, rows)
+                    units
                 }
             }
         };
@@ -203,6 +222,7 @@ impl ScanUnits {
             view,
             layout,
             list,
+            streamed,
             summaries: Vec::new(),
             gaps: Vec::new(),
             rows,
@@ -211,37 +231,6 @@ impl ScanUnits {
             limit_scan,
             filter,
         })
-    }
-
-    /// Lists all units of the view, with about `max_rows` rows each, and returns the approximate total row count.
-    fn list_units(
-        view: &ReadView,
-        plan: ReadPlan,
-        max_rows: u64,
-    ) -> Result<(Vec<ScanUnit>, u64), QueryError> {
-        let mut list = Vec::new();
-        let mut rows = plan.run_rows;
-        for file in &plan.files {
-            for unit in view.file_parts(file, max_rows)? {
-                rows += unit.rows;
-                list.push(ScanUnit::File(unit));
-            }
-        }
-        for unit in plan.parts {
-            rows += unit.rows;
-            list.push(ScanUnit::Merge(unit));
-        }
-        for run in &view.runs {
-            for unit in view.run_parts(run, max_rows) {
-                rows += unit.rows;
-                list.push(ScanUnit::Run(unit));
-            }
-        }
-        for slice in view.split_windows(&plan.windows) {
-            rows += view.estimate_slice_rows(slice);
-            list.push(ScanUnit::Slice(slice));
-        }
-        Ok((list, rows))
     }
 
     /// The cost of executing the scan. One cost unit is the time to add one row to a result.

@@ -3,11 +3,12 @@
 use std::ops::Range;
 
 use arrow_array::ArrayRef;
-use storage::{Rows, SeriesId, SummaryPart, long_work};
+use storage::{FileSection, Rows, SeriesId, SummaryPart, long_work};
 
 use super::{AggregatePlan, PartialAggregate};
 use crate::context::QueryContext;
 use crate::error::QueryError;
+use crate::read::cost::rows_per_unit;
 use crate::read::direct::accumulate::{Accumulator, from_counts};
 use crate::read::direct::counts::{self, KnownCounts};
 use crate::read::direct::groups::NO_GROUP;
@@ -21,14 +22,17 @@ const VALUE_BYTES: u64 = 8;
 /// What a thread aggregates in one step.
 pub enum Task<'a> {
     Rows(&'a ScanUnits, &'a ScanUnit),
+    Section(&'a ScanUnits, &'a FileSection),
     Summary(&'a SummaryPart),
 }
 
 /// Lists rows first: a gap may take much longer than a summary, and should not be left for the end.
 pub fn list_tasks(units: &ScanUnits) -> Vec<Task<'_>> {
     let sources = std::iter::once(units).chain(&units.gaps);
-    let rows =
-        sources.flat_map(|source| source.list.iter().map(move |unit| Task::Rows(source, unit)));
+    let rows = sources.flat_map(|source| {
+        let sections = (source.streamed.iter()).map(move |section| Task::Section(source, section));
+        sections.chain(source.list.iter().map(move |unit| Task::Rows(source, unit)))
+    });
     rows.chain(units.summaries.iter().map(Task::Summary))
         .collect()
 }
@@ -43,8 +47,30 @@ impl AggregatePlan<'_> {
     ) -> Result<(), QueryError> {
         match task {
             Task::Rows(source, unit) => self.aggregate_unit(partial, unit, source, context),
+            Task::Section(source, section) => {
+                self.aggregate_section(partial, section, source, context)
+            }
             Task::Summary(part) => self.aggregate_summary(partial, part, units, context),
         }
+    }
+
+    fn aggregate_section(
+        &self,
+        partial: &mut PartialAggregate,
+        section: &FileSection,
+        units: &ScanUnits,
+        context: &QueryContext,
+    ) -> Result<(), QueryError> {
+        let mut stream = units.view.stream_parts(section)?;
+        while let Some(parts) = stream.next_parts(rows_per_unit(units.layout.fields.len()))? {
+            context.check()?;
+            for part in parts {
+                context.check()?;
+                self.aggregate_unit(partial, &ScanUnit::File(part), units, context)?;
+                partial.reserve()?;
+            }
+        }
+        Ok(())
     }
 
     fn aggregate_summary(
@@ -86,9 +112,9 @@ impl AggregatePlan<'_> {
             let view = units.view.within(*time).for_series(part.series());
             let source = ScanUnits::from_view(view, self.scan, true, 1, context)?;
             budget.check(source.cost(&self.scan.output))?;
-            for unit in &source.list {
+            for task in list_tasks(&source) {
                 context.check()?;
-                self.aggregate_unit(partial, unit, &source, context)?;
+                self.run_task(partial, &task, &source, context)?;
             }
         }
         Ok(())

@@ -114,11 +114,11 @@ fn split_by_common_field(
     // For each candidate, the rows and the times of the sources in which a point may lack it.
     let mut gaps = vec![(0, view.windows.clone()); candidates.len()];
     for file in &view.files {
-        let Some(part) = view.file_parts(file, u64::MAX)?.pop() else {
+        if !view.is_worth_streaming(file) && view.file_parts(file, u64::MAX)?.is_empty() {
             continue;
-        };
+        }
         for ((_, column), (rows, times)) in candidates.iter().zip(&mut gaps) {
-            if view.column_presence(&part, *column)? != ColumnPresence::All {
+            if view.column_presence(file, *column)? != ColumnPresence::All {
                 *rows += file.rows;
                 times.push(file.time_span());
             }
