@@ -193,8 +193,8 @@ pub struct PartialCall {
     pub column: u32,
 }
 
-/// Counts are integers, and the others have the type of their field, which must be a number. All are null if no point
-/// has the field.
+/// Counts are integers. Except for `FloatSum`, the others have the type of their field, which must be a number. All are
+/// null if no point has the field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Enumeration)]
 pub enum PartialFunction {
     /// The number of points, whichever fields they have.
@@ -204,6 +204,8 @@ pub enum PartialFunction {
     Sum = 2,
     Min = 3,
     Max = 4,
+    /// The sum as a float, which does not wrap around. The same scan must ask for the field's `Count`.
+    FloatSum = 5,
 }
 
 /// A time range, in nanoseconds with both ends included.

@@ -20,6 +20,8 @@ pub(crate) enum Function {
     Count,
     Sum,
     Avg,
+    /// `avg` of an integer field.
+    IntegerAvg,
     Min,
     Max,
 }
@@ -35,17 +37,18 @@ pub(crate) struct Call {
 impl Call {
     /// `name` is in lower case. Returns `None` unless the node can compute the call's parts.
     pub fn new(name: &str, column: Option<u32>, table: &Table) -> Option<Self> {
-        let function = match name {
-            "count" => Function::Count,
-            "sum" => Function::Sum,
-            "avg" => Function::Avg,
-            "min" => Function::Min,
-            "max" => Function::Max,
-            _ => return None,
-        };
         let column_type = match column {
             Some(index) => Some(table.columns.get(index as usize)?.column_type()),
             None => None,
+        };
+        let function = match name {
+            "count" => Function::Count,
+            "sum" => Function::Sum,
+            "avg" if column_type == Some(ColumnType::Float) => Function::Avg,
+            "avg" => Function::IntegerAvg,
+            "min" => Function::Min,
+            "max" => Function::Max,
+            _ => return None,
         };
         let is_simple = match column_type {
             Some(ColumnType::Time | ColumnType::Tag) => false,
@@ -56,12 +59,19 @@ impl Call {
     }
 
     /// The partial aggregates from which the call follows.
-    pub fn parts(self) -> impl Iterator<Item = PartialCall> {
+    pub fn parts(self, has_exact_means: bool) -> impl Iterator<Item = PartialCall> {
         let functions: &[PartialFunction] = match (self.function, self.column) {
             (_, None) => &[PartialFunction::Points],
             (Function::Count, _) => &[PartialFunction::Count],
             (Function::Sum, _) => &[PartialFunction::Sum],
-            (Function::Avg, _) => &[PartialFunction::Sum, PartialFunction::Count],
+            (Function::IntegerAvg, _) if has_exact_means => &[
+                PartialFunction::Sum,
+                PartialFunction::Count,
+                PartialFunction::FloatSum,
+            ],
+            (Function::Avg | Function::IntegerAvg, _) => {
+                &[PartialFunction::Sum, PartialFunction::Count]
+            }
             (Function::Min, _) => &[PartialFunction::Min],
             (Function::Max, _) => &[PartialFunction::Max],
         };
@@ -74,9 +84,10 @@ impl Call {
     /// The call that merges a partial aggregate, which is in the given column.
     pub fn merging(part: PartialCall, column: u32) -> Self {
         let function = match part.function() {
-            PartialFunction::Points | PartialFunction::Count | PartialFunction::Sum => {
-                Function::Sum
-            }
+            PartialFunction::Points
+            | PartialFunction::Count
+            | PartialFunction::Sum
+            | PartialFunction::FloatSum => Function::Sum,
             PartialFunction::Min => Function::Min,
             PartialFunction::Max => Function::Max,
         };
@@ -92,12 +103,24 @@ impl Call {
         match self.function {
             Function::Count => format!("toUInt64(ifNull(sum({first}), 0))"),
             Function::Sum => format!("sum({first})"),
-            // Like `avg`, this adds integers in 64 bits.
-            Function::Avg => format!("toFloat64(sum({first})) / sum({})", names[1]),
+            Function::Avg | Function::IntegerAvg => {
+                let total = match names {
+                    [sum, _, float_sum] => exact_sum(sum, float_sum),
+                    _ => format!("sum({first})"),
+                };
+                format!("toFloat64({total}) / sum({})", names[1])
+            }
             Function::Min => format!("min({first})"),
             Function::Max => format!("max({first})"),
         }
     }
+}
+
+/// The sum of integers as an `Int128`. The partial sums wrap around, so they give only its lower 64 bits. The sums as
+/// floats are rounded, but tell how often it has wrapped.
+fn exact_sum(sum: &str, float_sum: &str) -> String {
+    let wraps = format!("round((sum({float_sum}) - sum({sum})) / exp2(64))");
+    format!("toInt128(sum({sum})) + toInt128({wraps}) * toInt128(exp2(64))")
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -92,9 +92,28 @@ pub struct ScanPlan {
     result: Vec<(String, String)>,
     /// By the id of their partial table.
     partials: BTreeMap<u32, PartialScan>,
+    /// Whether a step may compute `avg` of 64-bit integers.
+    averages_integers: bool,
+    needs_no_rows: bool,
 }
 
 impl ScanPlan {
+    /// A plan under which all tables are empty.
+    #[must_use]
+    pub fn without_rows() -> Self {
+        Self {
+            needs_no_rows: true,
+            ..Self::default()
+        }
+    }
+
+    /// Returns false if the statement is known to compute no `avg` of 64-bit integers.
+    #[must_use]
+    pub fn may_average_integers(&self) -> bool {
+        // Only a statement without a plan has no columns.
+        self.averages_integers || self.result.is_empty()
+    }
+
     /// The request for `columns` of a table, which must be ascending, or `None` if no rows are needed. `clock_ticked`
     /// tells whether the second has changed since planning began.
     #[must_use]
@@ -111,7 +130,7 @@ impl ScanPlan {
             ..OpenScan::default()
         };
         let Some(mut scan) = self.tables.get(&table_id).cloned() else {
-            return Some(request);
+            return (!self.needs_no_rows).then_some(request);
         };
         // The node must count exactly the rows that will pass the filters.
         scan.expand_newest(|newest| !newest.rows.is_widened && !self.clock.is_read);
@@ -144,6 +163,7 @@ impl ScanPlan {
     }
 
     fn merge(&mut self, other: Self) {
+        self.averages_integers |= other.averages_integers;
         for (table_id, scan) in other.tables {
             self.add(table_id, scan);
         }

@@ -20,15 +20,24 @@ pub struct PartialTable {
     pub table: Table,
     source_id: u32,
     parts: Vec<PartialCall>,
+    /// Whether means of integers are exact, instead of wrapping around as ClickHouse's do.
+    has_exact_means: bool,
 }
 
 impl PartialTable {
-    pub(crate) fn new(id: u32, source: &Table, calls: &BTreeSet<Call>) -> Self {
-        let parts: BTreeSet<_> = calls.iter().flat_map(|call| call.parts()).collect();
+    pub(crate) fn new(
+        id: u32,
+        source: &Table,
+        calls: &BTreeSet<Call>,
+        has_exact_means: bool,
+    ) -> Self {
+        let parts = calls.iter().flat_map(|call| call.parts(has_exact_means));
+        let parts: BTreeSet<_> = parts.collect();
         let column = |part: &PartialCall| Column {
             name: column_name(*part),
             column_type: match part.function() {
                 PartialFunction::Points | PartialFunction::Count => ColumnType::Integer.into(),
+                PartialFunction::FloatSum => ColumnType::Float.into(),
                 _ => source.columns[part.column as usize].column_type,
             },
         };
@@ -41,12 +50,14 @@ impl PartialTable {
             table,
             source_id: source.id,
             parts: parts.into_iter().collect(),
+            has_exact_means,
         }
     }
 
     /// The expression that replaces a call.
-    pub(crate) fn merge_expression(call: Call) -> String {
-        call.merge_expression(&call.parts().map(column_name).collect::<Vec<_>>())
+    pub(crate) fn merge_expression(&self, call: Call) -> String {
+        let names: Vec<_> = call.parts(self.has_exact_means).map(column_name).collect();
+        call.merge_expression(&names)
     }
 
     /// The partial aggregates with the indexes of their columns.
@@ -61,7 +72,10 @@ impl PartialTable {
             let (_, column) = self.part_columns().find(|(known, _)| *known == part)?;
             Some(Call::merging(part, column))
         };
-        let parts = original.calls.iter().flat_map(|call| call.parts());
+        let parts = original
+            .calls
+            .iter()
+            .flat_map(|call| call.parts(self.has_exact_means));
         let merges: Option<BTreeSet<_>> = parts.map(merge).collect();
         merges.as_ref() == Some(&merged.calls)
             && merged.cells == original.cells

@@ -7,6 +7,7 @@ mod buckets;
 mod comparisons;
 mod edits;
 mod fill;
+mod means;
 mod names;
 mod outline;
 mod partials;
@@ -18,6 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use sql_protocol::EngineError;
 
 use self::edits::Edits;
+pub use self::means::widen_means;
 use self::outline::{Clause, Outline, Select, Span};
 pub use self::partials::merge_partials;
 use crate::error::{code, engine_error};
@@ -32,6 +34,9 @@ pub trait Analyzer {
     /// Runs a query under the statement's settings and parameters. Returns its result as raw text, or `None` if it fails
     /// or reads a table.
     fn answer(&self, sql: &str) -> Option<String>;
+
+    /// As [`Self::answer`], but the query may read tables, which are empty.
+    fn answer_without_rows(&self, sql: &str) -> Option<String>;
 
     /// The names of the aggregate functions, in lower case.
     ///
@@ -100,12 +105,7 @@ pub fn rewrite(
         return Ok(None);
     }
     let outline = &Outline::new(statement.body);
-    let mut rewriter = Rewriter {
-        outline,
-        edits: Edits::default(),
-        analyzer,
-        answers: BTreeMap::new(),
-    };
+    let mut rewriter = Rewriter::new(outline, analyzer);
     for select in &outline.selects {
         rewriter.merge_prewhere(select);
     }
@@ -125,7 +125,7 @@ pub fn rewrite(
     if rewriter.edits.is_empty() {
         return Ok(None);
     }
-    names::keep(&mut rewriter)?;
+    names::keep(&mut rewriter);
     Ok(Some(rewriter.text(outline.all())))
 }
 
@@ -136,7 +136,16 @@ struct Rewriter<'a> {
     answers: BTreeMap<String, Option<String>>,
 }
 
-impl Rewriter<'_> {
+impl<'a> Rewriter<'a> {
+    fn new(outline: &'a Outline<'a>, analyzer: &'a dyn Analyzer) -> Self {
+        Self {
+            outline,
+            edits: Edits::default(),
+            analyzer,
+            answers: BTreeMap::new(),
+        }
+    }
+
     /// The text of some tokens, with the edits so far.
     fn text(&self, span: Span) -> String {
         self.edits.apply(self.outline, span)

@@ -1,22 +1,29 @@
 //! Keeps the names of the result's columns. ClickHouse names a column without an alias after its expression, in a
 //! spelling of its own, so a rewritten one gets the name that `DESCRIBE` gives for the original statement.
 
-use sql_protocol::EngineError;
-use sql_syntax::quote_identifier;
+use sql_syntax::{TokenKind, quote_identifier};
 
 use super::Rewriter;
 use super::edits::Edits;
-use super::outline::{Clause, Span};
+use super::outline::{Clause, Outline, Span};
 
-pub(super) fn keep(rewriter: &mut Rewriter<'_>) -> Result<(), EngineError> {
+pub(super) fn keep(rewriter: &mut Rewriter<'_>) {
     let outline = rewriter.outline;
     let items = (outline.selects.iter()).flat_map(|select| outline.items(select, Clause::Select));
-    let renamed: Vec<Span> = items
+    let mut renamed: Vec<Span> = items
         .filter(|item| item.alias.is_none() && rewriter.edits.touches(item.expression.clone()))
         .map(|item| item.expression)
         .collect();
+    // A marker would hide a column from an outer query that uses its name.
+    renamed.retain(|span| {
+        let Some(name) = quoted_name(outline, span.clone()) else {
+            return true;
+        };
+        (rewriter.edits).wrap(span.clone(), "", &format!(" AS {name}"));
+        false
+    });
     if renamed.is_empty() || outline.is_keyword(0, "explain") {
-        return Ok(());
+        return;
     }
 
     let marker = |span: &Span| format!("_hyperbytedb_{}", span.start);
@@ -25,11 +32,11 @@ pub(super) fn keep(rewriter: &mut Rewriter<'_>) -> Result<(), EngineError> {
         marked.wrap(span.clone(), "", &format!(" AS {}", marker(span)));
     }
     // The statement is invalid, or has an element that takes no alias.
-    let Some(markers) = describe(rewriter, &marked)? else {
-        return Ok(());
+    let Some(markers) = column_names(rewriter, &marked) else {
+        return;
     };
     let original = Edits::default();
-    let names = describe(rewriter, &original)?.filter(|names| names.len() == markers.len());
+    let names = column_names(rewriter, &original).filter(|names| names.len() == markers.len());
     for span in renamed {
         let marker = marker(&span);
         let position = markers.iter().position(|name| *name == marker);
@@ -39,18 +46,35 @@ pub(super) fn keep(rewriter: &mut Rewriter<'_>) -> Result<(), EngineError> {
         let alias = format!(" AS {}", quote_identifier(&name));
         rewriter.edits.wrap(span, "", &alias);
     }
-    Ok(())
 }
 
-fn describe(
-    rewriter: &mut Rewriter<'_>,
-    edits: &Edits,
-) -> Result<Option<Vec<String>>, EngineError> {
+/// A name in the statement that spells the expression, such as `"avg(n)"`, with its quotes.
+fn quoted_name<'a>(outline: &Outline<'a>, span: Span) -> Option<&'a str> {
+    let expression: String = outline.tokens[span.clone()]
+        .iter()
+        .map(|token| token.text)
+        .collect();
+    let is_reference = |&index: &usize| {
+        outline.is_kind(index, TokenKind::QuotedIdentifier)
+            && !outline.is_keyword(index.wrapping_sub(1), "as")
+            && outline.tokens[index].value().replace(' ', "") == expression
+    };
+    let reference = outline.all().find(is_reference).filter(|_| span.len() > 1);
+    reference.map(|index| outline.tokens[index].text)
+}
+
+fn column_names(rewriter: &Rewriter<'_>, edits: &Edits) -> Option<Vec<String>> {
+    let name = |line: &str| line.split('\t').next().unwrap_or(line).to_owned();
+    Some(describe(rewriter, edits)?.lines().map(name).collect())
+}
+
+/// A line with the name and type of each column of the edited statement; `None` if that is invalid.
+pub(super) fn describe(rewriter: &Rewriter<'_>, edits: &Edits) -> Option<String> {
     let outline = rewriter.outline;
     let mut sql = edits.apply(outline, outline.all());
     if !outline.is_any_keyword(0, &["describe", "desc"]) {
         sql = format!("DESCRIBE ({sql})");
     }
-    let name = |line: &str| line.split('\t').next().unwrap_or(line).to_owned();
-    Ok((rewriter.ask(sql)?).map(|columns| columns.lines().map(name).collect()))
+    // ClickHouse runs scalar subqueries even to describe a statement.
+    rewriter.analyzer.answer_without_rows(&sql)
 }

@@ -37,13 +37,14 @@ struct WrittenCall {
 }
 
 /// Returns the new text and the tables that it reads, or `None` if nothing in `plan` qualifies. `database` is the
-/// current one, and `ids` are unused.
+/// current one, `is_standard` is the value of `standard_sql`, and `ids` are unused.
 #[must_use]
 pub fn merge_partials(
     query: &str,
     database: &str,
     tables: &Tables,
     plan: &ScanPlan,
+    is_standard: bool,
     mut ids: impl Iterator<Item = u32>,
 ) -> Option<(String, Vec<PartialTable>)> {
     let outline = &Outline::new(query);
@@ -63,7 +64,7 @@ pub fn merge_partials(
         if is_hidden || partials.len() == PARTIAL_TABLES_MAX || !plan.can_merge(table.id, &calls) {
             continue;
         }
-        let partial = PartialTable::new(ids.next()?, table, &calls);
+        let partial = PartialTable::new(ids.next()?, table, &calls, is_standard);
         let mut source = format!("({})", select_from_stream(&partial.table));
         if !has_alias {
             let qualifiers = full_qualifiers(outline, select, table);
@@ -79,7 +80,7 @@ pub fn merge_partials(
         }
         edits.replace_all(span, &source);
         for WrittenCall { span, call, name } in written {
-            let merge = PartialTable::merge_expression(call);
+            let merge = partial.merge_expression(call);
             edits.replace_all(span, &format!("({merge} AS {})", quote_identifier(&name)));
         }
         partials.push(partial);

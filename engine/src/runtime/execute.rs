@@ -121,6 +121,11 @@ impl Executor {
             body: merging.as_deref().unwrap_or(statement.body),
             ..statement
         };
+        let widened = self.widen_means(&connection, &statement, &plan)?;
+        let statement = Statement {
+            body: widened.as_deref().unwrap_or(statement.body),
+            ..statement
+        };
         connection.set(settings(true))?;
 
         let planned_tables: Vec<u32> = plan.tables.keys().copied().collect();
@@ -165,7 +170,29 @@ impl Executor {
         let now = i64::try_from(elapsed.unwrap_or_default().as_nanos()).unwrap_or(i64::MAX);
         let runner = self.runner(connection);
         let rewritten = rewrite::rewrite(statement, &run.parameters, now, &runner)?;
-        // The text that runs must be a text that was checked.
+        self.checked(connection, statement, rewritten)
+    }
+
+    fn widen_means(
+        &self,
+        connection: &Connection,
+        statement: &Statement<'_>,
+        plan: &ScanPlan,
+    ) -> Result<Option<String>, EngineError> {
+        if !statement.is_standard || !plan.may_average_integers() {
+            return Ok(None);
+        }
+        let widened = rewrite::widen_means(statement.body, &self.runner(connection));
+        self.checked(connection, statement, widened)
+    }
+
+    /// The text that runs must be a text that was checked.
+    fn checked(
+        &self,
+        connection: &Connection,
+        statement: &Statement<'_>,
+        rewritten: Option<String>,
+    ) -> Result<Option<String>, EngineError> {
         if let Some(body) = (rewritten.as_deref()).filter(|_| !self.start.skip_statement_checks) {
             check_read_only(connection, body)?;
             let statement = Statement {
@@ -235,7 +262,14 @@ impl Executor {
         let plan = plan_with(self, &|planner| planner.plan(query));
 
         let (tables, ids) = (self.catalog.tables(), self.catalog.temporary_ids());
-        let proposal = rewrite::merge_partials(query, &run.database, tables, &plan, ids);
+        let proposal = rewrite::merge_partials(
+            query,
+            &run.database,
+            tables,
+            &plan,
+            statement.is_standard,
+            ids,
+        );
         let merging = proposal.and_then(|(merging, partials)| {
             let body = format!("{}{merging}", statement.body.strip_suffix(query)?);
             // The text that runs must be a text that was checked.
@@ -273,6 +307,10 @@ struct PlanningRunner<'a> {
 impl Analyzer for PlanningRunner<'_> {
     fn answer(&self, sql: &str) -> Option<String> {
         self.query(sql, None)
+    }
+
+    fn answer_without_rows(&self, sql: &str) -> Option<String> {
+        self.query(sql, Some(&ScanPlan::without_rows()))
     }
 
     fn aggregate_functions(&self) -> Result<&BTreeSet<String>, EngineError> {

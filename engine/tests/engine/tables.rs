@@ -4,7 +4,8 @@ use std::collections::BTreeSet;
 use std::io::Write;
 use std::sync::Arc;
 
-use arrow_array::types::Int32Type;
+use arrow_array::cast::AsArray;
+use arrow_array::types::{Float64Type, Int32Type, Int64Type, UInt64Type};
 use arrow_array::{
     Array, ArrayRef, BooleanArray, DictionaryArray, Float64Array, Int64Array, RecordBatch,
     StringArray, TimestampNanosecondArray, UInt64Array,
@@ -166,6 +167,12 @@ fn partial_array(rows: &[Row], call: PartialCall) -> ArrayRef {
             Arc::new(counts.collect::<Int64Array>())
         }
         PartialFunction::Sum | PartialFunction::Min | PartialFunction::Max => values,
+        PartialFunction::FloatSum => match values.as_primitive_opt::<Int64Type>() {
+            Some(values) => Arc::new(values.unary::<_, Float64Type>(|value| value as f64)),
+            None => Arc::new(
+                (values.as_primitive::<UInt64Type>()).unary::<_, Float64Type>(|value| value as f64),
+            ),
+        },
     }
 }
 

@@ -129,8 +129,8 @@ impl TableScan {
         };
         let mut written = Ok(());
         let write = |arrays| {
-            written =
-                RecordBatch::try_new(schema.clone(), arrays).and_then(|batch| writer.write(&batch));
+            written = RecordBatch::try_new(schema.clone(), request.complete(arrays))
+                .and_then(|batch| writer.write(&batch));
             written.is_ok()
         };
         match &request.partials {

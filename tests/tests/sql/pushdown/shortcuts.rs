@@ -101,7 +101,7 @@ fn start_with_summaries(sandbox: &Sandbox, rng: &mut SeededRng) -> (Node, SqlCli
     {
         for step in 0..POINTS_PER_SERIES {
             let time = PANEL_DAY * SECOND - 3 * DAY + step * 2 * MINUTE;
-            // Sums of quarters are exact in any order. Those of `big` wrap around.
+            // Sums of quarters are exact in any order. Those of `big` wrap around, but not its means.
             let (v, n) = (rng.below(400) as f64 / 4.0, rng.below(100));
             let big = i64::MAX / 3 - rng.below(1 << 30) as i64;
             let tags = tag_set(host, region);

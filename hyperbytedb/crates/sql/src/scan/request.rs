@@ -1,7 +1,11 @@
 //! Validates the engine's request for rows, and translates it for the reader.
 
 use std::collections::HashSet;
+use std::sync::Arc;
 
+use arrow_array::cast::AsArray;
+use arrow_array::types::{Float64Type, Int64Type};
+use arrow_array::{ArrayRef, Float64Array};
 use arrow_schema::{DataType, Field, Schema, TimeUnit};
 use points::FieldType;
 use query::expression::compile_regex;
@@ -25,6 +29,8 @@ pub(super) struct ScanRequest {
     pub ranges: Vec<TableRange>,
     pub newest: Vec<NewestPoints>,
     pub partials: Option<PartialAggregates>,
+    /// The position of each sum as a float in the stream, with that of its count.
+    float_sums: Vec<(usize, usize)>,
 }
 
 impl ScanRequest {
@@ -42,6 +48,7 @@ impl ScanRequest {
             ranges: Vec::new(),
             newest: Vec::new(),
             partials: None,
+            float_sums: float_sums(calls, request.columns.len())?,
         };
         scan.add_ranges(request, table)?;
         if let Some(partials) = &request.partials {
@@ -95,6 +102,18 @@ impl ScanRequest {
         plain.into_iter().chain(newest)
     }
 
+    /// Turns a batch of the reader into one of the stream. The reader's sums of integers wrap around, but its means do
+    /// not, so a sum as a float is a mean times its count.
+    pub fn complete(&self, mut arrays: Vec<ArrayRef>) -> Vec<ArrayRef> {
+        for &(sum, count) in &self.float_sums {
+            let means = arrays[sum].as_primitive::<Float64Type>();
+            let pairs = means.iter().zip(arrays[count].as_primitive::<Int64Type>());
+            let sums = pairs.map(|(mean, count)| Some(mean? * count? as f64));
+            arrays[sum] = Arc::new(sums.collect::<Float64Array>());
+        }
+        arrays
+    }
+
     /// The columns of the stream, which are named by their positions.
     pub fn schema(&self) -> Schema {
         let columns = self.columns.iter().map(|column| match column {
@@ -110,6 +129,7 @@ impl ScanRequest {
         });
         let calls = self.partials.iter().flat_map(|partials| &partials.calls);
         let calls = calls.map(|call| match call {
+            Some(call) if call.function == AggregateFunction::Mean => (DataType::Float64, true),
             Some(call) if call.function != AggregateFunction::Count => {
                 (arrow_type(call.field.field_type), true)
             }
@@ -128,6 +148,24 @@ impl ScanRequest {
     }
 }
 
+/// The calls follow `first` other columns.
+fn float_sums(calls: &[PartialCall], first: usize) -> Result<Vec<(usize, usize)>, SqlError> {
+    let positions = |function| {
+        (first..)
+            .zip(calls)
+            .filter(move |(_, call)| call.function() == function)
+    };
+    let with_count = |(position, sum): (usize, &PartialCall)| {
+        let (count, _) = positions(PartialFunction::Count)
+            .find(|(_, count)| count.column == sum.column)
+            .ok_or_else(|| SqlError::protocol("a sum as a float needs its count"))?;
+        Ok((position, count))
+    };
+    positions(PartialFunction::FloatSum)
+        .map(with_count)
+        .collect()
+}
+
 fn find_column(columns: &[SqlColumn], index: u32) -> Result<&TableColumn, SqlError> {
     let column = columns.get(index as usize).map(|column| &column.source);
     column.ok_or_else(|| SqlError::protocol(format!("there is no column {index}")))
@@ -142,6 +180,8 @@ fn aggregate_call(
         PartialFunction::Points => return Ok(None),
         PartialFunction::Count => AggregateFunction::Count,
         PartialFunction::Sum => AggregateFunction::Sum,
+        // See `ScanRequest::complete`.
+        PartialFunction::FloatSum => AggregateFunction::Mean,
         PartialFunction::Min => AggregateFunction::Min,
         PartialFunction::Max => AggregateFunction::Max,
     };
