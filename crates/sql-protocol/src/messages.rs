@@ -161,6 +161,22 @@ pub struct OpenScan {
     /// Asks for partial aggregates of the rows instead of the rows.
     #[prost(message, optional, tag = "6")]
     pub partials: Option<Partials>,
+    /// Of the rows in `ranges`, only these are needed. It does not go with `newest` or `partials`.
+    #[prost(message, optional, tag = "7")]
+    pub top: Option<TopRows>,
+}
+
+/// The first `count` rows of each series in the order of a column, and all that tie with the last of them. Nulls come
+/// last in either direction.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct TopRows {
+    /// The time or a numeric field, which must be among the requested columns.
+    #[prost(uint32, tag = "1")]
+    pub column: u32,
+    #[prost(uint32, tag = "2")]
+    pub count: u32,
+    #[prost(bool, tag = "3")]
+    pub is_ascending: bool,
 }
 
 /// The newest `count` rows in any of `ranges`, and all rows there that are as new as the oldest of them.

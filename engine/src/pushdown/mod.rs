@@ -8,8 +8,8 @@
 //! between the two. `volatility` finds the functions that give such values, and `subquery` hides the results of
 //! scalar subqueries from the plan.
 //!
-//! Two shortcuts need more than a scan that is wide enough. The newest rows suffice only if the conditions are known
-//! exactly, and `partials` replaces rows by aggregates.
+//! Three shortcuts need more than a scan that is wide enough. The newest rows, and the top rows that `ranking` finds,
+//! suffice only if the conditions are known exactly. `partials` replaces rows by aggregates.
 
 mod aggregation;
 mod cells;
@@ -17,6 +17,7 @@ mod constant;
 mod partials;
 mod pattern;
 mod plan;
+mod ranking;
 mod rows;
 mod sets;
 mod step;
@@ -29,7 +30,7 @@ mod volatility;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use sql_protocol::{NewestRows, OpenScan, ScanRange, Table};
+use sql_protocol::{NewestRows, OpenScan, ScanRange, Table, TopRows};
 use sql_syntax::tokenize;
 
 use self::aggregation::Aggregation;
@@ -37,6 +38,7 @@ pub(crate) use self::aggregation::Call;
 use self::partials::PartialScan;
 pub use self::partials::PartialTable;
 use self::plan::Plan;
+use self::ranking::Ranking;
 use self::rows::RowSet;
 pub use self::table_filters::table_filters;
 use self::value::Scope;
@@ -65,6 +67,8 @@ pub struct TableScan {
     newest: Vec<Newest>,
     /// For each scan, the aggregation that consumes it, if partial aggregates could serve that.
     aggregations: Vec<Option<Aggregation>>,
+    /// For each scan, the ranking that consumes it, if the top rows could serve that.
+    rankings: Vec<Option<Ranking>>,
 }
 
 /// A scan of which only the newest rows that pass its filters matter.
@@ -75,6 +79,13 @@ struct Newest {
 }
 
 impl TableScan {
+    /// All scans of a table get the same rows, so the top rows suffice only if all rank them alike.
+    fn top_rows(&self) -> Option<TopRows> {
+        let first = self.rankings.first()?;
+        let is_shared = self.rankings.iter().all(|ranking| ranking == first);
+        Some(first.as_ref().filter(|_| is_shared)?.top)
+    }
+
     /// Asks for all rows of the scans that would do with their newest, unless `keeps` is true for them.
     fn expand_newest(&mut self, keeps: impl Fn(&Newest) -> bool) {
         for newest in self.newest.extract_if(.., |newest| !keeps(newest)) {
@@ -134,6 +145,7 @@ impl ScanPlan {
         };
         // The node must count exactly the rows that will pass the filters.
         scan.expand_newest(|newest| !newest.rows.is_widened && !self.clock.is_read);
+        request.top = scan.top_rows().filter(|_| !self.clock.is_read);
         let newest = scan.newest.into_iter().map(|newest| NewestRows {
             ranges: newest.rows.into_ranges(),
             count: newest.count,
@@ -160,6 +172,7 @@ impl ScanPlan {
         united.rows = united.rows.union(&scan.rows);
         united.newest.extend(scan.newest);
         united.aggregations.extend(scan.aggregations);
+        united.rankings.extend(scan.rankings);
     }
 
     fn merge(&mut self, other: Self) {
@@ -253,6 +266,7 @@ impl Planner<'_> {
             scan.expand_newest(|_| narrows && !self.counts_rows);
             if !narrows {
                 scan.rows = RowSet::all();
+                scan.rankings.fill(None);
             }
             if !narrows || !may_aggregate {
                 scan.aggregations.fill(None);

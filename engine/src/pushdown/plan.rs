@@ -9,6 +9,7 @@ use sql_protocol::ColumnType;
 
 use super::aggregation::Aggregation;
 use super::constant::base_type;
+use super::ranking::{Ranking, limited_window};
 use super::rows::RowSet;
 use super::step::{
     Columns, actions, advance, aggregate_name, column_names, evaluate, is_stream, keeps_rows, kind,
@@ -49,6 +50,7 @@ impl Plan {
             tables,
             scope,
             scans: ScanPlan::default(),
+            limited_windows: Vec::new(),
         };
         let flow = walker.visit(&self.0)?;
         walker.finish(flow, &Json::Null);
@@ -139,11 +141,13 @@ struct Walker<'a> {
     tables: &'a Tables,
     scope: &'a mut Scope,
     scans: ScanPlan,
+    /// The window steps of which a filter passes only so many rows in each partition.
+    limited_windows: Vec<(&'a Json, u32)>,
 }
 
-impl Walker<'_> {
+impl<'p> Walker<'p> {
     /// Returns the scan whose rows leave `step` one by one, if there is one, or `None` if the step is not understood.
-    fn visit<'p>(&mut self, step: &'p Json) -> Option<Option<Flow<'p>>> {
+    fn visit(&mut self, step: &'p Json) -> Option<Option<Flow<'p>>> {
         match (kind(step), list(step, "Plans")) {
             (_, []) if is_stream(step) => self.start(step).map(Some),
             (kind, []) => PLAIN_SOURCES
@@ -151,8 +155,16 @@ impl Walker<'_> {
                 .any(|source| kind.starts_with(source))
                 .then_some(None),
             ("Expression" | "Filter", [child]) => {
+                if kind(step) == "Filter" {
+                    self.limited_windows.extend(limited_window(step));
+                }
                 let flow = self.visit(child)?;
                 Some(flow.map(|flow| self.advance(flow, step, child)))
+            }
+            ("Window", [child]) => {
+                let flow = self.visit_window_input(child)?;
+                self.finish(flow, step);
+                Some(None)
             }
             (_, children) => {
                 for child in children {
@@ -164,7 +176,19 @@ impl Walker<'_> {
         }
     }
 
-    fn start<'p>(&self, step: &'p Json) -> Option<Flow<'p>> {
+    /// As [`Self::visit`], but follows a scan through the step that sorts it for a window.
+    fn visit_window_input(&mut self, step: &'p Json) -> Option<Option<Flow<'p>>> {
+        match (kind(step), list(step, "Plans")) {
+            ("Sorting", [child]) if step["Limit"].is_null() => self.visit(child),
+            ("Expression", [child]) => {
+                let flow = self.visit_window_input(child)?;
+                Some(flow.map(|flow| self.advance(flow, step, child)))
+            }
+            _ => self.visit(step),
+        }
+    }
+
+    fn start(&self, step: &'p Json) -> Option<Flow<'p>> {
         let (table_id, _) = parse_stream_column_name(column_names(step).next()?)?;
         let table = self.tables.get(&table_id)?;
         let mut flow = Flow {
@@ -182,7 +206,7 @@ impl Walker<'_> {
                     Value::Time(TimeExpression::column(self.scope.has_session_zone))
                 }
                 ColumnType::Tag => Value::Tag(index),
-                _ => Value::Unknown,
+                _ => Value::Field(index),
             };
             flow.scan.columns.insert(index);
             flow.columns.insert(name, value);
@@ -190,12 +214,13 @@ impl Walker<'_> {
         Some(flow)
     }
 
-    fn advance<'p>(&mut self, mut flow: Flow<'p>, step: &'p Json, child: &Json) -> Flow<'p> {
+    fn advance(&mut self, mut flow: Flow<'p>, step: &'p Json, child: &Json) -> Flow<'p> {
         // To count rows, ClickHouse reads the narrowest column, which may be a sparse field, and drops it at once.
         let drops_everything = kind(step) == "Expression" && list(step, "Header").is_empty();
         let computes_nothing = (actions(step).iter())
             .all(|action| matches!(kind(action), "INPUT" | "ALIAS" | "COLUMN"));
-        let is_one_field = flow.columns.values().eq([&Value::Unknown]);
+        let is_one_field = flow.columns.len() == 1
+            && (flow.columns.values()).all(|value| matches!(value, Value::Field(_)));
         if is_stream(child) && drops_everything && computes_nothing && is_one_field {
             flow.scan.placeholders = std::mem::take(&mut flow.scan.columns);
         }
@@ -219,6 +244,12 @@ impl Walker<'_> {
         let aggregation =
             table.and_then(|table| Aggregation::from_step(step, table, &flow.scan.rows));
         flow.scan.aggregations.push(aggregation);
+        let mut limits = self.limited_windows.iter();
+        let limit = limits.find(|(window, _)| std::ptr::eq(*window, step));
+        let ranking = table.zip(limit).and_then(|(table, (_, count))| {
+            Ranking::from_step(step, *count, table, &flow.columns, &flow.scan.rows)
+        });
+        flow.scan.rankings.push(ranking);
         if let Some(count) = newest_count(step, &flow.columns) {
             let rows = std::mem::take(&mut flow.scan.rows);
             flow.scan.newest.push(Newest { rows, count });

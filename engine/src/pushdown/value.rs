@@ -17,6 +17,8 @@ pub(super) enum Value {
     Time(TimeExpression),
     /// The tag with this column index.
     Tag(u32),
+    /// The field with this column index.
+    Field(u32),
     Constant(Constant),
     /// A condition that holds for no row outside this set.
     Condition(RowSet),

@@ -74,7 +74,7 @@ fn rows_in(rows: &[Row], ranges: &[ScanRange]) -> BTreeSet<Row> {
     selected
 }
 
-/// Exactly the rows that a scan asks for, in the order of their numbers.
+/// Exactly the rows that a scan asks for, or all instead of its top rows, in the order of their numbers.
 pub fn requested_rows(rows: &[Row], scan: &OpenScan) -> Vec<Row> {
     let mut selected = rows_in(rows, &scan.ranges);
     for newest in &scan.newest {

@@ -180,14 +180,21 @@ impl Source for NodeSource {
             series: None,
         }];
         let (context, mut written) = (self.scan_context(), Ok(()));
-        let scanned = scan_table(&day_view.view, &columns, &ranges, &context, |arrays| {
-            let arrays = (0..).zip(arrays);
-            let arrays = arrays.map(|(index, array)| (format!("{index}"), array, true));
-            written = RecordBatch::try_from_iter_with_nullable(arrays)
-                .map_err(IcebergError::from)
-                .and_then(|batch| sink.write(&batch));
-            written.is_ok()
-        });
+        let scanned = scan_table(
+            &day_view.view,
+            &columns,
+            &ranges,
+            None,
+            &context,
+            |arrays| {
+                let arrays = (0..).zip(arrays);
+                let arrays = arrays.map(|(index, array)| (format!("{index}"), array, true));
+                written = RecordBatch::try_from_iter_with_nullable(arrays)
+                    .map_err(IcebergError::from)
+                    .and_then(|batch| sink.write(&batch));
+                written.is_ok()
+            },
+        );
         match scanned {
             Ok(()) => written,
             Err(QueryError::Killed) => Err(IcebergError::Cancelled),

@@ -10,6 +10,6 @@ mod plan;
 
 pub use direct::{
     DirectReader, NewestPoints, PartialAggregates, SeriesPoints, SeriesScan, SeriesStream,
-    TableColumn, TablePeriod, TableRange, aggregate_table, scan_table,
+    TableColumn, TablePeriod, TableRange, TopPoints, aggregate_table, scan_table,
 };
 pub use open::Snapshot;

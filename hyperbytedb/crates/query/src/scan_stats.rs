@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU8, AtomicU64, Ordering};
 pub enum Pushdown {
     Rows,
     NewestRows,
+    TopRows,
     Aggregates,
 }
 
@@ -66,6 +67,7 @@ impl ScanStats {
         let kinds = [
             (Pushdown::Rows, "rows"),
             (Pushdown::NewestRows, "newest"),
+            (Pushdown::TopRows, "top"),
             (Pushdown::Aggregates, "aggregates"),
         ];
         let kinds = kinds

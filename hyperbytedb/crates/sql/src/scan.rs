@@ -135,7 +135,14 @@ impl TableScan {
         };
         match &request.partials {
             Some(partials) => aggregate_table(view, partials, &ranges, context, write)?,
-            None => scan_table(view, &request.columns, &ranges, context, write)?,
+            None => scan_table(
+                view,
+                &request.columns,
+                &ranges,
+                request.top.as_ref(),
+                context,
+                write,
+            )?,
         }
         written
             .and_then(|()| writer.finish())

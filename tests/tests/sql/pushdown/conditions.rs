@@ -357,7 +357,9 @@ impl<'a> Generator<'a> {
             "distant constant" => DISTANT_CONSTANTS,
             "source" => return self.source(depth),
             "tag condition" => TAG_COMPARISONS,
-            _ => match super::shortcuts::templates(kind) {
+            _ => match super::shortcuts::templates(kind)
+                .or_else(|| super::rankings::templates(kind))
+            {
                 Some(templates) => templates,
                 None => return self.token(kind),
             },

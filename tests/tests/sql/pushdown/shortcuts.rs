@@ -1,4 +1,4 @@
-//! Partial aggregates and reading only the newest rows never change a result, its names or its types.
+//! Partial aggregates and sending only the newest or the top rows never change a result, its names or its types.
 
 use process_tests::random::{SeededRng, seed_or};
 use process_tests::{Node, Reply, Sandbox, setting};
@@ -29,6 +29,8 @@ const STATEMENTS: &[&str] = &[
     "SELECT * FROM cpu WHERE <simple> ORDER BY time DESC, host, region LIMIT <limit>",
     "SELECT time FROM cpu WHERE <simple> OR <condition> ORDER BY time DESC LIMIT <limit>",
     "SELECT time, host FROM cpu WHERE <simple> AND <simple> ORDER BY time DESC LIMIT 3 WITH TIES",
+    "<ranking>",
+    "<ranking>",
 ];
 
 const AGGREGATES: &[&str] = &[
@@ -82,6 +84,7 @@ pub fn templates(kind: &str) -> Option<&'static [&'static str]> {
         "aggregate" => AGGREGATES,
         "bucket" => BUCKETS,
         "simple" => SIMPLE_CONDITIONS,
+        "ranking" => super::rankings::STATEMENTS,
         "limit" => &["1", "10", "5 OFFSET 700"],
         _ => return None,
     })
@@ -121,11 +124,13 @@ fn sandbox() -> Sandbox {
 
 fn pushdown(reply: &Reply) -> bool {
     let timing = reply.header("server-timing");
-    timing.contains("aggregates") || timing.contains("newest")
+    ["aggregates", "newest", "top"]
+        .iter()
+        .any(|way| timing.contains(way))
 }
 
 /// The names and types of the columns, and the rows in any order.
-fn result(reply: &Reply) -> (u16, Value, Vec<String>) {
+pub fn result(reply: &Reply) -> (u16, Value, Vec<String>) {
     let document = reply.json();
     let rows = document["data"].as_array().into_iter().flatten();
     let mut rows: Vec<String> = rows.map(Value::to_string).collect();

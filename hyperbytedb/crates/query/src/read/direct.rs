@@ -39,8 +39,8 @@ use crate::scan::{BatchStream, Scan, ScanOutput, ScanPlan, ScanReader, TableName
 
 pub use series::{SeriesPoints, SeriesScan, SeriesStream};
 pub use table_scan::{
-    NewestPoints, PartialAggregates, TableColumn, TablePeriod, TableRange, aggregate_table,
-    scan_table,
+    NewestPoints, PartialAggregates, TableColumn, TablePeriod, TableRange, TopPoints,
+    aggregate_table, scan_table,
 };
 
 /// Reads files and memory directly.

@@ -9,10 +9,12 @@ use arrow_array::{ArrayRef, Float64Array};
 use arrow_schema::{DataType, Field, Schema, TimeUnit};
 use points::FieldType;
 use query::expression::compile_regex;
-use query::read::{NewestPoints, PartialAggregates, TableColumn, TablePeriod, TableRange};
+use query::read::{
+    NewestPoints, PartialAggregates, TableColumn, TablePeriod, TableRange, TopPoints,
+};
 use query::scan::{AggregateCall, AggregateFunction, BucketInterval};
 use query::scan_stats::Pushdown;
-use sql_protocol::{OpenScan, PartialCall, PartialFunction, Period, ScanRange};
+use sql_protocol::{OpenScan, PartialCall, PartialFunction, Period, ScanRange, TopRows};
 use storage::{SeriesFilter, TimeSpan, ValuePattern, arrow_type};
 
 use crate::error::SqlError;
@@ -31,6 +33,7 @@ pub(super) struct ScanRequest {
     pub partials: Option<PartialAggregates>,
     /// The position of each sum as a float in the stream, with that of its count.
     float_sums: Vec<(usize, usize)>,
+    pub top: Option<TopPoints>,
 }
 
 impl ScanRequest {
@@ -49,6 +52,10 @@ impl ScanRequest {
             newest: Vec::new(),
             partials: None,
             float_sums: float_sums(calls, request.columns.len())?,
+            top: request
+                .top
+                .map(|top| top_points(top, request, table))
+                .transpose()?,
         };
         scan.add_ranges(request, table)?;
         if let Some(partials) = &request.partials {
@@ -76,9 +83,12 @@ impl ScanRequest {
         let newest_ranges = request.newest.iter().map(|rows| rows.ranges.len().max(1));
         if request.ranges.len() + newest_ranges.sum::<usize>() > RANGES_MAX {
             self.ranges = translator.ranges(&[ScanRange::ALL])?;
+            self.top = None;
             return Ok(());
         }
         self.ranges = translator.ranges(&request.ranges)?;
+        // The top points might be among those that the engine discards.
+        self.top.take_if(|_| translator.has_widened);
         for newest in &request.newest {
             let ranges = translator.ranges(&newest.ranges)?;
             if translator.has_widened {
@@ -95,6 +105,7 @@ impl ScanRequest {
     pub fn pushdown(&self) -> impl Iterator<Item = Pushdown> {
         let plain = match self.partials {
             Some(_) => Pushdown::Aggregates,
+            None if self.top.is_some() => Pushdown::TopRows,
             None => Pushdown::Rows,
         };
         let plain = (!self.ranges.is_empty()).then_some(plain);
@@ -169,6 +180,26 @@ fn float_sums(calls: &[PartialCall], first: usize) -> Result<Vec<(usize, usize)>
 fn find_column(columns: &[SqlColumn], index: u32) -> Result<&TableColumn, SqlError> {
     let column = columns.get(index as usize).map(|column| &column.source);
     column.ok_or_else(|| SqlError::protocol(format!("there is no column {index}")))
+}
+
+fn top_points(
+    top: TopRows,
+    request: &OpenScan,
+    table: &[SqlColumn],
+) -> Result<TopPoints, SqlError> {
+    let is_valid = request.columns.contains(&top.column)
+        && request.newest.is_empty()
+        && request.partials.is_none();
+    let field = match find_column(table, top.column)? {
+        TableColumn::Time if is_valid => None,
+        TableColumn::Field(field) if is_valid => Some(field.clone()),
+        _ => return Err(SqlError::protocol("the scan cannot have these top rows")),
+    };
+    Ok(TopPoints {
+        field,
+        count: top.count.max(1) as usize,
+        is_ascending: top.is_ascending,
+    })
 }
 
 /// `None` counts the points.

@@ -5,6 +5,7 @@
 
 mod newest;
 mod partials;
+mod top;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use storage::{ReadView, Rows, SeriesFilter, SeriesId, SeriesSet, TimeSpan, tag_a
 
 pub use self::newest::NewestPoints;
 pub use self::partials::{PartialAggregates, TablePeriod, aggregate_table};
+pub use self::top::TopPoints;
 use super::units::{ScanUnits, has_any_value};
 use crate::context::QueryContext;
 use crate::error::QueryError;
@@ -59,7 +61,7 @@ impl Segment {
 }
 
 /// Passes each point that lies in any of `ranges` to `visit`, once, in non-empty batches with one array for each of
-/// `columns`. Stops early if `visit` returns false.
+/// `columns`. With `top`, it may leave out all other points. Stops early if `visit` returns false.
 ///
 /// # Errors
 /// When a file is missing or corrupt, or the query is cancelled.
@@ -67,6 +69,7 @@ pub fn scan_table(
     view: &ReadView,
     columns: &[TableColumn],
     ranges: &[TableRange],
+    top: Option<&TopPoints>,
     context: &QueryContext,
     mut visit: impl FnMut(Vec<ArrayRef>) -> bool,
 ) -> Result<(), QueryError> {
@@ -76,7 +79,14 @@ pub fn scan_table(
     });
     let reader = PointReader::new(view, fields.collect(), context);
     for segment in open_segments(view, ranges, context)? {
-        let send = |rows: &Rows, units: &ScanUnits| Ok(visit(project(rows, columns, units)?));
+        let send = |rows: &Rows, units: &ScanUnits| {
+            let candidates = top.map_or(Ok(None), |top| top.candidates(rows, units))?;
+            Ok(visit(project(
+                candidates.as_ref().unwrap_or(rows),
+                columns,
+                units,
+            )?))
+        };
         if !reader.read(segment.view(view, TimeSpan::ALL), send)? {
             break;
         }

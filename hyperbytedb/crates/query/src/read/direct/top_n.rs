@@ -7,6 +7,9 @@ use arrow_array::{Array, ArrayRef, ArrowPrimitiveType};
 use super::distribution::NumericValue;
 use crate::scan::{BucketInterval, TopN};
 
+/// A sample has one of this many rows.
+const SAMPLE_STEP: usize = 16;
+
 /// The indices of rows that may be in the top or bottom N; `None` if the column is not numeric. The rows must be
 /// sorted by `series`, then by `times`.
 #[must_use]
@@ -61,21 +64,38 @@ fn typed_candidate_rows<T: ArrowPrimitiveType<Native: NumericValue>>(
     top_n: TopN,
 ) -> Vec<u32> {
     let (mut candidates, mut bucket_rows, mut start) = (Vec::new(), Vec::new(), 0);
+    let values: &[T::Native] = array.values();
+    let reaches = |value: T::Native, bound: T::Native| {
+        if top_n.bottom {
+            value <= bound
+        } else {
+            value >= bound
+        }
+    };
     for length in run_lengths {
         let rows = start..start + length;
         start += length;
-        let valid = rows.filter(|row| array.is_valid(*row));
+        // NaN does not reach even itself, and so counts as null.
+        let select = |row: usize, bound: Option<T::Native>| {
+            let value = values[row];
+            (reaches(value, bound.unwrap_or(value)) && array.is_valid(row))
+                .then_some((value, row as u32))
+        };
+        // The Nth best of a sample rules out most rows with one comparison each.
+        let mut bound = None;
+        if length / SAMPLE_STEP > top_n.count {
+            bucket_rows.clear();
+            bucket_rows.extend(
+                rows.clone()
+                    .step_by(SAMPLE_STEP)
+                    .filter_map(|row| select(row, None)),
+            );
+            bound = nth_best(&mut bucket_rows, top_n);
+        }
         bucket_rows.clear();
-        bucket_rows.extend(valid.map(|row| (array.value(row), row as u32)));
-        if bucket_rows.len() > top_n.count && top_n.count > 0 {
-            let (worst, _) = nth_best(&mut bucket_rows, top_n);
-            bucket_rows.retain(|(value, _)| {
-                if top_n.bottom {
-                    *value <= worst
-                } else {
-                    *value >= worst
-                }
-            });
+        bucket_rows.extend(rows.filter_map(|row| select(row, bound)));
+        if let Some(worst) = nth_best(&mut bucket_rows, top_n) {
+            bucket_rows.retain(|(value, _)| reaches(*value, worst));
             bucket_rows.sort_unstable_by_key(|(_, row)| *row);
         }
         candidates.extend(bucket_rows.iter().map(|(_, row)| *row));
@@ -83,19 +103,26 @@ fn typed_candidate_rows<T: ArrowPrimitiveType<Native: NumericValue>>(
     candidates
 }
 
-fn nth_best<V: NumericValue>(rows: &mut [(V, u32)], top_n: TopN) -> (V, u32) {
+/// `None` if there are at most N rows.
+fn nth_best<V: NumericValue>(rows: &mut [(V, u32)], top_n: TopN) -> Option<V> {
+    let index = top_n
+        .count
+        .checked_sub(1)
+        .filter(|_| rows.len() > top_n.count)?;
     let compare = |(a, _): &(V, u32), (b, _): &(V, u32)| {
         let order = a.partial_cmp(b).unwrap_or(std::cmp::Ordering::Equal);
         if top_n.bottom { order } else { order.reverse() }
     };
-    *rows.select_nth_unstable_by(top_n.count - 1, compare).1
+    let (_, (value, _), _) = rows.select_nth_unstable_by(index, compare);
+    Some(*value)
 }
 
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
-    use arrow_array::Int64Array;
+    use arrow_array::{Float64Array, Int64Array};
+    use proptest::prelude::*;
 
     use super::*;
 
@@ -119,5 +146,27 @@ mod tests {
         assert_eq!(candidates(1, true, None), [0, 2, 6]);
         assert_eq!(candidates(3, false, None), [0, 1, 2, 3, 6]);
         assert_eq!(candidates(1, false, Some(10)), [1, 3, 6]);
+    }
+
+    proptest! {
+        #[test]
+        fn candidates_are_the_numbers_with_fewer_than_n_better_ones(
+            values in prop::collection::vec(
+                prop_oneof![Just(None), Just(Some(f64::NAN)), (-40..40).prop_map(|value| Some(f64::from(value)))],
+                0..400,
+            ),
+            count in 1..5_usize,
+            bottom: bool,
+        ) {
+            let is_candidate = |row: &u32| values[*row as usize].is_some_and(|value| {
+                let better = values.iter().flatten().filter(|other| if bottom { **other < value } else { **other > value });
+                !value.is_nan() && better.count() < count
+            });
+            let expected: Vec<u32> = (0..values.len() as u32).filter(is_candidate).collect();
+            let column: ArrayRef = Arc::new(Float64Array::from(values.clone()));
+            let top_n = TopN { field: 0, count, bottom, window: None };
+            let (series, times) = (vec![0; values.len()], vec![0; values.len()]);
+            prop_assert_eq!(candidate_rows(&series, &times, &column, top_n), Some(expected));
+        }
     }
 }

@@ -1,0 +1,150 @@
+//! Sending only the top rows of each series never changes what `row_number()` selects.
+
+use process_tests::random::{SeededRng, seed_or};
+use process_tests::{Reply, Sandbox, setting};
+
+use super::conditions::{Generator, TimePool};
+use super::shortcuts::result;
+use super::{PANEL_DAY, random_lines};
+use crate::random::{Choose, HOSTS, MINUTE, REGIONS, SECOND, tag_set};
+use crate::request::{SqlClient, compact, start_with_database};
+
+/// Any of the rows that tie may be chosen, so each statement returns only what it sorts by, or leaves no ties. A result
+/// cannot tell NaN from null, but its text can.
+pub const STATEMENTS: &[&str] = &[
+    "SELECT host, toString(k), r FROM (SELECT host, <key> AS k, row_number() OVER (PARTITION BY host ORDER BY k <order>) AS r FROM cpu) WHERE <place>",
+    "SELECT region, toString(<key> AS k), row_number() OVER (PARTITION BY region ORDER BY k <order>) AS r FROM cpu WHERE <simple> QUALIFY <place>",
+    "SELECT *, row_number() OVER (<partition> ORDER BY <key> <order>, time, host, region) AS r FROM cpu QUALIFY <place>",
+    "SELECT *, row_number() OVER w AS r FROM cpu WHERE <simple> WINDOW w AS (<partition> ORDER BY <key> <order>, <key> <order>, time DESC, host, region) QUALIFY <place>",
+    "SELECT * FROM (SELECT *, row_number() OVER (<partition> ORDER BY <key> <order>, time, host, region) AS r FROM cpu WHERE <simple>) WHERE <place> AND <condition>",
+    "SELECT *, row_number() OVER (PARTITION BY host ORDER BY <key> <order>, time, region) AS r FROM cpu WHERE time BETWEEN '<nanosecond>' AND '2021-04-09' OR host = <host> QUALIFY <place>",
+    "SELECT count(), sum(r) FROM (SELECT row_number() OVER (<partition> ORDER BY <key> <order>) AS r FROM cpu WHERE <condition>) WHERE <place>",
+];
+
+#[rustfmt::skip]
+pub fn templates(kind: &str) -> Option<&'static [&'static str]> {
+    Some(match kind {
+        // No field can hold NaN, so it is computed.
+        "key" => &["v", "v", "v", "n", "n", "time", "time", "sqrt(v - 50)"],
+        "order" => &["", "ASC", "DESC", "DESC", "DESC", "DESC NULLS LAST", "ASC NULLS LAST", "NULLS FIRST"],
+        "partition" => &["", "PARTITION BY host", "PARTITION BY region", "PARTITION BY region, host", "PARTITION BY toString(host)", "PARTITION BY host, toDate(time)"],
+        "place" => &["r = 1", "r = 3", "r BETWEEN 2 AND 4", "r BETWEEN 1 AND 30", "r BETWEEN 1 AND 2", "r = 1", "r <compare> 3", "5 <compare> r"],
+        _ => return None,
+    })
+}
+
+fn sends_top_rows(reply: &Reply) -> bool {
+    reply.header("x-grafana-meta-add-hyperbytedb-pushdown") == "top"
+}
+
+/// Writes series in which `v` is in no, few, half or all points. Values and times tie often.
+fn write_points(sql: &SqlClient, rng: &mut SeededRng) {
+    let mut lines = String::new();
+    for _ in 0..12 {
+        let tags = tag_set(rng.pick(&HOSTS[..6]), rng.pick(&REGIONS));
+        let sparseness = rng.pick(&[1, 2, 60, 100_000]);
+        for _ in 0..rng.pick(&[2, 40, 200]) {
+            let time = PANEL_DAY * SECOND + (rng.below(600) as i64 - 300) * 5 * MINUTE;
+            let mut fields = format!("n={}i", rng.below(60) as i64 - 30);
+            if rng.one_in(sparseness) {
+                fields += &format!(",v={}", rng.below(400) as f64 / 4.0);
+            }
+            lines += &format!("cpu{tags} {fields} {time}\n");
+        }
+    }
+    sql.write(&lines);
+}
+
+#[test]
+fn random_rankings_are_the_same_without_pushdown_while_the_points_change() {
+    let mut rng = SeededRng::new(seed_or(1));
+    let sandbox = Sandbox::new();
+    let (node, sql) = start_with_database(&sandbox);
+    let pool = TimePool::around(&[PANEL_DAY], &mut rng);
+    sql.write(&random_lines("mem", &[0; 9], &mut rng));
+    let count = setting::env_number("SQL_STATEMENTS", 80);
+    let (mut pushed_down, mut rejected) = (0, 0);
+    for round in 0..4 {
+        match round {
+            0 | 2 => write_points(&sql, &mut rng),
+            1 => compact(&node),
+            _ => drop(sql.influxql(&format!(
+                "DELETE FROM cpu WHERE time > {PANEL_DAY}s AND host != 'a'"
+            ))),
+        }
+        for _ in 0..count / 4 {
+            let mut generator = Generator::new(&pool, &mut rng);
+            let statement = generator.expand(STATEMENTS, "", 1);
+            let parameters = generator.parameters;
+            let sql =
+                (parameters.iter()).fold(sql.clone(), |sql, (name, value)| sql.with(name, value));
+            let pushed = sql.send(&statement);
+            let plain = sql.with("pushdown", "false").send(&statement);
+            if plain.status == 400 {
+                rejected += 1;
+                continue;
+            }
+            assert!(
+                plain.status == 200 && !sends_top_rows(&plain) && result(&pushed) == result(&plain),
+                "round {round}: {statement} {parameters:?}\nwith pushdown: {:.900}\nwithout: {:.900}",
+                pushed.text(),
+                plain.text()
+            );
+            pushed_down += u64::from(sends_top_rows(&pushed));
+        }
+    }
+    eprintln!("{count} statements: {pushed_down} got the top rows, {rejected} were rejected");
+    assert!(pushed_down > count / 5 && rejected <= count / 10);
+}
+
+/// Each with whether it gets only the top rows. `$W` is a window without ties, and `$R` numbers all rows with it.
+#[rustfmt::skip]
+const FORMS: &[(&str, bool)] = &[
+    ("SELECT * FROM $R WHERE r <= 3", true),
+    ("SELECT * FROM $R WHERE 3 > r AND n > 0 AND host != 'a'", true),
+    ("SELECT * FROM $R WHERE r <= {count:UInt32}", true),
+    ("SELECT host, sum(v), count() FROM $R WHERE r < 9 GROUP BY host", true),
+    ("SELECT *, count() OVER () FROM $R WHERE r = 2", true),
+    ("WITH c AS (SELECT * FROM $R WHERE r = 1) SELECT * FROM c UNION ALL SELECT * FROM c", true),
+    ("SELECT * FROM cpu WHERE time > now() - INTERVAL 40 YEAR QUALIFY ROW_NUMBER() OVER $W = 1", true),
+    ("SELECT * FROM cpu QUALIFY row_number() OVER (PARTITION BY host, region ORDER BY time DESC) = 1", true),
+    ("SELECT *, row_number() OVER $W AS r FROM cpu QUALIFY r < 3", true),
+    ("SELECT * FROM $R WHERE r <= 3 OR n = 0", false),
+    ("SELECT * FROM $R WHERE NOT r <= 3", false),
+    ("SELECT * FROM $R WHERE r - 5 <= 3", false),
+    ("SELECT * FROM (SELECT *, r <= 3 AS is_top FROM $R) WHERE NOT is_top", false),
+    ("SELECT * FROM (SELECT *, count() OVER () FROM $R) WHERE r <= 3", false),
+    ("SELECT * FROM (SELECT * FROM $R ORDER BY time, host, region LIMIT 300) WHERE r <= 3", false),
+    ("SELECT *, (SELECT count() FROM cpu) FROM $R WHERE r <= 3", false),
+    ("SELECT * FROM $R WHERE r = 1 UNION ALL SELECT * FROM $R WHERE r = 5", false),
+    ("SELECT *, lead(n) OVER $W FROM cpu QUALIFY row_number() OVER $W = 1", false),
+    ("SELECT *, sum(n) OVER (PARTITION BY host) FROM cpu QUALIFY row_number() OVER $W = 1", false),
+    ("SELECT * FROM cpu QUALIFY dense_rank() OVER (PARTITION BY host ORDER BY n) <= 3", false),
+    ("SELECT * FROM cpu WHERE n > 0 QUALIFY row_number() OVER $W = 1", false),
+    ("SELECT * FROM cpu WHERE toStartOfHour(time) < '2021-03-28' QUALIFY row_number() OVER $W = 1", false),
+    ("SELECT * FROM cpu QUALIFY row_number() OVER (PARTITION BY n ORDER BY v, time, host, region) = 1", false),
+    ("SELECT * FROM cpu QUALIFY row_number() OVER (ORDER BY v NULLS FIRST, time, host, region) = 1", false),
+    ("SELECT * FROM cpu QUALIFY row_number() OVER (ORDER BY sqrt(v - 50) DESC, time, host, region) <= 3", false),
+];
+
+#[test]
+fn ranking_gets_the_top_rows_only_if_nothing_sees_the_others() {
+    let sandbox = Sandbox::new();
+    let (_node, sql) = start_with_database(&sandbox);
+    write_points(&sql, &mut SeededRng::new(1));
+    let sql = sql.with("param_count", "2");
+    let mut unexpected = Vec::new();
+    for (form, is_pushed) in FORMS {
+        let statement = form
+            .replace("$R", "(SELECT *, row_number() OVER $W AS r FROM cpu)")
+            .replace("$W", "(PARTITION BY host ORDER BY v DESC, time, region)");
+        let pushed = sql.send(&statement);
+        let plain = sql.with("pushdown", "false").send(&statement);
+        assert_eq!(pushed.status, 200, "{statement}: {}", pushed.text());
+        assert_eq!(result(&pushed), result(&plain), "{statement}");
+        if sends_top_rows(&pushed) != *is_pushed {
+            unexpected.push(form);
+        }
+    }
+    assert!(unexpected.is_empty(), "{unexpected:#?}");
+}
