@@ -22,16 +22,16 @@ use crate::{BucketReader, SeriesStream, arrow_error, chain};
 
 /// The results of the scans of one measurement. They stay in their batches, because a copy for each of many series would
 /// take ten times the memory.
-struct Results {
+struct ScanResults {
     table: TableSelection,
     measurement: Arc<str>,
     aggregate: Aggregate,
     /// The tags that the scans group by.
     keys: Vec<Arc<str>>,
-    batches: Vec<Batch>,
+    batches: Vec<ResultBatch>,
 }
 
-struct Batch {
+struct ResultBatch {
     dimensions: Vec<StringArray>,
     /// The times, and then the columns of each field.
     columns: Vec<ArrayRef>,
@@ -41,7 +41,7 @@ struct Batch {
 }
 
 /// The rows of one group in one batch.
-struct Piece {
+struct GroupSlice {
     batch: usize,
     rows: Range<usize>,
 }
@@ -82,7 +82,7 @@ impl<'a> BucketReader<'a> {
                 .map(|key| key.as_str().into())
                 .collect(),
         };
-        let (mut batches, mut pieces, mut memory) =
+        let (mut batches, mut slices, mut memory) =
             (Vec::new(), Vec::new(), Reservation::new(self.context));
         for (fields, output) in outputs(&table.fields, aggregate) {
             let scan = Scan {
@@ -100,22 +100,23 @@ impl<'a> BucketReader<'a> {
                     self.reader.scan(&scan, self.context)?
                 };
             for batch in stream {
-                let (batch, known) = (
-                    Batch::new(&batch?, keys.len(), fields.clone()),
-                    pieces.len(),
+                let (batch, slices_before) = (
+                    ResultBatch::new(&batch?, keys.len(), fields.clone()),
+                    slices.len(),
                 );
-                pieces.extend(batch.groups().map(|rows| Piece {
+                slices.extend(batch.groups().map(|rows| GroupSlice {
                     batch: batches.len(),
                     rows,
                 }));
                 memory.grow(
-                    batch.row_bytes * batch.columns[0].len() + size_of_val(&pieces[known..]),
+                    batch.row_bytes * batch.columns[0].len()
+                        + size_of_val(&slices[slices_before..]),
                 )?;
                 batches.push(batch);
             }
         }
         let measurement = table.name.measurement.as_str().into();
-        let results = Results {
+        let results = ScanResults {
             table,
             measurement,
             aggregate: aggregate.clone(),
@@ -123,10 +124,10 @@ impl<'a> BucketReader<'a> {
             batches,
         };
         // The reader sorts a series that lacks a tag as if the value were empty, while Flux compares the next key.
-        pieces.sort_by(|one, other| results.compare(one, other));
+        slices.sort_by(|one, other| results.compare(one, other));
         let mut next = 0;
         let groups = std::iter::from_fn(move || {
-            let group = pieces[next..]
+            let group = slices[next..]
                 .chunk_by(|one, other| results.compare(one, other).is_eq())
                 .next()?;
             next += group.len();
@@ -134,7 +135,7 @@ impl<'a> BucketReader<'a> {
             memory.shrink(
                 group
                     .iter()
-                    .map(|piece| results.batches[piece.batch].row_bytes * piece.rows.len())
+                    .map(|part| results.batches[part.batch].row_bytes * part.rows.len())
                     .sum(),
             );
             Some(results.split_fields(group))
@@ -165,10 +166,10 @@ fn outputs(fields: &[SelectedField], aggregate: &Aggregate) -> Vec<(Range<usize>
         AggregateFunction::Last => scan::AggregateFunction::Last,
         // The reader's limit counts points, whichever of the fields they have.
         AggregateFunction::Head(count) | AggregateFunction::Tail(count) => {
-            let output = |(place, each): (usize, &SelectedField)| {
-                let (fields, limit) = (vec![each.field.clone()], Some(count as u64));
+            let output = |(index, selected): (usize, &SelectedField)| {
+                let (fields, limit) = (vec![selected.field.clone()], Some(count as u64));
                 (
-                    place..place + 1,
+                    index..index + 1,
                     ScanOutput::Rows {
                         fields,
                         tags: Vec::new(),
@@ -180,10 +181,10 @@ fn outputs(fields: &[SelectedField], aggregate: &Aggregate) -> Vec<(Range<usize>
             return fields.iter().enumerate().map(output).collect();
         }
     };
-    let calls = fields.iter().flat_map(|each| {
+    let calls = fields.iter().flat_map(|selected| {
         let call = |function, with_time| AggregateCall {
             function,
-            field: each.field.clone(),
+            field: selected.field.clone(),
             with_time,
         };
         let count = aggregate
@@ -206,7 +207,7 @@ fn outputs(fields: &[SelectedField], aggregate: &Aggregate) -> Vec<(Range<usize>
     )]
 }
 
-impl Batch {
+impl ResultBatch {
     fn new(batch: &RecordBatch, dimension_count: usize, fields: Range<usize>) -> Self {
         let (dimensions, columns) = batch.columns().split_at(dimension_count);
         let sizes = batch
@@ -249,29 +250,29 @@ impl Batch {
     }
 }
 
-impl Results {
-    fn tags<'s>(&'s self, piece: &'s Piece) -> impl Iterator<Item = (&'s Arc<str>, &'s str)> {
-        let values = self.batches[piece.batch]
+impl ScanResults {
+    fn tags<'s>(&'s self, part: &'s GroupSlice) -> impl Iterator<Item = (&'s Arc<str>, &'s str)> {
+        let values = self.batches[part.batch]
             .dimensions
             .iter()
-            .map(|tag| tag.value(piece.rows.start));
+            .map(|tag| tag.value(part.rows.start));
         self.keys
             .iter()
             .zip(values)
             .filter(|(_, value)| !value.is_empty())
     }
 
-    fn compare(&self, one: &Piece, other: &Piece) -> Ordering {
-        let first_field = |piece: &Piece| self.batches[piece.batch].fields.start;
+    fn compare(&self, one: &GroupSlice, other: &GroupSlice) -> Ordering {
+        let first_field = |part: &GroupSlice| self.batches[part.batch].fields.start;
         self.tags(one)
             .cmp(self.tags(other))
             .then_with(|| first_field(one).cmp(&first_field(other)))
     }
 
     /// A column of a group, in the order of time.
-    fn column(&self, group: &[Piece], index: usize) -> Result<ArrayRef, QueryError> {
-        let slice = |piece: &Piece| {
-            self.batches[piece.batch].columns[index].slice(piece.rows.start, piece.rows.len())
+    fn column(&self, group: &[GroupSlice], index: usize) -> Result<ArrayRef, QueryError> {
+        let slice = |part: &GroupSlice| {
+            self.batches[part.batch].columns[index].slice(part.rows.start, part.rows.len())
         };
         let column = match group {
             [only] => Ok(slice(only)),
@@ -297,7 +298,7 @@ impl Results {
     }
 
     /// The rows of each field of a group that has any.
-    fn split_fields(&self, group: &[Piece]) -> Result<Vec<Series>, QueryError> {
+    fn split_fields(&self, group: &[GroupSlice]) -> Result<Vec<Series>, QueryError> {
         let Aggregate {
             function,
             with_times,

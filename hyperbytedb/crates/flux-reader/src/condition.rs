@@ -30,7 +30,7 @@ pub fn scan_filter(table: &TableSelection) -> Option<scan::Predicate> {
     if !fields.iter().any(matches_all) {
         let each_field = fields
             .iter()
-            .map(|each| translate(&each.predicate, &each.field));
+            .map(|selected| translate(&selected.predicate, &selected.field));
         match Condition::any(each_field.collect()) {
             Condition::All(parts) => conditions.extend(parts),
             other => conditions.push(other),

@@ -30,7 +30,11 @@ impl<'a> BucketReader<'a> {
             table: table.name.clone(),
             time: table.time,
             filter: scan_filter(&table),
-            fields: table.fields.iter().map(|each| each.field.clone()).collect(),
+            fields: table
+                .fields
+                .iter()
+                .map(|selected| selected.field.clone())
+                .collect(),
         };
         let series = self.reader.scan_series(scan, self.context)?;
         let measurement: Arc<str> = table.name.measurement.as_str().into();

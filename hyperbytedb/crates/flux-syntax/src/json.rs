@@ -35,7 +35,7 @@ pub fn parse_extern(json: &Value) -> Result<Script> {
 
 fn add_file(file: &Value, script: &mut Script) -> Result<()> {
     // The Python client leaves out the type of the file.
-    if !file.is_object() || !matches!(type_of(file), "" | "File" | "Package") {
+    if !file.is_object() || !matches!(node_type(file), "" | "File" | "Package") {
         return Err(error("expected a File"));
     }
     for node in items(file, "imports")? {
@@ -45,9 +45,9 @@ fn add_file(file: &Value, script: &mut Script) -> Result<()> {
             .push(import(Span::NONE, name(&node["path"])?, alias));
     }
     for node in items(file, "body")? {
-        let statement = match type_of(node) {
+        let statement = match node_type(node) {
             "OptionStatement" => option(&node["assignment"])?,
-            _ => Reader { depth: 0 }.statement(node)?,
+            _ => NodeReader { depth: 0 }.statement(node)?,
         };
         script.statements.push(statement);
     }
@@ -59,7 +59,7 @@ fn option(assignment: &Value) -> Result<Statement> {
         Some(member) => (Some(name(&member["object"])?), name(&member["property"])?),
         None => (None, name(&assignment["id"])?),
     };
-    let value = Reader { depth: 0 }.expr(&assignment["init"])?;
+    let value = NodeReader { depth: 0 }.expr(&assignment["init"])?;
     Ok(Statement::Option {
         span: Span::NONE,
         package,
@@ -70,13 +70,13 @@ fn option(assignment: &Value) -> Result<Statement> {
 
 /// Reads the nodes inside `depth` expressions.
 #[derive(Clone, Copy)]
-struct Reader {
+struct NodeReader {
     depth: usize,
 }
 
-impl Reader {
+impl NodeReader {
     fn statement(self, node: &Value) -> Result<Statement> {
-        match type_of(node) {
+        match node_type(node) {
             "VariableAssignment" => Ok(Statement::Variable(Variable {
                 name: name(&node["id"])?,
                 value: self.expr(&node["init"])?,
@@ -107,10 +107,10 @@ impl Reader {
     }
 
     fn kind(self, node: &Value) -> Result<ExprKind> {
-        Ok(match type_of(node) {
+        Ok(match node_type(node) {
             "ParenExpression" => self.expr(&node["expression"])?.kind,
             "StringExpression" => {
-                ExprKind::Interpolation(each(node, "parts", |part| match type_of(part) {
+                ExprKind::Interpolation(each(node, "parts", |part| match node_type(part) {
                     "TextPart" => Ok(StringPart::Text(text(part, "value")?.into())),
                     _ => self.expr(&part["expression"]).map(StringPart::Expr),
                 })?)
@@ -237,7 +237,8 @@ impl Reader {
         let arguments = match items(node, "arguments")? {
             [] => Vec::new(),
             [record]
-                if type_of(record) == "ObjectExpression" && optional(record, "with").is_none() =>
+                if node_type(record) == "ObjectExpression"
+                    && optional(record, "with").is_none() =>
             {
                 self.properties(record)?
             }
@@ -255,7 +256,7 @@ impl Reader {
         let parameters = each(node, "params", |parameter| {
             let kind = match optional(parameter, "value") {
                 None => ParameterKind::Required,
-                Some(value) if type_of(value) == "PipeLiteral" => ParameterKind::Piped,
+                Some(value) if node_type(value) == "PipeLiteral" => ParameterKind::Piped,
                 Some(value) => ParameterKind::Default(self.expr(value)?),
             };
             Ok(Parameter {
@@ -266,8 +267,8 @@ impl Reader {
         check_parameters(&parameters)?;
         let body = &node["body"];
         let (statements, result) = match items(body, "body") {
-            _ if type_of(body) != "Block" => (&[][..], body),
-            Ok([statements @ .., last]) if type_of(last) == "ReturnStatement" => {
+            _ if node_type(body) != "Block" => (&[][..], body),
+            Ok([statements @ .., last]) if node_type(last) == "ReturnStatement" => {
                 (statements, &last["argument"])
             }
             _ => return Err(error("a Block must end with a ReturnStatement")),
@@ -289,7 +290,7 @@ impl Reader {
 /// An identifier or a literal.
 fn leaf(node: &Value) -> Result<ExprKind> {
     let value = &node["value"];
-    let kind = match type_of(node) {
+    let kind = match node_type(node) {
         "Identifier" => Some(ExprKind::Identifier(text(node, "name")?.into())),
         "StringLiteral" => value.as_str().map(|text| ExprKind::String(text.into())),
         "RegexpLiteral" => value
@@ -352,7 +353,7 @@ fn chain<'a>(
     belongs: impl Fn(&Value) -> bool,
 ) -> (Vec<&'a Value>, &'a Value) {
     let (mut links, mut next) = (vec![head], &head[link]);
-    while type_of(next) == type_of(head) && belongs(next) {
+    while node_type(next) == node_type(head) && belongs(next) {
         links.push(next);
         next = &next[link];
     }
@@ -370,7 +371,7 @@ fn name(node: &Value) -> Result<Name> {
     }
 }
 
-fn type_of(node: &Value) -> &str {
+fn node_type(node: &Value) -> &str {
     node["type"].as_str().unwrap_or_default()
 }
 

@@ -10,7 +10,7 @@ use crate::span::Result;
 use crate::{Duration, Span, SyntaxError, parse_duration, parse_time};
 
 #[derive(Debug, Clone, Copy, PartialEq)]
-pub(crate) enum Kind {
+pub(crate) enum TokenKind {
     Identifier,
     /// A keyword or punctuation.
     Symbol(&'static str),
@@ -23,7 +23,7 @@ pub(crate) enum Kind {
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Token {
-    pub kind: Kind,
+    pub kind: TokenKind,
     pub span: Span,
 }
 
@@ -45,7 +45,7 @@ pub(crate) fn token_at(source: &str, from: usize) -> Result<Token> {
     let span = |length: usize| Span::new(start, start + length);
     let Some(first) = rest.chars().next() else {
         return Ok(Token {
-            kind: Kind::End,
+            kind: TokenKind::End,
             span: span(0),
         });
     };
@@ -53,7 +53,7 @@ pub(crate) fn token_at(source: &str, from: usize) -> Result<Token> {
         let word = leading_word(rest);
         let keyword = KEYWORDS.iter().find(|keyword| **keyword == word);
         (
-            keyword.map_or(Kind::Identifier, |keyword| Kind::Symbol(keyword)),
+            keyword.map_or(TokenKind::Identifier, |keyword| TokenKind::Symbol(keyword)),
             word.len(),
         )
     } else if rest
@@ -63,7 +63,7 @@ pub(crate) fn token_at(source: &str, from: usize) -> Result<Token> {
     {
         number(rest).map_err(|message| SyntaxError::new(span(1), message))?
     } else if let Some(symbol) = PUNCTUATION.iter().find(|symbol| rest.starts_with(**symbol)) {
-        (Kind::Symbol(symbol), symbol.len())
+        (TokenKind::Symbol(symbol), symbol.len())
     } else {
         return Err(SyntaxError::new(
             span(first.len_utf8()),
@@ -103,12 +103,12 @@ fn stray_character(c: char) -> String {
 }
 
 /// Reads the number, duration or time at the start of `text`, and returns its length too.
-fn number(text: &str) -> std::result::Result<(Kind, usize), &'static str> {
+fn number(text: &str) -> std::result::Result<(TokenKind, usize), &'static str> {
     let (digits, after_digits) = split_digits(text);
     let (kind, length) = if let Some(length) = time_length(text) {
         let invalid = "invalid time; write one between the years 1677 and 2262 as 2024-01-31 or 2024-01-31T12:00:00Z";
         (
-            Kind::Time(parse_time(&text[..length]).ok_or(invalid)?),
+            TokenKind::Time(parse_time(&text[..length]).ok_or(invalid)?),
             length,
         )
     } else if let Some(fraction) = after_digits.strip_prefix('.') {
@@ -117,7 +117,10 @@ fn number(text: &str) -> std::result::Result<(Kind, usize), &'static str> {
             .parse()
             .ok()
             .filter(|value: &f64| value.is_finite());
-        (Kind::Float(value.ok_or("the float is too large")?), length)
+        (
+            TokenKind::Float(value.ok_or("the float is too large")?),
+            length,
+        )
     } else if duration_term(text).is_some() {
         let mut rest = text;
         while let Some((.., after)) = duration_term(rest) {
@@ -125,7 +128,7 @@ fn number(text: &str) -> std::result::Result<(Kind, usize), &'static str> {
         }
         let length = text.len() - rest.len();
         let duration = parse_duration(&text[..length]).ok_or("the duration is too long")?;
-        (Kind::Duration(duration), length)
+        (TokenKind::Duration(duration), length)
     } else if digits.len() > 1 && digits.starts_with('0') {
         return Err("an integer cannot begin with 0");
     } else {
@@ -133,7 +136,7 @@ fn number(text: &str) -> std::result::Result<(Kind, usize), &'static str> {
             .parse()
             .ok()
             .ok_or("the integer does not fit in 64 bits")?;
-        (Kind::Int(value), digits.len())
+        (TokenKind::Int(value), digits.len())
     };
     // Statements have no separator, so `1e3` or `1.5h` would otherwise be two of them, and fail for an obscure reason.
     let attached = leading_word(&text[length..]);
@@ -141,7 +144,7 @@ fn number(text: &str) -> std::result::Result<(Kind, usize), &'static str> {
         return Ok((kind, length));
     }
     Err(match kind {
-        Kind::Time(_) => "invalid time; write it as 2024-01-31T12:00:00Z",
+        TokenKind::Time(_) => "invalid time; write it as 2024-01-31T12:00:00Z",
         _ => {
             "invalid number or duration; numbers have no exponent, and durations are whole numbers of y, mo, w, d, h, m, s, ms, us or ns"
         }
@@ -149,7 +152,7 @@ fn number(text: &str) -> std::result::Result<(Kind, usize), &'static str> {
 }
 
 /// A run of text of a string or a regular expression.
-pub(crate) struct Text {
+pub(crate) struct TextRun {
     pub value: Arc<str>,
     /// The offset after the delimiter that ended it.
     pub end: usize,
@@ -158,7 +161,7 @@ pub(crate) struct Text {
 }
 
 /// Reads from the byte `from` to the next `"` or `${` of the string that begins at `opening`.
-pub(crate) fn string_text(source: &str, opening: Span, from: usize) -> Result<Text> {
+pub(crate) fn string_text(source: &str, opening: Span, from: usize) -> Result<TextRun> {
     let mut value = Vec::new();
     let mut at = from;
     loop {
@@ -191,7 +194,7 @@ pub(crate) fn string_text(source: &str, opening: Span, from: usize) -> Result<Te
 }
 
 /// Reads the regular expression whose first slash is `opening`.
-pub(crate) fn regex_text(source: &str, opening: Span) -> Result<Text> {
+pub(crate) fn regex_text(source: &str, opening: Span) -> Result<TextRun> {
     let mut value = Vec::new();
     let mut at = opening.range().end;
     if source[at..].starts_with('*') {
@@ -233,9 +236,9 @@ fn hex_escape(source: &str, at: usize) -> Option<u8> {
         .filter(|_| !digits.starts_with('+'))
 }
 
-fn text(bytes: Vec<u8>, opening: Span, end: usize, interpolates: bool) -> Result<Text> {
+fn text(bytes: Vec<u8>, opening: Span, end: usize, interpolates: bool) -> Result<TextRun> {
     match String::from_utf8(bytes) {
-        Ok(value) => Ok(Text {
+        Ok(value) => Ok(TextRun {
             value: value.into(),
             end,
             interpolates,

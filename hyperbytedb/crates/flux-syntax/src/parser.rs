@@ -8,7 +8,7 @@ use std::collections::HashSet;
 pub(crate) use operand::{identifier, subscript};
 pub(crate) use operator::{binary_operator, precedence};
 
-use crate::lexer::{KEYWORDS, Kind, Token, string_text, token_at};
+use crate::lexer::{KEYWORDS, Token, TokenKind, string_text, token_at};
 use crate::span::Result;
 use crate::{
     Block, Import, MAX_SCRIPT_BYTES, Name, Parameter, ParameterKind, Script, Span, Statement,
@@ -65,7 +65,7 @@ impl Parser<'_> {
         while self.is("import") {
             script.imports.push(self.import()?);
         }
-        while self.token.kind != Kind::End {
+        while self.token.kind != TokenKind::End {
             let statement = if self.is("option") {
                 self.option()?
             } else {
@@ -78,7 +78,7 @@ impl Parser<'_> {
 
     fn import(&mut self) -> Result<Import> {
         let start = self.advance()?;
-        let alias = if self.token.kind == Kind::Identifier {
+        let alias = if self.token.kind == TokenKind::Identifier {
             Some(self.name()?)
         } else {
             None
@@ -113,7 +113,8 @@ impl Parser<'_> {
                 "imports must stand before all other statements",
             ));
         }
-        if self.token.kind == Kind::Identifier && self.after(self.token)?.kind == Kind::Symbol("=")
+        if self.token.kind == TokenKind::Identifier
+            && self.after(self.token)?.kind == TokenKind::Symbol("=")
         {
             let name = self.name()?;
             self.advance()?;
@@ -149,7 +150,7 @@ impl Parser<'_> {
     }
 
     fn name(&mut self) -> Result<Name> {
-        if self.token.kind != Kind::Identifier {
+        if self.token.kind != TokenKind::Identifier {
             return Err(self.unexpected("a name"));
         }
         let span = self.advance()?;
@@ -195,7 +196,7 @@ impl Parser<'_> {
     }
 
     fn is(&self, symbol: &'static str) -> bool {
-        self.token.kind == Kind::Symbol(symbol)
+        self.token.kind == TokenKind::Symbol(symbol)
     }
 
     fn eat(&mut self, symbol: &'static str) -> Result<bool> {
@@ -234,15 +235,17 @@ impl Parser<'_> {
 
     fn unexpected(&self, expected: &str) -> SyntaxError {
         let found = match self.token.kind {
-            Kind::End => "the end of the script".to_string(),
-            Kind::Identifier => "a name".to_string(),
-            Kind::Int(_) | Kind::Float(_) => "a number".to_string(),
-            Kind::Duration(_) => "a duration".to_string(),
-            Kind::Time(_) => "a time".to_string(),
-            Kind::Symbol("\"") => "a string".to_string(),
-            Kind::Symbol("<-") => "<-; to compare with a negative number, write < -".to_string(),
-            Kind::Symbol(word) if KEYWORDS.contains(&word) => format!("the keyword {word}"),
-            Kind::Symbol(symbol) => symbol.to_string(),
+            TokenKind::End => "the end of the script".to_string(),
+            TokenKind::Identifier => "a name".to_string(),
+            TokenKind::Int(_) | TokenKind::Float(_) => "a number".to_string(),
+            TokenKind::Duration(_) => "a duration".to_string(),
+            TokenKind::Time(_) => "a time".to_string(),
+            TokenKind::Symbol("\"") => "a string".to_string(),
+            TokenKind::Symbol("<-") => {
+                "<-; to compare with a negative number, write < -".to_string()
+            }
+            TokenKind::Symbol(word) if KEYWORDS.contains(&word) => format!("the keyword {word}"),
+            TokenKind::Symbol(symbol) => symbol.to_string(),
         };
         SyntaxError::new(
             self.token.span,

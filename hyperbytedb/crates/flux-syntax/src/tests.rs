@@ -60,7 +60,7 @@ fn height(script: &Script, source: &str) -> usize {
         .unwrap_or(0)
 }
 
-fn option_of(value: Value) -> Value {
+fn extern_with_option(value: Value) -> Value {
     let assignment = json!({"type": "VariableAssignment", "id": {"type": "Identifier", "name": "p"}, "init": value});
     json!({"imports": [], "body": [{"type": "OptionStatement", "assignment": assignment}]})
 }
@@ -254,7 +254,7 @@ fn a_script_above_the_size_limit_is_refused() {
 #[test]
 fn parameters_of_clients_are_read_from_extern() {
     let minutes = |count: i64| json!({"type": "DurationLiteral", "values": [{"magnitude": count, "unit": "m"}]});
-    let read = |value| parse_extern(&option_of(value));
+    let read = |value| parse_extern(&extern_with_option(value));
     for (value, source) in [
         (json!({"type": "IntegerLiteral", "value": "12"}), "12"),
         (json!({"type": "FloatLiteral", "value": 2}), "2.0"),

@@ -5,7 +5,7 @@ mod dialect;
 use std::borrow::Cow;
 
 use crate::error::Result;
-use crate::memory::check_room;
+use crate::memory::check_memory;
 use crate::storage::Budget;
 use crate::stream::Tables;
 use crate::table::Table;
@@ -20,7 +20,7 @@ const CHUNK_BYTES: usize = 64 << 10;
 const NEWLINE: &[u8] = b"\r\n";
 
 /// Writes cells.
-struct Cells<'a> {
+struct CellWriter<'a> {
     dialect: &'a Dialect,
     delimiter: String,
     /// Whether the delimiter can occur in a number or a time.
@@ -28,7 +28,7 @@ struct Cells<'a> {
     times: TimePrinter,
 }
 
-impl<'a> Cells<'a> {
+impl<'a> CellWriter<'a> {
     fn new(dialect: &'a Dialect) -> Self {
         let quotes_anything =
             dialect.delimiter.is_ascii_alphanumeric() || "+-.:".contains(dialect.delimiter);
@@ -41,7 +41,7 @@ impl<'a> Cells<'a> {
     }
 
     /// As in InfluxDB, the line breaks within a cell become CR LF too.
-    fn text(&self, out: &mut Vec<u8>, text: &str) {
+    fn write_text(&self, out: &mut Vec<u8>, text: &str) {
         match points::csv::quote(text, self.dialect.delimiter) {
             Cow::Borrowed(plain) => out.extend_from_slice(plain.as_bytes()),
             Cow::Owned(quoted) => {
@@ -52,12 +52,12 @@ impl<'a> Cells<'a> {
 
     /// Writes a delimiter and a cell.
     #[inline]
-    fn next(&mut self, out: &mut Vec<u8>, cell: Cell<'_>) {
+    fn write_cell(&mut self, out: &mut Vec<u8>, cell: Cell<'_>) {
         out.extend_from_slice(self.delimiter.as_bytes());
         let start = out.len();
         match cell {
             Cell::Null => {}
-            Cell::String(text) => return self.text(out, text),
+            Cell::String(text) => return self.write_text(out, text),
             Cell::Bool(value) => out.extend_from_slice(if value { b"true" } else { b"false" }),
             Cell::Int(number) => {
                 out.extend_from_slice(itoa::Buffer::new().format(number).as_bytes())
@@ -70,23 +70,25 @@ impl<'a> Cells<'a> {
         }
         if self.quotes_anything {
             let plain = out.split_off(start);
-            self.text(out, &String::from_utf8_lossy(&plain));
+            self.write_text(out, &String::from_utf8_lossy(&plain));
         }
     }
 
-    fn line<'c>(
+    fn write_line<'c>(
         &mut self,
         out: &mut Vec<u8>,
         first: &str,
         cells: impl IntoIterator<Item = Cell<'c>>,
     ) {
-        self.text(out, first);
-        cells.into_iter().for_each(|cell| self.next(out, cell));
+        self.write_text(out, first);
+        cells
+            .into_iter()
+            .for_each(|cell| self.write_cell(out, cell));
         out.extend_from_slice(NEWLINE);
     }
 
     /// Writes the annotations and the header. Each column has a name, a type, whether it is in the key, and a default.
-    fn head(&mut self, out: &mut Vec<u8>, columns: &[(&str, Type, bool, Cell<'_>)]) {
+    fn write_header(&mut self, out: &mut Vec<u8>, columns: &[(&str, Type, bool, Cell<'_>)]) {
         let type_name = |kind| match kind {
             Type::Bool => "boolean",
             Type::Int => "long",
@@ -98,19 +100,21 @@ impl<'a> Cells<'a> {
         for annotation in &self.dialect.annotations {
             let columns = columns.iter();
             match annotation {
-                Annotation::Datatype => self.line(
+                Annotation::Datatype => self.write_line(
                     out,
                     "#datatype",
                     columns.map(|column| Cell::String(type_name(column.1))),
                 ),
                 Annotation::Group => {
-                    self.line(out, "#group", columns.map(|column| Cell::Bool(column.2)))
+                    self.write_line(out, "#group", columns.map(|column| Cell::Bool(column.2)))
                 }
-                Annotation::Default => self.line(out, "#default", columns.map(|column| column.3)),
+                Annotation::Default => {
+                    self.write_line(out, "#default", columns.map(|column| column.3))
+                }
             }
         }
         if self.dialect.header {
-            self.line(out, "", columns.iter().map(|column| Cell::String(column.0)));
+            self.write_line(out, "", columns.iter().map(|column| Cell::String(column.0)));
         }
     }
 }
@@ -124,32 +128,32 @@ impl Dialect {
             header: true,
             ..self.clone()
         };
-        let mut cells = Cells::new(&with_header);
-        cells.head(
+        let mut cells = CellWriter::new(&with_header);
+        cells.write_header(
             &mut out,
             &["error", "reference"].map(|name| (name, Type::String, true, Cell::Null)),
         );
-        cells.line(&mut out, "", [Cell::String(message), Cell::Null]);
+        cells.write_line(&mut out, "", [Cell::String(message), Cell::Null]);
         out.extend_from_slice(NEWLINE);
         out
     }
 }
 
-pub(crate) struct Writer<'a> {
-    cells: Cells<'a>,
+pub(crate) struct CsvWriter<'a> {
+    cells: CellWriter<'a>,
     budget: &'a dyn Budget,
     send: &'a mut dyn FnMut(Vec<u8>) -> Result<()>,
     out: Vec<u8>,
 }
 
-impl<'a> Writer<'a> {
+impl<'a> CsvWriter<'a> {
     pub fn new(
         dialect: &'a Dialect,
         budget: &'a dyn Budget,
         send: &'a mut dyn FnMut(Vec<u8>) -> Result<()>,
     ) -> Self {
         Self {
-            cells: Cells::new(dialect),
+            cells: CellWriter::new(dialect),
             budget,
             send,
             out: Vec::new(),
@@ -157,7 +161,7 @@ impl<'a> Writer<'a> {
     }
 
     /// Writes one result, and returns the number of its rows.
-    pub fn result(&mut self, name: &str, tables: Tables<'_>) -> Result<u64> {
+    pub fn write_result(&mut self, name: &str, tables: Tables<'_>) -> Result<u64> {
         // The columns of the last header, if more rows may follow it.
         let mut open: Option<Vec<(Name, Type, bool)>> = None;
         let mut rows = 0;
@@ -178,14 +182,14 @@ impl<'a> Writer<'a> {
                 if number > 0 {
                     self.out.extend_from_slice(NEWLINE);
                 }
-                self.head(name, number, &table);
+                self.write_header(name, number, &table);
                 open = (table.rows > 0).then(|| {
                     columns()
                         .map(|(name, kind, key)| (name.clone(), kind, key))
                         .collect()
                 });
             }
-            self.rows(name, number, &table)?;
+            self.write_rows(name, number, &table)?;
             self.send_if_full()?;
             rows += table.rows as u64;
         }
@@ -194,9 +198,9 @@ impl<'a> Writer<'a> {
     }
 
     /// An empty table has its number and its key among the defaults.
-    fn head(&mut self, name: &str, number: i64, table: &Table) {
-        let default = |is_known: bool, cell| {
-            if is_known && table.rows == 0 {
+    fn write_header(&mut self, name: &str, number: i64, table: &Table) {
+        let default = |has_default: bool, cell| {
+            if has_default && table.rows == 0 {
                 cell
             } else {
                 Cell::Null
@@ -219,16 +223,16 @@ impl<'a> Writer<'a> {
                 default(column.in_key, key),
             ));
         }
-        self.cells.head(&mut self.out, &columns);
+        self.cells.write_header(&mut self.out, &columns);
     }
 
-    fn rows(&mut self, name: &str, number: i64, table: &Table) -> Result<()> {
+    fn write_rows(&mut self, name: &str, number: i64, table: &Table) -> Result<()> {
         // A row is built whole, and its columns may all refer to one long string.
         let texts = table
             .columns
             .iter()
             .map(|column| column.values.longest_string());
-        check_room(2 * texts.sum::<usize>())?;
+        check_memory(2 * texts.sum::<usize>())?;
         // What all rows share is formatted once: the text before each varying column, and after the last.
         let mut varying: Vec<(Vec<u8>, &Vector)> = Vec::new();
         let mut shared = Vec::with_capacity(128);
@@ -237,17 +241,17 @@ impl<'a> Writer<'a> {
             .dialect
             .annotations
             .contains(&Annotation::Default);
-        self.cells.next(
+        self.cells.write_cell(
             &mut shared,
             Cell::String(if has_default { "" } else { name }),
         );
-        self.cells.next(&mut shared, Cell::Int(number));
+        self.cells.write_cell(&mut shared, Cell::Int(number));
         for column in &table.columns {
             match &column.values {
                 values @ Vector::Varying(_) if table.rows > 1 => {
                     varying.push((std::mem::take(&mut shared), values))
                 }
-                values if table.rows > 0 => self.cells.next(&mut shared, values.cell(0)),
+                values if table.rows > 0 => self.cells.write_cell(&mut shared, values.cell(0)),
                 _ => {}
             }
         }
@@ -255,7 +259,7 @@ impl<'a> Writer<'a> {
         for row in 0..table.rows {
             for (before, values) in &varying {
                 self.out.extend_from_slice(before);
-                self.cells.next(&mut self.out, values.cell(row));
+                self.cells.write_cell(&mut self.out, values.cell(row));
             }
             self.out.extend_from_slice(&shared);
             self.send_if_full()?;

@@ -21,10 +21,10 @@ pub enum ErrorKind {
 
 /// A failure, with the place in the script where it is known.
 #[derive(Debug)]
-pub struct Error(Box<Details>);
+pub struct Error(Box<ErrorDetails>);
 
 #[derive(Debug)]
-struct Details {
+struct ErrorDetails {
     kind: ErrorKind,
     message: String,
     /// The function that failed.
@@ -36,7 +36,7 @@ struct Details {
 
 impl Error {
     fn new(kind: ErrorKind, message: String, cause: Option<Cause>) -> Self {
-        Self(Box::new(Details {
+        Self(Box::new(ErrorDetails {
             kind,
             message,
             function: None,
@@ -104,7 +104,7 @@ impl Error {
     }
 
     /// Turns the place into a line and a column.
-    pub(crate) fn located(mut self, source: &str) -> Self {
+    pub(crate) fn with_position(mut self, source: &str) -> Self {
         self.0.position = self.0.position.or_else(|| self.0.span.position(source));
         self
     }

@@ -59,7 +59,7 @@ pub(crate) use library::Definition;
 const PACKAGES: &[&[Function]] = &[
     aggregates::FUNCTIONS,
     arrays::FUNCTIONS,
-    arrays::WITH_FUNCTIONS,
+    arrays::HIGHER_ORDER_FUNCTIONS,
     bitwise::FUNCTIONS,
     columns::FUNCTIONS,
     convert::CONSTANTS,
@@ -71,7 +71,7 @@ const PACKAGES: &[&[Function]] = &[
     diff::FUNCTIONS,
     display::FUNCTIONS,
     encodings::FUNCTIONS,
-    encodings::OF_TABLES,
+    encodings::TABLE_FUNCTIONS,
     find::FUNCTIONS,
     forecasts::FUNCTIONS,
     group::FUNCTIONS,
@@ -80,7 +80,7 @@ const PACKAGES: &[&[Function]] = &[
     indicators::FUNCTIONS,
     join::FUNCTIONS,
     json::FUNCTIONS,
-    json::OF_TABLES,
+    json::TABLE_FUNCTIONS,
     listings::FUNCTIONS,
     math::CONSTANTS,
     math::FUNCTIONS,
@@ -145,7 +145,7 @@ pub(crate) fn import_path(name: &str) -> Option<&'static str> {
 pub(crate) fn is_standard_package(path: &str) -> bool {
     STANDARD_PACKAGES
         .split(' ')
-        .any(|known| path.split('/').next() == Some(known))
+        .any(|package| path.split('/').next() == Some(package))
 }
 
 /// The last part of a path, or of a name that begins with one.
@@ -196,11 +196,11 @@ impl Function {
     /// The function for which this is only another name, or else this one.
     #[must_use]
     pub fn original(&self) -> &Self {
-        let twin = match self.body {
-            Body::Defined(definition) => definition.twin(),
+        let alias_target = match self.body {
+            Body::Defined(definition) => definition.alias_target(),
             _ => None,
         };
-        twin.map_or(self, Self::original)
+        alias_target.map_or(self, Self::original)
     }
 
     #[must_use]
@@ -246,11 +246,11 @@ impl Function {
 
     /// The place of a parameter, or the message for an unknown one.
     pub(crate) fn position(&self, name: &str) -> Result<usize, String> {
-        let place = self
+        let index = self
             .parameters
             .iter()
             .position(|parameter| parameter.name == name);
-        place.ok_or_else(|| unknown_parameter(name, self.short_name(), &self.signature()))
+        index.ok_or_else(|| unknown_parameter(name, self.short_name(), &self.signature()))
     }
 }
 
@@ -299,7 +299,7 @@ impl Parameter {
     }
 
     /// Returns true if a call that does not name this parameter lacks it.
-    pub(crate) fn is_lacking(&self, call_is_piped: bool) -> bool {
+    pub(crate) fn is_required(&self, call_is_piped: bool) -> bool {
         !(self.is_optional || self.is_piped && call_is_piped)
     }
 

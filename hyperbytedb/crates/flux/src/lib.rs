@@ -38,7 +38,7 @@ pub use functions::{Function, Parameter, functions};
 pub use limits::Limits;
 pub use pattern::Pattern;
 pub use plan::{Options, Plan, compile};
-pub use program::{Missing, may_write, missing};
+pub use program::{MissingFeature, may_write, missing};
 pub use storage::{
     Access, Aggregate, AggregateFunction, Bucket, BucketRef, Budget, Comparison, FIELD, FieldType,
     FieldValue, FixedWindow, MEASUREMENT, MemoryLimit, Points, Predicate, Read, Series,

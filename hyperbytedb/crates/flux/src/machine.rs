@@ -18,13 +18,13 @@ use foldhash::{HashMap, HashMapExt};
 use crate::error::{Error, Result};
 use crate::pattern::Pattern;
 use crate::program::{Effect, Expr, Kind, Statement};
-use crate::stream::{Run, Settings, Stream};
+use crate::stream::{RunContext, Settings, Stream};
 use crate::time::Location;
 use crate::value::{Array, Callable, Closure, Dictionary, Record, Value, depth_above};
 
-pub(crate) use calls::{Origin, check_parameters};
+pub(crate) use calls::{CallSite, check_parameters};
 pub(crate) use operators::{comparison, equal, order};
-pub(crate) use rows::{RowFunction, table_of_records};
+pub(crate) use rows::{RowFunction, table_from_records};
 
 /// The steps between two checks of the budget.
 const CHECK_STEPS: usize = 4096;
@@ -39,25 +39,25 @@ pub(crate) struct Frame<'a> {
 
 pub(crate) struct Machine<'a> {
     /// `None` while a script is compiled, when it can read nothing.
-    run: Option<Run<'a>>,
+    run: Option<RunContext<'a>>,
     settings: Cell<Settings>,
     /// The steps and the bytes of the current evaluation.
     spent: Cell<(usize, usize)>,
     unchecked_steps: Cell<usize>,
     call_depth: Cell<usize>,
     /// The script's call of the function of the library that is being evaluated.
-    caller: Cell<Option<Origin>>,
+    caller: Cell<Option<CallSite>>,
     /// The number of rows, while they are evaluated together.
     rows: Cell<Option<usize>>,
     /// Whether `null and true` is null, not false.
-    has_three_truth_values: bool,
+    has_three_valued_logic: bool,
     patterns: RefCell<HashMap<String, Arc<Pattern>>>,
     /// The streams that run even if no statement has them as its value: those of `yield` and `to`.
     pub effects: RefCell<Vec<Stream>>,
 }
 
 impl<'a> Machine<'a> {
-    pub fn new(settings: Settings, run: Option<Run<'a>>) -> Self {
+    pub fn new(settings: Settings, run: Option<RunContext<'a>>) -> Self {
         Self {
             run,
             settings: Cell::new(settings),
@@ -66,7 +66,7 @@ impl<'a> Machine<'a> {
             call_depth: Cell::new(run.map_or(0, |run| run.call_depth)),
             caller: Cell::new(None),
             rows: Cell::new(None),
-            has_three_truth_values: false,
+            has_three_valued_logic: false,
             patterns: RefCell::new(HashMap::new()),
             effects: RefCell::new(Vec::new()),
         }
@@ -77,11 +77,11 @@ impl<'a> Machine<'a> {
     }
 
     /// The node, for a function that reads tables during the evaluation.
-    pub fn run<'s>(&self, settings: &'s Settings) -> Option<Run<'s>>
+    pub fn run<'s>(&self, settings: &'s Settings) -> Option<RunContext<'s>>
     where
         'a: 's,
     {
-        self.run.map(|run| Run {
+        self.run.map(|run| RunContext {
             settings,
             call_depth: self.call_depth.get(),
             ..run
@@ -90,7 +90,7 @@ impl<'a> Machine<'a> {
 
     /// Counts steps.
     #[inline]
-    pub fn work(&self, steps: usize) -> Result<()> {
+    pub fn charge_steps(&self, steps: usize) -> Result<()> {
         let (before, bytes) = self.spent.get();
         let (after, limit) = (
             before.saturating_add(steps),
@@ -102,12 +102,12 @@ impl<'a> Machine<'a> {
                 "the evaluation takes more than {limit} steps"
             )));
         }
-        self.pass_time(steps)
+        self.poll_budget(steps)
     }
 
     /// Checks the budget now and then.
     #[inline]
-    fn pass_time(&self, steps: usize) -> Result<()> {
+    fn poll_budget(&self, steps: usize) -> Result<()> {
         let unchecked = self.unchecked_steps.get() + steps;
         self.unchecked_steps.set(if unchecked < CHECK_STEPS {
             unchecked
@@ -133,7 +133,7 @@ impl<'a> Machine<'a> {
                 "the evaluation builds more than {limit} bytes of strings, arrays and records"
             )));
         }
-        self.pass_time(bytes / 256)
+        self.poll_budget(bytes / 256)
     }
 
     pub fn reserve_string(&self, bytes: usize) -> Result<()> {
@@ -164,12 +164,12 @@ impl<'a> Machine<'a> {
     }
 
     pub fn pattern(&self, source: &str) -> Result<Arc<Pattern>> {
-        self.work(source.len() / 64)?;
+        self.charge_steps(source.len() / 64)?;
         let mut patterns = self.patterns.borrow_mut();
-        if let Some(known) = patterns.get(source) {
-            return Ok(known.clone());
+        if let Some(cached) = patterns.get(source) {
+            return Ok(cached.clone());
         }
-        let pattern = Arc::new(Pattern::compile(source, |steps| self.work(steps))?);
+        let pattern = Arc::new(Pattern::compile(source, |steps| self.charge_steps(steps))?);
         if patterns.len() == MAX_CACHED_PATTERNS {
             patterns.clear();
         }
@@ -212,7 +212,7 @@ impl<'a> Machine<'a> {
     }
 
     pub fn evaluate(&self, expr: &Expr, frame: &Frame<'_>) -> Result<Value> {
-        let value = self.work(1).and_then(|()| match &expr.kind {
+        let value = self.charge_steps(1).and_then(|()| match &expr.kind {
             Kind::Constant(value) => Ok(value.clone()),
             Kind::Local(index) => Ok(frame.locals[*index].clone()),
             Kind::Captured(index) => Ok(frame.captured[*index].clone()),
@@ -233,7 +233,7 @@ impl<'a> Machine<'a> {
     fn element(&self, expr: &Expr, frame: &Frame<'_>) -> Result<Value> {
         match self.evaluate(expr, frame)? {
             Value::Vector(_) | Value::Record(_) if self.rows.get().is_some() => {
-                Err(vectors::needs_single_rows())
+                Err(vectors::needs_row_by_row())
             }
             value => Ok(value),
         }
@@ -275,7 +275,7 @@ impl<'a> Machine<'a> {
                 {
                     None => Record::new(names.clone(), values),
                     Some(Value::Record(base)) => {
-                        self.work(base.values().len() * names.len() / 32)?;
+                        self.charge_steps(base.values().len() * names.len() / 32)?;
                         base.with(names, values)
                     }
                     Some(other) => return Err(expected("a record before `with`", &other)),
@@ -324,7 +324,7 @@ impl<'a> Machine<'a> {
     fn member(&self, object: &Value, name: &str) -> Result<Value> {
         match object {
             Value::Record(record) => {
-                self.work(record.values().len() / 32)?;
+                self.charge_steps(record.values().len() / 32)?;
                 Ok(record.get(name).cloned().unwrap_or(Value::Null))
             }
             Value::Dynamic(inner) if matches!(**inner, Value::Record(_)) => {
@@ -346,12 +346,14 @@ impl<'a> Machine<'a> {
         frame: &Frame<'_>,
     ) -> Result<Value> {
         let decisive = operator == LogicalOperator::Or;
-        let three_values = self.has_three_truth_values;
+        let is_three_valued = self.has_three_valued_logic;
         let mut result = Value::Bool(!decisive);
         for operand in operands {
             match result {
                 Value::Bool(value) if value == decisive => break,
-                Value::TypedNull(_) if !decisive && !three_values => return Ok(Value::Bool(false)),
+                Value::TypedNull(_) if !decisive && !is_three_valued => {
+                    return Ok(Value::Bool(false));
+                }
                 _ => {}
             }
             let right = self.evaluate(operand, frame)?;
@@ -359,9 +361,9 @@ impl<'a> Machine<'a> {
                 self.logical_vector(decisive, &result, &right)?
             } else {
                 let right = operators::truth(&right).map_err(|error| error.at(operand.span))?;
-                operators::truth_value(operators::connect(
+                operators::truth_value(operators::apply_logical(
                     decisive,
-                    three_values,
+                    is_three_valued,
                     operators::truth(&result)?,
                     right,
                 ))

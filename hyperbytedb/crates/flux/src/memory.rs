@@ -31,17 +31,17 @@ pub(crate) fn with_limit<T>(limit: Arc<dyn MemoryLimit>, work: impl FnOnce() -> 
 }
 
 /// Fails unless there is room for `bytes` beside what is held. It suits memory that is freed before anything else grows.
-pub(crate) fn check_room(bytes: usize) -> Result<()> {
-    Hold::with_bytes(bytes).map(drop)
+pub(crate) fn check_memory(bytes: usize) -> Result<()> {
+    Reservation::with_bytes(bytes).map(drop)
 }
 
 /// Memory that counts against the limit until this is dropped.
-pub(crate) struct Hold {
+pub(crate) struct Reservation {
     limit: SharedLimit,
     bytes: usize,
 }
 
-impl Hold {
+impl Reservation {
     pub fn new() -> Self {
         Self {
             limit: LIMIT.with_borrow(Clone::clone),
@@ -50,8 +50,8 @@ impl Hold {
     }
 
     pub fn with_bytes(bytes: usize) -> Result<Self> {
-        let mut hold = Self::new();
-        hold.add(bytes).map(|()| hold)
+        let mut reservation = Self::new();
+        reservation.add(bytes).map(|()| reservation)
     }
 
     pub fn bytes(&self) -> usize {
@@ -77,13 +77,13 @@ impl Hold {
     }
 }
 
-impl Drop for Hold {
+impl Drop for Reservation {
     fn drop(&mut self) {
         self.release(self.bytes);
     }
 }
 
-impl fmt::Debug for Hold {
+impl fmt::Debug for Reservation {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{} bytes", self.bytes)
     }

@@ -26,7 +26,7 @@ pub struct Pattern {
     regex: Regex,
     group_numbers: HashMap<String, usize>,
     /// The places in the pattern that a search may have to try for each byte.
-    places: usize,
+    expanded_size: usize,
 }
 
 impl PartialEq for Pattern {
@@ -72,7 +72,7 @@ impl Pattern {
                         source: source.into(),
                         regex,
                         group_numbers,
-                        places: places(&tree).saturating_mul(1 + groups / 16),
+                        expanded_size: expanded_size(&tree).saturating_mul(1 + groups / 16),
                     });
                 }
                 Err(regex::Error::CompiledTooBig(_)) => {}
@@ -109,7 +109,7 @@ impl Pattern {
 
     /// What a search of so many bytes costs at worst. It cannot be interrupted, so it is charged beforehand.
     pub(crate) fn search_steps(&self, bytes: usize) -> usize {
-        bytes.saturating_mul(self.places.saturating_add(4)) / 256
+        bytes.saturating_mul(self.expanded_size.saturating_add(4)) / 256
     }
 
     pub(crate) fn group_number(&self, name: &str) -> Option<usize> {
@@ -143,16 +143,17 @@ fn class_steps(pattern: &str) -> usize {
 }
 
 /// The size of a pattern with its repetitions written out.
-fn places(tree: &Hir) -> usize {
+fn expanded_size(tree: &Hir) -> usize {
     crate::with_stack(|| match tree.kind() {
         HirKind::Empty | HirKind::Class(_) | HirKind::Look(_) => 1,
         HirKind::Literal(literal) => literal.0.len(),
-        HirKind::Capture(group) => places(&group.sub).saturating_add(1),
-        HirKind::Repetition(repeated) => places(&repeated.sub)
+        HirKind::Capture(group) => expanded_size(&group.sub).saturating_add(1),
+        HirKind::Repetition(repeated) => expanded_size(&repeated.sub)
             .saturating_mul(repeated.max.unwrap_or(repeated.min).max(1) as usize),
-        HirKind::Concat(parts) | HirKind::Alternation(parts) => {
-            parts.iter().map(places).fold(0, usize::saturating_add)
-        }
+        HirKind::Concat(parts) | HirKind::Alternation(parts) => parts
+            .iter()
+            .map(expanded_size)
+            .fold(0, usize::saturating_add),
     })
 }
 

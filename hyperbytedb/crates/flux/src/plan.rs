@@ -5,7 +5,7 @@ use std::fmt;
 
 use flux_syntax::Script;
 
-use crate::csv::{Dialect, Writer};
+use crate::csv::{CsvWriter, Dialect};
 use crate::error::{Error, Result};
 use crate::functions::sources::{FromBucket, Yield};
 use crate::functions::to::To;
@@ -15,7 +15,7 @@ use crate::memory;
 use crate::planner;
 use crate::program::Program;
 use crate::storage::{Access, BucketRef, Budget, Storage};
-use crate::stream::{Executor, Run, Settings, Stream, Tables, upstream_first};
+use crate::stream::{Executor, RunContext, Settings, Stream, Tables, topological_order};
 use crate::time::Location;
 use crate::value::Name;
 
@@ -28,7 +28,7 @@ pub struct Options {
     pub externs: Option<Script>,
     pub limits: Limits,
     /// Whether storage filters and aggregates. Turning this off changes no answer.
-    pub speed_ups: bool,
+    pub optimize: bool,
 }
 
 impl Options {
@@ -38,7 +38,7 @@ impl Options {
             now_ns,
             externs: None,
             limits: Limits::default(),
-            speed_ups: true,
+            optimize: true,
         }
     }
 }
@@ -60,11 +60,11 @@ struct Graph {
     settings: Settings,
     names: Vec<Name>,
     streams: Vec<Stream>,
-    buckets: Buckets,
+    buckets: UsedBuckets,
 }
 
 #[derive(Debug, Clone, Default)]
-struct Buckets {
+struct UsedBuckets {
     read: Vec<BucketRef>,
     written: Vec<BucketRef>,
 }
@@ -76,7 +76,7 @@ pub struct Plan {
     settings: Settings,
     /// `None` if the script must read tables to build it.
     graph: Option<Graph>,
-    buckets: Buckets,
+    buckets: UsedBuckets,
 }
 
 impl fmt::Debug for Plan {
@@ -101,21 +101,21 @@ pub fn compile(source: &str, options: &Options) -> Result<Plan> {
         let Options {
             now_ns,
             limits,
-            speed_ups,
+            optimize,
             ..
         } = *options;
         let settings = Settings {
             now_ns,
             location: Location::default(),
             limits,
-            speed_ups,
+            optimize,
         };
         let machine = Machine::new(settings, None);
         let (buckets, graph) = match Graph::new(&program, &machine) {
             Ok(graph) => (graph.buckets.clone(), Some(graph)),
             Err(error) => {
                 error.into_cause::<NeedsStorage>()?;
-                (Buckets::of(&machine.effects.borrow()), None)
+                (UsedBuckets::used_by(&machine.effects.borrow()), None)
             }
         };
         Ok(Plan {
@@ -126,13 +126,13 @@ pub fn compile(source: &str, options: &Options) -> Result<Plan> {
             buckets,
         })
     };
-    crate::with_stack(compiled).map_err(|error: Error| error.located(source))
+    crate::with_stack(compiled).map_err(|error: Error| error.with_position(source))
 }
 
-impl Buckets {
-    fn of(roots: &[Stream]) -> Self {
+impl UsedBuckets {
+    fn used_by(roots: &[Stream]) -> Self {
         let (mut read, mut written) = (BTreeSet::new(), BTreeSet::new());
-        for stream in upstream_first(roots) {
+        for stream in topological_order(roots) {
             read.extend(stream.operation().map(|FromBucket(bucket)| bucket.clone()));
             written.extend(stream.operation::<To>().map(|to| to.bucket.clone()));
         }
@@ -155,7 +155,7 @@ impl Buckets {
 impl Graph {
     /// The results are the streams of `yield`, and those that stand alone or end in `to` and that nothing else uses.
     fn new(program: &Program, machine: &Machine<'_>) -> Result<Self> {
-        let alone = machine.execute(
+        let standalone = machine.execute(
             &program.statements,
             &mut Frame {
                 locals: Vec::new(),
@@ -163,14 +163,14 @@ impl Graph {
             },
         )?;
         let mut candidates = machine.effects.take();
-        candidates.extend(alone);
-        let all = upstream_first(&candidates);
+        candidates.extend(standalone);
+        let all = topological_order(&candidates);
         let used: BTreeSet<_> = all
             .iter()
             .flat_map(|stream| &stream.inputs)
             .map(Stream::id)
             .collect();
-        let (mut names, mut roots, mut taken) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let (mut names, mut roots, mut used_names) = (Vec::new(), Vec::new(), BTreeSet::new());
         for (number, &stream) in all.iter().enumerate() {
             let name: Name = match (stream.operation::<Yield>(), stream.operation::<To>()) {
                 (Some(Yield(name)), _) => name.clone(),
@@ -181,7 +181,7 @@ impl Graph {
                 }
                 _ => "_result".into(),
             };
-            if !taken.insert(name.clone()) {
+            if !used_names.insert(name.clone()) {
                 let message = format!(
                     "there is more than one result named {name:?}; name them with yield(name: …)"
                 );
@@ -202,7 +202,7 @@ impl Graph {
             settings,
             names,
             streams: planner::plan(&roots, &settings)?,
-            buckets: Buckets::of(&roots),
+            buckets: UsedBuckets::used_by(&roots),
         })
     }
 }
@@ -237,9 +237,9 @@ impl Plan {
         dialect: &Dialect,
         send: &mut dyn FnMut(Vec<u8>) -> Result<()>,
     ) -> Result<u64> {
-        let mut writer = Writer::new(dialect, budget, send);
+        let mut writer = CsvWriter::new(dialect, budget, send);
         let rows = self.execute(storage, budget, &mut |name, tables| {
-            writer.result(name, tables)
+            writer.write_result(name, tables)
         })?;
         writer.finish().map(|()| rows)
     }
@@ -264,7 +264,7 @@ impl Plan {
     ) -> Result<u64> {
         let executed = || {
             self.buckets.authorize(storage)?;
-            let run = Run {
+            let run = RunContext {
                 storage,
                 budget,
                 settings: &self.settings,
@@ -281,7 +281,7 @@ impl Plan {
             };
             let executor = Executor::new(
                 &graph.streams,
-                Run {
+                RunContext {
                     settings: &graph.settings,
                     ..run
                 },
@@ -295,6 +295,6 @@ impl Plan {
             Ok(rows)
         };
         memory::with_limit(budget.memory(), || crate::with_stack(executed))
-            .map_err(|error: Error| error.located(&self.source))
+            .map_err(|error: Error| error.with_position(&self.source))
     }
 }

@@ -25,7 +25,9 @@ use crate::functions::window::{FillEmpty, Windowing};
 use crate::machine::Machine;
 use crate::scan::{IndexScan, Scan, StorageRules};
 use crate::storage::{Predicate, Read};
-use crate::stream::{KeyShape, Operation, PointUse, Settings, Stream, count_uses, upstream_first};
+use crate::stream::{
+    KeyShape, Operation, PointUse, Settings, Stream, count_uses, topological_order,
+};
 use crate::table::{START, TIME, VALUE, is_bound, is_time_or_value};
 
 /// Each test lists the values of its tags.
@@ -41,8 +43,8 @@ pub(crate) fn plan(roots: &[Stream], settings: &Settings) -> Result<Vec<Stream>>
     };
     let mut planned: HashMap<usize, Stream> = HashMap::new();
     // The size of the largest predicate behind each stream. A rewrite may copy it.
-    let mut weights: HashMap<usize, usize> = HashMap::new();
-    for stream in upstream_first(roots) {
+    let mut predicate_sizes: HashMap<usize, usize> = HashMap::new();
+    for stream in topological_order(roots) {
         let inputs = stream
             .inputs
             .iter()
@@ -68,28 +70,28 @@ pub(crate) fn plan(roots: &[Stream], settings: &Settings) -> Result<Vec<Stream>>
         let predicate_size = result
             .operation::<Scan>()
             .map_or(0, |scan| scan.read.predicate.size());
-        let weight = stream
+        let largest_size = stream
             .inputs
             .iter()
-            .map(|input| weights[&input.id()])
+            .map(|input| predicate_sizes[&input.id()])
             .fold(predicate_size, usize::max);
         planner
             .machine
-            .work(weight / 4)
+            .charge_steps(largest_size / 4)
             .map_err(|error| error.at(stream.span))?;
-        weights.insert(stream.id(), weight);
+        predicate_sizes.insert(stream.id(), largest_size);
         planned.insert(stream.id(), result);
     }
     let roots: Vec<_> = roots
         .iter()
         .map(|root| planned[&root.id()].clone())
         .collect();
-    match upstream_first(&roots)
+    match topological_order(&roots)
         .into_iter()
         .find(|stream| stream.operation::<FromBucket>().is_some())
     {
         Some(from) => Err(FromBucket::unbounded().in_call(from.function, from.span)),
-        None if settings.speed_ups => Ok(shortcuts::apply(&roots)),
+        None if settings.optimize => Ok(shortcuts::apply(&roots)),
         None => Ok(roots),
     }
 }
@@ -99,12 +101,12 @@ fn source(call: &Stream, operation: impl Operation) -> Stream {
 }
 
 /// The same operation behind another input.
-fn moved(stream: &Stream, input: Stream) -> Stream {
+fn with_input(stream: &Stream, input: Stream) -> Stream {
     stream.replaced(stream.operation.clone(), vec![input])
 }
 
 /// The scan, if the next operation is directly behind storage.
-fn direct(stream: &Stream) -> Option<&Scan> {
+fn direct_scan(stream: &Stream) -> Option<&Scan> {
     stream
         .operation::<Scan>()
         .filter(|scan| scan.rules == StorageRules::All)
@@ -112,17 +114,18 @@ fn direct(stream: &Stream) -> Option<&Scan> {
 
 /// Directly behind a `group` in storage, `first` and `last` go by time, and `count` takes any types.
 fn reduce_group(stream: &Stream, reduce: &Reduce, input: &Stream) -> Option<Stream> {
-    let scan = direct(input).filter(|scan| scan.group.is_some() && &*reduce.column == VALUE)?;
+    let scan =
+        direct_scan(input).filter(|scan| scan.group.is_some() && &*reduce.column == VALUE)?;
     let reducer = match reduce.reducer {
         Reducer::First => Reducer::Earliest,
         Reducer::Last => Reducer::Latest,
         Reducer::Count => {
-            return Some(moved(
+            return Some(with_input(
                 stream,
                 source(
                     input,
                     Scan {
-                        only_count: true,
+                        count_only: true,
                         ..scan.clone()
                     },
                 ),
@@ -149,7 +152,7 @@ struct Planner<'a> {
 
 impl Planner<'_> {
     /// The operation and its input, if it is a `T` that nothing else uses.
-    fn sole<'s, T: Operation>(&self, stream: &'s Stream) -> Option<(&'s T, &'s Stream)> {
+    fn unshared<'s, T: Operation>(&self, stream: &'s Stream) -> Option<(&'s T, &'s Stream)> {
         stream
             .operation()
             .filter(|_| !self.shared.contains(&stream.id()))
@@ -203,7 +206,7 @@ impl Planner<'_> {
         let mut between = Vec::new();
         let mut below = input;
         while let Some((_, next)) = self
-            .sole::<Filter>(below)
+            .unshared::<Filter>(below)
             .filter(|(filter, _)| !filter.keeps_empty)
         {
             between.push(below);
@@ -211,11 +214,11 @@ impl Planner<'_> {
         }
         let scan = below.operation::<Scan>().filter(|_| !filter.keeps_empty)?;
         let is_behind_storage = scan.rules <= StorageRules::OnlyFilters && scan.group.is_none();
-        let may_speed_up = self.settings.speed_ups && between.is_empty() && scan.group.is_none();
+        let may_optimize = self.settings.optimize && between.is_empty() && scan.group.is_none();
         let split = conditions::split(
             &filter.condition,
             is_behind_storage,
-            may_speed_up,
+            may_optimize,
             &self.machine,
         )?;
         let mut scan = scan.clone();
@@ -226,7 +229,9 @@ impl Planner<'_> {
         let below = between
             .into_iter()
             .rev()
-            .fold(source(below, scan), |input, filter| moved(filter, input));
+            .fold(source(below, scan), |input, filter| {
+                with_input(filter, input)
+            });
         Some(match split.rest {
             Some(condition) => stream.replaced(
                 Arc::new(Filter {
@@ -241,11 +246,13 @@ impl Planner<'_> {
 
     fn group(&self, stream: &Stream, columns: &[Arc<str>], input: &Stream) -> Option<Stream> {
         let earlier = self
-            .sole::<Group>(input)
+            .unshared::<Group>(input)
             .filter(|(Group(grouping), _)| !matches!(grouping, Grouping::Extend(_)));
         let input = earlier.map_or(input, |(_, below)| below);
         Some(
-            match direct(input).filter(|_| !columns.iter().any(|column| is_time_or_value(column))) {
+            match direct_scan(input)
+                .filter(|_| !columns.iter().any(|column| is_time_or_value(column)))
+            {
                 Some(scan) => source(
                     stream,
                     Scan {
@@ -253,7 +260,7 @@ impl Planner<'_> {
                         ..scan.clone()
                     },
                 ),
-                None => moved(stream, input.clone()),
+                None => with_input(stream, input.clone()),
             },
         )
     }
@@ -262,20 +269,20 @@ impl Planner<'_> {
     fn test_tags_early(&self, stream: &Stream) -> Option<Stream> {
         let filter = stream
             .operation::<Filter>()
-            .filter(|filter| !filter.keeps_empty && self.settings.speed_ups)?;
+            .filter(|filter| !filter.keeps_empty && self.settings.optimize)?;
         let mut tests = conditions::tag_tests(&filter.condition, &self.machine);
         let (mut between, mut below) = (vec![stream], &stream.inputs[0]);
         while below.operation::<Scan>().is_none() && !tests.is_empty() {
-            self.machine.work(tests.len()).ok()?;
-            if let Some((Keep(kept), _)) = self.sole(below) {
-                tests.retain(|test| test.tags.iter().all(|tag| kept.contains(tag)));
-            } else if let Some((pivot, _)) = self.sole::<Pivot>(below) {
+            self.machine.charge_steps(tests.len()).ok()?;
+            if let Some((Keep(kept_columns), _)) = self.unshared(below) {
+                tests.retain(|test| test.tags.iter().all(|tag| kept_columns.contains(tag)));
+            } else if let Some((pivot, _)) = self.unshared::<Pivot>(below) {
                 tests.retain(|test| test.tags.iter().all(|tag| pivot.keeps_key_column(tag)));
                 tests
                     .iter_mut()
                     .for_each(|test| test.may_gain_columns = true);
             } else {
-                self.sole::<Filter>(below).filter(|_| {
+                self.unshared::<Filter>(below).filter(|_| {
                     below
                         .row_wise()
                         .is_some_and(|step| step.points != PointUse::Any)
@@ -294,7 +301,7 @@ impl Planner<'_> {
             between
                 .into_iter()
                 .rev()
-                .fold(source(below, scan), |input, step| moved(step, input)),
+                .fold(source(below, scan), |input, step| with_input(step, input)),
         )
     }
 
@@ -305,20 +312,20 @@ impl Planner<'_> {
         outer: &Windowing,
         input: &Stream,
     ) -> Option<Stream> {
-        let (duplicate, below) = self.sole::<Duplicate>(input)?;
-        let filled = self.sole::<FillEmpty>(below).map(|(_, below)| below);
+        let (duplicate, below) = self.unshared::<Duplicate>(input)?;
+        let filled = self.unshared::<FillEmpty>(below).map(|(_, below)| below);
         let last_step = filled.unwrap_or(below);
         let mapped = self
-            .sole::<Map>(last_step)
-            .filter(|(map, _)| self.settings.speed_ups && map.ignores_windows());
+            .unshared::<Map>(last_step)
+            .filter(|(map, _)| self.settings.optimize && map.ignores_windows());
         let reduced = mapped.map_or(last_step, |(_, below)| below);
-        let (reduce, windowed) = self.sole::<Reduce>(reduced)?;
-        let (inner, below) = self.sole::<Windowing>(windowed)?;
+        let (reduce, windowed) = self.unshared::<Reduce>(reduced)?;
+        let (inner, below) = self.unshared::<Windowing>(windowed)?;
         let fits = outer.grid.is_infinite()
             && !outer.creates_empty
-            && outer.has_usual_bounds()
+            && outer.has_default_bounds()
             && outer.time_column == duplicate.to
-            && inner.has_usual_columns()
+            && inner.has_default_columns()
             && inner.creates_empty == filled.is_some()
             && is_bound(&duplicate.from)
             && &*duplicate.to == TIME
@@ -340,14 +347,14 @@ impl Planner<'_> {
             creates_empty: inner.creates_empty && !drops_empty,
             reduce: reduce.clone(),
             stamps_start: &*duplicate.from == START,
-            is_one_step: mapped.is_some(),
+            is_part_of_pipeline: mapped.is_some(),
         };
         let result = stream.replaced(Arc::new(operation), vec![below]);
         Some(if mapped.is_some() {
             // Like the last `window`, this sorts the tables by their keys.
             stream.replaced(
                 Arc::new(Group(Grouping::Extend(Vec::new()))),
-                vec![moved(last_step, result)],
+                vec![with_input(last_step, result)],
             )
         } else {
             result
@@ -357,29 +364,29 @@ impl Planner<'_> {
     /// Answers the pipelines that `schema.tagValues` and `schema.tagKeys` stand for from the index.
     fn index_scan(&self, stream: &Stream, column: &Arc<str>, input: &Stream) -> Option<Stream> {
         let kept = |stream| {
-            self.sole::<Keep>(stream)
+            self.unshared::<Keep>(stream)
                 .filter(|(Keep(kept), _)| *kept == [column.clone()])
                 .map(|(_, below)| below)
         };
-        let (below, tag) = match self.sole::<Group>(input) {
+        let (below, tag) = match self.unshared::<Group>(input) {
             Some((Group(Grouping::By(by)), below))
                 if by.is_empty() && !is_time_or_value(column) && !is_bound(column) =>
             {
                 (kept(below)?, Some(column.clone()))
             }
             _ => {
-                let listed = self.sole::<ListColumns>(kept(input)?);
+                let listed = self.unshared::<ListColumns>(kept(input)?);
                 (
                     listed
                         .filter(|(list, _)| {
-                            list.only_key && list.column == *column && &**column == VALUE
+                            list.key_only && list.column == *column && &**column == VALUE
                         })?
                         .1,
                     None,
                 )
             }
         };
-        let scan = direct(below).filter(|scan| scan.group.is_none())?;
+        let scan = direct_scan(below).filter(|scan| scan.group.is_none())?;
         Some(source(
             stream,
             IndexScan {

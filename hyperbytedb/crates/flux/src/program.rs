@@ -100,7 +100,7 @@ pub(crate) struct Invocation {
 pub(crate) struct Lambda {
     /// Only of a function of the library.
     pub name: Option<&'static str>,
-    pub parameters: Vec<(Name, Passing)>,
+    pub parameters: Vec<(Name, ParameterMode)>,
     /// Evaluated where the function is written: the variables that it uses, and the defaults.
     pub captures: Vec<Expr>,
     pub statements: Vec<Statement>,
@@ -108,7 +108,7 @@ pub(crate) struct Lambda {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Passing {
+pub(crate) enum ParameterMode {
     Required,
     Piped,
     /// The number of the capture that holds the default.
@@ -195,7 +195,7 @@ impl Program {
 
 /// Something that a script uses and this interpreter does not have.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Missing {
+pub struct MissingFeature {
     pub span: Span,
     /// Such as `geo.filterRows`,  `http.post` or `from(host:)`.
     pub name: String,
@@ -206,7 +206,7 @@ pub struct Missing {
 /// Lists the unknown functions and parameters of a script, in the order of the text. Other unknown names are taken for
 /// variables that a client would supply.
 #[must_use]
-pub fn missing(script: &Script) -> Vec<Missing> {
+pub fn missing(script: &Script) -> Vec<MissingFeature> {
     let mut resolver = Resolver::new(None);
     // Without limits, the resolver only takes notes and cannot fail.
     let _ = crate::with_stack(|| resolver.program([script].into_iter()));

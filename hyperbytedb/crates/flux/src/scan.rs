@@ -10,7 +10,7 @@ use crate::storage::{
     Aggregate, AggregateFunction, FIELD, FieldType, FieldValue, MEASUREMENT, Predicate, Read,
     Series, SeriesStream,
 };
-use crate::stream::{Bounds, Input, KeyShape, Merger, Operation, Run, Tables};
+use crate::stream::{Bounds, Input, KeyShape, Merger, Operation, RunContext, Tables};
 use crate::table::{Column, START, STOP, TIME, Table, VALUE, concat, is_bound, is_time_or_value};
 use crate::value::{Name, Value};
 use crate::vector::{Cell, Row, Type, Vector};
@@ -45,15 +45,15 @@ pub(crate) struct Scan {
     /// means come as partial aggregates; see [`WEIGHT`].
     pub aggregate: Option<Aggregate>,
     /// The next operation merges the series of a `group`, with [`concat_series`].
-    pub leaves_merge: bool,
+    pub defers_merge: bool,
     /// The next operation drops the tags outside the key.
-    pub only_key: bool,
+    pub key_only: bool,
     /// The next operation only counts the rows, so their types may differ.
-    pub only_count: bool,
+    pub count_only: bool,
 }
 
 /// The names that every table of a scan has, so that they are allocated once.
-struct Names([Name; 8]);
+struct FixedColumnNames([Name; 8]);
 
 impl Scan {
     pub fn new(source: usize, read: Read) -> Self {
@@ -62,20 +62,20 @@ impl Scan {
             read,
             rules: StorageRules::All,
             tag_tests: Vec::new(),
-            leaves_merge: false,
+            defers_merge: false,
             group: None,
             aggregate: None,
-            only_key: false,
-            only_count: false,
+            key_only: false,
+            count_only: false,
         }
     }
 
     /// The series, and whether they are aggregated.
-    fn series<'a>(&'a self, read: &Read, run: Run<'a>) -> Result<(SeriesStream<'a>, bool)> {
+    fn series<'a>(&'a self, read: &Read, run: RunContext<'a>) -> Result<(SeriesStream<'a>, bool)> {
         if read.predicate == Predicate::Constant(false) {
             return Ok((Box::new(std::iter::empty()), false));
         }
-        if !run.settings.speed_ups {
+        if !run.settings.optimize {
             let all = run.storage.read(&Read {
                 predicate: Predicate::Constant(true),
                 ..read.clone()
@@ -99,8 +99,13 @@ impl Scan {
         }
     }
 
-    fn table(&self, series: &Series, is_aggregated: bool, names: &Names) -> Result<Table> {
-        let Names([start, stop, time, value, field, measurement, weight, mean]) = names;
+    fn table(
+        &self,
+        series: &Series,
+        is_aggregated: bool,
+        names: &FixedColumnNames,
+    ) -> Result<Table> {
+        let FixedColumnNames([start, stop, time, value, field, measurement, weight, mean]) = names;
         let rows = series.times.len();
         let mut times = Vector::from_times(&series.times)?;
         if series.times.value(0) < self.read.start_ns {
@@ -139,7 +144,7 @@ impl Scan {
         columns.push(Column::new(time.clone(), times));
         columns.push(Column::new(
             value.clone(),
-            if self.only_count {
+            if self.count_only {
                 Vector::Constant(Value::Int(0))
             } else {
                 values
@@ -158,7 +163,7 @@ impl Scan {
             .chain(tags)
         {
             let in_key = self.group.as_ref().is_none_or(|group| group.contains(key));
-            if in_key || !self.only_key {
+            if in_key || !self.key_only {
                 columns.push(Column {
                     name: key.clone(),
                     in_key,
@@ -190,7 +195,7 @@ fn column_type(field_type: FieldType) -> Type {
 }
 
 /// Merges the series of a `group` directly behind storage, for which a missing tag is an empty one.
-pub(crate) fn concat_series(tables: Vec<Table>, run: Run<'_>) -> Result<Table> {
+pub(crate) fn concat_series(tables: Vec<Table>, run: RunContext<'_>) -> Result<Table> {
     let kind = |table: &Table| table.find(VALUE).map(|column| column.values.kind());
     if tables.iter().any(|table| kind(table) != kind(&tables[0])) {
         return Err(Error::script(
@@ -209,7 +214,7 @@ fn sort_tags(columns: &mut [Column]) {
 impl Operation for Scan {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         let run = input.run;
-        let names = Names(
+        let names = FixedColumnNames(
             [
                 START,
                 STOP,
@@ -228,7 +233,7 @@ impl Operation for Scan {
         }
         let (all, is_aggregated) = self.series(&read, run)?;
         let mut tables = all.map(move |series| self.table(&series?, is_aggregated, &names));
-        if self.group.is_none() || self.leaves_merge {
+        if self.group.is_none() || self.defers_merge {
             return Ok(Box::new(tables));
         }
         let mut merger = Merger::with_concat(run, concat_series, None);

@@ -1,9 +1,9 @@
 //! The graph of table operations that a script builds, and what an operation can use while it runs.
 
-mod condense;
+mod condenser;
 mod execute;
+mod fused;
 mod merge;
-mod parts;
 mod snapshots;
 
 use std::any::Any;
@@ -15,16 +15,16 @@ use flux_syntax::Span;
 
 use crate::error::Result;
 use crate::limits::Limits;
-use crate::machine::Origin;
+use crate::machine::CallSite;
 use crate::storage::{Budget, Storage};
 use crate::table::{Table, is_time_or_value};
 use crate::time::Location;
 use crate::value::Name;
 
-pub(crate) use condense::{Condense, Spans};
-pub(crate) use execute::{Executor, count_uses, upstream_first};
+pub(crate) use condenser::{Condenser, Spans};
+pub(crate) use execute::{Executor, count_uses, topological_order};
+pub(crate) use fused::{DeferredMerge, FusedSteps};
 pub(crate) use merge::{Concat, Merger, concat_with_nulls};
-pub(crate) use parts::{InParts, LaterMerge};
 pub(crate) use snapshots::Snapshots;
 
 /// The tables of a stream. No two have the same group key.
@@ -36,12 +36,12 @@ pub(crate) struct Settings {
     pub now_ns: i64,
     pub location: Location,
     pub limits: Limits,
-    pub speed_ups: bool,
+    pub optimize: bool,
 }
 
 /// A running script's view of the node.
 #[derive(Clone, Copy)]
-pub(crate) struct Run<'a> {
+pub(crate) struct RunContext<'a> {
     pub storage: &'a dyn Storage,
     pub budget: &'a dyn Budget,
     pub settings: &'a Settings,
@@ -49,7 +49,7 @@ pub(crate) struct Run<'a> {
     pub call_depth: usize,
 }
 
-impl<'a> Run<'a> {
+impl<'a> RunContext<'a> {
     /// Fails if the script must stop.
     pub fn check(self) -> Result<()> {
         self.budget.check()
@@ -76,7 +76,7 @@ pub(crate) enum KeyShape {
 
 /// What an operation is given when its first table is wanted.
 pub(crate) struct Input<'a> {
-    pub run: Run<'a>,
+    pub run: RunContext<'a>,
     /// The first input; empty for a source.
     pub tables: Tables<'a>,
     pub others: Vec<Tables<'a>>,
@@ -192,14 +192,14 @@ pub(crate) struct EachTable<F>(F);
 
 pub(crate) fn each_table<F>(change: F) -> EachTable<F>
 where
-    F: Fn(Table, Run<'_>) -> Result<Table> + Send + Sync + 'static,
+    F: Fn(Table, RunContext<'_>) -> Result<Table> + Send + Sync + 'static,
 {
     EachTable(change)
 }
 
 impl<F> Operation for EachTable<F>
 where
-    F: Fn(Table, Run<'_>) -> Result<Table> + Send + Sync + 'static,
+    F: Fn(Table, RunContext<'_>) -> Result<Table> + Send + Sync + 'static,
 {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         let run = input.run;
@@ -223,9 +223,9 @@ where
 
 /// An operation with its inputs.
 #[derive(Clone)]
-pub(crate) struct Stream(Arc<Node>);
+pub(crate) struct Stream(Arc<StreamNode>);
 
-pub(crate) struct Node {
+pub(crate) struct StreamNode {
     pub operation: Arc<dyn Operation>,
     pub inputs: Vec<Stream>,
     /// The call that the script wrote, for errors.
@@ -241,12 +241,12 @@ impl Stream {
     pub fn new(
         operation: Arc<dyn Operation>,
         inputs: Vec<Self>,
-        Origin { function, span }: Origin,
+        CallSite { function, span }: CallSite,
         depth: usize,
     ) -> Self {
         let key = operation.key(inputs.first().map_or(KeyShape::Any, |input| input.key));
         let bounds = operation.bounds(joint_bounds(&inputs));
-        Self(Arc::new(Node {
+        Self(Arc::new(StreamNode {
             operation,
             inputs,
             function,
@@ -262,7 +262,7 @@ impl Stream {
         Self::new(
             operation,
             inputs,
-            Origin {
+            CallSite {
                 function: self.function,
                 span: self.span,
             },
@@ -292,9 +292,9 @@ impl Stream {
 }
 
 impl Deref for Stream {
-    type Target = Node;
+    type Target = StreamNode;
 
-    fn deref(&self) -> &Node {
+    fn deref(&self) -> &StreamNode {
         &self.0
     }
 }

@@ -9,7 +9,7 @@ use std::ops::Range;
 use crate::error::{Error, Result};
 use crate::storage::Budget;
 use crate::value::{Name, Record, Value};
-use crate::vector::{Classes, Row, Type, Vector};
+use crate::vector::{Row, RowClasses, Type, Vector};
 
 pub(crate) use concat::{check_rows, common_type, concat, concat_vectors};
 pub(crate) use key::GroupKey;
@@ -78,7 +78,7 @@ pub(crate) struct Table {
     pub absent_key: Vec<Name>,
     /// The rows at which another of the tables begins that were merged into this one, ascending. InfluxDB keeps them in
     /// separate buffers, and `integral` checks the order of times only within each.
-    pub seams: Vec<Row>,
+    pub buffer_starts: Vec<Row>,
 }
 
 impl Table {
@@ -87,7 +87,7 @@ impl Table {
             columns,
             rows,
             absent_key: Vec::new(),
-            seams: Vec::new(),
+            buffer_starts: Vec::new(),
         }
     }
 
@@ -96,7 +96,7 @@ impl Table {
     }
 
     /// The position of every column, for an operation that looks up many. A pivot can make thousands.
-    pub fn places(&self) -> foldhash::HashMap<Name, usize> {
+    pub fn column_indexes(&self) -> foldhash::HashMap<Name, usize> {
         self.columns
             .iter()
             .map(|column| column.name.clone())
@@ -173,10 +173,10 @@ impl Table {
 
     /// [`Table::put`] for many columns with distinct names.
     pub fn put_all(&mut self, columns: impl IntoIterator<Item = Column>) {
-        let places = self.places();
+        let indexes = self.column_indexes();
         for column in columns {
-            match places.get(&column.name) {
-                Some(&place) => self.columns[place] = column,
+            match indexes.get(&column.name) {
+                Some(&index) => self.columns[index] = column,
                 None => self.columns.push(column),
             }
         }
@@ -209,7 +209,7 @@ impl Table {
     pub fn take(&self, rows: &[Row]) -> Result<Self> {
         self.with_values(rows.len(), |values| values.take(rows))
             .map(|table| Self {
-                seams: self.seams_among(rows),
+                buffer_starts: self.buffer_starts_among(rows),
                 ..table
             })
     }
@@ -239,19 +239,21 @@ impl Table {
     }
 
     /// Where the seams are after [`Table::take`]. Rows in a new order have none.
-    fn seams_among(&self, rows: &[Row]) -> Vec<Row> {
-        if self.seams.is_empty() || !rows.is_sorted() {
+    fn buffer_starts_among(&self, rows: &[Row]) -> Vec<Row> {
+        if self.buffer_starts.is_empty() || !rows.is_sorted() {
             return Vec::new();
         }
-        let (mut seams, mut next_seam) = (Vec::new(), 0);
-        for (place, &row) in rows.iter().enumerate() {
-            if row >= next_seam {
-                seams.extend((place > 0).then_some(place as Row));
-                let passed = self.seams.partition_point(|&seam| seam <= row);
-                next_seam = self.seams.get(passed).copied().unwrap_or(Row::MAX);
+        let (mut buffer_starts, mut next_start) = (Vec::new(), 0);
+        for (index, &row) in rows.iter().enumerate() {
+            if row >= next_start {
+                buffer_starts.extend((index > 0).then_some(index as Row));
+                let passed = self
+                    .buffer_starts
+                    .partition_point(|&buffer_start| buffer_start <= row);
+                next_start = self.buffer_starts.get(passed).copied().unwrap_or(Row::MAX);
             }
         }
-        seams
+        buffer_starts
     }
 
     /// Keeps some rows, which must be ascending and distinct.
@@ -283,7 +285,7 @@ impl Table {
             return emit(self);
         }
         let key: Vec<_> = self.key_columns().map(|column| &column.values).collect();
-        for rows in Classes::new(&key, self.rows, budget)?.members()?.iter() {
+        for rows in RowClasses::new(&key, self.rows, budget)?.members()?.iter() {
             let columns = self.columns.iter().map(|column| {
                 Ok(if column.in_key {
                     Column::key(column.name.clone(), column.values.value(rows[0] as usize))
@@ -292,7 +294,7 @@ impl Table {
                 })
             });
             emit(Self {
-                seams: self.seams_among(rows),
+                buffer_starts: self.buffer_starts_among(rows),
                 ..Self::new(columns.collect::<Result<_>>()?, rows.len())
             })?;
         }
@@ -312,7 +314,7 @@ impl Table {
         let listed_rows = if constants().count() == self.columns.len() {
             self.rows
         } else {
-            self.seams.len()
+            self.buffer_starts.len()
         };
         size_of::<Self>()
             + self.columns.capacity() * size_of::<Column>()

@@ -23,8 +23,8 @@ pub(crate) fn push_float(out: &mut Vec<u8>, number: f64) {
     }
 }
 
-fn put_digits(place: &mut [u8], mut number: u64) {
-    for digit in place.iter_mut().rev() {
+fn put_digits(digits: &mut [u8], mut number: u64) {
+    for digit in digits.iter_mut().rev() {
         *digit = b'0' + (number % 10) as u8;
         number /= 10;
     }

@@ -188,7 +188,7 @@ pub(crate) struct Array {
 struct Elements {
     values: Vec<Value>,
     /// The places of the values by their hashes, once someone has searched. `None` unless all are cells of one type.
-    places: OnceLock<Option<(RandomState, HashTable<u32>)>>,
+    hash_index: OnceLock<Option<(RandomState, HashTable<u32>)>>,
 }
 
 impl Array {
@@ -197,41 +197,41 @@ impl Array {
             depth: depth_above(&elements) as u32,
             elements: Arc::new(Elements {
                 values: elements,
-                places: OnceLock::new(),
+                hash_index: OnceLock::new(),
             }),
         }
     }
 
     /// Returns true if the next [`Array::has`] must first hash all values.
     pub fn is_unhashed(&self) -> bool {
-        self.elements.places.get().is_none()
+        self.elements.hash_index.get().is_none()
     }
 
     /// Tells in constant time whether a value is among the elements. `None` unless they all have its type.
-    pub fn has(&self, value: &Value) -> Option<bool> {
+    pub fn contains_hashed(&self, value: &Value) -> Option<bool> {
         let kind = |value: &Value| value.cell()?.kind();
         let wanted = kind(value).filter(|wanted| self.first().and_then(kind) == Some(*wanted))?;
-        let (hasher, places) = self
+        let (hasher, hash_index) = self
             .elements
-            .places
+            .hash_index
             .get_or_init(|| {
-                let (hasher, mut places) = (RandomState::default(), HashTable::new());
-                for (element, place) in self.iter().zip(0_u32..) {
+                let (hasher, mut hash_index) = (RandomState::default(), HashTable::new());
+                for (element, index) in self.iter().zip(0_u32..) {
                     kind(element).filter(|other| *other == wanted)?;
-                    let cell = |place: &u32| self[*place as usize].cell();
-                    let hash = |place: &u32| hasher.hash_one(cell(place));
-                    places
-                        .entry(hash(&place), |other| cell(other) == element.cell(), hash)
-                        .or_insert(place);
+                    let cell = |index: &u32| self[*index as usize].cell();
+                    let hash = |index: &u32| hasher.hash_one(cell(index));
+                    hash_index
+                        .entry(hash(&index), |other| cell(other) == element.cell(), hash)
+                        .or_insert(index);
                 }
-                Some((hasher, places))
+                Some((hasher, hash_index))
             })
             .as_ref()?;
-        let is_equal = |place: &u32| self[*place as usize].cell() == value.cell();
+        let is_equal = |index: &u32| self[*index as usize].cell() == value.cell();
         let is_nan = matches!(value, Value::Float(number) if number.is_nan());
         Some(
             !is_nan
-                && places
+                && hash_index
                     .find(hasher.hash_one(value.cell()), is_equal)
                     .is_some(),
         )
@@ -358,12 +358,12 @@ impl Record {
                 }
             }
         }
-        let known = &self.0.names;
+        let old_names = &self.0.names;
         Self::new(
             if added.is_empty() {
-                known.clone()
+                old_names.clone()
             } else {
-                known.iter().cloned().chain(added).collect()
+                old_names.iter().cloned().chain(added).collect()
             },
             all,
         )

@@ -23,11 +23,11 @@ use arrow_buffer::{ArrowNativeType, BooleanBuffer, Buffer, NullBuffer, ScalarBuf
 use arrow_schema::DataType;
 
 use crate::error::{Error, Result};
-use crate::memory::{Hold, check_room};
+use crate::memory::{Reservation, check_memory};
 use crate::value::Value;
 
-pub(crate) use builder::Builder;
-pub(crate) use rows::{Classes, first_sorted_rows, sorted_rows};
+pub(crate) use builder::VectorBuilder;
+pub(crate) use rows::{RowClasses, first_sorted_rows, sorted_rows};
 
 /// The number of a row in its table.
 pub(crate) type Row = u32;
@@ -163,27 +163,27 @@ impl Hash for Cell<'_> {
 pub(crate) enum Vector {
     /// A value with a column type. The table knows the number of rows.
     Constant(Value),
-    Varying(Arc<Words>),
+    Varying(Arc<WordBuffer>),
 }
 
 #[derive(Debug)]
-pub(crate) struct Words {
+pub(crate) struct WordBuffer {
     kind: Type,
     /// The word of a null is arbitrary.
     words: ScalarBuffer<u64>,
     nulls: Option<NullBuffer>,
-    strings: Option<Arc<Strings>>,
-    _memory: Hold,
+    strings: Option<Arc<StringPool>>,
+    _memory: Reservation,
 }
 
 /// The strings that the words of some columns refer to.
 #[derive(Debug)]
-struct Strings {
+struct StringPool {
     array: LargeStringArray,
-    _memory: Hold,
+    _memory: Reservation,
 }
 
-impl Deref for Strings {
+impl Deref for StringPool {
     type Target = LargeStringArray;
 
     fn deref(&self) -> &LargeStringArray {
@@ -194,7 +194,7 @@ impl Deref for Strings {
 /// The memory of a varying column apart from its values.
 const WORDS_BYTES: usize = 256;
 
-impl Words {
+impl WordBuffer {
     #[inline]
     fn cell(&self, row: usize) -> Cell<'_> {
         if self.nulls.as_ref().is_some_and(|nulls| nulls.is_null(row)) {
@@ -230,7 +230,7 @@ impl Vector {
     }
 
     fn from_buffer(kind: Type, words: Buffer, nulls: Option<NullBuffer>) -> Result<Self> {
-        let memory = Hold::with_bytes(WORDS_BYTES + words.len())?;
+        let memory = Reservation::with_bytes(WORDS_BYTES + words.len())?;
         Ok(Self::from_parts(kind, words.into(), nulls, None, memory))
     }
 
@@ -238,11 +238,11 @@ impl Vector {
         kind: Type,
         words: ScalarBuffer<u64>,
         nulls: Option<NullBuffer>,
-        strings: Option<Arc<Strings>>,
-        memory: Hold,
+        strings: Option<Arc<StringPool>>,
+        memory: Reservation,
     ) -> Self {
         let nulls = nulls.filter(|nulls| nulls.null_count() > 0);
-        Self::Varying(Arc::new(Words {
+        Self::Varying(Arc::new(WordBuffer {
             kind,
             words,
             nulls,
@@ -271,7 +271,7 @@ impl Vector {
 
     pub fn from_cells<'a>(kind: Type, cells: impl IntoIterator<Item = Cell<'a>>) -> Result<Self> {
         let mut cells = cells.into_iter();
-        let mut builder = Builder::new(kind, cells.size_hint().0)?;
+        let mut builder = VectorBuilder::new(kind, cells.size_hint().0)?;
         cells.try_for_each(|cell| builder.push(cell))?;
         Ok(builder.finish())
     }
@@ -444,8 +444,8 @@ impl Vector {
         let (Self::Varying(source), Some(all)) = (self, self.strings()) else {
             return Ok(self.clone());
         };
-        let Words { words, nulls, .. } = &**source;
-        check_room(24 * all.len())?;
+        let WordBuffer { words, nulls, .. } = &**source;
+        check_memory(24 * all.len())?;
         let mut order: Vec<_> = (0..all.len()).collect();
         order.sort_by_key(|&index| all.value(index));
         let mut ranks = vec![0_u64; all.len()];
@@ -502,7 +502,7 @@ impl Vector {
                     all.len() <= 2 * rows.len() || self.text_bytes(rows) > all.value_data().len()
                 }) =>
             {
-                let memory = Hold::with_bytes(WORDS_BYTES + 8 * rows.len())?;
+                let memory = Reservation::with_bytes(WORDS_BYTES + 8 * rows.len())?;
                 let words = rows
                     .iter()
                     .map(|&row| source.words.get(row as usize).copied().unwrap_or(0));
@@ -546,7 +546,7 @@ impl Vector {
                     words,
                     nulls,
                     None,
-                    Hold::new(),
+                    Reservation::new(),
                 ))
             }
             Self::Varying(_) => {

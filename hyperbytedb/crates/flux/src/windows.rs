@@ -8,14 +8,14 @@ mod assignment;
 use std::ops::Range;
 
 use crate::error::{Error, Result};
-use crate::memory::check_room;
+use crate::memory::check_memory;
 use crate::storage::FixedWindow;
 use crate::stream::Bounds;
 
 use crate::time::{Duration, Location, month_number, month_start, saturate};
 use crate::vector::{Row, Vector};
 
-pub(crate) use assignment::{Assignment, Batch, Counter, WindowRules};
+pub(crate) use assignment::{WindowAssignment, WindowBatch, WindowCounter, WindowRules};
 
 /// The length `inf`: one window for all time.
 pub(crate) const INFINITE: Duration = Duration::from_ns(i64::MAX);
@@ -23,7 +23,7 @@ pub(crate) const INFINITE: Duration = Duration::from_ns(i64::MAX);
 const MAX_LISTED_WINDOWS: i128 = 50_000;
 
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Grid {
+pub(crate) struct WindowGrid {
     every: Duration,
     period: Duration,
     offset: Duration,
@@ -39,7 +39,7 @@ pub(crate) struct Window {
 }
 
 /// The first place from `from` on whose time is not before `time`.
-fn first_at(times: &[i64], from: usize, time: i64) -> usize {
+fn lower_bound(times: &[i64], from: usize, time: i64) -> usize {
     let rest = &times[from..];
     let mut reach = 2;
     while reach < rest.len() && rest[reach - 1] < time {
@@ -56,7 +56,7 @@ fn gcd(one: u64, other: u64) -> u64 {
     }
 }
 
-impl Grid {
+impl WindowGrid {
     /// A length of 0 takes the other one.
     pub fn new(
         every: Duration,
@@ -224,47 +224,49 @@ impl Grid {
         times: &[i64],
         bounds: Bounds,
         keep_empty: bool,
-        counter: &mut Counter<'_>,
+        counter: &mut WindowCounter<'_>,
     ) -> Result<Vec<Window>> {
         // Windows that have points and do not overlap cannot outnumber the points.
         let overlaps = self.period.approximate_ns().unsigned_abs()
             > self.every.approximate_ns().unsigned_abs();
         let counts_all = overlaps || counter.run.settings.limits.counts_all_windows;
-        let free_with = |rows: usize| if counts_all { 0 } else { rows };
-        let mut free = 0;
+        let exempt_with = |rows: usize| if counts_all { 0 } else { rows };
+        let mut exempt = 0;
         let mut index = self.first_ending_after(bounds.start);
         if keep_empty {
-            counter.expect_beside(
+            counter.check_additional_except(
                 self.first_ending_after(bounds.stop) - index,
-                free_with(times.len()),
+                exempt_with(times.len()),
             )?;
         } else if !times.is_empty() {
-            counter.expect((self.period.approximate_ns() / self.every.approximate_ns()).into())?;
+            counter.check_additional(
+                (self.period.approximate_ns() / self.every.approximate_ns()).into(),
+            )?;
         }
         let mut windows: Vec<Window> = Vec::new();
         let (mut previous_start, mut first) = (i64::MIN, 0);
-        for turn in 1_usize.. {
-            if turn % 4096 == 0 {
+        for iteration in 1_usize.. {
+            if iteration % 4096 == 0 {
                 counter.run.check()?;
-                counter.expect_beside(windows.len() as i128, free)?;
+                counter.check_additional_except(windows.len() as i128, exempt)?;
             }
             let (start, stop) = self.at(index);
             if start >= bounds.stop {
                 break;
             }
-            first = first_at(
+            first = lower_bound(
                 times,
                 if start >= previous_start { first } else { 0 },
                 start,
             );
             previous_start = start;
-            let rows = first..first_at(times, first, stop);
+            let rows = first..lower_bound(times, first, stop);
             index += 1;
             if start == stop {
                 // The clocks skipped this window.
                 index = index.max(self.first_ending_after(stop));
             } else if keep_empty || !rows.is_empty() {
-                free += free_with(rows.len().min(1));
+                exempt += exempt_with(rows.len().min(1));
                 windows.push(Window {
                     start: start.max(bounds.start),
                     stop: stop.min(bounds.stop),
@@ -276,18 +278,18 @@ impl Grid {
                 break;
             }
         }
-        counter.expect_beside(windows.len() as i128, free)?;
-        counter.add(windows.len() - free);
+        counter.check_additional_except(windows.len() as i128, exempt)?;
+        counter.add(windows.len() - exempt);
         Ok(windows)
     }
 
     /// The rows that fall into windows outside the bounds. InfluxDB gives them a window as long as the bounds.
     fn outside(&self, times: &[i64], bounds: Bounds) -> Vec<Window> {
         let is_in_window = |time: i64| self.at(self.first_ending_after(time)).0 <= time;
-        let mut found = Vec::new();
+        let mut ranges = Vec::new();
         if times.first().is_some_and(|&first| first < bounds.start) {
-            found.push(
-                0..first_at(
+            ranges.push(
+                0..lower_bound(
                     times,
                     0,
                     self.at(self.first_ending_after(bounds.start) - 1).1,
@@ -304,10 +306,10 @@ impl Grid {
                 .into_iter()
                 .find(|&start| start >= bounds.stop)
                 .unwrap_or(i64::MAX);
-            found.push(first_at(times, 0, beyond)..times.len());
+            ranges.push(lower_bound(times, 0, beyond)..times.len());
         }
-        found.retain(|rows| times[rows.clone()].iter().any(|&time| is_in_window(time)));
-        found
+        ranges.retain(|rows| times[rows.clone()].iter().any(|&time| is_in_window(time)));
+        ranges
             .into_iter()
             .map(|rows| Window {
                 start: bounds.start,
@@ -324,8 +326,8 @@ impl Grid {
         rows: usize,
         bounds: Bounds,
         rules: WindowRules,
-        counter: &mut Counter<'_>,
-    ) -> Result<Assignment> {
+        counter: &mut WindowCounter<'_>,
+    ) -> Result<WindowAssignment> {
         let (times, has_nulls) = (column.ints(rows), column.nulls(rows).is_some());
         let with_time = || (0..rows as Row).filter(|&row| column.is_valid(row as usize));
         if self.is_infinite() {
@@ -336,11 +338,11 @@ impl Grid {
                 stop: bounds.stop,
                 rows,
             });
-            return Assignment::new(order, window.into_iter().collect(), false);
+            return WindowAssignment::new(order, window.into_iter().collect(), false);
         }
         let (mut by_time, mut times) = (None, times);
         if has_nulls || !times.is_sorted() {
-            check_room(32 * rows)?;
+            check_memory(32 * rows)?;
             let mut pairs: Vec<_> = with_time().map(|row| (times[row as usize], row)).collect();
             pairs.sort();
             let (sorted, order): (Vec<_>, Vec<_>) = pairs.into_iter().unzip();
@@ -351,6 +353,6 @@ impl Grid {
             windows.extend(self.outside(&times, bounds));
             windows.sort_by_key(|window| (window.start, window.stop));
         }
-        Assignment::new(by_time, windows, rules.as_tables)
+        WindowAssignment::new(by_time, windows, rules.as_tables)
     }
 }

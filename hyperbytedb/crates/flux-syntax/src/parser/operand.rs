@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::{Commas, Parser, check_distinct, check_parameters};
-use crate::lexer::{Kind, regex_text, string_text};
+use crate::lexer::{TokenKind, regex_text, string_text};
 use crate::span::Result;
 use crate::{
     Call, Expr, ExprKind, Function, Name, Parameter, ParameterKind, Property, StringPart,
@@ -42,21 +42,21 @@ impl Parser<'_> {
     fn primary(&mut self) -> Result<Expr> {
         let start = self.token.span;
         let kind = match self.token.kind {
-            Kind::Identifier => ExprKind::Identifier(self.name()?.text),
-            Kind::Int(value) => self.literal(ExprKind::Int(value))?,
-            Kind::Float(value) => self.literal(ExprKind::Float(value))?,
-            Kind::Duration(value) => self.literal(ExprKind::Duration(value))?,
-            Kind::Time(value) => self.literal(ExprKind::Time(value))?,
-            Kind::Symbol("\"") => self.string()?,
-            Kind::Symbol("/") => {
+            TokenKind::Identifier => ExprKind::Identifier(self.name()?.text),
+            TokenKind::Int(value) => self.literal(ExprKind::Int(value))?,
+            TokenKind::Float(value) => self.literal(ExprKind::Float(value))?,
+            TokenKind::Duration(value) => self.literal(ExprKind::Duration(value))?,
+            TokenKind::Time(value) => self.literal(ExprKind::Time(value))?,
+            TokenKind::Symbol("\"") => self.string()?,
+            TokenKind::Symbol("/") => {
                 let pattern = regex_text(self.source, start)?;
                 self.resume_at(pattern.end)?;
                 ExprKind::Regex(pattern.value)
             }
-            Kind::Symbol("[") => self.array_or_dictionary()?,
-            Kind::Symbol("{") => self.record()?,
-            Kind::Symbol("(") if self.opens_function()? => self.function()?,
-            Kind::Symbol("(") => {
+            TokenKind::Symbol("[") => self.array_or_dictionary()?,
+            TokenKind::Symbol("{") => self.record()?,
+            TokenKind::Symbol("(") if self.opens_function()? => self.function()?,
+            TokenKind::Symbol("(") => {
                 self.advance()?;
                 let inner = self.expression()?;
                 self.expect(")")?;
@@ -125,7 +125,7 @@ impl Parser<'_> {
         self.advance()?;
         let mut base = None;
         // `with` is no keyword: it can be the name of a property.
-        if self.token.kind == Kind::Identifier
+        if self.token.kind == TokenKind::Identifier
             && &self.source[self.after(self.token)?.span.range()] == "with"
         {
             base = Some(Box::new(self.identifier()?));
@@ -147,7 +147,7 @@ impl Parser<'_> {
     fn properties(&mut self, closing: &'static str) -> Result<Vec<Property>> {
         let mut all_short = None;
         self.list(closing, Commas::All, |parser| {
-            let is_bare = parser.token.kind == Kind::Identifier;
+            let is_bare = parser.token.kind == TokenKind::Identifier;
             let name = if is_bare {
                 parser.name()?
             } else {
@@ -176,13 +176,13 @@ impl Parser<'_> {
     /// Whether the parenthesis is that of a function's parameters.
     fn opens_function(&self) -> Result<bool> {
         let first = self.after(self.token)?;
-        if first.kind != Kind::Identifier {
-            return Ok(first.kind == Kind::Symbol(")"));
+        if first.kind != TokenKind::Identifier {
+            return Ok(first.kind == TokenKind::Symbol(")"));
         }
         let second = self.after(first)?;
         Ok(match second.kind {
-            Kind::Symbol("," | "=") => true,
-            Kind::Symbol(")") => self.after(second)?.kind == Kind::Symbol("=>"),
+            TokenKind::Symbol("," | "=") => true,
+            TokenKind::Symbol(")") => self.after(second)?.kind == TokenKind::Symbol("=>"),
             _ => false,
         })
     }

@@ -1,7 +1,7 @@
 //! Operators, by precedence climbing.
 
 use super::Parser;
-use crate::lexer::Kind;
+use crate::lexer::TokenKind;
 use crate::span::Result;
 use crate::{
     BinaryOperator, Call, Expr, ExprKind, LogicalOperator, MAX_DEPTH, Span, SyntaxError,
@@ -84,12 +84,12 @@ impl Parser<'_> {
             return Err(SyntaxError::new(self.token.span, too_deep()));
         }
         self.depth += 1;
-        let height_of_siblings = std::mem::take(&mut self.height);
+        let sibling_height = std::mem::take(&mut self.height);
         let mut expr = self.prefixed(loosest)?;
         while let Some(level) = self.infix_precedence().filter(|level| *level >= loosest) {
             expr = self.chain(expr, level)?;
         }
-        self.height = self.height.max(height_of_siblings);
+        self.height = self.height.max(sibling_height);
         self.depth -= 1;
         Ok(expr)
     }
@@ -108,15 +108,15 @@ impl Parser<'_> {
 
     fn prefixed(&mut self, loosest: Precedence) -> Result<Expr> {
         let (operator, level) = match self.token.kind {
-            Kind::Symbol("if") if loosest == Precedence::If => return self.conditional(),
-            Kind::Symbol("not") if loosest <= Precedence::Not => {
+            TokenKind::Symbol("if") if loosest == Precedence::If => return self.conditional(),
+            TokenKind::Symbol("not") if loosest <= Precedence::Not => {
                 (UnaryOperator::Not, Precedence::Not)
             }
-            Kind::Symbol("exists") if loosest <= Precedence::Not => {
+            TokenKind::Symbol("exists") if loosest <= Precedence::Not => {
                 (UnaryOperator::Exists, Precedence::Not)
             }
-            Kind::Symbol("-") => (UnaryOperator::Minus, Precedence::Sign),
-            Kind::Symbol("+") => (UnaryOperator::Plus, Precedence::Sign),
+            TokenKind::Symbol("-") => (UnaryOperator::Minus, Precedence::Sign),
+            TokenKind::Symbol("+") => (UnaryOperator::Plus, Precedence::Sign),
             _ => return self.operand(),
         };
         let start = self.advance()?;
@@ -145,16 +145,16 @@ impl Parser<'_> {
 
     fn binary_operator(&self) -> Option<BinaryOperator> {
         match self.token.kind {
-            Kind::Symbol(symbol) => binary_operator(symbol),
+            TokenKind::Symbol(symbol) => binary_operator(symbol),
             _ => None,
         }
     }
 
     fn infix_precedence(&self) -> Option<Precedence> {
         match self.token.kind {
-            Kind::Symbol("or") => Some(Precedence::Or),
-            Kind::Symbol("and") => Some(Precedence::And),
-            Kind::Symbol("|>") => Some(Precedence::Pipe),
+            TokenKind::Symbol("or") => Some(Precedence::Or),
+            TokenKind::Symbol("and") => Some(Precedence::And),
+            TokenKind::Symbol("|>") => Some(Precedence::Pipe),
             _ => self.binary_operator().map(precedence),
         }
     }

@@ -1,23 +1,24 @@
 //! `aggregateWindow` with a built-in function, without a table for each window. Only the planner creates it.
 
 use super::reducers::Reduce;
-use super::window::known;
+use super::window::require_bounds;
 use crate::error::Result;
-use crate::memory::check_room;
+use crate::memory::check_memory;
 use crate::stream::{
-    Bounds, Input, KeyShape, Operation, PointUse, RowWise, Run, Tables, concat_with_nulls,
+    Bounds, Input, KeyShape, Operation, PointUse, RowWise, RunContext, Tables, concat_with_nulls,
 };
 use crate::table::{Column, START, STOP, TIME, Table};
 use crate::value::Value;
 use crate::vector::{NO_ROW, Row, Type, Vector};
-use crate::windows::{Batch, Counter, Grid, WindowRules};
+use crate::windows::{WindowBatch, WindowCounter, WindowGrid, WindowRules};
 
 /// Gives all tables the range of their stream. Tables that differ only in their range thus share their windows.
 pub(crate) struct WholeRange;
 
 impl Operation for WholeRange {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
-        let (bounds, keeps_keys_apart) = (known(input.bounds)?, input.key == KeyShape::Series);
+        let (bounds, keeps_keys_apart) =
+            (require_bounds(input.bounds)?, input.key == KeyShape::Series);
         let whole = [(START, bounds.start), (STOP, bounds.stop)]
             .map(|(name, time)| Column::key(name, Value::Time(time)));
         input.rewrite(keeps_keys_apart, move |mut table| {
@@ -37,12 +38,12 @@ impl Operation for WholeRange {
 
 /// Its tables must have the whole range.
 pub(crate) struct AggregateWindow {
-    pub grid: Grid,
+    pub grid: WindowGrid,
     pub creates_empty: bool,
     pub reduce: Reduce,
     pub stamps_start: bool,
     /// Whether the reducer is one of several steps, which InfluxDB always applies to a table for each window.
-    pub is_one_step: bool,
+    pub is_part_of_pipeline: bool,
 }
 
 impl AggregateWindow {
@@ -50,11 +51,11 @@ impl AggregateWindow {
         &self,
         mut table: Table,
         bounds: Bounds,
-        counter: &mut Counter<'_>,
-        run: Run<'_>,
+        counter: &mut WindowCounter<'_>,
+        run: RunContext<'_>,
     ) -> Result<Option<Table>> {
         // InfluxDB has an operation of its own for the additive ones, which treats the edges of the range differently.
-        let as_tables = self.is_one_step || !self.reduce.reducer.is_additive();
+        let as_tables = self.is_part_of_pipeline || !self.reduce.reducer.is_additive();
         let rules = WindowRules {
             keeps_empty: self.creates_empty,
             as_tables,
@@ -67,11 +68,11 @@ impl AggregateWindow {
             counter,
         )?;
         let is_selector = self.reduce.reducer.is_selector();
-        let (mut stamps, mut rows, mut values) = (Vec::new(), Vec::new(), Vec::new());
-        while let Some(Batch { order, windows }) = assignment.next_batch()? {
+        let (mut timestamps, mut rows, mut values) = (Vec::new(), Vec::new(), Vec::new());
+        while let Some(WindowBatch { order, windows }) = assignment.next_batch()? {
             run.check()?;
-            check_room(16 * stamps.len() + 48 * windows.len())?;
-            stamps.extend(windows.iter().map(|window| {
+            check_memory(16 * timestamps.len() + 48 * windows.len())?;
+            timestamps.extend(windows.iter().map(|window| {
                 if self.stamps_start {
                     window.start
                 } else {
@@ -102,12 +103,12 @@ impl AggregateWindow {
         }
         if as_tables {
             table.absent_key.clear();
-            if stamps.is_empty() {
+            if timestamps.is_empty() {
                 return Ok(None);
             }
         }
         if is_selector {
-            return self.selected(&table, rows, stamps);
+            return self.selected(&table, rows, timestamps);
         }
         if values.is_empty() {
             values.push(Table::new(
@@ -118,8 +119,11 @@ impl AggregateWindow {
         let Table {
             mut columns, rows, ..
         } = concat_with_nulls(values, run)?;
-        columns.push(Column::new(TIME, Vector::new(Type::Time, stamps, None)?));
-        if self.is_one_step {
+        columns.push(Column::new(
+            TIME,
+            Vector::new(Type::Time, timestamps, None)?,
+        ));
+        if self.is_part_of_pipeline {
             table.columns.retain(|column| &*column.name != TIME);
         }
         Ok(Some(table.into_aggregate(columns, rows)))
@@ -129,25 +133,28 @@ impl AggregateWindow {
         &self,
         table: &Table,
         mut rows: Vec<Row>,
-        mut stamps: Vec<i64>,
+        mut timestamps: Vec<i64>,
     ) -> Result<Option<Table>> {
         if !self.creates_empty && !self.reduce.always_has_row() {
-            (rows, stamps) = rows
+            (rows, timestamps) = rows
                 .into_iter()
-                .zip(stamps)
+                .zip(timestamps)
                 .filter(|&(row, _)| row != NO_ROW)
                 .unzip();
         }
         let mut table = table.take(&rows)?;
-        table.put(Column::new(TIME, Vector::new(Type::Time, stamps, None)?));
+        table.put(Column::new(
+            TIME,
+            Vector::new(Type::Time, timestamps, None)?,
+        ));
         Ok((table.rows > 0).then_some(table))
     }
 }
 
 impl Operation for AggregateWindow {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
-        let (run, bounds) = (input.run, known(input.bounds)?);
-        let mut counter = Counter::new(run);
+        let (run, bounds) = (input.run, require_bounds(input.bounds)?);
+        let mut counter = WindowCounter::new(run);
         input.rewrite(true, move |table| {
             self.apply(table, bounds, &mut counter, run)
         })

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use super::arguments::{FoldFn, Length, List, Text, choice};
-use super::columns::{Reach, rewrite};
+use super::arguments::{FoldFn, List, PositiveDuration, Text, choice};
+use super::columns::{ColumnEffects, rewrite};
 use super::declare::declare;
 use super::reducers::{Reduce, Reducer};
 use super::{Call, Function};
@@ -37,8 +37,8 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     tables: Stream |> "last"(column: Name = "_value") => call.then(tables, Reduce { reducer: Reducer::Last, column });
     /// Computes the standard deviation of a `sample` or a `population`.
     tables: Stream |> "stddev"(column: Name = "_value", mode: Text = "sample") => {
-        let of_sample = choice("mode", mode, &[("sample", true), ("population", false)])?;
-        call.then(tables, Reduce { reducer: Reducer::Stddev { of_sample }, column })
+        let is_sample = choice("mode", mode, &[("sample", true), ("population", false)])?;
+        call.then(tables, Reduce { reducer: Reducer::Stddev { is_sample }, column })
     };
     /// Computes a quantile. No method estimates, so `compression` has no effect.
     tables: Stream |> "quantile"(q: f64, column: Name = "_value", method: Text = "estimate_tdigest", compression: f64 = 0.0) =>
@@ -47,7 +47,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     tables: Stream |> "median"(column: Name = "_value", method: Text = "estimate_tdigest", compression: f64 = 0.0) =>
         call.then(tables, Reduce { reducer: quantile(0.5, method, compression)?, column });
     /// Computes the area under the values. With `interpolate: "linear"`, it extends them to `_start` and `_stop`.
-    tables: Stream |> "integral"(unit: Length = 1s, column: Name = "_value", timeColumn: Name = "_time", interpolate: Option<Text>) => {
+    tables: Stream |> "integral"(unit: PositiveDuration = 1s, column: Name = "_value", timeColumn: Name = "_time", interpolate: Option<Text>) => {
         let extends = interpolate == Some("linear");
         call.then(tables, each_table(move |table, _| {
             let (area, _) = integral(&table, &column, &timeColumn, unit as f64, extends)?;
@@ -55,7 +55,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
         }))
     };
     /// Averages the values over time.
-    tables: Stream |> "timeWeightedAvg"(unit: Length) => call.then(tables, each_table(move |table, _| {
+    tables: Stream |> "timeWeightedAvg"(unit: PositiveDuration) => call.then(tables, each_table(move |table, _| {
         let (area, length) = integral(&table, VALUE, TIME, unit as f64, true)?;
         Ok(with_float(table, VALUE.into(), area * unit as f64 / length))
     }));
@@ -130,8 +130,9 @@ fn integral_points(table: &Table, values: &Vector, times: &str) -> Result<Vec<(i
     let floats = values.floats(table.rows);
     let mut points = Vec::new();
     for (row, &time) in times.iter().enumerate() {
-        let continues =
-            row == 0 || time > times[row - 1] || table.seams.binary_search(&(row as Row)).is_ok();
+        let continues = row == 0
+            || time > times[row - 1]
+            || table.buffer_starts.binary_search(&(row as Row)).is_ok();
         if !continues && time < times[row - 1] {
             return Err(out_of_order(column));
         }
@@ -190,16 +191,19 @@ fn fold(call: &Call<'_>, tables: Stream, closure: Arc<Closure>, identity: Record
     rewrite(
         call,
         tables,
-        Reach {
+        ColumnEffects {
             touches_only_values,
-            ..Reach::default()
+            ..ColumnEffects::default()
         },
         move |table, run| {
             let result =
                 RowFunction::new(&closure, run).fold(&table, Value::Record(identity.clone()))?;
             let mut columns = RowFunction::columns(&result)?;
-            let known: foldhash::HashSet<_> = identity.names().iter().collect();
-            if let Some(added) = columns.iter().find(|column| !known.contains(&column.name)) {
+            let identity_names: foldhash::HashSet<_> = identity.names().iter().collect();
+            if let Some(added) = columns
+                .iter()
+                .find(|column| !identity_names.contains(&column.name))
+            {
                 return Err(Error::script(format!(
                     "fn returns the member {:?}, which identity lacks",
                     added.name
@@ -207,7 +211,7 @@ fn fold(call: &Call<'_>, tables: Stream, closure: Arc<Closure>, identity: Record
             }
             columns.sort_by(|one, other| one.name.cmp(&other.name));
             let mut table = table.into_aggregate(Vec::new(), 1);
-            let key = table.places();
+            let key = table.column_indexes();
             table.put_all(columns.into_iter().map(|column| Column {
                 in_key: key.contains_key(&column.name),
                 ..column

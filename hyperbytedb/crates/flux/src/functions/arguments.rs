@@ -98,14 +98,14 @@ checked! {
         usize::try_from(i64::read(value, name, call)?).map_err(|_| Error::script(format!("the argument {name} must not be negative")))
     };
     /// An int above 0.
-    Positive as usize = |value, name, call| {
+    PositiveCount as usize = |value, name, call| {
         let number = usize::try_from(i64::read(value, name, call)?).ok().filter(|&number| number > 0);
         number.ok_or_else(|| Error::script(format!("the argument {name} must be greater than 0")))
     };
     /// An int, of which a negative one means no limit.
     MaxCount as usize = |value, name, call| Ok(usize::try_from(i64::read(value, name, call)?).unwrap_or(usize::MAX));
     /// A duration above 0, in nanoseconds.
-    Length as i64 = |value, name, call| {
+    PositiveDuration as i64 = |value, name, call| {
         let length = Some(Duration::read(value, name, call)?.approximate_ns()).filter(|&length| length > 0);
         length.ok_or_else(|| Error::script(format!("the argument {name} must be longer than 0s")))
     };
@@ -125,12 +125,12 @@ checked! {
         other => Err(wrong_type(name, "a time, a duration or an int", other)),
     };
     /// Names of columns, without repetitions.
-    Names as Vec<Name> = |value, name, call| {
+    ColumnNames as Vec<Name> = |value, name, call| {
         let mut names = List::<Name>::read(value, name, call)?;
         if names.len() > MAX_COLUMN_NAMES {
             return Err(Error::limit(format!("the argument {name} names more than {MAX_COLUMN_NAMES} columns")));
         }
-        call.work(names.len())?;
+        call.charge_steps(names.len())?;
         let mut seen = foldhash::HashSet::default();
         names.retain(|name| seen.insert(name.clone()));
         Ok(names)
@@ -168,7 +168,7 @@ impl<T: Argument> Argument for List<T> {
             Array::read(value, name, call)?,
             format!("{name} has an element that"),
         );
-        call.work(elements.len() / 4)?;
+        call.charge_steps(elements.len() / 4)?;
         elements
             .iter()
             .map(|element| T::read(element, &name, call))

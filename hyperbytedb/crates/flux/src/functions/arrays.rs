@@ -26,12 +26,12 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     "experimental.objectKeys"(o: Record) => call.new_array(o.names().iter().map(|name| Ok(Value::String(name.clone()))));
     /// The member of a record with this name, or else `default`.
     "experimental/record.get"(r: Record, key: Text, default: Any) => {
-        call.work(r.values().len() / 32)?;
+        call.charge_steps(r.values().len() / 32)?;
         Ok(r.get(key).unwrap_or(default).clone())
     };
 };
 
-pub(super) const WITH_FUNCTIONS: &[Function] = declare! {
+pub(super) const HIGHER_ORDER_FUNCTIONS: &[Function] = declare! {
     Tables, call;
     /// The results of `fn: (x) => …` for all elements.
     arr: Array |> "array.map"(r#fn: Any) => call.new_array(arr.iter().map(|element| call.invoke(r#fn, &mut [("x", element.clone())], None)));
@@ -47,15 +47,15 @@ pub(super) const WITH_FUNCTIONS: &[Function] = declare! {
 
 fn contains(call: &Call<'_>, value: &Value, set: &Array) -> Result<Value> {
     if set.len() > MAX_UNHASHED_SET {
-        call.work(if set.is_unhashed() { set.len() } else { 1 })?;
-        if let Some(is_member) = set.has(value) {
+        call.charge_steps(if set.is_unhashed() { set.len() } else { 1 })?;
+        if let Some(is_member) = set.contains_hashed(value) {
             return Ok(is_member.into());
         }
     }
     if value.is_null() {
         return Ok(false.into());
     }
-    call.work(set.len() / 4)?;
+    call.charge_steps(set.len() / 4)?;
     for member in set.iter().filter(|member| !member.is_null()) {
         if std::mem::discriminant(member) != std::mem::discriminant(value) {
             // ioBroker finds boolean fields by the beginning of InfluxDB's message.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::Function;
 use super::arguments::Argument;
 use crate::error::Result;
-use crate::machine::{Machine, Origin};
+use crate::machine::{CallSite, Machine};
 use crate::stream::{Operation, Stream};
 use crate::time::Location;
 use crate::value::{Array, Value, depth_above};
@@ -19,16 +19,16 @@ pub(crate) struct Call<'a> {
     /// One for each parameter, with the defaults filled in.
     pub arguments: &'a [Option<Value>],
     pub machine: &'a Machine<'a>,
-    pub origin: Origin,
+    pub call_site: CallSite,
 }
 
 impl<'a> Call<'a> {
     /// Reads the argument at the next of `places`.
     #[inline]
-    pub fn argument<T: Argument>(&self, places: &mut RangeFrom<usize>) -> Result<T::Read<'a>> {
-        let place = places.next().unwrap_or_default();
-        let name = self.function.parameters[place].name;
-        match &self.arguments[place] {
+    pub fn argument<T: Argument>(&self, indexes: &mut RangeFrom<usize>) -> Result<T::Read<'a>> {
+        let index = indexes.next().unwrap_or_default();
+        let name = self.function.parameters[index].name;
+        match &self.arguments[index] {
             Some(value) => T::read(value, name, self),
             None => T::absent(name, self),
         }
@@ -57,7 +57,7 @@ impl<'a> Call<'a> {
     pub fn new_array(&self, elements: impl IntoIterator<Item = Result<Value>>) -> Result<Value> {
         let counted = elements.into_iter().map(|element| {
             self.reserve(size_of::<Value>())
-                .and(self.work(1))
+                .and(self.charge_steps(1))
                 .and(element)
         });
         Ok(Value::Array(Array::new(counted.collect::<Result<_>>()?)))
@@ -68,8 +68,8 @@ impl<'a> Call<'a> {
         self.machine.reserve(bytes)
     }
 
-    pub fn work(&self, steps: usize) -> Result<()> {
-        self.machine.work(steps)
+    pub fn charge_steps(&self, steps: usize) -> Result<()> {
+        self.machine.charge_steps(steps)
     }
 
     /// Calls a function that was given as an argument.
@@ -80,28 +80,33 @@ impl<'a> Call<'a> {
         piped: Option<Value>,
     ) -> Result<Value> {
         self.machine
-            .call(function, arguments, piped, self.origin.span)
+            .call(function, arguments, piped, self.call_site.span)
     }
 
     /// Adds an operation to the graph.
     pub fn combine(&self, inputs: Vec<Stream>, operation: impl Operation) -> Result<Stream> {
-        self.work(OPERATION_STEPS + inputs.len())?;
+        self.charge_steps(OPERATION_STEPS + inputs.len())?;
         // The operation may keep any of the arguments.
         let depth = inputs
             .iter()
             .map(|input| input.depth + 1)
             .fold(depth_above(self.arguments.iter().flatten()), usize::max);
-        Ok(Stream::new(Arc::new(operation), inputs, self.origin, depth))
+        Ok(Stream::new(
+            Arc::new(operation),
+            inputs,
+            self.call_site,
+            depth,
+        ))
     }
 
     /// Adds an operation behind a stream.
-    pub fn behind(&self, input: Stream, operation: impl Operation) -> Result<Stream> {
+    pub fn append(&self, input: Stream, operation: impl Operation) -> Result<Stream> {
         self.combine(vec![input], operation)
     }
 
     /// Like [`Call::behind`], for the last operation of a function.
     pub fn then(&self, input: Stream, operation: impl Operation) -> Result<Value> {
-        self.behind(input, operation).map(Value::Stream)
+        self.append(input, operation).map(Value::Stream)
     }
 
     /// Adds an operation that has no input.

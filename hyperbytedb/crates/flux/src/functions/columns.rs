@@ -2,17 +2,17 @@
 
 use std::sync::Arc;
 
-use super::arguments::{Any, ColumnFn, Names, RowFn};
+use super::arguments::{Any, ColumnFn, ColumnNames, RowFn};
 use super::convert::convert_column;
 use super::declare::declare;
 use super::map::Map;
 use super::{Call, Function};
 use crate::error::{Error, Result};
 use crate::machine::{RowFunction, expected};
-use crate::memory::Hold;
+use crate::memory::Reservation;
 use crate::stream::Stream;
 
-use crate::stream::{Bounds, Input, KeyShape, Operation, PointUse, RowWise, Run, Tables};
+use crate::stream::{Bounds, Input, KeyShape, Operation, PointUse, RowWise, RunContext, Tables};
 use crate::table::{Column, TIME, Table, VALUE, concat_vectors, is_time_or_value};
 use crate::time::Duration;
 use crate::value::{Closure, Name, Record, Value};
@@ -23,11 +23,11 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     /// Replaces each row by the record that `fn` returns. As in InfluxDB 2.9, `mergeKey` has no effect.
     tables: Stream |> "map"(r#fn: RowFn, mergeKey: Option<Any>) => call.then(tables, Map(r#fn));
     /// Keeps only the columns that are named, or for which `fn` is true.
-    tables: Stream |> "keep"(columns: Option<Names>, r#fn: Option<ColumnFn>) => choose(call, tables, Chosen::new(columns, r#fn)?, true);
+    tables: Stream |> "keep"(columns: Option<ColumnNames>, r#fn: Option<ColumnFn>) => keep_or_drop(call, tables, ColumnSelector::new(columns, r#fn)?, true);
     /// Removes the columns that are named, or for which `fn` is true.
-    tables: Stream |> "drop"(columns: Option<Names>, r#fn: Option<ColumnFn>) => choose(call, tables, Chosen::new(columns, r#fn)?, false);
+    tables: Stream |> "drop"(columns: Option<ColumnNames>, r#fn: Option<ColumnFn>) => keep_or_drop(call, tables, ColumnSelector::new(columns, r#fn)?, false);
     /// Renames columns by a record of new names, or by `fn`.
-    tables: Stream |> "rename"(columns: Option<Record>, r#fn: Option<ColumnFn>) => rename(call, tables, Chosen::new(columns.cloned(), r#fn)?);
+    tables: Stream |> "rename"(columns: Option<Record>, r#fn: Option<ColumnFn>) => rename(call, tables, ColumnSelector::new(columns.cloned(), r#fn)?);
     /// Copies a column.
     tables: Stream |> "duplicate"(column: Name, r#as: Name) => call.then(tables, Duplicate { from: column, to: r#as });
     /// Sets a column to a string.
@@ -42,7 +42,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
         fill(call, tables, column, value.cloned())
     };
     /// Adds a duration to time columns.
-    tables: Stream |> "timeShift"(duration: Duration, columns: Names = ["_start", "_stop", "_time"]) =>
+    tables: Stream |> "timeShift"(duration: Duration, columns: ColumnNames = ["_start", "_stop", "_time"]) =>
         call.then(tables, TimeShift { duration, columns });
     /// Rounds times down to a unit.
     tables: Stream |> "truncateTimeColumn"(unit: Duration, timeColumn: Name = "_time") => truncate(call, tables, timeColumn, unit);
@@ -71,7 +71,7 @@ pub(super) fn key_after(touches_only_values: bool, input: KeyShape) -> KeyShape 
 
 /// What an operation may do to the columns of a table.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Reach {
+pub(super) struct ColumnEffects {
     /// Whether it changes only `_time` and `_value`.
     pub touches_only_values: bool,
     /// Whether a key column can get another name.
@@ -82,44 +82,49 @@ pub(super) struct Reach {
 
 /// An operation that the planner need not know, and that may change the key.
 struct Rewrite<F> {
-    reach: Reach,
+    effects: ColumnEffects,
     change: F,
 }
 
 impl<F> Operation for Rewrite<F>
 where
-    F: Fn(Table, Run<'_>) -> Result<Option<Table>> + Send + Sync + 'static,
+    F: Fn(Table, RunContext<'_>) -> Result<Option<Table>> + Send + Sync + 'static,
 {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         let run = input.run;
-        input.rewrite(self.reach.touches_only_values, move |table| {
+        input.rewrite(self.effects.touches_only_values, move |table| {
             (self.change)(table, run)
         })
     }
 
     fn key(&self, input: KeyShape) -> KeyShape {
-        if self.reach.renames && !self.reach.touches_only_values {
+        if self.effects.renames && !self.effects.touches_only_values {
             KeyShape::Any
         } else {
-            key_after(self.reach.touches_only_values, input)
+            key_after(self.effects.touches_only_values, input)
         }
     }
 
     fn row_wise(&self, input: KeyShape) -> Option<RowWise> {
         Some(RowWise::rewrite(
-            self.reach.touches_only_values,
+            self.effects.touches_only_values,
             input,
-            self.reach.points?,
+            self.effects.points?,
         ))
     }
 }
 
 /// Adds an operation that may change the key, unless it touches only `_time` and `_value`.
-pub(super) fn rewrite<F>(call: &Call<'_>, tables: Stream, reach: Reach, change: F) -> Result<Value>
+pub(super) fn rewrite<F>(
+    call: &Call<'_>,
+    tables: Stream,
+    effects: ColumnEffects,
+    change: F,
+) -> Result<Value>
 where
-    F: Fn(Table, Run<'_>) -> Result<Option<Table>> + Send + Sync + 'static,
+    F: Fn(Table, RunContext<'_>) -> Result<Option<Table>> + Send + Sync + 'static,
 {
-    call.then(tables, Rewrite { reach, change })
+    call.then(tables, Rewrite { effects, change })
 }
 
 /// Sets one column. `None` drops the table.
@@ -132,7 +137,7 @@ fn replace(
     rewrite(
         call,
         tables,
-        Reach {
+        ColumnEffects {
             touches_only_values: is_time_or_value(&name),
             renames: false,
             points: Some(points),
@@ -155,7 +160,7 @@ fn retain(mut table: Table, mut keeps: impl FnMut(&Name) -> Result<bool>) -> Res
     }
     let rows = if kept.is_empty() { 0 } else { table.rows };
     Ok(Some(Table {
-        seams: table.seams,
+        buffer_starts: table.buffer_starts,
         ..Table::new(kept, rows)
     }))
 }
@@ -181,12 +186,12 @@ impl Operation for Keep {
 }
 
 /// Either the argument `columns` or `fn`.
-enum Chosen<T> {
+enum ColumnSelector<T> {
     Listed(T),
     Computed(Arc<Closure>),
 }
 
-impl<T> Chosen<T> {
+impl<T> ColumnSelector<T> {
     fn new(columns: Option<T>, function: Option<Arc<Closure>>) -> Result<Self> {
         match (columns, function) {
             (Some(columns), None) => Ok(Self::Listed(columns)),
@@ -205,13 +210,13 @@ fn check_cell(value: &Value) -> Result<()> {
 
 fn set(call: &Call<'_>, tables: Stream, values: &Record) -> Result<Value> {
     values.values().iter().try_for_each(check_cell)?;
-    let reach = Reach {
+    let effects = ColumnEffects {
         touches_only_values: values.names().iter().all(|name| is_time_or_value(name)),
         renames: false,
         points: Some(PointUse::for_columns(values.names().iter())),
     };
     let values = values.clone();
-    rewrite(call, tables, reach, move |mut table, _| {
+    rewrite(call, tables, effects, move |mut table, _| {
         values
             .iter()
             .for_each(|(name, value)| table.set(name, Vector::Constant(value.clone())));
@@ -219,27 +224,27 @@ fn set(call: &Call<'_>, tables: Stream, values: &Record) -> Result<Value> {
     })
 }
 
-fn choose(
+fn keep_or_drop(
     call: &Call<'_>,
     tables: Stream,
-    chosen: Chosen<Vec<Name>>,
-    keeps_chosen: bool,
+    selector: ColumnSelector<Vec<Name>>,
+    keeps_selected: bool,
 ) -> Result<Value> {
-    let names = match chosen {
-        Chosen::Listed(names) => names,
-        Chosen::Computed(closure) => {
+    let names = match selector {
+        ColumnSelector::Listed(names) => names,
+        ColumnSelector::Computed(closure) => {
             return rewrite(
                 call,
                 tables,
-                Reach {
+                ColumnEffects {
                     points: Some(PointUse::Ignores { keeps_time: false }),
-                    ..Reach::default()
+                    ..ColumnEffects::default()
                 },
                 move |table, run| {
                     let function = RowFunction::new(&closure, run);
                     retain(table, |name| {
                         match function.call(&mut [("column", Value::String(name.clone()))])? {
-                            Value::Bool(is_chosen) => Ok(is_chosen == keeps_chosen),
+                            Value::Bool(is_selected) => Ok(is_selected == keeps_selected),
                             other => Err(expected("fn to return a bool", &other)),
                         }
                     })
@@ -247,32 +252,32 @@ fn choose(
             );
         }
     };
-    if keeps_chosen {
+    if keeps_selected {
         return call.then(tables, Keep(names));
     }
     let touches_only_values = names.iter().all(|name| is_time_or_value(name));
     let keeps_time = !names.iter().any(|name| &**name == TIME);
-    let reach = Reach {
+    let effects = ColumnEffects {
         touches_only_values,
         renames: false,
         points: Some(PointUse::Ignores { keeps_time }),
     };
-    rewrite(call, tables, reach, move |table, _| {
+    rewrite(call, tables, effects, move |table, _| {
         retain(table, |name| Ok(!names.contains(name)))
     })
 }
 
-fn renamed(
+fn rename_columns(
     mut table: Table,
     mut new_name: impl FnMut(&Name) -> Result<Value>,
 ) -> Result<Option<Table>> {
-    let (mut seen, mut held) = (foldhash::HashSet::default(), Hold::new());
+    let (mut seen, mut reservation) = (foldhash::HashSet::default(), Reservation::new());
     for column in &mut table.columns {
         column.name = match new_name(&column.name)? {
             Value::String(name) => name,
             other => return Err(expected("a string as the new name", &other)),
         };
-        held.add(column.name.len())?;
+        reservation.add(column.name.len())?;
         if !seen.insert(column.name.clone()) {
             return Err(Error::script(format!(
                 "two columns would be named {:?}",
@@ -283,21 +288,21 @@ fn renamed(
     Ok(Some(table))
 }
 
-fn rename(call: &Call<'_>, tables: Stream, chosen: Chosen<Record>) -> Result<Value> {
-    let names = match chosen {
-        Chosen::Listed(names) => names,
-        Chosen::Computed(closure) => {
+fn rename(call: &Call<'_>, tables: Stream, selector: ColumnSelector<Record>) -> Result<Value> {
+    let names = match selector {
+        ColumnSelector::Listed(names) => names,
+        ColumnSelector::Computed(closure) => {
             return rewrite(
                 call,
                 tables,
-                Reach {
+                ColumnEffects {
                     touches_only_values: false,
                     renames: true,
                     points: Some(PointUse::Any),
                 },
                 move |table, run| {
                     let function = RowFunction::new(&closure, run);
-                    renamed(table, |name| {
+                    rename_columns(table, |name| {
                         function.call(&mut [("column", Value::String(name.clone()))])
                     })
                 },
@@ -315,17 +320,17 @@ fn rename(call: &Call<'_>, tables: Stream, chosen: Chosen<Record>) -> Result<Val
         Value::String(name) => Some(name),
         _ => None,
     });
-    let reach = Reach {
+    let effects = ColumnEffects {
         touches_only_values: names.names().iter().all(|name| is_time_or_value(name)),
         renames: true,
         points: Some(PointUse::for_columns(names.names().iter().chain(new_names))),
     };
-    rewrite(call, tables, reach, move |table, _| {
+    rewrite(call, tables, effects, move |table, _| {
         names
             .names()
             .iter()
             .try_for_each(|name| table.column(name).map(drop))?;
-        renamed(table, |name| {
+        rename_columns(table, |name| {
             Ok(names
                 .get(name)
                 .cloned()
@@ -373,13 +378,13 @@ fn fill(call: &Call<'_>, tables: Stream, name: Name, value: Option<Value>) -> Re
     rewrite(
         call,
         tables,
-        Reach {
+        ColumnEffects {
             touches_only_values: is_time_or_value(&name),
             renames: false,
             points: value.as_ref().map(|_| PointUse::for_columns([&name])),
         },
         move |mut table, _| {
-            if let Some(values) = filled(&table, &name, value.as_ref())? {
+            if let Some(values) = fill_column(&table, &name, value.as_ref())? {
                 table.set(&name, values);
             }
             Ok(Some(table))
@@ -388,7 +393,7 @@ fn fill(call: &Call<'_>, tables: Stream, name: Name, value: Option<Value>) -> Re
 }
 
 /// A column without nulls, by `value` or else by the previous one. `None` if there is nothing to fill.
-fn filled(table: &Table, name: &str, value: Option<&Value>) -> Result<Option<Vector>> {
+fn fill_column(table: &Table, name: &str, value: Option<&Value>) -> Result<Option<Vector>> {
     let Some(value) = value else {
         let Some(Column { values: old, .. }) = table.find(name) else {
             return Ok(None);
@@ -418,10 +423,10 @@ fn filled(table: &Table, name: &str, value: Option<&Value>) -> Result<Option<Vec
         Vector::Constant(_) => filler.clone(),
         // The value becomes one more row, so that a long string is stored once.
         Vector::Varying(_) => {
-            let pieces = [(0, table.rows, old), (table.rows, 1, &filler)];
+            let segments = [(0, table.rows, old), (table.rows, 1, &filler)];
             let rows =
                 (0..table.rows).map(|row| if old.is_valid(row) { row } else { table.rows } as Row);
-            concat_vectors(name, &pieces, table.rows + 1, Cell::Null)?
+            concat_vectors(name, &segments, table.rows + 1, Cell::Null)?
                 .take(&rows.collect::<Vec<_>>())?
         }
     }))

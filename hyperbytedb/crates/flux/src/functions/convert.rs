@@ -8,7 +8,7 @@ use crate::error::{Error, Result};
 use crate::text;
 use crate::time::{DAY_NS, Duration};
 use crate::value::Value;
-use crate::vector::{Builder, Cell, Type, Vector};
+use crate::vector::{Cell, Type, Vector, VectorBuilder};
 use crate::windows::INFINITE;
 
 pub(super) const CONSTANTS: &[Function] = constants! {
@@ -128,7 +128,7 @@ pub(super) fn convert_column(values: &Vector, rows: usize, kind: Type) -> Result
     if values.kind() == kind {
         return Ok(values.clone());
     }
-    let mut builder = Builder::new(kind, rows)?;
+    let mut builder = VectorBuilder::new(kind, rows)?;
     for row in 0..rows {
         match values.cell(row) {
             cell if kind == Type::String && values.is_valid(row) => {

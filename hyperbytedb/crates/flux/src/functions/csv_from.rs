@@ -4,12 +4,12 @@ use csv::StringRecord;
 
 use super::arguments::{Text, choice};
 use super::declare::declare;
-use super::sources::Written;
+use super::sources::ParsedTables;
 use super::{Call, Function};
 use crate::error::{Error, Result};
 use crate::table::{Column, Table};
 use crate::value::Value;
-use crate::vector::{Builder, Cell, Type, Vector};
+use crate::vector::{Cell, Type, Vector, VectorBuilder};
 
 /// In annotated CSV, the data follows the annotation's name, `result` and `table`.
 const FIRST_COLUMN: usize = 3;
@@ -21,7 +21,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     "csv.from"(csv: Text, mode: Text = "annotations") => {
         let is_raw = choice("mode", mode, &[("annotations", false), ("raw", true)])?;
         let lines = lines(call, csv)?;
-        call.source(Written(if is_raw { raw(call, &lines)? } else { annotated(call, &lines)? }))
+        call.source(ParsedTables(if is_raw { raw(call, &lines)? } else { annotated(call, &lines)? }))
     };
 };
 
@@ -42,7 +42,7 @@ fn lines(call: &Call<'_>, text: &str) -> Result<Vec<StringRecord>> {
     Ok(lines)
 }
 
-fn at(line: &StringRecord, message: &str) -> Error {
+fn line_error(line: &StringRecord, message: &str) -> Error {
     Error::script(format!(
         "line {} of the CSV {message}",
         line.position().map_or(0, csv::Position::line)
@@ -50,15 +50,15 @@ fn at(line: &StringRecord, message: &str) -> Error {
 }
 
 /// A column, as the lines above the rows describe it.
-struct Heading<'a> {
-    place: usize,
+struct ColumnSpec<'a> {
+    field_index: usize,
     name: &'a str,
     kind: Type,
     in_key: bool,
     default: &'a str,
 }
 
-impl Heading<'_> {
+impl ColumnSpec<'_> {
     /// `None` if the text is not of the column's type.
     fn cell<'t>(&'t self, text: &'t str) -> Option<Cell<'t>> {
         let text = if text.is_empty() { self.default } else { text };
@@ -84,12 +84,12 @@ impl Heading<'_> {
         rows: &[StringRecord],
     ) -> Result<Column> {
         let wrong = |line| {
-            at(
+            line_error(
                 line,
                 &format!("has no {} in the column {:?}", self.kind.name(), self.name),
             )
         };
-        call.work(1 + rows.len() / 4)?;
+        call.charge_steps(1 + rows.len() / 4)?;
         call.reserve(
             size_of::<Column>()
                 + self.name.len()
@@ -102,9 +102,12 @@ impl Heading<'_> {
                 self.kind,
             ))
         } else {
-            let mut builder = Builder::new(self.kind, rows.len())?;
+            let mut builder = VectorBuilder::new(self.kind, rows.len())?;
             for row in rows {
-                builder.push(self.cell(&row[self.place]).ok_or_else(|| wrong(row))?)?;
+                builder.push(
+                    self.cell(&row[self.field_index])
+                        .ok_or_else(|| wrong(row))?,
+                )?;
             }
             builder.finish()
         };
@@ -123,10 +126,13 @@ fn check_shape<'a>(
 ) -> Result<()> {
     let mut names = foldhash::HashSet::default();
     if let Some(name) = header.iter().skip(first).find(|name| !names.insert(*name)) {
-        return Err(at(header, &format!("names the column {name:?} twice")));
+        return Err(line_error(
+            header,
+            &format!("names the column {name:?} twice"),
+        ));
     }
     match lines.into_iter().find(|line| line.len() != header.len()) {
-        Some(line) => Err(at(
+        Some(line) => Err(line_error(
             line,
             &format!(
                 "has {} fields, but the header has {}",
@@ -140,13 +146,11 @@ fn check_shape<'a>(
 
 fn table(
     call: &Call<'_>,
-    headings: &[Heading<'_>],
+    specs: &[ColumnSpec<'_>],
     header: &StringRecord,
     rows: &[StringRecord],
 ) -> Result<Table> {
-    let columns = headings
-        .iter()
-        .map(|heading| heading.column(call, header, rows));
+    let columns = specs.iter().map(|spec| spec.column(call, header, rows));
     Ok(Table::new(columns.collect::<Result<_>>()?, rows.len()))
 }
 
@@ -155,8 +159,8 @@ fn raw(call: &Call<'_>, lines: &[StringRecord]) -> Result<Vec<Table>> {
         return Ok(Vec::new());
     };
     check_shape(header, 0, rows)?;
-    let heading = |(place, name)| Heading {
-        place,
+    let spec = |(field_index, name)| ColumnSpec {
+        field_index,
         name,
         kind: Type::String,
         in_key: false,
@@ -164,7 +168,7 @@ fn raw(call: &Call<'_>, lines: &[StringRecord]) -> Result<Vec<Table>> {
     };
     Ok(vec![table(
         call,
-        &header.iter().enumerate().map(heading).collect::<Vec<_>>(),
+        &header.iter().enumerate().map(spec).collect::<Vec<_>>(),
         header,
         rows,
     )?])
@@ -175,13 +179,13 @@ fn annotated(call: &Call<'_>, lines: &[StringRecord]) -> Result<Vec<Table>> {
     let mut tables = Vec::new();
     for block in lines.chunk_by(|line, next| is_annotation(line) || !is_annotation(next)) {
         let (annotations, rest) = block.split_at(block.partition_point(is_annotation));
-        let lacking = || {
-            at(
+        let missing = || {
+            line_error(
                 &block[0],
                 "must begin the annotations #datatype and #group and then a header; or use mode: \"raw\"",
             )
         };
-        let (header, rows) = rest.split_first().ok_or_else(lacking)?;
+        let (header, rows) = rest.split_first().ok_or_else(missing)?;
         let annotation = |name: &str| {
             annotations
                 .iter()
@@ -189,7 +193,7 @@ fn annotated(call: &Call<'_>, lines: &[StringRecord]) -> Result<Vec<Table>> {
         };
         let (types, key) = annotation("datatype")
             .zip(annotation("group"))
-            .ok_or_else(lacking)?;
+            .ok_or_else(missing)?;
         let defaults = annotation("default");
         check_shape(
             header,
@@ -197,22 +201,26 @@ fn annotated(call: &Call<'_>, lines: &[StringRecord]) -> Result<Vec<Table>> {
             [types, key].into_iter().chain(defaults).chain(rows),
         )?;
         if header.get(1) != Some("result") || header.get(TABLE_COLUMN) != Some("table") {
-            return Err(at(header, "must begin with \",result,table\""));
+            return Err(line_error(header, "must begin with \",result,table\""));
         }
-        let heading = |place: usize| {
-            let kind = column_type(&types[place])
-                .ok_or_else(|| at(types, &format!("has the unknown type {:?}", &types[place])))?;
-            let default = defaults.map_or("", |line| &line[place]);
-            Ok(Heading {
-                place,
-                name: &header[place],
+        let spec = |field_index: usize| {
+            let kind = column_type(&types[field_index]).ok_or_else(|| {
+                line_error(
+                    types,
+                    &format!("has the unknown type {:?}", &types[field_index]),
+                )
+            })?;
+            let default = defaults.map_or("", |line| &line[field_index]);
+            Ok(ColumnSpec {
+                field_index,
+                name: &header[field_index],
                 kind,
-                in_key: &key[place] == "true",
+                in_key: &key[field_index] == "true",
                 default,
             })
         };
-        let headings = (FIRST_COLUMN..header.len())
-            .map(heading)
+        let specs = (FIRST_COLUMN..header.len())
+            .map(spec)
             .collect::<Result<Vec<_>>>()?;
         let same_table =
             |row: &StringRecord, next: &StringRecord| row[TABLE_COLUMN] == next[TABLE_COLUMN];
@@ -220,7 +228,7 @@ fn annotated(call: &Call<'_>, lines: &[StringRecord]) -> Result<Vec<Table>> {
             .chunk_by(same_table)
             .chain(rows.is_empty().then_some(rows))
         {
-            tables.push(table(call, &headings, header, rows)?);
+            tables.push(table(call, &specs, header, rows)?);
         }
     }
     Ok(tables)

@@ -25,9 +25,9 @@ macro_rules! declare {
             // Parameters have the names that scripts use, and some are accepted without having an effect.
             #[allow(non_snake_case, unused_variables, unused_mut)]
             body: $crate::functions::Body::$kind(|$call| {
-                let mut places = 0..;
-                $(let $piped = $call.argument::<$piped_type>(&mut places)?;)?
-                $(let $parameter = $call.argument::<$type>(&mut places)?;)*
+                let mut indexes = 0..;
+                $(let $piped = $call.argument::<$piped_type>(&mut indexes)?;)?
+                $(let $parameter = $call.argument::<$type>(&mut indexes)?;)*
                 $body
             }),
         },

@@ -40,7 +40,7 @@ fn remove(call: &Call<'_>, dictionary: &Dictionary, key: &Value) -> Result<Value
 }
 
 fn build(call: &Call<'_>, entries: Vec<(Value, Value)>) -> Result<Value> {
-    call.work(entries.len())?;
+    call.charge_steps(entries.len())?;
     call.reserve(size_of_val(entries.as_slice()))?;
     Dictionary::new(entries).map(Value::Dictionary)
 }

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use super::Function;
 use super::declare::declare;
 use crate::error::Result;
-use crate::memory::Hold;
-use crate::stream::{Input, KeyShape, Operation, Run, Stream, Tables, concat_with_nulls};
+use crate::memory::Reservation;
+use crate::stream::{Input, KeyShape, Operation, RunContext, Stream, Tables, concat_with_nulls};
 use crate::table::{Column, GroupKey, Table};
 use crate::value::Value;
 use crate::vector::{Cell, Row, Vector};
@@ -37,7 +37,7 @@ impl Diff {
         }
     }
 
-    fn compare(&self, [want, got]: [Table; 2], run: Run<'_>) -> Result<Option<Table>> {
+    fn compare(&self, [want, got]: [Table; 2], run: RunContext<'_>) -> Result<Option<Table>> {
         let mut columns = BTreeMap::<_, [Option<&Vector>; 2]>::new();
         for (side, table) in [&want, &got].into_iter().enumerate() {
             for column in &table.columns {
@@ -53,7 +53,7 @@ impl Diff {
                 *differs |= !self.is_same(cells[0], cells[1]);
             }
         }
-        let (mut parts, mut places) = (Vec::new(), Vec::new());
+        let (mut parts, mut source_rows) = (Vec::new(), Vec::new());
         for (table, sign) in [(&want, "-"), (&got, "+")] {
             let rows: Vec<_> = (0..table.rows as Row)
                 .filter(|&row| differs.get(row as usize) != Some(&false))
@@ -62,12 +62,12 @@ impl Diff {
                 let mut part = table.take(&rows)?;
                 part.put(Column::new("_diff", Vector::Constant(sign.into())));
                 parts.push(part);
-                places.extend(rows);
+                source_rows.extend(rows);
             }
         }
         // A wanted row stands before the one that was found in its place.
-        let mut order: Vec<_> = (0..places.len() as Row).collect();
-        order.sort_by_key(|&row| places[row as usize]);
+        let mut order: Vec<_> = (0..source_rows.len() as Row).collect();
+        order.sort_by_key(|&row| source_rows[row as usize]);
         (!parts.is_empty())
             .then(|| concat_with_nulls(parts, run)?.take(&order))
             .transpose()
@@ -76,17 +76,17 @@ impl Diff {
 
 impl Operation for Diff {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
-        let (mut pairs, mut held) = (BTreeMap::<_, [Table; 2]>::new(), Hold::new());
+        let (mut pairs, mut reservation) = (BTreeMap::<_, [Table; 2]>::new(), Reservation::new());
         for (side, tables) in [input.tables].into_iter().chain(input.others).enumerate() {
             for table in tables {
                 let table = table?;
-                held.add(2 * table.overhead_bytes())?;
-                let key = GroupKey::of(&table);
+                reservation.add(2 * table.overhead_bytes())?;
+                let key = GroupKey::from_table(&table);
                 pairs.entry(key).or_default()[side] = table;
             }
         }
         Ok(Box::new(pairs.into_values().filter_map(move |pair| {
-            held.release(
+            reservation.release(
                 2 * pair
                     .iter()
                     .filter(|table| !table.columns.is_empty())

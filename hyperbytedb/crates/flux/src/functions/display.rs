@@ -14,19 +14,19 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     Scalar, call;
     /// Shows any value as text, also arrays, records and dictionaries.
     "display"(v: Any) => {
-        let mut out = Output::new(call);
+        let mut out = CountedText::new(call);
         show(&mut out, v, 0)?;
         call.new_string(out.text)
     };
 };
 
 /// Text that is counted while it grows. Values may share their parts, so the text of a small one can be huge.
-pub(super) struct Output<'a> {
+pub(super) struct CountedText<'a> {
     call: &'a Call<'a>,
     pub text: String,
 }
 
-impl<'a> Output<'a> {
+impl<'a> CountedText<'a> {
     pub fn new(call: &'a Call<'a>) -> Self {
         Self {
             call,
@@ -35,7 +35,7 @@ impl<'a> Output<'a> {
     }
 
     pub fn push(&mut self, text: &str) -> Result<()> {
-        self.call.work(1)?;
+        self.call.charge_steps(1)?;
         self.call.reserve(text.len())?;
         self.text.push_str(text);
         Ok(())
@@ -48,7 +48,7 @@ pub(super) fn sorted_members(record: &Record) -> Vec<(&Name, &Value)> {
     members
 }
 
-fn show(out: &mut Output<'_>, value: &Value, depth: usize) -> Result<()> {
+fn show(out: &mut CountedText<'_>, value: &Value, depth: usize) -> Result<()> {
     crate::with_stack(|| match value {
         Value::Null | Value::TypedNull(_) => out.push("<null>"),
         Value::Bytes(bytes) => out.push(&format!("0x{}", hex::encode(bytes))),
@@ -75,7 +75,7 @@ fn show(out: &mut Output<'_>, value: &Value, depth: usize) -> Result<()> {
 
 /// `wrap` gives each part the form in which a script would see it.
 fn show_parts(
-    out: &mut Output<'_>,
+    out: &mut CountedText<'_>,
     value: &Value,
     depth: usize,
     wrap: fn(&Value) -> Value,
@@ -122,8 +122,8 @@ fn show_parts(
         }
     };
     out.push(brackets[0])?;
-    for (place, (label, part)) in parts.iter().enumerate() {
-        out.push(match place {
+    for (index, (label, part)) in parts.iter().enumerate() {
+        out.push(match index {
             0 => "",
             _ if has_lines => ",",
             _ => ", ",

@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 use twox_hash::XxHash64;
 
 use super::Function;
-use super::arguments::{Any, Names, Text};
+use super::arguments::{Any, ColumnNames, Text};
 use super::convert::convert;
 use super::declare::declare;
 use crate::error::Error;
@@ -69,10 +69,10 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     "http.pathEscape"(inputString: Text) => call.new_string(utf8_percent_encode(inputString, NOT_IN_SEGMENT).to_string());
 };
 
-pub(super) const OF_TABLES: &[Function] = declare! {
+pub(super) const TABLE_FUNCTIONS: &[Function] = declare! {
     Tables, call;
     /// Adds `_pagerdutyDedupKey`, a hash of the group key without some columns.
-    tables: Stream |> "pagerduty.dedupKey"(exclude: Names = ["_start", "_stop", "_level"]) => {
+    tables: Stream |> "pagerduty.dedupKey"(exclude: ColumnNames = ["_start", "_stop", "_level"]) => {
         call.then(tables, each_table(move |mut table, _| {
             let mut key: Vec<_> = table.key_columns().filter(|column| !exclude.contains(&column.name)).collect();
             key.sort_by_key(|column| &column.name);

@@ -2,14 +2,14 @@
 
 use super::arguments::{KeyFn, Text};
 use super::declare::declare;
-use super::sources::Given;
+use super::sources::ConstantTables;
 use super::{Call, Function};
 use crate::error::{Error, Result};
 use crate::machine::{RowFunction, expected};
 use crate::plan::NeedsStorage;
 use crate::planner;
 use crate::stream::Stream;
-use crate::stream::{Executor, upstream_first};
+use crate::stream::{Executor, topological_order};
 use crate::table::{Column, Table};
 use crate::value::{Array, Closure, Record, Value};
 
@@ -30,7 +30,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     tables: Stream |> "tableFind"(r#fn: KeyFn) => {
         let table = find(call, tables, &r#fn)?.ok_or_else(|| Error::script("no table was found"))?;
         call.reserve(table.overhead_bytes())?;
-        call.source(Given(vec![table]))
+        call.source(ConstantTables(vec![table]))
     };
     /// Returns a row of the table from `tableFind`.
     table: Stream |> "getRecord"(idx: i64) => {
@@ -49,7 +49,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
 const READ_STEPS: usize = 1000;
 
 fn found_table(stream: &Stream) -> Result<&Table> {
-    match stream.operation().map(|Given(tables)| &tables[..]) {
+    match stream.operation().map(|ConstantTables(tables)| &tables[..]) {
         Some([table]) => Ok(table),
         _ => Err(Error::script(
             "the argument table must be the result of tableFind",
@@ -82,11 +82,11 @@ fn array(call: &Call<'_>, Column { values, .. }: &Column, rows: usize) -> Result
 fn find(call: &Call<'_>, stream: Stream, condition: &Closure) -> Result<Option<Table>> {
     let roots = [stream];
     let settings = call.machine.settings();
-    let upstream: foldhash::HashSet<_> = upstream_first(&roots)
+    let upstream: foldhash::HashSet<_> = topological_order(&roots)
         .into_iter()
         .map(|stream| stream.id())
         .collect();
-    call.work(READ_STEPS + 10 * upstream.len() + call.machine.effects.borrow().len())?;
+    call.charge_steps(READ_STEPS + 10 * upstream.len() + call.machine.effects.borrow().len())?;
     let planned = planner::plan(&roots, &settings)?;
     let Some(run) = call.machine.run(&settings) else {
         // The plan names the buckets of what is known so far.

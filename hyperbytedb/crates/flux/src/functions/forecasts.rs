@@ -3,22 +3,22 @@
 use holt_winters::{Forecast, Language, MAX_VALUES, Request};
 
 use super::Function;
-use super::arguments::{Count, Length};
+use super::arguments::{Count, PositiveDuration};
 use super::declare::declare;
 use super::sequences::points;
 use crate::error::{Error, Result};
-use crate::memory::check_room;
-use crate::stream::{Run, Stream, each_table};
+use crate::memory::check_memory;
+use crate::stream::{RunContext, Stream, each_table};
 use crate::table::{Column, TIME, VALUE};
 use crate::value::{Name, Value};
 use crate::vector::{Type, Vector};
-use crate::windows::Counter;
+use crate::windows::WindowCounter;
 
 pub(super) const FUNCTIONS: &[Function] = declare! {
     Tables, call;
     /// Predicts `n` values that are `interval` apart. A season has `seasonality` values. `withFit` also returns the fitted past.
     tables: Stream |> "holtWinters"(
-        n: Count, interval: Length, withFit: bool = false, column: Name = "_value", timeColumn: Name = "_time",
+        n: Count, interval: PositiveDuration, withFit: bool = false, column: Name = "_value", timeColumn: Name = "_time",
         seasonality: Count = 0, withMinSSE: bool = false
     ) => {
         let request = Request { language: Language::Flux, horizon: n, season: seasonality, with_fit: withFit, every: interval };
@@ -36,7 +36,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     };
 };
 
-fn forecast(points: &[(i64, f64)], request: Request, run: Run<'_>) -> Result<Forecast> {
+fn forecast(points: &[(i64, f64)], request: Request, run: RunContext<'_>) -> Result<Forecast> {
     let span = points
         .first()
         .zip(points.last())
@@ -46,7 +46,7 @@ fn forecast(points: &[(i64, f64)], request: Request, run: Run<'_>) -> Result<For
             "a table spans more than {MAX_VALUES} intervals; use a longer interval"
         )));
     }
-    Counter::new(run).expect(request.horizon as i128)?;
-    check_room(request.search_bytes(points.len()))?;
+    WindowCounter::new(run).check_additional(request.horizon as i128)?;
+    check_memory(request.search_bytes(points.len()))?;
     holt_winters::forecast(points, request, &|| run.check())
 }

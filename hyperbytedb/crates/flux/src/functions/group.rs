@@ -1,7 +1,7 @@
 //! Regrouping.
 
 use super::Function;
-use super::arguments::{Names, Text, choice};
+use super::arguments::{ColumnNames, Text, choice};
 use super::declare::declare;
 use crate::error::Result;
 use crate::stream::Stream;
@@ -13,12 +13,12 @@ use crate::vector::Vector;
 pub(super) const FUNCTIONS: &[Function] = declare! {
     Tables, call;
     /// Groups rows by some columns or, with the mode `except`, by all others.
-    tables: Stream |> "group"(columns: Names = [], mode: Text = "by") => {
+    tables: Stream |> "group"(columns: ColumnNames = [], mode: Text = "by") => {
         let is_inverted = choice("mode", mode, &[("by", false), ("except", true)])?;
         call.then(tables, Group(if is_inverted { Grouping::Except(columns) } else { Grouping::By(columns) }))
     };
     /// Adds columns to the group key. The mode must be `extend`.
-    tables: Stream |> "experimental.group"(columns: Names, mode: Text) => {
+    tables: Stream |> "experimental.group"(columns: ColumnNames, mode: Text) => {
         choice("mode", mode, &[("extend", ())])?;
         call.then(tables, Group(Grouping::Extend(columns)))
     };

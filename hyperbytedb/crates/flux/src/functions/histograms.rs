@@ -44,7 +44,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
         let choices = [("error", OnDecrease::Fail), ("force", OnDecrease::Raise), ("drop", OnDecrease::Drop)];
         let on_decrease = choice("onNonmonotonic", onNonmonotonic, &choices)?;
         let (counts, bounds, result) = (countColumn, upperBoundColumn, valueColumn);
-        call.then(tables, Quantile { quantile, counts, bounds, result, min_value: minValue, on_decrease })
+        call.then(tables, HistogramQuantile { quantile, counts, bounds, result, min_value: minValue, on_decrease })
     };
 };
 
@@ -72,8 +72,8 @@ fn counts(table: &Table, column: &str, bounds: &[f64], normalizes: bool) -> Resu
         .enumerate()
         .filter(|(row, _)| column.is_valid(*row))
     {
-        let place = bounds.partition_point(|bound| bound < value || value.is_nan());
-        *counts.get_mut(place).ok_or_else(|| {
+        let index = bounds.partition_point(|bound| bound < value || value.is_nan());
+        *counts.get_mut(index).ok_or_else(|| {
             Error::script(format!(
                 "the value {value} lies in no bin; end the bins with infinity"
             ))
@@ -94,7 +94,7 @@ enum OnDecrease {
     Drop,
 }
 
-struct Quantile {
+struct HistogramQuantile {
     quantile: f64,
     counts: Name,
     bounds: Name,
@@ -109,7 +109,7 @@ struct Bin {
     count: f64,
 }
 
-impl Quantile {
+impl HistogramQuantile {
     /// The bins in the order of their bounds, or `None` if the table is dropped.
     fn bins(&self, table: &Table) -> Result<Option<Vec<Bin>>> {
         let floats = |name: &Name| match table.typed_column(name, Type::Float)? {
@@ -163,7 +163,7 @@ impl Quantile {
     }
 }
 
-impl Operation for Quantile {
+impl Operation for HistogramQuantile {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         Ok(input.map(|table| {
             if table.key_columns().any(|column| column.name == self.result) {

@@ -1,8 +1,8 @@
 //! Exponential averages, and the indicators of technical analysis.
 
-use super::arguments::{Names, Positive};
+use super::arguments::{ColumnNames, PositiveCount};
 use super::declare::declare;
-use super::sequences::{MovingSum, numbers};
+use super::sequences::{MovingSum, numeric_columns};
 use super::{Call, Function};
 use crate::error::Result;
 use crate::stream::{Stream, each_table};
@@ -17,19 +17,19 @@ const SLOWEST_WEIGHT: f64 = 2.0 / 31.0;
 pub(super) const FUNCTIONS: &[Function] = declare! {
     Tables, call;
     /// Begins with the mean of `n` values, and then gives each new value the weight 2 / (n + 1).
-    tables: Stream |> "exponentialMovingAverage"(n: Positive) =>
+    tables: Stream |> "exponentialMovingAverage"(n: PositiveCount) =>
         indicator(call, tables, vec![VALUE.into()], move |values| exponential(values, n));
     /// The change of the third exponential average, in percent. Too few values give NaN.
-    tables: Stream |> "tripleExponentialDerivative"(n: Positive) =>
+    tables: Stream |> "tripleExponentialDerivative"(n: PositiveCount) =>
         indicator(call, tables, vec![VALUE.into()], move |values| triple_derivative(values, n));
     /// The share of gains in the smoothed changes, from 0 to 100.
-    tables: Stream |> "relativeStrengthIndex"(n: Positive, columns: Names = ["_value"]) =>
+    tables: Stream |> "relativeStrengthIndex"(n: PositiveCount, columns: ColumnNames = ["_value"]) =>
         indicator(call, tables, columns, move |values| relative_strength(values, n));
     /// The gains minus the losses of the last `n` changes, in percent of both.
-    tables: Stream |> "chandeMomentumOscillator"(n: Positive, columns: Names = ["_value"]) =>
+    tables: Stream |> "chandeMomentumOscillator"(n: PositiveCount, columns: ColumnNames = ["_value"]) =>
         indicator(call, tables, columns, move |values| momentum(values, n).map(Some).collect());
     /// An exponential average that follows faster, the more the last `n` changes have one direction.
-    tables: Stream |> "kaufmansAMA"(n: Positive, column: Name = "_value") =>
+    tables: Stream |> "kaufmansAMA"(n: PositiveCount, column: Name = "_value") =>
         indicator(call, tables, vec![column], move |values| adaptive(values, n));
 };
 
@@ -49,7 +49,7 @@ fn indicator(
             names
                 .iter()
                 .try_for_each(|name| table.column(name).map(drop))?;
-            for Column { name, values, .. } in numbers(&table, &names)? {
+            for Column { name, values, .. } in numeric_columns(&table, &names)? {
                 run.check()?;
                 let floats = values.floats(table.rows);
                 let computed = compute(

@@ -4,14 +4,14 @@ mod tables;
 
 use std::collections::BTreeMap;
 
-use super::arguments::{Names, PairFn, SidesFn, Text, choice};
+use super::arguments::{ColumnNames, PairFn, SidesFn, Text, choice};
 use super::declare::declare;
 use super::{Call, Function};
 use crate::error::{Error, Result};
 use crate::machine::expected;
-use crate::memory::Hold;
+use crate::memory::Reservation;
 use crate::stream::Stream;
-use crate::stream::{Input, KeyShape, Merger, Operation, Run, Tables};
+use crate::stream::{Input, KeyShape, Merger, Operation, RunContext, Tables};
 use crate::table::{Column, Table, check_rows, common_type, concat_vectors};
 use crate::value::{Name, Record, Value};
 use crate::vector::{Cell, Row, Vector, sorted_rows};
@@ -25,7 +25,7 @@ const CHECK_PAIRS: usize = 1 << 14;
 pub(super) const FUNCTIONS: &[Function] = declare! {
     Tables, call;
     /// Joins two streams on some columns. Other columns that both have get the name of their stream as a suffix.
-    tables: Record |> "join"(on: Names, method: Text = "inner") => {
+    tables: Record |> "join"(on: ColumnNames, method: Text = "inner") => {
         choice("method", method, &[("inner", ())])?;
         join(call, tables, on)
     };
@@ -37,56 +37,58 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
         call.combine(vec![left, right], JoinTables::experimental(r#fn)).map(Value::Stream);
 };
 
-fn collect(tables: Tables<'_>, held: &mut Hold) -> Result<Vec<Table>> {
+fn collect(tables: Tables<'_>, reservation: &mut Reservation) -> Result<Vec<Table>> {
     tables
-        .map(|table| table.and_then(|table| held.add(table.overhead_bytes()).map(|()| table)))
+        .map(|table| {
+            table.and_then(|table| reservation.add(table.overhead_bytes()).map(|()| table))
+        })
         .collect()
 }
 
 /// The rows of some tables, numbered through, in the order of the values that they are joined on.
-struct Matches {
+struct JoinIndex {
     key: Vec<Vector>,
     rows: Vec<Row>,
     /// The number of the first row of the right side.
     first_right: usize,
-    _memory: Hold,
+    _memory: Reservation,
 }
 
 /// The rows of each side that have the same values.
-struct Class<'a> {
+struct MatchingRows<'a> {
     left: &'a [Row],
     right: &'a [Row],
     /// False if one of the values is null.
     can_match: bool,
 }
 
-impl Matches {
+impl JoinIndex {
     /// Each table comes with the names of its columns to compare.
     fn new(tables: &[(&Table, &[Name])], first_right: usize) -> Result<Self> {
         let rows = tables.iter().map(|(table, _)| table.rows).sum();
         let names = tables.first().map_or(&[][..], |(_, names)| names);
         check_rows(rows)?;
         let mut key = Vec::new();
-        for (place, name) in names.iter().enumerate() {
-            let (mut pieces, mut start) = (Vec::new(), 0);
+        for (index, name) in names.iter().enumerate() {
+            let (mut segments, mut start) = (Vec::new(), 0);
             for (table, names) in tables {
-                pieces.push((start, table.rows, &table.column(&names[place])?.values));
+                segments.push((start, table.rows, &table.column(&names[index])?.values));
                 start += table.rows;
             }
-            key.push(concat_vectors(name, &pieces, rows, Cell::Null)?);
+            key.push(concat_vectors(name, &segments, rows, Cell::Null)?);
         }
         key.retain(|values| values.constant().is_none_or(Value::is_null));
         // Sides that are in the order of time are two runs, which the sort merely merges.
         let rows = sorted_rows(&key.iter().collect::<Vec<_>>(), rows, false)?;
         Ok(Self {
-            _memory: Hold::with_bytes(size_of_val(&rows[..]))?,
+            _memory: Reservation::with_bytes(size_of_val(&rows[..]))?,
             key,
             rows,
             first_right,
         })
     }
 
-    fn classes(&self) -> impl Iterator<Item = Class<'_>> {
+    fn classes(&self) -> impl Iterator<Item = MatchingRows<'_>> {
         let is_same = |one: &Row, next: &Row| {
             self.key
                 .iter()
@@ -99,7 +101,7 @@ impl Matches {
                 .key
                 .iter()
                 .all(|values| values.is_valid(rows[0] as usize));
-            Class {
+            MatchingRows {
                 left,
                 right,
                 can_match,
@@ -108,14 +110,14 @@ impl Matches {
     }
 
     /// Reserves the memory for the lists of all matching rows.
-    fn reserve_pairs(&self) -> Result<Hold> {
+    fn reserve_pairs(&self) -> Result<Reservation> {
         let matching = self.classes().filter(|class| class.can_match);
         let pairs = matching
             .map(|class| class.left.len() * class.right.len())
             .sum();
         check_rows(pairs)?;
         // Lists that grow by doubling may have twice the room that they need.
-        Hold::with_bytes(4 * size_of::<Row>() * pairs)
+        Reservation::with_bytes(4 * size_of::<Row>() * pairs)
     }
 }
 
@@ -161,7 +163,7 @@ impl Join {
     fn combine(&self, sides: &[Table; 2]) -> Result<Table> {
         let mut columns: BTreeMap<Name, Column> = BTreeMap::new();
         for (side, table) in sides.iter().enumerate() {
-            let others = sides[1 - side].places();
+            let others = sides[1 - side].column_indexes();
             for column in &table.columns {
                 let is_joined = self.on.contains(&column.name);
                 let is_ambiguous = !is_joined && others.contains_key(&column.name);
@@ -257,7 +259,7 @@ impl Join {
     fn join_partition(
         &self,
         [lefts, rights]: &Partition<'_>,
-        run: Run<'_>,
+        run: RunContext<'_>,
         mut emit: impl FnMut([usize; 2], Table) -> Result<()>,
     ) -> Result<()> {
         if let ([left], [right]) = (&lefts[..], &rights[..])
@@ -273,8 +275,8 @@ impl Join {
             .iter()
             .map(|(_, table)| (*table, &self.on[..]))
             .collect();
-        let matches = Matches::new(&keys, lefts.iter().map(|(_, table)| table.rows).sum())?;
-        let mut held = matches.reserve_pairs()?;
+        let matches = JoinIndex::new(&keys, lefts.iter().map(|(_, table)| table.rows).sum())?;
+        let mut reservation = matches.reserve_pairs()?;
         let starts = tables.iter().scan(0, |end, (_, table)| {
             Some(std::mem::replace(end, *end + table.rows as Row))
         });
@@ -287,14 +289,14 @@ impl Join {
         let mut unchecked = 0;
         for class in matches.classes().filter(|class| class.can_match) {
             for (left_table, left_row) in class.left.iter().map(locate) {
-                let known = pairs.len();
+                let pairs_before = pairs.len();
                 for (right_table, right_row) in class.right.iter().map(locate) {
                     let [left_rows, right_rows] =
                         pairs.entry([left_table, right_table]).or_default();
                     left_rows.push(left_row);
                     right_rows.push(right_row);
                 }
-                held.add(PAIR_BYTES * (pairs.len() - known))?;
+                reservation.add(PAIR_BYTES * (pairs.len() - pairs_before))?;
                 unchecked += class.right.len();
                 if unchecked >= CHECK_PAIRS {
                     unchecked = 0;
@@ -302,8 +304,8 @@ impl Join {
                 }
             }
         }
-        for (places, [left_rows, right_rows]) in pairs {
-            let [left, right] = places.map(|place| tables[place]);
+        for (indexes, [left_rows, right_rows]) in pairs {
+            let [left, right] = indexes.map(|index| tables[index]);
             emit(
                 [left.0, right.0],
                 self.combine(&[left.1.take(&left_rows)?, right.1.take(&right_rows)?])?,
@@ -316,10 +318,13 @@ impl Join {
 impl Operation for Join {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         let run = input.run;
-        let mut held = Hold::new();
+        let mut reservation = Reservation::new();
         let mut sides = [
-            collect(input.tables, &mut held)?,
-            collect(Box::new(input.others.into_iter().flatten()), &mut held)?,
+            collect(input.tables, &mut reservation)?,
+            collect(
+                Box::new(input.others.into_iter().flatten()),
+                &mut reservation,
+            )?,
         ];
         // A table that lacks a column has nulls in it, which match nothing.
         let can_match =
@@ -328,12 +333,12 @@ impl Operation for Join {
         let mut joined = Vec::new();
         for partition in self.partition(&sides)? {
             self.join_partition(&partition, run, |numbers, table| {
-                held.add(table.overhead_bytes())?;
+                reservation.add(table.overhead_bytes())?;
                 joined.push((numbers, table));
                 run.check()
             })?;
         }
-        drop((sides, held));
+        drop((sides, reservation));
         joined.sort_by_key(|(numbers, _)| *numbers);
         let mut merger = Merger::new(run);
         for (_, table) in joined {

@@ -6,8 +6,8 @@ use serde_json::Value as Json;
 
 use super::arguments::{Any, Bytes, Dynamic, Text};
 use super::declare::declare;
-use super::display::{Output, sorted_members};
-use super::sources::Written;
+use super::display::{CountedText, sorted_members};
+use super::sources::ParsedTables;
 use super::{Call, Function};
 use crate::error::{Error, Result};
 use crate::machine::expected;
@@ -32,16 +32,16 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     "experimental/dynamic.jsonParse"(data: Bytes) => Ok(from_json(call, &parse(call, data)?)?.to_dynamic());
 };
 
-pub(super) const OF_TABLES: &[Function] = declare! {
+pub(super) const TABLE_FUNCTIONS: &[Function] = declare! {
     Tables, call;
     /// Reads the JSON of an answer to InfluxQL, with a table for each series and field.
     "influxdata/influxdb/v1.json"(json: Text) => {
         let (answer, mut tables) = (parse(call, json.as_bytes())?, Vec::new());
         let results = answer["results"].as_array().ok_or_else(|| Error::script("the JSON has no array results"))?;
         for series in results.iter().flat_map(|result| elements(&result["series"])) {
-            tables.extend(fields_of_series(call, series)?);
+            tables.extend(series_tables(call, series)?);
         }
-        call.source(Written(tables))
+        call.source(ParsedTables(tables))
     };
 };
 
@@ -53,7 +53,7 @@ fn parse(call: &Call<'_>, data: &[u8]) -> Result<Json> {
 
 /// The parser limits the depth.
 fn from_json(call: &Call<'_>, json: &Json) -> Result<Value> {
-    call.work(1)?;
+    call.charge_steps(1)?;
     crate::with_stack(|| match json {
         Json::Null => Ok(Value::Null),
         Json::Bool(value) => Ok(Value::Bool(*value)),
@@ -74,13 +74,13 @@ fn from_json(call: &Call<'_>, json: &Json) -> Result<Value> {
 }
 
 fn encode(call: &Call<'_>, value: &Value) -> Result<Value> {
-    let mut out = Output::new(call);
+    let mut out = CountedText::new(call);
     write(&mut out, value)?;
     call.new_bytes(out.text)
 }
 
 /// Like InfluxDB, this escapes what has a meaning in HTML.
-fn write_string(out: &mut Output<'_>, text: &str) -> Result<()> {
+fn write_string(out: &mut CountedText<'_>, text: &str) -> Result<()> {
     let quoted = Json::from(text).to_string();
     out.push(
         &quoted
@@ -91,13 +91,13 @@ fn write_string(out: &mut Output<'_>, text: &str) -> Result<()> {
 }
 
 fn write_parts<'v>(
-    out: &mut Output<'_>,
+    out: &mut CountedText<'_>,
     brackets: [&str; 2],
     parts: impl Iterator<Item = (Option<String>, &'v Value)>,
 ) -> Result<()> {
     out.push(brackets[0])?;
-    for (place, (name, value)) in parts.enumerate() {
-        out.push(if place > 0 { "," } else { "" })?;
+    for (index, (name, value)) in parts.enumerate() {
+        out.push(if index > 0 { "," } else { "" })?;
         if let Some(name) = name {
             write_string(out, &name)?;
             out.push(":")?;
@@ -107,7 +107,7 @@ fn write_parts<'v>(
     out.push(brackets[1])
 }
 
-fn write(out: &mut Output<'_>, value: &Value) -> Result<()> {
+fn write(out: &mut CountedText<'_>, value: &Value) -> Result<()> {
     let as_text = |value: &Value| text::to_string(value.cell().unwrap_or(Cell::Null));
     match value {
         Value::Null | Value::TypedNull(_) => out.push("null"),
@@ -165,11 +165,11 @@ fn cell(json: &Json) -> Cell<'_> {
     }
 }
 
-fn fields_of_series(call: &Call<'_>, series: &Json) -> Result<Vec<Table>> {
+fn series_tables(call: &Call<'_>, series: &Json) -> Result<Vec<Table>> {
     let (names, rows) = (elements(&series["columns"]), elements(&series["values"]));
-    let time_place = names.iter().position(|name| name == "time");
+    let time_index = names.iter().position(|name| name == "time");
     let time = |row: &Json| {
-        let time = &row[time_place?];
+        let time = &row[time_index?];
         time.as_i64()
             .or_else(|| flux_syntax::parse_time(time.as_str()?))
     };
@@ -181,14 +181,14 @@ fn fields_of_series(call: &Call<'_>, series: &Json) -> Result<Vec<Table>> {
     )?;
     let text = |json: &Json| call.new_string(json.as_str().unwrap_or_default());
     let mut tables = Vec::new();
-    for (place, name) in names
+    for (index, name) in names
         .iter()
         .enumerate()
-        .filter(|(place, _)| Some(*place) != time_place)
+        .filter(|(index, _)| Some(*index) != time_index)
     {
         let tags = series["tags"].as_object().into_iter().flatten();
-        call.work(rows.len() + tags.clone().count())?;
-        let cells = rows.iter().map(|row| cell(&row[place]));
+        call.charge_steps(rows.len() + tags.clone().count())?;
+        let cells = rows.iter().map(|row| cell(&row[index]));
         let kind = cells.clone().find_map(Cell::kind).unwrap_or(Type::Float);
         if cells
             .clone()

@@ -65,7 +65,7 @@ impl Definition {
         find(self.path, name).or_else(|| find(UNIVERSE, name))
     }
 
-    pub(super) fn twin(&self) -> Option<&'static Function> {
+    pub(super) fn alias_target(&self) -> Option<&'static Function> {
         match &self.value.kind {
             _ if self.is_option => None,
             ExprKind::Identifier(name) => self.find(name),

@@ -1,14 +1,14 @@
 //! The functions that list the values or the columns of each table.
 
 use super::Function;
-use super::arguments::Names;
+use super::arguments::ColumnNames;
 use super::declare::declare;
 use crate::error::{Error, Result};
 use crate::stream::Stream;
-use crate::stream::{Input, KeyShape, Operation, Run, Tables, each_table};
+use crate::stream::{Input, KeyShape, Operation, RunContext, Tables, each_table};
 use crate::table::{Column, Table, VALUE, is_time_or_value};
 use crate::value::{Name, Value};
-use crate::vector::{Cell, Classes, NO_ROW, Row, Vector};
+use crate::vector::{Cell, NO_ROW, Row, RowClasses, Vector};
 
 pub(super) const FUNCTIONS: &[Function] = declare! {
     Tables, call;
@@ -18,11 +18,11 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     tables: Stream |> "mode"(column: Name = "_value") =>
         call.then(tables, each_table(move |table, run| list(table, &column, run, most_frequent)));
     /// Lists the columns of the group key.
-    tables: Stream |> "keys"(column: Name = "_value") => call.then(tables, ListColumns { column, only_key: true });
+    tables: Stream |> "keys"(column: Name = "_value") => call.then(tables, ListColumns { column, key_only: true });
     /// Lists the columns.
-    tables: Stream |> "columns"(column: Name = "_value") => call.then(tables, ListColumns { column, only_key: false });
+    tables: Stream |> "columns"(column: Name = "_value") => call.then(tables, ListColumns { column, key_only: false });
     /// Lists the values of some columns in `_key` and `_value`.
-    tables: Stream |> "keyValues"(keyColumns: Names) =>
+    tables: Stream |> "keyValues"(keyColumns: ColumnNames) =>
         call.then(tables, each_table(move |table, run| key_values(table, &keyColumns, run)));
 };
 
@@ -30,35 +30,42 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
 fn list(
     table: Table,
     column: &str,
-    run: Run<'_>,
-    choose: fn(&Vector, Classes) -> Vec<Row>,
+    run: RunContext<'_>,
+    choose: fn(&Vector, RowClasses) -> Vec<Row>,
 ) -> Result<Table> {
     let (values, rows) = match table.find(column) {
         None => (Vector::Constant(Value::from("")), 1),
         Some(column) if column.in_key => (column.values.clone(), 1),
         Some(Column { values, .. }) => {
-            let rows = choose(values, Classes::of_values(values, table.rows, run.budget)?);
+            let rows = choose(
+                values,
+                RowClasses::for_distinct(values, table.rows, run.budget)?,
+            );
             (values.take(&rows)?, rows.len())
         }
     };
-    Ok(listed(table, vec![Column::new(VALUE, values)], rows))
+    Ok(with_key_columns(
+        table,
+        vec![Column::new(VALUE, values)],
+        rows,
+    ))
 }
 
 /// The key, followed by `columns`.
-fn listed(table: Table, columns: Vec<Column>, rows: usize) -> Table {
+fn with_key_columns(table: Table, columns: Vec<Column>, rows: usize) -> Table {
     let mut table = table.into_aggregate(Vec::new(), rows);
     columns.into_iter().for_each(|column| table.put(column));
     table
 }
 
-fn most_frequent(values: &Vector, classes: Classes) -> Vec<Row> {
-    let mut counts = vec![0_usize; classes.firsts.len()];
+fn most_frequent(values: &Vector, classes: RowClasses) -> Vec<Row> {
+    let mut counts = vec![0_usize; classes.first_rows.len()];
     classes
-        .of_row
+        .class_ids
         .iter()
         .for_each(|&class| counts[class as usize] += 1);
     let counted: Vec<_> = classes
-        .firsts
+        .first_rows
         .into_iter()
         .zip(counts)
         .filter(|&(row, _)| values.is_valid(row as usize))
@@ -83,14 +90,14 @@ impl Operation for Distinct {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         let run = input.run;
         input.rewrite(true, move |table| {
-            list(table, &self.0, run, |_, classes| classes.firsts).map(Some)
+            list(table, &self.0, run, |_, classes| classes.first_rows).map(Some)
         })
     }
 }
 
 pub(crate) struct ListColumns {
     pub column: Name,
-    pub only_key: bool,
+    pub key_only: bool,
 }
 
 impl Operation for ListColumns {
@@ -99,11 +106,11 @@ impl Operation for ListColumns {
             let names: Vec<_> = table
                 .columns
                 .iter()
-                .filter(|column| column.in_key || !self.only_key)
+                .filter(|column| column.in_key || !self.key_only)
                 .map(|column| &*column.name)
                 .collect();
             let (rows, names) = (names.len(), Vector::from_strings(names)?);
-            Ok(Some(listed(
+            Ok(Some(with_key_columns(
                 table,
                 vec![Column::new(self.column.clone(), names)],
                 rows,
@@ -120,33 +127,37 @@ impl Operation for ListColumns {
     }
 }
 
-fn key_values(table: Table, names: &[Name], run: Run<'_>) -> Result<Table> {
+fn key_values(table: Table, names: &[Name], run: RunContext<'_>) -> Result<Table> {
     let columns: Vec<_> = names.iter().filter_map(|name| table.find(name)).collect();
     let Some(kind) = columns.first().map(|column| column.values.kind()) else {
         return Err(Error::script(format!(
             "the table has none of the columns {names:?}"
         )));
     };
-    let mut found = Vec::new();
-    for (place, column) in columns.iter().enumerate() {
+    let mut first_occurrences = Vec::new();
+    for (index, column) in columns.iter().enumerate() {
         if column.values.kind() != kind {
             return Err(Error::script("all of keyColumns must have the same type"));
         }
-        found.extend(
-            Classes::of_values(&column.values, table.rows, run.budget)?
-                .firsts
+        first_occurrences.extend(
+            RowClasses::for_distinct(&column.values, table.rows, run.budget)?
+                .first_rows
                 .into_iter()
-                .map(|row| (row as usize, place)),
+                .map(|row| (row as usize, index)),
         );
     }
-    found.sort_unstable();
-    let keys = Vector::from_strings(found.iter().map(|&(_, place)| &*columns[place].name));
-    let cells = found
+    first_occurrences.sort_unstable();
+    let keys = Vector::from_strings(
+        first_occurrences
+            .iter()
+            .map(|&(_, index)| &*columns[index].name),
+    );
+    let cells = first_occurrences
         .iter()
-        .map(|&(row, place)| -> Cell<'_> { columns[place].values.cell(row) });
+        .map(|&(row, index)| -> Cell<'_> { columns[index].values.cell(row) });
     let listing = vec![
         Column::new("_key", keys?),
         Column::new(VALUE, Vector::from_cells(kind, cells)?),
     ];
-    Ok(listed(table, listing, found.len()))
+    Ok(with_key_columns(table, listing, first_occurrences.len()))
 }

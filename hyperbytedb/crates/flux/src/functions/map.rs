@@ -13,7 +13,7 @@ use crate::value::{Closure, Name};
 pub(crate) struct Map(pub Arc<Closure>);
 
 /// What a function of the form `(r) => ({r with …})` or `(r) => ({…})` does.
-struct Shape<'a> {
+struct MapShape<'a> {
     extends_row: bool,
     /// The members that are not just copied from the row.
     sets: Vec<&'a Name>,
@@ -41,7 +41,7 @@ impl Map {
         is_plain.then_some((base.is_some(), names, values))
     }
 
-    fn shape(&self) -> Option<Shape<'_>> {
+    fn shape(&self) -> Option<MapShape<'_>> {
         let (extends_row, names, values) = self.record()?;
         let is_copy = |(name, value): &(&Name, &Expr)| value.local_member() == Some((0, name));
         let (copied, computed): (Vec<_>, Vec<_>) = names.iter().zip(values).partition(is_copy);
@@ -49,7 +49,7 @@ impl Map {
             .0
             .lambda
             .row_uses_with(computed.iter().map(|(_, value)| *value));
-        (!uses.is_whole).then(|| Shape {
+        (!uses.is_whole).then(|| MapShape {
             extends_row,
             sets: computed.into_iter().map(|(name, _)| name).collect(),
             reads: uses.members,
@@ -90,15 +90,15 @@ impl Operation for Map {
             if mapped.columns.is_empty() {
                 return Ok(None);
             }
-            mapped.seams.clone_from(&table.seams);
+            mapped.buffer_starts.clone_from(&table.buffer_starts);
             let keeps_key = self.touches_only_values();
-            let places = mapped.places();
+            let indexes = mapped.column_indexes();
             for old in table.key_columns() {
-                if let Some(&place) = places.get(&old.name) {
-                    mapped.columns[place].in_key = true;
+                if let Some(&index) = indexes.get(&old.name) {
+                    mapped.columns[index].in_key = true;
                     // Evaluated row by row, even an unchanged column is not constant.
                     if keeps_key && !is_time_or_value(&old.name) {
-                        mapped.columns[place].values = old.values.clone();
+                        mapped.columns[index].values = old.values.clone();
                     }
                 }
             }

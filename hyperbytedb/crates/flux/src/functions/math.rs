@@ -217,7 +217,7 @@ fn bessel(
             "n must be between -{MAX_BESSEL_ORDER} and {MAX_BESSEL_ORDER}"
         )));
     }
-    call.work(order.unsigned_abs() as usize)?;
+    call.charge_steps(order.unsigned_abs() as usize)?;
     let result = function(order as i32, x);
     // At these two places Go's zero has no sign.
     let is_plain_zero = result == 0.0 && (x == 0.0 || x.is_infinite());

@@ -3,33 +3,33 @@
 use foldhash::{HashMap, HashMapExt};
 
 use super::Function;
-use super::arguments::Names;
+use super::arguments::ColumnNames;
 use super::declare::declare;
 use crate::error::{Error, Result};
-use crate::memory::Hold;
+use crate::memory::Reservation;
 use crate::storage::FIELD;
 use crate::stream::Stream;
-use crate::stream::{Input, KeyShape, Merger, Operation, Run, Tables};
+use crate::stream::{Input, KeyShape, Merger, Operation, RunContext, Tables};
 use crate::table::{Column, GroupKey, Table, VALUE, check_rows, concat_vectors};
 use crate::text;
 use crate::value::{Name, Value};
-use crate::vector::{Cell, Classes, NO_ROW, Row, Vector};
+use crate::vector::{Cell, NO_ROW, Row, RowClasses, Vector};
 
 pub(super) const FUNCTIONS: &[Function] = declare! {
     Tables, call;
     /// Makes a row for each value of `rowKey`, and a column for each value of `columnKey`.
-    tables: Stream |> "pivot"(rowKey: Names, columnKey: Names, valueColumn: Name) => {
+    tables: Stream |> "pivot"(rowKey: ColumnNames, columnKey: ColumnNames, valueColumn: Name) => {
         if let Some(both) = rowKey.iter().find(|name| columnKey.contains(name)) {
             return Err(Error::script(format!("the column {both:?} is in both rowKey and columnKey")));
         }
         call.then(tables, Pivot { row_key: rowKey, column_key: columnKey, value: valueColumn })
     };
     /// Makes a table with `_field` and `_value` of each column that is neither in the key nor among `otherColumns`.
-    tables: Stream |> "experimental.unpivot"(otherColumns: Names = ["_time"]) => call.then(tables, Unpivot(otherColumns));
+    tables: Stream |> "experimental.unpivot"(otherColumns: ColumnNames = ["_time"]) => call.then(tables, Unpivot(otherColumns));
 };
 
 /// Values, and the rows of the result that they go to.
-type Placed = (Vector, Vec<Row>);
+type PivotCells = (Vector, Vec<Row>);
 
 pub(crate) struct Pivot {
     row_key: Vec<Name>,
@@ -74,7 +74,7 @@ impl Pivot {
     fn result_rows(
         &self,
         tables: &[Table],
-        run: Run<'_>,
+        run: RunContext<'_>,
     ) -> Result<(Vec<Vector>, usize, Option<Vec<Row>>)> {
         if let [name] = &self.row_key[..]
             && let Ok(first) = tables[0].times(name)
@@ -94,36 +94,36 @@ impl Pivot {
 
         let mut key = Vec::new();
         for name in &self.row_key {
-            let (mut pieces, mut start) = (Vec::new(), 0);
+            let (mut segments, mut start) = (Vec::new(), 0);
             for table in tables {
-                pieces.push((start, table.rows, &table.column(name)?.values));
+                segments.push((start, table.rows, &table.column(name)?.values));
                 start += table.rows;
             }
-            key.push(concat_vectors(name, &pieces, rows, Cell::Null)?);
+            key.push(concat_vectors(name, &segments, rows, Cell::Null)?);
         }
-        let classes = Classes::new(&key.iter().collect::<Vec<_>>(), rows, run.budget)?;
+        let classes = RowClasses::new(&key.iter().collect::<Vec<_>>(), rows, run.budget)?;
         Ok((
             key.iter()
-                .map(|values| values.take(&classes.firsts))
+                .map(|values| values.take(&classes.first_rows))
                 .collect::<Result<_>>()?,
-            classes.firsts.len(),
-            Some(classes.of_row),
+            classes.first_rows.len(),
+            Some(classes.class_ids),
         ))
     }
 
     /// Makes one table of those with the same key.
-    fn merge(&self, tables: &[Table], run: Run<'_>) -> Result<Table> {
+    fn merge(&self, tables: &[Table], run: RunContext<'_>) -> Result<Table> {
         let (row_key, rows, result_rows) = self.result_rows(tables, run)?;
         let kept = tables[0].columns.iter().filter_map(|column| {
             match self.row_key.iter().position(|name| *name == column.name) {
                 _ if column.in_key => Some(column.clone()),
-                place => Some(Column::new(column.name.clone(), row_key[place?].clone())),
+                index => Some(Column::new(column.name.clone(), row_key[index?].clone())),
             }
         });
         let mut result = Table::new(kept.collect(), rows);
 
-        let mut sources: Vec<(String, Vec<Placed>)> = Vec::new();
-        let (mut places, mut held) = (HashMap::new(), Hold::new());
+        let mut sources: Vec<(String, Vec<PivotCells>)> = Vec::new();
+        let (mut indexes, mut reservation) = (HashMap::new(), Reservation::new());
         let mut start = 0;
         for table in tables {
             let key = self
@@ -132,29 +132,29 @@ impl Pivot {
                 .map(|name| Ok(&table.column(name)?.values))
                 .collect::<Result<Vec<_>>>()?;
             let values = &table.column(&self.value)?.values;
-            for members in Classes::new(&key, table.rows, run.budget)?
+            for members in RowClasses::new(&key, table.rows, run.budget)?
                 .members()?
                 .iter()
             {
                 let name = Self::column_name(&key, members[0] as usize);
-                let place = *places.entry(name.clone()).or_insert(sources.len());
-                if place == sources.len() {
-                    held.add(256 + 3 * name.len())?;
+                let index = *indexes.entry(name.clone()).or_insert(sources.len());
+                if index == sources.len() {
+                    reservation.add(256 + 3 * name.len())?;
                     sources.push((name, Vec::new()));
                 }
-                held.add(size_of::<Placed>() + size_of_val(members))?;
+                reservation.add(size_of::<PivotCells>() + size_of_val(members))?;
                 let values = if members.len() == table.rows {
                     values.clone()
                 } else {
                     values.take(members)?
                 };
-                held.add(values.constant().map_or(0, |_| values.bytes()))?;
+                reservation.add(values.constant().map_or(0, |_| values.bytes()))?;
                 let target = |row: Row| {
                     result_rows
                         .as_ref()
                         .map_or(row, |all| all[start + row as usize])
                 };
-                sources[place]
+                sources[index]
                     .1
                     .push((values, members.iter().copied().map(target).collect()));
             }
@@ -172,7 +172,7 @@ impl Pivot {
                     "there already is a column {name:?}; rename it before the pivot"
                 )));
             }
-            let values = place_values(&name, &parts, rows)?;
+            let values = scatter_values(&name, &parts, rows)?;
             result.columns.push(Column::new(name, values));
         }
         Ok(result)
@@ -180,17 +180,17 @@ impl Pivot {
 }
 
 /// Builds a column from values and their rows. Of several values for a row, the last one stays.
-fn place_values(name: &str, parts: &[Placed], rows: usize) -> Result<Vector> {
-    let (mut pieces, mut count) = (Vec::new(), 0);
+fn scatter_values(name: &str, parts: &[PivotCells], rows: usize) -> Result<Vector> {
+    let (mut segments, mut count) = (Vec::new(), 0);
     let mut sources = vec![NO_ROW; rows];
     for (values, targets) in parts {
-        pieces.push((count, targets.len(), values));
+        segments.push((count, targets.len(), values));
         for &target in targets {
             sources[target as usize] = count as Row;
             count += 1;
         }
     }
-    let all = concat_vectors(name, &pieces, count, Cell::Null)?;
+    let all = concat_vectors(name, &segments, count, Cell::Null)?;
     Ok(if sources.iter().copied().eq(0..count as Row) {
         all
     } else {
@@ -206,7 +206,7 @@ impl Operation for Pivot {
             || self.column_key != [FIELD.into()]
             || &*self.value != VALUE
         {
-            let mut merger = Merger::keeping_apart(run);
+            let mut merger = Merger::without_concat(run);
             for table in prepared {
                 merger.push(table?)?;
             }
@@ -215,12 +215,17 @@ impl Operation for Pivot {
         // Storage returns the fields of a series together, so only one series is held.
         Ok(Box::new(std::iter::from_fn(move || {
             let merged = prepared.next()?.and_then(|first| {
-                let (key, mut held, mut tables) = (GroupKey::of(&first), Hold::new(), vec![first]);
-                while let Some(table) = prepared
-                    .next_if(|next| next.as_ref().map_or(true, |next| GroupKey::of(next) == key))
-                {
+                let (key, mut reservation, mut tables) = (
+                    GroupKey::from_table(&first),
+                    Reservation::new(),
+                    vec![first],
+                );
+                while let Some(table) = prepared.next_if(|next| {
+                    next.as_ref()
+                        .map_or(true, |next| GroupKey::from_table(next) == key)
+                }) {
                     let table = table?;
-                    held.add(table.overhead_bytes())?;
+                    reservation.add(table.overhead_bytes())?;
                     tables.push(table);
                 }
                 self.merge(&tables, run)

@@ -4,7 +4,7 @@ use super::Function;
 use super::declare::declare;
 use super::sequences::points;
 use crate::error::{Error, Result};
-use crate::stream::{Run, Stream, each_table};
+use crate::stream::{RunContext, Stream, each_table};
 use crate::table::Column;
 use crate::value::Name;
 use crate::vector::{Type, Vector};
@@ -16,9 +16,9 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
         valColumn: Name = "_value", timeColumn: Name = "_time", epsilon: Option<f64>, retention: Option<f64>
     ) => {
         let rule = match (epsilon, retention) {
-            (None, None) => Rule::Automatic,
-            (Some(epsilon), None) if epsilon > 0.0 => Rule::Distance(epsilon),
-            (None, Some(percent)) if percent > 0.0 && percent <= 100.0 => Rule::Share(percent / 100.0),
+            (None, None) => Threshold::Automatic,
+            (Some(epsilon), None) if epsilon > 0.0 => Threshold::Distance(epsilon),
+            (None, Some(percent)) if percent > 0.0 && percent <= 100.0 => Threshold::Share(percent / 100.0),
             _ => return Err(Error::script("give either an epsilon above 0.0, or a retention above 0.0 and up to 100.0")),
         };
         call.then(tables, each_table(move |table, run| {
@@ -31,13 +31,13 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
 };
 
 #[derive(Clone, Copy)]
-enum Rule {
+enum Threshold {
     Distance(f64),
     Share(f64),
     Automatic,
 }
 
-impl Rule {
+impl Threshold {
     /// The distance from a chord at which a point divides it.
     fn tolerance(self, width: f64, height: f64) -> f64 {
         match self {
@@ -53,7 +53,7 @@ impl Rule {
     }
 
     /// For each point, its distance from the chord that it divided, or 0.
-    fn distances(self, points: &[(i64, f64)], run: Run<'_>) -> Result<Vec<f64>> {
+    fn distances(self, points: &[(i64, f64)], run: RunContext<'_>) -> Result<Vec<f64>> {
         let mut distances = vec![0.0; points.len()];
         let mut chords = Vec::from_iter(points.len().checked_sub(1).map(|last| (0, last)));
         if let Some(&(first, last)) = chords.first() {
@@ -61,35 +61,35 @@ impl Rule {
         }
         while let Some((first, last)) = chords.pop() {
             run.check()?;
-            let offset = |place: usize| {
+            let offset = |index: usize| {
                 (
-                    points[place].0.abs_diff(points[first].0) as f64,
-                    points[place].1 - points[first].1,
+                    points[index].0.abs_diff(points[first].0) as f64,
+                    points[index].1 - points[first].1,
                 )
             };
             let (width, height) = offset(last);
             let length = width.hypot(height);
-            let distance = |place| {
+            let distance = |index| {
                 (
-                    place,
-                    (width * offset(place).1 - height * offset(place).0).abs() / length,
+                    index,
+                    (width * offset(index).1 - height * offset(index).0).abs() / length,
                 )
             };
             let furthest = (first + 1..last)
                 .rev()
                 .map(distance)
                 .max_by(|one, other| one.1.total_cmp(&other.1));
-            if let Some((place, distance)) =
+            if let Some((index, distance)) =
                 furthest.filter(|(_, distance)| *distance >= self.tolerance(width, height))
             {
-                distances[place] = distance;
-                chords.extend([(first, place), (place, last)]);
+                distances[index] = distance;
+                chords.extend([(first, index), (index, last)]);
             }
         }
         Ok(distances)
     }
 
-    fn apply(self, points: &[(i64, f64)], run: Run<'_>) -> Result<Vec<(i64, f64)>> {
+    fn apply(self, points: &[(i64, f64)], run: RunContext<'_>) -> Result<Vec<(i64, f64)>> {
         let distances = self.distances(points, run)?;
         let least = match self {
             Self::Share(share) if !points.is_empty() => {

@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use crate::error::{Error, Result};
 use crate::storage::AggregateFunction;
-use crate::stream::{Input, Operation, Run, Tables};
+use crate::stream::{Input, Operation, RunContext, Tables};
 use crate::table::{Column, TIME, Table};
 use crate::value::{Name, Value};
 use crate::vector::{Cell, NO_ROW, Row, Type, Vector};
@@ -32,7 +32,7 @@ pub(crate) enum Reducer {
     Spread,
     Skew,
     Stddev {
-        of_sample: bool,
+        is_sample: bool,
     },
     /// The default quantile, which InfluxDB estimates.
     Quantile(f64),
@@ -93,17 +93,17 @@ pub(crate) struct Reduce {
 }
 
 /// The ranges to reduce, and the column that tells which of their rows count.
-struct Ranges<'a> {
+struct RowRanges<'a> {
     ranges: &'a [Range<usize>],
     values: &'a Vector,
-    run: Run<'a>,
+    run: RunContext<'a>,
 }
 
 /// The rows of a range that are not null.
 #[derive(Clone)]
-struct Valid<'a>(Range<usize>, &'a Vector);
+struct ValidRows<'a>(Range<usize>, &'a Vector);
 
-impl Iterator for Valid<'_> {
+impl Iterator for ValidRows<'_> {
     type Item = usize;
 
     #[inline]
@@ -112,8 +112,8 @@ impl Iterator for Valid<'_> {
     }
 }
 
-impl Ranges<'_> {
-    fn map<T>(&self, mut reduce: impl FnMut(Valid<'_>) -> T) -> Result<Vec<T>> {
+impl RowRanges<'_> {
+    fn map<T>(&self, mut reduce: impl FnMut(ValidRows<'_>) -> T) -> Result<Vec<T>> {
         let mut unchecked = 0;
         let mut results = Vec::with_capacity(self.ranges.len());
         for range in self.ranges {
@@ -122,18 +122,18 @@ impl Ranges<'_> {
                 unchecked = 0;
                 self.run.check()?;
             }
-            results.push(reduce(Valid(range.clone(), self.values)));
+            results.push(reduce(ValidRows(range.clone(), self.values)));
         }
         Ok(results)
     }
 
-    fn floats(&self, reduce: impl FnMut(Valid<'_>) -> Option<f64>) -> Result<Vector> {
+    fn floats(&self, reduce: impl FnMut(ValidRows<'_>) -> Option<f64>) -> Result<Vector> {
         Vector::from_options(Type::Float, self.map(reduce)?)
     }
 }
 
 /// The first row that no other one beats.
-fn best(rows: Valid<'_>, beats: impl Fn(usize, usize) -> bool) -> Option<usize> {
+fn best(rows: ValidRows<'_>, beats: impl Fn(usize, usize) -> bool) -> Option<usize> {
     rows.reduce(|best, row| if beats(row, best) { row } else { best })
 }
 
@@ -156,7 +156,7 @@ fn interpolated(values: &mut [f64], position: impl Fn(f64) -> f64) -> Option<f64
     }))
 }
 
-fn skew(rows: &Valid<'_>, values: &[f64]) -> Option<f64> {
+fn skew(rows: &ValidRows<'_>, values: &[f64]) -> Option<f64> {
     let count = Some(rows.clone().count() as f64).filter(|count| *count > 0.0)?;
     let mean = rows.clone().map(|row| values[row]).sum::<f64>() / count;
     let moment = |power| {
@@ -167,7 +167,7 @@ fn skew(rows: &Valid<'_>, values: &[f64]) -> Option<f64> {
     Some(count.sqrt() * moment(3) / moment(2).powf(1.5))
 }
 
-fn stddev(rows: Valid<'_>, values: &[f64], of_sample: bool) -> Option<f64> {
+fn stddev(rows: ValidRows<'_>, values: &[f64], is_sample: bool) -> Option<f64> {
     let (mut count, mut mean, mut squares) = (0.0, 0.0, 0.0);
     for row in rows {
         let distance = values[row] - mean;
@@ -175,7 +175,7 @@ fn stddev(rows: Valid<'_>, values: &[f64], of_sample: bool) -> Option<f64> {
         mean += distance / count;
         squares += distance * (values[row] - mean);
     }
-    (count > 0.0).then(|| (squares / (count - f64::from(of_sample))).sqrt())
+    (count > 0.0).then(|| (squares / (count - f64::from(is_sample))).sqrt())
 }
 
 /// The number of points behind each row.
@@ -227,7 +227,7 @@ impl Reduce {
         &self,
         table: &Table,
         ranges: &[Range<usize>],
-        run: Run<'_>,
+        run: RunContext<'_>,
     ) -> Result<Vec<Column>> {
         let result = self.aggregate(table, ranges, run)?;
         let values = &table.column(&self.column)?.values;
@@ -240,7 +240,7 @@ impl Reduce {
             Reducer::Mean => {
                 let (values, weights) = (&mean_operands(table, values)?, weights(table));
                 let weight = |row: usize| weights.as_ref().map_or(1, |weights| weights[row]);
-                let counts = Ranges {
+                let counts = RowRanges {
                     ranges,
                     values,
                     run,
@@ -257,10 +257,15 @@ impl Reduce {
     }
 
     /// The row of each range, or `NO_ROW`.
-    pub fn select(&self, table: &Table, ranges: &[Range<usize>], run: Run<'_>) -> Result<Vec<Row>> {
+    pub fn select(
+        &self,
+        table: &Table,
+        ranges: &[Range<usize>],
+        run: RunContext<'_>,
+    ) -> Result<Vec<Row>> {
         let column = table.column(&self.column)?;
         let (values, kind) = (&column.values, column.values.kind());
-        let ranges = Ranges {
+        let ranges = RowRanges {
             ranges,
             values,
             run,
@@ -274,8 +279,8 @@ impl Reduce {
             }
             Reducer::ExactSelector(quantile) => ranges.map(|rows| {
                 let mut rows: Vec<_> = rows.map(|row| (values.cell(row), row)).collect();
-                let place = ((quantile * rows.len() as f64).ceil() as usize).saturating_sub(1);
-                (place < rows.len()).then(|| rows.select_nth_unstable(place).1.1)
+                let index = ((quantile * rows.len() as f64).ceil() as usize).saturating_sub(1);
+                (index < rows.len()).then(|| rows.select_nth_unstable(index).1.1)
             }),
             _ if !kind.is_number() && kind != Type::Time => return Err(column.unsupported()),
             // No number beats a NaN and no NaN beats a number, so only a leading one wins.
@@ -302,7 +307,7 @@ impl Reduce {
         &self,
         table: &Table,
         ranges: &[Range<usize>],
-        run: Run<'_>,
+        run: RunContext<'_>,
     ) -> Result<Column> {
         let column = table.column(&self.column)?;
         let (values, kind) = (&column.values, column.values.kind());
@@ -321,7 +326,7 @@ impl Reduce {
             return Err(column.unsupported());
         }
         let values = &mean_operands(table, values)?;
-        let ranges = Ranges {
+        let ranges = RowRanges {
             ranges,
             values,
             run,
@@ -329,7 +334,7 @@ impl Reduce {
         let weights = weights(table);
         let result = match (self.reducer, kind) {
             (Reducer::Count, _) => {
-                let count = |rows: Valid<'_>| match &weights {
+                let count = |rows: ValidRows<'_>| match &weights {
                     Some(weights) => weights[rows.0].iter().copied().fold(0, i64::wrapping_add),
                     None => rows.0.len() as i64,
                 };
@@ -344,7 +349,7 @@ impl Reduce {
             }
             (Reducer::Spread, Type::Int | Type::UInt) => {
                 let ranks = values.ranks(table.rows);
-                let spread = |rows: Valid<'_>| {
+                let spread = |rows: ValidRows<'_>| {
                     Some(
                         rows.clone().map(|row| ranks[row]).max()?
                             - rows.map(|row| ranks[row]).min()?,
@@ -359,12 +364,12 @@ impl Reduce {
 
     fn aggregate_floats(
         &self,
-        ranges: &Ranges<'_>,
+        ranges: &RowRanges<'_>,
         values: &[f64],
         weights: Option<&[i64]>,
     ) -> Result<Vector> {
         let mut scratch = Vec::new();
-        let mut quantile = |rows: Valid<'_>, skips_nan: bool, position: &dyn Fn(f64) -> f64| {
+        let mut quantile = |rows: ValidRows<'_>, skips_nan: bool, position: &dyn Fn(f64) -> f64| {
             rows.clone().next()?;
             scratch.clear();
             scratch.extend(
@@ -395,7 +400,7 @@ impl Reduce {
                 Some(values[max] - values[min])
             }),
             Reducer::Skew => ranges.floats(|rows| skew(&rows, values)),
-            Reducer::Stddev { of_sample } => ranges.floats(|rows| stddev(rows, values, of_sample)),
+            Reducer::Stddev { is_sample } => ranges.floats(|rows| stddev(rows, values, is_sample)),
             Reducer::Quantile(share) => {
                 ranges.floats(|rows| quantile(rows, true, &|count| share * count - 0.5))
             }

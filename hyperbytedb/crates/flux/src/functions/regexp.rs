@@ -35,7 +35,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
 
 /// The expression, once a search in `text` is paid for.
 fn search<'a>(call: &Call<'_>, pattern: &'a Pattern, text: &str) -> Result<&'a regex::Regex> {
-    call.work(pattern.search_steps(text.len()))?;
+    call.charge_steps(pattern.search_steps(text.len()))?;
     Ok(pattern.regex())
 }
 
@@ -66,7 +66,7 @@ fn split(call: &Call<'_>, pattern: &Pattern, text: &str, max_parts: usize) -> Re
         .find_iter(text)
         .filter(|found| found.end() > 0 && found.start() < text.len());
     let gaps = matches.map(|found| {
-        call.work(pattern.search_steps(text.len() - found.start()) / MATCHES_PER_SEARCH)?;
+        call.charge_steps(pattern.search_steps(text.len() - found.start()) / MATCHES_PER_SEARCH)?;
         Ok((found.start(), found.end()))
     });
     let has_parts = !text.is_empty() || !pattern.source().is_empty();
@@ -74,12 +74,12 @@ fn split(call: &Call<'_>, pattern: &Pattern, text: &str, max_parts: usize) -> Re
 }
 
 /// A part of the text that replaces a match.
-enum Piece<'a> {
+enum TemplatePart<'a> {
     Text(&'a str),
     Group(usize),
 }
 
-impl<'a> Piece<'a> {
+impl<'a> TemplatePart<'a> {
     fn text(&self, captures: &Captures<'a>) -> &'a str {
         match *self {
             Self::Text(text) => text,
@@ -92,10 +92,10 @@ impl<'a> Piece<'a> {
 fn parse_template<'a>(
     mut template: &'a str,
     group_number: impl Fn(&str) -> Option<usize>,
-) -> Vec<Piece<'a>> {
-    let mut pieces = Vec::new();
+) -> Vec<TemplatePart<'a>> {
+    let mut parts = Vec::new();
     while let Some((before, after)) = template.split_once('$') {
-        pieces.push(Piece::Text(before));
+        parts.push(TemplatePart::Text(before));
         let braced = after.strip_prefix('{');
         let start = braced.unwrap_or(after);
         let (name, rest) = start.split_at(
@@ -113,27 +113,33 @@ fn parse_template<'a>(
                 .parse()
                 .ok()
                 .filter(|_| name == "0" || !name.starts_with('0'));
-            pieces.extend(number.or_else(|| group_number(name)).map(Piece::Group));
+            parts.extend(
+                number
+                    .or_else(|| group_number(name))
+                    .map(TemplatePart::Group),
+            );
             template = rest;
         } else {
-            pieces.push(Piece::Text("$"));
+            parts.push(TemplatePart::Text("$"));
             template = after.strip_prefix('$').unwrap_or(after);
         }
     }
-    pieces.push(Piece::Text(template));
-    pieces
+    parts.push(TemplatePart::Text(template));
+    parts
 }
 
 fn replace_all(call: &Call<'_>, pattern: &Pattern, text: &str, template: &str) -> Result<Value> {
     let template = parse_template(template, |name| pattern.group_number(name));
     let (mut replaced, mut copied, mut allowed_bytes) = (String::new(), 0, text.len());
     for captures in search(call, pattern, text)?.captures_iter(text) {
-        call.work(template.len() + pattern.search_steps(text.len() - copied) / MATCHES_PER_SEARCH)?;
+        call.charge_steps(
+            template.len() + pattern.search_steps(text.len() - copied) / MATCHES_PER_SEARCH,
+        )?;
         let found = captures.get_match();
         replaced.push_str(&text[copied..found.start()]);
         copied = found.end();
-        for piece in &template {
-            replaced.push_str(piece.text(&captures));
+        for part in &template {
+            replaced.push_str(part.text(&captures));
             if replaced.len() > allowed_bytes {
                 call.reserve(replaced.len())?;
                 allowed_bytes = 2 * replaced.len();

@@ -3,7 +3,7 @@
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
-use super::arguments::{Bound, Count, Names, Positive, RowFn, Text, choice};
+use super::arguments::{Bound, ColumnNames, Count, PositiveCount, RowFn, Text, choice};
 use super::declare::declare;
 use super::{Call, Function};
 use crate::error::{Error, Result};
@@ -13,7 +13,7 @@ use crate::stream::{Bounds, Input, KeyShape, Operation, PointUse, RowWise, Table
 use crate::table::{Column, START, STOP, TIME, Table};
 use crate::time::{Location, SECOND_NS};
 use crate::value::{Closure, Name, Value};
-use crate::vector::{Classes, Row, Type, Vector, sorted_rows};
+use crate::vector::{Row, RowClasses, Type, Vector, sorted_rows};
 
 pub(super) const FUNCTIONS: &[Function] = declare! {
     Tables, call;
@@ -34,7 +34,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
         call.then(tables, each_table(move |table, _| with_times(table, &timeColumn, is_kept)))
     };
     /// Sorts the rows of each table. Nulls come first, and NaN last.
-    tables: Stream |> "sort"(columns: Names = ["_value"], desc: bool = false) => call.then(tables, Sort { columns, descending: desc });
+    tables: Stream |> "sort"(columns: ColumnNames = ["_value"], desc: bool = false) => call.then(tables, Sort { columns, descending: desc });
     /// Keeps the first `n` rows of each table.
     tables: Stream |> "limit"(n: Count, offset: Count = 0) => {
         let drops_empty = offset == 0 && tables.operation::<Sort>().is_some();
@@ -44,14 +44,14 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     tables: Stream |> "tail"(n: Count, offset: Count = 0) => call.then(tables, Tail { count: n, offset });
     /// Keeps the first rows of the first tables.
     tables: Stream |> "experimental.preview"(nrows: Count = 5, ntables: Count = 5) =>
-        call.then(call.behind(tables, FirstTables(ntables))?, Limit { count: nrows, offset: 0, drops_empty: false });
+        call.then(call.append(tables, FirstTables(ntables))?, Limit { count: nrows, offset: 0, drops_empty: false });
     /// Keeps every `n`th row from row `pos` on, or from a random one.
-    tables: Stream |> "sample"(n: Positive, pos: Option<i64>, column: Name = "_value") =>
+    tables: Stream |> "sample"(n: PositiveCount, pos: Option<i64>, column: Name = "_value") =>
         sample(call, tables, n, pos.and_then(|first| usize::try_from(first).ok()), column);
     /// Keeps the first row with each value of a column.
     tables: Stream |> "unique"(column: Name = "_value") => call.then(tables, each_table(move |table, run| {
-        let classes = Classes::of_values(&table.column(&column)?.values, table.rows, run.budget)?;
-        table.select(&classes.firsts)
+        let classes = RowClasses::for_distinct(&table.column(&column)?.values, table.rows, run.budget)?;
+        table.select(&classes.first_rows)
     }));
 };
 
@@ -83,7 +83,7 @@ impl Range {
         for (name, time) in [(STOP, stop), (START, start)] {
             let column = Column::key(name, Value::Time(time));
             match table.position(name) {
-                Some(place) => table.columns[place] = column,
+                Some(index) => table.columns[index] = column,
                 None => table.columns.insert(0, column),
             }
         }

@@ -1,7 +1,7 @@
 //! The functions that compute each row from the rows before it.
 
 use super::Function;
-use super::arguments::{Length, Names, Positive};
+use super::arguments::{ColumnNames, PositiveCount, PositiveDuration};
 use super::declare::declare;
 use crate::error::{Error, Result};
 use crate::stream::Stream;
@@ -10,28 +10,28 @@ use crate::table::{Column, TIME, Table, VALUE};
 use crate::time::Duration;
 use crate::value::Name;
 use crate::vector::{Cell, Row, Type, Vector};
-use crate::windows::Counter;
+use crate::windows::WindowCounter;
 
 pub(super) const FUNCTIONS: &[Function] = declare! {
     Tables, call;
     /// Computes the change from the previous value per `unit`.
     tables: Stream |> "derivative"(
-        unit: Duration = 1s, nonNegative: bool = false, columns: Names = ["_value"], timeColumn: Name = "_time", initialZero: bool = false
+        unit: Duration = 1s, nonNegative: bool = false, columns: ColumnNames = ["_value"], timeColumn: Name = "_time", initialZero: bool = false
     ) => call.then(tables, Derivative { unit, non_negative: nonNegative, initial_zero: initialZero, columns, times: timeColumn });
     /// Subtracts the previous value.
     tables: Stream |> "difference"(
-        nonNegative: bool = false, columns: Names = ["_value"], keepFirst: bool = false, initialZero: bool = false
+        nonNegative: bool = false, columns: ColumnNames = ["_value"], keepFirst: bool = false, initialZero: bool = false
     ) => {
         let rule = Difference { non_negative: nonNegative, keeps_first: keepFirst, initial_zero: initialZero };
         call.then(tables, each_table(move |table, _| rule.apply(table, &columns)))
     };
     /// Adds up the values so far.
-    tables: Stream |> "cumulativeSum"(columns: Names = ["_value"]) =>
+    tables: Stream |> "cumulativeSum"(columns: ColumnNames = ["_value"]) =>
         call.then(tables, each_table(move |table, _| cumulative_sum(table, &columns)));
     /// Averages the values of the last `n` rows.
-    tables: Stream |> "movingAverage"(n: Positive) => call.then(tables, MovingAverage(n));
+    tables: Stream |> "movingAverage"(n: PositiveCount) => call.then(tables, MovingAverage(n));
     /// Adds the time since the previous row, in whole units.
-    tables: Stream |> "elapsed"(unit: Length = 1s, timeColumn: Name = "_time", columnName: Name = "elapsed") =>
+    tables: Stream |> "elapsed"(unit: PositiveDuration = 1s, timeColumn: Name = "_time", columnName: Name = "elapsed") =>
         call.then(tables, each_table(move |table, _| {
             let times = table.times(&timeColumn)?;
             let gaps = times.windows(2).map(|pair| pair[1].saturating_sub(pair[0]) / unit);
@@ -40,18 +40,18 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
             Ok(result)
         }));
     /// Inserts rows at each step of `every`.
-    tables: Stream |> "interpolate.linear"(every: Length) => call.then(tables, Interpolate(every));
+    tables: Stream |> "interpolate.linear"(every: PositiveDuration) => call.then(tables, Interpolate(every));
 };
 
 /// The named columns that the table has. They must be numbers outside the key.
-pub(super) fn numbers<'a>(table: &'a Table, names: &[Name]) -> Result<Vec<&'a Column>> {
-    let found: Vec<_> = names.iter().filter_map(|name| table.find(name)).collect();
-    match found
+pub(super) fn numeric_columns<'a>(table: &'a Table, names: &[Name]) -> Result<Vec<&'a Column>> {
+    let columns: Vec<_> = names.iter().filter_map(|name| table.find(name)).collect();
+    match columns
         .iter()
         .find(|column| column.in_key || !column.values.kind().is_number())
     {
         Some(column) => Err(column.unsupported()),
-        None => Ok(found),
+        None => Ok(columns),
     }
 }
 
@@ -60,7 +60,7 @@ pub(super) fn points(table: &Table, times: &Name, values: &Name) -> Result<Vec<(
     table.column(values)?;
     let (clock, values) = (
         table.typed_column(times, Type::Time)?,
-        &numbers(table, std::slice::from_ref(values))?[0].values,
+        &numeric_columns(table, std::slice::from_ref(values))?[0].values,
     );
     let (instants, floats) = (clock.ints(table.rows), values.floats(table.rows));
     let rows = (0..table.rows).filter(|&row| clock.is_valid(row) && values.is_valid(row));
@@ -107,7 +107,7 @@ impl Derivative {
             .collect();
         let mut result = table.take(rows.get(1..).unwrap_or_default())?;
         let unit = self.unit.approximate_ns() as f64;
-        for Column { name, values, .. } in numbers(table, &self.columns)? {
+        for Column { name, values, .. } in numeric_columns(table, &self.columns)? {
             let floats = values.floats(table.rows);
             let rate = |pair: Option<(usize, Option<usize>)>| {
                 let (row, previous) = pair?;
@@ -166,7 +166,7 @@ impl Difference {
 
     fn apply(self, table: Table, names: &[Name]) -> Result<Table> {
         let mut result = table.slice(usize::from(!self.keeps_first).min(table.rows)..table.rows)?;
-        for Column { name, values, .. } in numbers(&table, names)? {
+        for Column { name, values, .. } in numeric_columns(&table, names)? {
             let changes = match values.kind() {
                 Type::Float => Vector::from_options(
                     Type::Float,
@@ -183,7 +183,7 @@ impl Difference {
     }
 }
 
-fn running<T: Copy + Default>(column: &Vector, values: &[T], add: fn(T, T) -> T) -> Vec<T> {
+fn running_sums<T: Copy + Default>(column: &Vector, values: &[T], add: fn(T, T) -> T) -> Vec<T> {
     let mut sum = T::default();
     let sums = values.iter().enumerate().map(|(row, &value)| {
         sum = if column.is_valid(row) {
@@ -206,12 +206,12 @@ fn cumulative_sum(mut table: Table, names: &[Name]) -> Result<Table> {
         *values = match values.kind() {
             Type::Float => Vector::new(
                 Type::Float,
-                running(values, &values.floats(table.rows), |sum, value| sum + value),
+                running_sums(values, &values.floats(table.rows), |sum, value| sum + value),
                 None,
             )?,
             kind @ (Type::Int | Type::UInt) => Vector::new(
                 kind,
-                running(values, &values.ints(table.rows), i64::wrapping_add),
+                running_sums(values, &values.ints(table.rows), i64::wrapping_add),
                 None,
             )?,
             _ => continue,
@@ -245,8 +245,8 @@ impl MovingSum {
     /// Adds a value, and returns the sum that ends with it.
     pub fn push(&mut self, value: f64) -> f64 {
         if self.block.len() == self.length {
-            for place in (1..self.length).rev() {
-                self.block[place - 1] += self.block[place];
+            for index in (1..self.length).rev() {
+                self.block[index - 1] += self.block[index];
             }
             std::mem::swap(&mut self.block, &mut self.previous_sums);
             self.block.clear();
@@ -264,7 +264,7 @@ impl MovingAverage {
     /// A table with fewer rows gives the mean of all. InfluxDB precedes that with an empty table.
     fn apply(&self, table: &Table) -> Result<Vec<Table>> {
         table.column(VALUE)?;
-        let column = &numbers(table, &[VALUE.into()])?[0].values;
+        let column = &numeric_columns(table, &[VALUE.into()])?[0].values;
         let values = column.floats(table.rows);
         let mut sum = MovingSum::new(self.0);
         let mut count = 0;
@@ -310,7 +310,7 @@ impl Operation for MovingAverage {
 struct Interpolate(i64);
 
 impl Interpolate {
-    fn apply(&self, table: Table, counter: &mut Counter<'_>) -> Result<Table> {
+    fn apply(&self, table: Table, counter: &mut WindowCounter<'_>) -> Result<Table> {
         if let Some(column) = table
             .columns
             .iter()
@@ -335,7 +335,7 @@ impl Interpolate {
             .first()
             .zip(times.last())
             .map_or(0, |(first, last)| first.abs_diff(*last));
-        counter.expect((span / self.0.unsigned_abs()).into())?;
+        counter.check_additional((span / self.0.unsigned_abs()).into())?;
         let (mut new_times, mut new_values) = (Vec::new(), Vec::new());
         for (row, (&time, &value)) in times.iter().zip(&*values).enumerate() {
             new_times.push(time);
@@ -366,7 +366,7 @@ impl Interpolate {
 
 impl Operation for Interpolate {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
-        let mut counter = Counter::new(input.run);
+        let mut counter = WindowCounter::new(input.run);
         Ok(input.map(move |table| self.apply(table, &mut counter).map(Some)))
     }
 }

@@ -4,8 +4,8 @@ use super::arguments::{Any, Bound, Count, List, Text};
 use super::declare::declare;
 use super::{Call, Function};
 use crate::error::{Error, Result};
-use crate::machine::{expected, table_of_records};
-use crate::memory::Hold;
+use crate::machine::{expected, table_from_records};
+use crate::memory::Reservation;
 use crate::storage::{Bucket, BucketRef};
 use crate::stream::concat_with_nulls;
 use crate::stream::{
@@ -32,7 +32,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     "union"(tables: List<Stream>) => union(call, tables);
     /// Makes the stream a result, and passes it on.
     tables: Stream |> "yield"(name: Name = "_result") => {
-        let stream = call.behind(tables, Yield(name))?;
+        let stream = call.append(tables, Yield(name))?;
         call.machine.effects.borrow_mut().push(stream.clone());
         Ok(Value::Stream(stream))
     };
@@ -115,33 +115,35 @@ impl Operation for Buckets {
 }
 
 /// Tables that the evaluation has built or found. No two have the same key.
-pub(super) struct Given(pub Vec<Table>);
+pub(super) struct ConstantTables(pub Vec<Table>);
 
-impl Operation for Given {
+impl Operation for ConstantTables {
     fn open<'a>(&'a self, _: Input<'a>) -> Result<Tables<'a>> {
         Ok(Box::new(self.0.iter().cloned().map(Ok)))
     }
 }
 
 /// Tables from the text of a script. Rows may disagree with the key of their table, and keys may repeat.
-pub(super) struct Written(pub Vec<Table>);
+pub(super) struct ParsedTables(pub Vec<Table>);
 
-impl Operation for Written {
+impl Operation for ParsedTables {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         // Unlike `Merger`, this keeps the order of the text.
-        let (mut places, mut groups) = (foldhash::HashMap::default(), Vec::<Vec<Table>>::new());
-        let mut held = Hold::new();
+        let (mut indexes, mut groups) = (foldhash::HashMap::default(), Vec::<Vec<Table>>::new());
+        let mut reservation = Reservation::new();
         for table in &self.0 {
             table.clone().split(input.run.budget, |part| {
-                held.add(part.overhead_bytes())?;
-                let place = *places.entry(GroupKey::of(&part)).or_insert(groups.len());
-                groups.resize_with(groups.len().max(place + 1), Vec::new);
-                groups[place].push(part);
+                reservation.add(part.overhead_bytes())?;
+                let index = *indexes
+                    .entry(GroupKey::from_table(&part))
+                    .or_insert(groups.len());
+                groups.resize_with(groups.len().max(index + 1), Vec::new);
+                groups[index].push(part);
                 Ok(())
             })?;
         }
         Ok(Box::new(groups.into_iter().map(move |parts| {
-            held.release(parts.iter().map(Table::overhead_bytes).sum());
+            reservation.release(parts.iter().map(Table::overhead_bytes).sum());
             concat_with_nulls(parts, input.run)
         })))
     }
@@ -170,7 +172,7 @@ fn generate(
         Column::new(TIME, Vector::new(Type::Time, times, None)?),
         Column::new(VALUE, Vector::new(Type::Int, values, None)?),
     ];
-    call.source(Given(vec![Table::new(columns, count)]))
+    call.source(ConstantTables(vec![Table::new(columns, count)]))
 }
 
 fn array_from(call: &Call<'_>, rows: &[Value]) -> Result<Value> {
@@ -185,7 +187,7 @@ fn array_from(call: &Call<'_>, rows: &[Value]) -> Result<Value> {
         };
         let members = row.values().len();
         if row.names() != first.names() {
-            call.work(members * members / 32)?;
+            call.charge_steps(members * members / 32)?;
             if members != first.values().len()
                 || row.names().iter().any(|name| first.get(name).is_none())
             {
@@ -205,8 +207,8 @@ fn array_from(call: &Call<'_>, rows: &[Value]) -> Result<Value> {
                 .sum(),
         )?;
     }
-    call.work(first.values().len())?;
-    call.source(Given(vec![table_of_records(rows)?]))
+    call.charge_steps(first.values().len())?;
+    call.source(ConstantTables(vec![table_from_records(rows)?]))
 }
 
 pub(crate) struct Union;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::Function;
-use super::arguments::{Length, RowFn, Time};
+use super::arguments::{PositiveDuration, RowFn, Time};
 use super::declare::declare;
 use crate::error::{Error, Result};
 use crate::machine::RowFunction;
@@ -16,11 +16,11 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     Tables, call;
     /// Counts the consecutive rows for which `fn` is true, and measures their time, in the columns that are named. Other rows get -1.
     tables: Stream |> "stateTracking"(
-        r#fn: RowFn, countColumn: Option<Name>, durationColumn: Option<Name>, durationUnit: Length = 1s, timeColumn: Name = "_time"
-    ) => call.then(tables, States { condition: r#fn, count: countColumn, duration: durationColumn, unit_ns: durationUnit, times: timeColumn });
+        r#fn: RowFn, countColumn: Option<Name>, durationColumn: Option<Name>, durationUnit: PositiveDuration = 1s, timeColumn: Name = "_time"
+    ) => call.then(tables, StateTracking { condition: r#fn, count: countColumn, duration: durationColumn, unit_ns: durationUnit, times: timeColumn });
     /// Adds the time until the next row, in whole units. The last row lasts until `stop`, or else until its `stopColumn`.
     tables: Stream |> "contrib/tomhollingworth/events.duration"(
-        unit: Length = 1s, timeColumn: Name = "_time", columnName: Name = "duration", stopColumn: Name = "_stop", stop: Option<Time>
+        unit: PositiveDuration = 1s, timeColumn: Name = "_time", columnName: Name = "duration", stopColumn: Name = "_stop", stop: Option<Time>
     ) => call.then(tables, each_table(move |mut table, _| {
         let end = match stop {
             Some(stop) => Some(stop),
@@ -34,7 +34,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     }));
 };
 
-struct States {
+struct StateTracking {
     condition: Arc<Closure>,
     /// The columns to add.
     count: Option<Name>,
@@ -43,7 +43,7 @@ struct States {
     times: Name,
 }
 
-impl States {
+impl StateTracking {
     fn apply(&self, mut table: Table, condition: &RowFunction<'_>) -> Result<Table> {
         let matching = condition.matching_rows(&table)?;
         let lengths = |length: &dyn Fn(usize, usize) -> i64| {
@@ -78,7 +78,7 @@ impl States {
     }
 }
 
-impl Operation for States {
+impl Operation for StateTracking {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         let condition = RowFunction::new(&self.condition, input.run);
         Ok(input.map(move |table| self.apply(table, &condition).map(Some)))

@@ -206,7 +206,7 @@ pub(super) fn parts_between(
     let gaps: Vec<_> = gaps
         .take(max_parts.saturating_sub(1))
         .collect::<Result<_>>()?;
-    call.work(gaps.len())?;
+    call.charge_steps(gaps.len())?;
     call.reserve(text.len() + (gaps.len() + 1) * size_of::<Value>())?;
     let mut from = 0;
     let gaps = gaps
@@ -222,7 +222,7 @@ fn join(call: &Call<'_>, parts: &[&str], separator: &str) -> Result<Value> {
     let separators = separator
         .len()
         .saturating_mul(parts.len().saturating_sub(1));
-    call.work(parts.len())?;
+    call.charge_steps(parts.len())?;
     call.reserve(
         parts
             .iter()

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow_array::Int64Array;
 
-use super::arguments::{Any, Names, RowFn, Text};
+use super::arguments::{Any, ColumnNames, RowFn, Text};
 use super::declare::declare;
 use super::sources::bucket_ref;
 use super::{Call, Function};
@@ -12,10 +12,10 @@ use crate::error::{Error, Result};
 use crate::machine::RowFunction;
 use crate::storage::{BucketRef, FIELD, MEASUREMENT, Points};
 use crate::stream::Stream;
-use crate::stream::{Input, Operation, Run, Tables};
+use crate::stream::{Input, Operation, RunContext, Tables};
 use crate::table::{Column, TIME, Table, VALUE, is_bound};
 use crate::value::{Closure, Name, Value};
-use crate::vector::{Cell, Classes, NO_ROW, Row, Type, Vector};
+use crate::vector::{Cell, NO_ROW, Row, RowClasses, Type, Vector};
 
 /// The size from which points are handed to storage.
 const BATCH_BYTES: usize = 1 << 20;
@@ -25,7 +25,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     /// Writes `_value` as the field `_field`, with the other string columns as tags. Rows without a value or a time are skipped.
     tables: Stream |> "to"(
         bucket: Option<Text>, bucketID: Option<Text>, org: Option<Any>, orgID: Option<Any>, timeColumn: Name = "_time",
-        measurementColumn: Name = "_measurement", tagColumns: Option<Names>, fieldFn: Option<RowFn>
+        measurementColumn: Name = "_measurement", tagColumns: Option<ColumnNames>, fieldFn: Option<RowFn>
     ) => {
         let field_sources = fieldFn.iter().flat_map(|closure| closure.lambda.row_uses().members).collect();
         let layout = Layout { time: timeColumn, measurement: measurementColumn, tags: tagColumns, fields: fieldFn, field_sources };
@@ -37,7 +37,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
 };
 
 fn add(call: &Call<'_>, tables: Stream, to: To) -> Result<Value> {
-    let stream = call.behind(tables, to)?;
+    let stream = call.append(tables, to)?;
     call.machine.effects.borrow_mut().push(stream.clone());
     Ok(Value::Stream(stream))
 }
@@ -59,7 +59,7 @@ pub(crate) struct To {
 }
 
 /// The columns of a table that make up its points.
-struct Parts<'a> {
+struct PointColumns<'a> {
     time: &'a str,
     measurement: &'a Vector,
     tags: Vec<&'a Column>,
@@ -69,7 +69,11 @@ struct Parts<'a> {
 }
 
 impl Layout {
-    fn parts<'a>(&'a self, table: &'a Table, run: Run<'_>) -> Result<Parts<'a>> {
+    fn point_columns<'a>(
+        &'a self,
+        table: &'a Table,
+        run: RunContext<'_>,
+    ) -> Result<PointColumns<'a>> {
         let is_tag = |column: &&Column| match &self.tags {
             Some(names) => names.contains(&column.name),
             None => {
@@ -93,7 +97,7 @@ impl Layout {
             ),
         };
         let measurement = table.typed_column(&self.measurement, Type::String)?;
-        Ok(Parts {
+        Ok(PointColumns {
             time: &self.time,
             measurement,
             tags: table.columns.iter().filter(is_tag).collect(),
@@ -103,7 +107,7 @@ impl Layout {
     }
 }
 
-fn pivoted_parts(table: &Table) -> Result<Parts<'_>> {
+fn pivoted_point_columns(table: &Table) -> Result<PointColumns<'_>> {
     if !table.column(MEASUREMENT)?.in_key
         || table.key_columns().any(|column| &*column.name == FIELD)
     {
@@ -116,7 +120,7 @@ fn pivoted_parts(table: &Table) -> Result<Parts<'_>> {
             !is_bound(&column.name) && ![TIME, MEASUREMENT].contains(&&*column.name)
         })
     };
-    Ok(Parts {
+    Ok(PointColumns {
         time: TIME,
         measurement: table.typed_column(MEASUREMENT, Type::String)?,
         tags: columns().filter(|column| column.in_key).collect(),
@@ -150,7 +154,7 @@ fn is_stored(values: &Vector, row: Row) -> bool {
     }
 }
 
-impl Parts<'_> {
+impl PointColumns<'_> {
     /// The points of some rows of one series.
     fn points(&self, rows: &[Row], times: &[i64]) -> Result<Points> {
         let first = rows[0] as usize;
@@ -199,15 +203,15 @@ impl Parts<'_> {
 }
 
 /// The points that are not written yet.
-struct Batch<'a> {
+struct WriteBatch<'a> {
     bucket: &'a BucketRef,
-    run: Run<'a>,
+    run: RunContext<'a>,
     points: Vec<Points>,
     bytes: usize,
 }
 
-impl Batch<'_> {
-    fn add(&mut self, table: &Table, parts: &Parts<'_>) -> Result<()> {
+impl WriteBatch<'_> {
+    fn add(&mut self, table: &Table, parts: &PointColumns<'_>) -> Result<()> {
         if let Some(tag) = parts
             .tags
             .iter()
@@ -226,7 +230,7 @@ impl Batch<'_> {
             .chain([parts.measurement])
             .chain(parts.field_names)
             .collect();
-        for rows in Classes::new(&series, table.rows, self.run.budget)?
+        for rows in RowClasses::new(&series, table.rows, self.run.budget)?
             .members()?
             .iter()
         {
@@ -239,16 +243,16 @@ impl Batch<'_> {
             });
             self.bytes += 64 * series.len();
             let mut start = 0;
-            for (place, &row) in rows.iter().enumerate() {
+            for (index, &row) in rows.iter().enumerate() {
                 self.bytes += parts
                     .fields
                     .iter()
                     .map(|field| 16 + field.values.string(row as usize).map_or(0, str::len))
                     .sum::<usize>();
-                if self.bytes >= BATCH_BYTES || place + 1 == rows.len() {
+                if self.bytes >= BATCH_BYTES || index + 1 == rows.len() {
                     self.points
-                        .push(parts.points(&rows[start..=place], &times)?);
-                    start = place + 1;
+                        .push(parts.points(&rows[start..=index], &times)?);
+                    start = index + 1;
                 }
                 if self.bytes >= BATCH_BYTES {
                     self.write()?;
@@ -281,7 +285,7 @@ impl Operation for To {
         let Input {
             run, mut tables, ..
         } = input;
-        let mut batch = Batch {
+        let mut batch = WriteBatch {
             bucket: &self.bucket,
             run,
             points: Vec::new(),
@@ -294,8 +298,10 @@ impl Operation for To {
             match (&table, &self.layout) {
                 (None, _) => batch.write()?,
                 (Some(table), _) if table.rows == 0 => {}
-                (Some(table), Some(layout)) => batch.add(table, &layout.parts(table, run)?)?,
-                (Some(table), None) => batch.add(table, &pivoted_parts(table)?)?,
+                (Some(table), Some(layout)) => {
+                    batch.add(table, &layout.point_columns(table, run)?)?
+                }
+                (Some(table), None) => batch.add(table, &pivoted_point_columns(table)?)?,
             }
             Ok(table)
         };

@@ -12,7 +12,7 @@ use crate::table::{Column, START, STOP, TIME, Table, is_time_or_value};
 use crate::time::{Duration, Location};
 use crate::value::{Name, Value};
 use crate::vector::{NO_ROW, Type};
-use crate::windows::{Counter, Grid, WindowRules};
+use crate::windows::{WindowCounter, WindowGrid, WindowRules};
 
 pub(super) const FUNCTIONS: &[Function] = declare! {
     Tables, call;
@@ -21,7 +21,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
         every: Duration = 0s, period: Duration = 0s, offset: Duration = 0s, location: Location, timeColumn: Name = "_time",
         startColumn: Name = "_start", stopColumn: Name = "_stop", createEmpty: bool = false
     ) => {
-        let grid = Grid::new(every, period, offset, location)?;
+        let grid = WindowGrid::new(every, period, offset, location)?;
         call.then(tables, Windowing { grid, creates_empty: createEmpty, time_column: timeColumn, bounds: [startColumn, stopColumn] })
     };
     /// Applies `fn` to each window, and stamps the result with the window's end.
@@ -29,8 +29,8 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
         every: Duration, r#fn: Any, period: Duration = 0s, offset: Duration = 0s, location: Location, column: Name = "_value",
         timeSrc: Name = "_stop", timeDst: Name = "_time", createEmpty: bool = true
     ) => {
-        let windowing = Windowing::new(Grid::new(every, period, offset, location)?, createEmpty, TIME.into());
-        let windows = Value::Stream(call.behind(tables, windowing)?);
+        let windowing = Windowing::new(WindowGrid::new(every, period, offset, location)?, createEmpty, TIME.into());
+        let windows = Value::Stream(call.append(tables, windowing)?);
         match call.invoke(r#fn, &mut [("column", Value::String(column))], Some(windows))? {
             Value::Stream(reduced) => join_windows(call, reduced, createEmpty, Duplicate { from: timeSrc, to: timeDst }),
             other => Err(expected("fn to return a stream", &other)),
@@ -48,18 +48,18 @@ fn join_windows(
     stamp: Duplicate,
 ) -> Result<Value> {
     if creates_empty {
-        reduced = call.behind(reduced, FillEmpty)?;
+        reduced = call.append(reduced, FillEmpty)?;
     }
-    let whole = Windowing::new(Grid::infinite(), false, stamp.to.clone());
-    call.then(call.behind(reduced, stamp)?, whole)
+    let whole = Windowing::new(WindowGrid::infinite(), false, stamp.to.clone());
+    call.then(call.append(reduced, stamp)?, whole)
 }
 
-pub(super) fn known(bounds: Option<Bounds>) -> Result<Bounds> {
+pub(super) fn require_bounds(bounds: Option<Bounds>) -> Result<Bounds> {
     bounds.ok_or_else(|| Error::script("windows need a range; call range() first"))
 }
 
 pub(crate) struct Windowing {
-    pub grid: Grid,
+    pub grid: WindowGrid,
     pub creates_empty: bool,
     pub time_column: Name,
     /// The columns for the start and the stop.
@@ -67,7 +67,7 @@ pub(crate) struct Windowing {
 }
 
 impl Windowing {
-    fn new(grid: Grid, creates_empty: bool, time_column: Name) -> Self {
+    fn new(grid: WindowGrid, creates_empty: bool, time_column: Name) -> Self {
         Self {
             grid,
             creates_empty,
@@ -76,19 +76,19 @@ impl Windowing {
         }
     }
 
-    pub fn has_usual_bounds(&self) -> bool {
+    pub fn has_default_bounds(&self) -> bool {
         &*self.bounds[0] == START && &*self.bounds[1] == STOP
     }
 
-    pub fn has_usual_columns(&self) -> bool {
-        self.has_usual_bounds() && &*self.time_column == TIME
+    pub fn has_default_columns(&self) -> bool {
+        self.has_default_bounds() && &*self.time_column == TIME
     }
 
     fn tables<'a>(
         &'a self,
         mut table: Table,
         bounds: Bounds,
-        counter: &mut Counter<'_>,
+        counter: &mut WindowCounter<'_>,
     ) -> Result<Tables<'a>> {
         let rules = WindowRules {
             keeps_empty: self.creates_empty,
@@ -124,13 +124,13 @@ impl Windowing {
 
 impl Operation for Windowing {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
-        let (run, bounds) = (input.run, known(input.bounds)?);
-        let mut counter = Counter::new(run);
+        let (run, bounds) = (input.run, require_bounds(input.bounds)?);
+        let mut counter = WindowCounter::new(run);
         let parts = input.tables.flat_map(move |table| {
             let parts = table.and_then(|table| self.tables(table, bounds, &mut counter));
             parts.unwrap_or_else(|error| Box::new(std::iter::once(Err(error))))
         });
-        if input.key == KeyShape::Series && self.has_usual_bounds() {
+        if input.key == KeyShape::Series && self.has_default_bounds() {
             return Ok(Box::new(parts));
         }
         let mut merger = Merger::new(run);

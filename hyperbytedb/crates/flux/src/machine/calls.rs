@@ -5,12 +5,12 @@ use flux_syntax::Span;
 use super::{Frame, Machine, expected, vectors};
 use crate::error::{Error, Result};
 use crate::functions::{Body, Call, Function};
-use crate::program::{Expr, Invocation, Kind, Lambda, Passing};
+use crate::program::{Expr, Invocation, Kind, Lambda, ParameterMode};
 use crate::value::{Callable, Closure, Value};
 
 /// The call that a script wrote, for errors.
 #[derive(Clone, Copy)]
-pub(crate) struct Origin {
+pub(crate) struct CallSite {
     pub function: &'static str,
     pub span: Span,
 }
@@ -28,18 +28,18 @@ fn missing_argument(name: &str) -> Error {
 
 /// Puts a piped value into the place of the piped parameter.
 fn pipe_into(
-    places: &mut [Option<Value>],
-    place: Option<usize>,
+    slots: &mut [Option<Value>],
+    index: Option<usize>,
     piped: Option<Value>,
 ) -> Result<()> {
-    match (place, piped) {
+    match (index, piped) {
         (_, None) => Ok(()),
         (None, _) => Err(Error::script("the function takes no piped input")),
-        (Some(place), _) if places[place].is_some() => {
+        (Some(index), _) if slots[index].is_some() => {
             Err(Error::script("the piped input is also given by name"))
         }
-        (Some(place), piped) => {
-            places[place] = piped;
+        (Some(index), piped) => {
+            slots[index] = piped;
             Ok(())
         }
     }
@@ -51,8 +51,8 @@ pub(crate) fn check_parameters(lambda: &Lambda, names: &[&str]) -> Result<()> {
     let has_all = names
         .iter()
         .all(|name| parameters.iter().any(|(other, _)| &**other == *name));
-    let needs_more = parameters.iter().any(|(name, passing)| {
-        !matches!(passing, Passing::Default(_)) && !names.contains(&&**name)
+    let needs_more = parameters.iter().any(|(name, mode)| {
+        !matches!(mode, ParameterMode::Default(_)) && !names.contains(&&**name)
     });
     if !has_all || needs_more {
         return Err(Error::script(format!(
@@ -108,11 +108,11 @@ impl Machine<'_> {
     }
 
     /// A call inside the library has no place, and counts as the script's call that led to it.
-    fn origin(&self, function: &'static str, span: Span) -> Origin {
+    fn call_site(&self, function: &'static str, span: Span) -> CallSite {
         self.caller
             .get()
             .filter(|_| span == Span::NONE)
-            .unwrap_or(Origin { function, span })
+            .unwrap_or(CallSite { function, span })
     }
 
     pub fn call(
@@ -124,17 +124,17 @@ impl Machine<'_> {
     ) -> Result<Value> {
         match callee {
             Value::Function(Callable::Builtin(function)) => {
-                let origin = self.origin(function.name, span);
-                self.call_builtin(function, arguments, piped, origin)
-                    .map_err(|error| error.in_call(origin.function, origin.span))
+                let call_site = self.call_site(function.name, span);
+                self.call_builtin(function, arguments, piped, call_site)
+                    .map_err(|error| error.in_call(call_site.function, call_site.span))
             }
             Value::Function(Callable::Script(closure)) => match closure.lambda.name {
                 Some(name) => {
-                    let origin = self.origin(name, span);
-                    let outer = self.caller.replace(Some(origin));
+                    let call_site = self.call_site(name, span);
+                    let outer = self.caller.replace(Some(call_site));
                     let result = self.call_closure(closure, arguments, piped);
                     self.caller.set(outer);
-                    result.map_err(|error| error.in_call(origin.function, origin.span))
+                    result.map_err(|error| error.in_call(call_site.function, call_site.span))
                 }
                 None => self
                     .call_closure(closure, arguments, piped)
@@ -152,27 +152,27 @@ impl Machine<'_> {
     ) -> Result<Value> {
         let lambda = &closure.lambda;
         let parameters = &lambda.parameters;
-        self.work(parameters.len() + parameters.len() * arguments.len() / 32)?;
-        let mut places = vec![None; parameters.len()];
+        self.charge_steps(parameters.len() + parameters.len() * arguments.len() / 32)?;
+        let mut slots = vec![None; parameters.len()];
         for (name, value) in arguments {
-            let place = parameters.iter().position(|(other, _)| &**other == *name);
-            places[place
+            let index = parameters.iter().position(|(other, _)| &**other == *name);
+            slots[index
                 .ok_or_else(|| Error::script(format!("the function has no parameter {name}")))?] =
                 Some(take(value));
         }
         pipe_into(
-            &mut places,
+            &mut slots,
             parameters
                 .iter()
-                .position(|(_, passing)| *passing == Passing::Piped),
+                .position(|(_, mode)| *mode == ParameterMode::Piped),
             piped,
         )?;
-        let locals = places
+        let locals = slots
             .into_iter()
             .zip(parameters)
-            .map(|(value, (name, passing))| match (value, passing) {
+            .map(|(value, (name, mode))| match (value, mode) {
                 (Some(value), _) => Ok(value),
-                (None, Passing::Default(capture)) => Ok(closure.captured[*capture].clone()),
+                (None, ParameterMode::Default(capture)) => Ok(closure.captured[*capture].clone()),
                 (None, _) => Err(missing_argument(name)),
             });
         let mut frame = Frame {
@@ -199,37 +199,37 @@ impl Machine<'_> {
         function: &'static Function,
         arguments: Arguments<'_, '_>,
         piped: Option<Value>,
-        origin: Origin,
+        call_site: CallSite,
     ) -> Result<Value> {
         let parameters = function.parameters;
-        let mut places = vec![None; parameters.len()];
+        let mut slots = vec![None; parameters.len()];
         for (name, value) in arguments {
-            places[function.position(name).map_err(Error::script)?] = Some(take(value));
+            slots[function.position(name).map_err(Error::script)?] = Some(take(value));
         }
         pipe_into(
-            &mut places,
+            &mut slots,
             parameters.iter().position(|parameter| parameter.is_piped),
             piped,
         )?;
-        for (place, parameter) in places.iter_mut().zip(parameters) {
-            if place.is_none() {
-                if parameter.is_lacking(false) {
+        for (slot, parameter) in slots.iter_mut().zip(parameters) {
+            if slot.is_none() {
+                if parameter.is_required(false) {
                     return Err(missing_argument(parameter.name));
                 }
-                *place = parameter.default_value();
+                *slot = parameter.default_value();
             }
         }
         let result = match function.body {
-            Body::Scalar(body) => self.call_scalar(function, body, places, origin)?,
+            Body::Scalar(body) => self.call_scalar(function, body, slots, call_site)?,
             // A table function could keep a vector beyond the rows that it belongs to.
             Body::Tables(_) if self.rows.get().is_some() => {
-                return Err(vectors::needs_single_rows());
+                return Err(vectors::needs_row_by_row());
             }
             Body::Tables(body) => body(&Call {
                 function,
-                arguments: &places,
+                arguments: &slots,
                 machine: self,
-                origin,
+                call_site,
             })?,
             Body::Constant(_) | Body::Defined(_) => {
                 return Err(Error::script("this is no native function"));
@@ -243,19 +243,19 @@ impl Machine<'_> {
         &self,
         function: &'static Function,
         body: fn(&Call<'_>) -> Result<Value>,
-        mut places: Vec<Option<Value>>,
-        origin: Origin,
+        mut slots: Vec<Option<Value>>,
+        call_site: CallSite,
     ) -> Result<Value> {
-        let apply = |places: &mut [Option<Value>]| {
+        let apply = |slots: &mut [Option<Value>]| {
             let mut null_type = None;
-            for value in places.iter_mut().flatten() {
+            for value in slots.iter_mut().flatten() {
                 match value {
                     Value::TypedNull(kind) => {
                         null_type = null_type.or(Some(*kind));
                         *value = Value::Null;
                     }
-                    Value::String(text) => self.work(text.len() / 256)?,
-                    Value::Bytes(bytes) => self.work(bytes.len() / 256)?,
+                    Value::String(text) => self.charge_steps(text.len() / 256)?,
+                    Value::Bytes(bytes) => self.charge_steps(bytes.len() / 256)?,
                     _ => {}
                 }
             }
@@ -263,9 +263,9 @@ impl Machine<'_> {
                 match (
                     body(&Call {
                         function,
-                        arguments: places,
+                        arguments: slots,
                         machine: self,
-                        origin,
+                        call_site,
                     })?,
                     null_type,
                 ) {
@@ -275,10 +275,10 @@ impl Machine<'_> {
             )
         };
         if self.rows.get().is_none() {
-            return apply(&mut places);
+            return apply(&mut slots);
         }
         // The rows of a column without nulls all have one type.
-        if let Some(Some(tested)) = places
+        if let Some(Some(tested)) = slots
             .first_mut()
             .filter(|_| function.name.starts_with("types."))
             && let Value::Vector(vector) = tested
@@ -287,22 +287,22 @@ impl Machine<'_> {
         {
             *tested = vector.value(0);
         }
-        let given: Vec<Value> = places.iter().flatten().cloned().collect();
+        let given: Vec<Value> = slots.iter().flatten().cloned().collect();
         if let Some(converted) = self.convert_vector(function.name, &given) {
             return converted;
         }
         // The function would not see a vector inside a record.
         let holds_vector = |value: &Value| matches!(value, Value::Vector(_) | Value::Record(_));
         if given.iter().any(|value| matches!(value, Value::Record(record) if record.values().iter().any(holds_vector))) {
-            return Err(vectors::needs_single_rows());
+            return Err(vectors::needs_row_by_row());
         }
         self.for_each_row(&given, |row| {
-            places
+            slots
                 .iter_mut()
                 .flatten()
                 .zip(row)
-                .for_each(|(place, value)| *place = value.clone());
-            apply(&mut places)
+                .for_each(|(slot, value)| *slot = value.clone());
+            apply(&mut slots)
         })
     }
 }

@@ -160,7 +160,7 @@ pub(super) fn binary(
         return Ok(Value::TypedNull(kind));
     }
     if let Value::String(text) = left {
-        machine.work(match right {
+        machine.charge_steps(match right {
             Value::Regex(pattern) => pattern.search_steps(text.len()),
             _ => text.len() / 256,
         })?;
@@ -195,7 +195,7 @@ pub(super) fn binary(
 pub(crate) fn equal(machine: &Machine<'_>, left: &Value, right: &Value) -> Result<bool> {
     let all_equal = |pairs: &mut dyn Iterator<Item = (&Value, Option<&Value>)>| {
         for (left, right) in pairs {
-            machine.work(1)?;
+            machine.charge_steps(1)?;
             if !crate::with_stack(|| equal(machine, left, right.unwrap_or(&Value::Null)))? {
                 return Ok(false);
             }
@@ -209,19 +209,19 @@ pub(crate) fn equal(machine: &Machine<'_>, left: &Value, right: &Value) -> Resul
         (Value::Record(left), Value::Record(right))
             if left.values().len() == right.values().len() =>
         {
-            machine.work(left.values().len().pow(2) / 32)?;
+            machine.charge_steps(left.values().len().pow(2) / 32)?;
             all_equal(&mut left.iter().map(|(name, value)| (value, right.get(name))))
         }
-        (Value::Vector(_), _) | (_, Value::Vector(_)) => Err(super::vectors::needs_single_rows()),
+        (Value::Vector(_), _) | (_, Value::Vector(_)) => Err(super::vectors::needs_row_by_row()),
         (Value::Duration(left), Value::Duration(right)) => Ok(left == right),
         (Value::Regex(left), Value::Regex(right)) => Ok(left == right),
         (Value::Float(left), Value::Float(right)) => Ok(left == right),
         (Value::Dynamic(left), Value::Dynamic(right)) => equal(machine, left, right),
-        (Value::Bytes(left), Value::Bytes(right)) => {
-            machine.work(left.len() / 256).map(|()| left == right)
-        }
+        (Value::Bytes(left), Value::Bytes(right)) => machine
+            .charge_steps(left.len() / 256)
+            .map(|()| left == right),
         (Value::String(left), Value::String(right)) => {
-            machine.work(left.len().min(right.len()) / 256)?;
+            machine.charge_steps(left.len().min(right.len()) / 256)?;
             Ok(left == right)
         }
         _ => Ok(!left.is_null() && left.cell().is_some() && left.cell() == right.cell()),
@@ -263,13 +263,13 @@ pub(super) fn truth_value(truth: Option<bool>) -> Value {
 
 /// `left or right` if `decisive` is true, otherwise `left and right`. With two truth values, a null on the left is false.
 #[inline]
-pub(super) fn connect(
+pub(super) fn apply_logical(
     decisive: bool,
-    three_values: bool,
+    is_three_valued: bool,
     left: Option<bool>,
     right: Option<bool>,
 ) -> Option<bool> {
-    match if three_values {
+    match if is_three_valued {
         left
     } else {
         left.or(Some(false))

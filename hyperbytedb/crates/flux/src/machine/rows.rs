@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use super::{Machine, expected, operators};
 use crate::error::{Error, ErrorKind, Result};
-use crate::memory::Hold;
+use crate::memory::Reservation;
 use crate::program::{Expr, Kind, Lambda};
-use crate::stream::Run;
+use crate::stream::RunContext;
 use crate::table::{Column, Table, concat};
 use crate::value::{Callable, Closure, Name, Record, Value};
-use crate::vector::{Builder, Cell, Row, Type, Vector};
+use crate::vector::{Cell, Row, Type, Vector, VectorBuilder};
 
 /// The rows that are evaluated together. Their intermediate results fit into the processor's cache.
 const CHUNK_ROWS: usize = 8192;
@@ -20,11 +20,11 @@ type Sources<'a> = [(&'a str, &'a Table)];
 pub(crate) struct RowFunction<'a> {
     machine: Machine<'a>,
     closure: &'a Closure,
-    run: Run<'a>,
+    run: RunContext<'a>,
 }
 
 impl<'a> RowFunction<'a> {
-    pub fn new(closure: &'a Closure, run: Run<'a>) -> Self {
+    pub fn new(closure: &'a Closure, run: RunContext<'a>) -> Self {
         Self {
             machine: Machine::new(*run.settings, Some(run)),
             closure,
@@ -33,9 +33,9 @@ impl<'a> RowFunction<'a> {
     }
 
     /// The function of `map`. InfluxDB runs the simple ones on vectors, where logic has three values.
-    pub fn for_map(closure: &'a Closure, run: Run<'a>) -> Self {
+    pub fn for_map(closure: &'a Closure, run: RunContext<'a>) -> Self {
         let mut function = Self::new(closure, run);
-        function.machine.has_three_truth_values = is_simple(&closure.lambda);
+        function.machine.has_three_valued_logic = is_simple(&closure.lambda);
         function
     }
 
@@ -47,7 +47,7 @@ impl<'a> RowFunction<'a> {
     }
 
     /// Evaluates all rows together. `None` means that they must be evaluated one by one.
-    fn call_together(&self, sources: &Sources<'_>, rows: usize) -> Result<Option<Value>> {
+    fn call_vectorized(&self, sources: &Sources<'_>, rows: usize) -> Result<Option<Value>> {
         let record = |table: &Table| {
             let members = table
                 .columns
@@ -68,7 +68,7 @@ impl<'a> RowFunction<'a> {
         }
     }
 
-    fn call_one_by_one(
+    fn call_row_by_row(
         &self,
         sources: &Sources<'_>,
         rows: usize,
@@ -117,7 +117,7 @@ impl<'a> RowFunction<'a> {
         let mut matching = Vec::new();
         Self::for_each_chunk(&[("r", table)], |start, rows, sources| {
             let numbered = |row: usize| (start + row) as Row;
-            match self.call_together(sources, rows)? {
+            match self.call_vectorized(sources, rows)? {
                 Some(Value::Vector(truths)) if truths.kind() == Type::Bool => {
                     let values = truths.ints(rows);
                     matching.extend(
@@ -131,7 +131,7 @@ impl<'a> RowFunction<'a> {
                         matching.extend((0..rows).map(numbered));
                     }
                 }
-                None => self.call_one_by_one(sources, rows, |row, truth| {
+                None => self.call_row_by_row(sources, rows, |row, truth| {
                     matching.extend(
                         operators::truth(&truth)?
                             .filter(|&truth| truth)
@@ -148,17 +148,17 @@ impl<'a> RowFunction<'a> {
     /// The table of the records that the function returns. It has no key, and no column for a member without a type.
     pub fn records(&self, sources: &Sources<'_>) -> Result<Table> {
         let mut chunks = Vec::new();
-        let mut held = Hold::new();
+        let mut reservation = Reservation::new();
         Self::for_each_chunk(sources, |_, rows, sources| {
-            let chunk = match self.call_together(sources, rows)? {
+            let chunk = match self.call_vectorized(sources, rows)? {
                 Some(record) => Table::new(Self::columns(&record)?, rows),
                 None => {
                     let mut builder = RecordsBuilder::default();
-                    self.call_one_by_one(sources, rows, |row, record| builder.push(row, &record))?;
+                    self.call_row_by_row(sources, rows, |row, record| builder.push(row, &record))?;
                     builder.finish(rows)?
                 }
             };
-            held.add(chunk.overhead_bytes())?;
+            reservation.add(chunk.overhead_bytes())?;
             chunks.push(chunk);
             Ok(())
         })?;
@@ -263,29 +263,29 @@ fn is_simple(lambda: &Lambda) -> bool {
 #[derive(Default)]
 struct RecordsBuilder {
     /// A column has no builder until one of its values has a type.
-    columns: Vec<(Name, Option<Builder>)>,
-    places: foldhash::HashMap<Name, usize>,
+    columns: Vec<(Name, Option<VectorBuilder>)>,
+    indexes: foldhash::HashMap<Name, usize>,
 }
 
 impl RecordsBuilder {
     fn push(&mut self, row: usize, record: &Value) -> Result<()> {
         for (index, (name, value)) in as_record(record)?.iter().enumerate() {
-            let place = match self.columns.get(index) {
-                Some((usual, _)) if usual == name => index,
+            let column_index = match self.columns.get(index) {
+                Some((expected_name, _)) if expected_name == name => index,
                 _ => *self
-                    .places
+                    .indexes
                     .entry(name.clone())
                     .or_insert(self.columns.len()),
             };
-            if place == self.columns.len() {
+            if column_index == self.columns.len() {
                 self.columns.push((name.clone(), None));
             }
             let Some(kind) = member_type(name, value)? else {
                 continue;
             };
-            let builder = match &mut self.columns[place].1 {
+            let builder = match &mut self.columns[column_index].1 {
                 Some(builder) => builder,
-                unset => unset.insert(Builder::new(kind, 0)?),
+                unset => unset.insert(VectorBuilder::new(kind, 0)?),
             };
             if builder.kind() != kind {
                 let (one, other) = (builder.kind().name(), kind.name());
@@ -312,7 +312,7 @@ impl RecordsBuilder {
 }
 
 /// Builds a table from records, as `array.from` does.
-pub(crate) fn table_of_records(records: &[Value]) -> Result<Table> {
+pub(crate) fn table_from_records(records: &[Value]) -> Result<Table> {
     let mut builder = RecordsBuilder::default();
     for (row, record) in records.iter().enumerate() {
         builder.push(row, record)?;

@@ -8,10 +8,10 @@ use flux_syntax::{BinaryOperator, UnaryOperator};
 use super::{Machine, operators};
 use crate::error::{Error, Result};
 use crate::value::Value;
-use crate::vector::{Builder, Cell, Type, Vector};
+use crate::vector::{Cell, Type, Vector, VectorBuilder};
 
 /// The error that makes a function run row by row. No user sees it.
-pub(super) fn needs_single_rows() -> Error {
+pub(super) fn needs_row_by_row() -> Error {
     Error::script("this must be evaluated row by row")
 }
 
@@ -21,13 +21,13 @@ fn vector(value: &Value, kind: Type) -> Result<Cow<'_, Vector>> {
         Value::Vector(vector) => Ok(Cow::Borrowed(vector)),
         Value::Null => Ok(Cow::Owned(Vector::Constant(Value::TypedNull(kind)))),
         other if other.cell().is_some() => Ok(Cow::Owned(Vector::Constant(other.clone()))),
-        _ => Err(needs_single_rows()),
+        _ => Err(needs_row_by_row()),
     }
 }
 
 fn truths(vector: &Vector, rows: usize) -> Result<impl Iterator<Item = Option<bool>>> {
     if vector.kind() != Type::Bool {
-        return Err(needs_single_rows());
+        return Err(needs_row_by_row());
     }
     let values = vector.ints(rows);
     Ok((0..rows).map(move |row| vector.is_valid(row).then(|| values[row] != 0)))
@@ -53,8 +53,8 @@ impl Machine<'_> {
         let vectors = operands
             .iter()
             .enumerate()
-            .filter_map(|(place, operand)| match operand {
-                Value::Vector(vector) => Some((place, &**vector)),
+            .filter_map(|(index, operand)| match operand {
+                Value::Vector(vector) => Some((index, &**vector)),
                 _ => None,
             });
         let vectors: Vec<_> = vectors.collect();
@@ -65,7 +65,7 @@ impl Machine<'_> {
         let (spent, max_bytes) = (self.spent.get(), self.settings().limits.max_value_bytes);
         let mut current = operands.to_vec();
         let mut result = Value::Null;
-        let mut builder: Option<Builder> = None;
+        let mut builder: Option<VectorBuilder> = None;
         for row in 0..rows {
             // Tags come in long runs.
             let is_same = |(_, vector): &(usize, &Vector)| {
@@ -74,31 +74,35 @@ impl Machine<'_> {
             if row == 0 || !vectors.iter().all(is_same) {
                 vectors
                     .iter()
-                    .for_each(|&(place, vector)| current[place] = vector.value(row));
+                    .for_each(|&(index, vector)| current[index] = vector.value(row));
                 self.spent.set(spent);
-                self.work(1)?;
+                self.charge_steps(1)?;
                 if builder
                     .as_ref()
                     .is_some_and(|builder| builder.bytes() > max_bytes)
                 {
-                    return Err(needs_single_rows());
+                    return Err(needs_row_by_row());
                 }
                 result = compute(&current)?;
             }
             let (Some(kind), Some(cell)) = (result.column_type(), result.cell()) else {
-                return Err(needs_single_rows());
+                return Err(needs_row_by_row());
             };
             let builder = match &mut builder {
                 Some(builder) => builder,
-                unset => unset.insert(Builder::new(kind, rows)?),
+                unset => unset.insert(VectorBuilder::new(kind, rows)?),
             };
             if builder.kind() != kind {
-                return Err(needs_single_rows());
+                return Err(needs_row_by_row());
             }
             builder.push(cell)?;
         }
         self.spent.set(spent);
-        self.new_vector(builder.map(Builder::finish).ok_or_else(needs_single_rows))
+        self.new_vector(
+            builder
+                .map(VectorBuilder::finish)
+                .ok_or_else(needs_row_by_row),
+        )
     }
 
     pub(super) fn binary(
@@ -190,7 +194,7 @@ impl Machine<'_> {
                     .collect(),
                 nulls,
             ),
-            _ => return Err(needs_single_rows()),
+            _ => return Err(needs_row_by_row()),
         })
     }
 
@@ -207,7 +211,7 @@ impl Machine<'_> {
         let (left, right) = (vector(left, Type::Bool)?, vector(right, Type::Bool)?);
         let pairs = truths(&left, rows)?.zip(truths(&right, rows)?);
         let results = pairs.map(|(left, right)| {
-            operators::connect(decisive, self.has_three_truth_values, left, right)
+            operators::apply_logical(decisive, self.has_three_valued_logic, left, right)
         });
         self.new_vector(Vector::from_bools(results))
     }
@@ -217,10 +221,10 @@ impl Machine<'_> {
         let kind = result
             .column_type()
             .or(otherwise.column_type())
-            .ok_or_else(needs_single_rows)?;
+            .ok_or_else(needs_row_by_row)?;
         let (result, otherwise) = (vector(result, kind)?, vector(otherwise, kind)?);
         if otherwise.kind() != kind {
-            return Err(needs_single_rows());
+            return Err(needs_row_by_row());
         }
         let rows = self.row_count();
         let cell = |(row, truth): (usize, Option<bool>)| {

@@ -11,7 +11,7 @@ use crate::storage::{Comparison, FieldValue, Predicate, TextTest};
 use crate::table::{VALUE, is_bound, is_time_or_value};
 use crate::value::{Callable, Closure, Name, Value};
 
-pub(super) struct Split {
+pub(super) struct SplitCondition {
     pub predicate: Predicate,
     /// Whether the predicate includes something that InfluxDB's storage cannot test.
     pub is_beyond_influxdb: bool,
@@ -20,7 +20,7 @@ pub(super) struct Split {
 
 /// What a translated condition must mean.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Meaning {
+enum Semantics {
     /// As in InfluxDB's storage: a missing tag is empty, and a test of a value of another type is false.
     Storage,
     /// As anywhere else: a row is dropped if a tested tag is missing.
@@ -31,9 +31,9 @@ enum Meaning {
 pub(super) fn split(
     condition: &Closure,
     is_behind_storage: bool,
-    may_speed_up: bool,
+    may_optimize: bool,
     machine: &Machine<'_>,
-) -> Option<Split> {
+) -> Option<SplitCondition> {
     let lambda = &condition.lambda;
     if !lambda.statements.is_empty() || lambda.parameters.len() != 1 {
         return None;
@@ -43,33 +43,33 @@ pub(super) fn split(
         size += 1;
         false
     });
-    machine.work(size / 2).ok()?;
+    machine.charge_steps(size / 2).ok()?;
     let frame = Frame {
         locals: vec![Value::Null],
         captured: &condition.captured,
     };
     let translator = Translator { machine, frame };
-    let (mut taken, mut left, mut is_beyond_influxdb) = (Vec::new(), Vec::new(), false);
+    let (mut pushed, mut remaining, mut is_beyond_influxdb) = (Vec::new(), Vec::new(), false);
     for conjunct in lambda.result.conjuncts() {
         if let Some(predicate) = is_behind_storage
-            .then(|| translator.translate(conjunct, Meaning::Storage))
+            .then(|| translator.translate(conjunct, Semantics::Storage))
             .flatten()
         {
-            taken.push(predicate);
-        } else if may_speed_up
+            pushed.push(predicate);
+        } else if may_optimize
             // An earlier operand could fail for the rows that this one would remove.
-            && left.is_empty()
-            && let Some(predicate) = translator.translate(conjunct, Meaning::Interpreter)
+            && remaining.is_empty()
+            && let Some(predicate) = translator.translate(conjunct, Semantics::Interpreter)
         {
-            taken.push(predicate);
+            pushed.push(predicate);
             is_beyond_influxdb = true;
         } else {
-            left.push(conjunct.clone());
+            remaining.push(conjunct.clone());
         }
     }
-    let rest = (!left.is_empty()).then(|| conjunction(condition, left));
-    (!taken.is_empty()).then(|| Split {
-        predicate: Predicate::all(taken),
+    let rest = (!remaining.is_empty()).then(|| conjunction(condition, remaining));
+    (!pushed.is_empty()).then(|| SplitCondition {
+        predicate: Predicate::all(pushed),
         is_beyond_influxdb,
         rest,
     })
@@ -114,7 +114,7 @@ pub(super) fn tag_tests(condition: &Arc<Closure>, machine: &Machine<'_>) -> Vec<
         .map_while(|part| {
             let uses = lambda.row_uses_with([part]);
             machine
-                .work(uses.members.len() + condition.captured.len() / 2)
+                .charge_steps(uses.members.len() + condition.captured.len() / 2)
                 .ok()?;
             let mut tags = uses.members;
             tags.sort_unstable();
@@ -154,7 +154,7 @@ impl Translator<'_> {
         self.machine.evaluate(expr, &self.frame).ok()
     }
 
-    fn translate(&self, expr: &Expr, meaning: Meaning) -> Option<Predicate> {
+    fn translate(&self, expr: &Expr, semantics: Semantics) -> Option<Predicate> {
         if let Some(value) = self.constant(expr) {
             return if let Value::Bool(value) = value {
                 Some(Predicate::Constant(value))
@@ -176,7 +176,7 @@ impl Translator<'_> {
             Kind::Logical { operator, operands } => {
                 let operands = operands
                     .iter()
-                    .map(|operand| crate::with_stack(|| self.translate(operand, meaning)));
+                    .map(|operand| crate::with_stack(|| self.translate(operand, semantics)));
                 let operands: Vec<_> = operands.collect::<Option<_>>()?;
                 Some(if *operator == LogicalOperator::And {
                     Predicate::all(operands)
@@ -190,24 +190,24 @@ impl Translator<'_> {
             } => exists(operand, TextTest::Equal),
             Kind::Unary { .. } => exists(expr, TextTest::NotEqual),
             Kind::Binary { first, rest } => match &rest[..] {
-                [(operator, second)] => self.test(first, *operator, second, meaning),
+                [(operator, second)] => self.test(first, *operator, second, semantics),
                 _ => None,
             },
             Kind::If {
                 branches,
                 otherwise,
-            } if meaning == Meaning::Interpreter => {
+            } if semantics == Semantics::Interpreter => {
                 for (test, result) in branches {
                     let Value::Bool(is_taken) = self.constant(test)? else {
                         return None;
                     };
                     if is_taken {
-                        return self.translate(result, meaning);
+                        return self.translate(result, semantics);
                     }
                 }
-                self.translate(otherwise, meaning)
+                self.translate(otherwise, semantics)
             }
-            Kind::Calls { input: None, calls } if meaning == Meaning::Interpreter => {
+            Kind::Calls { input: None, calls } if semantics == Semantics::Interpreter => {
                 let call = calls.first()?;
                 let Kind::Constant(Value::Function(Callable::Builtin(function))) = call.callee.kind
                 else {
@@ -223,7 +223,7 @@ impl Translator<'_> {
                 let Value::Array(set) = self.constant(argument("set")?)? else {
                     return None;
                 };
-                self.machine.work(set.len()).ok()?;
+                self.machine.charge_steps(set.len()).ok()?;
                 let tests = set.iter().map(|member| match member {
                     Value::String(text) if !text.is_empty() => Some(Predicate::Tag {
                         key: key.clone(),
@@ -242,13 +242,13 @@ impl Translator<'_> {
         first: &Expr,
         operator: BinaryOperator,
         second: &Expr,
-        meaning: Meaning,
+        semantics: Semantics,
     ) -> Option<Predicate> {
         let (member, literal, comparison) = match first.local_member() {
             Some(_) => (first, second, comparison(operator)),
             None => (second, first, Some(comparison(operator)?.flipped())),
         };
-        let is_value = &**member.local_member()?.1 == VALUE && meaning == Meaning::Storage;
+        let is_value = &**member.local_member()?.1 == VALUE && semantics == Semantics::Storage;
         let literal = self.constant(literal)?;
         let is_equality = matches!(comparison, Some(Comparison::Equal | Comparison::NotEqual));
         let test = match (comparison, literal) {
@@ -278,7 +278,7 @@ impl Translator<'_> {
             return Some(Predicate::Text(test));
         }
         let key = tag(member)?;
-        let must_exist = meaning == Meaning::Interpreter && test.accepts("");
+        let must_exist = semantics == Semantics::Interpreter && test.accepts("");
         let exists = must_exist.then(|| Predicate::Tag {
             key: key.clone(),
             test: TextTest::NotEqual("".into()),

@@ -1,14 +1,14 @@
 //! Reduces rows as early as possible, in a graph whose meaning is fixed.
 //!
-//! An aggregate, a selector, `limit` and the like need only a [condensed](Condense) input. Where steps before them would
-//! collect all rows to merge tables, those steps run [in parts](InParts) instead. Where all steps from a scan on ignore
+//! An aggregate, a selector, `limit` and the like need only a [condensed](Condenser) input. Where steps before them would
+//! collect all rows to merge tables, those steps run [in parts](FusedSteps) instead. Where all steps from a scan on ignore
 //! `_time` and `_value`, storage condenses the points itself.
 
 use std::sync::Arc;
 
 use foldhash::{HashMap, HashMapExt, HashSet};
 
-use super::{moved, source};
+use super::{source, with_input};
 use crate::functions::aggregate_window::{AggregateWindow, WholeRange};
 use crate::functions::columns::Keep;
 use crate::functions::group::{Group, Grouping};
@@ -21,30 +21,30 @@ use crate::functions::window::Windowing;
 use crate::scan::{Scan, concat_series};
 use crate::storage::{Aggregate, AggregateFunction};
 use crate::stream::{
-    Concat, Condense, InParts, LaterMerge, Operation, PointUse, Spans, Stream, concat_with_nulls,
-    count_uses, upstream_first,
+    Concat, Condenser, DeferredMerge, FusedSteps, Operation, PointUse, Spans, Stream,
+    concat_with_nulls, count_uses, topological_order,
 };
 use crate::table::{TIME, VALUE, is_bound, is_time_or_value};
 use crate::value::Name;
-use crate::windows::Grid;
+use crate::windows::WindowGrid;
 
 /// For more rows of each series, reading all is about as fast.
 const MAX_PUSHED_ROWS: usize = 1000;
 
 /// What an operation needs of its input.
 #[derive(Clone)]
-struct Demand {
-    condense: Condense,
+struct Requirement {
+    condenser: Condenser,
     /// Whether the time of a selected row shows in the result.
     needs_times: bool,
     /// Whether the spans are the operation's own windows.
     has_same_windows: bool,
 }
 
-impl From<Condense> for Demand {
-    fn from(condense: Condense) -> Self {
+impl From<Condenser> for Requirement {
+    fn from(condenser: Condenser) -> Self {
         Self {
-            condense,
+            condenser,
             needs_times: true,
             has_same_windows: true,
         }
@@ -66,7 +66,7 @@ pub(super) fn apply(roots: &[Stream]) -> Vec<Stream> {
         writing: HashSet::default(),
         replacements: HashMap::new(),
     };
-    for stream in upstream_first(roots) {
+    for stream in topological_order(roots) {
         if stream.operation::<To>().is_some()
             || stream
                 .inputs
@@ -93,17 +93,17 @@ pub(super) fn apply(roots: &[Stream]) -> Vec<Stream> {
         .collect()
 }
 
-fn windows_demand(
+fn window_requirement(
     reduce: &Reduce,
-    grid: &Grid,
+    grid: &WindowGrid,
     input: &Stream,
     needs_times: bool,
-) -> Option<Demand> {
+) -> Option<Requirement> {
     let bounds = input.bounds?;
     let (window, has_same_windows) = grid.common_step(bounds)?;
-    let condense = Condense::Reduce(reduce.clone(), Some(Spans { window, bounds }));
-    Some(Demand {
-        condense,
+    let condenser = Condenser::Reduce(reduce.clone(), Some(Spans { window, bounds }));
+    Some(Requirement {
+        condenser,
         needs_times,
         has_same_windows,
     })
@@ -115,17 +115,19 @@ impl Shortcuts {
     }
 
     /// The operation, if it is a `T` that nothing else uses.
-    fn sole<'s, T: Operation>(&self, stream: &'s Stream) -> Option<&'s T> {
+    fn unshared<'s, T: Operation>(&self, stream: &'s Stream) -> Option<&'s T> {
         stream.operation().filter(|_| self.uses[&stream.id()] == 1)
     }
 
     fn rewrite(&self, stream: &Stream) -> Option<Stream> {
         let input = stream.inputs.first()?;
-        let behind = |demand: Demand| Some(moved(stream, self.condensed(input, &demand)));
-        let behind_input = |demand: Demand| {
-            Some(moved(
+        let behind = |requirement: Requirement| {
+            Some(with_input(stream, self.condensed(input, &requirement)))
+        };
+        let behind_input = |requirement: Requirement| {
+            Some(with_input(
                 stream,
-                moved(input, self.condensed(&input.inputs[0], &demand)),
+                with_input(input, self.condensed(&input.inputs[0], &requirement)),
             ))
         };
         if let Some(reduce) = stream
@@ -133,19 +135,19 @@ impl Shortcuts {
             .filter(|reduce| reduce.reducer.can_condense())
         {
             match self
-                .sole::<Windowing>(input)
-                .filter(|windowing| windowing.has_usual_columns() && !is_bound(&reduce.column))
+                .unshared::<Windowing>(input)
+                .filter(|windowing| windowing.has_default_columns() && !is_bound(&reduce.column))
             {
                 Some(windowing) => {
-                    behind_input(windows_demand(reduce, &windowing.grid, input, true)?)
+                    behind_input(window_requirement(reduce, &windowing.grid, input, true)?)
                 }
-                None => behind(Condense::Reduce(reduce.clone(), None).into()),
+                None => behind(Condenser::Reduce(reduce.clone(), None).into()),
             }
         } else if let Some(windows) = stream
             .operation::<AggregateWindow>()
             .filter(|windows| windows.reduce.reducer.can_condense())
         {
-            behind(windows_demand(
+            behind(window_requirement(
                 &windows.reduce,
                 &windows.grid,
                 input,
@@ -154,9 +156,9 @@ impl Shortcuts {
         } else if let Some(limit) = stream.operation::<Limit>() {
             // A table must not become empty, since that decides whether it stays.
             let count = limit.count.max(1).saturating_add(limit.offset);
-            match self.sole::<Sort>(input) {
+            match self.unshared::<Sort>(input) {
                 Some(sort) => behind_input(
-                    Condense::First {
+                    Condenser::First {
                         count,
                         columns: sort.columns.clone(),
                         descending: sort.descending,
@@ -164,7 +166,7 @@ impl Shortcuts {
                     .into(),
                 ),
                 None => behind(
-                    Condense::First {
+                    Condenser::First {
                         count,
                         columns: Vec::new(),
                         descending: false,
@@ -173,13 +175,13 @@ impl Shortcuts {
                 ),
             }
         } else if let Some(tail) = stream.operation::<Tail>() {
-            behind(Condense::Last(tail.count.max(1).saturating_add(tail.offset)).into())
+            behind(Condenser::Last(tail.count.max(1).saturating_add(tail.offset)).into())
         } else if let Some(Distinct(column)) = stream.operation() {
-            behind(Condense::Distinct(column.clone()).into())
+            behind(Condenser::Distinct(column.clone()).into())
         } else {
             stream
                 .operation::<ListColumns>()
-                .and_then(|_| behind(Condense::Columns.into()))
+                .and_then(|_| behind(Condenser::Columns.into()))
         }
     }
 
@@ -197,7 +199,7 @@ impl Shortcuts {
     }
 
     /// A stream that satisfies the demand in place of `stream`.
-    fn condensed(&self, stream: &Stream, demand: &Demand) -> Stream {
+    fn condensed(&self, stream: &Stream, requirement: &Requirement) -> Stream {
         let steps = self.row_wise_steps(stream);
         let below = steps.first().map_or(stream, |first| &first.inputs[0]);
         if let Some((union, rest)) = steps
@@ -209,75 +211,84 @@ impl Shortcuts {
                 .all(|step| step.operation::<WholeRange>().is_some())
             {
                 // The union only appends tables, and they may have the same windows as others.
-                let demand = Demand {
+                let requirement = Requirement {
                     has_same_windows: false,
-                    ..demand.clone()
+                    ..requirement.clone()
                 };
                 let inputs = union
                     .inputs
                     .iter()
-                    .map(|input| crate::with_stack(|| self.condensed(input, &demand)));
+                    .map(|input| crate::with_stack(|| self.condensed(input, &requirement)));
                 let union = union.replaced(union.operation.clone(), inputs.collect());
-                return rest.iter().fold(union, |input, step| moved(step, input));
+                return rest
+                    .iter()
+                    .fold(union, |input, step| with_input(step, input));
             }
             let inputs = union
                 .inputs
                 .iter()
                 .map(|input| self.replacement(input))
                 .collect();
-            return self.in_parts(stream, steps.into_iter().cloned().collect(), inputs, demand);
+            return self.fuse(
+                stream,
+                steps.into_iter().cloned().collect(),
+                inputs,
+                requirement,
+            );
         }
         let first_merge = steps
             .iter()
             .position(|step| step.row_wise().is_some_and(|step| step.merges));
         let scan = below
             .operation::<Scan>()
-            .map(|scan| with_aggregate(scan, &steps, first_merge.is_some(), demand));
+            .map(|scan| with_aggregate(scan, &steps, first_merge.is_some(), requirement));
         if let Some(scan) = scan.clone().filter(|scan| scan.group.is_some()) {
             let series = source(
                 below,
                 Scan {
-                    leaves_merge: true,
+                    defers_merge: true,
                     ..scan
                 },
             );
-            let merge = below.replaced(Arc::new(LaterMerge), vec![series.clone()]);
-            return self.in_parts(
+            let merge = below.replaced(Arc::new(DeferredMerge), vec![series.clone()]);
+            return self.fuse(
                 stream,
                 std::iter::once(merge)
                     .chain(steps.into_iter().cloned())
                     .collect(),
                 vec![series],
-                demand,
+                requirement,
             );
         }
-        let (passing, merging) = steps.split_at(first_merge.unwrap_or(steps.len()));
+        let (leading, merging) = steps.split_at(first_merge.unwrap_or(steps.len()));
         let input = scan.map_or_else(|| self.replacement(below), |scan| source(below, scan));
-        let input = passing.iter().fold(input, |input, step| moved(step, input));
+        let input = leading
+            .iter()
+            .fold(input, |input, step| with_input(step, input));
         if merging.is_empty() {
             return input;
         }
-        self.in_parts(
+        self.fuse(
             stream,
             merging.iter().copied().cloned().collect(),
             vec![input],
-            demand,
+            requirement,
         )
     }
 
     /// Runs `steps`, which end in `stream`, in parts.
-    fn in_parts(
+    fn fuse(
         &self,
         stream: &Stream,
         mut steps: Vec<Stream>,
         inputs: Vec<Stream>,
-        demand: &Demand,
+        requirement: &Requirement,
     ) -> Stream {
-        let mut condense = demand.condense.clone();
+        let mut condenser = requirement.condenser.clone();
         // A table for each time would cost far more than a row, so the rows are reduced first.
         let without_time = stream.operation().and_then(group_without_time);
-        let splits_by_time = match (without_time, &mut condense, steps.last_mut()) {
-            (Some(group), Condense::Reduce(_, spans @ None), Some(last)) => {
+        let splits_by_time = match (without_time, &mut condenser, steps.last_mut()) {
+            (Some(group), Condenser::Reduce(_, spans @ None), Some(last)) => {
                 *spans = Some(Spans::INSTANTS);
                 *last = last.replaced(Arc::new(group), last.inputs.clone());
                 true
@@ -290,23 +301,23 @@ impl Shortcuts {
         if checked_steps > 0 && self.writing.contains(&stream.id()) {
             return self.replacement(stream);
         }
-        let is_storage_group = steps.len() == 1 && steps[0].operation::<LaterMerge>().is_some();
+        let is_storage_group = steps.len() == 1 && steps[0].operation::<DeferredMerge>().is_some();
         let concat: Concat = if is_storage_group {
             concat_series
         } else {
             concat_with_nulls
         };
-        let operation = InParts {
+        let operation = FusedSteps {
             steps,
             checked_steps,
             splits_by_time,
             concat,
-            condense,
-            ordinary: stream.clone(),
+            condenser,
+            fallback: stream.clone(),
         };
         let merged = stream.replaced(Arc::new(operation), inputs);
         if splits_by_time {
-            moved(stream, merged)
+            with_input(stream, merged)
         } else {
             merged
         }
@@ -327,15 +338,23 @@ fn group_without_time(Group(grouping): &Group) -> Option<Group> {
 }
 
 /// The scan with as much of the demand as storage can take, in spite of the steps in between.
-fn with_aggregate(scan: &Scan, steps: &[&Stream], has_merge: bool, demand: &Demand) -> Scan {
-    let is_additive = demand.condense.ignores_order();
+fn with_aggregate(
+    scan: &Scan,
+    steps: &[&Stream],
+    has_merge: bool,
+    requirement: &Requirement,
+) -> Scan {
+    let is_additive = requirement.condenser.ignores_order();
     let mut keeps_time = true;
     for step in steps {
-        match (step.row_wise().map(|step| step.points), &demand.condense) {
+        match (
+            step.row_wise().map(|step| step.points),
+            &requirement.condenser,
+        ) {
             (Some(PointUse::Ignores { keeps_time: keeps }), _) => keeps_time &= keeps,
             (
                 Some(PointUse::ToFloat),
-                Condense::Reduce(
+                Condenser::Reduce(
                     Reduce {
                         reducer: Reducer::Mean,
                         ..
@@ -346,30 +365,30 @@ fn with_aggregate(scan: &Scan, steps: &[&Stream], has_merge: bool, demand: &Dema
             _ => return scan.clone(),
         }
     }
-    let aggregate = storage_function(&demand.condense, keeps_time).map(|function| {
+    let aggregate = storage_function(&requirement.condenser, keeps_time).map(|function| {
         let can_combine = is_additive || function == AggregateFunction::Any;
         let tags = relevant_tags(scan, steps, is_additive).filter(|_| can_combine);
-        let is_final = demand.has_same_windows && !has_merge && scan.group.is_none();
+        let is_final = requirement.has_same_windows && !has_merge && scan.group.is_none();
         Aggregate {
-            window: if let Condense::Reduce(_, Some(spans)) = &demand.condense {
+            window: if let Condenser::Reduce(_, Some(spans)) = &requirement.condenser {
                 spans.window
             } else {
                 None
             },
-            with_times: !can_combine && demand.needs_times,
+            with_times: !can_combine && requirement.needs_times,
             with_counts: function == AggregateFunction::Mean && !is_final,
             ..Aggregate::whole(function).by_tags(tags)
         }
     });
-    let only_key = is_additive && steps.is_empty() && aggregate.is_some();
+    let key_only = is_additive && steps.is_empty() && aggregate.is_some();
     Scan {
         aggregate,
-        only_key,
+        key_only,
         ..scan.clone()
     }
 }
 
-fn storage_function(condense: &Condense, keeps_time: bool) -> Option<AggregateFunction> {
+fn storage_function(condenser: &Condenser, keeps_time: bool) -> Option<AggregateFunction> {
     let rows = |count: usize, from_end: bool| match (count, from_end) {
         (1, false) => Some(AggregateFunction::First),
         (1, true) => Some(AggregateFunction::Last),
@@ -377,12 +396,12 @@ fn storage_function(condense: &Condense, keeps_time: bool) -> Option<AggregateFu
         (..=MAX_PUSHED_ROWS, true) => Some(AggregateFunction::Tail(count)),
         _ => None,
     };
-    match condense {
-        Condense::Reduce(reduce, _) => reduce
+    match condenser {
+        Condenser::Reduce(reduce, _) => reduce
             .reducer
             .in_storage()
             .filter(|_| &*reduce.column == VALUE),
-        Condense::First {
+        Condenser::First {
             count,
             columns,
             descending,
@@ -391,9 +410,11 @@ fn storage_function(condense: &Condense, keeps_time: bool) -> Option<AggregateFu
             Some(first) if &**first == TIME && keeps_time => rows(*count, *descending),
             Some(_) => None,
         },
-        Condense::Last(count) => rows(*count, true),
-        Condense::Distinct(column) => (!is_time_or_value(column)).then_some(AggregateFunction::Any),
-        Condense::Columns => Some(AggregateFunction::Any),
+        Condenser::Last(count) => rows(*count, true),
+        Condenser::Distinct(column) => {
+            (!is_time_or_value(column)).then_some(AggregateFunction::Any)
+        }
+        Condenser::Columns => Some(AggregateFunction::Any),
     }
 }
 

@@ -39,7 +39,7 @@ impl Scope {
 
 /// The names that are known at one place.
 #[derive(Default)]
-pub(super) struct Names {
+pub(super) struct NameTable {
     pub scope: Scope,
     /// The first one is that of the script.
     pub outer_scopes: Vec<Scope>,
@@ -51,33 +51,33 @@ pub(super) struct Names {
     used_options: HashSet<&'static str>,
 }
 
-impl Names {
+impl NameTable {
     /// The library has no places, so that its errors get those of the script.
-    pub fn place(&self, span: Span) -> Span {
+    pub fn error_span(&self, span: Span) -> Span {
         self.definition.map_or(span, |_| Span::NONE)
     }
 
     /// The number of the scope that has a variable.
-    fn home(&self, name: &str) -> Option<usize> {
+    fn declaring_scope(&self, name: &str) -> Option<usize> {
         let count = self.outer_scopes.len();
-        let home = if self.scope.names.contains_key(name) {
+        let scope_index = if self.scope.names.contains_key(name) {
             count
         } else {
             self.outer_scopes
                 .iter()
                 .rposition(|scope| scope.names.contains_key(name))?
         };
-        (home > 0 || self.definition.is_none() || name.contains('.')).then_some(home)
+        (scope_index > 0 || self.definition.is_none() || name.contains('.')).then_some(scope_index)
     }
 
     /// Finds a variable, and captures it in each function between its scope and the current one.
     fn variable(&mut self, name: &Name, span: Span) -> Option<Kind> {
-        let (home, span) = (self.home(name)?, self.place(span));
+        let (scope_index, span) = (self.declaring_scope(name)?, self.error_span(span));
         let mut scopes = self
             .outer_scopes
             .iter_mut()
             .chain([&mut self.scope])
-            .skip(home);
+            .skip(scope_index);
         let mut kind = scopes.next()?.names.get(name)?.clone();
         for scope in scopes {
             kind = Kind::Captured(scope.capture(Expr { span, kind }));
@@ -89,7 +89,7 @@ impl Names {
     /// The path of an imported package, unless a variable hides it.
     fn package(&self, name: &str) -> Option<&str> {
         match self.definition {
-            _ if self.home(name).is_some() => None,
+            _ if self.declaring_scope(name).is_some() => None,
             Some(definition) => definition.import(name),
             None => self.imports.get(name).map(|path| &**path),
         }
@@ -107,7 +107,9 @@ impl Names {
     /// The member of a package that an expression names.
     pub fn function(&self, expr: &ast::Expr) -> Option<&'static Function> {
         match &expr.kind {
-            ExprKind::Identifier(name) if self.home(name).is_none() => self.find(None, name),
+            ExprKind::Identifier(name) if self.declaring_scope(name).is_none() => {
+                self.find(None, name)
+            }
             ExprKind::Member { object, name } => match &object.kind {
                 ExprKind::Identifier(package) => {
                     self.find(Some(self.package(package)?), &name.text)
@@ -130,7 +132,7 @@ impl Resolver<'_> {
             return Ok(variable);
         }
         match self.names.find(None, name) {
-            _ if self.names.package(name).is_some() => self.refuse(
+            _ if self.names.package(name).is_some() => self.reject(
                 span,
                 format!("{name} is a package; name one of its members"),
             ),
@@ -138,8 +140,8 @@ impl Resolver<'_> {
             None if matches!(&**name, "true" | "false") => {
                 Ok(Kind::Constant(Value::Bool(&**name == "true")))
             }
-            None if is_called => self.lack_function(name.to_string(), span),
-            None => self.refuse(span, format!("undefined identifier {name}{}", advice(name))),
+            None if is_called => self.report_missing_function(name.to_string(), span),
+            None => self.reject(span, format!("undefined identifier {name}{}", advice(name))),
         }
     }
 
@@ -154,7 +156,7 @@ impl Resolver<'_> {
         {
             return match self.names.find(Some(path), &member.text) {
                 Some(function) => self.function(function, span),
-                None => self.lack_function(
+                None => self.report_missing_function(
                     format!("{}.{}", functions::short_name(path), member.text),
                     span,
                 ),
@@ -179,7 +181,7 @@ impl Resolver<'_> {
             .package(&package.text)
             .and_then(|path| self.names.find(Some(path), &name.text));
         let Some(option) = found.filter(|function| function.is_option()) else {
-            self.lack(
+            self.report_missing(
                 span,
                 written.clone(),
                 format!("the option {written} is not supported"),
@@ -187,7 +189,7 @@ impl Resolver<'_> {
             return Ok(Effect::Result);
         };
         if self.names.used_options.contains(option.name) {
-            self.refuse(
+            self.reject(
                 span,
                 format!("set the option {written} before the functions that use it"),
             )?;
@@ -196,9 +198,9 @@ impl Resolver<'_> {
         Ok(Effect::Variable)
     }
 
-    fn lack_function(&mut self, name: String, span: Span) -> Result<Kind> {
+    fn report_missing_function(&mut self, name: String, span: Span) -> Result<Kind> {
         let message = format!("the function {name} is unknown or not supported");
-        self.lack(span, name, message)
+        self.report_missing(span, name, message)
     }
 
     fn function(&mut self, function: &'static Function, span: Span) -> Result<Kind> {
@@ -215,7 +217,7 @@ impl Resolver<'_> {
             self.names.used_options.insert(function.name);
         }
         let name = variable_name(function);
-        if self.names.home(&name).is_none() {
+        if self.names.declaring_scope(&name).is_none() {
             self.define(function, definition, &name)?;
         }
         Ok(self

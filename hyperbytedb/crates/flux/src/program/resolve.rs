@@ -5,8 +5,10 @@ use std::sync::Arc;
 use flux_syntax::{self as ast, ExprKind, ParameterKind, Span, StringPart};
 use foldhash::{HashMap, HashMapExt, HashSet, HashSetExt};
 
-use super::names::{Names, Scope};
-use super::{Effect, Expr, Invocation, Kind, Lambda, Missing, Passing, Program, Statement};
+use super::names::{NameTable, Scope};
+use super::{
+    Effect, Expr, Invocation, Kind, Lambda, MissingFeature, ParameterMode, Program, Statement,
+};
 use crate::error::{Error, Result};
 use crate::functions::{self, Function};
 use crate::limits::Limits;
@@ -16,20 +18,20 @@ use crate::value::{Array, Name, Value};
 pub(super) struct Resolver<'a> {
     /// `None` only looks for what is missing.
     limits: Option<&'a Limits>,
-    pub(super) names: Names,
+    pub(super) names: NameTable,
     /// The statements of the program so far. The definitions that a statement needs of the library stand before it.
     pub(super) statements: Vec<Statement>,
     patterns: HashMap<Arc<str>, Arc<Pattern>>,
     pattern_steps: usize,
     pub(super) may_write: bool,
-    pub missing: Vec<Missing>,
+    pub missing: Vec<MissingFeature>,
 }
 
 impl<'a> Resolver<'a> {
     pub fn new(limits: Option<&'a Limits>) -> Self {
         Self {
             limits,
-            names: Names::default(),
+            names: NameTable::default(),
             statements: Vec::new(),
             patterns: HashMap::new(),
             pattern_steps: 0,
@@ -38,20 +40,25 @@ impl<'a> Resolver<'a> {
         }
     }
 
-    pub(super) fn refuse(&self, span: Span, message: String) -> Result<Kind> {
+    pub(super) fn reject(&self, span: Span, message: String) -> Result<Kind> {
         match self.limits {
             Some(_) => Err(Error::script(message).at(span)),
             None => Ok(Kind::Constant(Value::Null)),
         }
     }
 
-    pub(super) fn lack(&mut self, span: Span, name: String, message: String) -> Result<Kind> {
-        self.missing.push(Missing {
+    pub(super) fn report_missing(
+        &mut self,
+        span: Span,
+        name: String,
+        message: String,
+    ) -> Result<Kind> {
+        self.missing.push(MissingFeature {
             span,
             name,
             message: message.clone(),
         });
-        self.refuse(span, message)
+        self.reject(span, message)
     }
 
     pub fn program<'s>(
@@ -61,7 +68,7 @@ impl<'a> Resolver<'a> {
         for script in scripts {
             for import in &script.imports {
                 if !functions::is_standard_package(&import.path) {
-                    self.lack(
+                    self.report_missing(
                         import.span,
                         import.path.to_string(),
                         format!("there is no package {:?}", import.path),
@@ -88,7 +95,7 @@ impl<'a> Resolver<'a> {
             ast::Statement::Expr(_) => Effect::Result,
             ast::Statement::Variable(ast::Variable { name, .. }) => {
                 if !self.names.scope.assigned.insert(name.text.clone()) {
-                    self.refuse(
+                    self.reject(
                         name.span,
                         format!(
                             "the variable {} is assigned twice; give it a new name",
@@ -121,8 +128,8 @@ impl<'a> Resolver<'a> {
         let Some(limits) = self.limits else {
             return Ok(Value::Null);
         };
-        if let Some(known) = self.patterns.get(source) {
-            return Ok(Value::Regex(known.clone()));
+        if let Some(cached) = self.patterns.get(source) {
+            return Ok(Value::Regex(cached.clone()));
         }
         Pattern::check_literal(source)?;
         let pattern = Arc::new(Pattern::compile(source, |steps| {
@@ -155,9 +162,9 @@ impl<'a> Resolver<'a> {
 
     pub(super) fn expr(&mut self, expr: &ast::Expr) -> Result<Expr> {
         let kind = crate::with_stack(|| self.kind(expr))
-            .map_err(|error| error.at(self.names.place(expr.span)))?;
+            .map_err(|error| error.at(self.names.error_span(expr.span)))?;
         Ok(Expr {
-            span: self.names.place(expr.span),
+            span: self.names.error_span(expr.span),
             kind,
         })
     }
@@ -166,7 +173,7 @@ impl<'a> Resolver<'a> {
     fn callee(&mut self, expr: &ast::Expr) -> Result<Expr> {
         match &expr.kind {
             ExprKind::Identifier(name) => Ok(Expr {
-                span: self.names.place(expr.span),
+                span: self.names.error_span(expr.span),
                 kind: self.identifier(name, expr.span, true)?,
             }),
             _ => self.expr(expr),
@@ -187,7 +194,7 @@ impl<'a> Resolver<'a> {
             ExprKind::Interpolation(parts) => {
                 let parts = parts.iter().map(|part| match part {
                     StringPart::Text(text) => Ok(Expr {
-                        span: self.names.place(expr.span),
+                        span: self.names.error_span(expr.span),
                         kind: Kind::Constant(Value::String(text.clone())),
                     }),
                     StringPart::Expr(inner) => self.expr(inner),
@@ -246,16 +253,16 @@ impl<'a> Resolver<'a> {
 
     fn record(&mut self, base: Option<&ast::Expr>, properties: &[ast::Property]) -> Result<Kind> {
         let base = base.map(|base| self.boxed(base)).transpose()?;
-        let mut places = HashMap::new();
+        let mut indexes = HashMap::new();
         let (mut names, mut values) = (Vec::new(), Vec::new());
         for property in properties {
             let value = self.expr(&property.value)?;
-            let place = *places.entry(&property.name.text).or_insert(names.len());
-            if place == names.len() {
+            let index = *indexes.entry(&property.name.text).or_insert(names.len());
+            if index == names.len() {
                 names.push(property.name.text.clone());
                 values.push(value);
             } else {
-                values[place] = value;
+                values[index] = value;
             }
         }
         Ok(Kind::Record {
@@ -269,14 +276,14 @@ impl<'a> Resolver<'a> {
         let mut scope = Scope::default();
         let mut parameters = Vec::new();
         for ast::Parameter { name, kind } in &function.parameters {
-            let passing = match kind {
-                ParameterKind::Required => Passing::Required,
-                ParameterKind::Piped => Passing::Piped,
+            let mode = match kind {
+                ParameterKind::Required => ParameterMode::Required,
+                ParameterKind::Piped => ParameterMode::Piped,
                 ParameterKind::Default(default) => {
-                    Passing::Default(scope.capture(self.expr(default)?))
+                    ParameterMode::Default(scope.capture(self.expr(default)?))
                 }
             };
-            parameters.push((name.text.clone(), passing));
+            parameters.push((name.text.clone(), mode));
             scope.assigned.insert(name.text.clone());
             scope.declare(&name.text);
         }
@@ -312,7 +319,7 @@ impl<'a> Resolver<'a> {
         if let Some(function) = named.map(Function::original) {
             for ast::Property { name, .. } in &call.arguments {
                 if let Err(message) = function.position(&name.text) {
-                    self.lack(
+                    self.report_missing(
                         name.span,
                         format!("{}({}:)", function.short_name(), name.text),
                         message,
@@ -324,22 +331,22 @@ impl<'a> Resolver<'a> {
                     .iter()
                     .any(|argument| &*argument.name.text == name)
             };
-            if let Some(lacking) = function
+            if let Some(missing) = function
                 .parameters
                 .iter()
-                .find(|one| one.is_lacking(is_piped) && !is_given(one.name))
+                .find(|one| one.is_required(is_piped) && !is_given(one.name))
             {
-                self.refuse(
+                self.reject(
                     call.span,
                     format!(
                         "{}: the argument {} is missing",
                         function.short_name(),
-                        lacking.name
+                        missing.name
                     ),
                 )?;
             }
         }
-        let span = self.names.place(call.span);
+        let span = self.names.error_span(call.span);
         let arguments = call.arguments.iter().map(|ast::Property { name, value }| {
             Ok((
                 name.text.clone(),

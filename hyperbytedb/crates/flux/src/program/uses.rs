@@ -1,6 +1,6 @@
 //! Finds the columns that a function reads of its row.
 
-use super::{Expr, Kind, Lambda, Passing};
+use super::{Expr, Kind, Lambda, ParameterMode};
 use crate::value::Name;
 
 /// What a function does with its parameter `r`.
@@ -50,7 +50,7 @@ impl Lambda {
     fn is_default(&self, capture: usize) -> bool {
         self.parameters
             .iter()
-            .any(|(_, passing)| *passing == Passing::Default(capture))
+            .any(|(_, mode)| *mode == ParameterMode::Default(capture))
     }
 }
 
@@ -68,13 +68,13 @@ impl RowUses {
             _ if is_row(expr) => self.is_whole = true,
             Kind::Member { object, name } if is_row(object) => self.members.push(name.clone()),
             Kind::Function(inner) => {
-                for (place, capture) in inner.captures.iter().enumerate() {
+                for (index, capture) in inner.captures.iter().enumerate() {
                     if !is_row(capture) {
                         self.add(capture, row);
-                    } else if inner.is_default(place) {
+                    } else if inner.is_default(index) {
                         self.is_whole = true;
                     } else {
-                        self.add_body(inner, Variable::Captured(place));
+                        self.add_body(inner, Variable::Captured(index));
                     }
                 }
             }

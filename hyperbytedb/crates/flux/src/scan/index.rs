@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use super::{Scan, tag};
 use crate::error::Result;
-use crate::memory::Hold;
+use crate::memory::Reservation;
 use crate::storage::{Aggregate, AggregateFunction, FIELD, MEASUREMENT, Read};
-use crate::stream::{Bounds, Input, KeyShape, Operation, Run, Tables};
+use crate::stream::{Bounds, Input, KeyShape, Operation, RunContext, Tables};
 use crate::table::{Column, START, STOP, Table, VALUE};
 use crate::value::Name;
 use crate::vector::Vector;
@@ -27,7 +27,7 @@ impl IndexScan {
             || predicate.tests_key(&|key| key == FIELD || (lists_fields && key != MEASUREMENT))
     }
 
-    fn names(&self, run: Run<'_>) -> Result<Vec<String>> {
+    fn names(&self, run: RunContext<'_>) -> Result<Vec<String>> {
         if !self.needs_points() {
             return match self.tag.as_deref() {
                 None => run.storage.tag_keys(&self.read),
@@ -49,7 +49,7 @@ impl IndexScan {
             ),
             ..Scan::new(0, self.read.clone())
         };
-        let (mut names, mut held) = (BTreeSet::new(), Hold::new());
+        let (mut names, mut reservation) = (BTreeSet::new(), Reservation::new());
         for series in scan.series(&self.read, run)?.0 {
             let series = series?;
             run.check()?;
@@ -60,7 +60,7 @@ impl IndexScan {
                 .map(|(key, _)| &**key);
             for name in keys.chain(self.tag.as_ref().map(|key| tag(&series, key))) {
                 if !names.contains(name) {
-                    held.add(name.len() + size_of::<String>())?;
+                    reservation.add(name.len() + size_of::<String>())?;
                     names.insert(name.to_string());
                 }
             }

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use crate::error::{ErrorKind, Result};
 use crate::machine::RowFunction;
-use crate::memory::Hold;
+use crate::memory::Reservation;
 use crate::storage::{Predicate, Read, TextTest};
-use crate::stream::Run;
+use crate::stream::RunContext;
 use crate::value::{Closure, Name, Record, Value};
 use crate::vector::Type;
 
@@ -31,21 +31,22 @@ impl fmt::Debug for TagTest {
 
 impl TagTest {
     /// A predicate that holds for every series of the read that the function accepts, or fails on.
-    pub fn predicate(&self, read: &Read, run: Run<'_>) -> Result<Predicate> {
-        let (mut values, mut combinations, mut held) = (Vec::new(), 1_usize, Hold::new());
+    pub fn predicate(&self, read: &Read, run: RunContext<'_>) -> Result<Predicate> {
+        let (mut values, mut combinations, mut reservation) =
+            (Vec::new(), 1_usize, Reservation::new());
         for tag in &self.tags {
-            let mut listed = run.storage.tag_values(read, tag)?;
+            let mut tag_values = run.storage.tag_values(read, tag)?;
             // A missing tag.
-            listed.push(String::new());
-            listed.sort_unstable();
-            listed.dedup();
-            combinations = combinations.saturating_mul(listed.len());
+            tag_values.push(String::new());
+            tag_values.sort_unstable();
+            tag_values.dedup();
+            combinations = combinations.saturating_mul(tag_values.len());
             if self.tags.len() > 1 && combinations > MAX_COMBINATIONS {
                 return Ok(Predicate::Constant(true));
             }
-            held.add(listed.iter().map(|value| 48 + value.len()).sum())?;
+            reservation.add(tag_values.iter().map(|value| 48 + value.len()).sum())?;
             values.push(
-                listed
+                tag_values
                     .into_iter()
                     .map(|value| (Name::from(value), false))
                     .collect::<Vec<_>>(),
@@ -53,35 +54,35 @@ impl TagTest {
         }
         let function = RowFunction::new(&self.condition, run);
         for combination in 0..combinations {
-            let places = values.iter().scan(combination, |rest, listed| {
-                Some(std::mem::replace(rest, *rest / listed.len()) % listed.len())
+            let indexes = values.iter().scan(combination, |rest, tag_values| {
+                Some(std::mem::replace(rest, *rest / tag_values.len()) % tag_values.len())
             });
-            let places: Vec<usize> = places.collect();
+            let indexes: Vec<usize> = indexes.collect();
             if self.may_accept(
                 &function,
-                places
+                indexes
                     .iter()
                     .zip(&values)
-                    .map(|(&place, listed)| &listed[place].0),
+                    .map(|(&index, tag_values)| &tag_values[index].0),
             )? {
                 values
                     .iter_mut()
-                    .zip(places)
-                    .for_each(|(listed, place)| listed[place].1 = true);
+                    .zip(indexes)
+                    .for_each(|(tag_values, index)| tag_values[index].1 = true);
             }
         }
         let tests = self
             .tags
             .iter()
             .zip(values)
-            .filter(|(_, listed)| !listed.iter().all(|(_, may_match)| *may_match));
-        Ok(Predicate::all(tests.map(|(key, listed)| {
-            let kept = listed
+            .filter(|(_, tag_values)| !tag_values.iter().all(|(_, may_match)| *may_match));
+        Ok(Predicate::all(tests.map(|(key, tag_values)| {
+            let accepted = tag_values
                 .into_iter()
                 .filter_map(|(value, may_match)| may_match.then_some(value));
             Predicate::Tag {
                 key: key.clone(),
-                test: TextTest::OneOf(kept.collect()),
+                test: TextTest::OneOf(accepted.collect()),
             }
         })))
     }

@@ -124,26 +124,26 @@ impl Predicate {
     }
 
     fn chain(operands: impl IntoIterator<Item = Self>, is_and: bool) -> Self {
-        let mut kept = Vec::new();
+        let mut simplified = Vec::new();
         for operand in operands {
             match operand {
                 Self::Constant(value) if value == is_and => {}
                 Self::Constant(value) => return Self::Constant(value),
                 // Taking over the list keeps a chain linear that grows by one operand at a time.
-                Self::And(inner) if is_and && kept.is_empty() => kept = inner,
-                Self::Or(inner) if !is_and && kept.is_empty() => kept = inner,
-                Self::And(inner) if is_and => kept.extend(inner),
-                Self::Or(inner) if !is_and => kept.extend(inner),
-                other => kept.push(other),
+                Self::And(inner) if is_and && simplified.is_empty() => simplified = inner,
+                Self::Or(inner) if !is_and && simplified.is_empty() => simplified = inner,
+                Self::And(inner) if is_and => simplified.extend(inner),
+                Self::Or(inner) if !is_and => simplified.extend(inner),
+                other => simplified.push(other),
             }
         }
-        if kept.len() > MAX_SINGLE_COMPARISONS {
-            kept = Self::gather_sets(kept, is_and);
+        if simplified.len() > MAX_SINGLE_COMPARISONS {
+            simplified = Self::gather_sets(simplified, is_and);
         }
-        match kept.len() {
-            0 | 1 => kept.pop().unwrap_or(Self::Constant(is_and)),
-            _ if is_and => Self::And(kept),
-            _ => Self::Or(kept),
+        match simplified.len() {
+            0 | 1 => simplified.pop().unwrap_or(Self::Constant(is_and)),
+            _ if is_and => Self::And(simplified),
+            _ => Self::Or(simplified),
         }
     }
 
@@ -229,12 +229,12 @@ impl Predicate {
         }
     }
 
-    /// What is left to test once some tags are known. `value_of` returns `None` for the others.
+    /// What is left to test once some tags are known. `tag_value` returns `None` for the others.
     #[must_use]
-    pub fn with_tags<'a>(&self, value_of: impl Fn(&str) -> Option<&'a str>) -> Self {
+    pub fn with_tags<'a>(&self, tag_value: impl Fn(&str) -> Option<&'a str>) -> Self {
         self.replace(&|predicate| match predicate {
             Self::Tag { key, test } => {
-                value_of(key).map(|value| Self::Constant(test.accepts(value)))
+                tag_value(key).map(|value| Self::Constant(test.accepts(value)))
             }
             _ => None,
         })

@@ -5,14 +5,14 @@ use std::rc::Rc;
 
 use foldhash::{HashMap, HashMapExt, HashSet, HashSetExt};
 
-use super::{Input, Run, Snapshots, Stream, Tables, joint_bounds};
+use super::{Input, RunContext, Snapshots, Stream, Tables, joint_bounds};
 use crate::error::Result;
-use crate::memory::{Hold, check_room};
+use crate::memory::{Reservation, check_memory};
 use crate::scan::Scan;
 use crate::table::Table;
 
 /// The streams that `roots` need, each once and after its inputs.
-pub(crate) fn upstream_first(roots: &[Stream]) -> Vec<&Stream> {
+pub(crate) fn topological_order(roots: &[Stream]) -> Vec<&Stream> {
     let mut seen = HashSet::new();
     let mut order = Vec::new();
     let mut pending: Vec<_> = roots.iter().rev().map(|root| (root, false)).collect();
@@ -30,7 +30,7 @@ pub(crate) fn upstream_first(roots: &[Stream]) -> Vec<&Stream> {
 /// How often each stream is a root or an input, by its id.
 pub(crate) fn count_uses(roots: &[Stream]) -> HashMap<usize, usize> {
     let mut uses = HashMap::new();
-    for used in upstream_first(roots)
+    for used in topological_order(roots)
         .into_iter()
         .flat_map(|stream| &stream.inputs)
         .chain(roots)
@@ -41,29 +41,29 @@ pub(crate) fn count_uses(roots: &[Stream]) -> HashMap<usize, usize> {
 }
 
 /// A stream with several users. It runs once, and its tables stay until the last user is done.
-struct Shared {
+struct SharedStream {
     users_left: usize,
-    tables: Option<Rc<(Vec<Table>, Hold)>>,
+    tables: Option<Rc<(Vec<Table>, Reservation)>>,
 }
 
 #[derive(Clone)]
 pub(crate) struct Executor<'a> {
-    run: Run<'a>,
-    shared: Rc<RefCell<HashMap<usize, Shared>>>,
+    run: RunContext<'a>,
+    shared: Rc<RefCell<HashMap<usize, SharedStream>>>,
     snapshots: Rc<Snapshots>,
 }
 
 impl<'a> Executor<'a> {
-    pub fn new(roots: &[Stream], run: Run<'a>) -> Self {
+    pub fn new(roots: &[Stream], run: RunContext<'a>) -> Self {
         Self::with_snapshots(roots, run, Rc::new(Snapshots::new(roots)))
     }
 
-    pub fn with_snapshots(roots: &[Stream], run: Run<'a>, snapshots: Rc<Snapshots>) -> Self {
+    pub fn with_snapshots(roots: &[Stream], run: RunContext<'a>, snapshots: Rc<Snapshots>) -> Self {
         let shared = count_uses(roots).into_iter().filter(|&(_, uses)| uses > 1);
         let shared = shared.map(|(id, users_left)| {
             (
                 id,
-                Shared {
+                SharedStream {
                     users_left,
                     tables: None,
                 },
@@ -100,7 +100,7 @@ impl<'a> Executor<'a> {
             };
             let table = tables.next().transpose()?;
             match &table {
-                Some(table) => check_room(table.overhead_bytes())?,
+                Some(table) => check_memory(table.overhead_bytes())?,
                 None => *tables = Box::new(std::iter::empty()),
             }
             executor.run.check()?;
@@ -123,13 +123,13 @@ impl<'a> Executor<'a> {
             Some(Some(tables)) => tables,
             // A snapshot can be read again, which needs no memory.
             Some(None) if stream.operation::<Scan>().is_none() => {
-                let (mut tables, mut held) = (Vec::new(), Hold::new());
+                let (mut tables, mut reservation) = (Vec::new(), Reservation::new());
                 for table in self.lazily(stream, Self::open_operation) {
                     let table = table?;
-                    held.add(table.overhead_bytes())?;
+                    reservation.add(table.overhead_bytes())?;
                     tables.push(table);
                 }
-                Rc::new((tables, held))
+                Rc::new((tables, reservation))
             }
             _ => return self.open_operation(stream),
         };

@@ -2,9 +2,9 @@
 
 use foldhash::{HashMap, HashMapExt};
 
-use super::{Condense, Run, Tables};
+use super::{Condenser, RunContext, Tables};
 use crate::error::Result;
-use crate::memory::Hold;
+use crate::memory::Reservation;
 use crate::table::{GroupKey, Table, concat};
 use crate::vector::Cell;
 
@@ -14,55 +14,59 @@ const MIN_FOLD_BYTES: usize = 4096;
 const GROUP_BYTES: usize = 192;
 
 /// Makes one table of several with the same key. It must not matter whether it gets them all at once.
-pub(crate) type Concat = fn(Vec<Table>, Run<'_>) -> Result<Table>;
+pub(crate) type Concat = fn(Vec<Table>, RunContext<'_>) -> Result<Table>;
 
-pub(crate) fn concat_with_nulls(tables: Vec<Table>, run: Run<'_>) -> Result<Table> {
+pub(crate) fn concat_with_nulls(tables: Vec<Table>, run: RunContext<'_>) -> Result<Table> {
     concat(tables, Cell::Null, run)
 }
 
 /// The tables of one key, in the order of their arrival.
 #[derive(Default)]
-struct Group {
+struct KeyGroup {
     tables: Vec<Table>,
     /// What the merger has reserved for them.
-    held_bytes: usize,
+    reserved_bytes: usize,
     /// The memory that merging them now would free at most, and the memory that would stay.
-    loose_bytes: usize,
-    firm_bytes: usize,
+    reclaimable_bytes: usize,
+    retained_bytes: usize,
 }
 
 pub(crate) struct Merger<'a> {
-    run: Run<'a>,
-    held: Hold,
+    run: RunContext<'a>,
+    reservation: Reservation,
     /// By the key, and then by the keys that the tables had before, last first.
-    groups: HashMap<(GroupKey, Vec<GroupKey>), Group>,
+    groups: HashMap<(GroupKey, Vec<GroupKey>), KeyGroup>,
     /// `None` keeps the tables apart until the end.
     concat: Option<Concat>,
-    condense: Option<&'a Condense>,
+    condenser: Option<&'a Condenser>,
 }
 
 impl<'a> Merger<'a> {
-    pub fn new(run: Run<'a>) -> Self {
+    pub fn new(run: RunContext<'a>) -> Self {
         Self::with_concat(run, concat_with_nulls, None)
     }
 
     /// With `condense`, only what the next operation needs of the rows is kept.
-    pub fn with_concat(run: Run<'a>, concat: Concat, condense: Option<&'a Condense>) -> Self {
+    pub fn with_concat(
+        run: RunContext<'a>,
+        concat: Concat,
+        condenser: Option<&'a Condenser>,
+    ) -> Self {
         Self {
             concat: Some(concat),
-            condense,
-            ..Self::keeping_apart(run)
+            condenser,
+            ..Self::without_concat(run)
         }
     }
 
     /// A merger for [`Merger::finish_with`].
-    pub fn keeping_apart(run: Run<'a>) -> Self {
+    pub fn without_concat(run: RunContext<'a>) -> Self {
         Self {
             run,
-            held: Hold::new(),
+            reservation: Reservation::new(),
             groups: HashMap::new(),
             concat: None,
-            condense: None,
+            condenser: None,
         }
     }
 
@@ -79,31 +83,33 @@ impl<'a> Merger<'a> {
     /// Adds a table whose rows are ordered among those of its key by `earlier_keys`, and only then by their arrival.
     pub fn push_after(&mut self, mut table: Table, earlier_keys: Vec<GroupKey>) -> Result<()> {
         self.run.check()?;
-        if let Some(condense) = self.condense {
-            table = condense.apply(table, self.run)?;
+        if let Some(condenser) = self.condenser {
+            table = condenser.apply(table, self.run)?;
         }
-        let key = GroupKey::of(&table);
+        let key = GroupKey::from_table(&table);
         let key_bytes: usize = earlier_keys.iter().chain([&key]).map(GroupKey::bytes).sum();
         let group = self.groups.entry((key, earlier_keys)).or_default();
         if group.tables.is_empty() {
-            self.held.add(GROUP_BYTES + key_bytes)?;
+            self.reservation.add(GROUP_BYTES + key_bytes)?;
             group.tables.reserve_exact(1);
         }
-        group.push(table, self.condense.is_some(), &mut self.held)?;
+        group.push(table, self.condenser.is_some(), &mut self.reservation)?;
 
         // Waiting until half of the memory can be freed keeps the copying linear.
-        let is_due =
-            group.tables.len() > 1 && group.loose_bytes >= group.firm_bytes.max(MIN_FOLD_BYTES);
+        let is_due = group.tables.len() > 1
+            && group.reclaimable_bytes >= group.retained_bytes.max(MIN_FOLD_BYTES);
         if let Some(concat) = self.concat.filter(|_| is_due) {
-            let Group {
-                tables, held_bytes, ..
+            let KeyGroup {
+                tables,
+                reserved_bytes,
+                ..
             } = std::mem::take(group);
             let mut folded = concat(tables, self.run)?;
-            if let Some(condense) = self.condense {
-                folded = condense.apply(folded, self.run)?;
+            if let Some(condenser) = self.condenser {
+                folded = condenser.apply(folded, self.run)?;
             }
-            self.held.release(held_bytes);
-            group.push(folded, false, &mut self.held)?;
+            self.reservation.release(reserved_bytes);
+            group.push(folded, false, &mut self.reservation)?;
         }
         Ok(())
     }
@@ -120,7 +126,9 @@ impl<'a> Merger<'a> {
         mut merge: impl FnMut(Vec<Table>) -> Result<Table> + 'a,
     ) -> Tables<'a> {
         let Self {
-            mut held, groups, ..
+            mut reservation,
+            groups,
+            ..
         } = self;
         let mut groups: Vec<_> = groups.into_iter().collect();
         groups.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
@@ -129,36 +137,41 @@ impl<'a> Merger<'a> {
             let ((key, _), mut group) = groups.next()?;
             while let Some((_, next)) = groups.next_if(|((other, _), _)| *other == key) {
                 group.tables.extend(next.tables);
-                group.held_bytes += next.held_bytes;
+                group.reserved_bytes += next.reserved_bytes;
             }
             let merged = merge(group.tables);
-            held.release(group.held_bytes);
+            reservation.release(group.reserved_bytes);
             Some(merged)
         }))
     }
 }
 
-impl Group {
-    /// `is_loose` tells whether merging may also free the table's columns.
-    fn push(&mut self, table: Table, is_loose: bool, held: &mut Hold) -> Result<()> {
+impl KeyGroup {
+    /// `may_free_columns` tells whether merging may also free the table's columns.
+    fn push(
+        &mut self,
+        table: Table,
+        may_free_columns: bool,
+        reservation: &mut Reservation,
+    ) -> Result<()> {
         let overhead = table.overhead_bytes();
-        held.add(overhead)?;
-        self.held_bytes += overhead;
+        reservation.add(overhead)?;
+        self.reserved_bytes += overhead;
         let varying = table
             .columns
             .iter()
             .filter(|column| column.values.constant().is_none());
         let values: usize = varying.map(|column| column.values.bytes()).sum();
         // The first table's overhead remains, and so do the rows of constant columns.
-        let loose = if self.tables.is_empty() {
+        let reclaimable = if self.tables.is_empty() {
             0
-        } else if is_loose {
+        } else if may_free_columns {
             overhead + values
         } else {
             overhead.saturating_sub(8 * table.rows)
         };
-        self.loose_bytes += loose;
-        self.firm_bytes += overhead + values - loose;
+        self.reclaimable_bytes += reclaimable;
+        self.retained_bytes += overhead + values - reclaimable;
         self.tables.push(table);
         Ok(())
     }

@@ -7,14 +7,14 @@ use std::cell::RefCell;
 
 use foldhash::{HashMap, HashMapExt};
 
-use super::{Run, Stream, count_uses, upstream_first};
+use super::{RunContext, Stream, count_uses, topological_order};
 use crate::error::Result;
 use crate::functions::to::To;
 use crate::scan::Scan;
 use crate::storage::{Predicate, Read, Snapshot};
 
 /// One call of `from`.
-struct Source {
+struct SnapshotSource {
     /// Covers all its scans.
     read: Read,
     uses: usize,
@@ -24,11 +24,11 @@ struct Source {
 }
 
 /// The sources that need a snapshot, by [`Scan::source`].
-pub(crate) struct Snapshots(RefCell<HashMap<usize, Source>>);
+pub(crate) struct Snapshots(RefCell<HashMap<usize, SnapshotSource>>);
 
 impl Snapshots {
     pub fn new(results: &[Stream]) -> Self {
-        let (streams, uses) = (upstream_first(results), count_uses(results));
+        let (streams, uses) = (topological_order(results), count_uses(results));
         let mut last_results: HashMap<_, _> = results.iter().map(Stream::id).zip(0..).collect();
         let mut sources = HashMap::new();
         for stream in streams.iter().rev() {
@@ -40,7 +40,7 @@ impl Snapshots {
             if let Some(Scan { source, read, .. }) = stream.operation() {
                 let source = sources
                     .entry(*source)
-                    .or_insert_with(|| Source::empty(read));
+                    .or_insert_with(|| SnapshotSource::empty(read));
                 source.add(read, uses[&stream.id()], last_result);
             }
         }
@@ -52,7 +52,7 @@ impl Snapshots {
     }
 
     /// The read of a scan, with the snapshot of its source if it needs one.
-    pub fn read(&self, scan: &Scan, run: Run<'_>) -> Result<Read> {
+    pub fn read(&self, scan: &Scan, run: RunContext<'_>) -> Result<Read> {
         let mut read = scan.read.clone();
         if let Some(source) = self.0.borrow_mut().get_mut(&scan.source) {
             if source.snapshot.is_none() {
@@ -71,7 +71,7 @@ impl Snapshots {
     }
 }
 
-impl Source {
+impl SnapshotSource {
     fn empty(read: &Read) -> Self {
         Self {
             read: Read {

@@ -4,9 +4,9 @@ use foldhash::{HashMap, HashMapExt};
 
 use super::{Column, Table};
 use crate::error::{Error, Result};
-use crate::stream::Run;
+use crate::stream::RunContext;
 use crate::value::{Name, Value};
-use crate::vector::{Builder, Cell, Row, Type, Vector};
+use crate::vector::{Cell, Row, Type, Vector, VectorBuilder};
 
 /// Fails if a table cannot have so many rows.
 pub(crate) fn check_rows(rows: usize) -> Result<()> {
@@ -20,11 +20,11 @@ pub(crate) fn check_rows(rows: usize) -> Result<()> {
 }
 
 /// Some rows of a column: the first row, the number of rows and the values.
-pub(crate) type Piece<'a> = (usize, usize, &'a Vector);
+pub(crate) type Segment<'a> = (usize, usize, &'a Vector);
 
 /// The type of the pieces of a column, if there are any.
-pub(crate) fn common_type(name: &str, pieces: &[Piece<'_>]) -> Result<Option<Type>> {
-    let mut kinds = pieces.iter().map(|(_, _, values)| values.kind());
+pub(crate) fn common_type(name: &str, segments: &[Segment<'_>]) -> Result<Option<Type>> {
+    let mut kinds = segments.iter().map(|(_, _, values)| values.kind());
     let first = kinds.next();
     match first.zip(kinds.find(|&kind| Some(kind) != first)) {
         Some((one, other)) => Err(Error::script(format!(
@@ -40,17 +40,19 @@ pub(crate) fn common_type(name: &str, pieces: &[Piece<'_>]) -> Result<Option<Typ
 /// otherwise null.
 pub(crate) fn concat_vectors(
     name: &str,
-    pieces: &[Piece<'_>],
+    segments: &[Segment<'_>],
     rows: usize,
     gap: Cell<'_>,
 ) -> Result<Vector> {
-    let (Some(&(_, _, first)), Some(kind)) = (pieces.first(), common_type(name, pieces)?) else {
+    let (Some(&(_, _, first)), Some(kind)) = (segments.first(), common_type(name, segments)?)
+    else {
         return Ok(Vector::Constant(Value::TypedNull(Type::String)));
     };
-    let is_like_first =
-        |(_, _, values): &Piece<'_>| values.constant().is_some() && values.cell(0) == first.cell(0);
-    let covered: usize = pieces.iter().map(|(_, rows, _)| rows).sum();
-    if covered == rows && (pieces.len() == 1 || pieces.iter().all(is_like_first)) {
+    let is_like_first = |(_, _, values): &Segment<'_>| {
+        values.constant().is_some() && values.cell(0) == first.cell(0)
+    };
+    let covered: usize = segments.iter().map(|(_, rows, _)| rows).sum();
+    if covered == rows && (segments.len() == 1 || segments.iter().all(is_like_first)) {
         return Ok(first.clone());
     }
     let gap = if gap.kind() == Some(kind) {
@@ -58,8 +60,8 @@ pub(crate) fn concat_vectors(
     } else {
         Cell::Null
     };
-    let mut builder = Builder::new(kind, rows)?;
-    for &(start, length, values) in pieces {
+    let mut builder = VectorBuilder::new(kind, rows)?;
+    for &(start, length, values) in segments {
         builder.repeat(gap, start - builder.rows())?;
         builder.extend(values, length)?;
     }
@@ -68,40 +70,42 @@ pub(crate) fn concat_vectors(
 }
 
 /// Appends tables with the same key. The result has the columns of all; for `gap` see [`concat_vectors`].
-pub(crate) fn concat(mut tables: Vec<Table>, gap: Cell<'_>, run: Run<'_>) -> Result<Table> {
+pub(crate) fn concat(mut tables: Vec<Table>, gap: Cell<'_>, run: RunContext<'_>) -> Result<Table> {
     if tables.len() <= 1 {
         return Ok(tables.pop().unwrap_or_default());
     }
-    let mut places: HashMap<&Name, usize> = HashMap::new();
-    let mut sources: Vec<(&Column, Vec<Piece<'_>>)> = Vec::new();
-    let (mut rows, mut seams) = (0, Vec::new());
+    let mut indexes: HashMap<&Name, usize> = HashMap::new();
+    let mut sources: Vec<(&Column, Vec<Segment<'_>>)> = Vec::new();
+    let (mut rows, mut buffer_starts) = (0, Vec::new());
     for table in &tables {
         for (index, column) in table.columns.iter().enumerate() {
-            let place = match sources.get(index) {
-                Some((usual, _)) if usual.name == column.name => index,
-                _ => *places.entry(&column.name).or_insert(sources.len()),
+            let column_index = match sources.get(index) {
+                Some((expected, _)) if expected.name == column.name => index,
+                _ => *indexes.entry(&column.name).or_insert(sources.len()),
             };
-            if place == sources.len() {
+            if column_index == sources.len() {
                 sources.push((column, Vec::new()));
             }
-            sources[place].1.push((rows, table.rows, &column.values));
+            sources[column_index]
+                .1
+                .push((rows, table.rows, &column.values));
         }
-        seams.extend((rows > 0 && table.rows > 0).then_some(rows as Row));
-        seams.extend(
+        buffer_starts.extend((rows > 0 && table.rows > 0).then_some(rows as Row));
+        buffer_starts.extend(
             table
-                .seams
+                .buffer_starts
                 .iter()
-                .map(|seam| seam.wrapping_add(rows as Row)),
+                .map(|buffer_start| buffer_start.wrapping_add(rows as Row)),
         );
         rows += table.rows;
     }
     check_rows(rows)?;
 
     let mut columns = Vec::with_capacity(sources.len());
-    for (first, pieces) in sources {
+    for (first, segments) in sources {
         run.check()?;
 
-        let values = concat_vectors(&first.name, &pieces, rows, gap)?;
+        let values = concat_vectors(&first.name, &segments, rows, gap)?;
 
         columns.push(Column {
             name: first.name.clone(),
@@ -113,6 +117,6 @@ pub(crate) fn concat(mut tables: Vec<Table>, gap: Cell<'_>, run: Run<'_>) -> Res
         columns,
         rows,
         absent_key: tables[0].absent_key.clone(),
-        seams,
+        buffer_starts,
     })
 }

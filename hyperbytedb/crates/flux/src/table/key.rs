@@ -12,7 +12,7 @@ use crate::vector::Cell;
 pub(crate) struct GroupKey(Vec<(Name, Value)>);
 
 impl GroupKey {
-    pub fn of(table: &Table) -> Self {
+    pub fn from_table(table: &Table) -> Self {
         let mut key: Vec<_> = table
             .key_columns()
             .map(|column| (column.name.clone(), column.values.value(0)))

@@ -6,30 +6,30 @@ use arrow_array::Array;
 use arrow_array::builder::{ArrayBuilder, LargeStringBuilder};
 use arrow_buffer::NullBufferBuilder;
 
-use super::{Cell, Strings, Type, Vector, WORDS_BYTES};
+use super::{Cell, StringPool, Type, Vector, WORDS_BYTES};
 use crate::error::Result;
-use crate::memory::Hold;
+use crate::memory::Reservation;
 
-pub(crate) struct Builder {
+pub(crate) struct VectorBuilder {
     kind: Type,
     words: Vec<u64>,
     nulls: NullBufferBuilder,
-    memory: Hold,
-    strings: Option<(LargeStringBuilder, Hold)>,
+    memory: Reservation,
+    strings: Option<(LargeStringBuilder, Reservation)>,
 }
 
 /// Makes a hold cover `bytes`. It grows by an eighth at least, so that most rows cost only a comparison.
 #[inline]
-fn cover(memory: &mut Hold, bytes: usize) -> Result<()> {
+fn reserve_up_to(memory: &mut Reservation, bytes: usize) -> Result<()> {
     match bytes.checked_sub(memory.bytes()) {
         Some(missing @ 1..) => memory.add(missing.max(memory.bytes() / 8)),
         _ => Ok(()),
     }
 }
 
-fn append(strings: &mut (LargeStringBuilder, Hold), text: &str) -> Result<()> {
+fn append(strings: &mut (LargeStringBuilder, Reservation), text: &str) -> Result<()> {
     let (all, memory) = strings;
-    cover(
+    reserve_up_to(
         memory,
         8 * all.len() + all.values_slice().len() + text.len(),
     )?;
@@ -37,13 +37,13 @@ fn append(strings: &mut (LargeStringBuilder, Hold), text: &str) -> Result<()> {
     Ok(())
 }
 
-impl Builder {
+impl VectorBuilder {
     /// Begins with room for `rows` rows.
     pub fn new(kind: Type, rows: usize) -> Result<Self> {
-        let strings =
-            (kind == Type::String).then(|| (LargeStringBuilder::with_capacity(0, 0), Hold::new()));
+        let strings = (kind == Type::String)
+            .then(|| (LargeStringBuilder::with_capacity(0, 0), Reservation::new()));
         Ok(Self {
-            memory: Hold::with_bytes(WORDS_BYTES + 8 * rows)?,
+            memory: Reservation::with_bytes(WORDS_BYTES + 8 * rows)?,
             kind,
             words: Vec::with_capacity(rows),
             nulls: NullBufferBuilder::new(rows),
@@ -69,7 +69,7 @@ impl Builder {
 
     #[inline]
     fn grow(&mut self, rows: usize) -> Result<()> {
-        cover(
+        reserve_up_to(
             &mut self.memory,
             WORDS_BYTES + 8 * (self.words.len() + rows),
         )
@@ -143,7 +143,7 @@ impl Builder {
     pub fn finish(mut self) -> Vector {
         self.words.shrink_to_fit();
         let strings = self.strings.map(|(mut all, memory)| {
-            Arc::new(Strings {
+            Arc::new(StringPool {
                 array: all.finish(),
                 _memory: memory,
             })

@@ -9,22 +9,22 @@ use hashbrown::HashTable;
 
 use super::{Cell, Row, Type, Vector};
 use crate::error::Result;
-use crate::memory::{Hold, check_room};
+use crate::memory::{Reservation, check_memory};
 use crate::storage::Budget;
 
 /// The rows between two checks of the budget, unless their strings are long.
 const CHECK_ROWS: usize = 1 << 14;
 
 /// The rows of a table, divided into classes that agree in some columns. Nulls are equal to each other.
-pub(crate) struct Classes {
+pub(crate) struct RowClasses {
     /// The class of each row. Classes are numbered by their first appearance.
-    pub of_row: Vec<Row>,
+    pub class_ids: Vec<Row>,
     /// The first row of each class.
-    pub firsts: Vec<Row>,
-    _memory: Hold,
+    pub first_rows: Vec<Row>,
+    _memory: Reservation,
 }
 
-impl Classes {
+impl RowClasses {
     pub fn new(columns: &[&Vector], rows: usize, budget: &dyn Budget) -> Result<Self> {
         let columns: Vec<_> = columns
             .iter()
@@ -43,10 +43,10 @@ impl Classes {
                 .iter()
                 .all(|column| column.cell(left) == column.cell(right))
         };
-        let mut memory = Hold::with_bytes(rows * size_of::<Row>())?;
-        let mut known: HashTable<Row> = HashTable::new();
-        let mut of_row: Vec<Row> = Vec::with_capacity(rows);
-        let mut firsts: Vec<Row> = Vec::new();
+        let mut memory = Reservation::with_bytes(rows * size_of::<Row>())?;
+        let mut seen: HashTable<Row> = HashTable::new();
+        let mut class_ids: Vec<Row> = Vec::with_capacity(rows);
+        let mut first_rows: Vec<Row> = Vec::new();
         let row_cost: usize = 1 + columns
             .iter()
             .map(|column| column.longest_string() >> 10)
@@ -58,36 +58,36 @@ impl Classes {
                 unchecked = 0;
                 budget.check()?;
             }
-            let class = match of_row.last() {
+            let class = match class_ids.last() {
                 Some(&previous) if same(row - 1, row) => previous,
                 _ => {
-                    let first = |class: &Row| firsts[*class as usize] as usize;
-                    let entry = known.entry(
+                    let first = |class: &Row| first_rows[*class as usize] as usize;
+                    let entry = seen.entry(
                         hash(row),
                         |class| same(first(class), row),
                         |class| hash(first(class)),
                     );
-                    *entry.or_insert(firsts.len() as Row).get()
+                    *entry.or_insert(first_rows.len() as Row).get()
                 }
             };
-            if class as usize == firsts.len() {
-                if firsts.len() == firsts.capacity() {
+            if class as usize == first_rows.len() {
+                if first_rows.len() == first_rows.capacity() {
                     // The list and the hash table double.
-                    memory.add(16 * firsts.len())?;
+                    memory.add(16 * first_rows.len())?;
                 }
-                firsts.push(row as Row);
+                first_rows.push(row as Row);
             }
-            of_row.push(class);
+            class_ids.push(class);
         }
         Ok(Self {
-            of_row,
-            firsts,
+            class_ids,
+            first_rows,
             _memory: memory,
         })
     }
 
     /// The classes of one column for the functions that list its values. For them, no NaN equals another one.
-    pub fn of_values(values: &Vector, rows: usize, budget: &dyn Budget) -> Result<Self> {
+    pub fn for_distinct(values: &Vector, rows: usize, budget: &dyn Budget) -> Result<Self> {
         let is_nan =
             |row: usize| matches!(values.cell(row), Cell::Float(number) if number.is_nan());
         if values.kind() != Type::Float || !(0..rows).any(is_nan) {
@@ -102,22 +102,24 @@ impl Classes {
     }
 
     /// The rows of each class, ascending.
-    pub fn members(&self) -> Result<Members> {
-        let memory = Hold::with_bytes(size_of::<Row>() * (self.of_row.len() + self.firsts.len()))?;
-        let mut ends = vec![0; self.firsts.len()];
-        self.of_row
+    pub fn members(&self) -> Result<ClassRows> {
+        let memory = Reservation::with_bytes(
+            size_of::<Row>() * (self.class_ids.len() + self.first_rows.len()),
+        )?;
+        let mut ends = vec![0; self.first_rows.len()];
+        self.class_ids
             .iter()
             .for_each(|&class| ends[class as usize] += 1);
         let mut start = 0;
         for end in &mut ends {
             start += std::mem::replace(end, start);
         }
-        let mut rows = vec![0; self.of_row.len()];
-        for (row, &class) in (0..).zip(&self.of_row) {
+        let mut rows = vec![0; self.class_ids.len()];
+        for (row, &class) in (0..).zip(&self.class_ids) {
             rows[ends[class as usize] as usize] = row;
             ends[class as usize] += 1;
         }
-        Ok(Members {
+        Ok(ClassRows {
             rows,
             ends,
             _memory: memory,
@@ -126,15 +128,15 @@ impl Classes {
 }
 
 /// Rows in some classes.
-pub(crate) struct Members {
+pub(crate) struct ClassRows {
     /// Class after class.
     pub rows: Vec<Row>,
     ends: Vec<Row>,
-    _memory: Hold,
+    _memory: Reservation,
 }
 
-impl Members {
-    /// The places of each class in [`Members::rows`].
+impl ClassRows {
+    /// The places of each class in [`ClassRows::rows`].
     pub fn ranges(&self) -> impl Iterator<Item = Range<usize>> {
         let starts = std::iter::once(&0).chain(&self.ends);
         starts
@@ -172,7 +174,7 @@ pub(crate) fn sorted_rows(columns: &[&Vector], rows: usize, descending: bool) ->
         .filter(|column| column.constant().is_none())
         .map(|column| column.without_strings())
         .collect::<Result<_>>()?;
-    check_room(rows * if columns.len() == 1 { 32 } else { 8 })?;
+    check_memory(rows * if columns.len() == 1 { 32 } else { 8 })?;
     let columns: Vec<_> = columns.iter().collect();
     let mut order: Vec<Row> = (0..rows as Row).collect();
     match columns[..] {
@@ -184,7 +186,7 @@ pub(crate) fn sorted_rows(columns: &[&Vector], rows: usize, descending: bool) ->
             order
                 .iter_mut()
                 .zip(ranked)
-                .for_each(|(place, (_, _, row))| *place = row);
+                .for_each(|(slot, (_, _, row))| *slot = row);
         }
         _ => order.sort_by(|&left, &right| compare_rows(&columns, left, right, descending)),
     }
@@ -208,7 +210,7 @@ pub(crate) fn first_sorted_rows(
             Ok((0..rows.min(count) as Row).collect())
         }
         [column] if column.kind() != Type::String => {
-            check_room(8 * rows + 32 * count)?;
+            check_memory(8 * rows + 32 * count)?;
             let mut ranked = ranked_rows(column, rows, descending);
             let mut best: BinaryHeap<_> = ranked.by_ref().take(count).collect();
             for entry in ranked {

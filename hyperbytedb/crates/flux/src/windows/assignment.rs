@@ -2,8 +2,8 @@
 
 use super::Window;
 use crate::error::{Error, Result};
-use crate::memory::{Hold, check_room};
-use crate::stream::Run;
+use crate::memory::{Reservation, check_memory};
+use crate::stream::RunContext;
 use crate::table::check_rows;
 use crate::vector::Row;
 
@@ -19,24 +19,24 @@ pub(crate) struct WindowRules {
 }
 
 /// The windows of a table.
-pub(crate) struct Assignment {
+pub(crate) struct WindowAssignment {
     /// The rows that [`Window::rows`] refers to, unless those are the table's own.
     by_time: Option<Vec<Row>>,
     windows: Vec<Window>,
     merges_equal: bool,
     /// The number of windows that were returned.
-    taken: usize,
-    _memory: Hold,
+    returned: usize,
+    _memory: Reservation,
 }
 
 /// Some consecutive windows.
-pub(crate) struct Batch {
+pub(crate) struct WindowBatch {
     /// The rows that [`Window::rows`] refers to, unless those are the table's own.
     pub order: Option<Vec<Row>>,
     pub windows: Vec<Window>,
 }
 
-impl Assignment {
+impl WindowAssignment {
     pub(super) fn new(
         by_time: Option<Vec<Row>>,
         windows: Vec<Window>,
@@ -47,30 +47,30 @@ impl Assignment {
         let merges_equal = as_tables
             && windows
                 .windows(2)
-                .any(|pair| pair[0].has_bounds_of(&pair[1]));
+                .any(|pair| pair[0].has_same_bounds(&pair[1]));
         Ok(Self {
             by_time,
             windows,
             merges_equal,
-            taken: 0,
-            _memory: Hold::with_bytes(bytes)?,
+            returned: 0,
+            _memory: Reservation::with_bytes(bytes)?,
         })
     }
 
     /// Windows may overlap, so listing the rows of all at once could take many times the memory of the table.
-    pub fn next_batch(&mut self) -> Result<Option<Batch>> {
-        let rest = &self.windows[self.taken..];
+    pub fn next_batch(&mut self) -> Result<Option<WindowBatch>> {
+        let rest = &self.windows[self.returned..];
         if rest.is_empty() {
             return Ok(None);
         }
         if self.by_time.is_none() && !self.merges_equal {
-            return Ok(Some(Batch {
+            return Ok(Some(WindowBatch {
                 order: None,
                 windows: std::mem::take(&mut self.windows),
             }));
         }
         let (mut order, mut windows) = (Vec::new(), Vec::new());
-        for same in rest.chunk_by(|one, next| self.merges_equal && one.has_bounds_of(next)) {
+        for same in rest.chunk_by(|one, next| self.merges_equal && one.has_same_bounds(next)) {
             let (first, added) = (
                 order.len(),
                 same.iter().map(|window| window.rows.len()).sum::<usize>(),
@@ -79,12 +79,12 @@ impl Assignment {
                 break;
             }
             check_rows(added)?;
-            check_room(added * size_of::<Row>())?;
-            let places = same.iter().flat_map(|window| window.rows.clone());
-            order.extend(places.map(|place| {
+            check_memory(added * size_of::<Row>())?;
+            let positions = same.iter().flat_map(|window| window.rows.clone());
+            order.extend(positions.map(|position| {
                 self.by_time
                     .as_ref()
-                    .map_or(place as Row, |rows| rows[place])
+                    .map_or(position as Row, |rows| rows[position])
             }));
             // Within a window, rows keep the order that they had.
             order[first..].sort_unstable();
@@ -92,9 +92,9 @@ impl Assignment {
                 rows: first..order.len(),
                 ..same[0]
             });
-            self.taken += same.len();
+            self.returned += same.len();
         }
-        Ok(Some(Batch {
+        Ok(Some(WindowBatch {
             order: Some(order),
             windows,
         }))
@@ -102,38 +102,38 @@ impl Assignment {
 }
 
 impl Window {
-    fn has_bounds_of(&self, other: &Self) -> bool {
+    fn has_same_bounds(&self, other: &Self) -> bool {
         (self.start, self.stop) == (other.start, other.stop)
     }
 }
 
 /// Counts the windows of one call against the limit.
-pub(crate) struct Counter<'a> {
-    pub(super) run: Run<'a>,
+pub(crate) struct WindowCounter<'a> {
+    pub(super) run: RunContext<'a>,
     count: usize,
 }
 
-impl<'a> Counter<'a> {
-    pub fn new(run: Run<'a>) -> Self {
+impl<'a> WindowCounter<'a> {
+    pub fn new(run: RunContext<'a>) -> Self {
         Self { run, count: 0 }
     }
 
     /// Fails unless `count` more are allowed, and there is memory for them.
-    pub fn expect(&self, count: i128) -> Result<()> {
-        self.expect_beside(count, 0)
+    pub fn check_additional(&self, count: i128) -> Result<()> {
+        self.check_additional_except(count, 0)
     }
 
-    /// Like [`Counter::expect`], but `free` of them do not count against the limit.
-    pub(super) fn expect_beside(&self, count: i128, free: usize) -> Result<()> {
+    /// Like [`WindowCounter::expect`], but `free` of them do not count against the limit.
+    pub(super) fn check_additional_except(&self, count: i128, exempt: usize) -> Result<()> {
         let count = usize::try_from(count.max(0)).unwrap_or(usize::MAX);
         let limit = self.run.settings.limits.max_windows;
-        if limit > 0 && self.count.saturating_add(count.saturating_sub(free)) > limit {
+        if limit > 0 && self.count.saturating_add(count.saturating_sub(exempt)) > limit {
             return Err(Error::limit(format!(
                 "there would be more than {limit} windows; use a larger `every` or a shorter range"
             )));
         }
         check_rows(count)?;
-        check_room(count * size_of::<Window>())
+        check_memory(count * size_of::<Window>())
     }
 
     pub fn add(&mut self, count: usize) {

@@ -7,14 +7,14 @@ use flux::Options;
 
 use crate::memory::Memory;
 
-fn replay(speed_ups: bool) {
+fn replay(optimize: bool) {
     let storage = Memory::with_corpus();
     let problems = cases::cases().into_iter().filter_map(|case| {
         let now_ns = flux_syntax::parse_time(&case.now).unwrap();
         let externs = Some(flux_syntax::parse_extern(&case.externs).unwrap());
         let options = Options {
             externs,
-            speed_ups,
+            optimize,
             ..Options::new(now_ns)
         };
         let before = case
@@ -37,11 +37,11 @@ fn replay(speed_ups: bool) {
 }
 
 #[test]
-fn recorded_scripts_with_speed_ups_get_the_recorded_answers() {
+fn optimized_corpus_scripts_match_influxdb() {
     replay(true);
 }
 
 #[test]
-fn recorded_scripts_without_speed_ups_get_the_recorded_answers() {
+fn unoptimized_corpus_scripts_match_influxdb() {
     replay(false);
 }

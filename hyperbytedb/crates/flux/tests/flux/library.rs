@@ -1,7 +1,7 @@
 //! The functions that the recorded cases do not cover, and how those that are written in Flux meet a script.
 
-mod of_tables;
-mod of_values;
+mod scalar_functions;
+mod table_functions;
 
 use flux::{Dialect, ErrorKind, Options};
 
@@ -44,7 +44,7 @@ fn cells_in(storage: &Memory, body: &str, names: &str) -> String {
                 let text = header
                     .iter()
                     .position(|other| other == name)
-                    .map_or("absent", |place| &row[place]);
+                    .map_or("absent", |index| &row[index]);
                 let rounded = text.parse::<f64>().ok().filter(|_| text.contains('.'));
                 rounded.map_or(text.replace('\r', ""), |number| {
                     ((number * 1e4).round() / 1e4).to_string()

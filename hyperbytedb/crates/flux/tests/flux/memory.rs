@@ -23,7 +23,7 @@ pub const NOW_NS: i64 = 1_730_116_800_000_000_000;
 const WEEK_NS: i128 = 7 * 86_400 * 1_000_000_000;
 
 #[derive(Debug, Clone, PartialEq, PartialOrd)]
-enum Stored {
+enum StoredValue {
     Float(f64),
     Int(i64),
     UInt(u64),
@@ -31,7 +31,7 @@ enum Stored {
     Text(String),
 }
 
-impl Stored {
+impl StoredValue {
     fn parse(text: &str) -> Self {
         match text.split_at(text.len() - 1) {
             (quoted, "\"") => Self::Text(quoted[1..].replace("\\\"", "\"")),
@@ -43,7 +43,7 @@ impl Stored {
         }
     }
 
-    fn of(array: &dyn Array, row: usize) -> Option<Self> {
+    fn from_array(array: &dyn Array, row: usize) -> Option<Self> {
         let value = None
             .or_else(|| {
                 Some(Self::Float(
@@ -107,9 +107,9 @@ impl Stored {
 
 /// The measurement, the tags and the field.
 type Key = (Arc<str>, Tags, Arc<str>);
-type ByTime = BTreeMap<i64, Stored>;
+type ByTime = BTreeMap<i64, StoredValue>;
 type Buckets = BTreeMap<(String, Key), ByTime>;
-type Rows = Vec<(i64, Stored)>;
+type Rows = Vec<(i64, StoredValue)>;
 
 fn series((measurement, tags, field): Key, field_type: FieldType, rows: &Rows) -> Series {
     macro_rules! array {
@@ -117,7 +117,7 @@ fn series((measurement, tags, field): Key, field_type: FieldType, rows: &Rows) -
             Arc::new(
                 rows.iter()
                     .map(|row| {
-                        if let Stored::$variant(value) = &row.1 {
+                        if let StoredValue::$variant(value) = &row.1 {
                             Some(value.clone())
                         } else {
                             None
@@ -128,11 +128,11 @@ fn series((measurement, tags, field): Key, field_type: FieldType, rows: &Rows) -
         };
     }
     let values: ArrayRef = match rows[0].1 {
-        Stored::Float(_) => array!(Float64Array, Float),
-        Stored::Int(_) => array!(Int64Array, Int),
-        Stored::UInt(_) => array!(UInt64Array, UInt),
-        Stored::Bool(_) => array!(BooleanArray, Bool),
-        Stored::Text(_) => array!(StringArray, Text),
+        StoredValue::Float(_) => array!(Float64Array, Float),
+        StoredValue::Int(_) => array!(Int64Array, Int),
+        StoredValue::UInt(_) => array!(UInt64Array, UInt),
+        StoredValue::Bool(_) => array!(BooleanArray, Bool),
+        StoredValue::Text(_) => array!(StringArray, Text),
     };
     let times = Int64Array::from_iter_values(rows.iter().map(|row| row.0));
     Series {
@@ -216,7 +216,7 @@ impl Memory {
                     .borrow_mut()
                     .entry(key)
                     .or_default()
-                    .insert(time.parse().unwrap(), Stored::parse(field[1]));
+                    .insert(time.parse().unwrap(), StoredValue::parse(field[1]));
             }
         }
         memory
@@ -308,23 +308,23 @@ impl Memory {
     }
 }
 
-fn reduce(function: AggregateFunction, rows: &[(i64, Stored)]) -> (i64, Stored) {
+fn reduce(function: AggregateFunction, rows: &[(i64, StoredValue)]) -> (i64, StoredValue) {
     let values = || rows.iter().map(|row| row.1.clone());
-    let best = |beats: fn(&Stored, &Stored) -> bool| {
+    let best = |beats: fn(&StoredValue, &StoredValue) -> bool| {
         rows.iter()
             .reduce(|best, row| if beats(&row.1, &best.1) { row } else { best })
     };
     match function {
-        AggregateFunction::Count => (0, Stored::Int(rows.len() as i64)),
-        AggregateFunction::Sum => (0, values().reduce(Stored::plus).unwrap()),
+        AggregateFunction::Count => (0, StoredValue::Int(rows.len() as i64)),
+        AggregateFunction::Sum => (0, values().reduce(StoredValue::plus).unwrap()),
         AggregateFunction::Mean => (
             0,
-            Stored::Float(
+            StoredValue::Float(
                 values().map(|value| value.float().unwrap()).sum::<f64>() / rows.len() as f64,
             ),
         ),
-        AggregateFunction::Min => best(Stored::lt).unwrap().clone(),
-        AggregateFunction::Max => best(Stored::gt).unwrap().clone(),
+        AggregateFunction::Min => best(StoredValue::lt).unwrap().clone(),
+        AggregateFunction::Max => best(StoredValue::gt).unwrap().clone(),
         AggregateFunction::Any => rows[rows.len() / 2].clone(),
         AggregateFunction::Head(_) | AggregateFunction::Tail(_) => unreachable!(),
         AggregateFunction::First => rows[0].clone(),
@@ -491,7 +491,7 @@ impl Storage for Memory {
                     .values()
                     .iter()
                     .enumerate()
-                    .filter_map(|(row, &time)| Some((time, Stored::of(values, row)?)));
+                    .filter_map(|(row, &time)| Some((time, StoredValue::from_array(values, row)?)));
                 self.points
                     .borrow_mut()
                     .entry(key)

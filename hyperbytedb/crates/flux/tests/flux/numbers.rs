@@ -183,7 +183,7 @@ fn random_values(random: &mut Random) -> Values {
 }
 
 #[test]
-fn aggregates_of_untame_values_agree_with_a_naive_model() {
+fn aggregates_of_extreme_values_agree_with_a_naive_model() {
     let mut random = Random::new();
     for _ in 0..1500 {
         let mut values = random_values(&mut random);
@@ -219,7 +219,7 @@ fn aggregates_of_untame_values_agree_with_a_naive_model() {
 }
 
 #[test]
-fn transformations_of_untame_values_agree_with_a_naive_model() {
+fn transformations_of_extreme_values_agree_with_a_naive_model() {
     let mut random = Random::new();
     for _ in 0..1500 {
         let values = random_values(&mut random);

@@ -169,7 +169,7 @@ fn random_calls_of_all_functions_never_panic() {
 }
 
 #[test]
-fn random_pipelines_give_the_same_answer_with_and_without_speed_ups() {
+fn random_pipelines_give_the_same_result_with_and_without_optimization() {
     let (storage, mut random) = (Memory::with_corpus(), Random::new());
     let mut answered = 0;
     for _ in 0..1200 {
@@ -199,11 +199,11 @@ fn random_pipelines_give_the_same_answer_with_and_without_speed_ups() {
             2 => random.pick(r#"|> distinct(column: "host");|> keep(columns: ["region", "host"]) |> distinct(column: "region");|> keys()"#).to_string(),
             _ => format!(" |> aggregateWindow({windows}, createEmpty: {empty}, fn: {function})"),
         };
-        let [fast, plain] = [true, false].map(|speed_ups| {
+        let [fast, plain] = [true, false].map(|optimize| {
             storage.answer(
                 &script,
                 &Options {
-                    speed_ups,
+                    optimize,
                     ..Options::new(NOW_NS)
                 },
             )

@@ -54,7 +54,7 @@ fn storage(random: &mut Random) -> Memory {
     Memory::with_points(&lines)
 }
 
-fn order_of_keys(answer: &Answer) -> Vec<Vec<(&str, &str, &str)>> {
+fn key_order(answer: &Answer) -> Vec<Vec<(&str, &str, &str)>> {
     answer.iter().flatten().map(|table| table.key()).collect()
 }
 
@@ -85,11 +85,11 @@ fn random_steps_before_a_reduction_give_the_same_answer_with_and_without_shortcu
         let script = format!(
             "with = (tables=<-, other) => union(tables: [tables, other])\n{pipeline}\n|> {end}"
         );
-        let [fast, plain] = [true, false].map(|speed_ups| {
+        let [fast, plain] = [true, false].map(|optimize| {
             storage.answer(
                 &script,
                 &Options {
-                    speed_ups,
+                    optimize,
                     ..Options::new(NOW_NS)
                 },
             )
@@ -105,7 +105,7 @@ fn random_steps_before_a_reduction_give_the_same_answer_with_and_without_shortcu
             continue;
         }
         assert_eq!(difference(&plain, &fast), None, "{script}");
-        assert_eq!(order_of_keys(&plain), order_of_keys(&fast), "{script}");
+        assert_eq!(key_order(&plain), key_order(&fast), "{script}");
         answered += usize::from(plain.is_ok_and(|tables| !tables.is_empty()));
     }
     assert!(

@@ -53,7 +53,7 @@ fn random_branches_of_a_stream_see_nothing_that_another_one_writes() {
             }
         }
         let options = Options {
-            speed_ups: random.below(2) == 0,
+            optimize: random.below(2) == 0,
             ..Options::new(NOW_NS)
         };
         let [in_place, elsewhere] = scripts

@@ -249,7 +249,7 @@ fn compile(
 ) -> Result<Plan, FluxError> {
     let mut options = Options::new(context.now_ns);
     options.externs = script.externs().cloned();
-    options.speed_ups = speed_ups;
+    options.optimize = speed_ups;
     if context.max_buckets > 0 {
         options.limits.max_windows = context.max_buckets;
         options.limits.counts_all_windows = true;

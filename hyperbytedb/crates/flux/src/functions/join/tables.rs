@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use flux_syntax::BinaryOperator;
 
-use super::{Class, Matches, collect};
+use super::{JoinIndex, MatchingRows, collect};
 use crate::error::{Error, Result};
 use crate::functions::arguments::choice;
 use crate::machine::RowFunction;
-use crate::memory::Hold;
+use crate::memory::Reservation;
 use crate::program::{Expr, Kind};
 use crate::stream::{Input, KeyShape, Merger, Operation, Tables};
 use crate::table::{Column, GroupKey, TIME, Table};
@@ -56,7 +56,7 @@ fn compared_columns(condition: &Closure) -> Result<[Vec<Name>; 2]> {
 }
 
 /// Stands in for the missing partner of `other`: its key, and the remaining columns of `like`, without rows.
-fn stand_in(other: &Table, like: &Table) -> Result<Table> {
+fn empty_partner(other: &Table, like: &Table) -> Result<Table> {
     let mut table = like.take(&[])?;
     table
         .columns
@@ -104,11 +104,11 @@ impl JoinTables {
             .into_iter()
             .filter(|(table, _)| table.rows > 0)
             .collect();
-        let matches = Matches::new(&sides, left.rows)?;
-        let mut held = matches.reserve_pairs()?;
-        held.add(4 * size_of::<Row>() * (left.rows + right.rows))?;
+        let matches = JoinIndex::new(&sides, left.rows)?;
+        let mut reservation = matches.reserve_pairs()?;
+        reservation.add(4 * size_of::<Row>() * (left.rows + right.rows))?;
         let mut pairs: (Vec<Row>, Vec<Row>) = Default::default();
-        for Class {
+        for MatchingRows {
             left: lefts,
             right: rights,
             can_match,
@@ -142,14 +142,14 @@ impl JoinTables {
             (self.parameters[0], &left.take(&pairs.0)?),
             (self.parameters[1], &right.take(&pairs.1)?),
         ])?;
-        let places = joined.places();
+        let indexes = joined.column_indexes();
         for key in left.key_columns() {
             let is_kept = |column: &Column| {
                 (0..joined.rows).all(|row| column.values.cell(row) == key.values.cell(0))
             };
-            if !places
+            if !indexes
                 .get(&key.name)
-                .is_some_and(|&place| is_kept(&joined.columns[place]))
+                .is_some_and(|&index| is_kept(&joined.columns[index]))
             {
                 return Err(Error::script(format!(
                     "the joined row must keep the column {:?} of the group key unchanged",
@@ -165,10 +165,13 @@ impl JoinTables {
 impl Operation for JoinTables {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         let run = input.run;
-        let mut held = Hold::new();
+        let mut reservation = Reservation::new();
         let sides = [
-            collect(input.tables, &mut held)?,
-            collect(Box::new(input.others.into_iter().flatten()), &mut held)?,
+            collect(input.tables, &mut reservation)?,
+            collect(
+                Box::new(input.others.into_iter().flatten()),
+                &mut reservation,
+            )?,
         ];
         let (Some(first_left), Some(first_right)) = (sides[0].first(), sides[1].first()) else {
             if self.allows_no_tables || sides.iter().all(Vec::is_empty) {
@@ -184,7 +187,7 @@ impl Operation for JoinTables {
         let mut pairs: BTreeMap<GroupKey, [Option<&Table>; 2]> = BTreeMap::new();
         for (side, tables) in sides.iter().enumerate() {
             tables.iter().for_each(|table| {
-                pairs.entry(GroupKey::of(table)).or_default()[side] = Some(table)
+                pairs.entry(GroupKey::from_table(table)).or_default()[side] = Some(table)
             });
         }
         let function = RowFunction::new(&self.build, run);
@@ -193,10 +196,10 @@ impl Operation for JoinTables {
             let joined = match pair {
                 [Some(left), Some(right)] => self.join(left, right, &function)?,
                 [Some(left), None] if self.keeps[0] => {
-                    self.join(left, &stand_in(left, first_right)?, &function)?
+                    self.join(left, &empty_partner(left, first_right)?, &function)?
                 }
                 [None, Some(right)] if self.keeps[1] => {
-                    self.join(&stand_in(right, first_left)?, right, &function)?
+                    self.join(&empty_partner(right, first_left)?, right, &function)?
                 }
                 _ => None,
             };

@@ -67,31 +67,31 @@ pub fn parse(text: &str) -> Answer {
         }
         assert_eq!(header[..3], ["", "result", "table"]);
         let mut order: Vec<_> = (3..header.len()).collect();
-        order.sort_by_key(|&place| &header[place]);
+        order.sort_by_key(|&index| &header[index]);
         let mut current = None;
         for record in if records.is_empty() {
             std::slice::from_ref(defaults)
         } else {
             records
         } {
-            let cell = |place: usize| {
-                if record[place].is_empty() {
-                    defaults[place].clone()
+            let cell = |index: usize| {
+                if record[index].is_empty() {
+                    defaults[index].clone()
                 } else {
-                    record[place].clone()
+                    record[index].clone()
                 }
             };
             let (id, row): (_, Vec<_>) = (
                 (cell(1), cell(2)),
-                order.iter().map(|&place| cell(place)).collect(),
+                order.iter().map(|&index| cell(index)).collect(),
             );
             if current.replace(id.clone()).as_ref() != Some(&id) {
                 assert!(seen.insert(id), "a table number is used twice");
-                let columns = order.iter().map(|&place| {
+                let columns = order.iter().map(|&index| {
                     (
-                        header[place].clone(),
-                        types[place].clone(),
-                        groups[place] == "true",
+                        header[index].clone(),
+                        types[index].clone(),
+                        groups[index] == "true",
                     )
                 });
                 tables.push(Table {
@@ -147,7 +147,7 @@ impl Table {
         format!("{}{{{}}}", self.result, key.join(","))
     }
 
-    fn has_key_of(&self, other: &Self) -> bool {
+    fn has_same_key(&self, other: &Self) -> bool {
         let (key, others) = (self.key(), other.key());
         let is_same = key
             .iter()
@@ -196,16 +196,16 @@ pub fn difference(wanted: &Answer, got: &Answer) -> Option<String> {
     };
     for table in wanted {
         // Null and "" look alike in CSV, so two tables can show the same key.
-        if let Some(place) = left
+        if let Some(index) = left
             .iter()
-            .position(|other| table.has_key_of(other) && table.difference(other).is_none())
+            .position(|other| table.has_same_key(other) && table.difference(other).is_none())
         {
-            left.remove(place);
+            left.remove(index);
             continue;
         }
         let problem = left
             .iter()
-            .find(|other| table.has_key_of(other))
+            .find(|other| table.has_same_key(other))
             .and_then(|other| table.difference(other));
         let missing = || {
             format!(

@@ -43,7 +43,7 @@ sampledata.int() |> limit(n: 2) |> tableFind(fn: (key) => true) |> getColumn(col
 const ALIASES: &str = r#"import a "experimental/array" import j "experimental/json""#;
 
 #[test]
-fn function_of_values_gives_the_documented_result() {
+fn scalar_function_gives_the_documented_result() {
     for case in CASES.trim().lines() {
         let (expression, wanted) = case.rsplit_once(" => ").unwrap();
         let script = format!("{ALIASES} array.from(rows: [{{v: display(v: {expression})}}])");

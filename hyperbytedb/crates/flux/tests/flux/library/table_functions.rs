@@ -92,7 +92,7 @@ tickscript.join(tables: {a: of(v: [1]), b: of(v: [2])}, measurement: "j") ; _mea
 "##;
 
 #[test]
-fn function_of_tables_gives_the_documented_rows() {
+fn table_function_gives_the_documented_rows() {
     let mut failures = Vec::new();
     for case in CASES.trim().lines() {
         let [pipeline, names, wanted] = case.split(" ; ").collect::<Vec<_>>()[..] else {

@@ -5,17 +5,17 @@
 
 use std::ops::Range;
 
-use super::{Bounds, Run};
+use super::{Bounds, RunContext};
 use crate::error::{ErrorKind, Result};
 use crate::functions::reducers::{Reduce, Reducer};
 use crate::storage::FixedWindow;
 use crate::table::{TIME, Table};
 use crate::value::Name;
-use crate::vector::{Cell, Classes, NO_ROW, Row, Type, Vector, first_sorted_rows};
+use crate::vector::{Cell, NO_ROW, Row, RowClasses, Type, Vector, first_sorted_rows};
 
 /// What the next operation does with each table.
 #[derive(Debug, Clone)]
-pub(crate) enum Condense {
+pub(crate) enum Condenser {
     /// It reduces rows that lie in the same span, or all rows, together.
     Reduce(Reduce, Option<Spans>),
     /// It keeps the first rows in the order of some columns, or by position if there are none.
@@ -70,7 +70,7 @@ impl Spans {
         )
     }
 
-    fn divide(self, table: &Table, run: Run<'_>) -> Result<Division> {
+    fn divide(self, table: &Table, run: RunContext<'_>) -> Result<Division> {
         let column = table.typed_column(TIME, Type::Time)?;
         let times = column.ints(table.rows);
         let is_inside = |row: usize| {
@@ -99,20 +99,20 @@ impl Spans {
             key.push(Vector::from_options(Type::UInt, marks)?);
         }
         let members =
-            Classes::new(&key.iter().collect::<Vec<_>>(), table.rows, run.budget)?.members()?;
+            RowClasses::new(&key.iter().collect::<Vec<_>>(), table.rows, run.budget)?.members()?;
         let ranges = members.ranges().collect();
         Ok((Some(members.rows), ranges))
     }
 }
 
-impl Condense {
+impl Condenser {
     /// Returns true if the order of the rows does not matter.
     pub fn ignores_order(&self) -> bool {
         matches!(self, Self::Reduce(reduce, _) if reduce.reducer.is_additive())
     }
 
     /// A table that the next operation would refuse stays as it is, since other tables may yet add what it lacks.
-    pub fn apply(&self, table: Table, run: Run<'_>) -> Result<Table> {
+    pub fn apply(&self, table: Table, run: RunContext<'_>) -> Result<Table> {
         if table.rows <= 1 {
             return Ok(table);
         }
@@ -122,7 +122,7 @@ impl Condense {
         }
     }
 
-    fn condensed(&self, table: &Table, run: Run<'_>) -> Result<Table> {
+    fn condensed(&self, table: &Table, run: RunContext<'_>) -> Result<Table> {
         let mut rows = match self {
             Self::Reduce(reduce, spans) => return reduced(reduce, *spans, table, run),
             Self::First {
@@ -145,7 +145,9 @@ impl Condense {
                 .find(name)
                 .filter(|column| column.values.constant().is_none())
             {
-                Some(column) => Classes::of_values(&column.values, table.rows, run.budget)?.firsts,
+                Some(column) => {
+                    RowClasses::for_distinct(&column.values, table.rows, run.budget)?.first_rows
+                }
                 // Of constants, only NaN is listed more than once.
                 None if table
                     .find(name)
@@ -166,7 +168,12 @@ fn is_nan(cell: Cell<'_>) -> bool {
     matches!(cell, Cell::Float(number) if number.is_nan())
 }
 
-fn reduced(reduce: &Reduce, spans: Option<Spans>, table: &Table, run: Run<'_>) -> Result<Table> {
+fn reduced(
+    reduce: &Reduce,
+    spans: Option<Spans>,
+    table: &Table,
+    run: RunContext<'_>,
+) -> Result<Table> {
     let (order, ranges) = match spans {
         Some(spans) => spans.divide(table, run)?,
         None => (None, std::iter::once(0..table.rows).collect()),
@@ -177,11 +184,11 @@ fn reduced(reduce: &Reduce, spans: Option<Spans>, table: &Table, run: Run<'_>) -
     let needed = reduce.operands(table, order.as_deref())?;
     let original = |row: Row| order.as_ref().map_or(row, |order| order[row as usize]);
     if reduce.reducer.is_additive() {
-        let firsts: Vec<Row> = ranges
+        let first_rows: Vec<Row> = ranges
             .iter()
             .map(|range| original(range.start as Row))
             .collect();
-        let mut condensed = table.take(&firsts)?;
+        let mut condensed = table.take(&first_rows)?;
         reduce
             .partials(&needed, &ranges, run)?
             .into_iter()
@@ -214,7 +221,7 @@ fn candidates(
     selector: &Reduce,
     table: &Table,
     ranges: &[Range<usize>],
-    run: Run<'_>,
+    run: RunContext<'_>,
 ) -> Result<Vec<Row>> {
     let values = &table.column(&selector.column)?.values;
     let (mut rows, mut behind_nan) = (selector.select(table, ranges, run)?, Vec::new());

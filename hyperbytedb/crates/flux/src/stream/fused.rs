@@ -1,7 +1,7 @@
 //! Runs operations that would merge their tables, without holding the rows.
 //!
 //! Steps such as `keep`, `set`, `map` and `group` treat each row by itself, so each arriving table can pass all of them
-//! alone, and be [condensed](Condense) before it is kept. Two effects of the skipped merges remain:
+//! alone, and be [condensed](Condenser) before it is kept. Two effects of the skipped merges remain:
 //!
 //! - They order rows by key. Each part therefore remembers the keys that it had.
 //! - They give a part the columns of its siblings, which later steps may notice. If parts with one key differ in their
@@ -14,50 +14,50 @@ use foldhash::fast::RandomState;
 use foldhash::{HashMap, HashMapExt};
 
 use super::{
-    Bounds, Concat, Condense, Executor, Input, KeyShape, Merger, Operation, Run, Snapshots, Stream,
-    Tables, joint_bounds,
+    Bounds, Concat, Condenser, Executor, Input, KeyShape, Merger, Operation, RunContext, Snapshots,
+    Stream, Tables, joint_bounds,
 };
 use crate::error::{Error, ErrorKind, Result};
 use crate::functions::group::Group;
 use crate::functions::reducers::is_partial;
-use crate::memory::Hold;
+use crate::memory::Reservation;
 use crate::table::{Column, GroupKey, Table};
 use crate::vector::Type;
 
-/// The memory of an entry of [`Attempt::schemas`].
+/// The memory of an entry of [`FusedRun::schemas`].
 const SCHEMA_BYTES: usize = 40;
 
 /// Stands for a merge that the input has left undone.
-pub(crate) struct LaterMerge;
+pub(crate) struct DeferredMerge;
 
-impl Operation for LaterMerge {
+impl Operation for DeferredMerge {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         Ok(input.tables)
     }
 }
 
 /// Some steps, of which the first one merges. Its inputs are those of the first step.
-pub(crate) struct InParts {
+pub(crate) struct FusedSteps {
     pub steps: Vec<Stream>,
     /// How many of the steps are followed by one that may notice a difference in columns.
     pub checked_steps: usize,
     /// Whether the last step stands for one that also groups by `_time`, and so merges fewer tables.
     pub splits_by_time: bool,
     pub concat: Concat,
-    pub condense: Condense,
+    pub condenser: Condenser,
     /// The stream that this one replaces. Unless `checked_steps` is 0, it must write nothing.
-    pub ordinary: Stream,
+    pub fallback: Stream,
 }
 
-struct Attempt<'a> {
-    plan: &'a InParts,
-    run: Run<'a>,
+struct FusedRun<'a> {
+    plan: &'a FusedSteps,
+    run: RunContext<'a>,
     snapshots: Rc<Snapshots>,
     merger: Merger<'a>,
     /// The hash of the columns for each hash of a step and a key. Colliding keys can only end the attempt needlessly.
     schemas: HashMap<u64, u64>,
     hasher: RandomState,
-    held: Hold,
+    reservation: Reservation,
     /// The keys that the current part has had.
     keys: Vec<GroupKey>,
     /// The first step that has failed. That counts only if the parts before it turn out to be alike.
@@ -65,7 +65,7 @@ struct Attempt<'a> {
     has_diverged: bool,
 }
 
-impl Operation for InParts {
+impl Operation for FusedSteps {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         let Input {
             run,
@@ -74,14 +74,14 @@ impl Operation for InParts {
             snapshots,
             ..
         } = input;
-        let mut attempt = Attempt {
+        let mut fused = FusedRun {
             plan: self,
             run,
             snapshots: snapshots.clone(),
-            merger: Merger::with_concat(run, self.concat, Some(&self.condense)),
+            merger: Merger::with_concat(run, self.concat, Some(&self.condenser)),
             schemas: HashMap::new(),
             hasher: RandomState::default(),
-            held: Hold::new(),
+            reservation: Reservation::new(),
             keys: Vec::new(),
             failure: None,
             has_diverged: false,
@@ -93,58 +93,58 @@ impl Operation for InParts {
                 .columns
                 .extract_if(.., |column| is_partial(&column.name))
                 .collect();
-            attempt.pass(0, table, &partials)?;
-            if attempt.has_diverged {
-                let roots = std::slice::from_ref(&self.ordinary);
-                return Ok(Executor::with_snapshots(roots, run, snapshots).tables(&self.ordinary));
+            fused.pass(0, table, &partials)?;
+            if fused.has_diverged {
+                let roots = std::slice::from_ref(&self.fallback);
+                return Ok(Executor::with_snapshots(roots, run, snapshots).tables(&self.fallback));
             }
-            if let Some((0, _)) = attempt.failure {
+            if let Some((0, _)) = fused.failure {
                 break;
             }
         }
-        match attempt.failure {
+        match fused.failure {
             Some((_, error)) => Err(error),
-            None => Ok(attempt.merger.finish()),
+            None => Ok(fused.merger.finish()),
         }
     }
 
     fn key(&self, _: KeyShape) -> KeyShape {
-        self.ordinary.key
+        self.fallback.key
     }
 
     fn bounds(&self, _: Option<Bounds>) -> Option<Bounds> {
-        self.ordinary.bounds
+        self.fallback.bounds
     }
 }
 
-impl Attempt<'_> {
+impl FusedRun<'_> {
     /// Takes a part through the steps from `place` on.
-    fn pass(&mut self, place: usize, mut table: Table, partials: &[Column]) -> Result<()> {
+    fn pass(&mut self, step_index: usize, mut table: Table, partials: &[Column]) -> Result<()> {
         if self.has_diverged
             || self
                 .failure
                 .as_ref()
-                .is_some_and(|(failed, _)| place >= *failed)
+                .is_some_and(|(failed, _)| step_index >= *failed)
         {
             return Ok(());
         }
         let plan = self.plan;
-        let Some(step) = plan.steps.get(place) else {
+        let Some(step) = plan.steps.get(step_index) else {
             table
                 .columns
                 .extend(partials.iter().filter(|_| table.rows > 0).cloned());
             let earlier_keys = self.keys.iter().rev().cloned().collect();
-            let last = &plan.steps[place - 1];
+            let last = &plan.steps[step_index - 1];
             return self
                 .merger
                 .push_after(table, earlier_keys)
                 .map_err(|error| error.in_call(last.function, last.span));
         };
         // An empty table gets a key of its own from `group`, which it would not if it were merged with others.
-        let is_last = place + 1 == plan.steps.len();
+        let is_last = step_index + 1 == plan.steps.len();
         if table.rows == 0
             && step.operation::<Group>().is_some()
-            && (place > 0 || is_last && plan.splits_by_time)
+            && (step_index > 0 || is_last && plan.splits_by_time)
         {
             self.has_diverged = true;
             return Ok(());
@@ -160,29 +160,31 @@ impl Attempt<'_> {
         for part in parts.unwrap_or_else(|error| Box::new(std::iter::once(Err(error)))) {
             let part = match part.map_err(|error| error.in_call(step.function, step.span)) {
                 Err(error) if error.kind() == ErrorKind::Script => {
-                    self.failure = Some((place, error));
+                    self.failure = Some((step_index, error));
                     break;
                 }
                 part => part?,
             };
-            let is_ordered = !is_last && !plan.condense.ignores_order();
-            let key = (is_ordered || place < plan.checked_steps).then(|| GroupKey::of(&part));
-            if let Some(key) = key.as_ref().filter(|_| place < plan.checked_steps) {
-                self.check_columns(place, key, &part)?;
+            let is_ordered = !is_last && !plan.condenser.ignores_order();
+            let key = (is_ordered || step_index < plan.checked_steps)
+                .then(|| GroupKey::from_table(&part));
+            if let Some(key) = key.as_ref().filter(|_| step_index < plan.checked_steps) {
+                self.check_columns(step_index, key, &part)?;
             }
             self.keys.extend(key.filter(|_| is_ordered));
-            crate::with_stack(|| self.pass(place + 1, part, partials))?;
-            self.keys.truncate(place);
+            crate::with_stack(|| self.pass(step_index + 1, part, partials))?;
+            self.keys.truncate(step_index);
         }
         Ok(())
     }
 
-    fn check_columns(&mut self, place: usize, key: &GroupKey, part: &Table) -> Result<()> {
+    fn check_columns(&mut self, step_index: usize, key: &GroupKey, part: &Table) -> Result<()> {
         // A sum drops the tags outside the key, whichever of them its rows have.
-        let ignores_tags = place + 1 == self.plan.steps.len() && self.plan.condense.ignores_order();
+        let ignores_tags =
+            step_index + 1 == self.plan.steps.len() && self.plan.condenser.ignores_order();
         let is_tag = |column: &Column| {
             column.values.kind() == Type::String
-                && !matches!(&self.plan.condense, Condense::Reduce(reduce, _) if reduce.column == column.name)
+                && !matches!(&self.plan.condenser, Condenser::Reduce(reduce, _) if reduce.column == column.name)
         };
         let mut hasher = self.hasher.build_hasher();
         for column in part
@@ -193,12 +195,13 @@ impl Attempt<'_> {
             (&column.name, column.values.kind()).hash(&mut hasher);
         }
         part.absent_key.hash(&mut hasher);
-        let (schema, known) = (hasher.finish(), self.schemas.len());
+        let (schema, schemas_before) = (hasher.finish(), self.schemas.len());
         self.has_diverged |= *self
             .schemas
-            .entry(self.hasher.hash_one((place, key)))
+            .entry(self.hasher.hash_one((step_index, key)))
             .or_insert(schema)
             != schema;
-        self.held.add(SCHEMA_BYTES * (self.schemas.len() - known))
+        self.reservation
+            .add(SCHEMA_BYTES * (self.schemas.len() - schemas_before))
     }
 }
