@@ -19,6 +19,27 @@ pub use dialect::{Annotation, Dialect};
 const CHUNK_BYTES: usize = 64 << 10;
 const NEWLINE: &[u8] = b"\r\n";
 
+/// What the annotations and the header say about one column.
+struct ColumnHeader<'a> {
+    name: &'a str,
+    kind: Type,
+    in_key: bool,
+    /// The cell in the annotation `#default`.
+    default: Cell<'a>,
+}
+
+impl<'a> ColumnHeader<'a> {
+    /// A column outside the group key.
+    fn new(name: &'a str, kind: Type, default: Cell<'a>) -> Self {
+        Self {
+            name,
+            kind,
+            in_key: false,
+            default,
+        }
+    }
+}
+
 /// Writes cells.
 struct CellWriter<'a> {
     dialect: &'a Dialect,
@@ -88,7 +109,7 @@ impl<'a> CellWriter<'a> {
     }
 
     /// Writes the annotations and the header. Each column has a name, a type, whether it is in the key, and a default.
-    fn write_header(&mut self, out: &mut Vec<u8>, columns: &[(&str, Type, bool, Cell<'_>)]) {
+    fn write_header(&mut self, out: &mut Vec<u8>, columns: &[ColumnHeader<'_>]) {
         let type_name = |kind| match kind {
             Type::Bool => "boolean",
             Type::Int => "long",
@@ -103,18 +124,24 @@ impl<'a> CellWriter<'a> {
                 Annotation::Datatype => self.write_line(
                     out,
                     "#datatype",
-                    columns.map(|column| Cell::String(type_name(column.1))),
+                    columns.map(|column| Cell::String(type_name(column.kind))),
                 ),
-                Annotation::Group => {
-                    self.write_line(out, "#group", columns.map(|column| Cell::Bool(column.2)))
-                }
+                Annotation::Group => self.write_line(
+                    out,
+                    "#group",
+                    columns.map(|column| Cell::Bool(column.in_key)),
+                ),
                 Annotation::Default => {
-                    self.write_line(out, "#default", columns.map(|column| column.3))
+                    self.write_line(out, "#default", columns.map(|column| column.default))
                 }
             }
         }
         if self.dialect.header {
-            self.write_line(out, "", columns.iter().map(|column| Cell::String(column.0)));
+            self.write_line(
+                out,
+                "",
+                columns.iter().map(|column| Cell::String(column.name)),
+            );
         }
     }
 }
@@ -131,7 +158,12 @@ impl Dialect {
         let mut cells = CellWriter::new(&with_header);
         cells.write_header(
             &mut out,
-            &["error", "reference"].map(|name| (name, Type::String, true, Cell::Null)),
+            &["error", "reference"].map(|name| ColumnHeader {
+                name,
+                kind: Type::String,
+                in_key: true,
+                default: Cell::Null,
+            }),
         );
         cells.write_line(&mut out, "", [Cell::String(message), Cell::Null]);
         out.extend_from_slice(NEWLINE);
@@ -207,8 +239,8 @@ impl<'a> CsvWriter<'a> {
             }
         };
         let mut columns = vec![
-            ("result", Type::String, false, Cell::String(name)),
-            ("table", Type::Int, false, default(true, Cell::Int(number))),
+            ColumnHeader::new("result", Type::String, Cell::String(name)),
+            ColumnHeader::new("table", Type::Int, default(true, Cell::Int(number))),
         ];
         for column in &table.columns {
             let key = column
@@ -216,12 +248,12 @@ impl<'a> CsvWriter<'a> {
                 .constant()
                 .and_then(|value| value.cell())
                 .unwrap_or(Cell::Null);
-            columns.push((
-                &column.name,
-                column.values.kind(),
-                column.in_key,
-                default(column.in_key, key),
-            ));
+            columns.push(ColumnHeader {
+                name: &column.name,
+                kind: column.values.kind(),
+                in_key: column.in_key,
+                default: default(column.in_key, key),
+            });
         }
         self.cells.write_header(&mut self.out, &columns);
     }

@@ -24,7 +24,7 @@ use crate::value::{Array, Callable, Closure, Dictionary, Record, Value, depth_ab
 
 pub(crate) use calls::{CallSite, check_parameters};
 pub(crate) use operators::{comparison, equal, order};
-pub(crate) use rows::{RowFunction, table_from_records};
+pub(crate) use rows::{RowFunction, RowSource, table_from_records};
 
 /// The steps between two checks of the budget.
 const CHECK_STEPS: usize = 4096;
@@ -37,12 +37,18 @@ pub(crate) struct Frame<'a> {
     pub captured: &'a [Value],
 }
 
+/// What one evaluation has used of its [`Limits`](crate::Limits).
+#[derive(Clone, Copy, Default)]
+struct Usage {
+    steps: usize,
+    bytes: usize,
+}
+
 pub(crate) struct Machine<'a> {
     /// `None` while a script is compiled, when it can read nothing.
     run: Option<RunContext<'a>>,
     settings: Cell<Settings>,
-    /// The steps and the bytes of the current evaluation.
-    spent: Cell<(usize, usize)>,
+    usage: Cell<Usage>,
     unchecked_steps: Cell<usize>,
     call_depth: Cell<usize>,
     /// The script's call of the function of the library that is being evaluated.
@@ -61,7 +67,7 @@ impl<'a> Machine<'a> {
         Self {
             run,
             settings: Cell::new(settings),
-            spent: Cell::new((0, 0)),
+            usage: Cell::default(),
             unchecked_steps: Cell::new(0),
             call_depth: Cell::new(run.map_or(0, |run| run.call_depth)),
             caller: Cell::new(None),
@@ -91,13 +97,11 @@ impl<'a> Machine<'a> {
     /// Counts steps.
     #[inline]
     pub fn charge_steps(&self, steps: usize) -> Result<()> {
-        let (before, bytes) = self.spent.get();
-        let (after, limit) = (
-            before.saturating_add(steps),
-            self.settings.get().limits.max_steps,
-        );
-        self.spent.set((after, bytes));
-        if after > limit {
+        let mut usage = self.usage.get();
+        usage.steps = usage.steps.saturating_add(steps);
+        self.usage.set(usage);
+        let limit = self.settings.get().limits.max_steps;
+        if usage.steps > limit {
             return Err(Error::limit(format!(
                 "the evaluation takes more than {limit} steps"
             )));
@@ -122,13 +126,11 @@ impl<'a> Machine<'a> {
 
     /// Counts the bytes of a new value.
     pub fn reserve(&self, bytes: usize) -> Result<()> {
-        let (steps, before) = self.spent.get();
-        let (after, limit) = (
-            before.saturating_add(bytes),
-            self.settings.get().limits.max_value_bytes,
-        );
-        self.spent.set((steps, after));
-        if after > limit {
+        let mut usage = self.usage.get();
+        usage.bytes = usage.bytes.saturating_add(bytes);
+        self.usage.set(usage);
+        let limit = self.settings.get().limits.max_value_bytes;
+        if usage.bytes > limit {
             return Err(Error::limit(format!(
                 "the evaluation builds more than {limit} bytes of strings, arrays and records"
             )));

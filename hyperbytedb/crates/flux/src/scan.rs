@@ -53,7 +53,31 @@ pub(crate) struct Scan {
 }
 
 /// The names that every table of a scan has, so that they are allocated once.
-struct FixedColumnNames([Name; 8]);
+struct FixedColumnNames {
+    start: Name,
+    stop: Name,
+    time: Name,
+    value: Name,
+    field: Name,
+    measurement: Name,
+    weight: Name,
+    mean: Name,
+}
+
+impl FixedColumnNames {
+    fn new() -> Self {
+        Self {
+            start: START.into(),
+            stop: STOP.into(),
+            time: TIME.into(),
+            value: VALUE.into(),
+            field: FIELD.into(),
+            measurement: MEASUREMENT.into(),
+            weight: WEIGHT.into(),
+            mean: PARTIAL_MEAN.into(),
+        }
+    }
+}
 
 impl Scan {
     pub fn new(source: usize, read: Read) -> Self {
@@ -105,7 +129,6 @@ impl Scan {
         is_aggregated: bool,
         names: &FixedColumnNames,
     ) -> Result<Table> {
-        let FixedColumnNames([start, stop, time, value, field, measurement, weight, mean]) = names;
         let rows = series.times.len();
         let mut times = Vector::from_times(&series.times)?;
         if series.times.value(0) < self.read.start_ns {
@@ -127,11 +150,11 @@ impl Scan {
             .map(|aggregate| aggregate.function);
         let partials = match (function, &series.counts) {
             (Some(AggregateFunction::Count), _) => {
-                vec![Column::new(weight.clone(), values.clone())]
+                vec![Column::new(names.weight.clone(), values.clone())]
             }
             (_, Some(counts)) => vec![
-                Column::new(mean.clone(), values.clone()),
-                Column::new(weight.clone(), Vector::from_arrow(counts)?),
+                Column::new(names.mean.clone(), values.clone()),
+                Column::new(names.weight.clone(), Vector::from_arrow(counts)?),
             ],
             _ => Vec::new(),
         };
@@ -139,11 +162,17 @@ impl Scan {
             values = Vector::Constant(Value::TypedNull(column_type(series.field_type)));
         }
         let mut columns = Vec::with_capacity(6 + series.tags.len() + partials.len());
-        columns.push(Column::key(start.clone(), Value::Time(self.read.start_ns)));
-        columns.push(Column::key(stop.clone(), Value::Time(self.read.stop_ns)));
-        columns.push(Column::new(time.clone(), times));
+        columns.push(Column::key(
+            names.start.clone(),
+            Value::Time(self.read.start_ns),
+        ));
+        columns.push(Column::key(
+            names.stop.clone(),
+            Value::Time(self.read.stop_ns),
+        ));
+        columns.push(Column::new(names.time.clone(), times));
         columns.push(Column::new(
-            value.clone(),
+            names.value.clone(),
             if self.count_only {
                 Vector::Constant(Value::Int(0))
             } else {
@@ -158,9 +187,12 @@ impl Scan {
             .iter()
             .filter(|(key, _)| !is_hidden(key))
             .map(|(key, text)| (key, text));
-        for (key, text) in [(field, &series.field), (measurement, &series.measurement)]
-            .into_iter()
-            .chain(tags)
+        for (key, text) in [
+            (&names.field, &series.field),
+            (&names.measurement, &series.measurement),
+        ]
+        .into_iter()
+        .chain(tags)
         {
             let in_key = self.group.as_ref().is_none_or(|group| group.contains(key));
             if in_key || !self.key_only {
@@ -214,19 +246,7 @@ fn sort_tags(columns: &mut [Column]) {
 impl Operation for Scan {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         let run = input.run;
-        let names = FixedColumnNames(
-            [
-                START,
-                STOP,
-                TIME,
-                VALUE,
-                FIELD,
-                MEASUREMENT,
-                WEIGHT,
-                PARTIAL_MEAN,
-            ]
-            .map(Name::from),
-        );
+        let names = FixedColumnNames::new();
         let mut read = input.snapshots.read(self, run)?;
         for test in &self.tag_tests {
             read.predicate = Predicate::all([test.predicate(&read, run)?, read.predicate]);

@@ -11,7 +11,7 @@ use crate::storage::Budget;
 use crate::value::{Name, Record, Value};
 use crate::vector::{Row, RowClasses, Type, Vector};
 
-pub(crate) use concat::{check_rows, common_type, concat, concat_vectors};
+pub(crate) use concat::{Segment, check_rows, common_type, concat, concat_vectors};
 pub(crate) use key::GroupKey;
 
 pub(crate) const START: &str = "_start";

@@ -38,6 +38,14 @@ pub(crate) struct Window {
     pub rows: Range<usize>,
 }
 
+/// Fixed windows whose boundaries include those of a [`WindowGrid`], so that storage can aggregate by them.
+pub(crate) struct CommonStep {
+    /// `None` is one window over the whole range.
+    pub window: Option<FixedWindow>,
+    /// Whether these are the grid's windows themselves, not just parts of them.
+    pub is_exact: bool,
+}
+
 /// The first place from `from` on whose time is not before `time`.
 fn lower_bound(times: &[i64], from: usize, time: i64) -> usize {
     let rest = &times[from..];
@@ -104,7 +112,7 @@ impl WindowGrid {
     }
 
     /// The start and the stop of a window.
-    fn at(&self, index: i128) -> (i64, i64) {
+    fn at(&self, index: i128) -> Bounds {
         let Self {
             every,
             period,
@@ -137,12 +145,15 @@ impl WindowGrid {
         let time = |clock: i128| {
             i64::try_from(clock).map_or(saturate(clock), |clock| location.time_at(clock))
         };
-        (time(start.min(stop)), time(start.max(stop)))
+        Bounds {
+            start: time(start.min(stop)),
+            stop: time(start.max(stop)),
+        }
     }
 
     /// The first window that ends after `time`.
     fn first_ending_after(&self, time: i64) -> i128 {
-        let ends_after = |index: i128| self.at(index).1 > time.min(i64::MAX - 1);
+        let ends_after = |index: i128| self.at(index).stop > time.min(i64::MAX - 1);
         let lead = i128::from(self.offset.approximate_ns())
             + i128::from(self.period.approximate_ns().max(0));
         let clock = i128::from(self.location.clock_at(time)) - lead;
@@ -172,9 +183,12 @@ impl WindowGrid {
     }
 
     /// The longest fixed windows that no boundary within `bounds` cuts through, and whether they are these windows.
-    pub fn common_step(&self, bounds: Bounds) -> Option<(Option<FixedWindow>, bool)> {
+    pub fn common_step(&self, bounds: Bounds) -> Option<CommonStep> {
         if self.is_infinite() {
-            return Some((None, true));
+            return Some(CommonStep {
+                window: None,
+                is_exact: true,
+            });
         }
         let fixed = |step: u64, boundary: i64| {
             let every_ns = i64::try_from(step).ok()?;
@@ -193,13 +207,16 @@ impl WindowGrid {
                 self.period.nanoseconds.unsigned_abs(),
             );
             let boundary = self.offset.checked_add_to(0)?.checked_sub(ahead)?;
-            return Some((Some(fixed(step, boundary)?), self.every == self.period));
+            return Some(CommonStep {
+                window: Some(fixed(step, boundary)?),
+                is_exact: self.every == self.period,
+            });
         }
         let first = self.first_ending_after(bounds.start);
         let mut anchor = None;
         let mut step = 0;
         for index in first..first + MAX_LISTED_WINDOWS {
-            let (start, stop) = self.at(index);
+            let Bounds { start, stop } = self.at(index);
             for boundary in [start, stop]
                 .into_iter()
                 .filter(|&time| bounds.start < time && time < bounds.stop)
@@ -212,7 +229,10 @@ impl WindowGrid {
                 } else {
                     step
                 };
-                return Some((Some(fixed(step, anchor.unwrap_or(bounds.start))?), false));
+                return Some(CommonStep {
+                    window: Some(fixed(step, anchor.unwrap_or(bounds.start))?),
+                    is_exact: false,
+                });
             }
         }
         None
@@ -250,7 +270,7 @@ impl WindowGrid {
                 counter.run.check()?;
                 counter.check_additional_except(windows.len() as i128, exempt)?;
             }
-            let (start, stop) = self.at(index);
+            let Bounds { start, stop } = self.at(index);
             if start >= bounds.stop {
                 break;
             }
@@ -285,14 +305,14 @@ impl WindowGrid {
 
     /// The rows that fall into windows outside the bounds. InfluxDB gives them a window as long as the bounds.
     fn outside(&self, times: &[i64], bounds: Bounds) -> Vec<Window> {
-        let is_in_window = |time: i64| self.at(self.first_ending_after(time)).0 <= time;
+        let is_in_window = |time: i64| self.at(self.first_ending_after(time)).start <= time;
         let mut ranges = Vec::new();
         if times.first().is_some_and(|&first| first < bounds.start) {
             ranges.push(
                 0..lower_bound(
                     times,
                     0,
-                    self.at(self.first_ending_after(bounds.start) - 1).1,
+                    self.at(self.first_ending_after(bounds.start) - 1).stop,
                 ),
             );
         }
@@ -301,7 +321,7 @@ impl WindowGrid {
                 i128::from(bounds.stop) + i128::from(self.period.approximate_ns()).abs() - 1,
             );
             let near = self.first_ending_after(reach);
-            let starts = (near - 2..near + 3).map(|index| self.at(index).0);
+            let starts = (near - 2..near + 3).map(|index| self.at(index).start);
             let beyond = starts
                 .into_iter()
                 .find(|&start| start >= bounds.stop)

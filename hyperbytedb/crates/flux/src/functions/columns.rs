@@ -13,7 +13,7 @@ use crate::memory::Reservation;
 use crate::stream::Stream;
 
 use crate::stream::{Bounds, Input, KeyShape, Operation, PointUse, RowWise, RunContext, Tables};
-use crate::table::{Column, TIME, Table, VALUE, concat_vectors, is_time_or_value};
+use crate::table::{Column, Segment, TIME, Table, VALUE, concat_vectors, is_time_or_value};
 use crate::time::Duration;
 use crate::value::{Closure, Name, Record, Value};
 use crate::vector::{Cell, NO_ROW, Row, Type, Vector};
@@ -131,7 +131,8 @@ where
 fn replace(
     call: &Call<'_>,
     tables: Stream,
-    (name, points): (Name, PointUse),
+    name: Name,
+    points: PointUse,
     values: impl Fn(&Table) -> Result<Option<Vector>> + Send + Sync + 'static,
 ) -> Result<Value> {
     rewrite(
@@ -423,7 +424,18 @@ fn fill_column(table: &Table, name: &str, value: Option<&Value>) -> Result<Optio
         Vector::Constant(_) => filler.clone(),
         // The value becomes one more row, so that a long string is stored once.
         Vector::Varying(_) => {
-            let segments = [(0, table.rows, old), (table.rows, 1, &filler)];
+            let segments = [
+                Segment {
+                    start: 0,
+                    rows: table.rows,
+                    values: old,
+                },
+                Segment {
+                    start: table.rows,
+                    rows: 1,
+                    values: &filler,
+                },
+            ];
             let rows =
                 (0..table.rows).map(|row| if old.is_valid(row) { row } else { table.rows } as Row);
             concat_vectors(name, &segments, table.rows + 1, Cell::Null)?
@@ -507,7 +519,7 @@ impl Operation for TimeShift {
 fn truncate(call: &Call<'_>, tables: Stream, name: Name, unit: Duration) -> Result<Value> {
     let location = call.location();
     location.truncate(0, unit)?;
-    replace(call, tables, (name.clone(), PointUse::Any), move |table| {
+    replace(call, tables, name.clone(), PointUse::Any, move |table| {
         let truncated = || {
             map_times(table.typed_column(&name, Type::Time)?, table.rows, |time| {
                 location.truncate(time, unit)
@@ -527,7 +539,8 @@ fn convert(call: &Call<'_>, tables: Stream, kind: Type) -> Result<Value> {
     replace(
         call,
         tables,
-        (VALUE.into(), points),
+        VALUE.into(),
+        points,
         move |table| match table.find(VALUE) {
             _ if table.rows == 0 => Ok(None),
             Some(column) => convert_column(&column.values, table.rows, kind).map(Some),

@@ -12,7 +12,7 @@ use crate::machine::expected;
 use crate::memory::Reservation;
 use crate::stream::Stream;
 use crate::stream::{Input, KeyShape, Merger, Operation, RunContext, Tables};
-use crate::table::{Column, Table, check_rows, common_type, concat_vectors};
+use crate::table::{Column, Segment, Table, check_rows, common_type, concat_vectors};
 use crate::value::{Name, Record, Value};
 use crate::vector::{Cell, Row, Vector, sorted_rows};
 use tables::JoinTables;
@@ -54,6 +54,12 @@ struct JoinIndex {
     _memory: Reservation,
 }
 
+/// A table, and the columns on which its rows are joined.
+struct JoinInput<'a> {
+    table: &'a Table,
+    columns: &'a [Name],
+}
+
 /// The rows of each side that have the same values.
 struct MatchingRows<'a> {
     left: &'a [Row],
@@ -64,15 +70,19 @@ struct MatchingRows<'a> {
 
 impl JoinIndex {
     /// Each table comes with the names of its columns to compare.
-    fn new(tables: &[(&Table, &[Name])], first_right: usize) -> Result<Self> {
-        let rows = tables.iter().map(|(table, _)| table.rows).sum();
-        let names = tables.first().map_or(&[][..], |(_, names)| names);
+    fn new(inputs: &[JoinInput<'_>], first_right: usize) -> Result<Self> {
+        let rows = inputs.iter().map(|input| input.table.rows).sum();
+        let names = inputs.first().map_or(&[][..], |input| input.columns);
         check_rows(rows)?;
         let mut key = Vec::new();
         for (index, name) in names.iter().enumerate() {
             let (mut segments, mut start) = (Vec::new(), 0);
-            for (table, names) in tables {
-                segments.push((start, table.rows, &table.column(&names[index])?.values));
+            for JoinInput { table, columns } in inputs {
+                segments.push(Segment {
+                    start,
+                    rows: table.rows,
+                    values: &table.column(&columns[index])?.values,
+                });
                 start += table.rows;
             }
             key.push(concat_vectors(name, &segments, rows, Cell::Null)?);
@@ -193,8 +203,14 @@ impl Join {
     }
 }
 
-/// The tables of each side with their numbers, for one combination of the values that are constant in every table.
-type Partition<'t> = [Vec<(usize, &'t Table)>; 2];
+/// A table with its position in its stream, which decides the order of the joined rows.
+struct NumberedTable<'t> {
+    number: usize,
+    table: &'t Table,
+}
+
+/// The tables of each side, for one combination of the values that are constant in every table.
+type Partition<'t> = [Vec<NumberedTable<'t>>; 2];
 
 impl Join {
     /// Divides the tables so that rows can match only within a partition.
@@ -204,13 +220,13 @@ impl Join {
             let columns = sides
                 .iter()
                 .flatten()
-                .map(|table| Ok((0, 0, &table.column(name)?.values)));
+                .map(|table| Ok(&table.column(name)?.values));
             let columns = columns.collect::<Result<Vec<_>>>()?;
-            common_type(name, &columns)?;
+            common_type(name, columns.iter().copied())?;
             constants.extend(
                 columns
                     .iter()
-                    .all(|(_, _, values)| values.constant().is_some())
+                    .all(|values| values.constant().is_some())
                     .then_some(name),
             );
         }
@@ -223,7 +239,7 @@ impl Join {
                 partitions
                     .entry(values.collect::<Result<_>>()?)
                     .or_default()[side]
-                    .push((number, table));
+                    .push(NumberedTable { number, table });
             }
         }
         partitions.retain(|values, sides| {
@@ -263,22 +279,25 @@ impl Join {
         mut emit: impl FnMut([usize; 2], Table) -> Result<()>,
     ) -> Result<()> {
         if let ([left], [right]) = (&lefts[..], &rights[..])
-            && self.are_aligned(left.1, right.1)
+            && self.are_aligned(left.table, right.table)
         {
             return emit(
-                [left.0, right.0],
-                self.combine(&[left.1.clone(), right.1.clone()])?,
+                [left.number, right.number],
+                self.combine(&[left.table.clone(), right.table.clone()])?,
             );
         }
         let tables: Vec<_> = lefts.iter().chain(rights).collect();
-        let keys: Vec<_> = tables
+        let inputs: Vec<_> = tables
             .iter()
-            .map(|(_, table)| (*table, &self.on[..]))
+            .map(|side| JoinInput {
+                table: side.table,
+                columns: &self.on,
+            })
             .collect();
-        let matches = JoinIndex::new(&keys, lefts.iter().map(|(_, table)| table.rows).sum())?;
+        let matches = JoinIndex::new(&inputs, lefts.iter().map(|left| left.table.rows).sum())?;
         let mut reservation = matches.reserve_pairs()?;
-        let starts = tables.iter().scan(0, |end, (_, table)| {
-            Some(std::mem::replace(end, *end + table.rows as Row))
+        let starts = tables.iter().scan(0, |end, side| {
+            Some(std::mem::replace(end, *end + side.table.rows as Row))
         });
         let starts: Vec<Row> = starts.collect();
         let locate = |&row: &Row| {
@@ -307,8 +326,8 @@ impl Join {
         for (indexes, [left_rows, right_rows]) in pairs {
             let [left, right] = indexes.map(|index| tables[index]);
             emit(
-                [left.0, right.0],
-                self.combine(&[left.1.take(&left_rows)?, right.1.take(&right_rows)?])?,
+                [left.number, right.number],
+                self.combine(&[left.table.take(&left_rows)?, right.table.take(&right_rows)?])?,
             )?;
         }
         Ok(())

@@ -4,13 +4,21 @@ use std::sync::Arc;
 
 use super::columns::key_after;
 use crate::error::Result;
-use crate::machine::RowFunction;
+use crate::machine::{RowFunction, RowSource};
 use crate::program::{Expr, Kind};
 use crate::stream::{Input, KeyShape, Operation, PointUse, RowWise, Tables};
 use crate::table::{TIME, VALUE, is_bound, is_time_or_value};
 use crate::value::{Closure, Name};
 
 pub(crate) struct Map(pub Arc<Closure>);
+
+/// The record literal that a function returns.
+struct RecordLiteral<'a> {
+    /// Whether it begins with `r with`.
+    extends_row: bool,
+    names: &'a [Name],
+    values: &'a [Expr],
+}
 
 /// What a function of the form `(r) => ({r with …})` or `(r) => ({…})` does.
 struct MapShape<'a> {
@@ -24,7 +32,7 @@ struct MapShape<'a> {
 
 impl Map {
     /// The base and the members of the record, if that is written out and extends nothing but the row.
-    fn record(&self) -> Option<(bool, &[Name], &[Expr])> {
+    fn record(&self) -> Option<RecordLiteral<'_>> {
         let lambda = &self.0.lambda;
         let Kind::Record {
             base,
@@ -38,11 +46,19 @@ impl Map {
             && base
                 .as_ref()
                 .is_none_or(|base| matches!(base.kind, Kind::Local(0)));
-        is_plain.then_some((base.is_some(), names, values))
+        is_plain.then_some(RecordLiteral {
+            extends_row: base.is_some(),
+            names,
+            values,
+        })
     }
 
     fn shape(&self) -> Option<MapShape<'_>> {
-        let (extends_row, names, values) = self.record()?;
+        let RecordLiteral {
+            extends_row,
+            names,
+            values,
+        } = self.record()?;
         let is_copy = |(name, value): &(&Name, &Expr)| value.local_member() == Some((0, name));
         let (copied, computed): (Vec<_>, Vec<_>) = names.iter().zip(values).partition(is_copy);
         let uses = self
@@ -59,8 +75,8 @@ impl Map {
 
     /// Returns true for `(r) => ({r with _value: …})`.
     fn touches_only_values(&self) -> bool {
-        self.record().is_some_and(|(extends_row, names, _)| {
-            extends_row && names.iter().all(|name| is_time_or_value(name))
+        self.record().is_some_and(|record| {
+            record.extends_row && record.names.iter().all(|name| is_time_or_value(name))
         })
     }
 
@@ -69,7 +85,7 @@ impl Map {
         self.touches_only_values()
             && self
                 .record()
-                .is_some_and(|(_, names, _)| names.iter().all(|name| &**name == VALUE))
+                .is_some_and(|record| record.names.iter().all(|name| &**name == VALUE))
             && self.shape().is_some_and(|shape| {
                 !shape
                     .reads
@@ -86,7 +102,7 @@ impl Operation for Map {
             if table.rows == 0 {
                 return Ok(None);
             }
-            let mut mapped = function.records(&[("r", &table)])?;
+            let mut mapped = function.records(&[RowSource::new("r", &table)])?;
             if mapped.columns.is_empty() {
                 return Ok(None);
             }

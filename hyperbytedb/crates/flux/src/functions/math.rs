@@ -128,9 +128,9 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     /// Whether `x` is negative or `-0`.
     "math.signbit"(x: Float) => unary(x, f64::is_sign_negative);
     /// The Bessel function of the first kind and order `n`.
-    "math.jn"(n: Int, x: Float) => bessel(call, n.zip(x), libm::jn);
+    "math.jn"(n: Int, x: Float) => bessel(call, n, x, libm::jn);
     /// The Bessel function of the second kind and order `n`.
-    "math.yn"(n: Int, x: Float) => bessel(call, n.zip(x), libm::yn);
+    "math.yn"(n: Int, x: Float) => bessel(call, n, x, libm::yn);
     /// `x` to the power of `y`.
     "math.pow"(x: Float, y: Float) => binary(x, y, f64::powf);
     /// The remainder, with the sign of `x`.
@@ -158,7 +158,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     /// `frac` and `exp`, such that `f` is `frac * 2 ^ exp`.
     "math.frexp"(f: Float) => unary(f, |f| record(["frac", "exp"], libm::frexp(f), |exp| Value::Int(exp.into())));
     /// `frac * 2 ^ exp`.
-    "math.ldexp"(frac: Float, exp: Int) => Ok(frac.zip(exp).map_or(Value::Null, ldexp));
+    "math.ldexp"(frac: Float, exp: Int) => Ok(frac.zip(exp).map_or(Value::Null, |(frac, exp)| ldexp(frac, exp)));
     /// The whole part `int` and the fraction `frac`.
     "math.modf"(f: Float) => unary(f, |f| record(["int", "frac"], (f.trunc(), f % 1.0), Value::Float));
     /// `sin` and `cos`.
@@ -188,7 +188,7 @@ fn binary(x: Option<f64>, y: Option<f64>, function: fn(f64, f64) -> f64) -> Resu
     Ok(x.zip(y).map_or(Value::Null, |(x, y)| function(x, y).into()))
 }
 
-fn ldexp((fraction, exponent): (f64, i64)) -> Value {
+fn ldexp(fraction: f64, exponent: i64) -> Value {
     // Beyond these exponents, every float overflows or vanishes.
     libm::ldexp(fraction, exponent.clamp(-4096, 4096) as i32).into()
 }
@@ -206,10 +206,11 @@ fn record<T>(
 
 fn bessel(
     call: &Call<'_>,
-    arguments: Option<(i64, f64)>,
+    order: Option<i64>,
+    x: Option<f64>,
     function: fn(i32, f64) -> f64,
 ) -> Result<Value> {
-    let Some((order, x)) = arguments else {
+    let (Some(order), Some(x)) = (order, x) else {
         return Ok(Value::Null);
     };
     if !(-MAX_BESSEL_ORDER..=MAX_BESSEL_ORDER).contains(&order) {

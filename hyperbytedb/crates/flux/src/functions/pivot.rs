@@ -10,7 +10,7 @@ use crate::memory::Reservation;
 use crate::storage::FIELD;
 use crate::stream::Stream;
 use crate::stream::{Input, KeyShape, Merger, Operation, RunContext, Tables};
-use crate::table::{Column, GroupKey, Table, VALUE, check_rows, concat_vectors};
+use crate::table::{Column, GroupKey, Segment, Table, VALUE, check_rows, concat_vectors};
 use crate::text;
 use crate::value::{Name, Value};
 use crate::vector::{Cell, NO_ROW, Row, RowClasses, Vector};
@@ -29,7 +29,20 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
 };
 
 /// Values, and the rows of the result that they go to.
-type PivotCells = (Vector, Vec<Row>);
+struct PivotCells {
+    values: Vector,
+    targets: Vec<Row>,
+}
+
+/// The rows of a pivoted table.
+struct ResultRows {
+    /// The columns of the row key.
+    key: Vec<Vector>,
+    count: usize,
+    /// The row of the result for each row of the input tables, table after table. `None` if every table has exactly the
+    /// rows of the result, as the fields of a series mostly do.
+    targets: Option<Vec<Row>>,
+}
 
 pub(crate) struct Pivot {
     row_key: Vec<Name>,
@@ -71,11 +84,7 @@ impl Pivot {
 
     /// The columns of the row key for all tables, and the row of the result for each of their rows. There is no such
     /// list if all tables have the rows of the result, as the fields of a series mostly do.
-    fn result_rows(
-        &self,
-        tables: &[Table],
-        run: RunContext<'_>,
-    ) -> Result<(Vec<Vector>, usize, Option<Vec<Row>>)> {
+    fn result_rows(&self, tables: &[Table], run: RunContext<'_>) -> Result<ResultRows> {
         if let [name] = &self.row_key[..]
             && let Ok(first) = tables[0].times(name)
             && first.is_sorted_by(|one, next| one < next)
@@ -83,11 +92,11 @@ impl Pivot {
                 .iter()
                 .all(|table| table.times(name).is_ok_and(|times| times == first))
         {
-            return Ok((
-                vec![tables[0].column(name)?.values.clone()],
-                first.len(),
-                None,
-            ));
+            return Ok(ResultRows {
+                key: vec![tables[0].column(name)?.values.clone()],
+                count: first.len(),
+                targets: None,
+            });
         }
         let rows = tables.iter().map(|table| table.rows).sum();
         check_rows(rows)?;
@@ -96,24 +105,33 @@ impl Pivot {
         for name in &self.row_key {
             let (mut segments, mut start) = (Vec::new(), 0);
             for table in tables {
-                segments.push((start, table.rows, &table.column(name)?.values));
+                segments.push(Segment {
+                    start,
+                    rows: table.rows,
+                    values: &table.column(name)?.values,
+                });
                 start += table.rows;
             }
             key.push(concat_vectors(name, &segments, rows, Cell::Null)?);
         }
         let classes = RowClasses::new(&key.iter().collect::<Vec<_>>(), rows, run.budget)?;
-        Ok((
-            key.iter()
+        Ok(ResultRows {
+            key: key
+                .iter()
                 .map(|values| values.take(&classes.first_rows))
                 .collect::<Result<_>>()?,
-            classes.first_rows.len(),
-            Some(classes.class_ids),
-        ))
+            count: classes.first_rows.len(),
+            targets: Some(classes.class_ids),
+        })
     }
 
     /// Makes one table of those with the same key.
     fn merge(&self, tables: &[Table], run: RunContext<'_>) -> Result<Table> {
-        let (row_key, rows, result_rows) = self.result_rows(tables, run)?;
+        let ResultRows {
+            key: row_key,
+            count: rows,
+            targets: result_rows,
+        } = self.result_rows(tables, run)?;
         let kept = tables[0].columns.iter().filter_map(|column| {
             match self.row_key.iter().position(|name| *name == column.name) {
                 _ if column.in_key => Some(column.clone()),
@@ -154,9 +172,8 @@ impl Pivot {
                         .as_ref()
                         .map_or(row, |all| all[start + row as usize])
                 };
-                sources[index]
-                    .1
-                    .push((values, members.iter().copied().map(target).collect()));
+                let targets = members.iter().copied().map(target).collect();
+                sources[index].1.push(PivotCells { values, targets });
             }
             start += table.rows;
         }
@@ -183,8 +200,12 @@ impl Pivot {
 fn scatter_values(name: &str, parts: &[PivotCells], rows: usize) -> Result<Vector> {
     let (mut segments, mut count) = (Vec::new(), 0);
     let mut sources = vec![NO_ROW; rows];
-    for (values, targets) in parts {
-        segments.push((count, targets.len(), values));
+    for PivotCells { values, targets } in parts {
+        segments.push(Segment {
+            start: count,
+            rows: targets.len(),
+            values,
+        });
         for &target in targets {
             sources[target as usize] = count as Row;
             count += 1;

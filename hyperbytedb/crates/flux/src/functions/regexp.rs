@@ -67,7 +67,7 @@ fn split(call: &Call<'_>, pattern: &Pattern, text: &str, max_parts: usize) -> Re
         .filter(|found| found.end() > 0 && found.start() < text.len());
     let gaps = matches.map(|found| {
         call.charge_steps(pattern.search_steps(text.len() - found.start()) / MATCHES_PER_SEARCH)?;
-        Ok((found.start(), found.end()))
+        Ok(found.range())
     });
     let has_parts = !text.is_empty() || !pattern.source().is_empty();
     parts_between(call, text, gaps, if has_parts { max_parts } else { 0 })

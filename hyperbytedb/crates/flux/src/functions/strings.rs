@@ -1,6 +1,8 @@
 //! The package `strings`. As in Go, positions count bytes, except in `strlen` and `substring`, and a change of case
 //! maps each character to exactly one.
 
+use std::ops::Range;
+
 use super::arguments::{Count, List, MaxCount, Text};
 use super::declare::declare;
 use super::{Call, Function};
@@ -66,9 +68,9 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     /// `v`, `i` times.
     "strings.repeat"(v: Text, i: Count) => repeat(call, v, i);
     /// Replaces the first `i` occurrences of `t` by `u`, or all if `i` is negative.
-    "strings.replace"(v: Text, t: Text, u: Text, i: MaxCount) => replace(call, v, [t, u], i);
+    "strings.replace"(v: Text, t: Text, u: Text, i: MaxCount) => replace(call, v, t, u, i);
     /// Replaces every `t` by `u`.
-    "strings.replaceAll"(v: Text, t: Text, u: Text) => replace(call, v, [t, u], usize::MAX);
+    "strings.replaceAll"(v: Text, t: Text, u: Text) => replace(call, v, t, u, usize::MAX);
     /// The parts between the separators `t`.
     "strings.split"(v: Text, t: Text) => split(call, v, t, usize::MAX, false);
     /// Like `strings.split`, but at most `i` parts unless that is negative.
@@ -162,7 +164,7 @@ fn repeat(call: &Call<'_>, text: &str, count: usize) -> Result<Value> {
     call.new_string(text.repeat(count))
 }
 
-fn replace(call: &Call<'_>, text: &str, [old, new]: [&str; 2], max_count: usize) -> Result<Value> {
+fn replace(call: &Call<'_>, text: &str, old: &str, new: &str, max_count: usize) -> Result<Value> {
     let count = text.matches(old).take(max_count).count();
     call.reserve((text.len() - count * old.len()).saturating_add(count.saturating_mul(new.len())))?;
     call.new_string(text.replacen(old, new, count))
@@ -182,10 +184,12 @@ fn split(
         .map(|(start, _)| start)
         .filter(is_inside);
     let gaps = starts.map(|start| {
-        (
-            start + if keeps_separator { separator.len() } else { 0 },
-            start + separator.len(),
-        )
+        let end = start + separator.len();
+        if keeps_separator {
+            end..end
+        } else {
+            start..end
+        }
     });
     let has_parts = !text.is_empty() || !separator.is_empty();
     parts_between(
@@ -200,7 +204,7 @@ fn split(
 pub(super) fn parts_between(
     call: &Call<'_>,
     text: &str,
-    gaps: impl Iterator<Item = Result<(usize, usize)>>,
+    gaps: impl Iterator<Item = Result<Range<usize>>>,
     max_parts: usize,
 ) -> Result<Value> {
     let gaps: Vec<_> = gaps
@@ -211,10 +215,10 @@ pub(super) fn parts_between(
     let mut from = 0;
     let gaps = gaps
         .into_iter()
-        .chain([(text.len(), text.len())])
+        .chain(std::iter::once(text.len()..text.len()))
         .take(max_parts);
-    let parts =
-        gaps.map(|(start, end)| Value::from(&text[std::mem::replace(&mut from, end)..start]));
+    let parts = gaps
+        .map(|Range { start, end }| Value::from(&text[std::mem::replace(&mut from, end)..start]));
     Ok(Value::Array(Array::new(parts.collect())))
 }
 

@@ -9,7 +9,7 @@ use super::declare::declare;
 use super::sources::bucket_ref;
 use super::{Call, Function};
 use crate::error::{Error, Result};
-use crate::machine::RowFunction;
+use crate::machine::{RowFunction, RowSource};
 use crate::storage::{BucketRef, FIELD, MEASUREMENT, Points};
 use crate::stream::Stream;
 use crate::stream::{Input, Operation, RunContext, Tables};
@@ -87,7 +87,7 @@ impl Layout {
         let (fields, field_names) = match &self.fields {
             Some(closure) => (
                 RowFunction::new(closure, run)
-                    .records(&[("r", table)])?
+                    .records(&[RowSource::new("r", table)])?
                     .columns,
                 None,
             ),

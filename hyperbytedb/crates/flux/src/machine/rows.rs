@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{Machine, expected, operators};
+use super::{Machine, Usage, expected, operators};
 use crate::error::{Error, ErrorKind, Result};
 use crate::memory::Reservation;
 use crate::program::{Expr, Kind, Lambda};
@@ -14,8 +14,18 @@ use crate::vector::{Cell, Row, Type, Vector, VectorBuilder};
 /// The rows that are evaluated together. Their intermediate results fit into the processor's cache.
 const CHUNK_ROWS: usize = 8192;
 
-/// The tables whose rows are the arguments, by parameter. They have the same number of rows.
-type Sources<'a> = [(&'a str, &'a Table)];
+/// A table whose rows are passed to one parameter of a function. The tables of one call have the same number of rows.
+#[derive(Clone, Copy)]
+pub(crate) struct RowSource<'a> {
+    pub parameter: &'a str,
+    pub table: &'a Table,
+}
+
+impl<'a> RowSource<'a> {
+    pub fn new(parameter: &'a str, table: &'a Table) -> Self {
+        Self { parameter, table }
+    }
+}
 
 pub(crate) struct RowFunction<'a> {
     machine: Machine<'a>,
@@ -41,13 +51,13 @@ impl<'a> RowFunction<'a> {
 
     /// One evaluation, with its own limits.
     pub fn call(&self, arguments: &mut [(&str, Value)]) -> Result<Value> {
-        self.machine.spent.set((0, 0));
+        self.machine.usage.set(Usage::default());
         self.machine.effects.borrow_mut().clear();
         self.machine.call_closure(self.closure, arguments, None)
     }
 
     /// Evaluates all rows together. `None` means that they must be evaluated one by one.
-    fn call_vectorized(&self, sources: &Sources<'_>, rows: usize) -> Result<Option<Value>> {
+    fn call_vectorized(&self, sources: &[RowSource<'_>], rows: usize) -> Result<Option<Value>> {
         let record = |table: &Table| {
             let members = table
                 .columns
@@ -57,7 +67,7 @@ impl<'a> RowFunction<'a> {
         };
         let mut arguments: Vec<_> = sources
             .iter()
-            .map(|&(name, table)| (name, record(table)))
+            .map(|source| (source.parameter, record(source.table)))
             .collect();
         self.machine.rows.set(Some(rows));
         let result = self.call(&mut arguments);
@@ -70,21 +80,21 @@ impl<'a> RowFunction<'a> {
 
     fn call_row_by_row(
         &self,
-        sources: &Sources<'_>,
+        sources: &[RowSource<'_>],
         rows: usize,
         mut accept: impl FnMut(usize, Value) -> Result<()>,
     ) -> Result<()> {
         let names: Vec<_> = sources
             .iter()
-            .map(|(_, table)| column_names(table))
+            .map(|source| column_names(source.table))
             .collect();
         let mut arguments: Vec<_> = sources
             .iter()
-            .map(|&(name, _)| (name, Value::Null))
+            .map(|source| (source.parameter, Value::Null))
             .collect();
         for row in 0..rows {
-            for ((argument, (_, table)), names) in arguments.iter_mut().zip(sources).zip(&names) {
-                argument.1 = row_record(table, names, row);
+            for ((argument, source), names) in arguments.iter_mut().zip(sources).zip(&names) {
+                argument.1 = row_record(source.table, names, row);
             }
             accept(row, self.call(&mut arguments)?)?;
         }
@@ -93,10 +103,10 @@ impl<'a> RowFunction<'a> {
 
     /// Calls `visit` with the first row, the number of rows and the sources of each chunk.
     fn for_each_chunk(
-        sources: &Sources<'_>,
-        mut visit: impl FnMut(usize, usize, &Sources<'_>) -> Result<()>,
+        sources: &[RowSource<'_>],
+        mut visit: impl FnMut(usize, usize, &[RowSource<'_>]) -> Result<()>,
     ) -> Result<()> {
-        let rows = sources.first().map_or(0, |(_, table)| table.rows);
+        let rows = sources.first().map_or(0, |source| source.table.rows);
         if (1..=CHUNK_ROWS).contains(&rows) {
             return visit(0, rows, sources);
         }
@@ -104,9 +114,13 @@ impl<'a> RowFunction<'a> {
             let chunk = start..rows.min(start + CHUNK_ROWS);
             let tables: Vec<_> = sources
                 .iter()
-                .map(|(_, table)| table.view(chunk.clone()))
+                .map(|source| source.table.view(chunk.clone()))
                 .collect::<Result<_>>()?;
-            let sources: Vec<_> = sources.iter().map(|(name, _)| *name).zip(&tables).collect();
+            let sources: Vec<_> = sources
+                .iter()
+                .zip(&tables)
+                .map(|(source, table)| RowSource::new(source.parameter, table))
+                .collect();
             visit(start, chunk.len(), &sources)?;
         }
         Ok(())
@@ -115,7 +129,7 @@ impl<'a> RowFunction<'a> {
     /// The rows for which `(r) => …` is true.
     pub fn matching_rows(&self, table: &Table) -> Result<Vec<Row>> {
         let mut matching = Vec::new();
-        Self::for_each_chunk(&[("r", table)], |start, rows, sources| {
+        Self::for_each_chunk(&[RowSource::new("r", table)], |start, rows, sources| {
             let numbered = |row: usize| (start + row) as Row;
             match self.call_vectorized(sources, rows)? {
                 Some(Value::Vector(truths)) if truths.kind() == Type::Bool => {
@@ -146,7 +160,7 @@ impl<'a> RowFunction<'a> {
     }
 
     /// The table of the records that the function returns. It has no key, and no column for a member without a type.
-    pub fn records(&self, sources: &Sources<'_>) -> Result<Table> {
+    pub fn records(&self, sources: &[RowSource<'_>]) -> Result<Table> {
         let mut chunks = Vec::new();
         let mut reservation = Reservation::new();
         Self::for_each_chunk(sources, |_, rows, sources| {

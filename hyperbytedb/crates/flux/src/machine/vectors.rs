@@ -62,7 +62,7 @@ impl Machine<'_> {
             return compute(operands);
         }
         let rows = self.row_count();
-        let (spent, max_bytes) = (self.spent.get(), self.settings().limits.max_value_bytes);
+        let (usage, max_bytes) = (self.usage.get(), self.settings().limits.max_value_bytes);
         let mut current = operands.to_vec();
         let mut result = Value::Null;
         let mut builder: Option<VectorBuilder> = None;
@@ -75,7 +75,7 @@ impl Machine<'_> {
                 vectors
                     .iter()
                     .for_each(|&(index, vector)| current[index] = vector.value(row));
-                self.spent.set(spent);
+                self.usage.set(usage);
                 self.charge_steps(1)?;
                 if builder
                     .as_ref()
@@ -97,7 +97,7 @@ impl Machine<'_> {
             }
             builder.push(cell)?;
         }
-        self.spent.set(spent);
+        self.usage.set(usage);
         self.new_vector(
             builder
                 .map(VectorBuilder::finish)

@@ -26,7 +26,7 @@ use crate::stream::{
 };
 use crate::table::{TIME, VALUE, is_bound, is_time_or_value};
 use crate::value::Name;
-use crate::windows::WindowGrid;
+use crate::windows::{CommonStep, WindowGrid};
 
 /// For more rows of each series, reading all is about as fast.
 const MAX_PUSHED_ROWS: usize = 1000;
@@ -100,12 +100,12 @@ fn window_requirement(
     needs_times: bool,
 ) -> Option<Requirement> {
     let bounds = input.bounds?;
-    let (window, has_same_windows) = grid.common_step(bounds)?;
+    let CommonStep { window, is_exact } = grid.common_step(bounds)?;
     let condenser = Condenser::Reduce(reduce.clone(), Some(Spans { window, bounds }));
     Some(Requirement {
         condenser,
         needs_times,
-        has_same_windows,
+        has_same_windows: is_exact,
     })
 }
 

@@ -40,8 +40,13 @@ pub(crate) struct Spans {
     pub bounds: Bounds,
 }
 
-/// The rows in an order in which those of a span are adjacent, unless they already are, and the ranges of the spans.
-type Division = (Option<Vec<Row>>, Vec<Range<usize>>);
+/// The rows of a table, divided among spans.
+struct SpanRows {
+    /// The rows in an order in which those of a span are adjacent. `None` if they already are.
+    order: Option<Vec<Row>>,
+    /// Where each span lies in that order.
+    ranges: Vec<Range<usize>>,
+}
 
 impl Spans {
     /// A span for each time.
@@ -70,7 +75,7 @@ impl Spans {
         )
     }
 
-    fn divide(self, table: &Table, run: RunContext<'_>) -> Result<Division> {
+    fn divide(self, table: &Table, run: RunContext<'_>) -> Result<SpanRows> {
         let column = table.typed_column(TIME, Type::Time)?;
         let times = column.ints(table.rows);
         let is_inside = |row: usize| {
@@ -87,7 +92,10 @@ impl Spans {
                 ranges.push(start..start + length);
                 start += length;
             }
-            return Ok((None, ranges));
+            return Ok(SpanRows {
+                order: None,
+                ranges,
+            });
         }
         let mut key = vec![Vector::new(
             Type::Time,
@@ -101,7 +109,10 @@ impl Spans {
         let members =
             RowClasses::new(&key.iter().collect::<Vec<_>>(), table.rows, run.budget)?.members()?;
         let ranges = members.ranges().collect();
-        Ok((Some(members.rows), ranges))
+        Ok(SpanRows {
+            order: Some(members.rows),
+            ranges,
+        })
     }
 }
 
@@ -174,9 +185,12 @@ fn reduced(
     table: &Table,
     run: RunContext<'_>,
 ) -> Result<Table> {
-    let (order, ranges) = match spans {
+    let SpanRows { order, ranges } = match spans {
         Some(spans) => spans.divide(table, run)?,
-        None => (None, std::iter::once(0..table.rows).collect()),
+        None => SpanRows {
+            order: None,
+            ranges: std::iter::once(0..table.rows).collect(),
+        },
     };
     if ranges.len() == table.rows {
         return Ok(table.clone());

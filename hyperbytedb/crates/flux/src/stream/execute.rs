@@ -43,7 +43,12 @@ pub(crate) fn count_uses(roots: &[Stream]) -> HashMap<usize, usize> {
 /// A stream with several users. It runs once, and its tables stay until the last user is done.
 struct SharedStream {
     users_left: usize,
-    tables: Option<Rc<(Vec<Table>, Reservation)>>,
+    tables: Option<Rc<CachedTables>>,
+}
+
+struct CachedTables {
+    tables: Vec<Table>,
+    _memory: Reservation,
 }
 
 #[derive(Clone)]
@@ -119,8 +124,8 @@ impl<'a> Executor<'a> {
             .borrow()
             .get(&stream.id())
             .map(|shared| shared.tables.clone());
-        let tables = match cached {
-            Some(Some(tables)) => tables,
+        let cached = match cached {
+            Some(Some(cached)) => cached,
             // A snapshot can be read again, which needs no memory.
             Some(None) if stream.operation::<Scan>().is_none() => {
                 let (mut tables, mut reservation) = (Vec::new(), Reservation::new());
@@ -129,16 +134,19 @@ impl<'a> Executor<'a> {
                     reservation.add(table.overhead_bytes())?;
                     tables.push(table);
                 }
-                Rc::new((tables, reservation))
+                Rc::new(CachedTables {
+                    tables,
+                    _memory: reservation,
+                })
             }
             _ => return self.open_operation(stream),
         };
         if let Some(shared) = self.shared.borrow_mut().get_mut(&stream.id()) {
             shared.users_left = shared.users_left.saturating_sub(1);
-            shared.tables = (shared.users_left > 0).then(|| tables.clone());
+            shared.tables = (shared.users_left > 0).then(|| cached.clone());
         }
         Ok(Box::new(
-            (0..tables.0.len()).map(move |index| Ok(tables.0[index].clone())),
+            (0..cached.tables.len()).map(move |index| Ok(cached.tables[index].clone())),
         ))
     }
 

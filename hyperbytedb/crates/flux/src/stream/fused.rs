@@ -61,8 +61,13 @@ struct FusedRun<'a> {
     /// The keys that the current part has had.
     keys: Vec<GroupKey>,
     /// The first step that has failed. That counts only if the parts before it turn out to be alike.
-    failure: Option<(usize, Error)>,
+    failure: Option<StepFailure>,
     has_diverged: bool,
+}
+
+struct StepFailure {
+    step_index: usize,
+    error: Error,
 }
 
 impl Operation for FusedSteps {
@@ -98,12 +103,12 @@ impl Operation for FusedSteps {
                 let roots = std::slice::from_ref(&self.fallback);
                 return Ok(Executor::with_snapshots(roots, run, snapshots).tables(&self.fallback));
             }
-            if let Some((0, _)) = fused.failure {
+            if let Some(StepFailure { step_index: 0, .. }) = fused.failure {
                 break;
             }
         }
         match fused.failure {
-            Some((_, error)) => Err(error),
+            Some(failure) => Err(failure.error),
             None => Ok(fused.merger.finish()),
         }
     }
@@ -124,7 +129,7 @@ impl FusedRun<'_> {
             || self
                 .failure
                 .as_ref()
-                .is_some_and(|(failed, _)| step_index >= *failed)
+                .is_some_and(|failure| step_index >= failure.step_index)
         {
             return Ok(());
         }
@@ -160,7 +165,7 @@ impl FusedRun<'_> {
         for part in parts.unwrap_or_else(|error| Box::new(std::iter::once(Err(error)))) {
             let part = match part.map_err(|error| error.in_call(step.function, step.span)) {
                 Err(error) if error.kind() == ErrorKind::Script => {
-                    self.failure = Some((step_index, error));
+                    self.failure = Some(StepFailure { step_index, error });
                     break;
                 }
                 part => part?,

@@ -19,12 +19,21 @@ pub(crate) fn check_rows(rows: usize) -> Result<()> {
     Ok(())
 }
 
-/// Some rows of a column: the first row, the number of rows and the values.
-pub(crate) type Segment<'a> = (usize, usize, &'a Vector);
+/// Consecutive rows of a column that is being assembled.
+#[derive(Clone, Copy)]
+pub(crate) struct Segment<'a> {
+    /// The first row in the assembled column.
+    pub start: usize,
+    pub rows: usize,
+    pub values: &'a Vector,
+}
 
 /// The type of the pieces of a column, if there are any.
-pub(crate) fn common_type(name: &str, segments: &[Segment<'_>]) -> Result<Option<Type>> {
-    let mut kinds = segments.iter().map(|(_, _, values)| values.kind());
+pub(crate) fn common_type<'a>(
+    name: &str,
+    vectors: impl IntoIterator<Item = &'a Vector>,
+) -> Result<Option<Type>> {
+    let mut kinds = vectors.into_iter().map(Vector::kind);
     let first = kinds.next();
     match first.zip(kinds.find(|&kind| Some(kind) != first)) {
         Some((one, other)) => Err(Error::script(format!(
@@ -44,15 +53,14 @@ pub(crate) fn concat_vectors(
     rows: usize,
     gap: Cell<'_>,
 ) -> Result<Vector> {
-    let (Some(&(_, _, first)), Some(kind)) = (segments.first(), common_type(name, segments)?)
-    else {
+    let vectors = || segments.iter().map(|segment| segment.values);
+    let (Some(first), Some(kind)) = (vectors().next(), common_type(name, vectors())?) else {
         return Ok(Vector::Constant(Value::TypedNull(Type::String)));
     };
-    let is_like_first = |(_, _, values): &Segment<'_>| {
-        values.constant().is_some() && values.cell(0) == first.cell(0)
-    };
-    let covered: usize = segments.iter().map(|(_, rows, _)| rows).sum();
-    if covered == rows && (segments.len() == 1 || segments.iter().all(is_like_first)) {
+    let is_like_first =
+        |values: &Vector| values.constant().is_some() && values.cell(0) == first.cell(0);
+    let covered: usize = segments.iter().map(|segment| segment.rows).sum();
+    if covered == rows && (segments.len() == 1 || vectors().all(is_like_first)) {
         return Ok(first.clone());
     }
     let gap = if gap.kind() == Some(kind) {
@@ -61,9 +69,9 @@ pub(crate) fn concat_vectors(
         Cell::Null
     };
     let mut builder = VectorBuilder::new(kind, rows)?;
-    for &(start, length, values) in segments {
-        builder.repeat(gap, start - builder.rows())?;
-        builder.extend(values, length)?;
+    for segment in segments {
+        builder.repeat(gap, segment.start - builder.rows())?;
+        builder.extend(segment.values, segment.rows)?;
     }
     builder.repeat(gap, rows - builder.rows())?;
     Ok(builder.finish())
@@ -86,9 +94,11 @@ pub(crate) fn concat(mut tables: Vec<Table>, gap: Cell<'_>, run: RunContext<'_>)
             if column_index == sources.len() {
                 sources.push((column, Vec::new()));
             }
-            sources[column_index]
-                .1
-                .push((rows, table.rows, &column.values));
+            sources[column_index].1.push(Segment {
+                start: rows,
+                rows: table.rows,
+                values: &column.values,
+            });
         }
         buffer_starts.extend((rows > 0 && table.rows > 0).then_some(rows as Row));
         buffer_starts.extend(

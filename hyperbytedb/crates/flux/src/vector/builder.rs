@@ -15,7 +15,7 @@ pub(crate) struct VectorBuilder {
     words: Vec<u64>,
     nulls: NullBufferBuilder,
     memory: Reservation,
-    strings: Option<(LargeStringBuilder, Reservation)>,
+    strings: Option<StringPoolBuilder>,
 }
 
 /// Makes a hold cover `bytes`. It grows by an eighth at least, so that most rows cost only a comparison.
@@ -27,21 +27,32 @@ fn reserve_up_to(memory: &mut Reservation, bytes: usize) -> Result<()> {
     }
 }
 
-fn append(strings: &mut (LargeStringBuilder, Reservation), text: &str) -> Result<()> {
-    let (all, memory) = strings;
-    reserve_up_to(
-        memory,
-        8 * all.len() + all.values_slice().len() + text.len(),
-    )?;
-    all.append_value(text);
-    Ok(())
+/// The strings of a column that is being built.
+struct StringPoolBuilder {
+    array: LargeStringBuilder,
+    memory: Reservation,
+}
+
+impl StringPoolBuilder {
+    fn new() -> Self {
+        Self {
+            array: LargeStringBuilder::with_capacity(0, 0),
+            memory: Reservation::new(),
+        }
+    }
+
+    fn append(&mut self, text: &str) -> Result<()> {
+        let bytes = 8 * self.array.len() + self.array.values_slice().len() + text.len();
+        reserve_up_to(&mut self.memory, bytes)?;
+        self.array.append_value(text);
+        Ok(())
+    }
 }
 
 impl VectorBuilder {
     /// Begins with room for `rows` rows.
     pub fn new(kind: Type, rows: usize) -> Result<Self> {
-        let strings = (kind == Type::String)
-            .then(|| (LargeStringBuilder::with_capacity(0, 0), Reservation::new()));
+        let strings = (kind == Type::String).then(StringPoolBuilder::new);
         Ok(Self {
             memory: Reservation::with_bytes(WORDS_BYTES + 8 * rows)?,
             kind,
@@ -64,7 +75,7 @@ impl VectorBuilder {
             + self
                 .strings
                 .as_ref()
-                .map_or(0, |(_, memory)| memory.bytes())
+                .map_or(0, |strings| strings.memory.bytes())
     }
 
     #[inline]
@@ -81,15 +92,15 @@ impl VectorBuilder {
             return Ok(cell.word());
         };
         // A run of equal strings is stored once.
-        let all = &strings.0;
+        let all = &strings.array;
         let last_start = all
             .len()
             .checked_sub(1)
             .map(|last| all.offsets_slice()[last] as usize);
         if last_start.is_none_or(|start| &all.values_slice()[start..] != text.as_bytes()) {
-            append(strings, text)?;
+            strings.append(text)?;
         }
-        Ok(strings.0.len() as u64 - 1)
+        Ok(strings.array.len() as u64 - 1)
     }
 
     /// The cell must be null or of the builder's type.
@@ -124,8 +135,8 @@ impl VectorBuilder {
         self.grow(rows)?;
         let mut first_string = 0;
         if let (Some(strings), Some(added)) = (&mut self.strings, &source.strings) {
-            first_string = strings.0.len() as u64;
-            (0..added.len()).try_for_each(|index| append(strings, added.value(index)))?;
+            first_string = strings.array.len() as u64;
+            (0..added.len()).try_for_each(|index| strings.append(added.value(index)))?;
         }
         self.words.extend(
             source
@@ -142,10 +153,10 @@ impl VectorBuilder {
 
     pub fn finish(mut self) -> Vector {
         self.words.shrink_to_fit();
-        let strings = self.strings.map(|(mut all, memory)| {
+        let strings = self.strings.map(|mut strings| {
             Arc::new(StringPool {
-                array: all.finish(),
-                _memory: memory,
+                array: strings.array.finish(),
+                _memory: strings.memory,
             })
         });
         Vector::from_parts(

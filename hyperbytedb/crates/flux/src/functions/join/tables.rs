@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use flux_syntax::BinaryOperator;
 
-use super::{JoinIndex, MatchingRows, collect};
+use super::{JoinIndex, JoinInput, MatchingRows, collect};
 use crate::error::{Error, Result};
 use crate::functions::arguments::choice;
-use crate::machine::RowFunction;
+use crate::machine::{RowFunction, RowSource};
 use crate::memory::Reservation;
 use crate::program::{Expr, Kind};
 use crate::stream::{Input, KeyShape, Merger, Operation, Tables};
@@ -99,10 +99,19 @@ impl JoinTables {
         right: &Table,
         function: &RowFunction<'_>,
     ) -> Result<Option<Table>> {
-        let sides = [(left, &self.on[0][..]), (right, &self.on[1][..])];
+        let sides = [
+            JoinInput {
+                table: left,
+                columns: &self.on[0],
+            },
+            JoinInput {
+                table: right,
+                columns: &self.on[1],
+            },
+        ];
         let sides: Vec<_> = sides
             .into_iter()
-            .filter(|(table, _)| table.rows > 0)
+            .filter(|side| side.table.rows > 0)
             .collect();
         let matches = JoinIndex::new(&sides, left.rows)?;
         let mut reservation = matches.reserve_pairs()?;
@@ -139,8 +148,8 @@ impl JoinTables {
             return Ok(None);
         }
         let mut joined = function.records(&[
-            (self.parameters[0], &left.take(&pairs.0)?),
-            (self.parameters[1], &right.take(&pairs.1)?),
+            RowSource::new(self.parameters[0], &left.take(&pairs.0)?),
+            RowSource::new(self.parameters[1], &right.take(&pairs.1)?),
         ])?;
         let indexes = joined.column_indexes();
         for key in left.key_columns() {
