@@ -1,4 +1,10 @@
-//! Lets the reader aggregate, so that it can use summaries and no row travels to the interpreter.
+//! Pushes aggregates down to the reader, so that it can use summaries and no raw point reaches the interpreter.
+//!
+//! One scan aggregates all selected fields of a measurement, so they must share a filter. If they do not, or a field's
+//! type does not fit the function, the whole read is declined and the interpreter aggregates the points itself.
+//!
+//! The reader orders groups differently from Flux. The results of a measurement are therefore collected, sorted by
+//! their tags, and then split into one series for each field.
 
 use std::cmp::Ordering;
 use std::ops::Range;
@@ -31,12 +37,15 @@ struct ScanResults {
     batches: Vec<ResultBatch>,
 }
 
+/// One batch of a scan's output.
 struct ResultBatch {
+    /// The values of the tags that the scan groups by. A missing tag is empty.
     dimensions: Vec<StringArray>,
     /// The times, and then the columns of each field.
     columns: Vec<ArrayRef>,
-    /// The fields of the table that it is about.
+    /// Which of the [`TableSelection::fields`] it has.
     fields: Range<usize>,
+    /// The mean memory of a row.
     row_bytes: usize,
 }
 
@@ -147,14 +156,15 @@ impl<'a> BucketReader<'a> {
     }
 }
 
+/// Returns false if the function needs numbers and the field has none.
 fn accepts(function: AggregateFunction, field_type: FieldType) -> bool {
     use AggregateFunction::{Max, Mean, Min, Sum};
     !matches!(function, Sum | Mean | Min | Max)
         || !matches!(field_type, FieldType::String | FieldType::Boolean)
 }
 
-/// The scans for some fields. For each field, a scan has a column of values, then one of times and one of counts if an
-/// aggregate asks for them.
+/// The output of each scan that is needed, with the range of `fields` that it covers. For each field, a scan has a
+/// column of values, then one of times and one of counts if the aggregate asks for them.
 fn outputs(fields: &[SelectedField], aggregate: &Aggregate) -> Vec<(Range<usize>, ScanOutput)> {
     let function = match aggregate.function {
         AggregateFunction::Count => scan::AggregateFunction::Count,
@@ -262,6 +272,7 @@ impl ScanResults {
             .filter(|(_, value)| !value.is_empty())
     }
 
+    /// Flux's order: by the tags that are present, and then by field.
     fn compare(&self, one: &GroupSlice, other: &GroupSlice) -> Ordering {
         let first_field = |part: &GroupSlice| self.batches[part.batch].fields.start;
         self.tags(one)
@@ -297,7 +308,7 @@ impl ScanResults {
         ascending.map_err(|error| arrow_error(&error))
     }
 
-    /// The rows of each field of a group that has any.
+    /// A series for each field that has a value in the group.
     fn split_fields(&self, group: &[GroupSlice]) -> Result<Vec<Series>, QueryError> {
         let Aggregate {
             function,

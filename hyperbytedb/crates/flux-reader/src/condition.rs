@@ -1,4 +1,8 @@
-//! Translates what is left of a Flux predicate for one field into a condition of the reader.
+//! Translates Flux predicates into conditions of the reader, and evaluates them on Arrow arrays.
+//!
+//! A Flux predicate tests one field's value at a time, while a condition of the reader keeps or drops a point with all
+//! its fields. If the fields need different tests, the scan gets their disjunction, and [`matching_values`] then
+//! filters each field exactly.
 
 use std::cmp::Ordering;
 use std::sync::Arc;
@@ -49,6 +53,7 @@ pub fn series_filter(predicate: &Predicate) -> SeriesFilter {
     }
 }
 
+/// Translates a predicate that was [specialized](Predicate::for_field) for this field.
 fn translate(predicate: &Predicate, field: &FieldRef) -> Condition {
     let parts =
         |operands: &[Predicate]| operands.iter().map(|part| translate(part, field)).collect();

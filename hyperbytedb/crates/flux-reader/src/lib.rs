@@ -1,8 +1,10 @@
 //! Answers the reads of Flux scripts with the node's reader and series index.
 //!
-//! Flux sees a bucket as one list of series and fields, while the reader scans one measurement at a time. So each read
-//! is divided among the measurements (`selection`), and becomes a scan of points (`points`), of aggregates
-//! (`aggregates`), or a look at the index (`listing`). Rights are up to the caller.
+//! Flux sees a bucket as one list of series and fields, while the reader scans one measurement at a time. Each read is
+//! therefore divided among the measurements (`selection`), and its predicate translated (`condition`). It then becomes
+//! a scan of points (`points`), a scan of aggregates (`aggregates`), or a lookup in the index (`listing`).
+//!
+//! The caller must check the client's rights.
 
 mod aggregates;
 mod condition;

@@ -1,4 +1,6 @@
 //! Reads points: one scan for each measurement, whose series are then taken apart by field.
+//!
+//! Fields share the rows of a scan, so each field drops the rows in which it is null or fails its own predicate.
 
 use std::sync::Arc;
 
@@ -102,6 +104,7 @@ impl RowMask {
         }
     }
 
+    /// The kept rows of an array. If all are kept, nothing is copied.
     pub fn values(&self, values: &dyn Array) -> Result<ArrayRef, QueryError> {
         match &self.0 {
             Some(mask) => filter(values, mask).map_err(|error| arrow_error(&error)),

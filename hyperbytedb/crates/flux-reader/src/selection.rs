@@ -1,4 +1,7 @@
 //! Divides a read among the measurements and fields of a bucket.
+//!
+//! The predicate is specialized for each measurement and then for each field. Those for which it becomes false are
+//! never scanned. The part that tests only tags is kept apart, because it is the same for all fields.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -35,6 +38,7 @@ pub struct TagCondition {
     pub filter: SeriesFilter,
 }
 
+/// A field that may have matching values.
 pub struct SelectedField {
     pub field: FieldRef,
     /// The field's name, which all of its series share.
@@ -53,7 +57,7 @@ impl TableSelection {
     }
 }
 
-/// The times of a read that a point can have.
+/// The range of a read as an inclusive span, limited to the times that a point can have.
 pub fn time_span(read: &Read) -> TimeSpan {
     TimeSpan::new(read.start_ns, read.stop_ns.saturating_sub(1)).intersect(ALL_TIMES)
 }
@@ -84,6 +88,8 @@ impl BucketReader<'_> {
         Ok(tables)
     }
 
+    /// What the read needs of one measurement; `None` if it does not exist or no field can match. The tag condition of
+    /// `previous` is reused if it is the same.
     fn select_fields(
         &self,
         measurement: String,

@@ -1,4 +1,7 @@
 //! Reads the syntax tree in InfluxDB's JSON form, in which clients send parameters as the `extern` of a query.
+//!
+//! In that form, a chain such as `a or b or c` is nested pairs. It is flattened here in a loop, so that the tree equals
+//! the parser's for the same text and its length does not count against the depth limit.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
-//! Reads one token at a given place.
+//! Reads one token at a given byte offset. The lexer has no state.
 //!
 //! Only the parser knows whether a slash divides or opens a regular expression, and where the expression in a `${…}`
-//! ends. The token is therefore only the opening `/` or `"`, and the parser asks for the text behind it.
+//! ends. The token is therefore only the opening `/` or `"`, and the parser asks for the text after it.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ pub(crate) const KEYWORDS: [&str; 13] = [
     "testcase", "then",
 ];
 
-/// Each stands before those that are a prefix of it.
+/// Each symbol precedes those that are a prefix of it, so that the first match is the longest.
 const PUNCTUATION: [&str; 28] = [
     "(", ")", ",", ":", ".", "\"", "|>", "==", "=>", "=~", "=", "!=", "!~", "<=", "<-", "<", ">=",
     ">", "[", "]", "{", "}", "+", "-", "*", "/", "%", "^",
@@ -76,6 +76,7 @@ pub(crate) fn token_at(source: &str, from: usize) -> Result<Token> {
     })
 }
 
+/// Skips white space and comments.
 fn skip_blanks(mut text: &str) -> &str {
     loop {
         text = text.trim_start_matches([' ', '\t', '\n', '\r', '\x0b', '\x0c']);
@@ -91,6 +92,7 @@ fn leading_word(text: &str) -> &str {
     &text[..end.unwrap_or(text.len())]
 }
 
+/// The error message for a character that begins no token, with a hint for habits from other languages.
 fn stray_character(c: char) -> String {
     let hint = match c {
         '\'' => "; strings stand in double quotes",

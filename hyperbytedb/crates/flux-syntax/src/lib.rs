@@ -1,5 +1,8 @@
 //! The Flux front end: it turns the text of a script, or the JSON tree that clients send as `extern`, into a syntax
 //! tree. It knows no function and no type.
+//!
+//! `lexer` and `parser` read text, and `json` reads `extern`; both give the tree in [`ast`]. Scripts come from clients,
+//! so their size and nesting are limited here, and later stages can rely on that.
 
 pub mod ast;
 mod json;

@@ -1,4 +1,5 @@
-//! The values of literals.
+//! Parses durations and times, and quotes strings. Other crates use the same functions for text outside a script, such
+//! as the interval of a task.
 
 use chrono::{DateTime, NaiveDate, NaiveTime};
 

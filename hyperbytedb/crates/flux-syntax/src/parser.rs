@@ -1,4 +1,7 @@
-//! A recursive-descent parser that stops at the first error. This file has the statements and the handling of tokens.
+//! A recursive-descent parser that stops at the first error.
+//!
+//! This file has the statements and the handling of tokens; `operator` and `operand` have the expressions. Two counters
+//! enforce [`MAX_DEPTH`](crate::MAX_DEPTH): one for the parser's own recursion, and one for the height of the tree.
 
 mod operand;
 mod operator;
@@ -199,6 +202,7 @@ impl Parser<'_> {
         self.token.kind == TokenKind::Symbol(symbol)
     }
 
+    /// Consumes the next token if it is this symbol, and returns whether it was.
     fn eat(&mut self, symbol: &'static str) -> Result<bool> {
         let found = self.is(symbol);
         if found {
@@ -215,6 +219,7 @@ impl Parser<'_> {
         }
     }
 
+    /// The token that follows `token`. It consumes nothing.
     fn after(&self, token: Token) -> Result<Token> {
         token_at(self.source, token.span.range().end)
     }
@@ -254,6 +259,7 @@ impl Parser<'_> {
     }
 }
 
+/// An import whose name is the alias, or else the last part of the path.
 pub(crate) fn import(span: Span, path: Name, alias: Option<Name>) -> Import {
     let last_part = || Name {
         span: path.span,
@@ -280,6 +286,7 @@ pub(crate) fn check_distinct<'a>(names: impl Iterator<Item = &'a Name>) -> Resul
     Ok(())
 }
 
+/// Rejects a second piped parameter, and a repeated name.
 pub(crate) fn check_parameters(parameters: &[Parameter]) -> Result<()> {
     let mut piped = parameters
         .iter()
@@ -297,6 +304,7 @@ pub(crate) fn check_parameters(parameters: &[Parameter]) -> Result<()> {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Commas {
     All,
-    /// InfluxDB's parser demands no more in arrays, dictionaries and parameters, and published scripts rely on that.
+    /// Only the comma after the first item. InfluxDB's parser demands no more in arrays, dictionaries and parameters,
+    /// and published scripts rely on that.
     First,
 }

@@ -1,4 +1,4 @@
-//! Places in a script, and the error that names one.
+//! Positions in a script, as byte ranges and as lines and columns, and the syntax error that carries them.
 
 use std::fmt;
 use std::ops::Range;
@@ -62,7 +62,7 @@ impl fmt::Display for Position {
     }
 }
 
-/// The first reason why a text is no script.
+/// The first error in a script or in `extern`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}{message}", position.map(|position| format!("{position}: ")).unwrap_or_default())]
 pub struct SyntaxError {

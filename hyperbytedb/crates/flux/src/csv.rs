@@ -1,4 +1,10 @@
-//! Annotated CSV.
+//! Writes results as annotated CSV, the response format of Flux.
+//!
+//! Each row begins with a cell for the name of an annotation, which is empty in data rows, and with the columns
+//! `result` and `table`. Consecutive tables with the same columns share their annotations and header; otherwise an
+//! empty line and a new header separate them. An empty table always gets a header of its own.
+//!
+//! The output is sent in chunks that end with a whole line, so that an error table can follow any of them.
 
 mod dialect;
 
@@ -15,7 +21,7 @@ use crate::vector::{Cell, Type, Vector};
 
 pub use dialect::{Annotation, Dialect};
 
-/// A result that fails within its first chunk can still be answered with an error status.
+/// The size at which buffered output is sent. A script that fails before that can still get an HTTP error status.
 const CHUNK_BYTES: usize = 64 << 10;
 const NEWLINE: &[u8] = b"\r\n";
 
@@ -40,11 +46,11 @@ impl<'a> ColumnHeader<'a> {
     }
 }
 
-/// Writes cells.
+/// Formats and quotes cells for one dialect.
 struct CellWriter<'a> {
     dialect: &'a Dialect,
     delimiter: String,
-    /// Whether the delimiter can occur in a number or a time.
+    /// Whether the delimiter can occur in a number, a boolean or a time, so that those may need quotes too.
     quotes_anything: bool,
     times: TimePrinter,
 }
@@ -61,7 +67,7 @@ impl<'a> CellWriter<'a> {
         }
     }
 
-    /// As in InfluxDB, the line breaks within a cell become CR LF too.
+    /// Writes a string, quoted if necessary. As in InfluxDB, the line breaks within a cell become CR LF too.
     fn write_text(&self, out: &mut Vec<u8>, text: &str) {
         match points::csv::quote(text, self.dialect.delimiter) {
             Cow::Borrowed(plain) => out.extend_from_slice(plain.as_bytes()),
@@ -95,6 +101,7 @@ impl<'a> CellWriter<'a> {
         }
     }
 
+    /// Writes one line. `first` is the name of an annotation, or empty.
     fn write_line<'c>(
         &mut self,
         out: &mut Vec<u8>,
@@ -108,7 +115,7 @@ impl<'a> CellWriter<'a> {
         out.extend_from_slice(NEWLINE);
     }
 
-    /// Writes the annotations and the header. Each column has a name, a type, whether it is in the key, and a default.
+    /// Writes the annotations and the header, as far as the dialect asks for them.
     fn write_header(&mut self, out: &mut Vec<u8>, columns: &[ColumnHeader<'_>]) {
         let type_name = |kind| match kind {
             Type::Bool => "boolean",
@@ -171,6 +178,7 @@ impl Dialect {
     }
 }
 
+/// Buffers the CSV of a script's results, and passes it to `send` in chunks.
 pub(crate) struct CsvWriter<'a> {
     cells: CellWriter<'a>,
     budget: &'a dyn Budget,
@@ -229,7 +237,7 @@ impl<'a> CsvWriter<'a> {
         Ok(rows)
     }
 
-    /// An empty table has its number and its key among the defaults.
+    /// Writes the header for a table. An empty table has no row to show its number and key, so they go into `#default`.
     fn write_header(&mut self, name: &str, number: i64, table: &Table) {
         let default = |has_default: bool, cell| {
             if has_default && table.rows == 0 {
@@ -311,6 +319,7 @@ impl<'a> CsvWriter<'a> {
         ))
     }
 
+    /// Sends the rest of the output. Dropping the writer discards it instead.
     pub fn finish(self) -> Result<()> {
         (self.send)(self.out)
     }

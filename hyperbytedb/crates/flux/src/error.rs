@@ -1,4 +1,8 @@
-//! Why a script failed.
+//! The error of a script, and how it gets its position.
+//!
+//! An error is created without a position. On its way up, the innermost expression or call that has a span adds it, and
+//! the outer ones leave it alone. The span becomes a line and a column only when the error leaves the crate. Errors of
+//! the node get no position, because the script did not cause them.
 
 use std::fmt;
 
@@ -19,7 +23,7 @@ pub enum ErrorKind {
     Node,
 }
 
-/// A failure, with the place in the script where it is known.
+/// Why a script failed, with its position in the script if that is known. It is boxed to keep every `Result` small.
 #[derive(Debug)]
 pub struct Error(Box<ErrorDetails>);
 
@@ -46,10 +50,12 @@ impl Error {
         }))
     }
 
+    /// An error of the kind [`ErrorKind::Script`].
     pub(crate) fn script(message: impl Into<String>) -> Self {
         Self::new(ErrorKind::Script, message.into(), None)
     }
 
+    /// An error of the kind [`ErrorKind::Limit`].
     pub(crate) fn limit(message: impl Into<String>) -> Self {
         Self::new(ErrorKind::Limit, message.into(), None)
     }
@@ -85,7 +91,7 @@ impl Error {
         }
     }
 
-    /// Sets the place, unless a more precise one is known.
+    /// Sets the span, unless an inner expression has already set one.
     pub(crate) fn at(mut self, span: Span) -> Self {
         if self.0.span == Span::NONE && self.0.kind != ErrorKind::Node {
             self.0.span = span;
@@ -93,7 +99,7 @@ impl Error {
         self
     }
 
-    /// Sets the place and the name of the failing call, unless the error arose deeper.
+    /// Sets the span and the name of the failing call, unless an inner expression has already set a span.
     pub(crate) fn in_call(mut self, function: &'static str, span: Span) -> Self {
         if self.0.span == Span::NONE && self.0.kind != ErrorKind::Node {
             self.0
@@ -103,7 +109,7 @@ impl Error {
         self.at(span)
     }
 
-    /// Turns the place into a line and a column.
+    /// Converts the span to a line and a column of `source`.
     pub(crate) fn with_position(mut self, source: &str) -> Self {
         self.0.position = self.0.position.or_else(|| self.0.span.position(source));
         self

@@ -1,5 +1,7 @@
-//! The table of all functions, constants and options. The native ones are declared in the modules here; the others are
-//! written in Flux (`library`).
+//! The registry of all functions, constants and options.
+//!
+//! Native functions are declared in the submodules, with the macro in `declare`. The others are written in Flux
+//! (`library`). Name resolution, the manual's list of functions and the console's completions all read this registry.
 
 pub(crate) mod aggregate_window;
 mod aggregates;
@@ -56,6 +58,7 @@ use crate::value::{Array, Value};
 pub(crate) use call::Call;
 pub(crate) use library::Definition;
 
+/// All lists of native functions and constants. A new list has no effect until it is added here.
 const PACKAGES: &[&[Function]] = &[
     aggregates::FUNCTIONS,
     arrays::FUNCTIONS,
@@ -134,7 +137,7 @@ pub(crate) fn find(path: &str, member: &str) -> Option<&'static Function> {
     BY_PATH.get(path)?.get(member).copied()
 }
 
-/// The shortest path of a package with this name.
+/// The shortest import path of a package with this name, to suggest a forgotten import.
 pub(crate) fn import_path(name: &str) -> Option<&'static str> {
     functions()
         .filter_map(Function::import_path)
@@ -142,6 +145,7 @@ pub(crate) fn import_path(name: &str) -> Option<&'static str> {
         .min_by_key(|path| path.len())
 }
 
+/// Returns true if the first part of `path` is one of [`STANDARD_PACKAGES`].
 pub(crate) fn is_standard_package(path: &str) -> bool {
     STANDARD_PACKAGES
         .split(' ')
@@ -159,11 +163,12 @@ pub struct Function {
     /// With the path of its package, if it needs an import: `mean`, `experimental/json.parse`.
     pub name: &'static str,
     pub parameters: &'static [Parameter],
-    /// One or two sentences.
+    /// One or two sentences for the manual, taken from the comment on the declaration.
     pub summary: &'static str,
     pub(crate) body: Body,
 }
 
+/// How a registry entry is implemented.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Body {
     /// Computes a value from values. It may be called for rows whose result is not used.
@@ -176,12 +181,13 @@ pub(crate) enum Body {
 }
 
 impl Function {
+    /// The path of the package and the name within it. The path is `universe` if no import is needed.
     #[must_use]
     pub fn path_and_member(&self) -> (&'static str, &'static str) {
         self.name.split_once('.').unwrap_or((UNIVERSE, self.name))
     }
 
-    /// `None` if it needs no import.
+    /// The path to import, or `None` if the function needs no import.
     #[must_use]
     pub fn import_path(&self) -> Option<&'static str> {
         self.name.split_once('.').map(|(path, _)| path)
@@ -193,7 +199,7 @@ impl Function {
         short_name(self.name)
     }
 
-    /// The function for which this is only another name, or else this one.
+    /// The function of which this is an alias, or else this one.
     #[must_use]
     pub fn original(&self) -> &Self {
         let alias_target = match self.body {
@@ -203,6 +209,7 @@ impl Function {
         alias_target.map_or(self, Self::original)
     }
 
+    /// Returns true if this is a value rather than a function.
     #[must_use]
     pub fn is_constant(&self) -> bool {
         match self.original().body {
@@ -238,13 +245,14 @@ impl Function {
         format!("{}({})", self.short_name(), parameters.join(", "))
     }
 
+    /// Returns true for the native functions that write to a bucket.
     pub(crate) fn writes(&self) -> bool {
         to::FUNCTIONS
             .iter()
             .any(|function| function.name == self.name)
     }
 
-    /// The place of a parameter, or the message for an unknown one.
+    /// The index of a parameter, or the error message for an unknown one.
     pub(crate) fn position(&self, name: &str) -> Result<usize, String> {
         let index = self
             .parameters
@@ -265,12 +273,14 @@ fn unknown_parameter(name: &str, function: &str, signature: &str) -> String {
     }
 }
 
+/// A parameter of a [`Function`].
 #[derive(Debug)]
 pub struct Parameter {
     pub name: &'static str,
+    /// Whether it receives the input of `|>`.
     pub is_piped: bool,
     pub is_optional: bool,
-    /// As a script would write it.
+    /// The default value, as a script would write it.
     pub(crate) default: Option<&'static str>,
 }
 
@@ -298,7 +308,7 @@ impl Parameter {
         }
     }
 
-    /// Returns true if a call that does not name this parameter lacks it.
+    /// Returns true if a call must pass this parameter by name.
     pub(crate) fn is_required(&self, call_is_piped: bool) -> bool {
         !(self.is_optional || self.is_piped && call_is_piped)
     }
@@ -327,6 +337,7 @@ impl Parameter {
     }
 }
 
+/// Evaluates a default value of `declare!`. `None` if it is not a literal or an array of literals.
 fn parse_literal(text: &str) -> Option<Value> {
     fn value(expr: &Expr) -> Option<Value> {
         Some(match &expr.kind {

@@ -1,4 +1,5 @@
-//! What a script may ask for. The limits of its size and nesting are those of `flux_syntax`.
+//! The limits on evaluating a script. Its size and nesting are limited by `flux_syntax`, and the time and memory of its
+//! tables by the node's [`Budget`](crate::Budget).
 
 /// The limits of a script.
 ///
@@ -10,14 +11,16 @@ pub struct Limits {
     pub max_steps: usize,
     /// The sum of all strings, arrays and records that an evaluation builds.
     pub max_value_bytes: usize,
+    /// The length of one string, or of one value of type bytes.
     pub max_string_bytes: usize,
-    /// Calls within calls.
+    /// The depth of calls within calls.
     pub max_call_depth: usize,
-    /// Table functions behind each other, or arrays, records and functions inside each other.
+    /// The length of a chain of table functions, or the depth of nested arrays, records and functions.
     pub max_value_depth: usize,
     /// The windows or interpolated rows that one call creates, over all its tables. 0 means no limit.
     pub max_windows: usize,
-    /// Otherwise, windows that have points and do not overlap are free, since they cannot outnumber the points.
+    /// Whether every window counts against `max_windows`. If not, windows that have points and do not overlap are
+    /// exempt, since they cannot outnumber the points.
     pub counts_all_windows: bool,
 }
 

@@ -1,8 +1,20 @@
-//! Evaluates expressions.
+//! A tree-walking evaluator for resolved expressions.
 //!
-//! The same code evaluates a function for one row and for many. In the second case, some values are
-//! [`Value::Vector`]s, both branches of a condition are evaluated, and any error only means that the rows must be
-//! evaluated one by one (`rows`).
+//! It first evaluates the top-level statements, which builds the graph of table operations. While that graph runs, it
+//! evaluates the functions that operations such as `filter` and `map` apply to rows (`rows`).
+//!
+//! # One row or many
+//!
+//! The same code evaluates a function for one row and for many. In the vectorized case, some values are
+//! [`Value::Vector`]s and every branch that depends on them is evaluated for all rows. That can fail for a row that
+//! would never have taken the branch, so an error there only means that the rows must be evaluated one by one. The
+//! row-by-row evaluation defines the result.
+//!
+//! # Limits
+//!
+//! Expressions cost steps, and new strings, arrays and records cost bytes. Both are counted against the
+//! [`Limits`](crate::Limits), and dropping a value refunds nothing. A function whose time grows with its input charges
+//! extra steps. Charging also polls the node's budget, which is how a long evaluation is cancelled.
 
 mod calls;
 mod operators;
@@ -28,12 +40,15 @@ pub(crate) use rows::{RowFunction, RowSource, table_from_records};
 
 /// The steps between two checks of the budget.
 const CHECK_STEPS: usize = 4096;
+/// The number of patterns from `regexp.compile` that are cached. A full cache is emptied.
 const MAX_CACHED_PATTERNS: usize = 16;
 const VALUE_BYTES: usize = size_of::<Value>();
 
 /// The variables of the function that is being evaluated.
 pub(crate) struct Frame<'a> {
+    /// The arguments, followed by the variables assigned so far.
     pub locals: Vec<Value>,
+    /// The values of the function's [`Lambda::captures`](crate::program::Lambda::captures).
     pub captured: &'a [Value],
 }
 
@@ -44,16 +59,19 @@ struct Usage {
     bytes: usize,
 }
 
+/// The state of an evaluation. Its methods take `&self`, because native functions call back into it.
 pub(crate) struct Machine<'a> {
     /// `None` while a script is compiled, when it can read nothing.
     run: Option<RunContext<'a>>,
+    /// The options `now` and `location` change these while the script is evaluated.
     settings: Cell<Settings>,
     usage: Cell<Usage>,
+    /// The steps since the budget was last checked.
     unchecked_steps: Cell<usize>,
     call_depth: Cell<usize>,
-    /// The script's call of the function of the library that is being evaluated.
+    /// While a library function is evaluated, the call in the script that led to it.
     caller: Cell<Option<CallSite>>,
-    /// The number of rows, while they are evaluated together.
+    /// The number of rows during a vectorized evaluation; `None` otherwise.
     rows: Cell<Option<usize>>,
     /// Whether `null and true` is null, not false.
     has_three_valued_logic: bool,
@@ -82,7 +100,7 @@ impl<'a> Machine<'a> {
         self.settings.get()
     }
 
-    /// The node, for a function that reads tables during the evaluation.
+    /// The context for a function that reads tables during the evaluation. `None` while the script is compiled.
     pub fn run<'s>(&self, settings: &'s Settings) -> Option<RunContext<'s>>
     where
         'a: 's,
@@ -94,7 +112,7 @@ impl<'a> Machine<'a> {
         })
     }
 
-    /// Counts steps.
+    /// Counts steps against the limit. Fails if the limit is exceeded or the script must stop.
     #[inline]
     pub fn charge_steps(&self, steps: usize) -> Result<()> {
         let mut usage = self.usage.get();
@@ -109,7 +127,7 @@ impl<'a> Machine<'a> {
         self.poll_budget(steps)
     }
 
-    /// Checks the budget now and then.
+    /// Checks the budget once every [`CHECK_STEPS`] steps.
     #[inline]
     fn poll_budget(&self, steps: usize) -> Result<()> {
         let unchecked = self.unchecked_steps.get() + steps;
@@ -124,7 +142,7 @@ impl<'a> Machine<'a> {
         }
     }
 
-    /// Counts the bytes of a new value.
+    /// Counts the bytes of a new value against the limit.
     pub fn reserve(&self, bytes: usize) -> Result<()> {
         let mut usage = self.usage.get();
         usage.bytes = usage.bytes.saturating_add(bytes);
@@ -138,6 +156,7 @@ impl<'a> Machine<'a> {
         self.poll_budget(bytes / 256)
     }
 
+    /// Like [`Machine::reserve`], but also applies the limit on a single string.
     pub fn reserve_string(&self, bytes: usize) -> Result<()> {
         let limit = self.settings.get().limits.max_string_bytes;
         if bytes > limit {
@@ -148,6 +167,7 @@ impl<'a> Machine<'a> {
         self.reserve(bytes)
     }
 
+    /// Fails if a value is nested too deeply; see [`Value::depth`].
     pub fn check_depth(&self, depth: usize) -> Result<()> {
         let limit = self.settings.get().limits.max_value_depth;
         if depth > limit {
@@ -165,6 +185,8 @@ impl<'a> Machine<'a> {
         Ok(value)
     }
 
+    /// Compiles a regular expression at run time. A row function may ask for the same one for every row, hence the
+    /// cache.
     pub fn pattern(&self, source: &str) -> Result<Arc<Pattern>> {
         self.charge_steps(source.len() / 64)?;
         let mut patterns = self.patterns.borrow_mut();
@@ -179,7 +201,7 @@ impl<'a> Machine<'a> {
         Ok(pattern)
     }
 
-    /// Runs statements, and returns the streams that stand alone among them.
+    /// Runs statements, and returns the streams of those that are bare expressions.
     pub fn execute(&self, statements: &[Statement], frame: &mut Frame<'_>) -> Result<Vec<Stream>> {
         let mut results = Vec::new();
         for statement in statements {
@@ -323,6 +345,7 @@ impl<'a> Machine<'a> {
         }
     }
 
+    /// `object.name`. A missing member, and any member of null, is null.
     fn member(&self, object: &Value, name: &str) -> Result<Value> {
         match object {
             Value::Record(record) => {
@@ -341,6 +364,7 @@ impl<'a> Machine<'a> {
         }
     }
 
+    /// Evaluates a chain of `and` or of `or`. It stops early only while the result is the same for all rows.
     fn logical(
         &self,
         operator: LogicalOperator,

@@ -1,8 +1,8 @@
-//! Counts the memory of a running script.
+//! Counts the memory of a running script against the node's limit.
 //!
-//! Every column reserves its bytes when it is built and returns them when its last user drops it, so no function has to
-//! remember that. A script runs on one thread, which therefore knows the limit. Functions themselves count only what is
-//! no column: lists of rows, and the tables that they keep.
+//! Every column reserves its bytes when it is built and releases them when its last user drops it, so no function has
+//! to remember that. A script runs on one thread, so the limit is a thread-local instead of a parameter of every
+//! constructor. Functions themselves count only what is not a column: lists of rows, and the tables that they keep.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -30,7 +30,8 @@ pub(crate) fn with_limit<T>(limit: Arc<dyn MemoryLimit>, work: impl FnOnce() -> 
     work()
 }
 
-/// Fails unless there is room for `bytes` beside what is held. It suits memory that is freed before anything else grows.
+/// Fails unless `bytes` more could be reserved, but reserves nothing. It suits memory that is freed before anything
+/// else grows.
 pub(crate) fn check_memory(bytes: usize) -> Result<()> {
     Reservation::with_bytes(bytes).map(drop)
 }
@@ -42,6 +43,7 @@ pub(crate) struct Reservation {
 }
 
 impl Reservation {
+    /// An empty reservation against the limit of the script that runs on this thread.
     pub fn new() -> Self {
         Self {
             limit: LIMIT.with_borrow(Clone::clone),
@@ -58,6 +60,7 @@ impl Reservation {
         self.bytes
     }
 
+    /// Reserves more. On failure, the reservation is unchanged.
     pub fn add(&mut self, bytes: usize) -> Result<()> {
         // An absurd estimate must not overflow the counter.
         let bytes = bytes.min(usize::MAX >> 8);
@@ -68,6 +71,7 @@ impl Reservation {
         Ok(())
     }
 
+    /// Releases some of the bytes early; at most those that are reserved.
     pub fn release(&mut self, bytes: usize) {
         let bytes = bytes.min(self.bytes);
         self.bytes -= bytes;

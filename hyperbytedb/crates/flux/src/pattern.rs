@@ -25,7 +25,7 @@ pub struct Pattern {
     source: Box<str>,
     regex: Regex,
     group_numbers: HashMap<String, usize>,
-    /// The places in the pattern that a search may have to try for each byte.
+    /// The positions in the pattern that a search may have to try for each byte.
     expanded_size: usize,
 }
 

@@ -1,4 +1,11 @@
-//! Compiles a script, and runs it.
+//! The public interface: [`compile`] turns a script into a [`Plan`], which is then run.
+//!
+//! Compiling evaluates the script without storage. That reports most errors, and names the buckets, before anything is
+//! read or sent. A script that calls `findRecord`, `findColumn` or `tableFind` needs data to build its graph. Its
+//! compilation stops at that call with [`NeedsStorage`], and the script is evaluated again from the start when the plan
+//! runs.
+//!
+//! The results run one after another, on the calling thread.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -22,12 +29,13 @@ use crate::value::Name;
 /// What a request adds to its script.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// The value of `now()`, unless the script sets the option.
+    /// The value of `now()` in nanoseconds since the epoch, unless the script sets the option.
     pub now_ns: i64,
     /// Statements that precede the script.
     pub externs: Option<Script>,
     pub limits: Limits,
-    /// Whether storage filters and aggregates. Turning this off changes no answer.
+    /// Whether filters and aggregates are pushed down to storage, and rows are reduced early. The results are the same
+    /// either way, which tests check by turning it off.
     pub optimize: bool,
 }
 
@@ -57,12 +65,15 @@ impl std::error::Error for NeedsStorage {}
 
 /// The results of a script, ready to run.
 struct Graph {
+    /// With the options that the script has set.
     settings: Settings,
+    /// The name of each result, in the order of `streams`.
     names: Vec<Name>,
     streams: Vec<Stream>,
     buckets: UsedBuckets,
 }
 
+/// The buckets that a script reads and writes, each sorted and without duplicates.
 #[derive(Debug, Clone, Default)]
 struct UsedBuckets {
     read: Vec<BucketRef>,
@@ -74,7 +85,7 @@ pub struct Plan {
     source: String,
     program: Program,
     settings: Settings,
-    /// `None` if the script must read tables to build it.
+    /// `None` if the script must read tables to build its graph.
     graph: Option<Graph>,
     buckets: UsedBuckets,
 }
@@ -153,7 +164,8 @@ impl UsedBuckets {
 }
 
 impl Graph {
-    /// The results are the streams of `yield`, and those that stand alone or end in `to` and that nothing else uses.
+    /// Evaluates the program and plans its results. The results are the streams of `yield`, and the bare expressions
+    /// and calls of `to` that no other stream uses.
     fn new(program: &Program, machine: &Machine<'_>) -> Result<Self> {
         let standalone = machine.execute(
             &program.statements,
@@ -256,6 +268,8 @@ impl Plan {
         })
     }
 
+    /// Checks the rights on all known buckets, and then passes the name and the tables of each result to `consume`.
+    /// Returns the sum of the row counts that it returns.
     fn execute(
         &self,
         storage: &dyn Storage,

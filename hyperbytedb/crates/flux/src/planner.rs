@@ -1,8 +1,19 @@
-//! Rewrites the graph that a script built.
+//! Rewrites the graph that a script built. There are two kinds of rewrite.
 //!
-//! Some rewrites fix the *meaning*: InfluxDB's answers differ directly behind storage, and scripts rely on that. They
-//! always apply. The others are *speed-ups*, which change no answer: filters go to storage here, and `shortcuts` then
-//! reduces rows as early as it can.
+//! # Rewrites that decide the meaning
+//!
+//! InfluxDB pushes some operations into its storage engine, where they behave differently: a filter treats a missing
+//! tag as an empty one, and `first` after `group` goes by time instead of by position. Scripts rely on that, so these
+//! rewrites always apply. An operation is *directly behind storage* if InfluxDB would push it down; [`StorageRules`]
+//! tracks this for each scan.
+//!
+//! # Optimizations
+//!
+//! The other rewrites change no result, and apply only with [`Options::optimize`](crate::Options::optimize). This
+//! module pushes further filters down (`conditions`). A second pass (`shortcuts`) then reduces rows as early as it can.
+//!
+//! Streams are immutable, so each pass visits the inputs first and builds a new graph. An operation is merged with its
+//! consumer only if it has no other one. A scan is the exception: each consumer gets its own copy.
 
 mod conditions;
 mod shortcuts;
@@ -30,7 +41,7 @@ use crate::stream::{
 };
 use crate::table::{START, TIME, VALUE, is_bound, is_time_or_value};
 
-/// Each test lists the values of its tags.
+/// The most [`TagTest`](crate::scan::TagTest)s for one scan. Each one costs a listing of its tags' values.
 const MAX_TAG_TESTS: usize = 8;
 
 /// Returns the streams to run in place of `roots`.
@@ -96,16 +107,17 @@ pub(crate) fn plan(roots: &[Stream], settings: &Settings) -> Result<Vec<Stream>>
     }
 }
 
+/// An operation without inputs, whose errors are attributed to the same call as those of `call`.
 fn source(call: &Stream, operation: impl Operation) -> Stream {
     call.replaced(Arc::new(operation), Vec::new())
 }
 
-/// The same operation behind another input.
+/// The same operation with another input.
 fn with_input(stream: &Stream, input: Stream) -> Stream {
     stream.replaced(stream.operation.clone(), vec![input])
 }
 
-/// The scan, if the next operation is directly behind storage.
+/// The stream's scan, if the operation that follows it is directly behind storage.
 fn direct_scan(stream: &Stream) -> Option<&Scan> {
     stream
         .operation::<Scan>()
@@ -146,12 +158,12 @@ struct Planner<'a> {
     settings: &'a Settings,
     /// Counts the steps of all planning, which cannot be cancelled.
     machine: Machine<'a>,
-    /// The planned streams that have several users.
+    /// The ids of the planned streams that have several consumers, or that are yielded.
     shared: HashSet<usize>,
 }
 
 impl Planner<'_> {
-    /// The operation and its input, if it is a `T` that nothing else uses.
+    /// The operation and its input, if it is a `T` with only one consumer.
     fn unshared<'s, T: Operation>(&self, stream: &'s Stream) -> Option<(&'s T, &'s Stream)> {
         stream
             .operation()
@@ -159,7 +171,7 @@ impl Planner<'_> {
             .zip(stream.inputs.first())
     }
 
-    /// Rewrites a stream whose inputs are planned.
+    /// Rewrites a stream whose inputs are already planned. `None` if no rule applies.
     fn rewrite(&self, stream: &Stream) -> Result<Option<Stream>> {
         let Some(input) = stream.inputs.first() else {
             return Ok(None);
@@ -201,6 +213,7 @@ impl Planner<'_> {
         })
     }
 
+    /// Moves as much of a filter's condition as possible into the scan below it.
     fn filter(&self, stream: &Stream, filter: &Filter, input: &Stream) -> Option<Stream> {
         // As in InfluxDB, consecutive filters count as one.
         let mut between = Vec::new();
@@ -244,6 +257,8 @@ impl Planner<'_> {
         })
     }
 
+    /// Moves a `group` by tags into the scan if it is directly behind storage, and drops an earlier `group` that it
+    /// overrides.
     fn group(&self, stream: &Stream, columns: &[Arc<str>], input: &Stream) -> Option<Stream> {
         let earlier = self
             .unshared::<Group>(input)
@@ -265,7 +280,8 @@ impl Planner<'_> {
         )
     }
 
-    /// Tells the scan below a filter which conditions on tags its series will have to meet.
+    /// Gives the scan below a filter the conditions on tags that its series will have to meet. The filter stays, so the
+    /// scan may still return series that fail them.
     fn test_tags_early(&self, stream: &Stream) -> Option<Stream> {
         let filter = stream
             .operation::<Filter>()

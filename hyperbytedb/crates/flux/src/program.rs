@@ -1,4 +1,8 @@
-//! A script with its names resolved: variables are numbered, and functions and literals are values.
+//! A script with its names resolved: variables are numbered, and native functions and literals are values.
+//!
+//! Resolving once means that evaluating a function for a row looks up no variable by name, and that an unknown name is
+//! reported even in a branch that never runs. A function sees only its own locals and its captures, which are copied
+//! when the closure is created. The tree otherwise has the shape of [`flux_syntax::ast`].
 
 mod names;
 mod resolve;
@@ -14,6 +18,7 @@ use crate::value::{Name, Value};
 
 use resolve::Resolver;
 
+/// The statements of `extern` and of the script, preceded where needed by the library definitions that they use.
 pub(crate) struct Program {
     pub statements: Vec<Statement>,
     /// Whether the script mentions a function that writes.
@@ -41,6 +46,7 @@ pub(crate) struct Expr {
     pub kind: Kind,
 }
 
+/// Like [`flux_syntax::ExprKind`], with constants and variable numbers in place of literals and names.
 #[derive(Clone)]
 pub(crate) enum Kind {
     Constant(Value),
@@ -88,6 +94,7 @@ pub(crate) enum Kind {
     },
 }
 
+/// One call of a pipeline, with its named arguments.
 #[derive(Clone)]
 pub(crate) struct Invocation {
     pub span: Span,
@@ -98,7 +105,7 @@ pub(crate) struct Invocation {
 /// A function that is written in Flux.
 #[derive(Clone)]
 pub(crate) struct Lambda {
-    /// Only of a function of the library.
+    /// The name of a library function, for errors. A function of the script has none.
     pub name: Option<&'static str>,
     pub parameters: Vec<(Name, ParameterMode)>,
     /// Evaluated where the function is written: the variables that it uses, and the defaults.
@@ -107,6 +114,7 @@ pub(crate) struct Lambda {
     pub result: Expr,
 }
 
+/// How a parameter of a [`Lambda`] gets its value if the call does not name it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ParameterMode {
     Required,
@@ -185,7 +193,8 @@ impl Expr {
 }
 
 impl Program {
-    /// Fails with the first unknown name, or with a call of a built-in function that has the wrong parameters.
+    /// Resolves `externs` and then the script. Fails at the first unknown name, or at a call of a built-in function
+    /// that has the wrong parameters.
     pub fn new(script: &Script, externs: Option<&Script>, limits: &Limits) -> Result<Self> {
         crate::with_stack(|| {
             Resolver::new(Some(limits)).program(externs.into_iter().chain([script]))
@@ -197,7 +206,7 @@ impl Program {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MissingFeature {
     pub span: Span,
-    /// Such as `geo.filterRows`,  `http.post` or `from(host:)`.
+    /// Such as `geo.filterRows`, `http.post` or `from(host:)`.
     pub name: String,
     /// The error that the script would get.
     pub message: String,

@@ -1,4 +1,8 @@
 //! The operations that read storage. Only the planner creates them.
+//!
+//! A [`Scan`] turns each series and field into one table with the columns `_start`, `_stop`, `_time` and `_value`,
+//! followed by `_field`, `_measurement` and the tags, sorted by name. Everything but `_time` and `_value` is constant
+//! and, unless the scan includes a `group`, in the group key.
 
 mod index;
 mod tag_test;
@@ -18,15 +22,15 @@ use crate::vector::{Cell, Row, Type, Vector};
 pub(crate) use index::IndexScan;
 pub(crate) use tag_test::TagTest;
 
-/// Where a scan stands by the rules of InfluxDB, whose operations mean something else directly behind storage. It says
-/// nothing about what may be pushed down.
+/// Which of the operations after a scan InfluxDB would still push into its storage, where they have another meaning. It
+/// says nothing about what this interpreter may push down as an optimization.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum StorageRules {
     /// The next operation is directly behind storage.
     All,
     /// The scan includes a filter that InfluxDB's storage cannot take. Only further filters still reach storage.
     OnlyFilters,
-    /// The stream is used more than once.
+    /// The stream is yielded or has several consumers, so InfluxDB pushes nothing further down.
     None,
 }
 
@@ -41,14 +45,14 @@ pub(crate) struct Scan {
     pub tag_tests: Vec<TagTest>,
     /// The columns of a `group` directly behind storage.
     pub group: Option<Vec<Name>>,
-    /// The next operation gives the same answer if it gets these rows instead of the points. Counts and
-    /// means come as partial aggregates; see [`WEIGHT`].
+    /// An aggregate for storage to try. The next operation gives the same result for its rows as for the points.
+    /// Counts, and means that are not final, come as partial aggregates; see [`WEIGHT`].
     pub aggregate: Option<Aggregate>,
-    /// The next operation merges the series of a `group`, with [`concat_series`].
+    /// Whether the next operation merges the series of a `group`, with [`concat_series`], instead of this scan.
     pub defers_merge: bool,
-    /// The next operation drops the tags outside the key.
+    /// Whether the tags outside the key can be left out, because the next operation drops them.
     pub key_only: bool,
-    /// The next operation only counts the rows, so their types may differ.
+    /// Whether the next operation only counts rows. The values become zeros, so that fields of any type can be merged.
     pub count_only: bool,
 }
 
@@ -94,7 +98,8 @@ impl Scan {
         }
     }
 
-    /// The series, and whether they are aggregated.
+    /// The series of the read, and whether storage has aggregated them. Without optimizations, storage gets no
+    /// predicate, and [`matching`] applies it instead.
     fn series<'a>(&'a self, read: &Read, run: RunContext<'a>) -> Result<(SeriesStream<'a>, bool)> {
         if read.predicate == Predicate::Constant(false) {
             return Ok((Box::new(std::iter::empty()), false));
@@ -123,6 +128,7 @@ impl Scan {
         }
     }
 
+    /// Converts one series to a table.
     fn table(
         &self,
         series: &Series,
@@ -239,6 +245,7 @@ pub(crate) fn concat_series(tables: Vec<Table>, run: RunContext<'_>) -> Result<T
     Ok(table)
 }
 
+/// Sorts the columns that follow `_start`, `_stop`, `_time` and `_value` by name.
 fn sort_tags(columns: &mut [Column]) {
     columns[4..].sort_unstable_by(|one, other| one.name.cmp(&other.name));
 }
@@ -277,6 +284,7 @@ impl Operation for Scan {
     }
 }
 
+/// The value of a tag, of `_measurement` or of `_field`. A missing tag is empty.
 fn tag<'a>(series: &'a Series, key: &str) -> &'a str {
     match key {
         MEASUREMENT => &series.measurement,

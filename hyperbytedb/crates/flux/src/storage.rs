@@ -1,6 +1,8 @@
-//! What the interpreter needs from the node: buckets, points and the tag index.
+//! What the interpreter needs from the node: buckets, points and the tag index ([`Storage`]), and limits on time and
+//! memory ([`Budget`]).
 //!
-//! The node checks the rights in every call. It returns its own errors through [`Error::node`](crate::Error::node).
+//! The node checks the client's rights in every call. It returns its own errors through
+//! [`Error::node`](crate::Error::node).
 
 mod predicate;
 
@@ -39,6 +41,7 @@ impl fmt::Display for BucketRef {
     }
 }
 
+/// The right that a script needs on a bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Access {
     Read,
@@ -51,13 +54,13 @@ pub struct Bucket {
     pub name: String,
     pub id: String,
     pub organization_id: String,
-    /// Empty if the name does not include it.
+    /// The column `retentionPolicy`. Empty if the bucket's name does not include the policy.
     pub retention_policy: String,
     /// What InfluxQL calls the bucket, and whether that is the default policy.
     pub database: String,
     pub policy: String,
     pub is_default: bool,
-    /// 0 means forever.
+    /// How long points are kept; 0 means forever.
     pub retention_period_ns: i64,
 }
 
@@ -68,9 +71,9 @@ pub type Snapshot = Arc<dyn Any + Send + Sync>;
 #[derive(Debug, Clone)]
 pub struct Read {
     pub bucket: BucketRef,
-    /// Included. Always before `stop_ns`.
+    /// The start of the range, inclusive. Always before `stop_ns`.
     pub start_ns: i64,
-    /// Excluded.
+    /// The end of the range, exclusive.
     pub stop_ns: i64,
     /// Must be applied exactly: the interpreter does not test the rows again.
     pub predicate: Predicate,
@@ -114,7 +117,7 @@ pub struct Aggregate {
 }
 
 impl Aggregate {
-    /// The function over the whole range of each series.
+    /// The function over the whole range of each series, without windows.
     pub(crate) fn whole(function: AggregateFunction) -> Self {
         Self {
             function,
@@ -152,9 +155,9 @@ pub enum AggregateFunction {
     Last,
     /// Some point. Like the next two, it takes no window.
     Any,
-    /// So many of the earliest points, with their times.
+    /// At most this many of the earliest points, with their times.
     Head(usize),
-    /// So many of the latest points, with their times.
+    /// At most this many of the latest points, with their times.
     Tail(usize),
 }
 
@@ -192,6 +195,7 @@ pub trait Storage {
     /// Keeps the points of a read as they are now. The snapshot answers that read and any narrower one.
     fn snapshot(&self, read: &Read) -> Result<Snapshot>;
 
+    /// The series that have a matching point in the range, with those points.
     fn read(&self, read: &Read) -> Result<SeriesStream<'_>>;
 
     /// Like [`Storage::read`], with one row for each window.
@@ -219,7 +223,7 @@ pub trait Budget {
     /// Fails if the script must stop. Called every few thousand rows or steps.
     fn check(&self) -> Result<()>;
 
-    /// Called once for each execution.
+    /// The limit that the script's columns count against. Called once for each execution.
     fn memory(&self) -> Arc<dyn MemoryLimit>;
 }
 
@@ -229,5 +233,6 @@ pub trait MemoryLimit: Send + Sync {
     /// Fails, and reserves nothing, if the script would hold too much.
     fn reserve(&self, bytes: usize) -> Result<()>;
 
+    /// Returns bytes that [`MemoryLimit::reserve`] granted.
     fn release(&self, bytes: usize);
 }

@@ -1,4 +1,19 @@
-//! The graph of table operations that a script builds, and what an operation can use while it runs.
+//! The graph of table operations that a script builds, and the interface that an operation implements.
+//!
+//! A [`Stream`] is an immutable node of the graph: an [`Operation`] and its inputs. Running it gives an iterator that
+//! pulls tables from the inputs, so a pipeline normally holds one table at a time.
+//!
+//! # Group keys
+//!
+//! The tables of a stream have distinct group keys. An operation that may change a key must therefore collect all its
+//! tables and merge those whose keys have become equal (`merge`). That is what makes a script use much memory, so each
+//! stream carries a [`KeyShape`], with which many operations can prove that their keys stay distinct.
+//!
+//! # What the planner knows
+//!
+//! The planner recognizes some operations by their type. Of all others, it knows only what they declare in
+//! [`Operation::key`], [`Operation::row_wise`] and [`Operation::bounds`]. It trusts those declarations, so a wrong one
+//! gives wrong results.
 
 mod condenser;
 mod execute;
@@ -30,16 +45,17 @@ pub(crate) use snapshots::Snapshots;
 /// The tables of a stream. No two have the same group key.
 pub(crate) type Tables<'a> = Box<dyn Iterator<Item = Result<Table>> + 'a>;
 
-/// What holds for a whole script.
+/// The options and limits of a whole script.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Settings {
     pub now_ns: i64,
     pub location: Location,
     pub limits: Limits,
+    /// See [`Options::optimize`](crate::Options::optimize).
     pub optimize: bool,
 }
 
-/// A running script's view of the node.
+/// What a running operation can use: the node's storage and budget, and the script's settings.
 #[derive(Clone, Copy)]
 pub(crate) struct RunContext<'a> {
     pub storage: &'a dyn Storage,
@@ -56,7 +72,7 @@ impl<'a> RunContext<'a> {
     }
 }
 
-/// The range of a stream: from `start` to before `stop`.
+/// A time range in nanoseconds since the epoch, from `start` to before `stop`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Bounds {
     pub start: i64,
@@ -71,6 +87,7 @@ pub(crate) enum KeyShape {
     Series,
     /// No key has `_time` or `_value`.
     Tags,
+    /// Nothing is known.
     Any,
 }
 
@@ -79,10 +96,11 @@ pub(crate) struct Input<'a> {
     pub run: RunContext<'a>,
     /// The first input; empty for a source.
     pub tables: Tables<'a>,
+    /// The further inputs, as of `union` and `join`.
     pub others: Vec<Tables<'a>>,
-    /// Of the first input.
+    /// The key shape of the first input.
     pub key: KeyShape,
-    /// Of all inputs together.
+    /// The range that covers all inputs; `None` if none has a range.
     pub bounds: Option<Bounds>,
     pub snapshots: Rc<Snapshots>,
 }
@@ -110,8 +128,8 @@ impl<'a> Input<'a> {
         Ok(merger.finish())
     }
 
-    /// [`Input::map`] if `touches_only_values`, that is `_time` and `_value`, proves that no key changes; otherwise
-    /// [`Input::regroup`].
+    /// Streams the tables with [`Input::map`] if the keys are sure to stay distinct, and otherwise uses
+    /// [`Input::regroup`]. They stay distinct if `change` touches only `_time` and `_value`, and no key has those.
     pub fn rewrite(
         self,
         touches_only_values: bool,
@@ -138,11 +156,10 @@ pub(crate) struct RowWise {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum PointUse {
     /// It neither reads nor sets them, so it treats all rows of a series alike. It may drop them.
-    Ignores {
-        keeps_time: bool,
-    },
+    Ignores { keeps_time: bool },
     /// It only converts `_value` to float.
     ToFloat,
+    /// It may read or change them in any way.
     Any,
 }
 
@@ -169,6 +186,7 @@ impl RowWise {
 
 /// What a table function does.
 pub(crate) trait Operation: Any + Send + Sync {
+    /// Starts the operation when its first table is wanted. One that merges tables may consume all its input here.
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>>;
 
     /// The keys of the output. An operation that can change a key must override this.
@@ -190,6 +208,7 @@ pub(crate) trait Operation: Any + Send + Sync {
 /// An operation that changes each table without changing its key, and that the planner need not know.
 pub(crate) struct EachTable<F>(F);
 
+/// Wraps a function of one table as an operation. It fails if the function replaces a column of the group key.
 pub(crate) fn each_table<F>(change: F) -> EachTable<F>
 where
     F: Fn(Table, RunContext<'_>) -> Result<Table> + Send + Sync + 'static,
@@ -225,6 +244,7 @@ where
 #[derive(Clone)]
 pub(crate) struct Stream(Arc<StreamNode>);
 
+/// The contents of a [`Stream`].
 pub(crate) struct StreamNode {
     pub operation: Arc<dyn Operation>,
     pub inputs: Vec<Stream>,
@@ -238,6 +258,7 @@ pub(crate) struct StreamNode {
 }
 
 impl Stream {
+    /// Adds a node to the graph, and derives its key shape and range from those of the inputs.
     pub fn new(
         operation: Arc<dyn Operation>,
         inputs: Vec<Self>,
@@ -257,7 +278,7 @@ impl Stream {
         }))
     }
 
-    /// Another operation or other inputs for the same call.
+    /// A stream with another operation or other inputs, whose errors are attributed to the same call.
     pub fn replaced(&self, operation: Arc<dyn Operation>, inputs: Vec<Self>) -> Self {
         Self::new(
             operation,
@@ -285,7 +306,7 @@ impl Stream {
         self.0.operation.row_wise(self.input_key())
     }
 
-    /// Tells streams apart for as long as they exist.
+    /// The address of the node. It identifies the stream only for as long as the stream exists.
     pub fn id(&self) -> usize {
         Arc::as_ptr(&self.0).addr()
     }
@@ -299,6 +320,7 @@ impl Deref for Stream {
     }
 }
 
+/// The smallest range that covers those of the inputs.
 fn joint_bounds(inputs: &[Stream]) -> Option<Bounds> {
     let all = inputs.iter().filter_map(|input| input.bounds);
     all.reduce(|one, other| Bounds {

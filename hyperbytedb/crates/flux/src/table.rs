@@ -1,4 +1,7 @@
-//! A table: columns, of which those in the group key have one value for all rows.
+//! A Flux table: named columns of equal length, some of which form the group key.
+//!
+//! A key column has one value for all rows, which is stored once. Cloning a table shares the buffers of its columns.
+//! Columns count their own memory; code that keeps a table must also count [`Table::overhead_bytes`].
 
 mod concat;
 mod key;
@@ -24,6 +27,7 @@ pub(crate) fn is_time_or_value(name: &str) -> bool {
     name == TIME || name == VALUE
 }
 
+/// Returns true for the two columns that hold a table's time range.
 pub(crate) fn is_bound(name: &str) -> bool {
     name == START || name == STOP
 }
@@ -37,6 +41,7 @@ pub(crate) fn out_of_order(column: &str) -> Error {
 #[derive(Debug, Clone)]
 pub(crate) struct Column {
     pub name: Name,
+    /// Whether the column is in the group key.
     pub in_key: bool,
     /// Constant in the key, except while an operation prepares [`Table::split`].
     pub values: Vector,
@@ -76,8 +81,8 @@ pub(crate) struct Table {
     pub rows: usize,
     /// The tags by which storage grouped and which none of the series has. They appear, empty, in aggregates.
     pub absent_key: Vec<Name>,
-    /// The rows at which another of the tables begins that were merged into this one, ascending. InfluxDB keeps them in
-    /// separate buffers, and `integral` checks the order of times only within each.
+    /// For a table that was concatenated from several, the first row of each but the first, ascending. InfluxDB keeps
+    /// them in separate buffers, and `integral` checks the order of times only within a buffer.
     pub buffer_starts: Vec<Row>,
 }
 
@@ -95,7 +100,7 @@ impl Table {
         self.columns.iter().position(|column| &*column.name == name)
     }
 
-    /// The position of every column, for an operation that looks up many. A pivot can make thousands.
+    /// The index of every column by name, for an operation that looks up many. A pivot can make thousands of columns.
     pub fn column_indexes(&self) -> foldhash::HashMap<Name, usize> {
         self.columns
             .iter()
@@ -108,11 +113,13 @@ impl Table {
         self.columns.iter().find(|column| &*column.name == name)
     }
 
+    /// Like [`Table::find`], but a missing column is an error of the script.
     pub fn column(&self, name: &str) -> Result<&Column> {
         self.find(name)
             .ok_or_else(|| Error::script(format!("the table has no column {name:?}")))
     }
 
+    /// The values of a column that must exist and have this type.
     pub fn typed_column(&self, name: &str, kind: Type) -> Result<&Vector> {
         let column = self.column(name)?;
         if column.values.kind() != kind {
@@ -124,7 +131,7 @@ impl Table {
         Ok(&column.values)
     }
 
-    /// The times of a column that has no nulls.
+    /// The times of a column. Fails if one is null.
     pub fn times(&self, name: &str) -> Result<Cow<'_, [i64]>> {
         let times = self.typed_column(name, Type::Time)?;
         match times.nulls(self.rows) {
@@ -135,7 +142,7 @@ impl Table {
         }
     }
 
-    /// The times of a column that has no nulls and never goes back.
+    /// Like [`Table::times`], but also fails if a time is earlier than the one before it.
     pub fn ascending_times(&self, name: &str) -> Result<Cow<'_, [i64]>> {
         let times = self.times(name)?;
         if !times.is_sorted() {
@@ -156,6 +163,7 @@ impl Table {
         }
     }
 
+    /// The group key as the record that a script's function receives.
     pub fn key_record(&self) -> Record {
         Record::from_pairs(
             self.key_columns()
@@ -163,7 +171,7 @@ impl Table {
         )
     }
 
-    /// Replaces the column of the same name in its place, or appends it.
+    /// Replaces the column of the same name, or appends the column if there is none.
     pub fn put(&mut self, column: Column) {
         match self.position(&column.name) {
             Some(index) => self.columns[index] = column,
@@ -214,7 +222,7 @@ impl Table {
             })
     }
 
-    /// Some rows for a short while; see [`Vector::view`].
+    /// A short-lived table of some rows; see [`Vector::view`].
     pub fn view(&self, rows: Range<usize>) -> Result<Self> {
         self.with_values(rows.len(), |values| values.view(rows.clone()))
     }
@@ -238,7 +246,7 @@ impl Table {
         })
     }
 
-    /// Where the seams are after [`Table::take`]. Rows in a new order have none.
+    /// The buffer starts after [`Table::take`]. Rows in a new order have none.
     fn buffer_starts_among(&self, rows: &[Row]) -> Vec<Row> {
         if self.buffer_starts.is_empty() || !rows.is_sorted() {
             return Vec::new();
@@ -272,7 +280,8 @@ impl Table {
         self.take(&(rows.start as Row..rows.end as Row).collect::<Vec<_>>())
     }
 
-    /// Divides the rows by the key columns that are not constant.
+    /// Divides the rows by the key columns that are not constant, and emits a table for each key in the order of its
+    /// first row.
     pub fn split(
         self,
         budget: &dyn Budget,

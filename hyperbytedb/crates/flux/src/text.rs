@@ -1,4 +1,4 @@
-//! Numbers and times as text, the way Go prints them.
+//! Formats numbers and times the way Go does, so that the output equals InfluxDB's.
 
 use std::io::Write;
 
@@ -23,6 +23,7 @@ pub(crate) fn push_float(out: &mut Vec<u8>, number: f64) {
     }
 }
 
+/// Fills `digits` with a decimal number, padded with leading zeros.
 fn put_digits(digits: &mut [u8], mut number: u64) {
     for digit in digits.iter_mut().rev() {
         *digit = b'0' + (number % 10) as u8;

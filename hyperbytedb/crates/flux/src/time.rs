@@ -1,4 +1,8 @@
 //! Durations, time zones and the calendar. A time is a number of nanoseconds since 1970 in UTC.
+//!
+//! Calendar arithmetic in a time zone works on *clock times*: what the local clocks show, written as if it were a time
+//! in UTC. [`Location::clock_at`] and [`Location::time_at`] convert between the two. Intermediate results are `i128`,
+//! since they may lie outside the range of times.
 
 use std::fmt;
 
@@ -112,6 +116,7 @@ impl fmt::Display for Duration {
     }
 }
 
+/// Clamps to the range of times.
 pub(crate) fn saturate(time: i128) -> i64 {
     i64::try_from(time).unwrap_or(if time < 0 { i64::MIN } else { i64::MAX })
 }
@@ -138,6 +143,7 @@ pub(crate) fn month_start(number: i64) -> i128 {
     i128::from(first.unwrap_or_default().to_epoch_days()) * i128::from(DAY_NS)
 }
 
+/// Keeps the day and the time of day, but ends at the last day of a shorter month.
 fn add_months(time: i64, months: i64) -> i128 {
     if months == 0 {
         return time.into();

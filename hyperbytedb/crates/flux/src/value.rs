@@ -1,4 +1,7 @@
-//! The values of a script. They never change, and cloning one copies no contents.
+//! The values of a script. They are immutable, and cloning one copies no contents.
+//!
+//! There are two nulls, because InfluxDB tells them apart: the null in a column has that column's type, while a missing
+//! column or member has none. `map`, for example, makes a column of the first and drops the second.
 
 use std::fmt;
 use std::hash::BuildHasher;
@@ -31,13 +34,14 @@ pub(crate) enum Value {
     Float(f64),
     String(Arc<str>),
     Bytes(Arc<[u8]>),
+    /// Nanoseconds since the epoch.
     Time(i64),
     Duration(Duration),
     Regex(Arc<Pattern>),
     Array(Array),
     Dictionary(Dictionary),
     Record(Record),
-    /// Any other value. Its members and elements are dynamic too.
+    /// A value wrapped by the package `experimental/dynamic`. Its members and elements are dynamic too.
     Dynamic(Arc<Value>),
     Function(Callable),
     Stream(Stream),
@@ -46,6 +50,7 @@ pub(crate) enum Value {
 }
 
 impl Value {
+    /// The name of the type in error messages.
     pub fn type_name(&self) -> &'static str {
         match self {
             Self::Bytes(_) => "bytes",
@@ -179,6 +184,7 @@ impl From<Vector> for Value {
     }
 }
 
+/// An array, with a hash index that `contains` builds on demand and that all clones share.
 #[derive(Clone)]
 pub(crate) struct Array {
     elements: Arc<Elements>,
@@ -187,7 +193,7 @@ pub(crate) struct Array {
 
 struct Elements {
     values: Vec<Value>,
-    /// The places of the values by their hashes, once someone has searched. `None` unless all are cells of one type.
+    /// The indexes of the values by their hashes, built by the first search. `None` unless all are cells of one type.
     hash_index: OnceLock<Option<(RandomState, HashTable<u32>)>>,
 }
 
@@ -207,7 +213,8 @@ impl Array {
         self.elements.hash_index.get().is_none()
     }
 
-    /// Tells in constant time whether a value is among the elements. `None` unless they all have its type.
+    /// Looks a value up in the hash index. `None` unless all elements have its type; the caller must then search
+    /// itself.
     pub fn contains_hashed(&self, value: &Value) -> Option<bool> {
         let kind = |value: &Value| value.cell()?.kind();
         let wanted = kind(value).filter(|wanted| self.first().and_then(kind) == Some(*wanted))?;
@@ -246,6 +253,7 @@ impl Deref for Array {
     }
 }
 
+/// A dictionary. Its keys all have one type, which a column could hold.
 #[derive(Clone)]
 pub(crate) struct Dictionary {
     /// Sorted by key.
@@ -300,6 +308,7 @@ fn check_key(key: &Value, first: Option<&(Value, Value)>) -> Result<()> {
     }
 }
 
+/// A record, whose members keep their order. Lookup is linear, so callers charge steps for wide records.
 #[derive(Clone)]
 pub(crate) struct Record(Arc<Members>);
 
@@ -345,7 +354,7 @@ impl Record {
         self.0.names.iter().zip(&self.0.values)
     }
 
-    /// `{self with names: values}`. Members keep their places, and new ones follow.
+    /// `{self with names: values}`. Existing members keep their positions, and new ones follow.
     pub fn with(&self, names: &[Name], values: Vec<Value>) -> Self {
         let mut all = self.0.values.clone();
         let mut added = Vec::new();
@@ -370,15 +379,19 @@ impl Record {
     }
 }
 
+/// A function as a value.
 #[derive(Clone)]
 pub(crate) enum Callable {
+    /// A native function.
     Builtin(&'static Function),
+    /// A function written in Flux, in the script or in the library.
     Script(Arc<Closure>),
 }
 
-/// A function of the script, with the values that it took from where it was written.
+/// A function written in Flux, with the values that it captured where it was created.
 pub(crate) struct Closure {
     pub lambda: Arc<Lambda>,
     pub captured: Vec<Value>,
+    /// See [`Value::depth`].
     pub depth: usize,
 }

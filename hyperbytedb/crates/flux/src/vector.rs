@@ -1,8 +1,11 @@
 //! The values of one column.
 //!
-//! A column with one value for all rows stores it once, which covers the group key and most tags. Every other column
-//! is an Arrow buffer of 64-bit words, whatever its type, so that one piece of code moves rows for all types. The words
-//! of a string column are indices into an Arrow array of strings. Building a column reserves its memory, and so can fail.
+//! A column with one value for all rows stores it once, which covers the group key and most tags. Every other column is
+//! an Arrow buffer of 64-bit words, whatever its type, so that one piece of code moves rows for all types. The words of
+//! a string column are indexes into a pool of strings, which columns may share. Building a column reserves its memory,
+//! and so can fail.
+//!
+//! A constant does not know its length, which is why many methods take the number of rows.
 
 mod builder;
 mod rows;
@@ -35,6 +38,7 @@ pub(crate) type Row = u32;
 /// Stands for a row of nulls in a list of rows.
 pub(crate) const NO_ROW: Row = Row::MAX;
 
+/// The types that a column can have.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Type {
     Bool,
@@ -114,7 +118,7 @@ impl<'a> Cell<'a> {
     }
 }
 
-/// Maps a word that is no string to a number with the order of its value.
+/// Maps the word of any type but string to an unsigned number that sorts like its value.
 #[inline]
 fn rank(word: u64, kind: Type) -> u64 {
     const SIGN: u64 = 1 << 63;
@@ -159,6 +163,7 @@ impl Hash for Cell<'_> {
     }
 }
 
+/// The values of a column. Cloning shares them.
 #[derive(Debug, Clone)]
 pub(crate) enum Vector {
     /// A value with a column type. The table knows the number of rows.
@@ -166,6 +171,7 @@ pub(crate) enum Vector {
     Varying(Arc<WordBuffer>),
 }
 
+/// The words of a column that is not constant.
 #[derive(Debug)]
 pub(crate) struct WordBuffer {
     kind: Type,
@@ -220,7 +226,7 @@ impl WordBuffer {
 }
 
 impl Vector {
-    /// A column that is no string column. `T` has 64 bits.
+    /// A column of any type but string. `T` must have 64 bits.
     pub fn new<T: ArrowNativeType>(
         kind: Type,
         values: Vec<T>,
@@ -284,7 +290,7 @@ impl Vector {
         Self::from_buffer(Type::Time, times.values().inner().clone(), None)
     }
 
-    /// Takes the values of a field. Numbers are not copied.
+    /// Converts the values of a field that storage returned. Numbers are not copied.
     pub fn from_arrow(array: &dyn Array) -> Result<Self> {
         let (kind, words) = match array.data_type() {
             DataType::Float64 => (
@@ -316,7 +322,7 @@ impl Vector {
         Self::from_buffer(kind, words.clone(), array.nulls().cloned())
     }
 
-    /// The values of a field. Times become integers. Strings must add up to less than 2 GiB.
+    /// Converts to the values of a field to be written. Times become integers. Strings must add up to less than 2 GiB.
     pub fn to_arrow(&self, rows: usize) -> ArrayRef {
         let nulls = self.nulls(rows);
         match self.kind() {
@@ -430,7 +436,7 @@ impl Vector {
         }
     }
 
-    /// Numbers with the order of the values, for a column that is no string column. Nulls are arbitrary.
+    /// Unsigned numbers that sort like the values, for any type but string. The rank of a null is arbitrary.
     pub fn ranks(&self, rows: usize) -> Vec<u64> {
         let kind = self.kind();
         self.words(rows)
@@ -439,7 +445,7 @@ impl Vector {
             .collect()
     }
 
-    /// A column with the order and the nulls of this one, in which no strings are compared.
+    /// A column that sorts like this one, with each string replaced by its rank, so that sorting compares only numbers.
     fn without_strings(&self) -> Result<Self> {
         let (Self::Varying(source), Some(all)) = (self, self.strings()) else {
             return Ok(self.clone());
@@ -461,7 +467,7 @@ impl Vector {
         Self::new(Type::UInt, ranked.collect(), nulls.clone())
     }
 
-    /// The length of the longest string that the column may have.
+    /// An upper bound on the length of the column's strings. The pool may have strings that no row uses.
     pub fn longest_string(&self) -> usize {
         match self {
             Self::Constant(_) => self.bytes(),
@@ -531,7 +537,8 @@ impl Vector {
         }
     }
 
-    /// Some rows for a short while. Numbers are not copied, so the result keeps all of them alive without counting them.
+    /// A short-lived column of some rows. Numbers are not copied, so it keeps the whole buffer alive without counting
+    /// it.
     pub fn view(&self, rows: Range<usize>) -> Result<Self> {
         match self {
             Self::Constant(_) => Ok(self.clone()),

@@ -2,6 +2,13 @@
 //!
 //! Window `n` begins when the clocks of the location show `offset + n * every` since the epoch, and lasts for `period`
 //! on those clocks.
+//!
+//! `window` and `aggregateWindow` both use this. Windows overlap if the period is longer than `every`, and leave gaps
+//! if it is shorter. Months and time zones make their lengths vary, so a window is always computed from its number, and
+//! the number for a time is found by searching around an estimate.
+//!
+//! The times are sorted first, which makes each window a range of rows. Unless empty windows are wanted, the search
+//! jumps over them, so sparse points in a long range stay cheap.
 
 mod assignment;
 
@@ -22,6 +29,7 @@ pub(crate) const INFINITE: Duration = Duration::from_ns(i64::MAX);
 /// The most calendar windows that are listed to find the step that storage can aggregate by.
 const MAX_LISTED_WINDOWS: i128 = 50_000;
 
+/// The endless sequence of windows that the arguments of `window` describe.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct WindowGrid {
     every: Duration,
@@ -35,6 +43,7 @@ pub(crate) struct WindowGrid {
 pub(crate) struct Window {
     pub start: i64,
     pub stop: i64,
+    /// The window's rows, in the order that its [`WindowBatch`] gives.
     pub rows: Range<usize>,
 }
 
@@ -46,7 +55,7 @@ pub(crate) struct CommonStep {
     pub is_exact: bool,
 }
 
-/// The first place from `from` on whose time is not before `time`.
+/// The first index from `from` on whose time is not before `time`. It gallops, since that index is usually near.
 fn lower_bound(times: &[i64], from: usize, time: i64) -> usize {
     let rest = &times[from..];
     let mut reach = 2;
@@ -65,7 +74,8 @@ fn gcd(one: u64, other: u64) -> u64 {
 }
 
 impl WindowGrid {
-    /// A length of 0 takes the other one.
+    /// If `every` or `period` is 0, it defaults to the other. Fails unless `every` is then positive and does not mix
+    /// months with shorter units.
     pub fn new(
         every: Duration,
         period: Duration,
@@ -111,7 +121,7 @@ impl WindowGrid {
         self.every == INFINITE
     }
 
-    /// The start and the stop of a window.
+    /// The range of the window with this number.
     fn at(&self, index: i128) -> Bounds {
         let Self {
             every,
@@ -182,7 +192,8 @@ impl WindowGrid {
         after
     }
 
-    /// The longest fixed windows that no boundary within `bounds` cuts through, and whether they are these windows.
+    /// The longest fixed windows that no boundary within `bounds` cuts through. `None` if more than
+    /// [`MAX_LISTED_WINDOWS`] would have to be examined, or on overflow.
     pub fn common_step(&self, bounds: Bounds) -> Option<CommonStep> {
         if self.is_infinite() {
             return Some(CommonStep {

@@ -1,4 +1,7 @@
-//! Operators, by precedence climbing.
+//! Parses operators by precedence climbing.
+//!
+//! All consecutive operators of one precedence are read in a loop, into one node. A long chain therefore needs no
+//! recursion and adds only one level to the tree.
 
 use super::Parser;
 use crate::lexer::TokenKind;
@@ -8,7 +11,7 @@ use crate::{
     UnaryOperator, too_deep,
 };
 
-/// From loose to tight.
+/// How tightly an operator binds, from loosest to tightest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Precedence {
     If,
@@ -106,6 +109,7 @@ impl Parser<'_> {
         })
     }
 
+    /// An operand, with a prefix operator or `if` where `loosest` allows one.
     fn prefixed(&mut self, loosest: Precedence) -> Result<Expr> {
         let (operator, level) = match self.token.kind {
             TokenKind::Symbol("if") if loosest == Precedence::If => return self.conditional(),

@@ -1,21 +1,27 @@
-//! The form of CSV that a request asks for.
+//! The CSV options that a request sets in its member `dialect`.
 
 use serde_json::Value as Json;
 
 use crate::error::{Error, Result};
 
+/// The form of a CSV response. The default has a header, commas and no annotations.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Dialect {
+    /// Whether a line of column names precedes the rows.
     pub header: bool,
     pub delimiter: char,
     /// In the order in which they are written.
     pub annotations: Vec<Annotation>,
 }
 
+/// A line above the header that describes each column.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Annotation {
+    /// `#datatype`: the column's type.
     Datatype,
+    /// `#group`: whether the column is in the group key.
     Group,
+    /// `#default`: the value that an empty cell stands for.
     Default,
 }
 

@@ -1,4 +1,8 @@
-//! `aggregateWindow` with a built-in function, without a table for each window. Only the planner creates it.
+//! `aggregateWindow` with a built-in reducer, as one operation.
+//!
+//! The function `aggregateWindow` builds `window |> fn |> duplicate |> window(every: inf)`, which makes a table for
+//! each window. If `fn` is a [`Reduce`], the planner replaces that chain by [`AggregateWindow`], which reduces ranges
+//! of rows in place of those tables.
 
 use super::reducers::Reduce;
 use super::window::require_bounds;
@@ -36,11 +40,13 @@ impl Operation for WholeRange {
     }
 }
 
-/// Its tables must have the whole range.
+/// Reduces each window of a table to one row. The input tables must have the range of their stream, which a scan or
+/// [`WholeRange`] ensures.
 pub(crate) struct AggregateWindow {
     pub grid: WindowGrid,
     pub creates_empty: bool,
     pub reduce: Reduce,
+    /// Whether `_time` is the start of each window instead of its stop.
     pub stamps_start: bool,
     /// Whether the reducer is one of several steps, which InfluxDB always applies to a table for each window.
     pub is_part_of_pipeline: bool,
@@ -129,6 +135,7 @@ impl AggregateWindow {
         Ok(Some(table.into_aggregate(columns, rows)))
     }
 
+    /// The table of a selector: the selected rows, with the timestamps of their windows.
     fn selected(
         &self,
         table: &Table,

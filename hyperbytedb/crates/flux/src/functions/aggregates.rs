@@ -1,4 +1,7 @@
-//! The functions that reduce each table to one row.
+//! Declares the aggregates and selectors, which reduce each table to one row.
+//!
+//! Most are a [`Reducer`], which the planner can apply to windows and push down. `integral`, `timeWeightedAvg`,
+//! `covariance` and `reduce` need several columns, and are implemented here.
 
 use std::sync::Arc;
 
@@ -89,7 +92,7 @@ fn quantile(share: f64, method: &str, compression: f64) -> Result<Reducer> {
     Ok(reducer)
 }
 
-/// Of the rows that have both values.
+/// The sample covariance, or Pearson's correlation, of the rows that have both values. NaN for fewer than two.
 fn covariance(table: &Table, [x, y]: &[Name; 2], is_correlation: bool) -> Result<f64> {
     let columns = [
         table.typed_column(x, Type::Float)?,
@@ -117,6 +120,7 @@ fn covariance(table: &Table, [x, y]: &[Name; 2], is_correlation: bool) -> Result
     })
 }
 
+/// The result of an aggregate: one row with the table's key and one float.
 pub(super) fn with_float(table: Table, name: Name, value: f64) -> Table {
     table.into_aggregate(
         vec![Column::new(name, Vector::Constant(Value::Float(value)))],
@@ -124,7 +128,8 @@ pub(super) fn with_float(table: Table, name: Name, value: f64) -> Table {
     )
 }
 
-/// The points that `integral` connects. Of rows with the same time, the first one counts. At a seam, time may go back.
+/// The points that `integral` connects. Of rows with the same time, the first one counts. Time may go back only at one
+/// of the [`Table::buffer_starts`].
 fn integral_points(table: &Table, values: &Vector, times: &str) -> Result<Vec<(i64, f64)>> {
     let (column, times) = (times, table.times(times)?);
     let floats = values.floats(table.rows);

@@ -1,4 +1,7 @@
-//! The types of parameters. Each checks an argument and converts it.
+//! The parameter types of `declare!`. Each checks an argument and converts it to what the function's body works with.
+//!
+//! Many are markers that are never constructed. A parameter of type [`Count`], for example, rejects a negative int, and
+//! the body gets a `usize`. Checks of a single argument belong here, so that all functions give the same messages.
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -14,14 +17,18 @@ use crate::value::{Array, Callable, Closure, Dictionary, Name, Record, Value};
 /// The columns that one argument may name. Operations search such lists for every table.
 const MAX_COLUMN_NAMES: usize = 4096;
 
+/// A type that a parameter of a native function can be declared with.
 pub(crate) trait Argument {
     /// What the body of the function gets.
     type Read<'a>;
 
+    /// Whether a call may leave the argument out although it has no default.
     const IS_OPTIONAL: bool = false;
 
+    /// Checks and converts an argument. `name` is the parameter's name, for errors.
     fn read<'a>(value: &'a Value, name: &str, call: &Call<'a>) -> Result<Self::Read<'a>>;
 
+    /// The value if the argument is left out.
     fn absent<'a>(name: &str, _: &Call<'a>) -> Result<Self::Read<'a>> {
         Err(Error::script(format!("the argument {name} is missing")))
     }
@@ -218,7 +225,7 @@ impl Argument for Location {
     }
 }
 
-/// What one of some strings stands for.
+/// Looks up a string argument among its allowed values. The error lists them.
 pub(super) fn choice<T: Copy>(name: &str, given: &str, choices: &[(&str, T)]) -> Result<T> {
     let chosen = choices.iter().find(|(choice, _)| *choice == given);
     chosen.map(|(_, meaning)| *meaning).ok_or_else(|| {

@@ -1,4 +1,4 @@
-//! Functions of arrays and records.
+//! Functions of arrays and records: `contains`, `length`, the package `array`, and access to members by name.
 
 use super::arguments::{Any, Text, wrong_type};
 use super::declare::declare;
@@ -31,6 +31,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     };
 };
 
+/// These call a function of the script, so they cannot be declared as `Scalar`.
 pub(super) const HIGHER_ORDER_FUNCTIONS: &[Function] = declare! {
     Tables, call;
     /// The results of `fn: (x) => …` for all elements.
@@ -45,6 +46,7 @@ pub(super) const HIGHER_ORDER_FUNCTIONS: &[Function] = declare! {
     }));
 };
 
+/// A null is in no set. An element of another type is an error, unless an equal one precedes it.
 fn contains(call: &Call<'_>, value: &Value, set: &Array) -> Result<Value> {
     if set.len() > MAX_UNHASHED_SET {
         call.charge_steps(if set.is_unhashed() { set.len() } else { 1 })?;

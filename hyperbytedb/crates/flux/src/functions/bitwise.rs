@@ -37,6 +37,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     "bitwise.urshift"(a: u64, b: u64) => Ok(Value::UInt(a.unbounded_shr(bits(b))));
 };
 
+/// A shift count. Any count above 63 has the same effect, so saturating loses nothing.
 fn bits(count: u64) -> u32 {
     count.try_into().unwrap_or(u32::MAX)
 }

@@ -1,4 +1,5 @@
-//! What the body of a native function sees: its arguments, the options and the limits.
+//! What the body of a native function works with: its arguments, the script's options, and constructors for values and
+//! streams that count against the limits.
 
 use std::ops::RangeFrom;
 use std::sync::Arc;
@@ -11,9 +12,10 @@ use crate::stream::{Operation, Stream};
 use crate::time::Location;
 use crate::value::{Array, Value, depth_above};
 
-/// What one operation costs, which bounds the size of the graph.
+/// The steps that adding one operation costs, which bounds the size of the graph.
 const OPERATION_STEPS: usize = 100;
 
+/// One call of a native function.
 pub(crate) struct Call<'a> {
     pub function: &'static Function,
     /// One for each parameter, with the defaults filled in.
@@ -23,7 +25,7 @@ pub(crate) struct Call<'a> {
 }
 
 impl<'a> Call<'a> {
-    /// Reads the argument at the next of `places`.
+    /// Reads the argument at the next of `indexes`. `declare!` calls this for each parameter in turn.
     #[inline]
     pub fn argument<T: Argument>(&self, indexes: &mut RangeFrom<usize>) -> Result<T::Read<'a>> {
         let index = indexes.next().unwrap_or_default();
@@ -39,6 +41,7 @@ impl<'a> Call<'a> {
         self.machine.settings().location
     }
 
+    /// The option `now`, in nanoseconds since the epoch.
     pub fn now(&self) -> i64 {
         self.machine.settings().now_ns
     }
@@ -53,7 +56,7 @@ impl<'a> Call<'a> {
         Ok(Value::Bytes(bytes.as_ref().into()))
     }
 
-    /// Counts each element before the next one is computed.
+    /// Builds an array. Each element is counted before the next one is computed.
     pub fn new_array(&self, elements: impl IntoIterator<Item = Result<Value>>) -> Result<Value> {
         let counted = elements.into_iter().map(|element| {
             self.reserve(size_of::<Value>())
@@ -83,7 +86,7 @@ impl<'a> Call<'a> {
             .call(function, arguments, piped, self.call_site.span)
     }
 
-    /// Adds an operation to the graph.
+    /// Adds an operation with any number of inputs to the graph.
     pub fn combine(&self, inputs: Vec<Stream>, operation: impl Operation) -> Result<Stream> {
         self.charge_steps(OPERATION_STEPS + inputs.len())?;
         // The operation may keep any of the arguments.
@@ -99,12 +102,12 @@ impl<'a> Call<'a> {
         ))
     }
 
-    /// Adds an operation behind a stream.
+    /// Adds an operation with one input.
     pub fn append(&self, input: Stream, operation: impl Operation) -> Result<Stream> {
         self.combine(vec![input], operation)
     }
 
-    /// Like [`Call::behind`], for the last operation of a function.
+    /// Like [`Call::append`], but returns the stream as the function's result.
     pub fn then(&self, input: Stream, operation: impl Operation) -> Result<Value> {
         self.append(input, operation).map(Value::Stream)
     }

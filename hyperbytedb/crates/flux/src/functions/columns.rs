@@ -1,4 +1,7 @@
-//! The functions that add, remove and replace columns. If that changes the key, tables are divided and merged.
+//! The functions that add, remove and replace columns.
+//!
+//! Changing a key column can split a table or give two tables the same key. Each function therefore describes its
+//! [`ColumnEffects`], from which follows whether its tables can be streamed or must be regrouped.
 
 use std::sync::Arc;
 
@@ -69,14 +72,14 @@ pub(super) fn key_after(touches_only_values: bool, input: KeyShape) -> KeyShape 
     }
 }
 
-/// What an operation may do to the columns of a table.
+/// What an operation may do to the columns of a table. The default regroups, renames nothing and is not row-wise.
 #[derive(Clone, Copy, Default)]
 pub(super) struct ColumnEffects {
     /// Whether it changes only `_time` and `_value`.
     pub touches_only_values: bool,
     /// Whether a key column can get another name.
     pub renames: bool,
-    /// `None` unless it treats each row by itself.
+    /// What it does to `_time` and `_value`; `None` unless it treats each row by itself.
     pub points: Option<PointUse>,
 }
 
@@ -127,7 +130,7 @@ where
     call.then(tables, Rewrite { effects, change })
 }
 
-/// Sets one column. `None` drops the table.
+/// Adds an operation that sets one column to the result of `values`. `None` drops the table.
 fn replace(
     call: &Call<'_>,
     tables: Stream,
@@ -152,6 +155,7 @@ fn replace(
     )
 }
 
+/// Keeps the columns whose names pass a test. A table without columns has no rows.
 fn retain(mut table: Table, mut keeps: impl FnMut(&Name) -> Result<bool>) -> Result<Option<Table>> {
     let mut kept = Vec::with_capacity(table.columns.len());
     for column in std::mem::take(&mut table.columns) {
@@ -166,6 +170,7 @@ fn retain(mut table: Table, mut keeps: impl FnMut(&Name) -> Result<bool>) -> Res
     }))
 }
 
+/// `keep` with a list of columns. It has a type of its own so that the planner can recognize it.
 pub(crate) struct Keep(pub Vec<Name>);
 
 impl Operation for Keep {
@@ -340,6 +345,7 @@ fn rename(call: &Call<'_>, tables: Stream, selector: ColumnSelector<Record>) -> 
     })
 }
 
+/// `duplicate`. It has a type of its own so that the planner can recognize it in `aggregateWindow`.
 pub(crate) struct Duplicate {
     pub from: Name,
     pub to: Name,
@@ -373,7 +379,7 @@ impl Operation for Duplicate {
     }
 }
 
-/// Without a value, it uses the previous one.
+/// Adds the operation of `fill`. Without a `value`, a null is replaced by the previous value.
 fn fill(call: &Call<'_>, tables: Stream, name: Name, value: Option<Value>) -> Result<Value> {
     value.iter().try_for_each(check_cell)?;
     rewrite(
@@ -393,7 +399,8 @@ fn fill(call: &Call<'_>, tables: Stream, name: Name, value: Option<Value>) -> Re
     )
 }
 
-/// A column without nulls, by `value` or else by the previous one. `None` if there is nothing to fill.
+/// The column with its nulls replaced by `value`, or else by the previous value. A missing column is created from
+/// `value`; without one, the result is `None`.
 fn fill_column(table: &Table, name: &str, value: Option<&Value>) -> Result<Option<Vector>> {
     let Some(value) = value else {
         let Some(Column { values: old, .. }) = table.find(name) else {
@@ -472,7 +479,7 @@ struct TimeShift {
 }
 
 impl TimeShift {
-    /// Months can move different days to the same one.
+    /// Returns true if distinct keys stay distinct. Adding months can move different days to the same one.
     fn keeps_keys_apart(&self, input: KeyShape) -> bool {
         input == KeyShape::Series || self.duration.months == 0
     }
@@ -529,7 +536,7 @@ fn truncate(call: &Call<'_>, tables: Stream, name: Name, unit: Duration) -> Resu
     })
 }
 
-/// Like `map`, this drops empty tables.
+/// Adds an operation that converts `_value`. Like `map`, it drops empty tables.
 fn convert(call: &Call<'_>, tables: Stream, kind: Type) -> Result<Value> {
     let points = if kind == Type::Float {
         PointUse::ToFloat

@@ -1,4 +1,6 @@
-//! Conversions, and the clock.
+//! Type conversions such as `int` and `string`, and the functions that read the clock.
+//!
+//! `toInt` and its relatives apply the same conversions to a column.
 
 use super::Function;
 use super::arguments::Any;
@@ -51,6 +53,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     "runtime.version"() => Ok("v0.200.0".into());
 };
 
+/// The error shows at most 40 characters of a string.
 fn cannot_convert(value: &Value, wanted: &str) -> Error {
     let shown = match value.cell() {
         Some(Cell::String(text)) => format!(" {:?}", text.chars().take(40).collect::<String>()),
@@ -63,7 +66,7 @@ fn cannot_convert(value: &Value, wanted: &str) -> Error {
     ))
 }
 
-/// Converts to any type but string.
+/// Converts to any type but string. `None` if the value has no such conversion.
 #[inline]
 fn convert_cell(cell: Cell<'_>, kind: Type) -> Option<Cell<'static>> {
     let flag = |number: f64| (number == 0.0 || number == 1.0).then_some(Cell::Bool(number == 1.0));

@@ -1,4 +1,7 @@
-//! Reads CSV from the text of a script.
+//! `csv.from`, which parses CSV from a string of the script. It cannot read files.
+//!
+//! The text is parsed during the evaluation, so its tables count against the limits of that evaluation. In annotated
+//! CSV, each block of annotations and a header can hold several tables, which the column `table` tells apart.
 
 use csv::StringRecord;
 
@@ -59,7 +62,8 @@ struct ColumnSpec<'a> {
 }
 
 impl ColumnSpec<'_> {
-    /// `None` if the text is not of the column's type.
+    /// Parses a field. An empty one is the column's default, or else null. `None` if the text is not of the column's
+    /// type.
     fn cell<'t>(&'t self, text: &'t str) -> Option<Cell<'t>> {
         let text = if text.is_empty() { self.default } else { text };
         Some(match self.kind {
@@ -119,6 +123,7 @@ impl ColumnSpec<'_> {
     }
 }
 
+/// Fails if the header repeats a name from the field `first` on, or if a line has another number of fields.
 fn check_shape<'a>(
     header: &StringRecord,
     first: usize,

@@ -90,6 +90,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     "date.nanosecond"(t: Time) => part(t, Timelike::nanosecond);
 };
 
+/// A part of the date or the time of day. `clock` is already shifted to the location.
 fn part(clock: i64, part: fn(&NaiveDateTime) -> u32) -> Result<Value> {
     Ok(Value::Int(part(&civil(clock)).into()))
 }

@@ -1,4 +1,5 @@
-//! Compares two streams.
+//! `testing.diff`, which compares two streams. It holds both in memory, pairs their tables by group key, and compares
+//! the rows of each pair by position.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +19,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
         call.combine(vec![want, got], Diff { epsilon, nans_equal: nansEqual }).map(Value::Stream);
 };
 
-/// The first input is the one that is wanted. An empty table equals none, and a column of nulls equals none.
+/// The first input is `want`, and the second `got`. An empty table equals a missing one, and so does a column of nulls.
 struct Diff {
     epsilon: f64,
     nans_equal: bool,
@@ -37,6 +38,7 @@ impl Diff {
         }
     }
 
+    /// The rows that differ, with the column `_diff`; `None` if there are none.
     fn compare(&self, [want, got]: [Table; 2], run: RunContext<'_>) -> Result<Option<Table>> {
         let mut columns = BTreeMap::<_, [Option<&Vector>; 2]>::new();
         for (side, table) in [&want, &got].into_iter().enumerate() {

@@ -1,4 +1,4 @@
-//! Any value as text for people.
+//! `display`, which formats any value for people to read. The members of a record are sorted by name.
 
 use super::arguments::Any;
 use super::declare::declare;

@@ -1,4 +1,4 @@
-//! Hexadecimal, Base64, percent-encoding and hashes.
+//! Hexadecimal, Base64, percent-encoding and hashes, from the packages `hex`, `hash`, `http` and `pagerduty`.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;

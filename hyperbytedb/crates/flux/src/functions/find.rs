@@ -1,4 +1,8 @@
-//! The functions that run a stream at once and return values from it.
+//! The functions that run a stream during the evaluation and return values from it, such as `findRecord`.
+//!
+//! They are the only way for data to decide what a script does next. Each call plans and runs its stream separately
+//! from the script's results. While the script is compiled there is no storage, so the call ends that evaluation with
+//! [`NeedsStorage`].
 
 use super::arguments::{KeyFn, Text};
 use super::declare::declare;
@@ -48,6 +52,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
 /// What reading a stream costs an evaluation, which bounds how often it can do so.
 const READ_STEPS: usize = 1000;
 
+/// The table of a stream that `tableFind` returned.
 fn found_table(stream: &Stream) -> Result<&Table> {
     match stream.operation().map(|ConstantTables(tables)| &tables[..]) {
         Some([table]) => Ok(table),

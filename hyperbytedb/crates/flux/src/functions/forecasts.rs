@@ -1,4 +1,5 @@
-//! Forecasts. InfluxQL's `holt_winters` has the same model.
+//! `holtWinters`. The model is shared with InfluxQL's `holt_winters`; this module converts tables and applies the
+//! limits.
 
 use holt_winters::{Forecast, Language, MAX_VALUES, Request};
 

@@ -1,4 +1,6 @@
-//! Regrouping.
+//! `group` and `experimental.group`, which choose the columns of the group key.
+//!
+//! The operation only marks columns. [`Input::regroup`] then splits and merges the tables by their new keys.
 
 use super::Function;
 use super::arguments::{ColumnNames, Text, choice};
@@ -24,9 +26,13 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     };
 };
 
+/// The columns of the new group key.
 pub(crate) enum Grouping {
+    /// These columns, as far as the table has them.
     By(Vec<Name>),
+    /// All columns but these.
     Except(Vec<Name>),
+    /// The present key and these columns, which must exist.
     Extend(Vec<Name>),
 }
 

@@ -1,4 +1,5 @@
-//! Cumulative histograms.
+//! Cumulative histograms, in which the count of a bin includes all values up to its upper bound: generating bounds,
+//! counting values, and estimating quantiles from the counts.
 
 use super::arguments::{Count, List, Text, choice};
 use super::declare::declare;
@@ -63,6 +64,8 @@ fn bounds(
     )
 }
 
+/// The cumulative count for each of the ascending `bounds`. With `normalizes`, it is divided by the number of rows,
+/// including null ones.
 fn counts(table: &Table, column: &str, bounds: &[f64], normalizes: bool) -> Result<Vec<f64>> {
     let column = table.typed_column(column, Type::Float)?;
     let mut counts = vec![0.0; bounds.len()];
@@ -87,6 +90,7 @@ fn counts(table: &Table, column: &str, bounds: &[f64], normalizes: bool) -> Resu
     Ok(counts)
 }
 
+/// What to do if a bin has a lower count than the one before it; the argument `onNonmonotonic`.
 #[derive(Clone, Copy)]
 enum OnDecrease {
     Fail,
@@ -143,7 +147,7 @@ impl HistogramQuantile {
         Ok(Some(bins))
     }
 
-    /// `None` if nothing was counted.
+    /// Interpolates linearly within the bin that has the quantile. `None` if nothing was counted.
     fn estimate(&self, bins: &[Bin]) -> Option<f64> {
         let rank = self.quantile * bins.last().filter(|last| last.count != 0.0)?.count;
         let (below, above) = bins.split_at(bins.partition_point(|bin| bin.count <= rank));

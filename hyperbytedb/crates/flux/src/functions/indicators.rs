@@ -1,4 +1,7 @@
 //! Exponential averages, and the indicators of technical analysis.
+//!
+//! Each indicator is a function from the values of a column to a list that may be shorter, because the first results
+//! need `n` values. The results are aligned with the end of the table.
 
 use super::arguments::{ColumnNames, PositiveCount};
 use super::declare::declare;
@@ -100,7 +103,7 @@ fn triple_derivative(values: &[Option<f64>], length: usize) -> Values {
     }
 }
 
-/// Each value minus the last one before it, or minus `first`.
+/// Each value minus the last value before it, or minus `first` if there is none.
 fn changes(values: &[Option<f64>], first: Option<f64>) -> impl Iterator<Item = Option<f64>> {
     let mut previous = first;
     values
@@ -127,6 +130,7 @@ fn relative_strength(values: &[Option<f64>], length: usize) -> Values {
         .collect()
 }
 
+/// Chande's momentum oscillator, from -100 to 100. A null counts as no change.
 fn momentum(values: &[Option<f64>], length: usize) -> impl Iterator<Item = f64> {
     let (mut net, mut gross) = (MovingSum::new(length), MovingSum::new(length));
     let changes = changes(values, None).map(Option::unwrap_or_default);
@@ -135,6 +139,7 @@ fn momentum(values: &[Option<f64>], length: usize) -> impl Iterator<Item = f64> 
         .skip(length)
 }
 
+/// Kaufman's adaptive moving average. Its efficiency ratio is the magnitude of the momentum.
 fn adaptive(values: &[Option<f64>], length: usize) -> Values {
     let mut average = values.iter().take(length).rev().find_map(|value| *value);
     let next = |(momentum, value): (f64, &Option<f64>)| {

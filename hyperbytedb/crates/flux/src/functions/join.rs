@@ -1,4 +1,9 @@
 //! Joins. Rows match if their values are equal and not null, and come out in the order of those values.
+//!
+//! All joins are sort-merge joins that hold both inputs in memory ([`JoinIndex`]). The package `join` pairs tables with
+//! the same group key (`tables`). The function `join`, implemented here, can match rows of any two tables. To avoid one
+//! sort of all rows, it first partitions the tables by the join columns that are constant in every table, which usually
+//! are the tags.
 
 mod tables;
 
@@ -37,6 +42,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
         call.combine(vec![left, right], JoinTables::experimental(r#fn)).map(Value::Stream);
 };
 
+/// Reads a whole stream, and counts its tables in `reservation`.
 fn collect(tables: Tables<'_>, reservation: &mut Reservation) -> Result<Vec<Table>> {
     tables
         .map(|table| {
@@ -45,8 +51,9 @@ fn collect(tables: Tables<'_>, reservation: &mut Reservation) -> Result<Vec<Tabl
         .collect()
 }
 
-/// The rows of some tables, numbered through, in the order of the values that they are joined on.
+/// The rows of both sides, sorted by their join columns. Rows are numbered across all tables, the left ones first.
 struct JoinIndex {
+    /// The join columns of all rows, without those that are constant and not null.
     key: Vec<Vector>,
     rows: Vec<Row>,
     /// The number of the first row of the right side.
@@ -69,7 +76,7 @@ struct MatchingRows<'a> {
 }
 
 impl JoinIndex {
-    /// Each table comes with the names of its columns to compare.
+    /// The tables of the left side must come first, and have `first_right` rows together.
     fn new(inputs: &[JoinInput<'_>], first_right: usize) -> Result<Self> {
         let rows = inputs.iter().map(|input| input.table.rows).sum();
         let names = inputs.first().map_or(&[][..], |input| input.columns);
@@ -98,6 +105,7 @@ impl JoinIndex {
         })
     }
 
+    /// The runs of rows with equal values, in ascending order.
     fn classes(&self) -> impl Iterator<Item = MatchingRows<'_>> {
         let is_same = |one: &Row, next: &Row| {
             self.key
@@ -131,6 +139,7 @@ impl JoinIndex {
     }
 }
 
+/// The inner join of the function `join`.
 struct Join {
     /// The names of the two streams.
     suffixes: [Name; 2],

@@ -1,4 +1,4 @@
-//! Values to and from JSON.
+//! Encodes values as JSON and parses them from it, and reads the JSON response of InfluxQL as tables.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -51,7 +51,7 @@ fn parse(call: &Call<'_>, data: &[u8]) -> Result<Json> {
         .map_err(|error| Error::script(format!("the data is not JSON: {error}")))
 }
 
-/// The parser limits the depth.
+/// Converts parsed JSON, in which every number becomes a float. The parser has limited the depth.
 fn from_json(call: &Call<'_>, json: &Json) -> Result<Value> {
     call.charge_steps(1)?;
     crate::with_stack(|| match json {
@@ -165,6 +165,7 @@ fn cell(json: &Json) -> Cell<'_> {
     }
 }
 
+/// A table for each field of one series of an InfluxQL response.
 fn series_tables(call: &Call<'_>, series: &Json) -> Result<Vec<Table>> {
     let (names, rows) = (elements(&series["columns"]), elements(&series["values"]));
     let time_index = names.iter().position(|name| name == "time");

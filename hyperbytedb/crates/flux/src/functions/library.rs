@@ -1,7 +1,8 @@
 //! The functions that are written in Flux, in the crate's folder `library`.
 //!
-//! The comment above a definition is its line in the manual. A definition that only names another function is its twin, and
-//! needs none. A name that begins with `_` is private. `program` resolves a definition when a script first uses it.
+//! The sources are compiled into the program and parsed once, on first use. The comment above a definition is its line
+//! in the manual. A definition that only names another function is an alias, and needs no comment. A name that begins
+//! with `_` is private. `program` resolves a definition when a script first uses it.
 
 use std::sync::LazyLock;
 
@@ -43,6 +44,7 @@ const SOURCES: &[(&str, &str)] = sources! {
     "universe"
 };
 
+/// A variable or an option at the top level of a library source.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Definition {
     pub path: &'static str,
@@ -65,6 +67,7 @@ impl Definition {
         find(self.path, name).or_else(|| find(UNIVERSE, name))
     }
 
+    /// The function that the definition merely names, if it is an alias.
     pub(super) fn alias_target(&self) -> Option<&'static Function> {
         match &self.value.kind {
             _ if self.is_option => None,
@@ -91,6 +94,7 @@ pub(super) fn functions() -> &'static [Function] {
     &FUNCTIONS
 }
 
+/// The registry entries for one source. What they refer to is leaked, which happens once for each process.
 fn members(
     path: &'static str,
     text: &'static str,

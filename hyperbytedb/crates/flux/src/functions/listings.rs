@@ -1,4 +1,6 @@
-//! The functions that list the values or the columns of each table.
+//! The functions that list the values or the columns of each table, such as `distinct` and `keys`.
+//!
+//! Each result has the table's group key and the listing; all other columns are dropped.
 
 use super::Function;
 use super::arguments::ColumnNames;
@@ -58,6 +60,7 @@ fn with_key_columns(table: Table, columns: Vec<Column>, rows: usize) -> Table {
     table
 }
 
+/// A row for each of the most frequent values, sorted by value; one null if all values are equally frequent.
 fn most_frequent(values: &Vector, classes: RowClasses) -> Vec<Row> {
     let mut counts = vec![0_usize; classes.first_rows.len()];
     classes
@@ -84,6 +87,7 @@ fn most_frequent(values: &Vector, classes: RowClasses) -> Vec<Row> {
     }
 }
 
+/// `distinct` of a column. The planner recognizes it to answer from the index.
 pub(crate) struct Distinct(pub Name);
 
 impl Operation for Distinct {
@@ -95,7 +99,9 @@ impl Operation for Distinct {
     }
 }
 
+/// `keys` or `columns`.
 pub(crate) struct ListColumns {
+    /// The column that receives the names.
     pub column: Name,
     pub key_only: bool,
 }

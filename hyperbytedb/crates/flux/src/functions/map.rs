@@ -1,4 +1,8 @@
-//! Replaces each row by the record that a function of the script returns.
+//! `map`, which replaces each row by the record that a function of the script returns.
+//!
+//! In general that can change the group key, so the tables must be regrouped. The usual function returns a record
+//! literal, though, which shows which columns it reads and sets. This module analyzes that literal, so that such a
+//! `map` streams its tables and the planner can reduce rows across it.
 
 use std::sync::Arc;
 
@@ -31,7 +35,7 @@ struct MapShape<'a> {
 }
 
 impl Map {
-    /// The base and the members of the record, if that is written out and extends nothing but the row.
+    /// The record literal that the function returns, unless it extends something other than the row.
     fn record(&self) -> Option<RecordLiteral<'_>> {
         let lambda = &self.0.lambda;
         let Kind::Record {
@@ -53,6 +57,7 @@ impl Map {
         })
     }
 
+    /// `None` without such a literal, or if a computed member uses the row as a whole.
     fn shape(&self) -> Option<MapShape<'_>> {
         let RecordLiteral {
             extends_row,

@@ -193,6 +193,7 @@ fn ldexp(fraction: f64, exponent: i64) -> Value {
     libm::ldexp(fraction, exponent.clamp(-4096, 4096) as i32).into()
 }
 
+/// A record of the two results of a function such as `frexp`.
 fn record<T>(
     names: [&'static str; 2],
     (first, second): (f64, T),

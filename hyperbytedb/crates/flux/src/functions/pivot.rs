@@ -1,4 +1,8 @@
-//! Turns values into columns.
+//! `pivot`, which turns the values of some columns into new columns, and its inverse `experimental.unpivot`.
+//!
+//! A pivot removes `columnKey` and `valueColumn` from the group key, and makes one table of all that then have the same
+//! key. In general it must collect its whole input for that. The usual pivot on `_field`, of tables in storage's order,
+//! needs only one series at a time.
 
 use foldhash::{HashMap, HashMapExt};
 
@@ -74,6 +78,7 @@ impl Pivot {
         Ok(table)
     }
 
+    /// The name of the new column for a row: the values of the column key, joined by `_`.
     fn column_name(key: &[&Vector], row: usize) -> String {
         let part = |values: &&Vector| match values.cell(row) {
             Cell::Null => "null".to_string(),
@@ -82,8 +87,7 @@ impl Pivot {
         key.iter().map(part).collect::<Vec<_>>().join("_")
     }
 
-    /// The columns of the row key for all tables, and the row of the result for each of their rows. There is no such
-    /// list if all tables have the rows of the result, as the fields of a series mostly do.
+    /// Finds the distinct values of the row key, in the order of their first appearance.
     fn result_rows(&self, tables: &[Table], run: RunContext<'_>) -> Result<ResultRows> {
         if let [name] = &self.row_key[..]
             && let Ok(first) = tables[0].times(name)

@@ -1,4 +1,7 @@
 //! Thins out a curve by the method of Ramer, Douglas and Peucker.
+//!
+//! The method connects the first and the last point by a chord, splits it at the point that is furthest from it, and
+//! repeats that for both halves until no point is far enough. Distances treat nanoseconds and values as the same unit.
 
 use super::Function;
 use super::declare::declare;
@@ -30,10 +33,14 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     };
 };
 
+/// Decides which points stay.
 #[derive(Clone, Copy)]
 enum Threshold {
+    /// Those at least this far from their chord; the argument `epsilon`.
     Distance(f64),
+    /// This fraction of the points, the furthest first; the argument `retention`.
     Share(f64),
+    /// Those beyond a tolerance that depends on the chord.
     Automatic,
 }
 

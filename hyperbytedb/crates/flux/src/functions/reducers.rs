@@ -1,6 +1,10 @@
 //! Reduces ranges of rows to one row each. A whole table is one range.
 //!
 //! An *aggregate* computes a value and keeps only the key beside it. A *selector* picks a row and keeps all its columns.
+//!
+//! Working on ranges lets `aggregateWindow` and the condenser use the same code as the plain functions. Counts and
+//! means also accept *partial aggregates* among their rows, which storage or a condenser computed from several points;
+//! see [`WEIGHT`].
 
 use std::ops::Range;
 
@@ -11,10 +15,11 @@ use crate::table::{Column, TIME, Table};
 use crate::value::{Name, Value};
 use crate::vector::{Cell, NO_ROW, Row, Type, Vector};
 
-/// The columns of rows that stand for several points: how many they are, and for a mean, their mean. They only exist on
-/// the way to an aggregate. A row without a weight is a point. Of the other rows, a count or a mean ignores the
-/// aggregated column, which only shows the type.
+/// The hidden column that holds the number of points behind a partial aggregate. A row without a weight is a single
+/// point. In the other rows, a count or a mean ignores the aggregated column, which only shows the type. The column
+/// exists only on the way to an aggregate, and the NUL in its name keeps it apart from ordinary columns.
 pub(crate) const WEIGHT: &str = "\0points";
+/// The hidden column that holds the mean of those points.
 pub(crate) const PARTIAL_MEAN: &str = "\0mean";
 
 pub(crate) fn is_partial(column: &str) -> bool {
@@ -24,6 +29,7 @@ pub(crate) fn is_partial(column: &str) -> bool {
 /// The rows between two checks of the budget.
 const CHECK_ROWS: usize = 1 << 16;
 
+/// A built-in aggregate or selector.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) enum Reducer {
     Count,
@@ -34,16 +40,18 @@ pub(crate) enum Reducer {
     Stddev {
         is_sample: bool,
     },
-    /// The default quantile, which InfluxDB estimates.
+    /// The method `estimate_tdigest`. InfluxDB estimates it; here it is computed from all values.
     Quantile(f64),
+    /// The quantile method `exact_mean`, which interpolates between two values.
     ExactMean(f64),
+    /// The quantile method `exact_selector`, which picks a row.
     ExactSelector(f64),
     Min,
     Max,
-    /// By position.
+    /// `First` and `Last` go by position.
     First,
     Last,
-    /// By time.
+    /// `Earliest` and `Latest` go by time. The planner substitutes them after a `group` in storage.
     Earliest,
     Latest,
 }
@@ -72,6 +80,7 @@ impl Reducer {
         self.in_storage().is_some() || self == Self::Spread
     }
 
+    /// The aggregate of storage that computes this reducer for a series, if there is one.
     pub fn in_storage(self) -> Option<AggregateFunction> {
         Some(match self {
             Self::Count => AggregateFunction::Count,
@@ -86,6 +95,7 @@ impl Reducer {
     }
 }
 
+/// A reducer and the column that it applies to. As an operation, it reduces each whole table.
 #[derive(Debug, Clone)]
 pub(crate) struct Reduce {
     pub reducer: Reducer,
@@ -167,6 +177,7 @@ fn skew(rows: &ValidRows<'_>, values: &[f64]) -> Option<f64> {
     Some(count.sqrt() * moment(3) / moment(2).powf(1.5))
 }
 
+/// Uses Welford's method, which avoids the cancellation of a sum of squares.
 fn stddev(rows: ValidRows<'_>, values: &[f64], is_sample: bool) -> Option<f64> {
     let (mut count, mut mean, mut squares) = (0.0, 0.0, 0.0);
     for row in rows {
@@ -178,7 +189,7 @@ fn stddev(rows: ValidRows<'_>, values: &[f64], is_sample: bool) -> Option<f64> {
     (count > 0.0).then(|| (squares / (count - f64::from(is_sample))).sqrt())
 }
 
-/// The number of points behind each row.
+/// The number of points behind each row; `None` if the table has no partial aggregates.
 fn weights(table: &Table) -> Option<Vec<i64>> {
     let weights = &table.find(WEIGHT)?.values;
     let weight = |row| {
@@ -208,7 +219,7 @@ fn mean_operands(table: &Table, values: &Vector) -> Result<Vector> {
 }
 
 impl Reduce {
-    /// The columns that the reducer looks at, with these rows or else all.
+    /// A table of only the columns that the reducer reads, with the given rows or else all.
     pub fn operands(&self, table: &Table, rows: Option<&[Row]>) -> Result<Table> {
         let needs_times = matches!(self.reducer, Reducer::Earliest | Reducer::Latest);
         let is_needed = |name: &Name| {
@@ -256,7 +267,7 @@ impl Reduce {
         })
     }
 
-    /// The row of each range, or `NO_ROW`.
+    /// The selected row of each range, or `NO_ROW` if it has no value. The reducer must be a selector.
     pub fn select(
         &self,
         table: &Table,
@@ -302,7 +313,7 @@ impl Reduce {
             .collect())
     }
 
-    /// The value of each range.
+    /// A column with the value of each range. The reducer must not be a selector.
     pub fn aggregate(
         &self,
         table: &Table,

@@ -33,7 +33,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     "regexp.splitRegexp"(r: Regex, v: Text, i: MaxCount) => split(call, r, v, i);
 };
 
-/// The expression, once a search in `text` is paid for.
+/// Charges the steps for a search in `text`, and returns the expression to search with.
 fn search<'a>(call: &Call<'_>, pattern: &'a Pattern, text: &str) -> Result<&'a regex::Regex> {
     call.charge_steps(pattern.search_steps(text.len()))?;
     Ok(pattern.regex())
@@ -88,7 +88,8 @@ impl<'a> TemplatePart<'a> {
     }
 }
 
-/// A name is as long as possible, so `$1x` is the group `1x`. An unknown group is empty, and `$$` is a dollar sign.
+/// Parses the replacement text by Go's rules. A name is as long as possible, so `$1x` is the group `1x`. An unknown
+/// group is empty, and `$$` is a dollar sign.
 fn parse_template<'a>(
     mut template: &'a str,
     group_number: impl Fn(&str) -> Option<usize>,

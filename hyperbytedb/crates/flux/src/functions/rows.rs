@@ -1,4 +1,7 @@
-//! The functions that choose and order rows.
+//! The functions that choose and order the rows of each table, such as `range`, `filter`, `sort` and `limit`.
+//!
+//! They differ in whether a table that loses all its rows stays in the stream. That shows in the output, so each
+//! follows InfluxDB.
 
 use std::hash::BuildHasher;
 use std::sync::Arc;
@@ -64,6 +67,8 @@ fn with_times(table: Table, column: &str, is_kept: impl Fn(i64) -> bool) -> Resu
     table.select(&rows)
 }
 
+/// `range`. Directly after `from`, the planner makes it a scan; elsewhere it filters rows and narrows `_start` and
+/// `_stop`.
 pub(crate) struct Range(pub Bounds);
 
 impl Range {
@@ -116,6 +121,7 @@ impl Operation for Range {
 
 pub(crate) struct Filter {
     pub condition: Arc<Closure>,
+    /// Whether a table without matching rows stays; the argument `onEmpty`.
     pub keeps_empty: bool,
 }
 
@@ -202,6 +208,7 @@ impl Operation for Tail {
     }
 }
 
+/// Keeps this many tables, for `experimental.preview`.
 struct FirstTables(usize);
 
 impl Operation for FirstTables {

@@ -1,4 +1,7 @@
-//! The functions that compute each row from the rows before it.
+//! The functions that compute each row from the rows before it, such as `derivative` and `movingAverage`.
+//!
+//! They take the rows in the table's order and never sort. `derivative` and `interpolate.linear` fail if time goes
+//! back.
 
 use super::Function;
 use super::arguments::{ColumnNames, PositiveCount, PositiveDuration};
@@ -55,7 +58,7 @@ pub(super) fn numeric_columns<'a>(table: &'a Table, names: &[Name]) -> Result<Ve
     }
 }
 
-/// The times and the numbers of the rows that have both. They must be in the order of time.
+/// The time and the value of each row that has both. Fails unless they are in the order of time.
 pub(super) fn points(table: &Table, times: &Name, values: &Name) -> Result<Vec<(i64, f64)>> {
     table.column(values)?;
     let (clock, values) = (
@@ -183,6 +186,7 @@ impl Difference {
     }
 }
 
+/// The sum up to each row. A null adds nothing.
 fn running_sums<T: Copy + Default>(column: &Vector, values: &[T], add: fn(T, T) -> T) -> Vec<T> {
     let mut sum = T::default();
     let sums = values.iter().enumerate().map(|(row, &value)| {
@@ -196,7 +200,7 @@ fn running_sums<T: Copy + Default>(column: &Vector, values: &[T], add: fn(T, T) 
     sums.collect()
 }
 
-/// Leaves columns alone that are no numbers.
+/// Columns that are not numeric stay as they are.
 fn cumulative_sum(mut table: Table, names: &[Name]) -> Result<Table> {
     for Column { values, .. } in table
         .columns
@@ -258,6 +262,7 @@ impl MovingSum {
     }
 }
 
+/// `movingAverage` over this many rows.
 struct MovingAverage(usize);
 
 impl MovingAverage {
@@ -306,7 +311,8 @@ impl Operation for MovingAverage {
     }
 }
 
-/// The step in nanoseconds.
+/// `interpolate.linear` with a step in nanoseconds. New rows lie at multiples of the step since the epoch, and count
+/// against the limit on windows.
 struct Interpolate(i64);
 
 impl Interpolate {

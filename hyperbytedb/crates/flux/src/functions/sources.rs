@@ -1,4 +1,5 @@
-//! Where streams begin and end.
+//! The functions that create streams, such as `from` and `array.from`, and `union` and `yield`, which combine and name
+//! them.
 
 use super::arguments::{Any, Bound, Count, List, Text};
 use super::declare::declare;
@@ -46,10 +47,11 @@ pub(super) fn bucket_ref(name: Option<&str>, id: Option<&str>) -> Result<BucketR
     }
 }
 
-/// The planner replaces it, together with the `range` behind it.
+/// A placeholder for `from`. The planner replaces it and the `range` after it by a scan; one that remains is an error.
 pub(crate) struct FromBucket(pub BucketRef);
 
 impl FromBucket {
+    /// The error for a `from` that no `range` follows.
     pub fn unbounded() -> Error {
         Error::script("cannot submit an unbounded read; put range() directly behind from()")
     }
@@ -61,6 +63,7 @@ impl Operation for FromBucket {
     }
 }
 
+/// Marks a stream as the result with this name. The planner removes it.
 pub(crate) struct Yield(pub Name);
 
 impl Operation for Yield {
@@ -69,6 +72,7 @@ impl Operation for Yield {
     }
 }
 
+/// `buckets`, or with `as_databases`, `v1.databases`.
 struct Buckets {
     as_databases: bool,
 }

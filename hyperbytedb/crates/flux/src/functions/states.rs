@@ -34,6 +34,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     }));
 };
 
+/// `stateTracking`. A state is a run of consecutive rows that meet the condition.
 struct StateTracking {
     condition: Arc<Closure>,
     /// The columns to add.

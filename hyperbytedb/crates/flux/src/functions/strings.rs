@@ -200,7 +200,8 @@ fn split(
     )
 }
 
-/// An array of the parts of a text around some gaps, each given by its start and end. The last part has all the rest.
+/// An array of at most `max_parts` parts of a text, around gaps that are given as byte ranges. The last part has all
+/// the rest.
 pub(super) fn parts_between(
     call: &Call<'_>,
     text: &str,

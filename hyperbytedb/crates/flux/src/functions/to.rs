@@ -1,4 +1,8 @@
-//! Writes tables to a bucket, and passes them on.
+//! `to` and `experimental.to`, which write tables to a bucket and pass them on.
+//!
+//! Points are written in batches while the tables are pulled through, so a script that fails may already have written
+//! some. The last batch is written when the input ends, which is why every consumer must read its input to the end. A
+//! call of `to` runs even if nothing uses its result.
 
 use std::sync::Arc;
 
@@ -36,13 +40,14 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
         add(call, tables, To { bucket: bucket_ref(bucket, bucketID)?, layout: None });
 };
 
+/// Adds the operation, and registers it as an effect so that it runs in any case.
 fn add(call: &Call<'_>, tables: Stream, to: To) -> Result<Value> {
     let stream = call.append(tables, to)?;
     call.machine.effects.borrow_mut().push(stream.clone());
     Ok(Value::Stream(stream))
 }
 
-/// The arguments of `to`.
+/// The arguments of `to` that say which columns make up a point.
 struct Layout {
     time: Name,
     measurement: Name,
@@ -52,6 +57,7 @@ struct Layout {
     field_sources: Vec<Name>,
 }
 
+/// Writes the tables that pass through it.
 pub(crate) struct To {
     pub bucket: BucketRef,
     /// `None` for pivoted tables.
@@ -207,6 +213,7 @@ struct WriteBatch<'a> {
     bucket: &'a BucketRef,
     run: RunContext<'a>,
     points: Vec<Points>,
+    /// Their estimated size.
     bytes: usize,
 }
 
@@ -275,6 +282,7 @@ impl WriteBatch<'_> {
 }
 
 impl To {
+    /// Returns true for `experimental.to`, which writes pivoted tables.
     pub fn is_wide(&self) -> bool {
         self.layout.is_none()
     }

@@ -1,4 +1,6 @@
-//! Types, nulls and errors as values.
+//! Functions that inspect types, wrap dynamic values, and raise and catch errors.
+//!
+//! `experimental.catch` catches only errors of the script, so it cannot get around a limit or a cancellation.
 
 use super::Function;
 use super::arguments::{Any, Dynamic, Nullable, Text, choice};
@@ -8,7 +10,7 @@ use crate::machine::expected;
 use crate::value::{Record, Value};
 use crate::vector::Type;
 
-/// The number that InfluxDB gives an error in a script.
+/// InfluxDB's error code for an invalid script.
 const INVALID: u64 = 3;
 
 pub(super) const CONSTANTS: &[Function] = constants! {

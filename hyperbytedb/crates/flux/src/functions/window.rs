@@ -1,4 +1,7 @@
-//! Windows, and the functions that are made of them.
+//! `window` and `aggregateWindow`. The arithmetic of windows is in `crate::windows`.
+//!
+//! `aggregateWindow` accepts any function, so it is built from `window` and other operations. The planner recognizes
+//! that chain and, for a built-in reducer, replaces it by the one operation in `aggregate_window`.
 
 use super::arguments::Any;
 use super::columns::Duplicate;
@@ -54,10 +57,12 @@ fn join_windows(
     call.then(call.append(reduced, stamp)?, whole)
 }
 
+/// The range of a stream, which windows are cut to. Fails if the stream has none.
 pub(super) fn require_bounds(bounds: Option<Bounds>) -> Result<Bounds> {
     bounds.ok_or_else(|| Error::script("windows need a range; call range() first"))
 }
 
+/// `window`: makes a table of each window, with its start and stop in the group key.
 pub(crate) struct Windowing {
     pub grid: WindowGrid,
     pub creates_empty: bool,
@@ -84,6 +89,7 @@ impl Windowing {
         self.has_default_bounds() && &*self.time_column == TIME
     }
 
+    /// The tables for the windows of one table. Each is built only when it is wanted.
     fn tables<'a>(
         &'a self,
         mut table: Table,

@@ -1,4 +1,8 @@
-//! Calls of functions.
+//! Calls of native functions and closures: binding the arguments, and attributing errors to a call.
+//!
+//! Flux passes all arguments by name, except the piped one. They are sorted into one slot for each parameter before the
+//! body runs. A scalar function is written for single values; in a vectorized evaluation, this module calls it for each
+//! row.
 
 use flux_syntax::Span;
 
@@ -8,14 +12,14 @@ use crate::functions::{Body, Call, Function};
 use crate::program::{Expr, Invocation, Kind, Lambda, ParameterMode};
 use crate::value::{Callable, Closure, Value};
 
-/// The call that a script wrote, for errors.
+/// The call in the script to which an error is attributed.
 #[derive(Clone, Copy)]
 pub(crate) struct CallSite {
     pub function: &'static str,
     pub span: Span,
 }
 
-/// The arguments of a call. Their values are taken.
+/// The named arguments of a call. The callee moves the values out, and leaves nulls.
 type Arguments<'a, 'n> = &'a mut [(&'n str, Value)];
 
 fn take(value: &mut Value) -> Value {
@@ -26,7 +30,7 @@ fn missing_argument(name: &str) -> Error {
     Error::script(format!("the argument {name} is missing"))
 }
 
-/// Puts a piped value into the place of the piped parameter.
+/// Puts a piped value into the slot of the piped parameter, which is at `index`.
 fn pipe_into(
     slots: &mut [Option<Value>],
     index: Option<usize>,
@@ -64,6 +68,7 @@ pub(crate) fn check_parameters(lambda: &Lambda, names: &[&str]) -> Result<()> {
 }
 
 impl Machine<'_> {
+    /// Evaluates a pipeline, or a single call if there is no `input`.
     pub(super) fn calls(
         &self,
         input: Option<&Expr>,
@@ -107,7 +112,7 @@ impl Machine<'_> {
         }
     }
 
-    /// A call inside the library has no place, and counts as the script's call that led to it.
+    /// A call inside the library has no span, so it is attributed to the script's call that led to it.
     fn call_site(&self, function: &'static str, span: Span) -> CallSite {
         self.caller
             .get()
@@ -115,6 +120,7 @@ impl Machine<'_> {
             .unwrap_or(CallSite { function, span })
     }
 
+    /// Calls a function value. `span` is that of the call expression.
     pub fn call(
         &self,
         callee: &Value,
@@ -239,6 +245,8 @@ impl Machine<'_> {
         Ok(result)
     }
 
+    /// Calls a scalar function, for each row if an argument is a vector. The body sees every null as [`Value::Null`]; a
+    /// null result gets the type of the first typed null among the arguments.
     fn call_scalar(
         &self,
         function: &'static Function,

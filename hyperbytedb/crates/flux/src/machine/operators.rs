@@ -1,4 +1,7 @@
-//! The operators, for single values.
+//! The operators on single values, and the typing rules that `vectors` shares.
+//!
+//! Arithmetic needs two operands of the same type, but a comparison accepts any two numbers. A binary operator with a
+//! null operand gives null. Integer arithmetic wraps around.
 
 use std::cmp::Ordering;
 
@@ -11,6 +14,7 @@ use crate::text;
 use crate::value::Value;
 use crate::vector::{Cell, Type};
 
+/// The comparison that an operator stands for; `None` for arithmetic and regular expressions.
 pub(crate) fn comparison(operator: BinaryOperator) -> Option<Comparison> {
     Some(match operator {
         BinaryOperator::Equal => Comparison::Equal,
@@ -141,7 +145,7 @@ pub(super) fn integer_arithmetic(
     })
 }
 
-/// Applies an operator to values that are no vectors.
+/// Applies an operator to two values, neither of which is a vector.
 pub(super) fn binary(
     machine: &Machine<'_>,
     operator: BinaryOperator,
@@ -248,7 +252,7 @@ pub(super) fn unary(operator: UnaryOperator, operand: Value) -> Result<Value> {
     })
 }
 
-/// A condition: true, false or null.
+/// Reads a value as a condition, in which null is `None`. Fails for any type but bool.
 pub(super) fn truth(value: &Value) -> Result<Option<bool>> {
     match value {
         Value::Bool(value) => Ok(Some(*value)),
@@ -261,7 +265,8 @@ pub(super) fn truth_value(truth: Option<bool>) -> Value {
     truth.map_or(Value::TypedNull(Type::Bool), Value::Bool)
 }
 
-/// `left or right` if `decisive` is true, otherwise `left and right`. With two truth values, a null on the left is false.
+/// `left or right` if `decisive` is true, otherwise `left and right`; `decisive` is the value that decides the result
+/// alone. Without three-valued logic, a null on the left counts as false.
 #[inline]
 pub(super) fn apply_logical(
     decisive: bool,
@@ -301,6 +306,7 @@ pub(super) fn index(array: &Value, index: &Value) -> Result<Value> {
     })
 }
 
+/// Joins the parts of a string with `${…}`. A null part is an error.
 pub(super) fn interpolate(machine: &Machine<'_>, parts: &[Value]) -> Result<Value> {
     let length = |part: &Value| {
         if let Value::String(text) = part {

@@ -1,4 +1,8 @@
 //! Applies a function of the script to the rows of tables.
+//!
+//! The rows are taken in chunks. Each chunk is first evaluated in one vectorized call, in which `r` is a record of
+//! columns. If that fails for any reason but an error of the node, the function is called again for each row, which
+//! gives either the result or the error that the user sees.
 
 use std::sync::Arc;
 
@@ -27,6 +31,7 @@ impl<'a> RowSource<'a> {
     }
 }
 
+/// A closure with its own [`Machine`], for an operation that calls it many times.
 pub(crate) struct RowFunction<'a> {
     machine: Machine<'a>,
     closure: &'a Closure,
@@ -42,21 +47,22 @@ impl<'a> RowFunction<'a> {
         }
     }
 
-    /// The function of `map`. InfluxDB runs the simple ones on vectors, where logic has three values.
+    /// The function of `map`. InfluxDB vectorizes the [simple](is_simple) ones, and its vectorized logic is
+    /// three-valued.
     pub fn for_map(closure: &'a Closure, run: RunContext<'a>) -> Self {
         let mut function = Self::new(closure, run);
         function.machine.has_three_valued_logic = is_simple(&closure.lambda);
         function
     }
 
-    /// One evaluation, with its own limits.
+    /// Calls the function once. Steps and bytes are counted from zero for each call.
     pub fn call(&self, arguments: &mut [(&str, Value)]) -> Result<Value> {
         self.machine.usage.set(Usage::default());
         self.machine.effects.borrow_mut().clear();
         self.machine.call_closure(self.closure, arguments, None)
     }
 
-    /// Evaluates all rows together. `None` means that they must be evaluated one by one.
+    /// Evaluates all rows in one call. `None` means that they must be evaluated one by one.
     fn call_vectorized(&self, sources: &[RowSource<'_>], rows: usize) -> Result<Option<Value>> {
         let record = |table: &Table| {
             let members = table
@@ -273,7 +279,7 @@ fn is_simple(lambda: &Lambda) -> bool {
         })
 }
 
-/// Collects records as the rows of a table.
+/// Collects records as the rows of a table. A member that a record lacks is null in its row.
 #[derive(Default)]
 struct RecordsBuilder {
     /// A column has no builder until one of its values has a type.

@@ -1,4 +1,8 @@
-//! The operators, for many rows at once.
+//! The operators on whole columns.
+//!
+//! Arithmetic, comparisons and logic run as loops over typed slices. Other operations go through
+//! [`Machine::for_each_row`], which applies the code for single values. A result that one column cannot hold, such as
+//! values of different types, ends the vectorized evaluation with [`needs_row_by_row`].
 
 use std::borrow::Cow;
 
@@ -34,6 +38,7 @@ fn truths(vector: &Vector, rows: usize) -> Result<impl Iterator<Item = Option<bo
 }
 
 impl Machine<'_> {
+    /// The number of rows of the vectorized evaluation; 0 outside one.
     pub(super) fn row_count(&self) -> usize {
         self.rows.get().unwrap_or(0)
     }
@@ -44,7 +49,8 @@ impl Machine<'_> {
         Ok(vector.into())
     }
 
-    /// Calls `compute` once if no operand is a vector, and otherwise for each row.
+    /// Calls `compute` once if no operand is a vector, and otherwise for each row. A row whose vector operands are all
+    /// strings and equal those of the previous row reuses its result. Each row has the limits to itself.
     pub(super) fn for_each_row(
         &self,
         operands: &[Value],
@@ -216,7 +222,7 @@ impl Machine<'_> {
         self.new_vector(Vector::from_bools(results))
     }
 
-    /// `if test then result else otherwise`.
+    /// `if test then result else otherwise` for each row. A null test counts as false.
     pub(super) fn choose(&self, test: &Vector, result: &Value, otherwise: &Value) -> Result<Value> {
         let kind = result
             .column_type()

@@ -1,4 +1,11 @@
-//! Divides the condition of a filter into what storage tests and what is left.
+//! Splits the condition of a filter into a predicate for storage and a remainder for the interpreter.
+//!
+//! Each operand of the top-level `and` is translated separately. Directly behind storage, the translation first follows
+//! InfluxDB's storage engine, even where the interpreter would give another result. Any other translation is only an
+//! optimization, and must keep exactly the rows that the interpreter would. [`Semantics`] names the two cases.
+//!
+//! A condition on tags that has no translation, such as a call of `strings.hasPrefix`, can still narrow the read as a
+//! [`TagTest`].
 
 use std::sync::Arc;
 
@@ -11,14 +18,16 @@ use crate::storage::{Comparison, FieldValue, Predicate, TextTest};
 use crate::table::{VALUE, is_bound, is_time_or_value};
 use crate::value::{Callable, Closure, Name, Value};
 
+/// A condition in two parts. A row must meet both.
 pub(super) struct SplitCondition {
     pub predicate: Predicate,
     /// Whether the predicate includes something that InfluxDB's storage cannot test.
     pub is_beyond_influxdb: bool,
+    /// What the interpreter must still test; `None` if storage tests everything.
     pub rest: Option<Arc<Closure>>,
 }
 
-/// What a translated condition must mean.
+/// Whose rules a translated condition must follow.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Semantics {
     /// As in InfluxDB's storage: a missing tag is empty, and a test of a value of another type is false.
@@ -27,7 +36,7 @@ enum Semantics {
     Interpreter,
 }
 
-/// `None` if storage can test nothing, or if `machine` has run out of steps.
+/// Splits a filter's function. `None` if storage can test nothing, or if `machine` has run out of steps.
 pub(super) fn split(
     condition: &Closure,
     is_behind_storage: bool,
@@ -133,6 +142,7 @@ pub(super) fn tag_tests(condition: &Arc<Closure>, machine: &Machine<'_>) -> Vec<
     tests.filter(|test| !test.tags.is_empty()).collect()
 }
 
+/// Translates the expressions of one filter function into predicates.
 struct Translator<'a> {
     machine: &'a Machine<'a>,
     frame: Frame<'a>,
@@ -154,6 +164,7 @@ impl Translator<'_> {
         self.machine.evaluate(expr, &self.frame).ok()
     }
 
+    /// The predicate for a boolean expression; `None` if storage cannot test it.
     fn translate(&self, expr: &Expr, semantics: Semantics) -> Option<Predicate> {
         if let Some(value) = self.constant(expr) {
             return if let Value::Bool(value) = value {
@@ -237,6 +248,7 @@ impl Translator<'_> {
         }
     }
 
+    /// Translates `r.name operator constant`. A comparison may have its operands in either order.
     fn test(
         &self,
         first: &Expr,

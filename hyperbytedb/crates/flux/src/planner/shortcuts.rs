@@ -1,8 +1,14 @@
-//! Reduces rows as early as possible, in a graph whose meaning is fixed.
+//! The planner's second pass: reduces rows as early as possible, without changing any result.
 //!
-//! An aggregate, a selector, `limit` and the like need only a [condensed](Condenser) input. Where steps before them would
-//! collect all rows to merge tables, those steps run [in parts](FusedSteps) instead. Where all steps from a scan on ignore
-//! `_time` and `_value`, storage condenses the points itself.
+//! An aggregate, a selector, `limit` and the like need only a [condensed](Condenser) input. For each of them, this pass
+//! follows the preceding steps back for as long as they treat each row by itself, and makes two changes:
+//!
+//! - If one of the steps would collect all rows to merge tables, it and the later ones are [fused](FusedSteps), so that
+//!   only condensed tables are collected.
+//! - If the steps begin at a scan and ignore `_time` and `_value`, storage condenses the points itself.
+//!
+//! The operation itself stays in the graph. It gives the right result whether or not its input was condensed, so
+//! storage may decline an aggregate.
 
 use std::sync::Arc;
 
@@ -28,7 +34,7 @@ use crate::table::{TIME, VALUE, is_bound, is_time_or_value};
 use crate::value::Name;
 use crate::windows::{CommonStep, WindowGrid};
 
-/// For more rows of each series, reading all is about as fast.
+/// The most rows of each series that `limit` or `tail` asks storage for. Above that, reading all is about as fast.
 const MAX_PUSHED_ROWS: usize = 1000;
 
 /// What an operation needs of its input.
@@ -51,7 +57,9 @@ impl From<Condenser> for Requirement {
     }
 }
 
+/// The state of the pass. Streams are identified by [`Stream::id`].
 struct Shortcuts {
+    /// The number of consumers of each stream.
     uses: HashMap<usize, usize>,
     /// The streams that write, or that follow one that does.
     writing: HashSet<usize>,
@@ -93,6 +101,7 @@ pub(super) fn apply(roots: &[Stream]) -> Vec<Stream> {
         .collect()
 }
 
+/// What a reduction of each window needs. `None` if the input has no range, or no fixed windows fit the grid.
 fn window_requirement(
     reduce: &Reduce,
     grid: &WindowGrid,
@@ -114,11 +123,12 @@ impl Shortcuts {
         self.replacements[&stream.id()].clone()
     }
 
-    /// The operation, if it is a `T` that nothing else uses.
+    /// The operation, if it is a `T` with only one consumer.
     fn unshared<'s, T: Operation>(&self, stream: &'s Stream) -> Option<&'s T> {
         stream.operation().filter(|_| self.uses[&stream.id()] == 1)
     }
 
+    /// The same operation on a condensed input; `None` if it needs all rows.
     fn rewrite(&self, stream: &Stream) -> Option<Stream> {
         let input = stream.inputs.first()?;
         let behind = |requirement: Requirement| {
@@ -185,8 +195,8 @@ impl Shortcuts {
         }
     }
 
-    /// The steps that end in `stream`, that treat each row by itself and that nothing else uses, first one first. Only
-    /// that one may have several inputs.
+    /// The longest chain of row-wise steps with one consumer each that ends in `stream`, in the order in which they
+    /// run. Only the first may have several inputs.
     fn row_wise_steps<'s>(&self, mut stream: &'s Stream) -> Vec<&'s Stream> {
         let mut steps = Vec::new();
         while self.uses[&stream.id()] == 1 && stream.row_wise().is_some() {
@@ -198,7 +208,7 @@ impl Shortcuts {
         steps
     }
 
-    /// A stream that satisfies the demand in place of `stream`.
+    /// A replacement for `stream` that may have fewer rows, but still meets the requirement.
     fn condensed(&self, stream: &Stream, requirement: &Requirement) -> Stream {
         let steps = self.row_wise_steps(stream);
         let below = steps.first().map_or(stream, |first| &first.inputs[0]);
@@ -276,7 +286,8 @@ impl Shortcuts {
         )
     }
 
-    /// Runs `steps`, which end in `stream`, in parts.
+    /// Replaces `steps`, which end in `stream`, by one [`FusedSteps`]. Steps are not fused if their fallback could
+    /// repeat a write.
     fn fuse(
         &self,
         stream: &Stream,
@@ -337,7 +348,7 @@ fn group_without_time(Group(grouping): &Group) -> Option<Group> {
     (others.len() < names.len()).then_some(Group(Grouping::By(others)))
 }
 
-/// The scan with as much of the demand as storage can take, in spite of the steps in between.
+/// The scan with as much of the requirement pushed down as the steps in between allow.
 fn with_aggregate(
     scan: &Scan,
     steps: &[&Stream],
@@ -388,6 +399,7 @@ fn with_aggregate(
     }
 }
 
+/// The aggregate of storage that leaves enough rows for the condenser, if there is one.
 fn storage_function(condenser: &Condenser, keeps_time: bool) -> Option<AggregateFunction> {
     let rows = |count: usize, from_end: bool| match (count, from_end) {
         (1, false) => Some(AggregateFunction::First),

@@ -1,7 +1,8 @@
-//! What a name means: a variable, or a member of a package.
+//! Resolves a name to a variable or to a member of a package.
 //!
-//! A member that is written in Flux becomes a variable of the script when it is first used. The variable is named like
-//! `path.member`, which no script can write, and the definition sees none of the script's own names.
+//! A member that is written in Flux becomes a variable of the script when it is first used, so a script pays only for
+//! the part of the library that it needs. The variable is named like `path.member`, which no script can write, and the
+//! definition sees none of the script's own names.
 
 use std::sync::Arc;
 
@@ -26,22 +27,24 @@ pub(super) struct Scope {
 }
 
 impl Scope {
+    /// Makes a name refer to the next local variable.
     pub fn declare(&mut self, name: &Name) {
         self.names.insert(name.clone(), Kind::Local(self.locals));
         self.locals += 1;
     }
 
+    /// Adds an expression that the enclosing scope evaluates when it creates the closure, and returns its number.
     pub fn capture(&mut self, value: Expr) -> usize {
         self.captures.push(value);
         self.captures.len() - 1
     }
 }
 
-/// The names that are known at one place.
+/// The names that are visible at one point of a script.
 #[derive(Default)]
 pub(super) struct NameTable {
     pub scope: Scope,
-    /// The first one is that of the script.
+    /// The enclosing scopes, outermost first. The first one is that of the script.
     pub outer_scopes: Vec<Scope>,
     /// The path of each name that the script imports.
     pub imports: HashMap<Name, Arc<str>>,
@@ -52,12 +55,13 @@ pub(super) struct NameTable {
 }
 
 impl NameTable {
-    /// The library has no places, so that its errors get those of the script.
+    /// The span to record for an expression. Library code gets none, so that its errors point to the script's call.
     pub fn error_span(&self, span: Span) -> Span {
         self.definition.map_or(span, |_| Span::NONE)
     }
 
-    /// The number of the scope that has a variable.
+    /// The index of the innermost scope that has a variable, where 0 is the script's. Library code does not see the
+    /// script's own variables.
     fn declaring_scope(&self, name: &str) -> Option<usize> {
         let count = self.outer_scopes.len();
         let scope_index = if self.scope.names.contains_key(name) {
@@ -95,6 +99,7 @@ impl NameTable {
         }
     }
 
+    /// Finds a member of the package at `path`, or a name that needs no import. Only library code sees private members.
     fn find(&self, path: Option<&str>, name: &str) -> Option<&'static Function> {
         match (self.definition, path) {
             (Some(definition), None) => definition.find(name),
@@ -127,6 +132,8 @@ fn variable_name(function: &Function) -> Name {
 }
 
 impl Resolver<'_> {
+    /// Resolves a bare name. An unknown one is a missing function if it `is_called`, and otherwise an undefined
+    /// variable.
     pub(super) fn identifier(&mut self, name: &Name, span: Span, is_called: bool) -> Result<Kind> {
         if let Some(variable) = self.names.variable(name, span) {
             return Ok(variable);
@@ -226,7 +233,7 @@ impl Resolver<'_> {
             .unwrap_or(Kind::Constant(Value::Null)))
     }
 
-    /// Adds the statement of a definition, in the scope of the script.
+    /// Resolves a library definition and declares its variable in the script's scope, whichever scope is current.
     fn define(
         &mut self,
         function: &'static Function,
@@ -254,7 +261,7 @@ impl Resolver<'_> {
     }
 }
 
-/// What may have been meant by an undefined name.
+/// A hint for the error message about an undefined name; empty if there is none.
 fn advice(name: &str) -> String {
     match name {
         "v" => "; outside a dashboard, replace its variables or add option v = {…}".to_string(),

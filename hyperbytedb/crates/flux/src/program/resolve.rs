@@ -1,4 +1,7 @@
 //! Turns a syntax tree into a [`Program`].
+//!
+//! The resolver has two modes. With limits, it fails at the first error. Without them, it only surveys the script: it
+//! records what is missing, substitutes null for it and continues, and compiles no regular expression.
 
 use std::sync::Arc;
 
@@ -16,12 +19,14 @@ use crate::pattern::Pattern;
 use crate::value::{Array, Name, Value};
 
 pub(super) struct Resolver<'a> {
-    /// `None` only looks for what is missing.
+    /// `None` selects the survey mode.
     limits: Option<&'a Limits>,
     pub(super) names: NameTable,
-    /// The statements of the program so far. The definitions that a statement needs of the library stand before it.
+    /// The statements of the program so far. The library definitions that a statement needs precede it.
     pub(super) statements: Vec<Statement>,
+    /// The compiled regular expression literals, by their text.
     patterns: HashMap<Arc<str>, Arc<Pattern>>,
+    /// What compiling them has cost. It is limited like the steps of an evaluation.
     pattern_steps: usize,
     pub(super) may_write: bool,
     pub missing: Vec<MissingFeature>,
@@ -40,6 +45,7 @@ impl<'a> Resolver<'a> {
         }
     }
 
+    /// Fails with the message. In the survey mode, it returns a null to stand for the expression instead.
     pub(super) fn reject(&self, span: Span, message: String) -> Result<Kind> {
         match self.limits {
             Some(_) => Err(Error::script(message).at(span)),
@@ -47,6 +53,7 @@ impl<'a> Resolver<'a> {
         }
     }
 
+    /// Records an unsupported package, function, option or parameter, and then [rejects](Self::reject) it.
     pub(super) fn report_missing(
         &mut self,
         span: Span,
@@ -251,6 +258,7 @@ impl<'a> Resolver<'a> {
         })
     }
 
+    /// Resolves a record literal. A repeated member keeps its first position and its last value.
     fn record(&mut self, base: Option<&ast::Expr>, properties: &[ast::Property]) -> Result<Kind> {
         let base = base.map(|base| self.boxed(base)).transpose()?;
         let mut indexes = HashMap::new();
@@ -310,6 +318,7 @@ impl<'a> Resolver<'a> {
         })
     }
 
+    /// Resolves a call. If it names a built-in function, the names of its arguments are checked now.
     fn invocation(&mut self, call: &ast::Call, is_piped: bool) -> Result<Invocation> {
         let callee = self.callee(&call.callee)?;
         let named = self

@@ -1,4 +1,7 @@
 //! Finds the columns that a function reads of its row.
+//!
+//! The planner uses this to prove that a function ignores `_time` and `_value`, or reads only tags. The analysis is
+//! conservative: any use of `r` other than `r.name` counts as reading every column.
 
 use super::{Expr, Kind, Lambda, ParameterMode};
 use crate::value::Name;
@@ -62,6 +65,7 @@ impl RowUses {
             .for_each(|expr| self.add(expr, row));
     }
 
+    /// Adds the uses of `row` in an expression, and follows it into the functions that capture it.
     fn add(&mut self, expr: &Expr, row: Variable) {
         let is_row = |expr: &Expr| Variable::named_by(expr) == Some(row);
         crate::with_stack(|| match &expr.kind {

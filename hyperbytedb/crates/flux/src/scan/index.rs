@@ -1,4 +1,7 @@
-//! Lists tag keys or the values of a tag.
+//! Lists tag keys or the values of a tag, from the series index where that is possible.
+//!
+//! The planner substitutes this for the pipelines behind `schema.tagKeys` and `schema.tagValues`. As in InfluxDB, the
+//! index may also list names that have no point in the exact range, and measurements are listed for all time.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +22,8 @@ pub(crate) struct IndexScan {
 }
 
 impl IndexScan {
-    /// InfluxDB's index does not know which series has which field. It then looks at the points of the exact range.
+    /// Returns true if the listing must come from the points of the exact range. InfluxDB does that when it would have
+    /// to know values, or which series has which field, since its index knows neither.
     fn needs_points(&self) -> bool {
         let lists_fields = self.tag.as_deref() == Some(FIELD);
         let predicate = &self.read.predicate;

@@ -1,4 +1,9 @@
-//! Narrows a read by a function of the script that looks only at tags, by calling it for the values in the index.
+//! Narrows a read by a filter function that reads only tags, but has no translation to a predicate.
+//!
+//! The function is called once for each combination of the tags' values in the index. Each tag is then restricted to
+//! the values that occur in an accepted combination. That may let too many series through, which is harmless because
+//! the filter still runs. A combination for which the function fails counts as accepted, so that the filter can report
+//! the error.
 
 use std::fmt;
 use std::sync::Arc;
@@ -14,10 +19,11 @@ use crate::vector::Type;
 /// With several tags, the function is tried only if their values have no more combinations than this.
 const MAX_COMBINATIONS: usize = 20_000;
 
+/// A part of a later filter's condition that depends only on tags.
 #[derive(Clone)]
 pub(crate) struct TagTest {
     pub condition: Arc<Closure>,
-    /// All that the function reads; at least one.
+    /// All the tags that the function reads; at least one.
     pub tags: Vec<Name>,
     /// Whether a series that lacks one of the tags may get such a column later, as from `pivot`.
     pub may_gain_columns: bool,
@@ -87,6 +93,8 @@ impl TagTest {
         })))
     }
 
+    /// Returns false only if the function certainly rejects a series with these values. An empty value is a missing
+    /// tag.
     fn may_accept<'v>(
         &self,
         function: &RowFunction<'_>,

@@ -1,4 +1,8 @@
-//! The conditions that storage can test. They have two values: a missing tag counts as the empty string.
+//! The conditions that storage can test.
+//!
+//! Unlike a condition in a script, a predicate is never null: a missing tag counts as the empty string. A reader
+//! specializes a predicate step by step, for a measurement, a field and the tags of a series. Each step replaces the
+//! tests that it can decide by constants and simplifies the rest, so that often nothing is left to test for each point.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -7,7 +11,7 @@ use std::sync::Arc;
 use super::{FIELD, MEASUREMENT};
 use crate::pattern::Pattern;
 
-/// In a longer chain, the comparisons of a tag become a set.
+/// With more operands than this, the `==` tests of a tag in an `or`, or its `!=` tests in an `and`, become one set.
 const MAX_SINGLE_COMPARISONS: usize = 4;
 
 /// A condition on a point.
@@ -29,15 +33,16 @@ pub enum Predicate {
     Value(Comparison, FieldValue),
 }
 
+/// A test of a tag or of a string value.
 #[derive(Debug, Clone, PartialEq)]
 pub enum TextTest {
     Equal(Arc<str>),
     NotEqual(Arc<str>),
     Matches(Arc<Pattern>),
     NotMatches(Arc<Pattern>),
-    /// Sorted.
+    /// The strings are sorted, for binary search.
     OneOf(Arc<[Arc<str>]>),
-    /// Sorted.
+    /// The strings are sorted, for binary search.
     NoneOf(Arc<[Arc<str>]>),
 }
 
@@ -60,6 +65,7 @@ pub enum FieldValue {
     Bool(bool),
 }
 
+/// The type of a stored field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FieldType {
     Float,
@@ -86,7 +92,8 @@ impl TextTest {
 }
 
 impl Comparison {
-    /// `None` is the order of NaN, which differs from everything.
+    /// Returns true if the comparison holds for two values in this order. `None` is the order of NaN, which differs
+    /// from everything.
     #[must_use]
     #[inline]
     pub fn accepts(self, order: Option<Ordering>) -> bool {
@@ -123,6 +130,7 @@ impl Predicate {
         Self::chain(operands, false)
     }
 
+    /// Builds an `and` or an `or`. Flattens nested ones of the same kind, and folds constants.
     fn chain(operands: impl IntoIterator<Item = Self>, is_and: bool) -> Self {
         let mut simplified = Vec::new();
         for operand in operands {
@@ -262,6 +270,7 @@ impl Predicate {
         })
     }
 
+    /// Converts the literal of a comparison for a field's type. An integer outside the type's range decides the test.
     fn typed(comparison: Comparison, literal: FieldValue, field_type: FieldType) -> Self {
         let outside = |order| Self::Constant(comparison.accepts(Some(order)));
         let test = |literal| Self::Value(comparison, literal);

@@ -2,6 +2,9 @@
 //!
 //! That operation gives the same answer for condensed tables as for the whole ones, also if several are appended to each
 //! other and condensed again. Rows keep their order and columns their types, so ties and errors stay the same.
+//!
+//! For a selector, `limit` or `distinct`, condensing keeps the rows that could still be chosen. For a count, a sum or a
+//! mean, it replaces the rows of each span by one partial aggregate.
 
 use std::ops::Range;
 
@@ -13,7 +16,7 @@ use crate::table::{TIME, Table};
 use crate::value::Name;
 use crate::vector::{Cell, NO_ROW, Row, RowClasses, Type, Vector, first_sorted_rows};
 
-/// What the next operation does with each table.
+/// What the next operation does with each table, which decides the rows that it needs.
 #[derive(Debug, Clone)]
 pub(crate) enum Condenser {
     /// It reduces rows that lie in the same span, or all rows, together.
@@ -32,7 +35,8 @@ pub(crate) enum Condenser {
     Columns,
 }
 
-/// Spans of `_time` that no window of the next operation cuts through. Nothing is known outside the bounds.
+/// Spans of `_time` that no window boundary of the next operation cuts through, so that the rows of a span can be
+/// reduced together. Rows outside the bounds are never combined.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Spans {
     /// `None` is one span.
@@ -75,6 +79,7 @@ impl Spans {
         )
     }
 
+    /// Divides the rows among the spans. A row with a null time, or one outside the bounds, is a span of its own.
     fn divide(self, table: &Table, run: RunContext<'_>) -> Result<SpanRows> {
         let column = table.typed_column(TIME, Type::Time)?;
         let times = column.ints(table.rows);
@@ -122,7 +127,8 @@ impl Condenser {
         matches!(self, Self::Reduce(reduce, _) if reduce.reducer.is_additive())
     }
 
-    /// A table that the next operation would refuse stays as it is, since other tables may yet add what it lacks.
+    /// Condenses a table. One that the next operation would reject stays as it is, since the tables that it is merged
+    /// with may yet add what it lacks.
     pub fn apply(&self, table: Table, run: RunContext<'_>) -> Result<Table> {
         if table.rows <= 1 {
             return Ok(table);
@@ -179,6 +185,7 @@ fn is_nan(cell: Cell<'_>) -> bool {
     matches!(cell, Cell::Float(number) if number.is_nan())
 }
 
+/// Keeps one partial aggregate, or the candidates of a selector, for each span.
 fn reduced(
     reduce: &Reduce,
     spans: Option<Spans>,

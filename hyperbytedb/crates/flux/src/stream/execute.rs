@@ -1,4 +1,12 @@
 //! Runs a graph of operations.
+//!
+//! A stream is opened when its first table is wanted. After every table, the executor checks the budget, so an
+//! operation needs its own checks only within long loops. It also attributes errors to the call that created the
+//! stream.
+//!
+//! A stream with several consumers runs once, to its end, and its tables are cached until the last consumer is done.
+//! That also makes a shared `to` write only once. Scans are not cached: they read the same snapshot again
+//! (`snapshots`).
 
 use std::cell::RefCell;
 use std::rc::Rc;
@@ -40,9 +48,10 @@ pub(crate) fn count_uses(roots: &[Stream]) -> HashMap<usize, usize> {
     uses
 }
 
-/// A stream with several users. It runs once, and its tables stay until the last user is done.
+/// A stream with several consumers.
 struct SharedStream {
     users_left: usize,
+    /// `None` before the first consumer opens the stream, and after the last one has.
     tables: Option<Rc<CachedTables>>,
 }
 
@@ -51,6 +60,7 @@ struct CachedTables {
     _memory: Reservation,
 }
 
+/// Opens the streams of one graph. Clones share the cache and the snapshots.
 #[derive(Clone)]
 pub(crate) struct Executor<'a> {
     run: RunContext<'a>,
@@ -63,6 +73,7 @@ impl<'a> Executor<'a> {
         Self::with_snapshots(roots, run, Rc::new(Snapshots::new(roots)))
     }
 
+    /// An executor that reads the same points as the one from which `snapshots` comes.
     pub fn with_snapshots(roots: &[Stream], run: RunContext<'a>, snapshots: Rc<Snapshots>) -> Self {
         let shared = count_uses(roots).into_iter().filter(|&(_, uses)| uses > 1);
         let shared = shared.map(|(id, users_left)| {
@@ -81,7 +92,7 @@ impl<'a> Executor<'a> {
         }
     }
 
-    /// Frees what only the roots up to this one need.
+    /// Releases the snapshots that no root after the one with this index needs.
     pub fn finish_result(&self, result: usize) {
         self.snapshots.finish_result(result);
     }
@@ -118,6 +129,7 @@ impl<'a> Executor<'a> {
         }))
     }
 
+    /// Opens a stream, through the cache if it is shared.
     fn open(&self, stream: &'a Stream) -> Result<Tables<'a>> {
         let cached = self
             .shared

@@ -1,11 +1,16 @@
-//! Runs operations that would merge their tables, without holding the rows.
+//! Runs a chain of operations that would merge their tables, without holding the rows.
 //!
-//! Steps such as `keep`, `set`, `map` and `group` treat each row by itself, so each arriving table can pass all of them
-//! alone, and be [condensed](Condenser) before it is kept. Two effects of the skipped merges remain:
+//! Steps such as `keep`, `set`, `map` and `group` treat each row by itself. Each arriving table can therefore pass
+//! through all of them alone, as a *part* of the tables that a merge would have built, and be [condensed](Condenser)
+//! before it is kept. Two effects of the skipped merges must be reproduced:
 //!
-//! - They order rows by key. Each part therefore remembers the keys that it had.
-//! - They give a part the columns of its siblings, which later steps may notice. If parts with one key differ in their
-//!   columns, the attempt ends, and the steps run again in the ordinary way. Nothing has been passed on by then.
+//! - They order rows by key. Each part therefore remembers the keys that it had after each step.
+//! - They give a part the columns of the other parts with its key, which later steps may notice. If parts with one key
+//!   differ in their columns, the fused run is abandoned and the original steps run instead. Nothing has been passed on
+//!   by then.
+//!
+//! For the same reason, a step's error is not reported at once: the step might have succeeded on the merged table. The
+//! remaining input still passes through the earlier steps, and the error counts only if their parts do not diverge.
 
 use std::hash::{BuildHasher, Hash, Hasher};
 use std::rc::Rc;
@@ -27,7 +32,8 @@ use crate::vector::Type;
 /// The memory of an entry of [`FusedRun::schemas`].
 const SCHEMA_BYTES: usize = 40;
 
-/// Stands for a merge that the input has left undone.
+/// A step that stands for the merge that a scan has left undone; see
+/// [`Scan::defers_merge`](crate::scan::Scan::defers_merge).
 pub(crate) struct DeferredMerge;
 
 impl Operation for DeferredMerge {
@@ -36,7 +42,7 @@ impl Operation for DeferredMerge {
     }
 }
 
-/// Some steps, of which the first one merges. Its inputs are those of the first step.
+/// A chain of row-wise steps, of which the first one merges, as one operation. Its inputs are those of the first step.
 pub(crate) struct FusedSteps {
     pub steps: Vec<Stream>,
     /// How many of the steps are followed by one that may notice a difference in columns.
@@ -49,6 +55,7 @@ pub(crate) struct FusedSteps {
     pub fallback: Stream,
 }
 
+/// The state of one execution of [`FusedSteps`].
 struct FusedRun<'a> {
     plan: &'a FusedSteps,
     run: RunContext<'a>,
@@ -60,8 +67,9 @@ struct FusedRun<'a> {
     reservation: Reservation,
     /// The keys that the current part has had.
     keys: Vec<GroupKey>,
-    /// The first step that has failed. That counts only if the parts before it turn out to be alike.
+    /// The error of the earliest step that has failed so far.
     failure: Option<StepFailure>,
+    /// Whether the result could differ from that of the original steps, which must then run instead.
     has_diverged: bool,
 }
 
@@ -123,7 +131,8 @@ impl Operation for FusedSteps {
 }
 
 impl FusedRun<'_> {
-    /// Takes a part through the steps from `place` on.
+    /// Takes a part through the steps from `step_index` on. `partials` are the columns of a partial aggregate, which
+    /// bypass the steps.
     fn pass(&mut self, step_index: usize, mut table: Table, partials: &[Column]) -> Result<()> {
         if self.has_diverged
             || self
@@ -183,6 +192,7 @@ impl FusedRun<'_> {
         Ok(())
     }
 
+    /// Sets `has_diverged` if an earlier part with this key had other columns after this step.
     fn check_columns(&mut self, step_index: usize, key: &GroupKey, part: &Table) -> Result<()> {
         // A sum drops the tags outside the key, whichever of them its rows have.
         let ignores_tags =

@@ -1,4 +1,10 @@
-//! Collects tables and merges those with the same key.
+//! Collects tables and merges those with the same group key.
+//!
+//! A group can consist of very many small tables, whose overhead exceeds their values. The merger therefore
+//! concatenates, and if possible condenses, the tables of a key while they arrive. It does so only when that could free
+//! at least half of the group's memory, which keeps the total copying linear.
+//!
+//! The merged tables come out sorted by key, and their rows in the order of arrival.
 
 use foldhash::{HashMap, HashMapExt};
 
@@ -10,12 +16,13 @@ use crate::vector::Cell;
 
 /// Merging tables early is not worth it unless it frees this much.
 const MIN_FOLD_BYTES: usize = 4096;
-/// The memory of a key apart from its values and tables.
+/// The estimated memory of a group apart from its key values and tables.
 const GROUP_BYTES: usize = 192;
 
 /// Makes one table of several with the same key. It must not matter whether it gets them all at once.
 pub(crate) type Concat = fn(Vec<Table>, RunContext<'_>) -> Result<Table>;
 
+/// The usual [`Concat`]: the rows of a table that lacks a column are null in it.
 pub(crate) fn concat_with_nulls(tables: Vec<Table>, run: RunContext<'_>) -> Result<Table> {
     concat(tables, Cell::Null, run)
 }
@@ -26,11 +33,13 @@ struct KeyGroup {
     tables: Vec<Table>,
     /// What the merger has reserved for them.
     reserved_bytes: usize,
-    /// The memory that merging them now would free at most, and the memory that would stay.
+    /// The most memory that merging them now could free.
     reclaimable_bytes: usize,
+    /// The memory that would remain.
     retained_bytes: usize,
 }
 
+/// Groups tables by their keys, and counts the memory of those that it holds.
 pub(crate) struct Merger<'a> {
     run: RunContext<'a>,
     reservation: Reservation,
@@ -70,12 +79,13 @@ impl<'a> Merger<'a> {
         }
     }
 
-    /// Adds a table whose key columns need not be constant.
+    /// Adds a table whose key columns need not be constant, by splitting it first.
     pub fn add(&mut self, table: Table) -> Result<()> {
         let budget = self.run.budget;
         table.split(budget, |part| self.push(part))
     }
 
+    /// Adds a table whose key columns are constant.
     pub fn push(&mut self, table: Table) -> Result<()> {
         self.push_after(table, Vec::new())
     }

@@ -13,7 +13,7 @@ use crate::functions::to::To;
 use crate::scan::Scan;
 use crate::storage::{Predicate, Read, Snapshot};
 
-/// One call of `from`.
+/// One call of `from`, whose scans share a snapshot.
 struct SnapshotSource {
     /// Covers all its scans.
     read: Read,

@@ -1,4 +1,7 @@
-//! Appends tables to each other.
+//! Concatenates columns and tables.
+//!
+//! The tables need not have the same columns, but columns of the same name must have the same type. A column that is
+//! the same constant in all tables stays a constant.
 
 use foldhash::{HashMap, HashMapExt};
 
@@ -8,7 +11,7 @@ use crate::stream::RunContext;
 use crate::value::{Name, Value};
 use crate::vector::{Cell, Row, Type, Vector, VectorBuilder};
 
-/// Fails if a table cannot have so many rows.
+/// Fails if a table cannot have this many rows. Row numbers have 32 bits.
 pub(crate) fn check_rows(rows: usize) -> Result<()> {
     if i32::try_from(rows).is_err() {
         return Err(Error::limit(format!(
@@ -28,7 +31,7 @@ pub(crate) struct Segment<'a> {
     pub values: &'a Vector,
 }
 
-/// The type of the pieces of a column, if there are any.
+/// The type that all parts of the column `name` have; `None` if there are no parts. Fails if they differ.
 pub(crate) fn common_type<'a>(
     name: &str,
     vectors: impl IntoIterator<Item = &'a Vector>,
@@ -45,8 +48,8 @@ pub(crate) fn common_type<'a>(
     }
 }
 
-/// Builds a column from pieces in ascending order. The rows between them get `gap` if it has the column's type, and
-/// otherwise null.
+/// Builds a column of `rows` rows from segments in ascending order. The rows outside them get `gap` if it has the
+/// column's type, and otherwise null.
 pub(crate) fn concat_vectors(
     name: &str,
     segments: &[Segment<'_>],

@@ -1,4 +1,6 @@
-//! The identity of a table in its stream.
+//! The group key, which identifies a table in its stream and orders the tables after a merge.
+//!
+//! The order of a table's columns does not matter: keys with the same names and values are equal.
 
 use std::cmp::{Ordering, Reverse};
 use std::hash::{Hash, Hasher};
@@ -12,6 +14,7 @@ use crate::vector::Cell;
 pub(crate) struct GroupKey(Vec<(Name, Value)>);
 
 impl GroupKey {
+    /// The key columns must be constant.
     pub fn from_table(table: &Table) -> Self {
         let mut key: Vec<_> = table
             .key_columns()
@@ -21,6 +24,7 @@ impl GroupKey {
         Self(key)
     }
 
+    /// The memory of the key, without the strings that it shares with its table.
     pub fn bytes(&self) -> usize {
         self.0.len() * size_of::<(Name, Value)>()
     }

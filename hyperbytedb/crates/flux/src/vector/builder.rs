@@ -1,4 +1,4 @@
-//! Builds a column from cells or from other columns.
+//! Builds a column from cells or from other columns, and reserves its memory while it grows.
 
 use std::sync::Arc;
 
@@ -10,6 +10,7 @@ use super::{Cell, StringPool, Type, Vector, WORDS_BYTES};
 use crate::error::Result;
 use crate::memory::Reservation;
 
+/// A column under construction. Its reservations pass to the finished column.
 pub(crate) struct VectorBuilder {
     kind: Type,
     words: Vec<u64>,
@@ -18,7 +19,7 @@ pub(crate) struct VectorBuilder {
     strings: Option<StringPoolBuilder>,
 }
 
-/// Makes a hold cover `bytes`. It grows by an eighth at least, so that most rows cost only a comparison.
+/// Grows a reservation to at least `bytes`. It grows by at least an eighth, so that most rows cost only a comparison.
 #[inline]
 fn reserve_up_to(memory: &mut Reservation, bytes: usize) -> Result<()> {
     match bytes.checked_sub(memory.bytes()) {
@@ -86,6 +87,7 @@ impl VectorBuilder {
         )
     }
 
+    /// The word that stores a cell. A string is added to the pool.
     #[inline]
     fn word(&mut self, cell: Cell<'_>) -> Result<u64> {
         let (Cell::String(text), Some(strings)) = (cell, &mut self.strings) else {

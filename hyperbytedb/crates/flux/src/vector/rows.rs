@@ -1,4 +1,4 @@
-//! Finds equal rows, and orders rows.
+//! Groups equal rows by hashing, and sorts rows. Both return row numbers, and leave copying to the caller.
 
 use std::cmp::Ordering;
 use std::collections::BinaryHeap;
@@ -15,7 +15,8 @@ use crate::storage::Budget;
 /// The rows between two checks of the budget, unless their strings are long.
 const CHECK_ROWS: usize = 1 << 14;
 
-/// The rows of a table, divided into classes that agree in some columns. Nulls are equal to each other.
+/// The rows of a table, divided into equivalence classes: rows that agree in some columns. Nulls are equal to each
+/// other.
 pub(crate) struct RowClasses {
     /// The class of each row. Classes are numbered by their first appearance.
     pub class_ids: Vec<Row>,
@@ -86,7 +87,7 @@ impl RowClasses {
         })
     }
 
-    /// The classes of one column for the functions that list its values. For them, no NaN equals another one.
+    /// The classes of one column for `distinct`, `unique` and the like, for which no NaN equals another one.
     pub fn for_distinct(values: &Vector, rows: usize, budget: &dyn Budget) -> Result<Self> {
         let is_nan =
             |row: usize| matches!(values.cell(row), Cell::Float(number) if number.is_nan());
@@ -127,16 +128,17 @@ impl RowClasses {
     }
 }
 
-/// Rows in some classes.
+/// The rows of a table, ordered by their classes.
 pub(crate) struct ClassRows {
     /// Class after class.
     pub rows: Vec<Row>,
+    /// Where each class ends in `rows`.
     ends: Vec<Row>,
     _memory: Reservation,
 }
 
 impl ClassRows {
-    /// The places of each class in [`ClassRows::rows`].
+    /// Where each class lies in [`ClassRows::rows`].
     pub fn ranges(&self) -> impl Iterator<Item = Range<usize>> {
         let starts = std::iter::once(&0).chain(&self.ends);
         starts
@@ -224,7 +226,7 @@ pub(crate) fn first_sorted_rows(
     }
 }
 
-/// For each row of a column without strings, something that sorts like it, and that ends in its number.
+/// A sort key for each row of a column without strings: whether it has a value, its rank, and its number.
 fn ranked_rows(
     column: &Vector,
     rows: usize,

@@ -1,4 +1,7 @@
-//! The windows of one table, and the limit on their number.
+//! The windows of one table, handed out in batches, and the limit on their number.
+//!
+//! A few characters of a script, such as `every: 1ns`, can ask for more windows than fit into memory. [`WindowCounter`]
+//! therefore checks their number before and while they are listed.
 
 use super::Window;
 use crate::error::{Error, Result};
@@ -7,14 +10,16 @@ use crate::stream::RunContext;
 use crate::table::check_rows;
 use crate::vector::Row;
 
-/// The rows that the windows of a batch have at most, unless one alone has more.
+/// The most rows that a batch lists, unless one window alone has more.
 const BATCH_ROWS: usize = 1 << 14;
 
 /// How windows are made.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct WindowRules {
+    /// Whether windows without rows are listed too.
     pub keeps_empty: bool,
-    /// Whether they are what `window()` makes of them: sorted, and merged if they are equal once cut.
+    /// Whether the windows must match the tables of `window()`: sorted, merged if they are equal once cut to the range,
+    /// and including rows outside the range.
     pub as_tables: bool,
 }
 
@@ -23,6 +28,7 @@ pub(crate) struct WindowAssignment {
     /// The rows that [`Window::rows`] refers to, unless those are the table's own.
     by_time: Option<Vec<Row>>,
     windows: Vec<Window>,
+    /// Whether some windows have the same bounds, and must be merged.
     merges_equal: bool,
     /// The number of windows that were returned.
     returned: usize,
@@ -57,7 +63,8 @@ impl WindowAssignment {
         })
     }
 
-    /// Windows may overlap, so listing the rows of all at once could take many times the memory of the table.
+    /// The next windows; `None` after the last. Windows may overlap, so listing the rows of all at once could take many
+    /// times the memory of the table.
     pub fn next_batch(&mut self) -> Result<Option<WindowBatch>> {
         let rest = &self.windows[self.returned..];
         if rest.is_empty() {
@@ -118,12 +125,12 @@ impl<'a> WindowCounter<'a> {
         Self { run, count: 0 }
     }
 
-    /// Fails unless `count` more are allowed, and there is memory for them.
+    /// Fails unless `count` more windows are allowed, and there is memory for them. It does not count them.
     pub fn check_additional(&self, count: i128) -> Result<()> {
         self.check_additional_except(count, 0)
     }
 
-    /// Like [`WindowCounter::expect`], but `free` of them do not count against the limit.
+    /// Like [`WindowCounter::check_additional`], but `exempt` of them do not count against the limit.
     pub(super) fn check_additional_except(&self, count: i128, exempt: usize) -> Result<()> {
         let count = usize::try_from(count.max(0)).unwrap_or(usize::MAX);
         let limit = self.run.settings.limits.max_windows;

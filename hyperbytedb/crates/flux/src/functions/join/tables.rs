@@ -1,4 +1,7 @@
-//! The joins that pair tables with the same key, and build each row with a function.
+//! `join.tables` and `experimental.join`, which pair tables with the same group key and build each row with a function.
+//!
+//! The condition `on` is never evaluated. It must consist of equalities between columns, which are read from its
+//! expression.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -19,11 +22,14 @@ use crate::vector::{NO_ROW, Row};
 pub(super) struct JoinTables {
     /// The columns that must be equal, for each side.
     on: [Vec<Name>; 2],
-    /// For each side, whether its rows stay without a match.
+    /// For each side, whether its rows stay without a match, as in an outer join.
     keeps: [bool; 2],
+    /// The function that makes an output row of a left and a right row.
     build: Arc<Closure>,
+    /// The names of its two parameters.
     parameters: [&'static str; 2],
-    /// `experimental.join` allows it, and InfluxDB's package `join` does not.
+    /// Whether one side may have no tables at all. `experimental.join` allows that, and InfluxDB's package `join` does
+    /// not.
     allows_no_tables: bool,
 }
 
@@ -93,6 +99,7 @@ impl JoinTables {
         }
     }
 
+    /// Joins two tables with the same key. `None` if no row results.
     fn join(
         &self,
         left: &Table,
