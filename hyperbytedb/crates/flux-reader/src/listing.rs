@@ -1,7 +1,7 @@
 //! Lists measurements, fields, tag keys and tag values for the package `schema`.
 //!
-//! As in InfluxDB, the answer covers every shard group that the range touches. It comes from the series index, which does
-//! not know the fields of a series, so the interpreter asks nothing here that depends on them.
+//! As in InfluxDB, a listing covers every shard group that the range touches. It comes from the series index, which
+//! does not know the fields of a series, so the interpreter asks nothing here that depends on them.
 
 use std::borrow::Cow;
 

@@ -7,19 +7,47 @@ use crate::Duration;
 
 const SECOND: i64 = 1_000_000_000;
 
-/// Each unit with its months and nanoseconds. A unit stands before those that are a prefix of it.
-const UNITS: [(&str, i64, i64); 11] = [
-    ("y", 12, 0),
-    ("mo", 1, 0),
-    ("w", 0, 7 * 86_400 * SECOND),
-    ("d", 0, 86_400 * SECOND),
-    ("h", 0, 3_600 * SECOND),
-    ("ms", 0, 1_000_000),
-    ("m", 0, 60 * SECOND),
-    ("s", 0, SECOND),
-    ("us", 0, 1_000),
-    ("µs", 0, 1_000),
-    ("ns", 0, 1),
+/// A unit of duration literals.
+struct Unit {
+    symbol: &'static str,
+    length: Duration,
+}
+
+impl Unit {
+    const fn months(symbol: &'static str, months: i64) -> Self {
+        Self {
+            symbol,
+            length: Duration {
+                months,
+                nanoseconds: 0,
+            },
+        }
+    }
+
+    const fn nanoseconds(symbol: &'static str, nanoseconds: i64) -> Self {
+        Self {
+            symbol,
+            length: Duration {
+                months: 0,
+                nanoseconds,
+            },
+        }
+    }
+}
+
+/// Each unit precedes those that are a prefix of it, so that the first match is the longest.
+const UNITS: [Unit; 11] = [
+    Unit::months("y", 12),
+    Unit::months("mo", 1),
+    Unit::nanoseconds("w", 7 * 86_400 * SECOND),
+    Unit::nanoseconds("d", 86_400 * SECOND),
+    Unit::nanoseconds("h", 3_600 * SECOND),
+    Unit::nanoseconds("ms", 1_000_000),
+    Unit::nanoseconds("m", 60 * SECOND),
+    Unit::nanoseconds("s", SECOND),
+    Unit::nanoseconds("us", 1_000),
+    Unit::nanoseconds("µs", 1_000),
+    Unit::nanoseconds("ns", 1),
 ];
 
 /// Splits `text` after its leading ASCII digits.
@@ -30,14 +58,20 @@ pub(crate) fn split_digits(text: &str) -> (&str, &str) {
 /// The digits and the unit at the start of `text`, and the text after them.
 pub(crate) fn duration_term(text: &str) -> Option<(&str, &'static str, &str)> {
     let (digits, rest) = split_digits(text);
-    let (unit, ..) = UNITS.iter().find(|(unit, ..)| rest.starts_with(unit))?;
-    (!digits.is_empty()).then(|| (digits, *unit, &rest[unit.len()..]))
+    let unit = UNITS
+        .iter()
+        .find(|unit| rest.starts_with(unit.symbol))?
+        .symbol;
+    (!digits.is_empty()).then(|| (digits, unit, &rest[unit.len()..]))
 }
 
 impl Duration {
     /// Adds `count` times the unit; `None` for an unknown unit or an overflow.
     pub(crate) fn plus(self, count: i64, unit: &str) -> Option<Self> {
-        let &(_, months, nanoseconds) = UNITS.iter().find(|(name, ..)| *name == unit)?;
+        let Self {
+            months,
+            nanoseconds,
+        } = UNITS.iter().find(|entry| entry.symbol == unit)?.length;
         Some(Self {
             months: self.months.checked_add(count.checked_mul(months)?)?,
             nanoseconds: self

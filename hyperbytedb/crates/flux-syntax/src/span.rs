@@ -49,7 +49,7 @@ impl Span {
     }
 }
 
-/// A place as an editor shows it. Both numbers count from 1, and the column counts characters.
+/// A position as an editor shows it. Both numbers count from 1, and the column counts characters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Position {
     pub line: u32,

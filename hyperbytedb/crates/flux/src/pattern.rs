@@ -16,7 +16,9 @@ const MAX_AUTOMATON_BYTES: usize = 256 << 10;
 /// A search keeps the positions of all groups for each state, so the product of groups and size is limited.
 const MAX_GROUPS_TIMES_BYTES: usize = 128 << 20;
 
+/// The steps charged for each Unicode class; see [`class_steps`].
 const UNICODE_CLASS_STEPS: usize = 1000;
+/// The steps charged for each wide class that ignores case.
 const FOLDED_CLASS_STEPS: usize = 20_000;
 
 /// A compiled regular expression.
@@ -36,7 +38,8 @@ impl PartialEq for Pattern {
 }
 
 impl Pattern {
-    /// Compiles a pattern. `charge` is told the steps of each attempt beforehand.
+    /// Compiles a pattern under growing size limits, so that a small one costs few steps. `charge` gets the steps of
+    /// each attempt beforehand, and can stop it.
     pub(crate) fn compile(
         source: &str,
         mut charge: impl FnMut(usize) -> Result<()>,

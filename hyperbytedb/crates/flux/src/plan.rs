@@ -187,7 +187,7 @@ impl Graph {
             let name: Name = match (stream.operation::<Yield>(), stream.operation::<To>()) {
                 (Some(Yield(name)), _) => name.clone(),
                 _ if used.contains(&stream.id()) => continue,
-                // InfluxDB names such a result after its place in the graph.
+                // InfluxDB names such a result after its position in the graph.
                 (_, Some(to)) => {
                     format!("{}{number}", if to.is_wide() { "wide-to" } else { "to" }).into()
                 }

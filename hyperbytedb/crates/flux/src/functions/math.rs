@@ -193,7 +193,7 @@ fn ldexp(fraction: f64, exponent: i64) -> Value {
     libm::ldexp(fraction, exponent.clamp(-4096, 4096) as i32).into()
 }
 
-/// A record of the two results of a function such as `frexp`.
+/// A record of the pair that a function such as `libm::frexp` returns.
 fn record<T>(
     names: [&'static str; 2],
     (first, second): (f64, T),
@@ -221,7 +221,7 @@ fn bessel(
     }
     call.charge_steps(order.unsigned_abs() as usize)?;
     let result = function(order as i32, x);
-    // At these two places Go's zero has no sign.
+    // At 0 and at infinity, Go's zero has no sign.
     let is_plain_zero = result == 0.0 && (x == 0.0 || x.is_infinite());
     Ok(if is_plain_zero { 0.0 } else { result }.into())
 }

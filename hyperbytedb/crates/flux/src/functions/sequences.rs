@@ -232,7 +232,7 @@ pub(super) struct MovingSum {
     length: usize,
     block: Vec<f64>,
     block_sum: f64,
-    /// The sums of the previous block from each place to its end.
+    /// The sums of the previous block from each index to its end.
     previous_sums: Vec<f64>,
 }
 

@@ -1,6 +1,6 @@
 //! Shrinks a table to what the next operation needs of it.
 //!
-//! That operation gives the same answer for condensed tables as for the whole ones, also if several are appended to each
+//! That operation gives the same result for condensed tables as for the whole ones, also if several are appended to each
 //! other and condensed again. Rows keep their order and columns their types, so ties and errors stay the same.
 //!
 //! For a selector, `limit` or `distinct`, condensing keeps the rows that could still be chosen. For a count, a sum or a

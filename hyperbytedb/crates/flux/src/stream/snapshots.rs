@@ -1,7 +1,8 @@
 //! Gives all scans that stem from one call of `from` the same points.
 //!
-//! The planner makes a scan for each user of such a stream, so that none has to hold the points. A scan also reads one
-//! measurement after another while `to` may already write. Both need a snapshot, which the first scan takes.
+//! The planner makes a scan for each consumer of such a stream, so that none has to hold the points. A scan also reads
+//! one measurement after another while `to` may already write. Both need a snapshot, which the first scan takes. A
+//! `from` with one consumer, in a script that writes nothing, needs none.
 
 use std::cell::RefCell;
 

@@ -5,10 +5,10 @@ pub mod cases;
 
 use flux::Options;
 
-use crate::memory::Memory;
+use crate::memory::MemoryStorage;
 
 fn replay(optimize: bool) {
-    let storage = Memory::with_corpus();
+    let storage = MemoryStorage::with_corpus();
     let problems = cases::cases().into_iter().filter_map(|case| {
         let now_ns = flux_syntax::parse_time(&case.now).unwrap();
         let externs = Some(flux_syntax::parse_extern(&case.externs).unwrap());

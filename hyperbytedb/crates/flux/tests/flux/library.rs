@@ -5,7 +5,7 @@ mod table_functions;
 
 use flux::{Dialect, ErrorKind, Options};
 
-use crate::memory::{Memory, NOW_NS};
+use crate::memory::{MemoryStorage, NOW_NS};
 
 /// A script that imports the packages which `body` names. Of two with one name, it takes the shorter path.
 fn with_imports(body: &str) -> String {
@@ -23,7 +23,7 @@ fn with_imports(body: &str) -> String {
 }
 
 /// Some columns of a result, like `1,a 2,b`. Floats are rounded to four decimals.
-fn cells_in(storage: &Memory, body: &str, names: &str) -> String {
+fn cells_in(storage: &MemoryStorage, body: &str, names: &str) -> String {
     let chunks = storage.chunks(
         &with_imports(body),
         &Options::new(NOW_NS),
@@ -57,11 +57,11 @@ fn cells_in(storage: &Memory, body: &str, names: &str) -> String {
 }
 
 fn cells(body: &str, names: &str) -> String {
-    cells_in(&Memory::default(), body, names)
+    cells_in(&MemoryStorage::default(), body, names)
 }
 
 fn error(body: &str) -> flux::Error {
-    Memory::with_corpus().error(&with_imports(body))
+    MemoryStorage::with_corpus().error(&with_imports(body))
 }
 
 #[test]
@@ -173,7 +173,7 @@ fn new_value_that_grows_without_end_hits_a_limit() {
 
 #[test]
 fn cancellation_stops_a_forecast() {
-    let mut storage = Memory::default();
+    let mut storage = MemoryStorage::default();
     storage.max_checks = Some(100);
     let error = storage.error(&with_imports(
         "sampledata.int() |> holtWinters(n: 1, interval: 10s)",

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use flux::{Dialect, ErrorKind, Limits, Options};
 
-use crate::memory::{Memory, NOW_NS};
+use crate::memory::{MemoryStorage, NOW_NS};
 
 const READ: &str = r#"from(bucket: "corpus") |> range(start: -1h)"#;
 
@@ -25,7 +25,7 @@ fn chain(first: &str, line: &str, count: usize) -> String {
 
 #[test]
 fn unknown_function_or_parameter_is_named_with_its_position_before_anything_is_read() {
-    let storage = Memory::with_corpus();
+    let storage = MemoryStorage::with_corpus();
     let find = format!("x = {READ} |> findRecord(fn: (key) => true, idx: 0)\n");
     for (line, wanted) in [
         (
@@ -65,7 +65,7 @@ fn unknown_function_or_parameter_is_named_with_its_position_before_anything_is_r
 
 #[test]
 fn error_in_the_data_names_the_position_of_its_cause() {
-    let storage = Memory::with_corpus();
+    let storage = MemoryStorage::with_corpus();
     let error = storage.error(&format!(
         "{READ}\n  |> rename(columns: {{a: \"b\"}})\n  |> sort()"
     ));
@@ -95,7 +95,7 @@ fn missing_lists_unknown_functions_and_parameters_but_no_variables() {
 
 #[test]
 fn script_that_grows_without_end_hits_a_limit() {
-    let storage = Memory::with_corpus();
+    let storage = MemoryStorage::with_corpus();
     let many_patterns: String = (0..5000)
         .map(|number| format!("p{number} = /{number}/\n"))
         .collect();
@@ -163,7 +163,7 @@ fn longest_pipeline_runs_on_a_small_stack() {
     let script = format!("{READ} |> filter(fn: (r) => r._measurement == \"single\")")
         + &" |> tail(n: 1)".repeat(490);
     let run = move || {
-        Memory::with_corpus()
+        MemoryStorage::with_corpus()
             .answer(&script, &Options::new(NOW_NS))
             .unwrap()
             .len()
@@ -193,7 +193,7 @@ fn only_empty_and_overlapping_windows_count_unless_the_limit_is_configured() {
             },
             ..Options::new(NOW_NS)
         };
-        let tables = Memory::with_corpus().answer(&script, &options)?;
+        let tables = MemoryStorage::with_corpus().answer(&script, &options)?;
         Ok::<_, String>(tables.iter().map(|table| table.rows.len()).sum::<usize>())
     };
     assert_eq!(run("every: 1m", 180, true), Ok(180));
@@ -216,7 +216,7 @@ fn only_empty_and_overlapping_windows_count_unless_the_limit_is_configured() {
 }
 
 /// 50 series with two fields of 1,000 points.
-fn larger() -> Memory {
+fn larger() -> MemoryStorage {
     let line = |point: i64| {
         format!(
             "m,host=h{} a={point},b=1 {}\n",
@@ -224,7 +224,7 @@ fn larger() -> Memory {
             NOW_NS - 1 - point * 1_000_000
         )
     };
-    Memory::with_points(&(0..50_000).map(line).collect::<String>())
+    MemoryStorage::with_points(&(0..50_000).map(line).collect::<String>())
 }
 
 #[test]
@@ -280,7 +280,7 @@ fn result_much_larger_than_its_input_is_refused_before_it_is_built() {
 
 #[test]
 fn cancellation_stops_the_evaluation_of_a_row() {
-    let mut storage = Memory::with_corpus();
+    let mut storage = MemoryStorage::with_corpus();
     storage.max_checks = Some(10);
     let slow = chain("() => 1", "NEW = () => OLD() + OLD()", 40);
     let error = storage.error(&format!(
@@ -306,14 +306,14 @@ fn search_with_a_large_pattern_in_a_long_text_is_refused() {
         "regexp.splitRegexp(r: pattern, v: text, i: -1)",
         r#"regexp.replaceAllString(r: pattern, v: text, t: "")"#,
     ] {
-        let error = Memory::default().error(&format!("{PACKAGES}{operands}\n{search}"));
+        let error = MemoryStorage::default().error(&format!("{PACKAGES}{operands}\n{search}"));
         assert!(error.to_string().contains("steps"), "{error}");
     }
 }
 
 #[test]
 fn pattern_with_thousands_of_groups_is_refused() {
-    let error = Memory::default().error(&format!(
+    let error = MemoryStorage::default().error(&format!(
         r#"{PACKAGES}pattern = regexp.compile(v: strings.repeat(v: "(a?)", i: 15000))
         regexp.replaceAllString(r: pattern, v: strings.repeat(v: "a", i: 100), t: "$1")"#
     ));
@@ -374,7 +374,7 @@ fn pattern_with_many_wide_classes_is_refused_before_it_is_compiled() {
         r"(?i)[\\Wa]",
         r"(?i)[a-\\x{10ffff}]",
     ] {
-        let error = Memory::default().error(&format!(
+        let error = MemoryStorage::default().error(&format!(
             r#"{PACKAGES}regexp.compile(v: strings.repeat(v: "{class}", i: 3000))"#
         ));
         assert!(error.to_string().contains("steps"), "{class}: {error}");

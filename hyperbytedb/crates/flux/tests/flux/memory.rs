@@ -105,13 +105,19 @@ impl StoredValue {
     }
 }
 
-/// The measurement, the tags and the field.
-type Key = (Arc<str>, Tags, Arc<str>);
+/// The order of the members is the order in which storage returns series.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct SeriesKey {
+    measurement: Arc<str>,
+    tags: Tags,
+    field: Arc<str>,
+}
+
 type ByTime = BTreeMap<i64, StoredValue>;
-type Buckets = BTreeMap<(String, Key), ByTime>;
+type Buckets = BTreeMap<(String, SeriesKey), ByTime>;
 type Rows = Vec<(i64, StoredValue)>;
 
-fn series((measurement, tags, field): Key, field_type: FieldType, rows: &Rows) -> Series {
+fn series(key: SeriesKey, field_type: FieldType, rows: &Rows) -> Series {
     macro_rules! array {
         ($array:ty, $variant:ident) => {
             Arc::new(
@@ -136,22 +142,22 @@ fn series((measurement, tags, field): Key, field_type: FieldType, rows: &Rows) -
     };
     let times = Int64Array::from_iter_values(rows.iter().map(|row| row.0));
     Series {
-        measurement,
-        field,
+        measurement: key.measurement,
+        field: key.field,
         field_type,
-        tags,
+        tags: key.tags,
         times,
         values,
         counts: None,
     }
 }
 
-fn tag<'a>(key: &'a Key, name: &str) -> &'a str {
+fn tag<'a>(key: &'a SeriesKey, name: &str) -> &'a str {
     match name {
-        flux::MEASUREMENT => &key.0,
-        flux::FIELD => &key.2,
+        flux::MEASUREMENT => &key.measurement,
+        flux::FIELD => &key.field,
         _ => key
-            .1
+            .tags
             .iter()
             .find(|(other, _)| &**other == name)
             .map_or("", |(_, value)| value),
@@ -173,7 +179,7 @@ fn split(text: &str, separator: char) -> Vec<&str> {
 pub type Request = (&'static str, Option<Read>, Option<Aggregate>);
 
 #[derive(Default)]
-pub struct Memory {
+pub struct MemoryStorage {
     points: RefCell<Buckets>,
     pub calls: RefCell<Vec<Request>>,
     pub max_bytes: Option<usize>,
@@ -183,7 +189,7 @@ pub struct Memory {
     checks: Cell<usize>,
 }
 
-impl Memory {
+impl MemoryStorage {
     pub fn with_corpus() -> Self {
         Self::with_points(crate::corpus::cases::POINTS)
     }
@@ -209,7 +215,11 @@ impl Memory {
             {
                 let key = (
                     "corpus".to_string(),
-                    (name(series[0]), tags.clone().into(), name(field[0])),
+                    SeriesKey {
+                        measurement: name(series[0]),
+                        tags: tags.clone().into(),
+                        field: name(field[0]),
+                    },
                 );
                 memory
                     .points
@@ -263,7 +273,11 @@ impl Memory {
             .expect_err("the script must fail")
     }
 
-    fn matching(&self, read: &Read, is_in_range: impl Fn(i64) -> bool) -> Result<Vec<(Key, Rows)>> {
+    fn matching(
+        &self,
+        read: &Read,
+        is_in_range: impl Fn(i64) -> bool,
+    ) -> Result<Vec<(SeriesKey, Rows)>> {
         self.authorize(&read.bucket, Access::Read)?;
         let (present, name) = (self.points.borrow(), read.bucket.to_string());
         let points: &Buckets = read
@@ -276,7 +290,7 @@ impl Memory {
             .filter_map(|((_, key), points)| {
                 let predicate = read
                     .predicate
-                    .for_field(&key.2, points.values().next()?.field_type())
+                    .for_field(&key.field, points.values().next()?.field_type())
                     .with_tags(|name| Some(tag(key, name)));
                 let rows = points
                     .iter()
@@ -291,12 +305,12 @@ impl Memory {
         Ok(found.collect())
     }
 
-    fn in_range(&self, read: &Read) -> Result<Vec<(Key, Rows)>> {
+    fn in_range(&self, read: &Read) -> Result<Vec<(SeriesKey, Rows)>> {
         self.matching(read, |time| (read.start_ns..read.stop_ns).contains(&time))
     }
 
     /// The series of the shard groups that a range touches. They last from Monday to Monday.
-    fn in_index(&self, read: &Read) -> Result<Vec<Key>> {
+    fn in_index(&self, read: &Read) -> Result<Vec<SeriesKey>> {
         self.calls
             .borrow_mut()
             .push(("index", Some(read.clone()), None));
@@ -332,7 +346,7 @@ fn reduce(function: AggregateFunction, rows: &[(i64, StoredValue)]) -> (i64, Sto
     }
 }
 
-impl Storage for Memory {
+impl Storage for MemoryStorage {
     fn authorize(&self, bucket: &BucketRef, _: Access) -> Result<()> {
         match bucket {
             BucketRef::Name(name) if name == "corpus" || name == "scratch" => Ok(()),
@@ -371,7 +385,7 @@ impl Storage for Memory {
         let mut measurements: Vec<_> = self
             .in_range(read)?
             .into_iter()
-            .map(|(key, _)| key.0)
+            .map(|(key, _)| key.measurement)
             .collect();
         measurements.dedup();
         let read = read.clone();
@@ -398,19 +412,20 @@ impl Storage for Memory {
         self.calls
             .borrow_mut()
             .push(("aggregate", Some(read.clone()), Some(aggregate.clone())));
-        let mut groups: BTreeMap<Key, Rows> = BTreeMap::new();
-        for ((measurement, tags, field), rows) in self.in_range(read)? {
+        let mut groups: BTreeMap<SeriesKey, Rows> = BTreeMap::new();
+        for (key, rows) in self.in_range(read)? {
             if rows[0].1.float().is_none() && matches!(aggregate.function, Sum | Mean | Min | Max) {
                 return Ok(None);
             }
-            let tags = tags.iter().filter(|(key, _)| {
+            let tags = key.tags.iter().filter(|(name, _)| {
                 aggregate
                     .group_by
                     .as_ref()
-                    .is_none_or(|by| by.contains(key))
+                    .is_none_or(|by| by.contains(name))
             });
+            let tags = tags.cloned().collect();
             groups
-                .entry((measurement, tags.cloned().collect(), field))
+                .entry(SeriesKey { tags, ..key })
                 .or_default()
                 .extend(rows);
         }
@@ -460,7 +475,7 @@ impl Storage for Memory {
         Ok(self
             .in_index(read)?
             .iter()
-            .flat_map(|key| key.1.iter().map(|(name, _)| name.to_string()))
+            .flat_map(|key| key.tags.iter().map(|(name, _)| name.to_string()))
             .collect())
     }
 
@@ -480,11 +495,11 @@ impl Storage for Memory {
             for (field, values) in &points.fields {
                 let key = (
                     bucket.to_string(),
-                    (
-                        points.measurement.clone(),
-                        points.tags.clone(),
-                        field.clone(),
-                    ),
+                    SeriesKey {
+                        measurement: points.measurement.clone(),
+                        tags: points.tags.clone(),
+                        field: field.clone(),
+                    },
                 );
                 let rows = points
                     .times
@@ -503,7 +518,7 @@ impl Storage for Memory {
     }
 }
 
-impl Budget for Memory {
+impl Budget for MemoryStorage {
     fn check(&self) -> Result<()> {
         self.checks.set(self.checks.get() + 1);
         if self.max_checks.is_some_and(|max| self.checks.get() > max) {
@@ -514,19 +529,19 @@ impl Budget for Memory {
     }
 
     fn memory(&self) -> Arc<dyn flux::MemoryLimit> {
-        Arc::new(Limit {
+        Arc::new(TestMemoryLimit {
             held_bytes: self.held_bytes.clone(),
             max_bytes: self.max_bytes.unwrap_or(256 << 20),
         })
     }
 }
 
-struct Limit {
+struct TestMemoryLimit {
     held_bytes: Arc<AtomicUsize>,
     max_bytes: usize,
 }
 
-impl flux::MemoryLimit for Limit {
+impl flux::MemoryLimit for TestMemoryLimit {
     fn reserve(&self, bytes: usize) -> Result<()> {
         if self.held_bytes.load(Ordering::Relaxed) + bytes > self.max_bytes {
             return Err(Error::node("out of memory"));

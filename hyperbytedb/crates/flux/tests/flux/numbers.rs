@@ -2,7 +2,7 @@
 
 use flux::Options;
 
-use crate::memory::{Memory, NOW_NS};
+use crate::memory::{MemoryStorage, NOW_NS};
 use crate::random::Random;
 
 /// The huge values have one sign, because sums that cancel depend on their order.
@@ -153,7 +153,7 @@ fn run(values: &[Option<f64>], tail: &str) -> Values {
         rows.collect::<Vec<_>>().join(", "),
         values.len()
     );
-    let tables = Memory::default()
+    let tables = MemoryStorage::default()
         .answer(&script, &Options::new(NOW_NS))
         .expect(&script);
     let rows = tables.iter().flat_map(|table| &table.rows);

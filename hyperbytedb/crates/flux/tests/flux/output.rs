@@ -3,13 +3,13 @@
 use flux::{Dialect, Options};
 use serde_json::json;
 
-use crate::memory::{Memory, NOW_NS};
+use crate::memory::{MemoryStorage, NOW_NS};
 
 const TWO_TABLES: &str = r#"import "array"
     array.from(rows: [{k: "a;b", v: 1.5}, {k: "c", v: 2.0}]) |> group(columns: ["k"])"#;
 
 fn csv(script: &str, dialect: &serde_json::Value) -> String {
-    let chunks = Memory::default().chunks(
+    let chunks = MemoryStorage::default().chunks(
         script,
         &Options::new(NOW_NS),
         &Dialect::from_json(dialect).unwrap(),
@@ -77,7 +77,7 @@ fn error_table_has_only_error_and_reference() {
 fn large_result_is_sent_in_chunks_that_end_with_a_row() {
     let script =
         r#"from(bucket: "corpus") |> range(start: -1h) |> aggregateWindow(every: 1m, fn: count)"#;
-    let chunks = Memory::with_corpus()
+    let chunks = MemoryStorage::with_corpus()
         .chunks(script, &Options::new(NOW_NS), &Dialect::default())
         .unwrap();
     assert!(chunks.len() > 2);

@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use flux::{Limits, Options};
 
 use crate::corpus::answer::difference;
-use crate::memory::{Memory, NOW_NS};
+use crate::memory::{MemoryStorage, NOW_NS};
 
 /// Values of every type, with the extremes.
 const VALUES: &str = r#"0;1;-1;2;9223372036854775807;-9223372036854775807 - 1;0.0;0.5;-2.5;1.0 / 0.0;0.0 / 0.0;uint(v: -1);true;false;"";
@@ -112,7 +112,7 @@ impl Random {
 
 #[test]
 fn random_calls_of_all_functions_never_panic() {
-    let (storage, mut random) = (Memory::with_corpus(), Random::new());
+    let (storage, mut random) = (MemoryStorage::with_corpus(), Random::new());
     let paths: std::collections::BTreeSet<_> = flux::functions()
         .filter_map(flux::Function::import_path)
         .collect();
@@ -170,7 +170,7 @@ fn random_calls_of_all_functions_never_panic() {
 
 #[test]
 fn random_pipelines_give_the_same_result_with_and_without_optimization() {
-    let (storage, mut random) = (Memory::with_corpus(), Random::new());
+    let (storage, mut random) = (MemoryStorage::with_corpus(), Random::new());
     let mut answered = 0;
     for _ in 0..1200 {
         let mut script = format!(
@@ -226,7 +226,7 @@ fn random_expressions_give_the_same_values_for_many_rows_as_for_single_ones() {
             NOW_NS - 1 - row
         )
     };
-    let storage = Memory::with_points(&(0..12).map(line).collect::<String>());
+    let storage = MemoryStorage::with_points(&(0..12).map(line).collect::<String>());
     for _ in 0..500 {
         let kind = random.pick("F;I;S;B");
         let expression = random.expression(kind, 3);
@@ -280,7 +280,7 @@ fn random_windows_over_unsorted_rows_count_like_a_model() {
             })
             .collect();
         assert_eq!(
-            Memory::default()
+            MemoryStorage::default()
                 .answer(&script, &Options::new(NOW_NS))
                 .unwrap()[0]
                 .rows,
@@ -305,7 +305,7 @@ fn map_and_filter_keep_the_rows_of_a_long_table_in_order() {
         ]
     });
     assert_eq!(
-        Memory::with_points(&lines)
+        MemoryStorage::with_points(&lines)
             .answer(script, &Options::new(NOW_NS))
             .unwrap()[0]
             .rows,

@@ -2,14 +2,15 @@
 
 use flux::{Dialect, Options};
 
-use crate::memory::{Memory, NOW_NS};
+use crate::memory::{MemoryStorage, NOW_NS};
 
 const READ: &str = r#"from(bucket: "corpus") |> range(start: -1h)
     |> filter(fn: (r) => r._measurement == "mem" and r._field == "used_percent" and r.host == "beta")"#;
 
 /// The rows of a result, without `result` and `table`.
 fn rows(script: &str) -> Vec<String> {
-    let chunks = Memory::with_corpus().chunks(script, &Options::new(NOW_NS), &Dialect::default());
+    let chunks =
+        MemoryStorage::with_corpus().chunks(script, &Options::new(NOW_NS), &Dialect::default());
     let text = chunks.unwrap().concat();
     text.lines()
         .skip(1)
@@ -84,7 +85,9 @@ fn math_fails_for_a_computed_null_unless_it_is_guarded() {
         )
     };
     for value in ["math.round(x: r._value * 10.0)", "math.abs(x: r.absent)"] {
-        let error = Memory::with_corpus().error(&script(value)).to_string();
+        let error = MemoryStorage::with_corpus()
+            .error(&script(value))
+            .to_string();
         assert!(error.contains("test the row with exists"), "{error}");
     }
     assert_eq!(
@@ -108,7 +111,7 @@ fn name_from_a_dashboard_or_another_language_gets_advice() {
         ),
         ("filter(fn: (r) => r._value != null)", "exists"),
     ] {
-        let error = Memory::with_corpus().error(&format!("{READ} |> {tail}"));
+        let error = MemoryStorage::with_corpus().error(&format!("{READ} |> {tail}"));
         assert!(error.to_string().contains(wanted), "{error}");
     }
 }
@@ -151,7 +154,7 @@ fn integral_continues_from_one_series_of_a_group_into_the_next() {
         format!("m,s={series} v={value} {}\n", second * 1_000_000_000)
     };
     let points = [("a", 0, 1), ("a", 40, 1), ("b", 30, 3), ("b", 60, 3)];
-    let storage = Memory::with_points(&points.map(line).concat());
+    let storage = MemoryStorage::with_points(&points.map(line).concat());
     let run = |steps: &str| {
         let script = format!(
             r#"from(bucket: "corpus") |> range(start: 0, stop: 100) |> {steps} |> integral() |> keep(columns: ["_value"])"#

@@ -3,7 +3,7 @@
 use flux::Options;
 
 use crate::corpus::answer::{Answer, difference};
-use crate::memory::{Memory, NOW_NS};
+use crate::memory::{MemoryStorage, NOW_NS};
 use crate::random::Random;
 
 const FIELDS: &str = r#"r._field == "f";r._field == "f";r._field == "i";r._field =~ /^[fg]$/;r._field =~ /^[fg]$/;r._field != "s";true;
@@ -34,7 +34,7 @@ const WINDOWS: &str = r#"every: 10m;every: 17m, offset: 3m, createEmpty: false;e
     every: 1mo;every: 20m, location: {zone: "Asia/Kolkata", offset: 0h}"#;
 
 /// Series with different tags and lengths, and few values, so that there are many ties.
-fn storage(random: &mut Random) -> Memory {
+fn storage(random: &mut Random) -> MemoryStorage {
     let mut lines = String::new();
     let series = [
         "m,az=1,host=c,rack=x",
@@ -51,7 +51,7 @@ fn storage(random: &mut Random) -> Memory {
             lines += &format!("{key} f={f},g={g},i={i}i,s=\"t{f}\" {time}\n");
         }
     }
-    Memory::with_points(&lines)
+    MemoryStorage::with_points(&lines)
 }
 
 fn key_order(answer: &Answer) -> Vec<Vec<(&str, &str, &str)>> {
@@ -150,7 +150,7 @@ fn join_of_random_tables_has_the_pairs_of_a_nested_loop() {
         let wanted: Vec<_> = pairs
             .map(|(a, b)| vec![a.to_string(), b.to_string()])
             .collect();
-        let tables = Memory::default()
+        let tables = MemoryStorage::default()
             .answer(&script, &Options::new(NOW_NS))
             .unwrap();
         assert_eq!(

@@ -2,14 +2,14 @@
 
 use flux::{AggregateFunction, BucketRef, FixedWindow, Options, Predicate};
 
-use crate::memory::{Memory, NOW_NS};
+use crate::memory::{MemoryStorage, NOW_NS};
 
 const CPU: &str =
     r#"from(bucket: "corpus") |> range(start: -3d) |> filter(fn: (r) => r._measurement == "cpu")"#;
 const HOUR_NS: i64 = 3_600_000_000_000;
 
 fn calls(script: &str) -> Vec<crate::memory::Request> {
-    let storage = Memory::with_corpus();
+    let storage = MemoryStorage::with_corpus();
     storage.answer(script, &Options::new(NOW_NS)).unwrap();
     storage.calls.take()
 }
@@ -158,7 +158,7 @@ fn plan_names_its_buckets() {
 
 #[test]
 fn missing_bucket_of_a_later_result_fails_before_anything_is_read() {
-    let storage = Memory::with_corpus();
+    let storage = MemoryStorage::with_corpus();
     let error = storage.error(&format!(
         "{CPU} |> yield(name: \"a\")\n{CPU} |> to(bucket: \"other\")"
     ));

@@ -3,14 +3,14 @@
 use flux::Options;
 
 use crate::corpus::answer::difference;
-use crate::memory::{Memory, NOW_NS};
+use crate::memory::{MemoryStorage, NOW_NS};
 use crate::random::Random;
 
 const READ: &str = r#"from(bucket: "corpus") |> range(start: -1h)"#;
 
 /// The rows that a script leaves in `scratch`, without their bounds.
 fn written(script: &str) -> Vec<String> {
-    let (storage, options) = (Memory::default(), Options::new(NOW_NS));
+    let (storage, options) = (MemoryStorage::default(), Options::new(NOW_NS));
     storage
         .answer(&format!("import \"array\"\n{script}"), &options)
         .unwrap();
@@ -58,7 +58,7 @@ fn random_branches_of_a_stream_see_nothing_that_another_one_writes() {
         };
         let [in_place, elsewhere] = scripts
             .each_ref()
-            .map(|script| Memory::with_corpus().answer(script, &options));
+            .map(|script| MemoryStorage::with_corpus().answer(script, &options));
         assert!(
             elsewhere.as_ref().is_ok_and(|tables| !tables.is_empty()),
             "{}",

@@ -1,7 +1,7 @@
 //! The functions that take or return tables. The expected rows were worked out by hand.
 
 use super::{cells, cells_in, error};
-use crate::memory::Memory;
+use crate::memory::MemoryStorage;
 use crate::random::Random;
 
 /// `of` makes a series with a value for each second.
@@ -133,7 +133,7 @@ fn assertion_or_histogram_that_does_not_hold_is_an_error() {
 
 #[test]
 fn function_that_names_a_bucket_reads_it() {
-    let storage = Memory::with_points("m,k=a f=1,g=2 5\nm,k=b f=3 6\nn f=4 7");
+    let storage = MemoryStorage::with_points("m,k=a f=1,g=2 5\nm,k=b f=3 6\nn f=4 7");
     let copy = r#"query.fromRange(bucket: "corpus", start: 0) |> to(bucket: "scratch")"#;
     for (pipeline, names, wanted) in [
         (
