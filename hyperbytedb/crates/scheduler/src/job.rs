@@ -1,4 +1,14 @@
-//! What the scheduler needs to know of a job. Times are in nanoseconds since 1970.
+//! The interface between the scheduler and a kind of job. Times are in nanoseconds since 1970.
+//!
+//! Each planning round calls the methods of [`Job`] in this order:
+//!
+//! 1. `changed_ids`, `load` and `refresh` bring the jobs up to date with the schema.
+//! 2. In a cluster, `missed_since` and `rewind` mark the runs that have missed late points.
+//! 3. `pending` reports what each job has left to do. From all reports, the scheduler derives who must wait for whom.
+//! 4. `plan` proposes a run for each job that has none in progress.
+//!
+//! `start` follows when a slot is free, and `finish` when the run has ended. A planned run may be discarded and planned
+//! again, and a run that is stopped never reaches `finish`.
 
 use std::hash::Hash;
 use std::ops::Range;
@@ -46,18 +56,19 @@ pub struct JobContext {
     pub late_points: Arc<LatePoints>,
 }
 
-/// One moment of planning.
-pub struct Round<'a> {
+/// The inputs of one planning round, so that all jobs are planned for the same moment.
+pub struct PlanningRound<'a> {
     pub context: &'a JobContext,
     pub now_ns: i64,
     /// The points that other nodes had acknowledged by this time have arrived, or are no longer waited for.
     pub ready_ns: i64,
+    /// [`SchedulerSettings::catch_up_max`] in nanoseconds.
     pub catch_up_ns: i64,
 }
 
-/// How the runs of a job have been going.
+/// A job's run in progress and its backoff after failures. This is not stored, so a new leader retries at once.
 #[derive(Debug, Default)]
-pub struct Attempts {
+pub struct RunAttempts {
     /// The number of consecutive runs that must be retried.
     pub failures: u32,
     retry_at: Option<Instant>,
@@ -65,43 +76,43 @@ pub struct Attempts {
     pub running_since_ns: Option<i64>,
 }
 
-/// What follows from the end of a run.
+/// How the end of a run affects the job's backoff.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Verdict {
-    /// The job goes on with its next run.
+pub enum RunVerdict {
+    /// The job goes on with its next run, and its failures are forgotten. The run may have failed permanently.
     Advance,
     /// The same run is tried again after a delay.
     Retry,
-    /// The run counts neither as a success nor as a failure.
-    Neither,
+    /// The count of failures and the backoff stay as they are.
+    Inconclusive,
 }
 
-impl Attempts {
+impl RunAttempts {
     pub fn is_backing_off(&self) -> bool {
         self.retry_at
             .is_some_and(|retry_at| Instant::now() < retry_at)
     }
 
-    pub fn record(&mut self, verdict: Verdict) {
+    pub fn record(&mut self, verdict: RunVerdict) {
         match verdict {
-            Verdict::Advance => (self.failures, self.retry_at) = (0, None),
-            Verdict::Retry => {
+            RunVerdict::Advance => (self.failures, self.retry_at) = (0, None),
+            RunVerdict::Retry => {
                 let backoff = MIN_BACKOFF.saturating_mul(1 << self.failures.min(16));
                 self.retry_at = Some(Instant::now() + backoff.min(MAX_BACKOFF));
                 self.failures = self.failures.saturating_add(1);
             }
-            Verdict::Neither => {}
+            RunVerdict::Inconclusive => {}
         }
     }
 }
 
-/// The work that a job has before it.
+/// What a job has left to do, as far as other jobs depend on it.
 #[derive(Debug, Clone, Default)]
-pub struct Pending {
+pub struct PendingWork {
     /// When its next run is due.
     pub due_ns: Option<i64>,
-    /// The runs that read its results must wait if they are due in this range.
-    pub holds_back: Option<Range<i64>>,
+    /// A run that reads this job's results must wait if it is due in this range.
+    pub blocks_readers: Option<Range<i64>>,
 }
 
 /// Work that the node repeats. The scheduler calls these methods on a thread that may block, and a job has one run at a
@@ -109,39 +120,45 @@ pub struct Pending {
 pub trait Job: Sized + Send + 'static {
     /// A job whose id leaves the schema is forgotten, and its run is stopped.
     type Id: Clone + Eq + Hash + Send;
+    /// What `plan` passes to `start`.
     type Run: Send;
+    /// What a run passes to `finish`.
     type Outcome: Send + 'static;
 
-    /// The name of the kind's worker.
+    /// The name of the kind's worker, and its key in [`LatePoints`].
     const NAME: &'static str;
     /// True if a run also waits for the writers that are due at the same time. Cycles must then be broken, and a run is
     /// repeated whenever one of those is.
-    const FOLLOWS_WRITERS: bool = true;
+    const RUNS_AFTER_WRITERS: bool = true;
+    /// A limit on concurrent runs that applies in addition to [`SchedulerSettings::max_concurrent`].
     const MAX_SLOTS: usize = usize::MAX;
+    /// An upper bound for [`SchedulerSettings::run_interval`].
     const MAX_POLL_INTERVAL: Duration = Duration::MAX;
 
-    /// The ids of all stored jobs in the order of their creation, or `None` if they equal `known`.
-    fn changed_ids(known: &[Self::Id], schema: &Schema) -> Option<Vec<Self::Id>>;
+    /// The ids of all stored jobs, or `None` if they equal `loaded`. Their order must be stable, and it decides which
+    /// job of a cycle runs first. Called under the schema lock.
+    fn changed_ids(loaded: &[Self::Id], schema: &Schema) -> Option<Vec<Self::Id>>;
 
-    /// Fails with the reason if the job can never run.
+    /// Builds the job for a new id. Fails with the reason if the job can never run.
     fn load(id: &Self::Id) -> Result<Self, String>;
 
-    /// Follows changes that keep the id. Returns true if they may have changed [`Job::usage`].
-    fn follow(&mut self, _attempts: &mut Attempts, _engine: &Engine) -> bool {
+    /// Applies the changes in the schema that keep the id. Returns true if they may have changed [`Job::usage`].
+    fn refresh(&mut self, _attempts: &mut RunAttempts, _engine: &Engine) -> bool {
         false
     }
 
     /// What the job reads and writes.
     fn usage(&self) -> TableUsage<'_>;
 
-    fn pending(&mut self, attempts: &Attempts, round: &Round<'_>) -> Pending;
+    /// Called for every job in every round, even while it has a run in progress.
+    fn pending(&mut self, attempts: &RunAttempts, round: &PlanningRound<'_>) -> PendingWork;
 
     /// The run that may start now. Its writers have results only for the runs that are due before `wait_from_ns`.
     fn plan(
         &mut self,
-        attempts: &Attempts,
+        attempts: &RunAttempts,
         wait_from_ns: Option<i64>,
-        round: &Round<'_>,
+        round: &PlanningRound<'_>,
     ) -> Option<Self::Run>;
 
     /// Returns `None` if the job has changed since the run was planned. Dropping the future stops the run.
@@ -155,11 +172,11 @@ pub trait Job: Sized + Send + 'static {
     fn finish(
         &mut self,
         outcome: Self::Outcome,
-        attempts: &Attempts,
+        attempts: &RunAttempts,
         context: &JobContext,
-    ) -> Verdict;
+    ) -> RunVerdict;
 
-    /// When the first of these points was written that a run may have missed.
+    /// The earliest write time among the arrivals that a run may have missed.
     fn missed_since(&self, _arrivals: &Arrivals, _engine: &Engine) -> Option<i64> {
         None
     }
@@ -167,8 +184,8 @@ pub trait Job: Sized + Send + 'static {
     /// Makes the runs after `written_ns` due again. Without `arrivals`, any point may have been missed.
     fn rewind(&mut self, _written_ns: i64, _arrivals: Option<&Arrivals>) {}
 
-    /// The time from which runs remain to be repeated.
-    fn unsettled_ns(&self) -> Option<i64> {
+    /// The time from which runs remain to be repeated. The settled time cannot advance beyond it.
+    fn repeat_from_ns(&self) -> Option<i64> {
         None
     }
 

@@ -15,14 +15,16 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 use storage::{Arrival, Engine, TableName, TimeSpan};
 
-use crate::job::{Job, Round};
+use crate::job::{Job, PlanningRound};
 use crate::table::JobTable;
 
 /// The settled time advances in steps of at least this many nanoseconds, because every node stores each step.
 const SETTLE_STEP_NS: i64 = 10_000_000_000;
 
+/// The points that have arrived from other nodes, summarized by table.
 pub type Arrivals = HashMap<Arc<TableName>, Arrival>;
 
+/// Keeps the earliest write time of each table, and a time span that covers both.
 pub fn merge(into: &mut Arrivals, arrivals: &Arrivals) {
     for (table, arrival) in arrivals {
         let merged = into.entry(table.clone()).or_insert(*arrival);
@@ -31,10 +33,12 @@ pub fn merge(into: &mut Arrivals, arrivals: &Arrivals) {
     }
 }
 
-/// Hands the arrivals to every kind of job, by the name of the kind.
+/// An inbox of arrivals for each kind of job, by [`Job::NAME`]. The storage engine hands out each arrival only once, so
+/// the kind that takes it copies it into all inboxes.
 #[derive(Default)]
 pub struct LatePoints(Mutex<BTreeMap<&'static str, Inbox>>);
 
+/// The arrivals that one kind of job has not examined yet.
 struct Inbox {
     arrivals: Arrivals,
     /// The time up to which the runs of the kind are settled; `None` if it has no jobs.
@@ -42,7 +46,7 @@ struct Inbox {
 }
 
 impl LatePoints {
-    /// Nothing is settled until the kind has said so.
+    /// Gives a kind an empty inbox. The settled time cannot advance until the kind has reported its own.
     pub(crate) fn register(&self, kind: &'static str) {
         let (arrivals, settled_ns) = (Arrivals::new(), Some(i64::MIN));
         self.0.lock().insert(
@@ -55,14 +59,17 @@ impl LatePoints {
     }
 
     /// Discards the arrivals of a kind while this node is not the leader.
-    pub(crate) fn leave(&self, kind: &'static str, engine: &Engine) {
+    pub(crate) fn reset(&self, kind: &'static str, engine: &Engine) {
         drop(self.take(kind, engine));
         self.register(kind);
     }
 
-    /// Reports what a repeated run has written, which was due at `due_ns`. Only later runs are repeated because of it, so
-    /// jobs that read each other's results come to an end.
-    pub(crate) fn pass_on<J: Job>(
+    /// Reports the writes of a repeated run as arrivals that were written at `due_ns`, the time at which the run was
+    /// due. Only later runs are repeated because of them, so jobs that read each other's results come to an end.
+    ///
+    /// A kind with [`Job::RUNS_AFTER_WRITERS`] does not receive its own writes: [`schedule_repeats`] has already
+    /// rewound its readers.
+    pub(crate) fn report_writes<J: Job>(
         &self,
         writes: impl Iterator<Item = (TableName, TimeSpan)>,
         due_ns: i64,
@@ -72,12 +79,14 @@ impl LatePoints {
             .map(|(table, times)| (Arc::new(table), Arrival { times, written_ns }))
             .collect();
         for (kind, inbox) in self.0.lock().iter_mut() {
-            if *kind != J::NAME || !J::FOLLOWS_WRITERS {
+            if *kind != J::NAME || !J::RUNS_AFTER_WRITERS {
                 merge(&mut inbox.arrivals, &arrivals);
             }
         }
     }
 
+    /// Distributes the engine's new arrivals, and empties the inbox of `kind`. The kind's settled time moves back to
+    /// the earliest of its arrivals, so that no other kind publishes a later one before they have been examined.
     fn take(&self, kind: &str, engine: &Engine) -> Arrivals {
         let mut inboxes = self.0.lock();
         let arrivals = engine.take_arrivals();
@@ -90,8 +99,9 @@ impl LatePoints {
         })
     }
 
-    /// Returns the time up to which the runs of all kinds are settled; `None` if there are no jobs.
-    fn settle(&self, kind: &str, settled_ns: Option<i64>) -> Option<i64> {
+    /// Sets the settled time of a kind. Returns the time up to which the runs of all kinds are settled; `None` if there
+    /// are no jobs.
+    fn set_settled_time(&self, kind: &str, settled_ns: Option<i64>) -> Option<i64> {
         let mut inboxes = self.0.lock();
         inboxes.get_mut(kind)?.settled_ns = settled_ns;
         inboxes.values().filter_map(Inbox::earliest_ns).min()
@@ -99,6 +109,7 @@ impl LatePoints {
 }
 
 impl Inbox {
+    /// The settled time of the kind, or the write time of an arrival in its inbox if that is earlier.
     fn earliest_ns(&self) -> Option<i64> {
         let written = self.arrivals.values().map(|arrival| arrival.written_ns);
         Some(written.fold(self.settled_ns?, i64::min))
@@ -106,9 +117,9 @@ impl Inbox {
 }
 
 /// Marks the runs that must be repeated, and advances the settled time. All writes before `replicated_ns` have arrived.
-pub fn track<J: Job>(
+pub fn schedule_repeats<J: Job>(
     jobs: &mut JobTable<J>,
-    round: &Round<'_>,
+    round: &PlanningRound<'_>,
     replicated_ns: i64,
     is_new_leader: bool,
 ) {
@@ -128,7 +139,7 @@ pub fn track<J: Job>(
                     .rewind(*written_ns, takeover_ns.is_none().then_some(&arrivals));
             }
         }
-        if !J::FOLLOWS_WRITERS {
+        if !J::RUNS_AFTER_WRITERS {
             break;
         }
         missed = jobs.order.min_over_writers(&missed);
@@ -136,9 +147,9 @@ pub fn track<J: Job>(
     let unsettled = jobs
         .entries
         .iter()
-        .filter_map(|entry| entry.job.unsettled_ns());
+        .filter_map(|entry| entry.job.repeat_from_ns());
     let until_ns = (!jobs.entries.is_empty()).then(|| unsettled.fold(replicated_ns, i64::min));
-    let next_settled_ns = match late_points.settle(J::NAME, until_ns) {
+    let next_settled_ns = match late_points.set_settled_time(J::NAME, until_ns) {
         // Nothing is known about earlier runs, which may be those of an earlier release.
         _ if settled_ns == 0 && until_ns.is_some() => round.now_ns,
         Some(all_until_ns) => all_until_ns,

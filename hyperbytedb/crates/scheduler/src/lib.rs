@@ -1,8 +1,17 @@
 //! Runs continuous queries, their backfills and Flux tasks.
 //!
+//! All three are *jobs*: work that is stored in the schema and executed in *runs*, one at a time for each job. Every
+//! kind of job has its own worker and its own slots, so a long backfill cannot delay a continuous query. In a cluster
+//! only the leader starts runs. Progress is recorded after a run has written its points, so a crash or a change of
+//! leader may repeat a run, but does not lose it.
+//!
+//! A job's *writers* are the jobs of its kind that write what it reads, and its *readers* are those that read what it
+//! writes.
+//!
 //! - `job` is what the scheduler needs to know of each kind, and `table` keeps the jobs of one kind.
 //! - `worker` starts and ends their runs while this node is the leader.
-//! - `order` finds the jobs that wait for others, and `turns` shares the slots among those that are due.
+//! - `order` finds the jobs that wait for others, with the help of `pattern`.
+//! - `turns` shares the slots among the jobs that are due.
 //! - `late_points` finds the runs that have missed points of other nodes.
 //! - `queries`, `backfill` and `tasks` are the three kinds.
 
@@ -38,7 +47,7 @@ pub fn start(context: JobContext, queries: &ContinuousQueryList, workers: &mut W
         return;
     }
     let context = Arc::new(context);
-    // All three must wait for late points before any of them looks for some.
+    // All three register for late points before any of them starts. A kind that registered later would miss some.
     let tasks = Scheduler::<TaskJob>::new(context.clone(), Arc::default());
     let backfills = Scheduler::<BackfillJob>::new(context.clone(), Arc::default());
     workers.start(Scheduler::new(context, queries.table.clone()));

@@ -12,7 +12,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use influxql::ast::{Measurement, MeasurementName};
 
-use super::job::Pending;
+use super::job::PendingWork;
 use super::pattern::{MeasurementPattern, match_all};
 
 /// The measurements that a job reads and writes.
@@ -33,11 +33,12 @@ pub struct DependencyOrder {
     read_links: Vec<Vec<usize>>,
     /// For each job, the indexes of the links in which it is a writer.
     write_links: Vec<Vec<usize>>,
-    /// True if jobs wait for all their writers. They cannot deadlock if they wait only for runs that were due earlier.
+    /// True if a job waits for all its writers, not only for those that precede it. This is for jobs that wait only for
+    /// runs that were due earlier, and so cannot deadlock.
     pub keeps_cycles: bool,
 }
 
-/// Queries that read a source, and the jobs that may write to it.
+/// The jobs that read a source, and the jobs that may write to it.
 #[derive(Debug)]
 pub struct DependencyLink {
     pub writers: Vec<usize>,
@@ -118,9 +119,9 @@ impl DependencyOrder {
 
     /// For each job, the due time from which its runs must wait for those of its writers.
     #[must_use]
-    pub fn wait_times(&self, jobs: &[Pending]) -> Vec<Option<i64>> {
-        let ranges = || jobs.iter().map(|job| job.holds_back.as_ref());
-        // Only the range of a running job has an end, so there are few different ones.
+    pub fn wait_times(&self, jobs: &[PendingWork]) -> Vec<Option<i64>> {
+        let ranges = || jobs.iter().map(|job| job.blocks_readers.as_ref());
+        // Only the range of a running job ends before `i64::MAX`, so there are few different ends.
         let ends: BTreeSet<i64> = ranges().flatten().map(|range| range.end).collect();
         let mut wait_times = vec![None; jobs.len()];
         for end in ends {
@@ -291,9 +292,9 @@ mod tests {
         let (writers, readers) = (vec![0, 1], vec![0, 1]);
         let mut order = DependencyOrder::from_links(2, vec![DependencyLink { writers, readers }]);
         order.keeps_cycles = true;
-        let job = |due: i64, running_since| Pending {
+        let job = |due: i64, running_since| PendingWork {
             due_ns: Some(due),
-            holds_back: Some(due + 1..running_since),
+            blocks_readers: Some(due + 1..running_since),
         };
         for (running_since, wait_from) in [(i64::MAX, 11), (100, 11), (10, 61)] {
             let wait_times = order.wait_times(&[job(60, i64::MAX), job(10, running_since)]);

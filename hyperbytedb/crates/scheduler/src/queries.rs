@@ -4,6 +4,10 @@
 //! - `join` decides whether runs may share a statement, `batches` builds the statements, and `runner` executes them.
 //! - `sources` inspects the tables that a query reads, and `missed` finds their late points.
 //! - `list` reports the state of all queries.
+//!
+//! The only stored progress of a query is the *checkpoint* of its last run, from which the next run follows. To repeat
+//! runs for late points, a job plans from an earlier checkpoint that it keeps in memory, until it has caught up with
+//! the stored one.
 
 pub mod batches;
 pub mod definition;
@@ -30,7 +34,7 @@ pub use self::list::ContinuousQueryList;
 use self::plan::{PlannedRun, RunCandidate};
 use self::runner::{RunFailure, RunOutput, classify_error};
 use self::sources::{SourceRetention, SourceTables};
-use crate::job::{Attempts, Job, JobContext, Pending, Round, Verdict};
+use crate::job::{Job, JobContext, PendingWork, PlanningRound, RunAttempts, RunVerdict};
 use crate::late_points::Arrivals;
 use crate::order::TableUsage;
 use crate::table::JobTable;
@@ -47,10 +51,18 @@ pub struct QueryJob {
     error: Option<String>,
     /// The time range that was skipped because it was too old.
     skipped: Option<Range<i64>>,
-    /// When the first point was written that has arrived from another node after its run may have begun.
+    /// The earliest write time of the late points that a run may have missed. It becomes `rewound_to` once no run is in
+    /// progress.
     missed_since: Option<i64>,
     /// While runs are being repeated, this takes the place of the recorded last run.
     rewound_to: Option<i64>,
+}
+
+/// How a run has ended.
+pub struct QueryOutcome {
+    run: PlannedRun,
+    output: Result<RunOutput, RunFailure>,
+    duration: Duration,
 }
 
 /// A successful run.
@@ -62,11 +74,13 @@ struct CompletedRun {
 }
 
 impl QueryJob {
+    /// The checkpoint of the last run, as the catalog has it.
     fn recorded_run(&self, engine: &Engine) -> Option<i64> {
         let key = (self.id.database.clone(), self.id.query.name.clone());
         engine.with_schema(|schema| schema.last_runs.get(&key).copied())
     }
 
+    /// Collects the state that planning needs.
     fn candidate(&self, failures: u32, engine: &Engine) -> RunCandidate {
         let retention = SourceRetention::new(&self.definition, engine);
         let recorded = self.recorded_run(engine);
@@ -100,7 +114,7 @@ impl QueryJob {
                 SourceTables::new(&self.definition, engine).target_tables(&self.definition);
             let times = TimeSpan::new(times.start, times.end - 1);
             let writes = tables.into_iter().map(|table| (table, times));
-            context.late_points.pass_on::<Self>(writes, run.due);
+            context.late_points.report_writes::<Self>(writes, run.due);
         }
         // A repeated run must not move the record back.
         let recorded = self.rewound_to.and(self.recorded_run(engine));
@@ -120,11 +134,11 @@ impl QueryJob {
 impl Job for QueryJob {
     type Id = ContinuousQueryId;
     type Run = PlannedRun;
-    type Outcome = (PlannedRun, Result<RunOutput, RunFailure>, Duration);
+    type Outcome = QueryOutcome;
 
     const NAME: &'static str = "continuous_queries";
 
-    fn changed_ids(known: &[Self::Id], schema: &Schema) -> Option<Vec<Self::Id>> {
+    fn changed_ids(loaded: &[Self::Id], schema: &Schema) -> Option<Vec<Self::Id>> {
         let mut queries = Vec::new();
         for database in schema.databases.values() {
             queries.extend(
@@ -135,11 +149,11 @@ impl Job for QueryJob {
             );
         }
         queries.sort_by_key(|(_, query)| query.created);
-        let known = known.iter().map(|id| (&id.database, &id.query));
+        let loaded = loaded.iter().map(|id| (&id.database, &id.query));
         let ids = queries
             .iter()
             .map(|(database, query)| ContinuousQueryId::new(database, query));
-        known.ne(queries.iter().copied()).then(|| ids.collect())
+        loaded.ne(queries.iter().copied()).then(|| ids.collect())
     }
 
     fn load(id: &Self::Id) -> Result<Self, String> {
@@ -159,7 +173,7 @@ impl Job for QueryJob {
         self.definition.usage()
     }
 
-    fn pending(&mut self, attempts: &Attempts, round: &Round<'_>) -> Pending {
+    fn pending(&mut self, attempts: &RunAttempts, round: &PlanningRound<'_>) -> PendingWork {
         // A run in progress would undo this when it ends.
         if let Some(written_ns) = self
             .missed_since
@@ -176,9 +190,9 @@ impl Job for QueryJob {
 
     fn plan(
         &mut self,
-        attempts: &Attempts,
+        attempts: &RunAttempts,
         wait_from_ns: Option<i64>,
-        round: &Round<'_>,
+        round: &PlanningRound<'_>,
     ) -> Option<PlannedRun> {
         let candidate = self
             .candidate
@@ -212,16 +226,24 @@ impl Job for QueryJob {
                 Ok(batches) => runner::run(&id, batches, &context).await,
                 Err(error) => Err(classify_error(&error)),
             };
-            (run, output, start.elapsed())
+            QueryOutcome {
+                run,
+                output,
+                duration: start.elapsed(),
+            }
         })
     }
 
     fn finish(
         &mut self,
-        (run, output, duration): Self::Outcome,
-        attempts: &Attempts,
+        QueryOutcome {
+            run,
+            output,
+            duration,
+        }: QueryOutcome,
+        attempts: &RunAttempts,
         context: &JobContext,
-    ) -> Verdict {
+    ) -> RunVerdict {
         let result = output.and_then(|output| output.failure.map_or(Ok(output.points), Err));
         if let Err(failure) = &result {
             context.statistics.continuous_failed.add(1);
@@ -236,7 +258,7 @@ impl Job for QueryJob {
             .engine
             .with_schema(|schema| self.id.is_current(schema))
         {
-            return Verdict::Neither;
+            return RunVerdict::Inconclusive;
         }
         if let (Ok(points), Some(times)) = (&result, run.times.clone()) {
             self.last_success = Some(CompletedRun {
@@ -250,10 +272,10 @@ impl Job for QueryJob {
             .is_err_and(|failure| !failure.is_permanent());
         self.error = result.err().map(|failure| failure.message);
         let (verdict, failures) = if is_retried {
-            (Verdict::Retry, attempts.failures + 1)
+            (RunVerdict::Retry, attempts.failures + 1)
         } else {
             self.complete(&run, context);
-            (Verdict::Advance, 0)
+            (RunVerdict::Advance, 0)
         };
         if let Some(cluster) = &context.cluster {
             let (outcome, now) = ((failures, self.error.as_deref()), context.engine.now_ns());
@@ -272,7 +294,7 @@ impl Job for QueryJob {
         self.missed_since = self.missed_since.into_iter().chain([written_ns]).min();
     }
 
-    fn unsettled_ns(&self) -> Option<i64> {
+    fn repeat_from_ns(&self) -> Option<i64> {
         self.missed_since.into_iter().chain(self.rewound_to).min()
     }
 

@@ -1,20 +1,23 @@
-//! The jobs of one kind, as the schema has them.
+//! The jobs of one kind, kept in step with the schema.
+//!
+//! A job keeps its state for as long as its id stays in the schema. Otherwise its entry is dropped, which stops its
+//! run.
 
 use std::collections::HashMap;
 
 use storage::Engine;
 use tokio::task::AbortHandle;
 
-use crate::job::{Attempts, Job};
+use crate::job::{Job, RunAttempts};
 use crate::order::DependencyOrder;
-use crate::turns::Turn;
+use crate::turns::SlotUsage;
 
-/// A job with the scheduler's state of it.
-pub struct Entry<J: Job> {
+/// A job with the scheduler's state for it.
+pub struct JobEntry<J: Job> {
     pub id: J::Id,
     pub job: J,
-    pub attempts: Attempts,
-    pub turn: Turn,
+    pub attempts: RunAttempts,
+    pub slot_usage: SlotUsage,
     pub run: Option<RunHandle>,
 }
 
@@ -27,12 +30,14 @@ impl Drop for RunHandle {
     }
 }
 
+/// The jobs of one kind and the dependencies between them.
 pub struct JobTable<J: Job> {
     /// The ids of all jobs, including those that never run.
     ids: Vec<J::Id>,
+    /// The index in `entries` of each job that can run.
     indexes: HashMap<J::Id, usize>,
-    /// In the order of their creation.
-    pub entries: Vec<Entry<J>>,
+    /// The jobs that can run, in the order of [`Job::changed_ids`].
+    pub entries: Vec<JobEntry<J>>,
     /// The dependencies between `entries`.
     pub order: DependencyOrder,
     /// The jobs that never run, with the reason.
@@ -52,7 +57,7 @@ impl<J: Job> Default for JobTable<J> {
 }
 
 impl<J: Job> JobTable<J> {
-    /// Follows the schema, which is locked only to compare and copy.
+    /// Brings the jobs and their dependencies up to date. The schema is locked only to compare and copy, not to parse.
     pub fn reload(&mut self, engine: &Engine) {
         let ids = engine.with_schema(|schema| J::changed_ids(&self.ids, schema));
         let mut has_changed = ids.is_some();
@@ -60,31 +65,32 @@ impl<J: Job> JobTable<J> {
             self.replace(ids);
         }
         for entry in &mut self.entries {
-            has_changed |= entry.job.follow(&mut entry.attempts, engine);
+            has_changed |= entry.job.refresh(&mut entry.attempts, engine);
         }
         if has_changed {
             let usages: Vec<_> = self.entries.iter().map(|entry| entry.job.usage()).collect();
             self.order = DependencyOrder::new(&usages);
-            self.order.keeps_cycles = !J::FOLLOWS_WRITERS;
+            self.order.keeps_cycles = !J::RUNS_AFTER_WRITERS;
         }
     }
 
+    /// Rebuilds the table for a new list of ids, keeping the entries of those that remain.
     fn replace(&mut self, ids: Vec<J::Id>) {
         let mut previous: Vec<_> = self.entries.drain(..).map(Some).collect();
         let previous_indexes = std::mem::take(&mut self.indexes);
         self.idle.clear();
         for id in &ids {
-            let known = previous_indexes
+            let existing = previous_indexes
                 .get(id)
                 .and_then(|index| previous[*index].take());
-            let new_entry = |job| Entry {
+            let new_entry = |job| JobEntry {
                 id: id.clone(),
                 job,
-                attempts: Attempts::default(),
-                turn: Turn::default(),
+                attempts: RunAttempts::default(),
+                slot_usage: SlotUsage::default(),
                 run: None,
             };
-            match known.map_or_else(|| J::load(id).map(new_entry), Ok) {
+            match existing.map_or_else(|| J::load(id).map(new_entry), Ok) {
                 Ok(entry) => {
                     self.indexes.insert(id.clone(), self.entries.len());
                     self.entries.push(entry);
@@ -95,7 +101,7 @@ impl<J: Job> JobTable<J> {
         self.ids = ids;
     }
 
-    pub fn get_mut(&mut self, id: &J::Id) -> Option<&mut Entry<J>> {
+    pub fn get_mut(&mut self, id: &J::Id) -> Option<&mut JobEntry<J>> {
         self.entries.get_mut(*self.indexes.get(id)?)
     }
 }

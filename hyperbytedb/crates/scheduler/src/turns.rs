@@ -1,42 +1,45 @@
 //! Shares the slots among the jobs that are due, by weighted fair queueing.
 //!
-//! Each job counts the time that its runs have taken, and the one whose count will be lowest after its next run goes
-//! first. One turn for each job would not do: a quick job that was kept waiting needs several runs to catch up.
+//! Each job has a *virtual time*, which grows by the duration of each of its runs. The job whose virtual time will be
+//! lowest after its next run goes first; that run is assumed to take as long as the last one. Round robin would not do:
+//! a quick job that was kept waiting needs several runs to catch up.
 
 use std::time::Duration;
 
-/// A job's share of the slots so far.
+/// How much slot time a job has used.
 #[derive(Debug, Clone, Copy, Default)]
-pub struct Turn {
+pub struct SlotUsage {
     /// `None` until the job has been planned.
-    used: Option<Duration>,
-    last_run: Duration,
+    virtual_time: Option<Duration>,
+    last_duration: Duration,
 }
 
-/// The highest count with which a run has started.
+/// The highest virtual time with which a run has started. New and idle jobs are moved up to it.
 #[derive(Debug, Default)]
-pub struct TurnClock(Duration);
+pub struct VirtualClock(Duration);
 
-impl TurnClock {
-    /// Keeps a job from saving up time while it has nothing to do.
-    pub fn pass(&self, turn: &mut Turn) {
-        turn.used = turn.used.max(Some(self.0));
+impl VirtualClock {
+    /// Keeps a job from saving up time while it has no run to start, with which it could later starve the others.
+    pub fn mark_idle(&self, usage: &mut SlotUsage) {
+        usage.virtual_time = usage.virtual_time.max(Some(self.0));
     }
 
-    /// The place of a job that is due; the lowest goes first.
-    pub fn rank(&self, turn: &mut Turn) -> Duration {
-        *turn.used.get_or_insert(self.0) + turn.last_run
+    /// The virtual time that a job is expected to have after its next run. The lowest goes first.
+    pub fn virtual_finish_time(&self, usage: &mut SlotUsage) -> Duration {
+        *usage.virtual_time.get_or_insert(self.0) + usage.last_duration
     }
 
-    pub fn start(&mut self, turn: &Turn) {
-        self.0 = self.0.max(turn.used.unwrap_or_default());
+    /// Advances the clock for a run that starts.
+    pub fn start(&mut self, usage: &SlotUsage) {
+        self.0 = self.0.max(usage.virtual_time.unwrap_or_default());
     }
 }
 
-impl Turn {
+impl SlotUsage {
+    /// Charges the job for a run.
     pub fn finish(&mut self, elapsed: Duration) {
-        self.used = Some(self.used.unwrap_or_default() + elapsed);
-        self.last_run = elapsed;
+        self.virtual_time = Some(self.virtual_time.unwrap_or_default() + elapsed);
+        self.last_duration = elapsed;
     }
 }
 
@@ -54,26 +57,26 @@ mod tests {
             slots in 1..4_usize,
         ) {
             let durations: Vec<u64> = [10].into_iter().chain(slow_ms).collect();
-            let (mut clock, mut turns) = (TurnClock::default(), vec![Turn::default(); durations.len()]);
+            let (mut clock, mut usages) = (VirtualClock::default(), vec![SlotUsage::default(); durations.len()]);
             let (mut running, mut runs) = (Vec::<(u64, usize)>::new(), vec![0; durations.len()]);
             let (mut now, round_ms) = (0, durations.iter().sum::<u64>());
             while now < 600_000 {
                 let mut due = Vec::new();
-                for (job, turn) in turns.iter_mut().enumerate().filter(|(job, _)| running.iter().all(|run| run.1 != *job)) {
+                for (job, usage) in usages.iter_mut().enumerate().filter(|(job, _)| running.iter().all(|run| run.1 != *job)) {
                     if job > 0 || runs[0] < now / 1000 {
-                        due.push((clock.rank(turn), job));
+                        due.push((clock.virtual_finish_time(usage), job));
                     } else {
-                        clock.pass(turn);
+                        clock.mark_idle(usage);
                     }
                 }
                 due.sort_unstable();
                 for (_, job) in due.into_iter().take(slots - running.len()) {
-                    clock.start(&turns[job]);
+                    clock.start(&usages[job]);
                     running.push((now + durations[job], job));
                 }
                 now = running.iter().map(|run| run.0).fold(now / 1000 * 1000 + 1000, u64::min);
                 for (_, job) in running.extract_if(.., |run| run.0 == now) {
-                    turns[job].finish(Duration::from_millis(durations[job]));
+                    usages[job].finish(Duration::from_millis(durations[job]));
                     runs[job] += 1;
                 }
                 prop_assert!(now - runs[0] * 1000 <= round_ms + 2000, "behind at {}", now);

@@ -1,4 +1,9 @@
 //! Starts and ends the runs of one kind of job, while this node is the leader.
+//!
+//! The worker wakes at every poll interval and whenever a run ends. It stores the outcomes of the runs that have ended,
+//! plans the next runs, and starts as many of them as there are free slots. The runs themselves are Tokio tasks.
+//!
+//! A plan can be out of date by the time a slot is free, so [`Job::start`] checks again that the job has not changed.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,10 +15,10 @@ use replication::Cluster;
 use tokio::task::{Id, JoinSet};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use crate::job::{Job, JobContext, Pending, Round};
+use crate::job::{Job, JobContext, PendingWork, PlanningRound};
 use crate::late_points;
 use crate::table::{JobTable, RunHandle};
-use crate::turns::TurnClock;
+use crate::turns::VirtualClock;
 
 /// How soon a run is stopped after its job was dropped, or this node is no longer the leader.
 const CANCEL_POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -22,16 +27,23 @@ const REPLICATION_WAIT_NS: i64 = 5_000_000_000;
 /// Planning looks at all jobs. While runs are waiting, a plan is kept for this many times as long as it took to make.
 const PLAN_LIFETIME_FACTOR: u32 = 4;
 
-type EndedRun<J> = (<J as Job>::Id, <J as Job>::Outcome, Duration);
+/// What the Tokio task of a run returns.
+struct EndedRun<J: Job> {
+    job_id: J::Id,
+    outcome: J::Outcome,
+    elapsed: Duration,
+}
 
+/// The worker for one kind of job.
 pub struct Scheduler<J: Job> {
     context: Arc<JobContext>,
     jobs: Arc<Mutex<JobTable<J>>>,
-    /// The runs that wait for a slot, in the order of their turns.
+    /// The runs that wait for a slot, next one first.
     planned: VecDeque<(J::Id, J::Run)>,
     plan_expires: Instant,
-    clock: TurnClock,
+    clock: VirtualClock,
     running: JoinSet<EndedRun<J>>,
+    /// The runs whose outcomes are not stored yet, each with the id of its Tokio task.
     ended: Vec<(Id, EndedRun<J>)>,
     next_poll: Instant,
     /// How overdue the oldest run was at the last planning; `None` unless this node was the leader then.
@@ -46,7 +58,7 @@ impl<J: Job> Scheduler<J> {
             jobs,
             planned: VecDeque::new(),
             plan_expires: Instant::now(),
-            clock: TurnClock::default(),
+            clock: VirtualClock::default(),
             running: JoinSet::new(),
             ended: Vec::new(),
             next_poll: Instant::now(),
@@ -54,6 +66,7 @@ impl<J: Job> Scheduler<J> {
         }
     }
 
+    /// Stores the runs that have ended, plans if necessary, and fills the free slots.
     fn poll(&mut self, jobs: &mut JobTable<J>) {
         if !self
             .context
@@ -64,14 +77,16 @@ impl<J: Job> Scheduler<J> {
             self.step_down(jobs);
             return;
         }
-        for (run_id, (id, outcome, elapsed)) in std::mem::take(&mut self.ended) {
-            // A run that was stopped with the leadership may have ended just before.
-            if let Some(entry) = jobs.get_mut(&id)
+        for (run_id, ended) in std::mem::take(&mut self.ended) {
+            // A run that was stopped at a loss of leadership may have ended just before. Its outcome is ignored.
+            if let Some(entry) = jobs.get_mut(&ended.job_id)
                 && entry.run.take_if(|run| run.0.id() == run_id).is_some()
             {
                 entry.attempts.running_since_ns = None;
-                entry.turn.finish(elapsed);
-                let verdict = entry.job.finish(outcome, &entry.attempts, &self.context);
+                entry.slot_usage.finish(ended.elapsed);
+                let verdict = entry
+                    .job
+                    .finish(ended.outcome, &entry.attempts, &self.context);
                 entry.attempts.record(verdict);
             }
         }
@@ -86,20 +101,26 @@ impl<J: Job> Scheduler<J> {
             if let Some(entry) = jobs.get_mut(&id)
                 && let Some(run) = entry.job.start(run, &self.context)
             {
-                self.clock.start(&entry.turn);
+                self.clock.start(&entry.slot_usage);
                 entry.attempts.running_since_ns = Some(self.context.engine.now_ns());
                 let start = Instant::now();
-                let run = async move { (id, run.await, start.elapsed()) };
+                let run = async move {
+                    EndedRun {
+                        job_id: id,
+                        outcome: run.await,
+                        elapsed: start.elapsed(),
+                    }
+                };
                 entry.run = Some(RunHandle(self.running.spawn(run)));
             }
         }
     }
 
-    /// The next leader makes the runs in progress again.
+    /// Stops all runs and forgets their state. The next leader repeats those that were in progress.
     fn step_down(&mut self, jobs: &mut JobTable<J>) {
         self.context
             .late_points
-            .leave(J::NAME, &self.context.engine);
+            .reset(J::NAME, &self.context.engine);
         self.planned.clear();
         self.ended.clear();
         self.lag_ns = None;
@@ -109,16 +130,17 @@ impl<J: Job> Scheduler<J> {
         }
     }
 
+    /// Replaces `planned` with the runs that may start now, ordered by virtual finish time and then by due time.
     fn plan(&mut self, jobs: &mut JobTable<J>) {
         let (context, engine) = (&*self.context, &self.context.engine);
         jobs.reload(engine);
         let now_ns = engine.now_ns();
-        // This is read before the arrivals are taken, so that they include all points that it vouches for.
+        // This is read before the arrivals are taken, so that they include every point written before it.
         let replicated_ns = context
             .cluster
             .as_ref()
             .map(|cluster| cluster.replicated_until_ns().unwrap_or(i64::MIN));
-        let round = Round {
+        let round = PlanningRound {
             context,
             now_ns,
             ready_ns: replicated_ns.map_or(now_ns, |ns| {
@@ -128,10 +150,10 @@ impl<J: Job> Scheduler<J> {
                 .unwrap_or(i64::MAX),
         };
         if let Some(replicated_ns) = replicated_ns {
-            late_points::track(jobs, &round, replicated_ns, self.lag_ns.is_none());
+            late_points::schedule_repeats(jobs, &round, replicated_ns, self.lag_ns.is_none());
         }
         let entries = jobs.entries.iter_mut();
-        let pending: Vec<Pending> = entries
+        let pending: Vec<PendingWork> = entries
             .map(|entry| entry.job.pending(&entry.attempts, &round))
             .collect();
         let first_due_ns = pending.iter().filter_map(|pending| pending.due_ns).min();
@@ -145,10 +167,13 @@ impl<J: Job> Scheduler<J> {
             }
             match entry.job.plan(&entry.attempts, wait_from_ns, &round) {
                 Some(run) => runs.push((
-                    (self.clock.rank(&mut entry.turn), pending.due_ns),
+                    (
+                        self.clock.virtual_finish_time(&mut entry.slot_usage),
+                        pending.due_ns,
+                    ),
                     (entry.id.clone(), run),
                 )),
-                None => self.clock.pass(&mut entry.turn),
+                None => self.clock.mark_idle(&mut entry.slot_usage),
             }
         }
         runs.sort_by_key(|(rank, _)| *rank);

@@ -11,9 +11,9 @@ use flux_syntax::Statement;
 use storage::Task;
 
 pub use option::{OptionError, OptionPatch, TaskOption, format_offset};
-pub use times::{RunTimes, SECOND_NS};
+pub use times::{CatchUp, RunTimes, SECOND_NS};
 
-/// A task's record is written again after every run.
+/// Scripts must be small, because a task's record is written again after every run.
 const MAX_SCRIPT_BYTES: usize = 64 << 10;
 /// The functions that let a script choose further buckets while it runs.
 const READING_FUNCTIONS: [&str; 2] = ["findColumn", "findRecord"];
@@ -34,7 +34,8 @@ pub enum ScriptError {
 pub struct ScriptBuckets {
     pub reads: Vec<BucketRef>,
     pub writes: Vec<BucketRef>,
-    /// False if only a run can tell all of them.
+    /// False if the script may choose further buckets while it runs. This is a search of its text, so a comment that
+    /// names such a function counts too.
     pub is_complete: bool,
 }
 
@@ -59,8 +60,8 @@ impl ScriptBuckets {
     }
 }
 
-/// InfluxDB only parses a new task. Scrutiny's guide relies on that to reserve tasks with the script `yield now()`, which
-/// the application replaces later.
+/// Returns true for a script that has only options and `yield now()`. InfluxDB only parses a new task. Scrutiny's guide
+/// relies on that to reserve tasks with this script, which the application replaces later.
 fn is_placeholder(source: &str) -> bool {
     flux_syntax::parse(source).is_ok_and(|script| {
         let texts = script

@@ -1,4 +1,8 @@
 //! Reads and rewrites the `option task` of a script.
+//!
+//! The script is the only source of a task's name, schedule and offset. The API can also set them one by one, which
+//! rewrites the option in the script. Values are read from the syntax tree without evaluating anything, so they must be
+//! literals.
 
 use flux_syntax::{Expr, ExprKind, Property, Script, SyntaxError, UnaryOperator};
 use storage::TaskSchedule;
@@ -33,6 +37,7 @@ pub enum OptionError {
 pub struct TaskOption {
     pub name: String,
     pub schedule: TaskSchedule,
+    /// The delay of each run after its scheduled time. It may be negative.
     pub offset_ns: i64,
 }
 
@@ -46,7 +51,8 @@ pub struct OptionPatch {
 }
 
 impl TaskOption {
-    /// Does not check the text of the schedule. As in InfluxDB, further members are left to the script.
+    /// Reads the option of a script, without checking the text of its schedule. As in InfluxDB, further members are
+    /// left to the script.
     ///
     /// # Errors
     /// When the option is missing, or lacks a name or a schedule.
@@ -54,18 +60,20 @@ impl TaskOption {
         let script = flux_syntax::parse(source)?;
         let (_, members) = find_option(&script)?;
         let member = |name: &str| {
-            let found = members.iter().rfind(|member| &*member.name.text == name);
-            found.map(|member| &member.value)
+            let last = members.iter().rfind(|member| &*member.name.text == name);
+            last.map(|member| &member.value)
         };
-        let name = member("name").and_then(string);
+        let name = member("name").and_then(string_literal);
         let not_a_string = || OptionError::Cron("it must be a string literal".to_string());
         Ok(Self {
             name: name
                 .filter(|name| !name.is_empty())
                 .ok_or(OptionError::Name)?,
             schedule: match (member("every"), member("cron")) {
-                (Some(every), None) => TaskSchedule::Every(literal(source, every).to_string()),
-                (None, Some(cron)) => TaskSchedule::Cron(string(cron).ok_or_else(not_a_string)?),
+                (Some(every), None) => TaskSchedule::Every(source_text(source, every).to_string()),
+                (None, Some(cron)) => {
+                    TaskSchedule::Cron(string_literal(cron).ok_or_else(not_a_string)?)
+                }
                 _ => return Err(OptionError::Schedule),
             },
             offset_ns: match member("offset").map(|offset| (offset, &offset.kind)) {
@@ -76,8 +84,8 @@ impl TaskOption {
                         operator: UnaryOperator::Minus,
                         operand,
                     },
-                )) => -parse_offset(literal(source, operand))?,
-                Some((offset, _)) => parse_offset(literal(source, offset))?,
+                )) => -parse_offset(source_text(source, operand))?,
+                Some((offset, _)) => parse_offset(source_text(source, offset))?,
             },
         })
     }
@@ -161,7 +169,7 @@ pub fn format_offset(offset_ns: i64) -> String {
     text
 }
 
-/// A member of the script's own may have a name that needs quotes.
+/// Writes the name of a member as Flux. One that the script has added may need quotes.
 fn member_key(name: &str) -> String {
     if flux_syntax::parse(&format!("{{{name}: 0}}")).is_ok()
         && name.chars().all(|c| c.is_alphanumeric() || c == '_')
@@ -172,6 +180,7 @@ fn member_key(name: &str) -> String {
     }
 }
 
+/// Returns the record of the option and its members. A record that extends another one counts as missing.
 fn find_option(script: &Script) -> Result<(&Expr, &[Property]), OptionError> {
     let option = script.option("task").ok_or(OptionError::Missing)?;
     match &option.kind {
@@ -183,18 +192,19 @@ fn find_option(script: &Script) -> Result<(&Expr, &[Property]), OptionError> {
     }
 }
 
-fn string(value: &Expr) -> Option<String> {
+fn string_literal(value: &Expr) -> Option<String> {
     match &value.kind {
         ExprKind::String(text) => Some(text.to_string()),
         _ => None,
     }
 }
 
-/// The text of a value. A script keeps the units in which it wrote a duration.
-fn literal<'a>(source: &'a str, value: &Expr) -> &'a str {
+/// The source text of a value, without parentheses. A duration thus keeps the units in which the script wrote it.
+fn source_text<'a>(source: &'a str, value: &Expr) -> &'a str {
     source[value.span.range()].trim_matches(['(', ')', ' '])
 }
 
+/// Parses a duration of whole seconds, and returns it in nanoseconds.
 fn parse_offset(text: &str) -> Result<i64, OptionError> {
     let duration = flux_syntax::parse_duration(text).filter(|duration| duration.months == 0);
     let length = duration.map(|duration| duration.nanoseconds);

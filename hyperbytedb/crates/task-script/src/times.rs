@@ -8,7 +8,7 @@ use storage::TaskSchedule;
 use super::option::OptionError;
 
 pub const SECOND_NS: i64 = 1_000_000_000;
-/// Skipped runs are counted one by one, so the count ends here.
+/// Skipped runs are counted one by one, so the count stops at this limit.
 const MAX_COUNTED_RUNS: usize = 10_000;
 /// InfluxDB aligns intervals to the year 1, which puts weeks on Mondays.
 const YEAR_ONE_SECONDS: i64 = -62_135_596_800;
@@ -16,12 +16,25 @@ const YEAR_ONE_SECONDS: i64 = -62_135_596_800;
 /// A parsed [`TaskSchedule`].
 #[derive(Debug, Clone)]
 pub enum RunTimes {
+    /// An interval of this many seconds.
     Seconds(i64),
+    /// An interval of this many calendar months. Runs are at midnight on the first of a month.
     Months(i64),
     Cron(Box<Cron>),
 }
 
+/// Where a task continues its schedule.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CatchUp {
+    /// The scheduled time of the first run to make.
+    pub first_ns: i64,
+    /// The number of earlier runs that are left out. Counting stops at 10,000.
+    pub skipped: u64,
+}
+
 impl RunTimes {
+    /// Parses `every` or `cron`. The cron expression `@every DURATION` is an interval too.
+    ///
     /// # Errors
     /// When the interval or the cron expression is invalid.
     pub fn parse(schedule: &TaskSchedule) -> Result<Self, OptionError> {
@@ -62,18 +75,22 @@ impl RunTimes {
         self.find(time_ns, false)
     }
 
-    /// The first run to make up for, if all from `next_ns` to `newest_ns` were missed, and the number of those before
-    /// it. Runs more than `catch_up_ns` before `newest_ns` are skipped, except for the latest.
-    pub fn catch_up(&self, next_ns: i64, newest_ns: i64, catch_up_ns: i64) -> Option<(i64, u64)> {
+    /// Finds the first run to make, if all from `next_ns` to `newest_ns` are outstanding; `None` if there are none.
+    /// Runs more than `catch_up_ns` before `newest_ns` are skipped, except for the latest.
+    pub fn catch_up(&self, next_ns: i64, newest_ns: i64, catch_up_ns: i64) -> Option<CatchUp> {
         let oldest_ns = newest_ns.saturating_sub(catch_up_ns);
         if next_ns >= oldest_ns {
-            return (next_ns <= newest_ns).then_some((next_ns, 0));
+            return (next_ns <= newest_ns).then_some(CatchUp {
+                first_ns: next_ns,
+                skipped: 0,
+            });
         }
         let first_ns = self.after(oldest_ns - 1).filter(|ns| *ns <= newest_ns);
         let first_ns = first_ns.or_else(|| self.latest(newest_ns))?;
         let missed = std::iter::successors(Some(next_ns), |ns| self.after(*ns));
         let skipped = missed.take_while(|ns| *ns < first_ns);
-        Some((first_ns, skipped.take(MAX_COUNTED_RUNS).count() as u64))
+        let skipped = skipped.take(MAX_COUNTED_RUNS).count() as u64;
+        Some(CatchUp { first_ns, skipped })
     }
 
     fn find(&self, time_ns: i64, is_after: bool) -> Option<i64> {
@@ -82,7 +99,7 @@ impl RunTimes {
         let align = |count: i64, length: i64| {
             (count.div_euclid(length) + i64::from(is_after)).checked_mul(length)
         };
-        let found = match self {
+        let run_seconds = match self {
             Self::Seconds(length) => align(seconds - YEAR_ONE_SECONDS, *length)? + YEAR_ONE_SECONDS,
             Self::Months(length) => {
                 let month = i64::from(time.year() - 1) * 12 + i64::from(time.month0());
@@ -96,7 +113,7 @@ impl RunTimes {
             }
             Self::Cron(cron) => cron.find_previous_occurrence(&time, true).ok()?.timestamp(),
         };
-        found.checked_mul(SECOND_NS)
+        run_seconds.checked_mul(SECOND_NS)
     }
 }
 
@@ -140,9 +157,9 @@ mod tests {
         for (text, first, second) in NEXT_TIMES {
             let times = parse(text).unwrap();
             let next = times.after(start).unwrap();
-            let found = [next, times.after(next).unwrap()].map(rfc3339);
+            let actual = [next, times.after(next).unwrap()].map(rfc3339);
             assert_eq!(
-                found,
+                actual,
                 [first, second].map(|time| format!("{time}Z")),
                 "{text}"
             );
@@ -174,7 +191,7 @@ mod tests {
                 now * SECOND_NS,
                 catch_up * SECOND_NS,
             );
-            run.map(|(ns, skipped)| (ns / SECOND_NS, skipped))
+            run.map(|run| (run.first_ns / SECOND_NS, run.skipped))
         };
         assert_eq!(first(59, 600), None);
         assert_eq!(first(600, 600), Some((60, 0)));

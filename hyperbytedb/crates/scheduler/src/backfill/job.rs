@@ -1,4 +1,8 @@
 //! A running backfill as a job. Each step is one run.
+//!
+//! The progress is stored in the schema after each step, so that a restarted node or a new leader continues from there.
+//! The step size is not stored. It starts at one interval, adapts to the duration of the steps, and is halved after a
+//! failure that a smaller step may avoid.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -8,7 +12,7 @@ use storage::{Backfill, BackfillState, BackfillStep, Schema, Version};
 
 use super::prepare::{PreparedStep, prepare};
 use super::step::next_step_size;
-use crate::job::{Attempts, Job, JobContext, Pending, Round, Verdict};
+use crate::job::{Job, JobContext, PendingWork, PlanningRound, RunAttempts, RunVerdict};
 use crate::order::TableUsage;
 use crate::queries::ContinuousQueryId;
 use crate::queries::definition::QueryDefinition;
@@ -20,8 +24,25 @@ const REPLICATION_ALLOWANCE: Duration = Duration::from_secs(5);
 /// forever, because renames and dependent backfills wait for it.
 const MAX_FAILURES: u32 = 12;
 
+/// Identifies a backfill. Another backfill of the same query is another job.
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub struct BackfillId {
+    query_id: ContinuousQueryId,
+    created: Version,
+}
+
+/// How a step has ended.
+pub struct StepOutcome {
+    /// The record as it was before the step, but with the time range that the first step sets.
+    backfill: Backfill,
+    result: Result<(PreparedStep, RunOutput), RunFailure>,
+    elapsed: Duration,
+}
+
+/// A backfill in the state `Running`.
 pub struct BackfillJob {
     id: ContinuousQueryId,
+    /// The version at which the backfill was created.
     created: Version,
     definition: QueryDefinition,
     /// The number of intervals in the next step.
@@ -30,7 +51,7 @@ pub struct BackfillJob {
 
 impl BackfillJob {
     /// The record of the backfill, unless that has ended or its query has changed.
-    fn stored(&self, schema: &Schema) -> Option<Backfill> {
+    fn current_record(&self, schema: &Schema) -> Option<Backfill> {
         let database = schema
             .databases
             .get(&self.id.database)
@@ -41,6 +62,7 @@ impl BackfillJob {
             .then(|| backfill.clone())
     }
 
+    /// Stores the progress, and logs a failure or the end of the backfill. Returns false if it cannot be stored.
     fn save_progress(&self, backfill: Backfill, context: &JobContext) -> bool {
         let (database, query) = (&self.id.database, &self.id.query.name);
         let progress = &backfill.progress;
@@ -85,7 +107,9 @@ fn may_begin(backfill: &mut Backfill, context: &JobContext) -> bool {
     true
 }
 
-async fn compute(
+/// Executes a step. An invalid statement fails it, unless a field has several types: the statement may then work in
+/// other intervals.
+async fn execute_step(
     id: &ContinuousQueryId,
     mut step: PreparedStep,
     context: &JobContext,
@@ -100,42 +124,35 @@ async fn compute(
 }
 
 impl Job for BackfillJob {
-    /// The query, and the creation of its backfill.
-    type Id = (ContinuousQueryId, Version);
+    type Id = BackfillId;
     type Run = ();
-    type Outcome = (
-        Backfill,
-        Result<(PreparedStep, RunOutput), RunFailure>,
-        Duration,
-    );
+    type Outcome = StepOutcome;
 
     const NAME: &'static str = "backfills";
     const MAX_SLOTS: usize = 1;
 
-    fn changed_ids(known: &[Self::Id], schema: &Schema) -> Option<Vec<Self::Id>> {
+    fn changed_ids(loaded: &[Self::Id], schema: &Schema) -> Option<Vec<Self::Id>> {
         let mut running = backfills::by_query(schema);
         running.retain(|_, backfill| backfill.progress.state == BackfillState::Running);
         let mut ids = Vec::new();
         for database in schema.databases.values().filter(|_| !running.is_empty()) {
             for query in &database.continuous_queries {
                 let backfill = running.get(&(database.name.as_str(), query.name.as_str()));
-                ids.extend(backfill.map(|backfill| {
-                    (
-                        ContinuousQueryId::new(&database.name, query),
-                        backfill.created,
-                    )
+                ids.extend(backfill.map(|backfill| BackfillId {
+                    query_id: ContinuousQueryId::new(&database.name, query),
+                    created: backfill.created,
                 }));
             }
         }
-        ids.sort_by_key(|(id, _)| id.query.created);
-        (ids != known).then_some(ids)
+        ids.sort_by_key(|id| id.query_id.query.created);
+        (ids != loaded).then_some(ids)
     }
 
-    fn load((id, created): &Self::Id) -> Result<Self, String> {
+    fn load(id: &Self::Id) -> Result<Self, String> {
         Ok(Self {
-            id: id.clone(),
-            created: *created,
-            definition: id.definition()?,
+            id: id.query_id.clone(),
+            created: id.created,
+            definition: id.query_id.definition()?,
             intervals: 1,
         })
     }
@@ -145,18 +162,18 @@ impl Job for BackfillJob {
     }
 
     /// The backfills that read its results wait until it has ended.
-    fn pending(&mut self, _attempts: &Attempts, _round: &Round<'_>) -> Pending {
-        Pending {
+    fn pending(&mut self, _attempts: &RunAttempts, _round: &PlanningRound<'_>) -> PendingWork {
+        PendingWork {
             due_ns: None,
-            holds_back: Some(i64::MIN..i64::MAX),
+            blocks_readers: Some(i64::MIN..i64::MAX),
         }
     }
 
     fn plan(
         &mut self,
-        attempts: &Attempts,
+        attempts: &RunAttempts,
         wait_from_ns: Option<i64>,
-        _round: &Round<'_>,
+        _round: &PlanningRound<'_>,
     ) -> Option<()> {
         (wait_from_ns.is_none() && !attempts.is_backing_off()).then_some(())
     }
@@ -167,7 +184,9 @@ impl Job for BackfillJob {
         context: &Arc<JobContext>,
     ) -> Option<impl Future<Output = Self::Outcome> + Send + 'static> {
         let (id, context, start) = (self.id.clone(), context.clone(), Instant::now());
-        let mut backfill = context.engine.with_schema(|schema| self.stored(schema))?;
+        let mut backfill = context
+            .engine
+            .with_schema(|schema| self.current_record(schema))?;
         if backfill.progress.times.is_none() && !may_begin(&mut backfill, &context) {
             return None;
         }
@@ -179,19 +198,27 @@ impl Job for BackfillJob {
         );
         Some(async move {
             let result = match step {
-                Ok(step) => compute(&id, step, &context).await,
+                Ok(step) => execute_step(&id, step, &context).await,
                 Err(error) => Err(classify_error(&error)),
             };
-            (backfill, result, start.elapsed())
+            StepOutcome {
+                backfill,
+                result,
+                elapsed: start.elapsed(),
+            }
         })
     }
 
     fn finish(
         &mut self,
-        (mut backfill, result, elapsed): Self::Outcome,
-        attempts: &Attempts,
+        StepOutcome {
+            mut backfill,
+            result,
+            elapsed,
+        }: StepOutcome,
+        attempts: &RunAttempts,
         context: &JobContext,
-    ) -> Verdict {
+    ) -> RunVerdict {
         let progress = &mut backfill.progress;
         let verdict = match result {
             Ok((step, output)) => {
@@ -208,26 +235,26 @@ impl Job for BackfillJob {
                 if progress.done_ns >= end {
                     progress.state = BackfillState::Finished;
                 }
-                Verdict::Advance
+                RunVerdict::Advance
             }
             // The step may have been too large.
             Err(failure) if failure.cause != FailureCause::Blocked && self.intervals > 1 => {
                 self.intervals /= 2;
-                return Verdict::Neither;
+                return RunVerdict::Inconclusive;
             }
             Err(RunFailure { message, cause }) => {
                 if cause != FailureCause::Transient || attempts.failures + 1 >= MAX_FAILURES {
                     progress.state = BackfillState::Failed;
                 }
                 progress.error = Some(message);
-                Verdict::Retry
+                RunVerdict::Retry
             }
         };
         // A step whose progress is lost is repeated, which writes the same points again.
         if self.save_progress(backfill, context) {
             verdict
         } else {
-            Verdict::Retry
+            RunVerdict::Retry
         }
     }
 }

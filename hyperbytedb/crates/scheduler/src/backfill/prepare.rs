@@ -12,7 +12,7 @@ use super::step::{aligned_range, next_step, scheduled_runs};
 use super::target;
 use crate::queries::batches::build_batches;
 use crate::queries::definition::QueryDefinition;
-use crate::queries::join::can_join;
+use crate::queries::join::can_combine_runs;
 use crate::queries::sources::{SourceRetention, SourceTables};
 
 /// A safety margin that is added to the target's expiry cutoff. A step rarely takes longer than this.
@@ -99,7 +99,7 @@ pub fn prepare(
         .flat_map(|times| sources.split_by_types(schedule, times));
     // now() in a condition must have the same value in all steps.
     let start_ns = backfill.created.time_ns();
-    let runs = if can_join(definition.statement(), schedule) {
+    let runs = if can_combine_runs(definition.statement(), schedule) {
         vec![times.clone()]
     } else {
         scheduled_runs(schedule, &times)

@@ -8,7 +8,7 @@ use influxql::ast::{Fill, SelectStatement};
 use query::error::QueryError;
 
 use super::definition::QueryDefinition;
-use super::join::can_join;
+use super::join::can_combine_runs;
 use super::plan::PlannedRun;
 use super::schedule::Schedule;
 
@@ -23,7 +23,7 @@ pub fn statement_ranges(definition: &QueryDefinition, run: &mut PlannedRun) -> V
         return Vec::new();
     };
     let schedule = &definition.schedule;
-    if can_join(definition.statement(), schedule) {
+    if can_combine_runs(definition.statement(), schedule) {
         return vec![times.clone()];
     }
     // Earlier runs cover only intervals whose points have expired.
@@ -83,7 +83,7 @@ pub fn build_batches(
     now: i64,
 ) -> Result<Vec<Vec<SelectStatement>>, QueryError> {
     let schedule = &definition.schedule;
-    let can_join = can_join(definition.statement(), schedule);
+    let can_combine_runs = can_combine_runs(definition.statement(), schedule);
     let mut batches = Vec::new();
     for part in parts {
         let first = runs.partition_point(|run| run.end <= part.start);
@@ -91,7 +91,7 @@ pub fn build_batches(
         let statements = overlapping.map(|run| {
             let times = run.start.max(part.start)..run.end.min(part.end);
             let mut select = definition.select_for_range(&times, now)?;
-            if can_join {
+            if can_combine_runs {
                 select.fill = Fill::None;
             }
             Ok(select)

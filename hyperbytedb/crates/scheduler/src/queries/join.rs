@@ -31,7 +31,7 @@ const AGGREGATES: &[&str] = &[
 /// Returns true if the query's scheduled runs can be replaced by a single statement with `fill(none)` that spans all of
 /// their intervals. This requires that the statement writes the same points as the runs would.
 #[must_use]
-pub fn can_join(select: &SelectStatement, schedule: &Schedule) -> bool {
+pub fn can_combine_runs(select: &SelectStatement, schedule: &Schedule) -> bool {
     let limits = [select.limit, select.offset, select.slimit, select.soffset];
     let is_measurement = |source: &Source| matches!(source, Source::Measurement(_));
     let fields = || select.fields.iter().map(|field| &field.expr);
@@ -95,7 +95,7 @@ mod tests {
 
     const HOUR: i64 = 3_600_000_000_000;
 
-    fn is_joinable(select: &str, resample_for: Option<i64>) -> bool {
+    fn can_combine(select: &str, resample_for: Option<i64>) -> bool {
         let Ok(Statement::Select(select)) = influxql::parse_statement(select) else {
             panic!("{select}");
         };
@@ -107,12 +107,12 @@ mod tests {
             zone: None,
             previous_intervals: 0,
         };
-        can_join(&select, &schedule)
+        can_combine_runs(&select, &schedule)
     }
 
     #[test]
-    fn runs_are_joined_only_if_intervals_are_independent() {
-        for (fields, joins_without_resample, joins_with_resample) in [
+    fn runs_are_combined_only_if_intervals_are_independent() {
+        for (fields, combines_without_resample, combines_with_resample) in [
             ("mean(v)", true, true),
             ("mean(*), max(*)", true, true),
             ("abs(mean(v)) * 2, top(v, host, 3)", true, true),
@@ -127,17 +127,21 @@ mod tests {
             ("integral(v)", false, false),
         ] {
             let text = format!("SELECT {fields} FROM m GROUP BY time(1h)");
-            assert_eq!(is_joinable(&text, None), joins_without_resample, "{text}");
             assert_eq!(
-                is_joinable(&text, Some(3 * HOUR)),
-                joins_with_resample,
+                can_combine(&text, None),
+                combines_without_resample,
+                "{text}"
+            );
+            assert_eq!(
+                can_combine(&text, Some(3 * HOUR)),
+                combines_with_resample,
                 "{text}"
             );
             let unfilled = format!("{text} fill(none)");
             let has_count = fields.contains("count");
             assert_eq!(
-                is_joinable(&unfilled, Some(3 * HOUR)),
-                joins_with_resample || has_count
+                can_combine(&unfilled, Some(3 * HOUR)),
+                combines_with_resample || has_count
             );
         }
         for (text, expected) in [
@@ -152,7 +156,7 @@ mod tests {
                 false,
             ),
         ] {
-            assert_eq!(is_joinable(text, None), expected, "{text}");
+            assert_eq!(can_combine(text, None), expected, "{text}");
         }
     }
 }

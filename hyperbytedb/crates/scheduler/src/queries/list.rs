@@ -10,7 +10,7 @@ use services::statements::backfills;
 use storage::{Backfill, Engine};
 
 use super::{ContinuousQueryId, QueryJob};
-use crate::table::{Entry, JobTable};
+use crate::table::{JobEntry, JobTable};
 
 /// Lists continuous queries. Cheap to clone.
 #[derive(Clone)]
@@ -53,7 +53,7 @@ impl ContinuousQueryList {
             .iter()
             .zip(backfills)
             .map(|(query, backfill)| {
-                let mut entry = query_entry(query, self.last_failure(query), &self.engine);
+                let mut entry = query_entry(query, self.failure_state(query), &self.engine);
                 entry["backfill"] = json!(backfill.as_ref().map(backfill_entry));
                 entry
             });
@@ -66,13 +66,22 @@ impl ContinuousQueryList {
         json!({ "continuous_queries": entries.chain(idle).collect::<Vec<_>>() })
     }
 
-    /// Returns the number of consecutive failures and the last run's error, regardless of which node ran the query.
-    fn last_failure(&self, query: &Entry<QueryJob>) -> (u32, Option<String>) {
-        match &self.cluster {
+    /// Returns the failures of a query, regardless of which node ran it.
+    fn failure_state(&self, query: &JobEntry<QueryJob>) -> FailureState {
+        let (failures, error) = match &self.cluster {
             Some(cluster) => cluster.run_errors.get(&query.id.database, &query.id.query),
             None => (query.attempts.failures, query.job.error.clone()),
-        }
+        };
+        FailureState { failures, error }
     }
+}
+
+/// How the latest runs of a query have gone.
+struct FailureState {
+    /// The number of consecutive runs that must be retried.
+    failures: u32,
+    /// The error of the last run. A permanent failure has one too, although it is not retried.
+    error: Option<String>,
 }
 
 fn base_entry(id: &ContinuousQueryId) -> Value {
@@ -80,8 +89,8 @@ fn base_entry(id: &ContinuousQueryId) -> Value {
 }
 
 fn query_entry(
-    query: &Entry<QueryJob>,
-    (failures, error): (u32, Option<String>),
+    query: &JobEntry<QueryJob>,
+    FailureState { failures, error }: FailureState,
     engine: &Engine,
 ) -> Value {
     let (candidate, now) = (query.job.candidate(failures, engine), engine.now_ns());

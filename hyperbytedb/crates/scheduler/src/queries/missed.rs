@@ -7,7 +7,7 @@ use super::schedule::Schedule;
 use super::sources::SourceTables;
 use crate::late_points::Arrivals;
 
-/// When the first point was written that has arrived after a run of the query should have read it.
+/// The earliest write time of the points that have arrived after a run of the query should have read them.
 pub fn earliest_missed(
     definition: &QueryDefinition,
     arrivals: &Arrivals,
@@ -21,8 +21,8 @@ pub fn earliest_missed(
         return None;
     }
     let sources = SourceTables::new(definition, engine);
-    let of_sources = sources.table_names().filter_map(|name| arrivals.get(&name));
-    of_sources
+    let source_arrivals = sources.table_names().filter_map(|name| arrivals.get(&name));
+    source_arrivals
         .filter(is_late)
         .map(|arrival| arrival.written_ns)
         .min()

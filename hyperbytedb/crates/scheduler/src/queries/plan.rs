@@ -3,12 +3,13 @@
 use std::ops::Range;
 
 use super::schedule::Schedule;
-use crate::job::Pending;
+use crate::job::PendingWork;
 
 /// The state of a query at planning time. Times are nanoseconds since 1970.
 #[derive(Debug, Clone)]
 pub struct RunCandidate {
     pub schedule: Schedule,
+    /// When the query was created. Intervals that ended earlier are not computed.
     pub created: i64,
     /// The recorded time of the last run; `None` before the first.
     pub last_run: Option<i64>,
@@ -37,12 +38,12 @@ impl RunCandidate {
     /// When the next run was due, if an interval has ended that it will compute. Readers wait for that run, even while
     /// it fails.
     #[must_use]
-    pub fn pending(&self, now: i64, catch_up_max: i64) -> Pending {
+    pub fn pending(&self, now: i64, catch_up_max: i64) -> PendingWork {
         let due = self.next_due(now, now.saturating_sub(catch_up_max));
         let due_ns = (due <= now && self.schedule.run_range(due, now).is_some()).then_some(due);
-        Pending {
+        PendingWork {
             due_ns,
-            holds_back: due_ns.map(|due| due..i64::MAX),
+            blocks_readers: due_ns.map(|due| due..i64::MAX),
         }
     }
 

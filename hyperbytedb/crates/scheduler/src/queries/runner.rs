@@ -26,7 +26,7 @@ pub struct RunFailure {
     pub cause: FailureCause,
 }
 
-/// The kinds of failures.
+/// Why a run failed, which decides whether it is retried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FailureCause {
     /// Some points were rejected, and all others were written.
@@ -79,6 +79,7 @@ pub async fn run(
     Ok(output)
 }
 
+/// Returns the number of points written. The owner's privileges are looked up for each batch.
 async fn run_batch(
     id: &ContinuousQueryId,
     selects: Vec<SelectStatement>,

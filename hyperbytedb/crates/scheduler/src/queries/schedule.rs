@@ -35,6 +35,7 @@ pub struct Schedule {
 }
 
 impl Schedule {
+    /// The time between two runs.
     fn run_period(&self) -> Period {
         self.resample_every.unwrap_or(self.interval)
     }

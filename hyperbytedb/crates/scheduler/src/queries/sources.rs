@@ -53,8 +53,14 @@ pub fn find_policy<'a>(measurement: &Measurement, schema: &'a Schema) -> Option<
         .ok()
 }
 
-/// The tables that a query reads, each with the duration of its shard groups.
-pub struct SourceTables(Vec<(Arc<Table>, i64)>);
+/// The existing tables that a query reads.
+pub struct SourceTables(Vec<SourceTable>);
+
+struct SourceTable {
+    table: Arc<Table>,
+    /// A field has one type within a shard group.
+    shard_duration_ns: i64,
+}
 
 /// The index of a table and the name of a field in it. The index `None` stands for the field across all tables.
 type SourceField = (Option<usize>, String);
@@ -72,7 +78,7 @@ impl SourceTables {
     }
 
     pub fn table_names(&self) -> impl Iterator<Item = Arc<TableName>> {
-        self.0.iter().map(|(table, _)| table.name())
+        self.0.iter().map(|source| source.table.name())
     }
 
     /// The tables to which the query writes.
@@ -100,7 +106,7 @@ impl SourceTables {
     pub fn next_time(&self, time: i64) -> Option<i64> {
         self.0
             .iter()
-            .filter_map(|(table, _)| table.next_time(time))
+            .filter_map(|source| source.table.next_time(time))
             .min()
     }
 
@@ -108,7 +114,7 @@ impl SourceTables {
     #[must_use]
     pub fn has_mixed_types(&self) -> bool {
         let mut types = HashMap::new();
-        let mut fields = self.0.iter().flat_map(|(table, _)| table.field_types());
+        let mut fields = self.0.iter().flat_map(|source| source.table.field_types());
         fields.any(|(name, field_type)| *types.entry(name).or_insert(field_type) != field_type)
     }
 
@@ -124,7 +130,7 @@ impl SourceTables {
             let group_ends = self
                 .0
                 .iter()
-                .map(|(_, duration)| shard_group(start, *duration).last);
+                .map(|source| shard_group(start, source.shard_duration_ns).last);
             let next_group = group_ends.min().unwrap_or(i64::MAX).saturating_add(1);
             let end = schedule
                 .interval_start(next_group)
@@ -143,10 +149,10 @@ impl SourceTables {
     /// The type with which a statement reads each field.
     fn field_types(&self, times: Range<i64>) -> Vec<(SourceField, FieldType)> {
         let mut types: HashMap<SourceField, FieldType> = HashMap::new();
-        for (index, (table, duration)) in self.0.iter().enumerate() {
-            let from = shard_group(times.start, *duration).first;
-            let to = shard_group(times.end - 1, *duration).last;
-            for (name, field_type) in table.fields_in(TimeSpan::new(from, to)) {
+        for (index, source) in self.0.iter().enumerate() {
+            let from = shard_group(times.start, source.shard_duration_ns).first;
+            let to = shard_group(times.end - 1, source.shard_duration_ns).last;
+            for (name, field_type) in source.table.fields_in(TimeSpan::new(from, to)) {
                 let common_type = types.entry((None, name.clone())).or_insert(field_type);
                 *common_type = field_type.min(*common_type);
                 types.insert((Some(index), name), field_type);
@@ -157,7 +163,7 @@ impl SourceTables {
 }
 
 /// Returns the tables that a source refers to. Regexes are matched after the schema lock is released.
-fn source_tables(source: &Measurement, engine: &Engine) -> Option<Vec<(Arc<Table>, i64)>> {
+fn source_tables(source: &Measurement, engine: &Engine) -> Option<Vec<SourceTable>> {
     let database = source.database.as_deref()?;
     let (policy, mut tables) = engine.with_schema(|schema| {
         let tables = match &source.name {
@@ -171,8 +177,9 @@ fn source_tables(source: &Measurement, engine: &Engine) -> Option<Vec<(Arc<Table
         let pattern = compile_regex(pattern).ok()?;
         tables.retain(|table| pattern.is_match(&table.name().measurement));
     }
-    let tables = tables
-        .into_iter()
-        .map(|table| (table, policy.shard_duration_ns));
+    let tables = tables.into_iter().map(|table| SourceTable {
+        table,
+        shard_duration_ns: policy.shard_duration_ns,
+    });
     Some(tables.collect())
 }

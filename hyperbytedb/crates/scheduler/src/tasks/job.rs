@@ -1,4 +1,12 @@
 //! A task as a job. Times are in nanoseconds since 1970; a run is due `offset_ns` after the time it is scheduled for.
+//!
+//! A task has three sources of runs: its schedule, the requests of clients, and repeats for late points. Only runs of
+//! the schedule advance the stored `latest_completed_ns`. Repeats precede them, so that the result of a later run is
+//! written last. Requested runs alternate with the other two, so that neither side starves.
+//!
+//! Dependencies are known only by bucket, and many tasks read and write the same one, so cycles are normal. A run
+//! therefore waits only for the runs of its writers that were due strictly earlier, which cannot deadlock. It does not
+//! wait for a writer that is backing off or keeps falling behind.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,57 +18,96 @@ use services::statements::Footprint;
 use storage::{
     Engine, FinishedRun, RequestedRun, ResourceId, Schema, Task, TaskChange, TaskDefinition,
 };
-use task_script::{RunTimes, ScriptBuckets};
+use task_script::{CatchUp, RunTimes, ScriptBuckets};
 
-use super::runner::{self, PlannedRun, RunCause, RunResult};
+use super::runner::{self, Execution, PlannedRun, RunCause};
 use super::service::{CANCELED, apply};
-use crate::job::{Attempts, Job, JobContext, Pending, Round, Verdict};
+use crate::job::{Job, JobContext, PendingWork, PlanningRound, RunAttempts, RunVerdict};
 use crate::late_points::{self, Arrivals};
 use crate::order::TableUsage;
 use crate::table::JobTable;
 
+/// A run's error is truncated to this length, because it is stored in the task's record.
 const MAX_ERROR_BYTES: usize = 1024;
 /// A task that has fallen further behind with so many runs in a row is not catching up, so nothing waits for it.
-const MAX_LOSING_RUNS: u32 = 3;
+const MAX_GROWING_LAG_RUNS: u32 = 3;
 
+/// The scheduler's copy of a task, and the state of its runs.
 #[derive(Default)]
 pub struct TaskJob {
     id: u64,
-    /// With its revision; `None` until the task has been read.
-    definition: Option<(u64, Arc<TaskDefinition>)>,
+    /// `None` until the task has been read.
+    revision: Option<TaskRevision>,
     /// `None` if the task is inactive, or its schedule is invalid.
     times: Option<RunTimes>,
     offset_ns: i64,
-    /// The buckets that the script reads and writes.
-    buckets: [Vec<Measurement>; 2],
-    /// The stored `latest_completed_ns`, and the scheduled time that follows it.
-    progress: Option<(i64, Option<i64>)>,
+    read_buckets: Vec<Measurement>,
+    written_buckets: Vec<Measurement>,
+    /// `None` until it has been computed for the current revision.
+    progress: Option<ScheduleProgress>,
+    /// The oldest run that a client has requested and that has not ended.
     requested: Option<RequestedRun>,
+    /// True if the task is active, and its last run failed or its schedule is invalid. Only for the gauge.
     is_failing: bool,
     /// True if the last run could not be stored. Requested runs then wait for the retry too.
     is_unsaved: bool,
     /// Requested runs alternate with the others.
     was_last_run_requested: bool,
-    /// How late the last run began, and how many in a row were later than the one before.
-    lag: (i64, u32),
+    lag: ScheduleLag,
     /// The runs up to this scheduled time had another script, or were not made.
     repeatable_after_ns: i64,
-    /// The latest scheduled time whose run has begun.
-    begun_ns: i64,
+    /// The latest scheduled time whose run has started.
+    latest_started_ns: i64,
     /// What the last run read, if it succeeded.
     footprint: Option<Footprint>,
     /// The points that runs may have missed, until no run is in progress. They then move to `repeating`.
-    missed: Option<LateRuns>,
-    repeating: Option<LateRuns>,
+    missed: Option<RunsToRepeat>,
+    /// The runs that are being repeated. Its `after_ns` advances with each of them.
+    repeating: Option<RunsToRepeat>,
+}
+
+/// The definition of a task after a number of updates.
+#[derive(Clone)]
+struct TaskRevision {
+    number: u64,
+    definition: Arc<TaskDefinition>,
+}
+
+/// How far a task has come in its schedule. Both are scheduled times, without the offset.
+#[derive(Clone, Copy)]
+struct ScheduleProgress {
+    /// The stored `latest_completed_ns`.
+    completed_ns: i64,
+    /// `None` if the task is inactive, or its schedule has no further time.
+    next_ns: Option<i64>,
+}
+
+/// How far a task is behind its schedule.
+#[derive(Default)]
+struct ScheduleLag {
+    /// How long after its due time the last run started.
+    last_ns: i64,
+    /// The number of consecutive runs that skipped others, or whose lag exceeded both that of the run before and one
+    /// interval.
+    growing_runs: u32,
+}
+
+/// How a run has ended.
+pub struct TaskOutcome {
+    run: PlannedRun,
+    started_ns: i64,
+    /// `None` if a repeat was not executed after its trial.
+    execution: Option<Execution>,
 }
 
 /// The runs that were due after `after_ns` may have missed these points; any points for `None`.
-struct LateRuns {
+struct RunsToRepeat {
     after_ns: i64,
     arrivals: Option<Arrivals>,
 }
 
-impl LateRuns {
+impl RunsToRepeat {
+    /// Merges these runs into `runs`, so that it covers both.
     fn add_to(self, runs: &mut Option<Self>) {
         let Some(runs) = runs else {
             *runs = Some(self);
@@ -74,7 +121,8 @@ impl LateRuns {
     }
 }
 
-/// Only a run tells the measurements of a script, so each bucket counts as one.
+/// Represents a bucket for the dependency order. Only a run reveals the measurements that a script uses, so the whole
+/// bucket counts as one.
 fn as_measurement(bucket: BucketRef) -> Measurement {
     Measurement {
         database: Some(bucket.to_string()),
@@ -84,19 +132,23 @@ fn as_measurement(bucket: BucketRef) -> Measurement {
 }
 
 impl TaskJob {
-    /// Compiles the script to find its buckets. If that fails, so will its runs.
-    fn revise(&mut self, task: &Task, now_ns: i64) {
+    /// Loads a new revision. A changed or reactivated script is compiled to find its buckets. If that fails, so will
+    /// its runs.
+    fn load_revision(&mut self, task: &Task, now_ns: i64) {
         let new = &task.definition;
-        let has_same_runs = (self.definition.as_ref())
-            .is_some_and(|(_, old)| old.flux == new.flux && old.is_active);
+        let has_same_runs = (self.revision.as_ref())
+            .is_some_and(|old| old.definition.flux == new.flux && old.definition.is_active);
         if !has_same_runs {
             self.repeatable_after_ns = task.updated_ns.unwrap_or(task.created_ns);
             let buckets = ScriptBuckets::find(&new.flux, now_ns).unwrap_or_default();
-            self.buckets = [buckets.reads, buckets.writes]
-                .map(|list| list.into_iter().map(as_measurement).collect());
+            self.read_buckets = buckets.reads.into_iter().map(as_measurement).collect();
+            self.written_buckets = buckets.writes.into_iter().map(as_measurement).collect();
             (self.footprint, self.lag) = Default::default();
         }
-        self.definition = Some((task.revision, Arc::new(new.clone())));
+        self.revision = Some(TaskRevision {
+            number: task.revision,
+            definition: Arc::new(new.clone()),
+        });
         self.times = task_script::run_times(task).ok().flatten();
         (self.offset_ns, self.progress) = (new.offset_ns, None);
     }
@@ -106,7 +158,7 @@ impl TaskJob {
     }
 
     /// The scheduled time of the next run to repeat.
-    fn next_repeat_ns(&self, round: &Round<'_>) -> Option<i64> {
+    fn next_repeat_ns(&self, round: &PlanningRound<'_>) -> Option<i64> {
         let oldest_due_ns = round.now_ns.saturating_sub(round.catch_up_ns);
         let after_ns = self
             .repeating
@@ -118,16 +170,12 @@ impl TaskJob {
             .times
             .as_ref()?
             .after(after_ns.max(self.repeatable_after_ns))?;
-        (next_ns
-            <= self
-                .progress?
-                .0
-                .min(round.now_ns.saturating_sub(self.offset_ns)))
-        .then_some(next_ns)
+        let newest_ns = round.now_ns.saturating_sub(self.offset_ns);
+        (next_ns <= self.progress?.completed_ns.min(newest_ns)).then_some(next_ns)
     }
 
     /// The next run of the schedule. Repeats come first, so that a later result is written last.
-    fn next_run(&self, round: &Round<'_>) -> Option<PlannedRun> {
+    fn next_run(&self, round: &PlanningRound<'_>) -> Option<PlannedRun> {
         let (scheduled_for_ns, cause) = if let Some(repeat_ns) = self.next_repeat_ns(round) {
             (
                 repeat_ns,
@@ -135,10 +183,11 @@ impl TaskJob {
             )
         } else {
             let newest_ns = round.ready_ns.saturating_sub(self.offset_ns);
-            let (first_ns, skipped) =
-                self.times
-                    .as_ref()?
-                    .catch_up(self.progress?.1?, newest_ns, round.catch_up_ns)?;
+            let CatchUp { first_ns, skipped } = self.times.as_ref()?.catch_up(
+                self.progress?.next_ns?,
+                newest_ns,
+                round.catch_up_ns,
+            )?;
             (first_ns, RunCause::Schedule { skipped })
         };
         Some(PlannedRun {
@@ -147,7 +196,7 @@ impl TaskJob {
         })
     }
 
-    /// Notes whether the task is gaining on its schedule with a run that begins now.
+    /// Records whether the task is falling further behind its schedule with a run that starts now.
     fn track_lag(&mut self, scheduled_for_ns: i64, has_skipped: bool, now_ns: i64) {
         let next_ns = self
             .times
@@ -155,18 +204,18 @@ impl TaskJob {
             .and_then(|times| times.after(scheduled_for_ns));
         let interval_ns = next_ns.map_or(i64::MAX, |ns| ns - scheduled_for_ns);
         let lag_ns = now_ns.saturating_sub(self.due_ns(scheduled_for_ns));
-        let is_losing = has_skipped || lag_ns > self.lag.0.max(interval_ns);
-        self.lag = (
-            lag_ns,
-            if is_losing {
-                self.lag.1.saturating_add(1)
+        let is_growing = has_skipped || lag_ns > self.lag.last_ns.max(interval_ns);
+        self.lag = ScheduleLag {
+            last_ns: lag_ns,
+            growing_runs: if is_growing {
+                self.lag.growing_runs.saturating_add(1)
             } else {
                 0
             },
-        );
+        };
     }
 
-    /// Stores a run. Returns false if that fails.
+    /// Stores a run, and advances the task's schedule past it if `completes` is set. Returns false if that fails.
     fn save(&self, run: FinishedRun, completes: bool, context: &JobContext) -> bool {
         let (statistics, task) = (&context.statistics.tasks, ResourceId(self.id));
         statistics.runs.add(1);
@@ -190,30 +239,29 @@ impl TaskJob {
 impl Job for TaskJob {
     type Id = u64;
     type Run = PlannedRun;
-    /// With the time at which the run began.
-    type Outcome = (PlannedRun, i64, Option<RunResult>);
+    type Outcome = TaskOutcome;
 
     const NAME: &'static str = "tasks";
-    const FOLLOWS_WRITERS: bool = false;
+    const RUNS_AFTER_WRITERS: bool = false;
     /// Tasks can be due every second, and clients wait for the runs that they request.
     const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-    fn changed_ids(known: &[u64], schema: &Schema) -> Option<Vec<u64>> {
+    fn changed_ids(loaded: &[u64], schema: &Schema) -> Option<Vec<u64>> {
         let ids = || schema.organization.tasks.keys();
-        ids().ne(known).then(|| ids().copied().collect())
+        ids().ne(loaded).then(|| ids().copied().collect())
     }
 
     fn load(id: &u64) -> Result<Self, String> {
         Ok(Self {
             id: *id,
-            begun_ns: i64::MIN,
+            latest_started_ns: i64::MIN,
             ..Self::default()
         })
     }
 
-    fn follow(&mut self, attempts: &mut Attempts, engine: &Engine) -> bool {
+    fn refresh(&mut self, attempts: &mut RunAttempts, engine: &Engine) -> bool {
         let (revision, now_ns) = (
-            self.definition.as_ref().map(|(revision, _)| *revision),
+            self.revision.as_ref().map(|revision| revision.number),
             engine.now_ns(),
         );
         let stored = engine.with_schema(|schema| {
@@ -236,39 +284,35 @@ impl Job for TaskJob {
             return false;
         };
         if let Some(task) = &changed {
-            self.revise(task, now_ns);
+            self.load_revision(task, now_ns);
             // The change may have removed the cause of the failures, so a retry is due at once.
-            attempts.record(Verdict::Advance);
+            attempts.record(RunVerdict::Advance);
         }
         if self
             .progress
-            .is_none_or(|(known_ns, _)| known_ns != completed_ns)
+            .is_none_or(|progress| progress.completed_ns != completed_ns)
         {
             // A run in the future comes from a wrong clock, unless a negative offset explains it.
             let after_ns = completed_ns.min(now_ns.saturating_sub(self.offset_ns.min(0)));
-            self.progress = Some((
+            self.progress = Some(ScheduleProgress {
                 completed_ns,
-                self.times.as_ref().and_then(|times| times.after(after_ns)),
-            ));
-            self.begun_ns = self.begun_ns.max(completed_ns);
+                next_ns: self.times.as_ref().and_then(|times| times.after(after_ns)),
+            });
+            self.latest_started_ns = self.latest_started_ns.max(completed_ns);
         }
         self.is_failing = is_active && (has_failed || self.times.is_none());
         changed.is_some()
     }
 
     fn usage(&self) -> TableUsage<'_> {
-        let [reads, writes] = self
-            .buckets
-            .each_ref()
-            .map(|buckets| buckets.iter().collect());
         TableUsage {
-            reads,
-            writes,
+            reads: self.read_buckets.iter().collect(),
+            writes: self.written_buckets.iter().collect(),
             patterns: &[],
         }
     }
 
-    fn pending(&mut self, attempts: &Attempts, round: &Round<'_>) -> Pending {
+    fn pending(&mut self, attempts: &RunAttempts, round: &PlanningRound<'_>) -> PendingWork {
         if attempts.running_since_ns.is_none() {
             if let Some(missed) = self.missed.take() {
                 missed.add_to(&mut self.repeating);
@@ -277,14 +321,17 @@ impl Job for TaskJob {
                 self.repeating = None;
             }
         }
-        let next_ns = self.next_repeat_ns(round).or_else(|| self.progress?.1);
+        let next_ns = self
+            .next_repeat_ns(round)
+            .or_else(|| self.progress?.next_ns);
         let due_ns = next_ns.map(|ns| self.due_ns(ns));
         // A reader waits only for the results that it would have seen if both tasks had been on time.
-        let is_catching_up = !attempts.is_backing_off() && self.lag.1 < MAX_LOSING_RUNS;
+        let is_catching_up =
+            !attempts.is_backing_off() && self.lag.growing_runs < MAX_GROWING_LAG_RUNS;
         let until_ns = attempts.running_since_ns.unwrap_or(i64::MAX);
-        Pending {
+        PendingWork {
             due_ns,
-            holds_back: due_ns
+            blocks_readers: due_ns
                 .filter(|_| is_catching_up)
                 .map(|ns| ns.saturating_add(1)..until_ns),
         }
@@ -292,15 +339,17 @@ impl Job for TaskJob {
 
     fn plan(
         &mut self,
-        attempts: &Attempts,
+        attempts: &RunAttempts,
         wait_from_ns: Option<i64>,
-        round: &Round<'_>,
+        round: &PlanningRound<'_>,
     ) -> Option<PlannedRun> {
         let is_backing_off = attempts.is_backing_off();
-        let first_ns = self.next_repeat_ns(round).or_else(|| self.progress?.1);
-        let is_free =
+        let first_ns = self
+            .next_repeat_ns(round)
+            .or_else(|| self.progress?.next_ns);
+        let is_unblocked =
             first_ns.is_some_and(|ns| wait_from_ns.is_none_or(|from_ns| self.due_ns(ns) < from_ns));
-        let scheduled = (is_free && !is_backing_off)
+        let scheduled = (is_unblocked && !is_backing_off)
             .then(|| self.next_run(round))
             .flatten();
         let requested = self.requested.clone().filter(|request| {
@@ -322,38 +371,52 @@ impl Job for TaskJob {
         run: PlannedRun,
         context: &Arc<JobContext>,
     ) -> Option<impl Future<Output = Self::Outcome> + Send + 'static> {
-        let (context, (revision, task)) = (context.clone(), self.definition.clone()?);
+        let (context, revision) = (context.clone(), self.revision.clone()?);
         let stored = context
             .engine
             .with_schema(|schema| Some(schema.organization.tasks.get(&self.id)?.revision));
-        (stored == Some(revision)).then_some(())?;
+        (stored == Some(revision.number)).then_some(())?;
         let now_ns = context.engine.now_ns();
         self.was_last_run_requested = matches!(run.cause, RunCause::Request(_));
         if let RunCause::Schedule { skipped } = run.cause {
-            self.begun_ns = self.begun_ns.max(run.scheduled_for_ns);
+            self.latest_started_ns = self.latest_started_ns.max(run.scheduled_for_ns);
             self.track_lag(run.scheduled_for_ns, skipped > 0, now_ns);
         }
         Some(async move {
-            let result = runner::run(&task, &run, &context).await;
-            (run, now_ns, result)
+            let execution = runner::run(&revision.definition, &run, &context).await;
+            TaskOutcome {
+                run,
+                started_ns: now_ns,
+                execution,
+            }
         })
     }
 
     fn finish(
         &mut self,
-        (run, started_ns, result): Self::Outcome,
-        _attempts: &Attempts,
+        TaskOutcome {
+            run,
+            started_ns,
+            execution,
+        }: TaskOutcome,
+        _attempts: &RunAttempts,
         context: &JobContext,
-    ) -> Verdict {
+    ) -> RunVerdict {
         let due_ns = self.due_ns(run.scheduled_for_ns);
-        let is_retried = matches!(&result, Some((_, Err(failure))) if failure.may_succeed_later);
-        if let (RunCause::LatePoints(_), Some(late), false) =
+        let is_retried = execution.as_ref().is_some_and(
+            |execution| matches!(&execution.result, Err(failure) if failure.may_succeed_later),
+        );
+        if let (RunCause::LatePoints(_), Some(repeating), false) =
             (&run.cause, &mut self.repeating, is_retried)
         {
-            late.after_ns = due_ns;
+            repeating.after_ns = due_ns;
         }
-        let Some((mut footprint, result)) = result else {
-            return Verdict::Advance;
+        let Some(Execution {
+            mut footprint,
+            result,
+        }) = execution
+        else {
+            return RunVerdict::Advance;
         };
         let mut record = FinishedRun {
             id: auth::generate_id().0,
@@ -377,22 +440,22 @@ impl Job for TaskJob {
             }
             RunCause::LatePoints(_) => context
                 .late_points
-                .pass_on::<Self>(writes.into_iter(), due_ns),
+                .report_writes::<Self>(writes.into_iter(), due_ns),
         }
         self.footprint = record.error.is_none().then_some(footprint);
         let completes = matches!(run.cause, RunCause::Schedule { .. }) && !is_retried;
         self.is_unsaved = !self.save(record, completes, context);
         match run.cause {
-            _ if self.is_unsaved => Verdict::Retry,
-            RunCause::Request(_) => Verdict::Neither,
-            _ if is_retried => Verdict::Retry,
-            _ => Verdict::Advance,
+            _ if self.is_unsaved => RunVerdict::Retry,
+            RunCause::Request(_) => RunVerdict::Inconclusive,
+            _ if is_retried => RunVerdict::Retry,
+            _ => RunVerdict::Advance,
         }
     }
 
     fn missed_since(&self, arrivals: &Arrivals, _engine: &Engine) -> Option<i64> {
         let missed = arrivals.iter().filter(|(table, arrival)| {
-            arrival.written_ns < self.due_ns(self.begun_ns)
+            arrival.written_ns < self.due_ns(self.latest_started_ns)
                 && (self.footprint.as_ref())
                     .is_none_or(|footprint| footprint.read_times(table).next().is_some())
         });
@@ -401,14 +464,14 @@ impl Job for TaskJob {
 
     fn rewind(&mut self, after_ns: i64, arrivals: Option<&Arrivals>) {
         let arrivals = arrivals.cloned();
-        LateRuns { after_ns, arrivals }.add_to(&mut self.missed);
+        RunsToRepeat { after_ns, arrivals }.add_to(&mut self.missed);
     }
 
-    fn unsettled_ns(&self) -> Option<i64> {
+    fn repeat_from_ns(&self) -> Option<i64> {
         self.missed
             .iter()
             .chain(&self.repeating)
-            .map(|late| late.after_ns)
+            .map(|repeating| repeating.after_ns)
             .min()
     }
 

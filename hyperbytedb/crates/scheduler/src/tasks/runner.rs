@@ -1,4 +1,7 @@
 //! Executes one run of a task with the rights of its owner.
+//!
+//! A script can do anything with its results, so a run is not repeated blindly for late points. A *trial* first
+//! executes it without storing points, to find its *footprint*: the tables and time ranges that it reads and writes.
 
 use std::sync::Arc;
 
@@ -13,15 +16,15 @@ use crate::late_points::Arrivals;
 
 /// Why a run is made.
 pub enum RunCause {
-    /// `skipped` earlier runs are left out.
-    Schedule {
-        skipped: u64,
-    },
+    /// The run is due. `skipped` earlier runs were too old to catch up on.
+    Schedule { skipped: u64 },
+    /// A client has asked for the run.
     Request(RequestedRun),
-    /// The run has been made, and may have missed these points; any points for `None`.
+    /// The run has been made before, and may have missed these points; any points for `None`.
     LatePoints(Option<Arrivals>),
 }
 
+/// A run that may start.
 pub struct PlannedRun {
     /// The value of `now()`.
     pub scheduled_for_ns: i64,
@@ -30,23 +33,34 @@ pub struct PlannedRun {
 
 pub struct RunFailure {
     pub message: String,
+    /// True if the cause may go away without a change to the script.
     pub may_succeed_later: bool,
 }
 
-pub type RunResult = (Footprint, Result<(), RunFailure>);
+/// One execution of a script.
+pub struct Execution {
+    /// What it read and wrote, up to its failure if it failed.
+    pub footprint: Footprint,
+    pub result: Result<(), RunFailure>,
+}
 
-/// Returns `None` if the run was to be repeated, but must not or need not be.
+/// Executes a run. Returns `None` if it is a repeat for late points that its trial shows to be needless, harmful or
+/// bound to fail.
 pub async fn run(
     task: &TaskDefinition,
     run: &PlannedRun,
     context: &JobContext,
-) -> Option<RunResult> {
+) -> Option<Execution> {
     if let RunCause::LatePoints(arrivals) = &run.cause {
         // The first run may have been made by another node, so a trial finds out what it read and wrote.
-        match execute(task, run, true, context).await {
-            (footprint, Ok(())) if is_worth_repeating(&footprint, arrivals.as_ref(), context) => {}
-            (_, Err(failure)) if failure.may_succeed_later => {
-                return Some((Footprint::default(), Err(failure)));
+        let trial = execute(task, run, true, context).await;
+        match trial.result {
+            Ok(()) if is_worth_repeating(&trial.footprint, arrivals.as_ref(), context) => {}
+            Err(failure) if failure.may_succeed_later => {
+                return Some(Execution {
+                    footprint: Footprint::default(),
+                    result: Err(failure),
+                });
             }
             _ => return None,
         }
@@ -54,8 +68,8 @@ pub async fn run(
     Some(execute(task, run, false, context).await)
 }
 
-/// A run that reads its own results would apply itself twice, and one with expired sources would replace a complete
-/// result with a partial one.
+/// Returns true if the run reads some of the late points, and can safely be repeated. A run that reads its own results
+/// would apply itself twice, and one with expired sources would replace a complete result with a partial one.
 fn is_worth_repeating(
     footprint: &Footprint,
     arrivals: Option<&Arrivals>,
@@ -82,7 +96,7 @@ async fn execute(
     run: &PlannedRun,
     is_trial: bool,
     context: &JobContext,
-) -> RunResult {
+) -> Execution {
     let footprint = Arc::<Mutex<Footprint>>::default();
     let requester = match &run.cause {
         RunCause::Request(request) => request.requester.as_ref(),
@@ -105,10 +119,12 @@ async fn execute(
         Ok(())
     };
     let result = result.await;
-    (std::mem::take(&mut *footprint.lock()), result)
+    let footprint = std::mem::take(&mut *footprint.lock());
+    Execution { footprint, result }
 }
 
-/// An owner that is gone may come back, or another one may take the task.
+/// The current rights of a task's owner or a run's requester; `role` ends the error message. The failure is retried,
+/// because a token may be activated again, or another owner may take the task over.
 fn find_identity(
     owner: &TaskOwner,
     role: &str,
@@ -132,7 +148,7 @@ impl From<FluxError> for RunFailure {
         Self {
             may_succeed_later: error.may_succeed_later(),
             message: match error {
-                // Its own text names the limit of clients' queries.
+                // The text of this error names the timeout for clients' queries, which does not apply to tasks.
                 FluxError::Query(QueryError::Timeout) => {
                     "the run exceeded its timeout (continuous_queries.timeout)".to_string()
                 }

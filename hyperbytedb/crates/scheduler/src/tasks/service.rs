@@ -1,4 +1,10 @@
 //! Checks and applies the changes of tasks that clients ask for. The routes check the rights on the tasks themselves.
+//!
+//! A task runs with the rights of its owner, so a change must not let a client use rights that it lacks:
+//!
+//! - A client that sends a new script becomes the owner.
+//! - A client that changes the name or the schedule of another owner's task needs the rights on the script's buckets.
+//! - A requested run has only the rights that the requester shares with the owner.
 
 use std::sync::Arc;
 
@@ -61,6 +67,8 @@ pub struct TaskService {
 }
 
 impl TaskService {
+    /// Returns a copy of a task.
+    ///
     /// # Errors
     /// When there is no such task.
     pub fn get(&self, id: u64) -> Result<Task, TaskError> {
@@ -87,7 +95,7 @@ impl TaskService {
         patch.takes_over = true;
         let (id, created_ns) = (generate_id().0, self.current_second_ns());
         let change = TaskChange::Create {
-            definition: self.patched(blank, identity, patch)?,
+            definition: self.apply_patch(blank, identity, patch)?,
             created_ns,
             latest_completed_ns: created_ns,
         };
@@ -106,7 +114,7 @@ impl TaskService {
         patch: TaskPatch,
     ) -> Result<Task, TaskError> {
         let change = TaskChange::Update {
-            definition: self.patched(task.definition, identity, patch)?,
+            definition: self.apply_patch(task.definition, identity, patch)?,
             revision: task.revision,
             updated_ns: self.current_second_ns(),
         };
@@ -114,6 +122,8 @@ impl TaskService {
         self.get(task.id)
     }
 
+    /// Deletes a task with the record of its runs.
+    ///
     /// # Errors
     /// When there is no such task.
     pub fn delete(&self, id: u64) -> Result<(), TaskError> {
@@ -182,7 +192,8 @@ impl TaskService {
         self.engine.now_ns().div_euclid(SECOND_NS) * SECOND_NS
     }
 
-    fn patched(
+    /// Applies a patch to a definition, checks the script and the client's rights, and decides who owns the result.
+    fn apply_patch(
         &self,
         old: TaskDefinition,
         identity: &Identity,
@@ -228,8 +239,9 @@ impl TaskService {
         })
     }
 
-    /// As in InfluxDB, a task may be created before its buckets. But a bucket that the client may not read looks missing
-    /// too, and taking the task from the `previous` owner would then stop a task that works.
+    /// Checks that `identity` may become the owner. As in InfluxDB, a task may be created before its buckets. But a
+    /// bucket that the client may not read looks missing too, and taking the task from the `previous` owner would then
+    /// stop a task that works.
     fn check_owner(
         &self,
         identity: &Identity,
@@ -246,8 +258,9 @@ impl TaskService {
         }
     }
 
-    /// A script can read its name and schedule, so whoever changes them steers the rights of the owner. That needs the
-    /// rights on the buckets before and after the change.
+    /// Checks that `identity` may change the option of another owner's task. A script can read its name and schedule,
+    /// so whoever changes them steers the rights of the owner. That needs the rights on the buckets before and after
+    /// the change.
     fn check_editor(
         &self,
         identity: &Identity,
@@ -277,13 +290,14 @@ impl TaskService {
     }
 }
 
+/// Applies a change to a task on all nodes. Blocks the calling thread.
 pub(super) fn apply(
     id: u64,
     change: TaskChange,
     engine: &Engine,
     changes: &SchemaChanger,
 ) -> Result<(), ReplicationError> {
-    // A cluster reports its refusals only as text.
+    // A dry run on this node gives a typed error, whereas a cluster reports only its text.
     engine.with_schema(|schema| {
         let tasks = &schema.organization.tasks;
         change.apply(id, tasks.get(&id).cloned(), tasks.len())
