@@ -1,4 +1,7 @@
 //! `authorizations`: the tokens. As in InfluxDB, each action needs a permission for the token and one for its user.
+//!
+//! Only the hash of a token is stored. Its text appears once, in the response that creates it, and is empty in all
+//! others.
 
 use auth::{Identity, generate_id, generate_token, hash_token};
 use serde::Deserialize;
@@ -8,8 +11,8 @@ use storage::{
     Token, User,
 };
 
-use crate::organization::{check_parameters, requesting_user};
-use crate::permissions::{PermissionBody, check_grantor, permission_json};
+use crate::organization::{check_organization_parameters, requesting_user};
+use crate::permissions::{PermissionBody, permission_json, require_right_to_grant};
 use crate::request::{check_length, non_empty, unauthorized};
 use crate::{
     ApiError, ApiRequest, ApiResponse, ErrorCode, Management, check_organization, format_time,
@@ -38,7 +41,7 @@ struct NewToken {
     description: Option<String>,
 }
 
-/// Returns whether a token is to be active, if the member `status` says so.
+/// Returns whether the member `status` makes a token active; `None` if it is missing or empty.
 pub(crate) fn parse_status(status: Option<&String>) -> Result<Option<bool>, ApiError> {
     match non_empty(status) {
         None => Ok(None),
@@ -48,6 +51,7 @@ pub(crate) fn parse_status(status: Option<&String>) -> Result<Option<bool>, ApiE
     }
 }
 
+/// A token without its text. `reader` decides which names of buckets are shown.
 pub(crate) fn token_json(token: &Token, schema: &Schema, reader: &Identity) -> Value {
     let permissions = token.permissions.iter();
     let permissions = permissions.map(|permission| permission_json(permission, schema, reader));
@@ -71,7 +75,8 @@ fn user_id(token: &Token, schema: &Schema) -> Option<ResourceId> {
     schema.user(&token.user).ok().map(User::id)
 }
 
-fn require(
+/// Checks the permission for the token and the one for its user.
+fn require_token_access(
     identity: &Identity,
     action: Action,
     token: &Token,
@@ -90,6 +95,7 @@ fn require(
     }
 }
 
+/// Finds a token on which `identity` may perform `action`.
 fn find<'a>(
     id: ResourceId,
     action: Action,
@@ -100,7 +106,7 @@ fn find<'a>(
         .organization
         .token(id)
         .ok_or(OrganizationError::TokenNotFound)?;
-    require(identity, action, token, schema)?;
+    require_token_access(identity, action, token, schema)?;
     Ok(token)
 }
 
@@ -112,14 +118,14 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
         request.parameter("token").map(hash_token),
     );
     node.read(request, |schema, identity| {
-        check_parameters(request, schema)?;
+        check_organization_parameters(request, schema)?;
         let mut tokens: Vec<&Token> = schema.organization.tokens.values().collect();
         tokens.retain(|token| {
             id.is_none_or(|id| id == token.id)
                 && owner.is_none_or(|owner| owner == token.user)
                 && owner_id.is_none_or(|id| Some(id) == user_id(token, schema))
                 && hash.as_ref().is_none_or(|hash| *hash == token.hash)
-                && require(identity, Action::Read, token, schema).is_ok()
+                && require_token_access(identity, Action::Read, token, schema).is_ok()
         });
         tokens.sort_by_key(|token| (token.created_ns, token.id));
         let tokens = tokens
@@ -170,7 +176,7 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
             created_ns: now_ns,
             updated_ns: now_ns,
         };
-        require(identity, Action::Write, &token, schema)?;
+        require_token_access(identity, Action::Write, &token, schema)?;
         let json = token_json(&token, schema, identity);
         Ok::<_, ApiError>((token, json))
     })?;
@@ -227,7 +233,7 @@ pub(crate) fn update(
             .permissions
             .iter()
             .filter(|_| is_active == Some(true) && !token.is_active);
-        granted.try_for_each(|permission| check_grantor(identity, permission))
+        granted.try_for_each(|permission| require_right_to_grant(identity, permission))
     })?;
     node.apply(OrganizationChange::UpdateToken {
         id,

@@ -1,4 +1,10 @@
 //! `buckets`. A bucket is a retention policy, so changing, renaming and deleting one are the usual schema changes.
+//!
+//! A bucket is named `database/policy`, or just `database` if it has a *plain name*. To rename a bucket is therefore to
+//! rename its database, which is possible only if the bucket is the database's only policy.
+//!
+//! Changes are pinned to the database that was checked, so that they fail if a concurrent rename gives its name to
+//! another.
 
 use auth::Identity;
 use serde::Deserialize;
@@ -11,7 +17,7 @@ use storage::{
 };
 
 use crate::mappings::check_name_can_be_freed;
-use crate::organization::check_parameters;
+use crate::organization::check_organization_parameters;
 use crate::request::{check_length, non_empty, unauthorized};
 use crate::{
     ApiError, ApiRequest, ApiResponse, ErrorCode, Management, Page, check_organization, format_time,
@@ -33,6 +39,7 @@ struct BucketBody {
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RetentionRule {
+    /// 0 keeps them forever.
     pub every_seconds: Option<i64>,
     pub shard_group_duration_seconds: Option<i64>,
 }
@@ -118,7 +125,7 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
     let (page, id) = (Page::parse(request)?, request.id_parameter("id")?);
     let name = request.parameter("name");
     node.read(request, |schema, identity| {
-        let names_organization = check_parameters(request, schema)?;
+        let names_organization = check_organization_parameters(request, schema)?;
         let mut buckets: Vec<Bucket<'_>> = match name {
             Some(name) => find_by_name(name, schema).into_iter().collect(),
             None => schema.buckets().collect(),
@@ -161,6 +168,7 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
     Ok(ApiResponse::created(current_json(node, id)?))
 }
 
+/// The bucket as it is after a change. Reporting the result of a change needs no right to read.
 fn current_json(node: &Management, id: ResourceId) -> Result<Value, ApiError> {
     node.engine
         .with_schema(|schema| Ok(bucket_json(&find(id, schema)?, schema)))
@@ -173,7 +181,7 @@ pub(crate) fn find(id: ResourceId, schema: &Schema) -> Result<Bucket<'_>, ApiErr
 }
 
 /// Checks that the points of a bucket may be read or written.
-pub(crate) fn require_points(
+pub(crate) fn require_bucket_access(
     identity: &Identity,
     action: Action,
     bucket: &Bucket<'_>,
@@ -195,15 +203,16 @@ pub(crate) fn get(
 ) -> Result<ApiResponse, ApiError> {
     node.read(request, |schema, identity| {
         let bucket = find(id, schema)?;
-        require_points(identity, Action::Read, &bucket)?;
+        require_bucket_access(identity, Action::Read, &bucket)?;
         Ok(ApiResponse::ok(bucket_json(&bucket, schema)))
     })
 }
 
-/// The changes that a `PATCH` makes. All are checked before the first is made.
+/// The changes that a `PATCH` makes. All are checked before the first is made, but they are not atomic.
 struct UpdatePlan {
     pin: DatabasePin,
     changes: Vec<SchemaChange>,
+    /// The new name of the database. The rename comes last, because `changes` use the old name.
     new_database: Option<String>,
 }
 
@@ -232,6 +241,7 @@ pub(crate) fn update(
     Ok(ApiResponse::ok(current_json(node, id)?))
 }
 
+/// Compares the body with the bucket, and plans a change only for what differs.
 fn plan_update(
     bucket: &Bucket<'_>,
     body: &BucketBody,
@@ -242,6 +252,7 @@ fn plan_update(
     let mut changes = Vec::new();
     let mut options = body.options()?;
     if !bucket.policy.matches(&options) {
+        // A shard group must not outlast the retention period. With 0, the server chooses a new duration.
         let is_shorter_than_shard = |ns: i64| ns != 0 && ns < bucket.policy.shard_duration_ns;
         if options.duration_ns.is_some_and(is_shorter_than_shard) {
             options.shard_duration_ns.get_or_insert(0);
@@ -329,6 +340,7 @@ fn check_rename<'a>(
     Err(ApiError::new(ErrorCode::Unprocessable, message))
 }
 
+/// Drops the retention policy, and its database too if that has no other policy and no continuous query.
 pub(crate) fn delete(
     node: &Management,
     request: &ApiRequest,

@@ -6,7 +6,7 @@ use replication::ReplicationError;
 use services::organization::InvalidBucketName;
 use storage::{OrganizationError, StorageError, TaskRefusal};
 
-/// InfluxDB's kinds of errors.
+/// InfluxDB's kinds of errors. The variants must be in the order of the table `CODES`, which they index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ErrorCode {
     Invalid,

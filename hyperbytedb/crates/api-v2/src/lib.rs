@@ -1,5 +1,12 @@
-//! The management routes of InfluxDB 2.x, below `/api/v2/`. The HTTP layers have authenticated a request before it gets
-//! here, and `routes` checks the right that its route needs.
+//! The management routes of InfluxDB 2.x, below `/api/v2/`, and its logins for 1.x clients, below `/private/`.
+//!
+//! The HTTP layers authenticate a request before it gets here. `routes` then checks the right that its route needs, and
+//! calls a handler in the module of the resource. `request`, `page`, `json` and `error` are what the handlers share.
+//!
+//! The crate stores nothing itself. It presents the schema in InfluxDB's terms: a bucket is a retention policy, a user
+//! is a user of InfluxQL, and there is exactly one organization. A handler reads the schema of this node, and makes its
+//! changes as schema changes, which a cluster orders through Raft. The schema is not locked between a handler's checks
+//! and its change.
 
 mod authorizations;
 mod buckets;
@@ -63,11 +70,14 @@ impl Management {
             .with_schema(|schema| read(schema, &request.identity.refreshed(schema)))
     }
 
+    /// Changes a remote or a replication stream on all nodes, in the same way as [`Management::apply`].
     fn change_streams(&self, change: StreamChange) -> Result<(), ApiError> {
         self.engine.check_stream_change(&change)?;
         Ok(self.changes.apply(&SchemaChange::Stream(change))?)
     }
 
+    /// Applies a change on all nodes. A dry run on this node gives a typed error, whereas a cluster reports only its
+    /// text.
     fn apply(&self, change: OrganizationChange) -> Result<(), ApiError> {
         self.engine.check_change(&change)?;
         Ok(self.changes.apply(&SchemaChange::Organization(change))?)

@@ -1,5 +1,8 @@
 //! `/private/legacy/authorizations`: the logins for 1.x clients. Each is a user with permissions on single buckets. As for
 //! tokens, each action needs a permission for the login and one for its owner.
+//!
+//! InfluxDB presents a login as a token whose text is the login's name. Here it is stored as a [`User`] with a
+//! [`V1Login`]. Its *owner* is the regular user to whom it belongs, and with whom it is deleted.
 
 use auth::Identity;
 use serde::Deserialize;
@@ -10,10 +13,10 @@ use storage::{
 };
 
 use crate::authorizations::{MAX_PERMISSIONS, TokenUpdate, parse_status};
-use crate::organization::{check_parameters, requesting_user};
+use crate::organization::{check_organization_parameters, requesting_user};
 use crate::permissions::{PermissionBody, permission_json};
 use crate::request::{check_length, non_empty, unauthorized};
-use crate::users::{self, require_rights_of};
+use crate::users::{self, require_all_user_rights};
 use crate::{
     ApiError, ApiRequest, ApiResponse, ErrorCode, Management, check_organization, format_time,
     parse_id,
@@ -27,7 +30,7 @@ const NAME_SUFFIX: &str = "@1";
 
 #[derive(Deserialize)]
 struct NewLogin {
-    /// The name.
+    /// The name with which a client logs in.
     token: Option<String>,
     #[serde(rename = "orgID")]
     org_id: Option<String>,
@@ -38,7 +41,26 @@ struct NewLogin {
     description: Option<String>,
 }
 
-fn login_json((user, login): (&User, &V1Login), schema: &Schema, reader: &Identity) -> Value {
+/// A login with the user that stands for it.
+#[derive(Clone, Copy)]
+struct LoginUser<'a> {
+    user: &'a User,
+    login: &'a V1Login,
+}
+
+impl<'a> LoginUser<'a> {
+    /// Returns `None` for a regular user.
+    fn new(user: &'a User) -> Option<Self> {
+        let login = user.login.as_deref()?;
+        Some(Self { user, login })
+    }
+}
+
+fn login_json(
+    LoginUser { user, login }: LoginUser<'_>,
+    schema: &Schema,
+    reader: &Identity,
+) -> Value {
     let permissions = login.permissions.iter();
     let permissions = permissions.map(|permission| permission_json(permission, schema, reader));
     json!({
@@ -63,21 +85,20 @@ fn require_owner(identity: &Identity, action: Action, owner: ResourceId) -> Resu
     Err(unauthorized(action, ResourceType::Users, Some(owner)))
 }
 
+/// Finds a login, and checks the permission for its owner. A change also needs every right that the login has.
 fn find<'a>(
     id: ResourceId,
     action: Action,
     identity: &Identity,
     schema: &'a Schema,
-) -> Result<(&'a User, &'a V1Login)> {
-    let found = schema
-        .user_by_id(id)
-        .and_then(|user| Some((user, user.login.as_deref()?)));
-    let (user, login) = found.ok_or(OrganizationError::TokenNotFound)?;
+) -> Result<LoginUser<'a>> {
+    let login_user = schema.user_by_id(id).and_then(LoginUser::new);
+    let LoginUser { user, login } = login_user.ok_or(OrganizationError::TokenNotFound)?;
     require_owner(identity, action, login.owner)?;
     if action == Action::Write {
-        require_rights_of(user, identity)?;
+        require_all_user_rights(user, identity)?;
     }
-    Ok((user, login))
+    Ok(LoginUser { user, login })
 }
 
 pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiResponse> {
@@ -87,24 +108,22 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
     );
     let (name, owner) = (request.parameter("token"), request.parameter("user"));
     node.read(request, |schema, identity| {
-        check_parameters(request, schema)?;
-        let logins = schema
-            .users
-            .iter()
-            .filter_map(|user| Some((user, user.login.as_deref()?)));
-        let mut logins: Vec<(&User, &V1Login)> = logins.collect();
-        logins.retain(|(user, login)| {
+        check_organization_parameters(request, schema)?;
+        let logins = schema.users.iter().filter_map(LoginUser::new);
+        let mut logins: Vec<LoginUser<'_>> = logins.collect();
+        logins.retain(|LoginUser { user, login }| {
             id.is_none_or(|id| id == user.id())
                 && name.is_none_or(|name| name == login.name)
                 && owner_id.is_none_or(|id| id == login.owner)
-                && owner.is_none_or(|name| schema.user(name).is_ok_and(|it| it.id() == login.owner))
+                && owner
+                    .is_none_or(|name| schema.user(name).is_ok_and(|user| user.id() == login.owner))
                 && identity.can_manage(Action::Read, ResourceType::Authorizations, Some(user.id()))
                 && require_owner(identity, Action::Read, login.owner).is_ok()
         });
         if logins.is_empty() && (id.is_some() || name.is_some()) {
             return Err(OrganizationError::TokenNotFound.into());
         }
-        logins.sort_by_key(|(user, _)| user.created);
+        logins.sort_by_key(|login| login.user.created);
         let logins = logins
             .into_iter()
             .map(|login| login_json(login, schema, identity));
@@ -122,7 +141,7 @@ pub(crate) fn get(node: &Management, request: &ApiRequest, id: ResourceId) -> Re
     })
 }
 
-/// Answers a change, which needs no right to read.
+/// The login as it is after a change. Reporting the result of a change needs no right to read.
 fn current_json(node: &Management, request: &ApiRequest, id: ResourceId) -> Result<Value> {
     node.read(request, |schema, identity| {
         Ok(login_json(
@@ -134,6 +153,7 @@ fn current_json(node: &Management, request: &ApiRequest, id: ResourceId) -> Resu
 }
 
 impl NewLogin {
+    /// Validates the body, and checks that `creator` may grant its permissions.
     fn resolve(&self, creator: &Identity, schema: &Schema) -> Result<V1Login> {
         // A login keeps its rights whatever becomes of its creator's, just like any user that an admin creates.
         let requester = requesting_user(creator, schema)?;
@@ -149,8 +169,9 @@ impl NewLogin {
         let permissions = self.permissions.iter().flatten().take(MAX_PERMISSIONS + 1);
         let permissions = permissions.map(|permission| permission.grant(creator, schema));
         let permissions: Vec<Permission> = permissions.collect::<Result<_>>()?;
-        let is_for_one_bucket = |it: &Permission| {
-            it.resource == ResourceType::Buckets && matches!(it.scope, PermissionScope::One(_))
+        let is_for_one_bucket = |permission: &Permission| {
+            permission.resource == ResourceType::Buckets
+                && matches!(permission.scope, PermissionScope::One(_))
         };
         if !(1..=MAX_PERMISSIONS).contains(&permissions.len())
             || !permissions.iter().all(is_for_one_bucket)
@@ -175,6 +196,7 @@ impl NewLogin {
     }
 }
 
+/// Stores a login. While it is inactive, its user has no permissions; the login keeps them for its activation.
 fn store(node: &Management, user: &User, login: V1Login) -> Result<()> {
     node.apply(OrganizationChange::SetUserPermissions {
         user: user.name.clone(),
@@ -188,6 +210,7 @@ fn store(node: &Management, user: &User, login: V1Login) -> Result<()> {
     })
 }
 
+/// Creates the user and then its login, in two schema changes. The password is set by a later request.
 pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiResponse> {
     let body: NewLogin = request.json()?;
     let (name, login) = node.read(request, |schema, identity| {
@@ -210,13 +233,13 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
     )?))
 }
 
-fn find_changeable(
+fn find_for_update(
     node: &Management,
     request: &ApiRequest,
     id: ResourceId,
 ) -> Result<(User, V1Login)> {
     node.read(request, |schema, identity| {
-        let (user, login) = find(id, Action::Write, identity, schema)?;
+        let LoginUser { user, login } = find(id, Action::Write, identity, schema)?;
         Ok((user.clone(), login.clone()))
     })
 }
@@ -226,7 +249,7 @@ pub(crate) fn update(
     request: &ApiRequest,
     id: ResourceId,
 ) -> Result<ApiResponse> {
-    let (user, mut login) = find_changeable(node, request, id)?;
+    let (user, mut login) = find_for_update(node, request, id)?;
     let body: TokenUpdate = request.json()?;
     check_length("description", body.description.as_ref())?;
     login.is_active = parse_status(body.status.as_ref())?.unwrap_or(login.is_active);
@@ -240,7 +263,7 @@ pub(crate) fn delete(
     request: &ApiRequest,
     id: ResourceId,
 ) -> Result<ApiResponse> {
-    users::remove(node, find_changeable(node, request, id)?.0.name)?;
+    users::remove(node, find_for_update(node, request, id)?.0.name)?;
     Ok(ApiResponse::no_content())
 }
 
@@ -249,5 +272,5 @@ pub(crate) fn set_password(
     request: &ApiRequest,
     id: ResourceId,
 ) -> Result<ApiResponse> {
-    users::store_password(node, request, find_changeable(node, request, id)?.0.name)
+    users::store_password(node, request, find_for_update(node, request, id)?.0.name)
 }

@@ -1,5 +1,8 @@
 //! `dbrps`: the names under which clients of 1.x reach buckets. A bucket's own names count as a virtual mapping with the
 //! bucket's id.
+//!
+//! A mapping decides where the points go that others write under a name, so changing one needs more than the right on
+//! mappings: see [`require_mapping_rights`] and [`require_right_to_unused_name`].
 
 use auth::{Identity, generate_id};
 use serde::Deserialize;
@@ -10,8 +13,8 @@ use storage::{
     ResourceType, Schema,
 };
 
-use crate::buckets::{self, require_points};
-use crate::organization::check_parameters;
+use crate::buckets::{self, require_bucket_access};
+use crate::organization::check_organization_parameters;
 use crate::request::{check_length, non_empty};
 use crate::{
     ApiError, ApiRequest, ApiResponse, ErrorCode, Management, check_organization, parse_id,
@@ -30,14 +33,14 @@ struct MappingBody {
 }
 
 /// A stored or a virtual mapping. `is_default` says whether it is the default in effect.
-struct Entry<'a> {
+struct MappingEntry<'a> {
     mapping: Mapping,
     bucket: Bucket<'a>,
     is_virtual: bool,
 }
 
-/// All mappings, and the own names of each bucket unless a mapping hides them.
-fn entries(schema: &Schema) -> impl Iterator<Item = Entry<'_>> {
+/// All stored mappings, and a virtual one for each bucket unless a stored one has the same names.
+fn entries(schema: &Schema) -> impl Iterator<Item = MappingEntry<'_>> {
     let stored = schema
         .mappings()
         .map(|(mapping, bucket)| (mapping.clone(), bucket, false));
@@ -59,7 +62,7 @@ fn entries(schema: &Schema) -> impl Iterator<Item = Entry<'_>> {
         .map(|(mut mapping, bucket, is_virtual)| {
             mapping.is_default = auth::default_policy_name(&mapping.database, schema)
                 == Some(mapping.policy.as_str());
-            Entry {
+            MappingEntry {
                 mapping,
                 bucket,
                 is_virtual,
@@ -67,12 +70,12 @@ fn entries(schema: &Schema) -> impl Iterator<Item = Entry<'_>> {
         })
 }
 
-fn find(id: ResourceId, schema: &Schema) -> Result<Entry<'_>, ApiError> {
+fn find(id: ResourceId, schema: &Schema) -> Result<MappingEntry<'_>, ApiError> {
     let entry = entries(schema).find(|entry| entry.mapping.id == id);
     Ok(entry.ok_or(OrganizationError::MappingNotFound)?)
 }
 
-impl Entry<'_> {
+impl MappingEntry<'_> {
     fn to_json(&self, schema: &Schema) -> Value {
         json!({
             "id": self.mapping.id,
@@ -94,7 +97,7 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
     let (database, policy) = (request.parameter("db"), request.parameter("rp"));
     let is_default = request.flag("default")?;
     node.read(request, |schema, identity| {
-        check_parameters(request, schema)?;
+        check_organization_parameters(request, schema)?;
         let selected = entries(schema).filter(|entry| {
             let mapping = &entry.mapping;
             identity.can_use_bucket(Action::Read, &entry.bucket)
@@ -116,7 +119,7 @@ pub(crate) fn get(
 ) -> Result<ApiResponse, ApiError> {
     node.read(request, |schema, identity| {
         let entry = find(id, schema)?;
-        require_points(identity, Action::Read, &entry.bucket)?;
+        require_bucket_access(identity, Action::Read, &entry.bucket)?;
         Ok(ApiResponse::ok(json!({ "content": entry.to_json(schema) })))
     })
 }
@@ -150,7 +153,7 @@ pub(crate) fn update(
     request: &ApiRequest,
     id: ResourceId,
 ) -> Result<ApiResponse, ApiError> {
-    let mut mapping = find_changeable(node, request, id)?;
+    let mut mapping = find_for_update(node, request, id)?;
     let body: MappingBody = request.json()?;
     if body.retention_policy.is_some() {
         mapping.policy = valid_name("retention_policy", body.retention_policy.as_ref())?;
@@ -166,7 +169,7 @@ pub(crate) fn delete(
     request: &ApiRequest,
     id: ResourceId,
 ) -> Result<ApiResponse, ApiError> {
-    let mapping = find_changeable(node, request, id)?;
+    let mapping = find_for_update(node, request, id)?;
     node.apply(OrganizationChange::DropMapping(mapping.id))?;
     Ok(ApiResponse::no_content())
 }
@@ -178,7 +181,8 @@ fn valid_name(member: &str, name: Option<&String>) -> Result<String, ApiError> {
         .ok_or_else(|| ApiError::invalid(format!("{member} is missing or is not a valid name")))
 }
 
-fn find_changeable(
+/// Finds a stored mapping that the sender may change.
+fn find_for_update(
     node: &Management,
     request: &ApiRequest,
     id: ResourceId,
@@ -186,7 +190,7 @@ fn find_changeable(
     let now_ns = node.engine.now_ns();
     node.read(request, |schema, identity| {
         let entry = find(id, schema)?;
-        check_rights(&entry.mapping, identity, schema, now_ns)?;
+        require_mapping_rights(&entry.mapping, identity, schema, now_ns)?;
         if entry.is_virtual {
             return Err(ApiError::invalid(
                 "a virtual mapping follows the name of its bucket: change the bucket",
@@ -196,25 +200,26 @@ fn find_changeable(
     })
 }
 
+/// Checks the sender's rights, stores a new or changed mapping, and returns its JSON.
 fn put(node: &Management, request: &ApiRequest, mut mapping: Mapping) -> Result<Value, ApiError> {
     let (id, now_ns) = (mapping.id, node.engine.now_ns());
     node.read(request, |schema, identity| {
         // The default is stored, so that it stays when other mappings are added.
         mapping.is_default |= schema.resolve_names(&mapping.database, None).is_none();
-        check_rights(&mapping, identity, schema, now_ns)?;
+        require_mapping_rights(&mapping, identity, schema, now_ns)?;
         if schema.databases.contains_key(&mapping.database) {
             return Ok(());
         }
-        check_free_name(&mapping.database, identity)
+        require_right_to_unused_name(&mapping.database, identity)
     })?;
     node.apply(OrganizationChange::PutMapping(mapping))?;
     node.engine
         .with_schema(|schema| Ok(find(id, schema)?.to_json(schema)))
 }
 
-/// A mapping of a free name receives the points of a database that gets that name later. Whoever may create buckets
-/// could take the name anyway.
-fn check_free_name(name: &str, identity: &Identity) -> Result<(), ApiError> {
+/// Checks the right to map a name that no database has. The mapping receives the points of a database that gets that
+/// name later. Whoever may create buckets could take the name anyway.
+fn require_right_to_unused_name(name: &str, identity: &Identity) -> Result<(), ApiError> {
     if identity.can_manage(Action::Write, ResourceType::Buckets, None) {
         return Ok(());
     }
@@ -236,18 +241,18 @@ pub(crate) fn check_name_can_be_freed(
     if mappings.all(|(mapping, _)| Some(mapping.bucket) == dropped_bucket) {
         return Ok(());
     }
-    check_free_name(name, identity)
+    require_right_to_unused_name(name, identity)
 }
 
-/// A mapping can divert the points that others write under its database name. Whoever changes one must therefore have
-/// all rights on the other buckets under that name.
-fn check_rights(
+/// Checks the right to write the mapping's bucket. A mapping can also divert the points that others write under its
+/// database name. Whoever changes one must therefore have all rights on the other buckets under that name.
+fn require_mapping_rights(
     mapping: &Mapping,
     identity: &Identity,
     schema: &Schema,
     now_ns: i64,
 ) -> Result<(), ApiError> {
-    require_points(
+    require_bucket_access(
         identity,
         Action::Write,
         &buckets::find(mapping.bucket, schema)?,

@@ -1,4 +1,6 @@
 //! `setup`, `orgs`, `me` and `resources`.
+//!
+//! There is exactly one organization, so the one that a request names selects nothing and is only checked.
 
 use auth::Identity;
 use serde::Deserialize;
@@ -26,10 +28,12 @@ struct SetupBody {
     retention_period_hrs: Option<i64>,
 }
 
+/// The set-up is allowed for as long as there is no admin.
 pub(crate) fn setup_status(node: &Management) -> ApiResponse {
     ApiResponse::ok(json!({ "allowed": !node.engine.with_schema(Schema::has_admin) }))
 }
 
+/// Creates the first admin with a bucket and a token, and names the organization.
 pub(crate) fn set_up(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
     // Checked first, so that strangers cannot make the node hash passwords.
     if node.engine.with_schema(Schema::has_admin) {
@@ -113,7 +117,10 @@ pub fn check_organization(
 }
 
 /// Checks the parameters `org` and `orgID`, and returns true if there is one.
-pub(crate) fn check_parameters(request: &ApiRequest, schema: &Schema) -> Result<bool, ApiError> {
+pub(crate) fn check_organization_parameters(
+    request: &ApiRequest,
+    schema: &Schema,
+) -> Result<bool, ApiError> {
     let given = ["org", "orgID"].map(|name| request.parameter(name));
     for text in given {
         check_organization(&schema.organization, text)?;
@@ -129,7 +136,7 @@ fn may_read(identity: &Identity, resource: ResourceType, id: ResourceId) -> bool
 pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
     let page = Page::parse(request)?;
     node.read(request, |schema, identity| {
-        check_parameters(request, schema)?;
+        check_organization_parameters(request, schema)?;
         let organization = &schema.organization;
         let visible = may_read(identity, ResourceType::Orgs, organization.id()).then(|| {
             let mut json = organization_json(organization);
@@ -153,26 +160,30 @@ pub(crate) fn get(
     id: ResourceId,
 ) -> Result<ApiResponse, ApiError> {
     node.read(request, |schema, identity| {
-        check_id(id, schema)?;
-        require_readable(identity, id)?;
+        check_organization_id(id, schema)?;
+        require_organization_access(identity, id)?;
         Ok(ApiResponse::ok(organization_json(&schema.organization)))
     })
 }
 
-pub(crate) fn check_id(id: ResourceId, schema: &Schema) -> Result<(), ApiError> {
+pub(crate) fn check_organization_id(id: ResourceId, schema: &Schema) -> Result<(), ApiError> {
     if id == schema.organization.id() {
         return Ok(());
     }
     Err(ApiError::new(ErrorCode::NotFound, "organization not found"))
 }
 
-pub(crate) fn require_readable(identity: &Identity, id: ResourceId) -> Result<(), ApiError> {
+pub(crate) fn require_organization_access(
+    identity: &Identity,
+    id: ResourceId,
+) -> Result<(), ApiError> {
     if may_read(identity, ResourceType::Orgs, id) {
         return Ok(());
     }
     Err(unauthorized(Action::Read, ResourceType::Orgs, Some(id)))
 }
 
+/// Lists all types that a permission may name, including those that have no effect here.
 pub(crate) fn resource_types() -> ApiResponse {
     let types = ResourceType::EFFECTIVE
         .into_iter()

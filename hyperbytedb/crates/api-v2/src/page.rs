@@ -1,4 +1,7 @@
 //! Splits lists into pages.
+//!
+//! Items are ordered by id, and the link to the next page names the last id instead of an offset. Items that are
+//! created or deleted between two requests therefore do not shift the others.
 
 use serde_json::{Value, json};
 use storage::ResourceId;
@@ -22,6 +25,8 @@ pub struct Page {
 }
 
 impl Page {
+    /// Reads the parameters. A `limit` that is missing, 0 or too large means the largest page.
+    ///
     /// # Errors
     /// When one of the parameters is malformed.
     pub fn parse(request: &ApiRequest) -> Result<Self, ApiError> {
@@ -29,9 +34,9 @@ impl Page {
             let number = request.parameter(name).map(str::parse::<usize>).transpose();
             number.map_err(|_| ApiError::invalid(format!("{name} must be a whole number")))
         };
-        let kept = request.parameters.iter();
-        let kept = kept.filter(|(name, _)| !UNLINKED_PARAMETERS.contains(&name.as_str()));
-        let query = Serializer::new(String::new()).extend_pairs(kept).finish();
+        let linked = request.parameters.iter();
+        let linked = linked.filter(|(name, _)| !UNLINKED_PARAMETERS.contains(&name.as_str()));
+        let query = Serializer::new(String::new()).extend_pairs(linked).finish();
         let separator = if query.is_empty() { "" } else { "&" };
         let limit = number("limit")?.filter(|limit| *limit > 0);
         Ok(Self {

@@ -1,4 +1,7 @@
-//! Permissions in InfluxDB's JSON.
+//! Converts permissions from and to InfluxDB's JSON, and checks who may grant them.
+//!
+//! A resource with an id means that one resource. Without an id it means all of its type: within the organization if it
+//! names that, and otherwise everywhere.
 
 use auth::Identity;
 use serde::Deserialize;
@@ -27,7 +30,7 @@ struct ResourceBody {
 }
 
 impl PermissionBody {
-    /// Resolves a permission that `grantor` wants to give to a token.
+    /// Resolves a permission that `grantor` wants to give to a token or a login, and checks that `grantor` has it.
     pub(crate) fn grant(
         &self,
         grantor: &Identity,
@@ -63,7 +66,7 @@ impl PermissionBody {
                 (None, None) => PermissionScope::All,
             },
         };
-        check_grantor(grantor, &permission)?;
+        require_right_to_grant(grantor, &permission)?;
         match id {
             Some(id) if is_bucket && schema.bucket_by_id(id).is_none() => {
                 Err(not_found(&id.to_string()))
@@ -74,7 +77,10 @@ impl PermissionBody {
 }
 
 /// Checks that nobody passes on more than they have.
-pub(crate) fn check_grantor(grantor: &Identity, permission: &Permission) -> Result<(), ApiError> {
+pub(crate) fn require_right_to_grant(
+    grantor: &Identity,
+    permission: &Permission,
+) -> Result<(), ApiError> {
     if grantor.has_permission(permission) {
         return Ok(());
     }

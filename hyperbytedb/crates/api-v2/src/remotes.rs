@@ -1,11 +1,11 @@
-//! `remotes`: the servers that replication streams write to. No answer has a remote's token.
+//! `remotes`: the servers that replication streams write to. No response contains a remote's token.
 
 use auth::generate_id;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use storage::{OrganizationError, Remote, ResourceId, Secret, StreamChange};
 
-use crate::organization::check_parameters;
+use crate::organization::check_organization_parameters;
 use crate::request::{check_length, non_empty};
 use crate::{ApiError, ApiRequest, ApiResponse, Management, check_organization, parse_id};
 
@@ -27,7 +27,7 @@ struct RemoteBody {
 }
 
 fn to_json(node: &Management, remote: &Remote) -> Value {
-    let mut answer = json!({
+    let mut response = json!({
         "id": remote.id,
         "orgID": node.engine.with_schema(|schema| schema.organization.id()),
         "name": remote.name,
@@ -36,21 +36,21 @@ fn to_json(node: &Management, remote: &Remote) -> Value {
         "allowInsecureTLS": remote.allows_insecure_tls,
     });
     if let Some(id) = remote.organization {
-        answer["remoteOrgID"] = json!(id);
+        response["remoteOrgID"] = json!(id);
     }
-    answer
+    response
 }
 
 pub(crate) fn find(node: &Management, id: ResourceId) -> Result<Remote, ApiError> {
-    let found = node
+    let remote = node
         .engine
         .with_schema(|schema| schema.remotes().find(|remote| remote.id == id).cloned());
-    Ok(found.ok_or(OrganizationError::RemoteNotFound)?)
+    Ok(remote.ok_or(OrganizationError::RemoteNotFound)?)
 }
 
 pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
     let mut remotes: Vec<Remote> = node.engine.with_schema(|schema| {
-        check_parameters(request, schema).map(|_| schema.remotes().cloned().collect())
+        check_organization_parameters(request, schema).map(|_| schema.remotes().cloned().collect())
     })?;
     let (name, url) = (request.parameter("name"), request.parameter("remoteURL"));
     remotes.retain(|remote| {
@@ -94,10 +94,10 @@ pub(crate) fn delete(node: &Management, id: ResourceId) -> Result<ApiResponse, A
 pub(crate) fn set_text(
     text: &mut String,
     member: &str,
-    given: Option<String>,
+    new_text: Option<String>,
 ) -> Result<(), ApiError> {
-    check_length(member, given.as_ref())?;
-    *text = given.unwrap_or_else(|| std::mem::take(text));
+    check_length(member, new_text.as_ref())?;
+    *text = new_text.unwrap_or_else(|| std::mem::take(text));
     Ok(())
 }
 
@@ -110,6 +110,7 @@ pub(crate) fn check_name(name: &str) -> Result<(), ApiError> {
     Ok(())
 }
 
+/// Applies the members of the body to `remote`, validates and stores the result, and returns its JSON.
 fn put(node: &Management, request: &ApiRequest, mut remote: Remote) -> Result<Value, ApiError> {
     let body: RemoteBody = request.json()?;
     node.engine.with_schema(|schema| {
@@ -135,7 +136,7 @@ fn put(node: &Management, request: &ApiRequest, mut remote: Remote) -> Result<Va
         .unwrap_or(remote.allows_insecure_tls);
     check_name(&remote.name)?;
     streams::parse_url(&remote.url).map_err(|error| ApiError::invalid(error.to_string()))?;
-    let answer = to_json(node, &remote);
+    let response = to_json(node, &remote);
     node.change_streams(StreamChange::PutRemote(remote))?;
-    Ok(answer)
+    Ok(response)
 }

@@ -1,4 +1,7 @@
 //! `replications`: the streams that copy buckets to remotes.
+//!
+//! Unlike InfluxDB's, a stream has no queue: it reads the points from storage. `currentQueueSizeBytes` is therefore
+//! always 0. With `validate=true`, a request to create or change a stream only tests the remote, and stores nothing.
 
 use std::ops::RangeInclusive;
 
@@ -9,7 +12,7 @@ use storage::{
     OrganizationError, RemoteBucket, ResourceId, Stream, StreamChange, StreamDefinition,
 };
 
-use crate::organization::check_parameters;
+use crate::organization::check_organization_parameters;
 use crate::remotes::{self, check_name, set_text};
 use crate::request::{check_length, non_empty};
 use crate::{ApiError, ApiRequest, ApiResponse, Management, check_organization, parse_id};
@@ -42,18 +45,19 @@ struct StreamBody {
 }
 
 impl StreamBody {
+    /// A name takes precedence over an id.
     fn remote_bucket(&self) -> Result<Option<RemoteBucket>, ApiError> {
         check_length("remoteBucketName", self.remote_bucket_name.as_ref())?;
         Ok(match non_empty(self.remote_bucket_name.as_ref()) {
             Some(name) => Some(RemoteBucket::Name(name.to_string())),
             None => {
-                given_id("remoteBucketID", self.remote_bucket_id.as_ref())?.map(RemoteBucket::Id)
+                optional_id("remoteBucketID", self.remote_bucket_id.as_ref())?.map(RemoteBucket::Id)
             }
         })
     }
 
-    /// Returns the definition with the members that are given.
-    fn change(
+    /// Applies the members that are present to `definition`, and validates the result.
+    fn apply_to(
         self,
         node: &Management,
         mut definition: StreamDefinition,
@@ -61,7 +65,7 @@ impl StreamBody {
         node.engine.with_schema(|schema| {
             check_organization(&schema.organization, non_empty(self.org_id.as_ref()))
         })?;
-        if given_id("localBucketID", self.local_bucket_id.as_ref())?
+        if optional_id("localBucketID", self.local_bucket_id.as_ref())?
             .is_some_and(|id| id != definition.bucket)
         {
             return Err(ApiError::invalid(
@@ -69,7 +73,7 @@ impl StreamBody {
             ));
         }
         definition.remote =
-            given_id("remoteID", self.remote_id.as_ref())?.unwrap_or(definition.remote);
+            optional_id("remoteID", self.remote_id.as_ref())?.unwrap_or(definition.remote);
         definition.remote_bucket = self.remote_bucket()?.unwrap_or(definition.remote_bucket);
         definition.drops_refused = self
             .drop_non_retryable_data
@@ -100,7 +104,8 @@ impl StreamBody {
     }
 }
 
-fn given_id(member: &str, text: Option<&String>) -> Result<Option<ResourceId>, ApiError> {
+/// Parses an id unless it is missing or empty. The error names the member.
+fn optional_id(member: &str, text: Option<&String>) -> Result<Option<ResourceId>, ApiError> {
     let id = non_empty(text).map(parse_id).transpose();
     id.map_err(|error| ApiError::invalid(format!("{member}: {error}")))
 }
@@ -112,7 +117,7 @@ fn to_json(node: &Management, stream: &Stream) -> Value {
         RemoteBucket::Name(name) => (name.as_str(), None),
         RemoteBucket::Id(id) => ("", Some(id)),
     };
-    let mut answer = json!({
+    let mut response = json!({
         "id": stream.id,
         "orgID": node.engine.with_schema(|schema| schema.organization.id()),
         "name": definition.name,
@@ -120,7 +125,7 @@ fn to_json(node: &Management, stream: &Stream) -> Value {
         "remoteID": definition.remote,
         "localBucketID": definition.bucket,
         "remoteBucketID": bucket_id,
-        // InfluxDB spells it this way in answers.
+        // InfluxDB spells it this way in responses.
         "RemoteBucketName": bucket_name,
         "maxQueueSizeBytes": definition.queue_bytes_max,
         "maxAgeSeconds": definition.age_ns_max / SECOND_NS,
@@ -134,21 +139,21 @@ fn to_json(node: &Management, stream: &Stream) -> Value {
         "refusedPoints": refusals.map_or(0, |refusals| refusals.lines),
         "latestRefusal": refusals.map(|refusals| &refusals.reason),
     });
-    if let Some(members) = answer.as_object_mut() {
+    if let Some(members) = response.as_object_mut() {
         members.retain(|_, value| !value.is_null());
     }
-    answer
+    response
 }
 
 fn find(node: &Management, id: ResourceId) -> Result<Stream, ApiError> {
-    let found = node.engine.with_schema(|schema| {
+    let stream = node.engine.with_schema(|schema| {
         schema
             .streams()
             .map(|(stream, _)| stream)
             .find(|stream| stream.id == id)
             .cloned()
     });
-    Ok(found.ok_or(OrganizationError::StreamNotFound)?)
+    Ok(stream.ok_or(OrganizationError::StreamNotFound)?)
 }
 
 pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
@@ -157,7 +162,7 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
         request.id_parameter("localBucketID")?,
     );
     let mut streams: Vec<Stream> = node.engine.with_schema(|schema| {
-        check_parameters(request, schema)
+        check_organization_parameters(request, schema)
             .map(|_| schema.streams().map(|(stream, _)| stream.clone()).collect())
     })?;
     streams.retain(|Stream { definition, .. }| {
@@ -181,9 +186,9 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
     let defaults = StreamDefinition {
         name: String::new(),
         description: String::new(),
-        remote: given_id("remoteID", body.remote_id.as_ref())?
+        remote: optional_id("remoteID", body.remote_id.as_ref())?
             .ok_or_else(|| missing("remoteID"))?,
-        bucket: given_id("localBucketID", body.local_bucket_id.as_ref())?
+        bucket: optional_id("localBucketID", body.local_bucket_id.as_ref())?
             .ok_or_else(|| missing("localBucketID"))?,
         remote_bucket: body
             .remote_bucket()?
@@ -193,7 +198,7 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
         drops_refused: false,
     };
     let (id, sends_history) = (generate_id(), body.send_history == Some(true));
-    let definition = body.change(node, defaults)?;
+    let definition = body.apply_to(node, defaults)?;
     let change = StreamChange::Create {
         id,
         definition: definition.clone(),
@@ -214,7 +219,7 @@ pub(crate) fn update(
 ) -> Result<ApiResponse, ApiError> {
     let (stream, body) = (find(node, id)?, request.json::<StreamBody>()?);
     let sends_history = body.send_history == Some(true);
-    let definition = body.change(node, stream.definition)?;
+    let definition = body.apply_to(node, stream.definition)?;
     if request.flag("validate")? == Some(true) {
         return validate(node, &definition);
     }

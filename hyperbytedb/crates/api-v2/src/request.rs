@@ -40,16 +40,20 @@ impl ApiRequest {
     #[must_use]
     pub fn parameter(&self, name: &str) -> Option<&str> {
         let mut parameters = self.parameters.iter();
-        let found = parameters.find(|(key, value)| key == name && !value.is_empty());
-        found.map(|(_, value)| value.as_str())
+        let parameter = parameters.find(|(key, value)| key == name && !value.is_empty());
+        parameter.map(|(_, value)| value.as_str())
     }
 
+    /// The id in a parameter; `None` if that is missing or empty.
+    ///
     /// # Errors
     /// When the parameter is given but is no id.
     pub fn id_parameter(&self, name: &str) -> Result<Option<ResourceId>, ApiError> {
         self.parameter(name).map(parse_id).transpose()
     }
 
+    /// A boolean parameter in any letter case; `None` if it is missing or empty.
+    ///
     /// # Errors
     /// When the parameter is given but is neither `true` nor `false`.
     pub fn flag(&self, name: &str) -> Result<Option<bool>, ApiError> {
@@ -98,6 +102,7 @@ pub(crate) fn describe_right(
     }
 }
 
+/// InfluxDB's error for a missing right.
 pub(crate) fn unauthorized(
     action: Action,
     resource: ResourceType,
@@ -139,6 +144,8 @@ impl ApiResponse {
     }
 }
 
+/// Parses the id of a resource in a path, a parameter or a body.
+///
 /// # Errors
 /// When `text` is not 16 hexadecimal digits.
 pub fn parse_id(text: &str) -> Result<ResourceId, ApiError> {
@@ -157,6 +164,7 @@ pub(crate) fn non_empty(text: Option<&String>) -> Option<&str> {
     text.map(String::as_str).filter(|text| !text.is_empty())
 }
 
+/// Checks a free text against [`MAX_TEXT_BYTES`]. The error names `member`.
 pub(crate) fn check_length(member: &str, text: Option<&String>) -> Result<(), ApiError> {
     if text.is_some_and(|text| text.len() > MAX_TEXT_BYTES) {
         let message = format!("{member} is longer than {MAX_TEXT_BYTES} bytes");

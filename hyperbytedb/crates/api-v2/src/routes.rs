@@ -1,11 +1,12 @@
 //! The routes, each with the right that it needs.
 //!
-//! Handlers add only the checks that depend on stored objects: an answer has only what the sender may read, and nobody
-//! passes on a right that they lack.
+//! Handlers add only the checks that depend on stored objects: a response has only what the sender may read, and
+//! nobody passes on a right that they lack.
 
 use storage::{Action, ResourceId, ResourceType};
 
-use self::Need::{Admin, Create, Nothing, Read, Write};
+use self::RequiredRight::{Admin, Create, Nothing, Read, Write};
+use crate::users::Role;
 use crate::{
     ApiError, ApiRequest, ApiResponse, ErrorCode, Management, authorizations, buckets, logins,
     mappings, organization, parse_id, remotes, replications, tasks, users,
@@ -13,24 +14,26 @@ use crate::{
 
 /// What the sender must be allowed to do.
 #[derive(Clone, Copy)]
-enum Need {
-    /// The route changes nothing, and its answer leaves out what the sender may not read.
+enum RequiredRight {
+    /// No right. Except for the set-up, the route changes nothing, and its response leaves out what the sender may not
+    /// read.
     Nothing,
     /// Read the resource with the first id in the path.
     Read(ResourceType),
     /// Change the resource with the first id in the path.
     Write(ResourceType),
+    /// Write resources of this type, not just a single one.
     Create(ResourceType),
     /// Be an admin. Whoever manages streams can send any bucket anywhere, so no permission is enough.
     Admin,
 }
 
-/// Gets the ids in the path.
+/// Serves a route. It gets one id for each `*` in the route's path.
 type Handler = fn(&Management, &ApiRequest, &[ResourceId]) -> Result<ApiResponse, ApiError>;
 
-/// The method, and the path with `*` for each id.
+/// The method, the path with `*` for each id, the right and the handler of each route.
 #[rustfmt::skip]
-const ROUTES: &[(&str, &str, Need, Handler)] = {
+const ROUTES: &[(&str, &str, RequiredRight, Handler)] = {
     use ResourceType::{Authorizations, Buckets, Dbrp, Orgs, Tasks, Users};
     &[
         ("GET", "setup", Nothing, |node, _, _| Ok(organization::setup_status(node))),
@@ -40,12 +43,12 @@ const ROUTES: &[(&str, &str, Need, Handler)] = {
         ("GET", "resources", Nothing, |_, _, _| Ok(organization::resource_types())),
         ("GET", "orgs", Nothing, |node, request, _| organization::list(node, request)),
         ("GET", "orgs/*", Nothing, |node, request, ids| organization::get(node, request, ids[0])),
-        ("GET", "orgs/*/members", Nothing, |node, request, ids| users::list_role(node, request, ids[0], false)),
-        ("POST", "orgs/*/members", Write(Orgs), |node, request, ids| users::add_role(node, request, ids[0], false)),
-        ("DELETE", "orgs/*/members/*", Write(Orgs), |node, request, ids| users::remove_role(node, request, ids, false)),
-        ("GET", "orgs/*/owners", Nothing, |node, request, ids| users::list_role(node, request, ids[0], true)),
-        ("POST", "orgs/*/owners", Write(Orgs), |node, request, ids| users::add_role(node, request, ids[0], true)),
-        ("DELETE", "orgs/*/owners/*", Write(Orgs), |node, request, ids| users::remove_role(node, request, ids, true)),
+        ("GET", "orgs/*/members", Nothing, |node, request, ids| users::list_role(node, request, ids[0], Role::Member)),
+        ("POST", "orgs/*/members", Write(Orgs), |node, request, ids| users::add_role(node, request, ids[0], Role::Member)),
+        ("DELETE", "orgs/*/members/*", Write(Orgs), |node, request, ids| users::remove_role(node, request, ids[0], ids[1], Role::Member)),
+        ("GET", "orgs/*/owners", Nothing, |node, request, ids| users::list_role(node, request, ids[0], Role::Owner)),
+        ("POST", "orgs/*/owners", Write(Orgs), |node, request, ids| users::add_role(node, request, ids[0], Role::Owner)),
+        ("DELETE", "orgs/*/owners/*", Write(Orgs), |node, request, ids| users::remove_role(node, request, ids[0], ids[1], Role::Owner)),
         ("GET", "users", Nothing, |node, request, _| users::list(node, request)),
         ("POST", "users", Create(Users), |node, request, _| users::create(node, request)),
         ("GET", "users/*", Nothing, |node, request, ids| users::get(node, request, ids[0])),
@@ -91,10 +94,10 @@ const ROUTES: &[(&str, &str, Need, Handler)] = {
         ("GET", "tasks/*/logs", Read(Tasks), |node, _, ids| tasks::logs(&node.tasks, ids[0], None)),
         ("GET", "tasks/*/runs", Read(Tasks), |node, request, ids| tasks::list_runs(&node.tasks, request, ids[0])),
         ("POST", "tasks/*/runs", Write(Tasks), |node, request, ids| tasks::request_run(&node.tasks, request, ids[0])),
-        ("GET", "tasks/*/runs/*", Read(Tasks), |node, _, ids| tasks::get_run(&node.tasks, ids)),
-        ("DELETE", "tasks/*/runs/*", Write(Tasks), |node, _, ids| tasks::cancel_run(&node.tasks, ids)),
+        ("GET", "tasks/*/runs/*", Read(Tasks), |node, _, ids| tasks::get_run(&node.tasks, ids[0], ids[1])),
+        ("DELETE", "tasks/*/runs/*", Write(Tasks), |node, _, ids| tasks::cancel_run(&node.tasks, ids[0], ids[1])),
         ("GET", "tasks/*/runs/*/logs", Read(Tasks), |node, _, ids| tasks::logs(&node.tasks, ids[0], Some(ids[1]))),
-        ("POST", "tasks/*/runs/*/retry", Write(Tasks), |node, request, ids| tasks::retry_run(&node.tasks, request, ids)),
+        ("POST", "tasks/*/runs/*/retry", Write(Tasks), |node, request, ids| tasks::retry_run(&node.tasks, request, ids[0], ids[1])),
     ]
 };
 
@@ -111,9 +114,10 @@ fn match_path<'a>(pattern: &str, path: &'a str) -> Option<Vec<&'a str>> {
     segments.next().is_none().then_some(ids)
 }
 
+/// Finds the route of a request, checks its right and calls its handler.
 pub(crate) fn serve(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
     let mut error = ApiError::new(ErrorCode::NotFound, "path not found");
-    for &(method, pattern, need, handler) in ROUTES {
+    for &(method, pattern, right, handler) in ROUTES {
         let Some(ids) = match_path(pattern, &request.path) else {
             continue;
         };
@@ -122,7 +126,7 @@ pub(crate) fn serve(node: &Management, request: &ApiRequest) -> Result<ApiRespon
             continue;
         }
         let ids: Vec<ResourceId> = ids.into_iter().map(parse_id).collect::<Result<_, _>>()?;
-        match need {
+        match right {
             Nothing => {}
             Admin if request.identity.is_admin() => {}
             Admin => {
@@ -146,15 +150,16 @@ mod tests {
 
     #[test]
     fn every_change_but_the_setup_needs_the_right_to_write() {
-        for &(method, pattern, need, _) in ROUTES.iter().filter(|route| !matches!(route.2, Admin)) {
-            let needs_write = matches!(need, Write(_) | Create(_));
+        for &(method, pattern, right, _) in ROUTES.iter().filter(|route| !matches!(route.2, Admin))
+        {
+            let needs_write = matches!(right, Write(_) | Create(_));
             assert_eq!(
                 needs_write,
                 method != "GET" && pattern != "setup",
                 "{method} {pattern}"
             );
             assert!(
-                pattern.contains('*') || matches!(need, Nothing | Create(_)),
+                pattern.contains('*') || matches!(right, Nothing | Create(_)),
                 "{pattern}"
             );
         }

@@ -1,4 +1,7 @@
 //! `/api/v2/tasks`: Flux tasks, their runs and their logs.
+//!
+//! These handlers only translate between JSON and [`TaskService`], which checks scripts and the rights on their
+//! buckets. Logs are not stored: they are derived from the runs that a task's record keeps.
 
 mod json;
 
@@ -9,7 +12,7 @@ use services::statements::FluxError;
 use storage::{Action, ResourceId, ResourceType, Task};
 use task_script::OptionPatch;
 
-use self::json::{Run, owner_id, runs, task_json};
+use self::json::{RunView, owner_id, runs, task_json};
 use crate::request::check_length;
 use crate::{ApiError, ApiRequest, ApiResponse, ErrorCode, Page};
 
@@ -27,7 +30,8 @@ struct TaskBody {
     status: Option<String>,
 }
 
-/// `{}`. A body whose members are merely unknown or empty must not take a task over.
+/// Matches only `{}`, with which a client takes a task over. A body whose members are merely unknown or empty must not
+/// do that.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct EmptyBody {}
@@ -64,6 +68,7 @@ pub(crate) fn delete(service: &TaskService, id: ResourceId) -> Result<ApiRespons
     Ok(ApiResponse::no_content())
 }
 
+/// The events of one run, or of all runs that the task keeps, oldest first.
 pub(crate) fn logs(
     service: &TaskService,
     id: ResourceId,
@@ -72,35 +77,45 @@ pub(crate) fn logs(
     let task = service.get(id.0)?;
     let events: Vec<Value> = match run {
         Some(run) => find_run(&task, run)?.log(),
-        None => runs(&task).iter().rev().flat_map(Run::log).collect(),
+        None => runs(&task).iter().rev().flat_map(RunView::log).collect(),
     };
     Ok(ApiResponse::ok(json!({"events": events})))
 }
 
-/// `ids` are those of the task and the run, here and below.
-pub(crate) fn get_run(service: &TaskService, ids: &[ResourceId]) -> Result<ApiResponse> {
-    let task = service.get(ids[0].0)?;
-    Ok(ApiResponse::ok(find_run(&task, ids[1])?.to_json()))
+pub(crate) fn get_run(
+    service: &TaskService,
+    task_id: ResourceId,
+    run_id: ResourceId,
+) -> Result<ApiResponse> {
+    let task = service.get(task_id.0)?;
+    Ok(ApiResponse::ok(find_run(&task, run_id)?.to_json()))
 }
 
+/// Requests a new run for the same scheduled time.
 pub(crate) fn retry_run(
     service: &TaskService,
     request: &ApiRequest,
-    ids: &[ResourceId],
+    task_id: ResourceId,
+    run_id: ResourceId,
 ) -> Result<ApiResponse> {
-    let task = service.get(ids[0].0)?;
-    let time_ns = find_run(&task, ids[1])?.scheduled_for_ns;
+    let task = service.get(task_id.0)?;
+    let time_ns = find_run(&task, run_id)?.scheduled_for_ns;
     let run = service.request_run(&request.identity, &task, Some(time_ns))?;
-    Ok(ApiResponse::ok(Run::requested(&task, &run).to_json()))
+    Ok(ApiResponse::ok(RunView::requested(&task, &run).to_json()))
 }
 
-pub(crate) fn cancel_run(service: &TaskService, ids: &[ResourceId]) -> Result<ApiResponse> {
-    let task = service.get(ids[0].0)?;
-    find_run(&task, ids[1])?;
-    let run = task.requested.iter().find(|run| run.id == ids[1].0);
+/// Only a requested run that has not ended can be canceled.
+pub(crate) fn cancel_run(
+    service: &TaskService,
+    task_id: ResourceId,
+    run_id: ResourceId,
+) -> Result<ApiResponse> {
+    let task = service.get(task_id.0)?;
+    find_run(&task, run_id)?;
+    let run = task.requested.iter().find(|run| run.id == run_id.0);
     let run = run.ok_or_else(|| ApiError::new(ErrorCode::Conflict, "the run has already ended"))?;
     service.cancel_run(task.id, run)?;
-    get_run(service, ids)
+    get_run(service, task_id, run_id)
 }
 
 pub(crate) fn create(service: &TaskService, request: &ApiRequest) -> Result<ApiResponse> {
@@ -158,9 +173,12 @@ pub(crate) fn request_run(
     };
     let time_ns = parse_time("scheduledFor", body.scheduled_for.as_deref())?;
     let run = service.request_run(&request.identity, task, time_ns)?;
-    Ok(ApiResponse::created(Run::requested(task, &run).to_json()))
+    Ok(ApiResponse::created(
+        RunView::requested(task, &run).to_json(),
+    ))
 }
 
+/// Lists the runs newest first, so `after` selects those that follow a run in that order.
 pub(crate) fn list_runs(
     service: &TaskService,
     request: &ApiRequest,
@@ -186,12 +204,12 @@ pub(crate) fn list_runs(
         );
     }
     let path = json::task_path(task.id);
-    let runs: Vec<Value> = runs.iter().map(Run::to_json).collect();
+    let runs: Vec<Value> = runs.iter().map(RunView::to_json).collect();
     let links = json!({"self": format!("{path}/runs"), "task": path});
     Ok(ApiResponse::ok(json!({"links": links, "runs": runs})))
 }
 
-fn find_run(task: &Task, id: ResourceId) -> Result<Run<'_>> {
+fn find_run(task: &Task, id: ResourceId) -> Result<RunView<'_>> {
     let run = runs(task).into_iter().find(|run| run.id == id);
     run.ok_or_else(|| ApiError::new(ErrorCode::NotFound, "run not found"))
 }
@@ -199,17 +217,17 @@ fn find_run(task: &Task, id: ResourceId) -> Result<Run<'_>> {
 impl TaskBody {
     fn into_patch(self) -> Result<TaskPatch> {
         check_length("description", self.description.as_ref())?;
-        let given = |text: Option<String>| text.filter(|text| !text.is_empty());
+        let non_empty = |text: Option<String>| text.filter(|text| !text.is_empty());
         Ok(TaskPatch {
-            flux: given(self.flux),
+            flux: non_empty(self.flux),
             option: OptionPatch {
-                name: given(self.name),
-                every: given(self.every),
-                cron: given(self.cron),
-                offset: given(self.offset),
+                name: non_empty(self.name),
+                every: non_empty(self.every),
+                cron: non_empty(self.cron),
+                offset: non_empty(self.offset),
             },
             description: self.description,
-            is_active: given(self.status)
+            is_active: non_empty(self.status)
                 .as_deref()
                 .map(parse_status)
                 .transpose()?,
@@ -229,7 +247,7 @@ fn parse_status(text: &str) -> Result<bool> {
 }
 
 fn parse_time(name: &str, text: Option<&str>) -> Result<Option<i64>> {
-    let refusal = || {
+    let invalid = || {
         ApiError::invalid(format!(
             "{name} must be a time such as 2026-01-31T12:00:00Z"
         ))
@@ -237,7 +255,7 @@ fn parse_time(name: &str, text: Option<&str>) -> Result<Option<i64>> {
     let time = text
         .filter(|text| !text.is_empty())
         .map(flux_syntax::parse_time);
-    time.map(|time| time.ok_or_else(refusal)).transpose()
+    time.map(|time| time.ok_or_else(invalid)).transpose()
 }
 
 impl From<TaskError> for ApiError {

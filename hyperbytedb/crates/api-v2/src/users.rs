@@ -1,5 +1,7 @@
 //! `users`, and the members and owners of the organization. These are the users of InfluxQL, and a role is a set of
 //! permissions.
+//!
+//! Roles are not stored. A user has a role if its permissions cover those of the role, however it got them.
 
 use auth::Identity;
 use serde::Deserialize;
@@ -9,8 +11,8 @@ use storage::{
     Schema, SchemaChange, StorageError, User,
 };
 
-use crate::organization::{check_id, require_readable, user_json};
-use crate::permissions::check_grantor;
+use crate::organization::{check_organization_id, require_organization_access, user_json};
+use crate::permissions::require_right_to_grant;
 use crate::request::{check_length, non_empty, unauthorized};
 use crate::{ApiError, ApiRequest, ApiResponse, ErrorCode, Management, Page, parse_id};
 
@@ -18,6 +20,28 @@ type Result<T> = std::result::Result<T, ApiError>;
 
 /// The limits of InfluxDB.
 const PASSWORD_BYTES: std::ops::RangeInclusive<usize> = 8..=72;
+
+/// A user's role in the organization.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Role {
+    /// May read everything in it.
+    Member,
+    /// May read and write everything in it.
+    Owner,
+}
+
+impl Role {
+    fn permissions(self) -> impl Iterator<Item = Permission> {
+        Permission::of_role(self == Self::Owner)
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Member => "member",
+            Self::Owner => "owner",
+        }
+    }
+}
 
 #[derive(Deserialize)]
 struct UserBody {
@@ -28,7 +52,7 @@ struct UserBody {
 }
 
 /// The users without the logins for 1.x clients, oldest first.
-fn people(schema: &Schema) -> Vec<&User> {
+fn regular_users(schema: &Schema) -> Vec<&User> {
     let mut users: Vec<&User> = schema
         .users
         .iter()
@@ -43,6 +67,7 @@ fn find(id: ResourceId, schema: &Schema) -> Result<&User> {
     Ok(user.ok_or(StorageError::UserNotFound)?)
 }
 
+/// Users may see themselves, but a token needs a permission even for its user.
 fn is_visible(user: &User, identity: &Identity) -> bool {
     identity.can_manage(Action::Read, ResourceType::Users, Some(user.id()))
         || identity.token_id().is_none() && identity.name() == Some(&user.name)
@@ -52,7 +77,7 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
     let (page, id) = (Page::parse(request)?, request.id_parameter("id")?);
     let name = request.parameter("name");
     node.read(request, |schema, identity| {
-        let mut users = people(schema);
+        let mut users = regular_users(schema);
         users.retain(|user| {
             is_visible(user, identity)
                 && id.is_none_or(|id| id == user.id())
@@ -116,8 +141,9 @@ pub(crate) fn add(node: &Management, name: &str) -> Result<User> {
         .with_schema(|schema| schema.user(name).cloned())?)
 }
 
-/// Whoever sets a user's password gets all its rights, and whoever drops it can put another user in its place.
-pub(crate) fn require_rights_of(user: &User, identity: &Identity) -> Result<()> {
+/// Checks that `identity` has every right that `user` has, including those of an inactive login. Whoever sets a user's
+/// password gets all its rights, and whoever drops it can put another user in its place.
+pub(crate) fn require_all_user_rights(user: &User, identity: &Identity) -> Result<()> {
     let has_privileges = user
         .privileges
         .iter()
@@ -131,15 +157,16 @@ pub(crate) fn require_rights_of(user: &User, identity: &Identity) -> Result<()> 
         let message = format!("that needs every right that the user {:?} has", user.name);
         return Err(ApiError::new(ErrorCode::Forbidden, message));
     }
-    let dormant = user.login.iter().flat_map(|login| &login.permissions);
-    let mut permissions = user.permissions.iter().chain(dormant);
-    permissions.try_for_each(|permission| check_grantor(identity, permission))
+    let login_permissions = user.login.iter().flat_map(|login| &login.permissions);
+    let mut permissions = user.permissions.iter().chain(login_permissions);
+    permissions.try_for_each(|permission| require_right_to_grant(identity, permission))
 }
 
-fn find_changeable(node: &Management, request: &ApiRequest, id: ResourceId) -> Result<String> {
+/// Returns the name of a user that the sender may change.
+fn find_for_update(node: &Management, request: &ApiRequest, id: ResourceId) -> Result<String> {
     node.read(request, |schema, identity| {
         let user = find(id, schema)?;
-        require_rights_of(user, identity)?;
+        require_all_user_rights(user, identity)?;
         Ok(user.name.clone())
     })
 }
@@ -150,7 +177,7 @@ pub(crate) fn delete(
     request: &ApiRequest,
     id: ResourceId,
 ) -> Result<ApiResponse> {
-    let name = find_changeable(node, request, id)?;
+    let name = find_for_update(node, request, id)?;
     let logins: Vec<String> = node.engine.with_schema(|schema| {
         schema.check_not_last_admin(&name)?;
         let owned = schema.users.iter().filter(|user| {
@@ -165,7 +192,7 @@ pub(crate) fn delete(
     Ok(ApiResponse::no_content())
 }
 
-/// The last admin stays, since anybody could otherwise create the next one.
+/// Drops a user. The last admin stays, since anybody could otherwise create the next one.
 pub(crate) fn remove(node: &Management, name: String) -> Result<()> {
     let keeps_admin = true;
     Ok(node
@@ -178,7 +205,7 @@ pub(crate) fn set_password(
     request: &ApiRequest,
     id: ResourceId,
 ) -> Result<ApiResponse> {
-    store_password(node, request, find_changeable(node, request, id)?)
+    store_password(node, request, find_for_update(node, request, id)?)
 }
 
 /// Gives a user the password in the body of a request.
@@ -208,21 +235,21 @@ pub(crate) fn store_password(
 }
 
 /// Returns true if a user has a role and no higher one. An admin counts as an owner.
-fn has_role(user: &User, is_owner: bool) -> bool {
-    let has_rights = |is_owner| {
+fn has_role(user: &User, role: Role) -> bool {
+    let has_rights = |role: Role| {
         user.admin
-            || Permission::of_role(is_owner).all(|wanted| {
+            || role.permissions().all(|wanted| {
                 user.permissions
                     .iter()
                     .any(|granted| granted.covers(&wanted))
             })
     };
-    has_rights(is_owner) && (is_owner || !has_rights(true))
+    has_rights(role) && (role == Role::Owner || !has_rights(Role::Owner))
 }
 
-fn member_json(user: &User, is_owner: bool) -> Value {
+fn member_json(user: &User, role: Role) -> Value {
     let mut json = user_json(user);
-    json["role"] = if is_owner { "owner" } else { "member" }.into();
+    json["role"] = role.name().into();
     json
 }
 
@@ -230,34 +257,35 @@ pub(crate) fn list_role(
     node: &Management,
     request: &ApiRequest,
     id: ResourceId,
-    is_owner: bool,
+    role: Role,
 ) -> Result<ApiResponse> {
     node.read(request, |schema, identity| {
-        check_id(id, schema)?;
-        require_readable(identity, id)?;
-        let mut users = people(schema);
-        users.retain(|user| has_role(user, is_owner) && is_visible(user, identity));
+        check_organization_id(id, schema)?;
+        require_organization_access(identity, id)?;
+        let mut users = regular_users(schema);
+        users.retain(|user| has_role(user, role) && is_visible(user, identity));
         let users: Vec<Value> = users
             .into_iter()
-            .map(|user| member_json(user, is_owner))
+            .map(|user| member_json(user, role))
             .collect();
         let links = json!({ "self": format!("/api/v2/{}", request.path) });
         Ok(ApiResponse::ok(json!({ "links": links, "users": users })))
     })
 }
 
-/// Finds the user whose role is to change. `ids` are those of the organization and the user.
+/// Finds the user whose role is to change. The sender must have every permission of the role, also to remove it.
 fn find_member(
     node: &Management,
     request: &ApiRequest,
-    ids: &[ResourceId],
-    is_owner: bool,
+    organization_id: ResourceId,
+    user_id: ResourceId,
+    role: Role,
 ) -> Result<User> {
     node.read(request, |schema, identity| {
-        check_id(ids[0], schema)?;
-        Permission::of_role(is_owner)
-            .try_for_each(|permission| check_grantor(identity, &permission))?;
-        find(ids[1], schema).cloned()
+        check_organization_id(organization_id, schema)?;
+        role.permissions()
+            .try_for_each(|permission| require_right_to_grant(identity, &permission))?;
+        find(user_id, schema).cloned()
     })
 }
 
@@ -274,12 +302,14 @@ pub(crate) fn add_role(
     node: &Management,
     request: &ApiRequest,
     id: ResourceId,
-    is_owner: bool,
+    role: Role,
 ) -> Result<ApiResponse> {
     let user_id = parse_id(&request.json::<UserBody>()?.id.unwrap_or_default())?;
-    let mut user = find_member(node, request, &[id, user_id], is_owner)?;
-    let json = member_json(&user, is_owner);
-    let missing = Permission::of_role(is_owner).filter(|it| !user.permissions.contains(it));
+    let mut user = find_member(node, request, id, user_id, role)?;
+    let json = member_json(&user, role);
+    let missing = role
+        .permissions()
+        .filter(|permission| !user.permissions.contains(permission));
     let missing: Vec<Permission> = missing.collect();
     user.permissions.extend(missing);
     store_permissions(node, user)?;
@@ -289,11 +319,12 @@ pub(crate) fn add_role(
 pub(crate) fn remove_role(
     node: &Management,
     request: &ApiRequest,
-    ids: &[ResourceId],
-    is_owner: bool,
+    organization_id: ResourceId,
+    user_id: ResourceId,
+    role: Role,
 ) -> Result<ApiResponse> {
-    let mut user = find_member(node, request, ids, is_owner)?;
-    if !has_role(&user, is_owner) {
+    let mut user = find_member(node, request, organization_id, user_id, role)?;
+    if !has_role(&user, role) {
         return Err(ApiError::new(
             ErrorCode::NotFound,
             "the user does not have this role",
@@ -304,7 +335,7 @@ pub(crate) fn remove_role(
         return Err(ApiError::new(ErrorCode::Conflict, message));
     }
     user.permissions
-        .retain(|granted| !Permission::of_role(is_owner).any(|it| it == *granted));
+        .retain(|granted| !role.permissions().any(|permission| permission == *granted));
     store_permissions(node, user)?;
     Ok(ApiResponse::no_content())
 }

@@ -1,4 +1,8 @@
 //! Lets derived deserializers find their members in any letter case.
+//!
+//! A derived deserializer passes the names of its fields to `deserialize_struct`. The wrappers here replace each key of
+//! the object with the name that it matches, ignoring ASCII case. They wrap nested options, lists and structs in turn.
+//! The contents of maps and enums are passed through unchanged.
 
 use std::fmt;
 
@@ -7,7 +11,7 @@ use serde::de::{DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visi
 /// Wraps a deserializer, and each part of serde through which it reaches a nested struct.
 pub(super) struct AnyCase<T>(pub T);
 
-/// Wraps the visitor of a struct, and then its members.
+/// Wraps the visitor of a struct, and then its members. `names` are the struct's fields.
 struct Members<T> {
     inner: T,
     names: &'static [&'static str],

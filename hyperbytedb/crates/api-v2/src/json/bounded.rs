@@ -26,6 +26,7 @@ impl<'de, const KIB: usize> Deserialize<'de> for BoundedValue<KIB> {
     }
 }
 
+/// Builds a value, and fails as soon as the estimated size of the whole tree exceeds the limit.
 #[derive(Clone, Copy)]
 struct TreeBuilder<'a> {
     used_bytes: &'a Cell<usize>,

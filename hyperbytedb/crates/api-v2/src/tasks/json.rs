@@ -8,8 +8,9 @@ use task_script::{format_offset, last_error, next_run_ns};
 
 use crate::format_time;
 
-/// A run of a task.
-pub struct Run<'a> {
+/// A finished or a requested run, in the one form that the API has for both. A run of the schedule appears only when it
+/// has ended.
+pub struct RunView<'a> {
     task_id: u64,
     pub id: ResourceId,
     pub scheduled_for_ns: i64,
@@ -50,7 +51,7 @@ pub fn task_json(engine: &Engine, task: &Task) -> Value {
         "cron": cron,
         "offset": (definition.offset_ns != 0).then(|| format_offset(definition.offset_ns)),
         "latestCompleted": format_time(task.latest_completed_ns),
-        "lastRunStatus": has_status.then(|| outcome(error.as_deref())),
+        "lastRunStatus": has_status.then(|| run_status(error.as_deref())),
         "lastRunError": error,
         "lastRunAt": last_run.map(|run| format_time(run.finished_ns)),
         "nextRunAt": next_run_ns.map(format_time),
@@ -75,19 +76,22 @@ pub fn owner_id(owner: &TaskOwner, schema: &Schema) -> Option<ResourceId> {
 }
 
 /// The runs of a task, newest first.
-pub fn runs(task: &Task) -> Vec<Run<'_>> {
-    let finished = task.finished.iter().map(|run| Run {
+pub fn runs(task: &Task) -> Vec<RunView<'_>> {
+    let finished = task.finished.iter().map(|run| RunView {
         task_id: task.id,
         id: ResourceId(run.id),
         scheduled_for_ns: run.scheduled_for_ns,
         requested_ns: run.requested_ns,
         finished: Some(run),
     });
-    let requested = task.requested.iter().map(|run| Run::requested(task, run));
+    let requested = task
+        .requested
+        .iter()
+        .map(|run| RunView::requested(task, run));
     finished.chain(requested).rev().collect()
 }
 
-impl Run<'_> {
+impl RunView<'_> {
     pub fn requested(task: &Task, run: &RequestedRun) -> Self {
         Self {
             task_id: task.id,
@@ -105,7 +109,7 @@ impl Run<'_> {
             "links": {"self": path, "task": task, "logs": format!("{path}/logs")},
             "id": self.id,
             "taskID": ResourceId(self.task_id),
-            "status": self.finished.map_or("scheduled", |run| outcome(run.error.as_deref())),
+            "status": self.finished.map_or("scheduled", |run| run_status(run.error.as_deref())),
             "scheduledFor": format_time(self.scheduled_for_ns),
             "requestedAt": self.requested_ns.map(format_time),
             "startedAt": self.finished.map(|run| format_time(run.started_ns)),
@@ -129,7 +133,7 @@ impl Run<'_> {
             (run.finished_ns, run.error.clone()),
             (
                 run.finished_ns,
-                Some(format!("Completed({})", outcome(run.error.as_deref()))),
+                Some(format!("Completed({})", run_status(run.error.as_deref()))),
             ),
         ];
         let event = |(time_ns, message): (i64, Option<String>)| {
@@ -140,7 +144,8 @@ impl Run<'_> {
     }
 }
 
-fn outcome(error: Option<&str>) -> &'static str {
+/// InfluxDB's status for a run that has ended.
+fn run_status(error: Option<&str>) -> &'static str {
     match error {
         None => "success",
         Some(scheduler::CANCELED) => "canceled",
