@@ -2,24 +2,29 @@
 //!
 //! # The fence
 //!
-//! A database derives its member state from what it stores (`proto::member`). The one part that it cannot know by itself
-//! is the *fence*: the reason why it must not serve although it has a cluster id. `standing` decides the fence from the
-//! responses to heartbeats. Silence never changes it, so a partition neither fences a node nor lifts a fence.
+//! A database derives its member state from what it stores (`proto::member`). The one part that it cannot know by
+//! itself is the *fence*: the reason why it must not serve although it has a cluster id. `fencing` decides the fence
+//! from the responses to heartbeats, and `precedence` decides which of two clusters yields. Silence never changes the
+//! fence, so a partition neither fences a node nor lifts a fence.
+//!
+//! # Joining
+//!
+//! An operator's command only puts a node on the member list (`addition`). The leader then makes it a member.
 //!
 //! # Leaving
 //!
-//! A node gives up its place only after the other members have fetched its points (`leave`, `fetch`). It is fenced
+//! A node gives up its membership only after the other members have fetched its points (`leave`, `fetch`). It is fenced
 //! throughout, so that it cannot acknowledge a write that would stay behind.
 //!
-//! One `task` decides the fence and does that job, so the fence cannot be lifted meanwhile. An operator's command only
-//! polls (`removal`), and can be interrupted and repeated at any time.
+//! One `task` both decides the fence and carries out the departure, so the fence cannot be lifted meanwhile. An
+//! operator's command only polls (`removal`), and can be interrupted and repeated at any time.
 
 pub mod addition;
+pub mod fencing;
 pub mod fetch;
 pub mod leave;
+pub mod precedence;
 pub mod removal;
-pub mod rivalry;
-pub mod standing;
 pub mod task;
 
 use std::sync::Arc;
@@ -75,7 +80,7 @@ fn sender_at(node: &Node, address: &str) -> Option<Sender> {
 fn find_by_id(node: &Node, node_id: u32) -> Option<Sender> {
     let (list, peers) = (node.member_list(), node.directory.peers());
     let addresses = peers.iter().map(|peer| peer.address.as_str());
-    let heard = std::iter::once(node.address())
+    let reported = std::iter::once(node.address())
         .chain(addresses)
         .filter_map(|address| sender_at(node, address));
     let added = list.added.iter().map(|member| Sender {
@@ -83,10 +88,14 @@ fn find_by_id(node: &Node, node_id: u32) -> Option<Sender> {
         node_id: member.node_id,
         ..Sender::default()
     });
-    let with_id = heard.chain(added).filter(|found| found.node_id == node_id);
-    with_id.min_by_key(|found| list.has_removed_address(&found.cluster_addr))
+    let with_id = reported
+        .chain(added)
+        .filter(|sender| sender.node_id == node_id);
+    with_id.min_by_key(|sender| list.has_removed_address(&sender.cluster_addr))
 }
 
+/// Stores the fence in the database. The cached state is refreshed even after an error, since the fence may have been
+/// stored.
 async fn set_fence(node: &Node, fence: Option<Fence>) -> Result<(), ClusterError> {
     let stored = node.database.set_fence(fence).await;
     refresh_state(node).await;

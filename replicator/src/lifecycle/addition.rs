@@ -1,4 +1,7 @@
 //! Adds a node, or changes its address, at an operator's command.
+//!
+//! The command commits an entry in the member list. A node that responds is checked first, so that the operator learns
+//! at once why it could never join. One that does not respond is listed anyway, since it may be started later.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,8 +35,8 @@ pub async fn add(
     if address != node.address() {
         let peer = probe::introduce(node, &address).await?;
         let obstacle = match &peer {
-            Some(peer) => obstacle(node, &member, peer),
-            None => occupant(node, &member),
+            Some(peer) => join_obstacle(node, &member, peer),
+            None => address_conflict(node, &member),
         };
         if let Some(obstacle) = obstacle {
             return Err(refusal(format!("{address} cannot be added: {obstacle}")));
@@ -54,7 +57,7 @@ pub async fn add(
 }
 
 /// The reason why a running node would never join if it were added.
-fn obstacle(node: &Node, member: &ListedMember, peer: &Introduction) -> Option<String> {
+fn join_obstacle(node: &Node, member: &ListedMember, peer: &Introduction) -> Option<String> {
     let sender = peer.sender.as_ref()?;
     let remedy = format!("empty its directories first; to keep its points, {KEEP_POINTS}");
     let is_foreign = !sender.cluster_id.is_empty() && !node.is_same_cluster(Some(sender));
@@ -76,8 +79,8 @@ fn obstacle(node: &Node, member: &ListedMember, peer: &Introduction) -> Option<S
     }
 }
 
-/// Names the other member that has the address of a node which does not respond.
-fn occupant(node: &Node, member: &ListedMember) -> Option<String> {
+/// The reason against adding a node that does not respond: its address belongs to a member with another id.
+fn address_conflict(node: &Node, member: &ListedMember) -> Option<String> {
     let address = &member.cluster_addr;
     let other_id = sender_at(node, address)?.node_id;
     (other_id != member.node_id && node.is_member_address(address))
@@ -110,7 +113,7 @@ async fn plan_addition(node: &Node, new_member: ListedMember) -> Result<SetMembe
         return Err(refusal(messages.join("; ")));
     }
     let deadline = Instant::now() + node.peer_timeout() + POLL_INTERVAL;
-    while let Some(address) = conflicting_address(node, &new_member) {
+    while let Some(address) = duplicate_id_address(node, &new_member) {
         if Instant::now() >= deadline {
             return Err(refusal(format!(
                 "node_id {} is in use by the running node {address}: stop it if this is the same node, or give the \
@@ -140,7 +143,7 @@ async fn plan_addition(node: &Node, new_member: ListedMember) -> Result<SetMembe
 }
 
 /// Returns another address from which a node with the same id has sent a heartbeat recently.
-fn conflicting_address(node: &Node, new_member: &ListedMember) -> Option<String> {
+fn duplicate_id_address(node: &Node, new_member: &ListedMember) -> Option<String> {
     let heartbeats = node
         .directory
         .heartbeats_within(node.peer_timeout())

@@ -1,4 +1,7 @@
 //! Makes the other members fetch all points of this node.
+//!
+//! The departing node calls [`request`] for each member. The member handles it in [`serve`], with a full anti-entropy
+//! session against the departing node.
 
 use std::time::Duration;
 
@@ -14,7 +17,8 @@ use crate::node::Node;
 /// A member may have to copy all data. A connection that breaks is noticed within seconds regardless.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(7 * 86_400);
 
-/// Returns when a member has every point of this node, and whether that member is complete and stays in the cluster.
+/// Asks a member to fetch every point of this node, and waits until it has. Returns true if that member is complete and
+/// stays in the cluster.
 ///
 /// # Errors
 /// When the member does not respond or cannot fetch the points.

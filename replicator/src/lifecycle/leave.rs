@@ -1,5 +1,8 @@
 //! The departing node's part in a removal: it stops its writes, has the others fetch its points, and only then proposes
 //! its own removal.
+//!
+//! The fence is stored, so it outlasts a crash or a proposal whose outcome is unknown. [`withdraw`] lifts it once the
+//! removal can no longer be committed.
 
 use std::sync::Arc;
 
@@ -18,11 +21,11 @@ use crate::schema::read_index::await_leader;
 const NO_COMPLETE_COPY: &str = "no remaining member has all points yet, so the removal could lose some: repeat the \
     command when `hyperbytedb cluster status --wait-equal` succeeds";
 
-/// Returns when the removal is committed.
+/// Removes this node from the cluster, and returns when the removal is committed.
 ///
 /// # Errors
 /// When points would be lost, or there is no leader. The node then serves again, unless the removal may yet be
-/// committed; [`withdraw`] settles that.
+/// committed; [`withdraw`] finds that out.
 pub async fn run(node: &Arc<Node>) -> Result<(), ClusterError> {
     if is_listed_as_removed(node) {
         return Ok(());
@@ -59,6 +62,7 @@ pub async fn run(node: &Arc<Node>) -> Result<(), ClusterError> {
     propose_internal(node, Kind::SetMembers(change)).await
 }
 
+/// Has every live member that stays fetch this node's points. At least one of them must be complete.
 async fn hand_over_points(node: &Arc<Node>) -> Result<(), ClusterError> {
     let list = node.member_list();
     let mut members: Vec<String> = live_members(node).iter().map(sender_address).collect();

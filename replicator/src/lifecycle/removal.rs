@@ -1,7 +1,8 @@
-//! Removes a node at an operator's command. Each call looks at the cluster afresh and takes one step.
+//! Removes a node at an operator's command. Each call examines the cluster afresh and takes one step.
 //!
-//! A node that is running removes itself (`leave`). This node proposes the removal only for one that holds none of the
-//! cluster's points, or that is gone.
+//! A running member removes itself (`leave`). This node proposes the removal only for a node that has none of the
+//! cluster's points, or that is gone. A node counts as gone if neither its replicator nor its database responds, and no
+//! live member has a recent heartbeat from it. Only that case can lose points, and the response then has a warning.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -35,10 +36,18 @@ const DEPARTURE_TIMEOUT: Duration = Duration::from_secs(30);
 const VERSION_TIME_SHIFT: u32 = 22;
 
 /// The state of a removal after a step.
-enum Outcome {
-    Pending(String),
-    /// The removal is committed.
-    Listed,
+enum RemovalState {
+    /// What the removal is waiting for, as a text for the operator.
+    InProgress(String),
+    /// The member list has the removal. Raft may not have dropped the member yet.
+    Committed,
+}
+
+impl RemovalState {
+    /// Interprets the report of a node that removes itself. It has no progress once the removal is committed.
+    fn from_progress(progress: Option<String>) -> Self {
+        progress.map_or(Self::Committed, Self::InProgress)
+    }
 }
 
 /// Takes the next step in removing a node.
@@ -58,17 +67,17 @@ pub async fn step(
         is_heard: true,
         ..ChangeMembersResponse::default()
     };
-    let outcome = if node.member_list().has_removed_address(address) {
-        Outcome::Listed
+    let state = if node.member_list().has_removed_address(address) {
+        RemovalState::Committed
     } else {
         advance(node, &target).await?
     };
-    match outcome {
-        Outcome::Pending(progress) => response.progress = progress,
-        Outcome::Listed => {
+    match state {
+        RemovalState::InProgress(progress) => response.progress = progress,
+        RemovalState::Committed => {
             let departed = await_departure(node, address).await;
             let current = find_by_id(node, node_id).map(|sender| sender.cluster_addr);
-            let current = current.filter(|it| it != address && node.is_member_address(it));
+            let current = current.filter(|other| other != address && node.is_member_address(other));
             response.member_addr = current.unwrap_or_default();
             let mut removed = node.member_list().removed.into_iter();
             if removed.any(|old| old.cluster_addr == address && old.was_silent) {
@@ -84,11 +93,11 @@ pub async fn step(
     Ok(response)
 }
 
-async fn advance(node: &Arc<Node>, target: &Sender) -> Result<Outcome, ClusterError> {
+/// Takes a step for a node whose removal is not committed yet.
+async fn advance(node: &Arc<Node>, target: &Sender) -> Result<RemovalState, ClusterError> {
     let address = target.cluster_addr.as_str();
-    let of_job = |progress: Option<String>| progress.map_or(Outcome::Listed, Outcome::Pending);
     if address == node.address() {
-        return Ok(of_job(node.leave.poll()?));
+        return Ok(RemovalState::from_progress(node.leave.poll()?));
     }
     // The last heartbeat may date from before the node joined or stopped.
     heartbeat::contact(node, &node.directory.peer_address(address)).await;
@@ -97,17 +106,20 @@ async fn advance(node: &Arc<Node>, target: &Sender) -> Result<Outcome, ClusterEr
         return remove_silent(node, target).await;
     };
     let peer = &contact.introduction;
+    // A replicator reports no WAL id while its database does not respond.
     if peer.log_id == 0 {
-        return Err(half_running(address, "replicator", "database"));
+        return Err(half_running_error(address, "replicator", "database"));
     }
     if !node.is_same_cluster(peer.sender.as_ref()) {
         let raft_id = peer.sender.as_ref().map_or(0, |sender| sender.raft_id);
         let members = node.raft.view.borrow().members.clone();
         if is_empty(peer) && members.iter().any(|member| member.raft_id == raft_id) {
             // It may begin to take writes at any moment.
-            return Ok(Outcome::Pending(format!("{address} is still joining")));
+            return Ok(RemovalState::InProgress(format!(
+                "{address} is still joining"
+            )));
         }
-        let serves_our_clients = peer.peers.iter().any(|it| it == node.address())
+        let serves_our_clients = peer.peers.iter().any(|other| other == node.address())
             && matches!(
                 peer.state(),
                 NodeState::Active | NodeState::Draining | NodeState::Syncing
@@ -118,8 +130,8 @@ async fn advance(node: &Arc<Node>, target: &Sender) -> Result<Outcome, ClusterEr
             )));
         }
         check_remaining(node, address)?;
-        commit(node, address_only(target)).await?;
-        return Ok(Outcome::Listed);
+        commit(node, address_removal(target)).await?;
+        return Ok(RemovalState::Committed);
     }
     let message = LeaveRequest {
         sender: Some(node.sender()),
@@ -129,7 +141,9 @@ async fn advance(node: &Arc<Node>, target: &Sender) -> Result<Outcome, ClusterEr
     match response.map_err(ClusterError::from) {
         Ok(response) => {
             let progress = response.into_inner().progress;
-            Ok(of_job(Some(progress).filter(|text| !text.is_empty())))
+            Ok(RemovalState::from_progress(
+                Some(progress).filter(|text| !text.is_empty()),
+            ))
         }
         Err(error) if error.code == ErrorCode::Protocol => Err(refusal(format!(
             "{address} runs an earlier release, which cannot hand over its points: upgrade it first"
@@ -138,7 +152,8 @@ async fn advance(node: &Arc<Node>, target: &Sender) -> Result<Outcome, ClusterEr
     }
 }
 
-fn half_running(address: &str, running: &str, stopped: &str) -> ClusterError {
+/// The refusal for a node of which only one process responds. `running` and `stopped` name the two processes.
+fn half_running_error(address: &str, running: &str, stopped: &str) -> ClusterError {
     refusal(format!(
         "the {running} of {address} is running, but its {stopped} does not respond, so points that only this node has \
          would be lost: start its {stopped}. If the node is gone for good, stop its {running} too"
@@ -146,19 +161,20 @@ fn half_running(address: &str, running: &str, stopped: &str) -> ClusterError {
 }
 
 /// Removes a node whose replicator does not respond, once it is clear that the node is gone.
-async fn remove_silent(node: &Arc<Node>, target: &Sender) -> Result<Outcome, ClusterError> {
+async fn remove_silent(node: &Arc<Node>, target: &Sender) -> Result<RemovalState, ClusterError> {
     let (address, timeout) = (target.cluster_addr.as_str(), node.peer_timeout());
     let peer = node.directory.peer_address(address);
     let database_responds = ask_database(node, &peer).await != DatabaseReply::Silent;
-    let is_heard_here = node.directory.heard_within(timeout).contains(&peer.address);
-    let is_silent = !is_heard_here && node.directory.outage_reason(address, timeout).is_some();
+    let has_recent_heartbeat = node.directory.heard_within(timeout).contains(&peer.address);
+    let is_silent =
+        !has_recent_heartbeat && node.directory.outage_reason(address, timeout).is_some();
     if database_responds
         && node
             .directory
             .outage_reason(address, Duration::ZERO)
             .is_some()
     {
-        return Err(half_running(address, "database", "replicator"));
+        return Err(half_running_error(address, "database", "replicator"));
     }
     check_remaining(node, address)?;
     let mut members = live_members(node).into_iter();
@@ -173,7 +189,7 @@ async fn remove_silent(node: &Arc<Node>, target: &Sender) -> Result<Outcome, Clu
             )));
         }
         _ => {
-            return Ok(Outcome::Pending(format!(
+            return Ok(RemovalState::InProgress(format!(
                 "{address} does not respond; waiting to see whether it is gone"
             )));
         }
@@ -184,20 +200,21 @@ async fn remove_silent(node: &Arc<Node>, target: &Sender) -> Result<Outcome, Clu
         raft_id: member.map_or(target.raft_id, |member| member.raft_id),
         db_id: target.db_id,
         was_silent: member.is_some(),
-        ..address_only(target)
+        ..address_removal(target)
     };
     let has_moved = |peer: &Introduction| {
         let sender = peer.sender.as_ref();
         sender.is_some_and(|sender| sender.db_id == target.db_id)
     };
     if node.live_cluster_peers().iter().any(has_moved) {
-        commit(node, address_only(target)).await?;
-        return Ok(Outcome::Listed);
+        commit(node, address_removal(target)).await?;
+        return Ok(RemovalState::Committed);
     }
     commit(node, removed).await?;
-    Ok(Outcome::Listed)
+    Ok(RemovalState::Committed)
 }
 
+/// Tells the operator which points may be lost with a node that was removed while it was silent.
 fn loss_warning(node: &Node, address: &str) -> String {
     let heartbeat = node.directory.last_heartbeat(address);
     let settled = heartbeat.map_or(0, |heartbeat| heartbeat.introduction.settled_version);
@@ -206,7 +223,10 @@ fn loss_warning(node: &Node, address: &str) -> String {
             "any of its points may be lost: no remaining member has finished copying them"
                 .to_string()
         }
-        _ if !staying_members(node, address).iter().any(|it| it.is_whole) => {
+        _ if !staying_members(node, address)
+            .iter()
+            .any(|member| member.is_whole) =>
+        {
             "any of its writes may be lost: every remaining member lacks some".to_string()
         }
         0 => "writes that it had acknowledged but not replicated may be lost".to_string(),
@@ -219,7 +239,7 @@ fn loss_warning(node: &Node, address: &str) -> String {
 }
 
 /// A removal that names no disks, so that the node may join with them at another address.
-fn address_only(target: &Sender) -> RemovedMember {
+fn address_removal(target: &Sender) -> RemovedMember {
     RemovedMember {
         cluster_addr: target.cluster_addr.clone(),
         node_id: target.node_id,
@@ -313,9 +333,10 @@ async fn await_departure(node: &Node, address: &str) -> Result<(), String> {
     }
 }
 
+/// Finds the node to remove. `address` is empty unless the operator has given one, which must then fit the id.
 fn find_target(node: &Node, node_id: u32, address: &str) -> Result<Sender, ClusterError> {
     let members = node.raft.view.borrow().members.clone();
-    let at = |address: &str| Sender {
+    let target_at = |address: &str| Sender {
         cluster_addr: address.to_string(),
         node_id,
         ..Sender::default()
@@ -328,18 +349,26 @@ fn find_target(node: &Node, node_id: u32, address: &str) -> Result<Sender, Clust
         let is_known = |address: &str| sender_at(node, address).is_some();
         let all_known = members.iter().all(|member| is_known(&member.cluster_addr));
         let removed = removed.filter(|old| all_known || old.db_id != 0);
-        find_by_id(node, node_id).or(removed.map(|old| at(&old.cluster_addr)))
+        find_by_id(node, node_id).or(removed.map(|old| target_at(&old.cluster_addr)))
     } else if let Some(sender) = sender_at(node, address) {
         Some(sender).filter(|sender| sender.node_id == node_id)
     } else {
         let mut peers = node.directory.peers().into_iter();
         let is_peer = peers.any(|peer| peer.address == address);
-        let added = list.added.iter().map(|it| (&it.cluster_addr, it.node_id));
-        let removed = list.removed.iter().map(|it| (&it.cluster_addr, it.node_id));
-        let listed = added.chain(removed.rev()).find(|(it, _)| *it == address);
+        let added = list
+            .added
+            .iter()
+            .map(|new| (&new.cluster_addr, new.node_id));
+        let removed = list
+            .removed
+            .iter()
+            .map(|old| (&old.cluster_addr, old.node_id));
+        let listed = added
+            .chain(removed.rev())
+            .find(|(other, _)| *other == address);
         listed
             .map_or(is_peer, |(_, id)| id == node_id)
-            .then(|| at(address))
+            .then(|| target_at(address))
     };
     target.ok_or_else(|| {
         let members: Vec<&str> = members.iter().map(|member| &*member.cluster_addr).collect();

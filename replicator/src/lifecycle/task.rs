@@ -6,7 +6,7 @@ use std::time::Duration;
 use proto::ClusterError;
 use proto::v1::{Fence, FenceKind};
 
-use super::standing::{StandingView, decide};
+use super::fencing::{FenceInputs, decide};
 use super::{leave, set_fence};
 use crate::heartbeat::introduction::is_outranked;
 use crate::node::Node;
@@ -26,32 +26,35 @@ pub async fn run(node: Arc<Node>) {
     }
 }
 
+/// Stores the fence if its kind or its rival has changed. A `Leaving` fence that is seen here is left over from an
+/// interrupted removal, because this task has finished any removal that it began.
 async fn update_fence(node: &Arc<Node>) -> Result<(), ClusterError> {
-    let Some(view) = build_view(node) else {
+    let Some(view) = collect_inputs(node) else {
         return Ok(());
     };
-    // The rival need not be in this node's configuration. It is asked directly, so that no rumour outlives its cause.
-    let fellows = view.contacts.iter().map(|contact| &contact.introduction);
-    let fellows = fellows.filter(|peer| node.is_same_cluster(peer.sender.as_ref()));
-    let rumours = fellows
+    // A rival that a member reports need not be in this node's configuration. It is contacted directly: if members
+    // copied each other's fences, they would keep each other fenced after the rival is gone.
+    let peers = view.contacts.iter().map(|contact| &contact.introduction);
+    let members = peers.filter(|peer| node.is_same_cluster(peer.sender.as_ref()));
+    let reported_fences = members
         .filter(|peer| is_outranked(peer))
         .map(|peer| &peer.fence);
-    for fence in rumours.chain([&view.fence]).flatten() {
+    for fence in reported_fences.chain([&view.fence]).flatten() {
         if fence.kind() == FenceKind::Outranked && !view.list.has_removed_address(&fence.peer) {
             node.directory.add(&fence.peer);
         }
     }
     let fence = decide(&view);
-    let essence = |fence: &Option<Fence>| fence.as_ref().map(Fence::kind);
+    let fence_kind = |fence: &Option<Fence>| fence.as_ref().map(Fence::kind);
     let is_same_rival = |fence: &Fence| {
         view.fence
             .as_ref()
             .is_some_and(|old| old.peer == fence.peer)
     };
-    let kind = essence(&fence);
+    let kind = fence_kind(&fence);
     let has_new_rival =
         kind == Some(FenceKind::Outranked) && !fence.as_ref().is_some_and(is_same_rival);
-    if kind != essence(&view.fence) || has_new_rival {
+    if kind != fence_kind(&view.fence) || has_new_rival {
         return set_fence(node, fence).await;
     }
     match kind {
@@ -60,8 +63,9 @@ async fn update_fence(node: &Arc<Node>) -> Result<(), ClusterError> {
     }
 }
 
-/// `None` while the database does not respond or has no cluster.
-fn build_view(node: &Node) -> Option<StandingView> {
+/// Returns `None` while the fence cannot be decided: the database does not respond or has no cluster, or this process
+/// has only just started.
+fn collect_inputs(node: &Node) -> Option<FenceInputs> {
     let state = node.database_status.state.borrow().clone();
     let state = state.filter(|state| !state.cluster_id.is_empty())?;
     let raft = node.raft.view.borrow().clone();
@@ -76,7 +80,7 @@ fn build_view(node: &Node) -> Option<StandingView> {
         return None;
     }
     let applied_members = state.membership.unwrap_or_default().members;
-    Some(StandingView {
+    Some(FenceInputs {
         local: node.sender(),
         applied_index: state.applied.map_or(0, |applied| applied.index),
         list: state.member_list.unwrap_or_default(),

@@ -1,19 +1,31 @@
-//! Pure logic that decides which of two clusters stops serving when they meet.
+//! Pure logic that decides which of two clusters stops serving when they meet. The other cluster is the *rival*.
 //!
-//! Both sides apply the same rules to the same facts, so exactly one of them yields. Age is not among the rules, because
-//! `--force-new-cluster` and a restore make younger clusters on purpose.
+//! The first of these rules that tells the two apart decides which one keeps serving:
+//!
+//! 1. The one whose node has not yielded already.
+//! 2. The one that has replaced the other with `--force-new-cluster`.
+//! 3. The one whose founding is not provisional.
+//! 4. The one with more responding nodes.
+//! 5. The one that has seen all its configured nodes, and then the one with the higher id. These two apply only if the
+//!    peer lists this node.
+//!
+//! Both sides apply the same rules to the same facts, so exactly one of them yields. Age is not among the rules,
+//! because `--force-new-cluster` and a restore make younger clusters on purpose.
+//!
+//! A provisional cluster also yields to a configured node that it has never seen, if that node has run alone and its
+//! data is older than the cluster.
 
 use std::cmp::Ordering;
 
 use proto::v1::FenceKind;
 
-use super::standing::StandingView;
+use super::fencing::FenceInputs;
 use crate::heartbeat::introduction::is_outranked;
 use crate::peer::directory::Contact;
 
 /// Whether this node must stop serving because of a peer.
 #[must_use]
-pub fn yields_to(view: &StandingView, contact: &Contact) -> bool {
+pub fn yields_to(view: &FenceInputs, contact: &Contact) -> bool {
     let peer = &contact.introduction;
     let (our_id, their_id) = (&view.local.cluster_id, cluster_id(contact));
     let ours = view.list.founding.clone().unwrap_or_default();
@@ -28,7 +40,7 @@ pub fn yields_to(view: &StandingView, contact: &Contact) -> bool {
         return false;
     }
     // A decision stands, or the failure of a node could make clients alternate between two sets of data.
-    let has_yielded = view.current(FenceKind::Outranked).is_some();
+    let has_yielded = view.current_fence(FenceKind::Outranked).is_some();
     if has_yielded != is_outranked(peer) {
         return has_yielded;
     }
@@ -68,7 +80,7 @@ mod tests {
     use proto::v1::{Fence, Founding, RemovedMember};
 
     use super::*;
-    use crate::lifecycle::standing::tests::{contact, meet, sender, view};
+    use crate::lifecycle::fencing::tests::{contact, decide_with, sender, view};
 
     const OUTRANKED: Option<FenceKind> = Some(FenceKind::Outranked);
 
@@ -103,11 +115,14 @@ mod tests {
                 view.local = sender(cluster, id);
                 view.list.founding = Some(founding(cluster));
                 view.fence = fences[id as usize - 1].take();
-                meet(&mut view, &others);
+                decide_with(&mut view, &others);
                 fences[id as usize - 1] = view.fence;
             }
         }
-        let serving = nodes.iter().zip(fences).filter(|(_, it)| it.is_none());
+        let serving = nodes
+            .iter()
+            .zip(fences)
+            .filter(|(_, fence)| fence.is_none());
         serving.map(|(cluster, _)| *cluster).collect()
     }
 
@@ -157,17 +172,21 @@ mod tests {
     #[test]
     fn fence_holds_through_silence_until_the_rival_is_emptied_or_removed() {
         let (view, rival) = (&mut view(), [contact(sender("theirs", 3), 1, None)]);
-        assert_eq!(meet(view, &rival), None, "it does not list this node");
+        assert_eq!(
+            decide_with(view, &rival),
+            None,
+            "it does not list this node"
+        );
         view.list.founding = Some(provisional());
-        assert_eq!(meet(view, &rival), OUTRANKED);
-        assert_eq!(meet(view, &[]), OUTRANKED);
-        assert_eq!(meet(view, &[contact(sender("", 3), 0, None)]), None);
-        assert_eq!(meet(view, &rival), OUTRANKED);
+        assert_eq!(decide_with(view, &rival), OUTRANKED);
+        assert_eq!(decide_with(view, &[]), OUTRANKED);
+        assert_eq!(decide_with(view, &[contact(sender("", 3), 0, None)]), None);
+        assert_eq!(decide_with(view, &rival), OUTRANKED);
         view.list.removed.push(RemovedMember {
             cluster_addr: "n3".into(),
             ..RemovedMember::default()
         });
-        assert_eq!(meet(view, &[]), None);
+        assert_eq!(decide_with(view, &[]), None);
     }
 
     #[test]
@@ -179,9 +198,9 @@ mod tests {
             [single]
         };
         let view = &mut view();
-        assert_eq!(meet(view, &with_data_since(99)), None);
+        assert_eq!(decide_with(view, &with_data_since(99)), None);
         view.list.founding = Some(provisional());
-        assert_eq!(meet(view, &with_data_since(99)), OUTRANKED);
-        assert_eq!(meet(view, &with_data_since(101)), None);
+        assert_eq!(decide_with(view, &with_data_since(99)), OUTRANKED);
+        assert_eq!(decide_with(view, &with_data_since(101)), None);
     }
 }

@@ -1,19 +1,29 @@
 //! Pure logic that decides the fence of this node from its peers' responses to heartbeats.
+//!
+//! If several fences apply, the first of these wins: removed, leaving, outranked, duplicate, moved.
+//!
+//! A fence that a peer's response has caused stays while that peer is silent. It takes another response to lift it: for
+//! a removed or duplicate node, from a member that has applied at least as much of the Raft log; for an outranked one,
+//! from the rival itself, unless an operator removes the rival's address.
 
 use proto::ErrorCode;
 use proto::v1::{Fence, FenceKind, Member, MemberList, Sender};
 
-use super::rivalry::yields_to;
+use super::precedence::yields_to;
 use crate::heartbeat::admission::KEEP_POINTS;
 use crate::peer::directory::Contact;
 
-/// What this node knows. It has a cluster id.
+/// Everything that the decision depends on. It exists only for a node that has a cluster id.
 #[derive(Debug, Clone)]
-pub struct StandingView {
+pub struct FenceInputs {
     pub local: Sender,
+    /// The index of the last Raft entry that this node's database has applied.
     pub applied_index: u64,
+    /// The nodes that operators have added and removed, and the record of the founding.
     pub list: MemberList,
+    /// The Raft membership.
     pub members: Vec<Member>,
+    /// The fence that is stored now.
     pub fence: Option<Fence>,
     /// Recent responses of peers whose databases are running.
     pub contacts: Vec<Contact>,
@@ -21,15 +31,16 @@ pub struct StandingView {
 
 /// The fence that this node should have.
 #[must_use]
-pub fn decide(view: &StandingView) -> Option<Fence> {
-    (view.removal())
-        .or_else(|| view.current(FenceKind::Leaving).cloned())
-        .or_else(|| view.rival())
-        .or_else(|| view.duplicate())
-        .or_else(|| view.moved())
+pub fn decide(view: &FenceInputs) -> Option<Fence> {
+    (view.removed_fence())
+        .or_else(|| view.current_fence(FenceKind::Leaving).cloned())
+        .or_else(|| view.outranked_fence())
+        .or_else(|| view.duplicate_fence())
+        .or_else(|| view.moved_fence())
 }
 
-fn fence(kind: FenceKind, reason: String, contact: &Contact) -> Fence {
+/// Builds a fence that records the peer whose response caused it, and how much of the Raft log that peer had applied.
+fn new_fence(kind: FenceKind, reason: String, contact: &Contact) -> Fence {
     Fence {
         kind: kind.into(),
         reason,
@@ -38,18 +49,20 @@ fn fence(kind: FenceKind, reason: String, contact: &Contact) -> Fence {
     }
 }
 
-fn refusal(contact: &Contact, code: ErrorCode) -> Option<String> {
+/// The peer's message, if it has refused this node's heartbeat with `code`.
+fn refusal_message(contact: &Contact, code: ErrorCode) -> Option<String> {
     let refusal = contact.refusal.as_ref()?;
     (refusal.code == code).then(|| refusal.message.clone())
 }
 
-impl StandingView {
-    pub(super) fn current(&self, kind: FenceKind) -> Option<&Fence> {
+impl FenceInputs {
+    /// The stored fence, if it is of this kind.
+    pub(super) fn current_fence(&self, kind: FenceKind) -> Option<&Fence> {
         self.fence.as_ref().filter(|fence| fence.kind() == kind)
     }
 
     /// The contacts in this node's cluster.
-    fn fellows(&self) -> impl Iterator<Item = &Contact> {
+    fn cluster_contacts(&self) -> impl Iterator<Item = &Contact> {
         self.contacts.iter().filter(|contact| {
             let sender = contact.introduction.sender.as_ref();
             sender.is_some_and(|sender| sender.cluster_id == self.local.cluster_id)
@@ -57,26 +70,28 @@ impl StandingView {
     }
 
     /// The current fence of a kind, unless a member that knows at least as much as its source accepts this node.
-    fn unrefuted(&self, kind: FenceKind) -> Option<Fence> {
-        let current = self.current(kind)?;
-        let is_refuted = self.fellows().any(|contact| {
+    fn retained_fence(&self, kind: FenceKind) -> Option<Fence> {
+        let current = self.current_fence(kind)?;
+        let is_refuted = self.cluster_contacts().any(|contact| {
             contact.refusal.is_none() && contact.introduction.applied_index >= current.index
         });
         (!is_refuted).then(|| current.clone())
     }
 
-    fn removal(&self) -> Option<Fence> {
+    /// A member says that this node was removed.
+    fn removed_fence(&self) -> Option<Fence> {
         // A peer that lags behind this node may not know yet that it was added again.
-        let mut informed = (self.fellows())
+        let mut up_to_date = (self.cluster_contacts())
             .filter(|contact| contact.introduction.applied_index >= self.applied_index);
-        let removal = informed.find_map(|contact| {
-            let reason = refusal(contact, ErrorCode::Removed)?;
-            Some(fence(FenceKind::Removed, reason, contact))
+        let removal = up_to_date.find_map(|contact| {
+            let reason = refusal_message(contact, ErrorCode::Removed)?;
+            Some(new_fence(FenceKind::Removed, reason, contact))
         });
-        removal.or_else(|| self.unrefuted(FenceKind::Removed))
+        removal.or_else(|| self.retained_fence(FenceKind::Removed))
     }
 
-    fn rival(&self) -> Option<Fence> {
+    /// This node's cluster yields to a peer, or has yielded to one that is silent now.
+    fn outranked_fence(&self) -> Option<Fence> {
         let is_configured = |address: &str| !self.list.has_removed_address(address);
         let mut contacts = self.contacts.iter();
         let rival = contacts.find(|peer| is_configured(&peer.address) && yields_to(self, peer));
@@ -87,9 +102,9 @@ impl StandingView {
                  with empty directories; to keep the points of this one, {KEEP_POINTS}",
                 contact.address
             );
-            return Some(fence(FenceKind::Outranked, reason, contact));
+            return Some(new_fence(FenceKind::Outranked, reason, contact));
         }
-        let current = self.current(FenceKind::Outranked)?;
+        let current = self.current_fence(FenceKind::Outranked)?;
         let has_responded = (self.contacts.iter()).any(|contact| contact.address == current.peer);
         (is_configured(&current.peer) && !has_responded).then(|| current.clone())
     }
@@ -101,27 +116,32 @@ impl StandingView {
         (member.cluster_addr != self.local.cluster_addr).then_some(&member.cluster_addr)
     }
 
-    fn duplicate(&self) -> Option<Fence> {
-        let is_twin = |contact: &Contact| {
+    /// Another node has this node's id or a copy of its disk.
+    fn duplicate_fence(&self) -> Option<Fence> {
+        let has_same_identity = |contact: &Contact| {
             let sender = contact.introduction.sender.as_ref();
             sender.is_some_and(|sender| {
                 sender.node_id == self.local.node_id || sender.db_id == self.local.db_id
             })
         };
-        // Twins reject each other, so only a third node can tell which came later. But it also rejects a node that has
-        // just moved, for as long as it remembers the old address. That node is a copy if its original still responds.
-        let witness = |contact: &&Contact| match self.registered_elsewhere() {
-            Some(address) => contact.address == address && is_twin(contact),
-            None => !is_twin(contact),
+        // Duplicates reject each other, so only a third node can tell which came later. But it also rejects a node that
+        // has just moved, while it remembers the old address. That node is a copy if its original still responds.
+        let is_witness = |contact: &&Contact| match self.registered_elsewhere() {
+            Some(address) => contact.address == address && has_same_identity(contact),
+            None => !has_same_identity(contact),
         };
-        let duplicate = self.fellows().filter(witness).find_map(|contact| {
-            let reason = refusal(contact, ErrorCode::SameNodeId)?;
-            Some(fence(FenceKind::Duplicate, reason, contact))
-        });
-        duplicate.or_else(|| self.unrefuted(FenceKind::Duplicate))
+        let duplicate = self
+            .cluster_contacts()
+            .filter(is_witness)
+            .find_map(|contact| {
+                let reason = refusal_message(contact, ErrorCode::SameNodeId)?;
+                Some(new_fence(FenceKind::Duplicate, reason, contact))
+            });
+        duplicate.or_else(|| self.retained_fence(FenceKind::Duplicate))
     }
 
-    fn moved(&self) -> Option<Fence> {
+    /// The cluster has other members, and none of them knows this node by its current address.
+    fn moved_fence(&self) -> Option<Fence> {
         let Sender {
             cluster_addr: address,
             node_id,
@@ -131,7 +151,7 @@ impl StandingView {
         let is_member = (self.members.iter()).any(|member| member.cluster_addr == *address);
         let is_alone = self.members.iter().all(|member| member.raft_id == *raft_id);
         let receives_writes =
-            (self.fellows()).any(|peer| peer.introduction.peers.contains(address));
+            (self.cluster_contacts()).any(|peer| peer.introduction.peers.contains(address));
         (!is_member && !is_alone && !receives_writes).then(|| Fence {
             kind: FenceKind::Moved.into(),
             reason: format!(
@@ -172,13 +192,13 @@ pub(super) mod tests {
         }
     }
 
-    pub fn view() -> StandingView {
+    pub fn view() -> FenceInputs {
         let member = |id: u64| Member {
             raft_id: id,
             cluster_addr: format!("n{id}"),
             ..Member::default()
         };
-        StandingView {
+        FenceInputs {
             local: sender("ours", 1),
             applied_index: 10,
             list: MemberList::default(),
@@ -189,7 +209,7 @@ pub(super) mod tests {
     }
 
     /// Decides with the given contacts, and stores the fence.
-    pub fn meet(view: &mut StandingView, contacts: &[Contact]) -> Option<FenceKind> {
+    pub fn decide_with(view: &mut FenceInputs, contacts: &[Contact]) -> Option<FenceKind> {
         view.contacts = contacts.to_vec();
         view.fence = decide(view);
         view.fence.as_ref().map(Fence::kind)
@@ -199,12 +219,15 @@ pub(super) mod tests {
     fn removal_holds_through_silence_and_stale_peers_until_the_node_is_accepted_again() {
         let view = &mut view();
         let peer = |index, refusal| [contact(sender("ours", 2), index, refusal)];
-        assert_eq!(meet(view, &peer(9, Some(ErrorCode::Removed))), None);
+        assert_eq!(decide_with(view, &peer(9, Some(ErrorCode::Removed))), None);
         let removed = Some(FenceKind::Removed);
-        assert_eq!(meet(view, &peer(12, Some(ErrorCode::Removed))), removed);
-        assert_eq!(meet(view, &[]), removed);
-        assert_eq!(meet(view, &peer(11, None)), removed);
-        assert_eq!(meet(view, &peer(13, None)), None);
+        assert_eq!(
+            decide_with(view, &peer(12, Some(ErrorCode::Removed))),
+            removed
+        );
+        assert_eq!(decide_with(view, &[]), removed);
+        assert_eq!(decide_with(view, &peer(11, None)), removed);
+        assert_eq!(decide_with(view, &peer(13, None)), None);
     }
 
     #[test]
@@ -212,10 +235,13 @@ pub(super) mod tests {
         let view = &mut view();
         view.local.cluster_addr = "new".into();
         let refused_by = |id| contact(sender("ours", id), 10, Some(ErrorCode::SameNodeId));
-        assert_eq!(meet(view, &[refused_by(2)]), Some(FenceKind::Moved));
-        assert_eq!(meet(view, &[refused_by(1)]), Some(FenceKind::Duplicate));
-        let mut informed = contact(sender("ours", 2), 10, None);
-        informed.introduction.peers = vec!["new".into()];
-        assert_eq!(meet(view, &[informed]), None);
+        assert_eq!(decide_with(view, &[refused_by(2)]), Some(FenceKind::Moved));
+        assert_eq!(
+            decide_with(view, &[refused_by(1)]),
+            Some(FenceKind::Duplicate)
+        );
+        let mut up_to_date = contact(sender("ours", 2), 10, None);
+        up_to_date.introduction.peers = vec!["new".into()];
+        assert_eq!(decide_with(view, &[up_to_date]), None);
     }
 }
