@@ -83,7 +83,7 @@ impl Reservation {
     }
 
     /// Reserves at least `bytes` in total, and usually a little more. Most calls thus only compare numbers, and loops
-    /// can afford one for each row that they keep.
+    /// can make one for each row that they keep.
     ///
     /// # Errors
     /// As [`Reservation::grow`].

@@ -200,16 +200,17 @@ impl EngineState {
             return None;
         }
         let now_ns = self.expiry_time_ns()?;
-        let held_ns = self
+        // Points expire as of the oldest time from which a stream still needs them.
+        let needed_since_ns = self
             .schema
             .read()
-            .streams_of(table)
-            .map(|stream| stream.holds_from_ns(now_ns))
+            .streams_for_table(table)
+            .map(|stream| stream.needs_points_since_ns(now_ns))
             .min();
-        let held_ns = held_ns.filter(|_| !self.disks.is_low_on_space());
+        let needed_since_ns = needed_since_ns.filter(|_| !self.disks.is_low_on_space());
         Some(self.retained_since(
             policy,
-            held_ns.map_or(now_ns, |held_ns| held_ns.min(now_ns)),
+            needed_since_ns.map_or(now_ns, |needed_since_ns| needed_since_ns.min(now_ns)),
         ))
     }
 
@@ -221,7 +222,7 @@ impl EngineState {
                 && self
                     .schema
                     .read()
-                    .streams_of(table)
+                    .streams_for_table(table)
                     .any(|stream| stream.progress.cursor <= newest)
     }
 

@@ -203,12 +203,12 @@ impl Execution<'_> {
     /// Compiles the script, lets `execute` run it and count its rows, and records the outcome.
     fn run(
         &self,
-        speed_ups: bool,
+        optimize: bool,
         execute: impl FnOnce(&Plan, &NodeStorage<'_>, &NodeBudget<'_>) -> flux::Result<u64>,
     ) -> Result<(), FluxError> {
         let (service, script, context) = (self.service, self.script, self.context);
         let tracker = self.recorder.begin_flux(script.text(), script.normalized());
-        let plan = match compile(script, context, speed_ups) {
+        let plan = match compile(script, context, optimize) {
             Ok(plan) => plan,
             Err(error) => {
                 tracker.end_without_text();
@@ -245,11 +245,11 @@ impl Execution<'_> {
 fn compile(
     script: &FluxScript,
     context: &QueryContext,
-    speed_ups: bool,
+    optimize: bool,
 ) -> Result<Plan, FluxError> {
     let mut options = Options::new(context.now_ns);
     options.externs = script.externs().cloned();
-    options.optimize = speed_ups;
+    options.optimize = optimize;
     if context.max_buckets > 0 {
         options.limits.max_windows = context.max_buckets;
         options.limits.counts_all_windows = true;

@@ -17,7 +17,7 @@ use crate::clock::Version;
 /// The maximum number of streams, and also that of remotes. Each stream has a thread.
 pub const MAX_STREAMS: usize = 100;
 
-/// How much longer than its maximum age a stream holds points, so that it can count them before they are removed.
+/// How much longer than its maximum age a stream retains points, so that it can count them before they are removed.
 const COUNTING_GRACE_NS: i64 = HOUR_NS;
 
 /// A text that is stored in clear, but never printed.
@@ -191,8 +191,8 @@ impl StreamProgress {
 }
 
 impl Stream {
-    /// The points that had not expired at this time stay on disk.
-    pub(crate) fn holds_from_ns(&self, now_ns: i64) -> i64 {
+    /// The time as of which retention is applied for this stream: points that had not expired by then stay on disk.
+    pub(crate) fn needs_points_since_ns(&self, now_ns: i64) -> i64 {
         let longest_ns = self.definition.age_ns_max.saturating_add(COUNTING_GRACE_NS);
         self.progress
             .waiting_since_ns

@@ -26,8 +26,8 @@ pub enum SeriesEnd {
 }
 
 impl SeriesEnd {
-    /// Maps a time to a score that is higher the closer the time is to this end of the series.
-    pub fn closeness(self, time: i64) -> i64 {
+    /// Maps a time to its read priority, which is higher the closer the time is to this end of the series.
+    pub fn priority(self, time: i64) -> i64 {
         match self {
             SeriesEnd::First => !time,
             SeriesEnd::Last => time,
@@ -85,13 +85,13 @@ pub fn read(
     visit: impl FnMut(&Rows) -> Result<(), QueryError> + Send,
 ) -> Result<(), QueryError> {
     let column_count = units.layout.column_ids().len();
-    let sources = sources_by_closeness(&units.view, end);
+    let sources = sources_by_priority(&units.view, end);
     let mut view = units.view.clone();
     let mut completed = Mutex::new(CompletedSeries::new(end, column_count));
     let visit = Mutex::new(visit);
     let mut total_cost = 0;
-    for (closeness, source) in sources {
-        let done_series = completed.get_mut().take_completed(closeness);
+    for (priority, source) in sources {
+        let done_series = completed.get_mut().take_completed(priority);
         if !done_series.is_empty() {
             let remaining = view.series() - done_series;
             if remaining.is_empty() {
@@ -117,28 +117,28 @@ pub fn read(
     Ok(())
 }
 
-/// The candidate sources, each with its closeness to `end`, closest first.
-pub fn sources_by_closeness(view: &ReadView, end: SeriesEnd) -> Vec<(i64, RowSource)> {
+/// The candidate sources, each with the priority of its time that is closest to `end`, highest first.
+pub fn sources_by_priority(view: &ReadView, end: SeriesEnd) -> Vec<(i64, RowSource)> {
     let unmerged_ranges = view.unmerged_ranges();
-    let source_closeness = |source: TimeSpan| {
+    let source_priority = |source: TimeSpan| {
         let overlaps = unmerged_ranges
             .iter()
             .filter(|range| range.overlaps(source))
             .map(|range| match end {
-                SeriesEnd::First => end.closeness(source.first.max(range.first)),
-                SeriesEnd::Last => end.closeness(source.last.min(range.last)),
+                SeriesEnd::First => end.priority(source.first.max(range.first)),
+                SeriesEnd::Last => end.priority(source.last.min(range.last)),
             });
         overlaps.max()
     };
     let mut sources = Vec::new();
     for file in &view.files {
-        if let Some(closeness) = source_closeness(file.time_span()) {
-            sources.push((closeness, RowSource::File(file.clone())));
+        if let Some(priority) = source_priority(file.time_span()) {
+            sources.push((priority, RowSource::File(file.clone())));
         }
     }
     for run in &view.runs {
-        if let Some(closeness) = source_closeness(run.time_span()) {
-            sources.push((closeness, RowSource::Run(run.clone())));
+        if let Some(priority) = source_priority(run.time_span()) {
+            sources.push((priority, RowSource::Run(run.clone())));
         }
     }
     for slice in view.merge_slices() {
@@ -146,9 +146,9 @@ pub fn sources_by_closeness(view: &ReadView, end: SeriesEnd) -> Vec<(i64, RowSou
             SeriesEnd::First => slice.first,
             SeriesEnd::Last => slice.last,
         };
-        sources.push((end.closeness(closest_time), RowSource::Slice(slice)));
+        sources.push((end.priority(closest_time), RowSource::Slice(slice)));
     }
-    sources.sort_by_key(|(closeness, _)| std::cmp::Reverse(*closeness));
+    sources.sort_by_key(|(priority, _)| std::cmp::Reverse(*priority));
     sources
 }
 
@@ -189,8 +189,8 @@ pub fn unit_cost(view: &ReadView, unit: &ScanUnit) -> u64 {
 struct CompletedSeries {
     end: SeriesEnd,
     column_count: usize,
-    /// For each series, how far from the end one must read to find a value in every column, given as a closeness.
-    closeness: HashMap<SeriesId, i64>,
+    /// For each series, how far from the end one must read to find a value in every column, given as a priority.
+    priority: HashMap<SeriesId, i64>,
 }
 
 impl CompletedSeries {
@@ -198,7 +198,7 @@ impl CompletedSeries {
         Self {
             end,
             column_count,
-            closeness: HashMap::new(),
+            priority: HashMap::new(),
         }
     }
 
@@ -208,27 +208,27 @@ impl CompletedSeries {
             return;
         }
         for (series, range) in rows.by_series() {
-            let column_closeness = rows.columns.iter().map(|column| {
+            let column_priorities = rows.columns.iter().map(|column| {
                 let mut row_indices = range.clone();
                 let row = match self.end {
                     SeriesEnd::First => row_indices.find(|row| column.values.is_valid(*row)),
                     SeriesEnd::Last => row_indices.rfind(|row| column.values.is_valid(*row)),
                 };
-                row.map(|row| self.end.closeness(rows.times[row]))
+                row.map(|row| self.end.priority(rows.times[row]))
             });
             // `None` is the smallest, so a single column without a value leaves the series incomplete.
-            if let Some(Some(closeness)) = column_closeness.min() {
-                let best = self.closeness.entry(series).or_insert(closeness);
-                *best = closeness.max(*best);
+            if let Some(Some(priority)) = column_priorities.min() {
+                let best = self.priority.entry(series).or_insert(priority);
+                *best = priority.max(*best);
             }
         }
     }
 
-    /// Removes and returns the series whose values are all closer to the end than `source_closeness`.
-    fn take_completed(&mut self, source_closeness: i64) -> SeriesSet {
+    /// Removes and returns the series whose values all have a higher priority than `source_priority`.
+    fn take_completed(&mut self, source_priority: i64) -> SeriesSet {
         let mut done = SeriesSet::new();
-        self.closeness.retain(|series, closeness| {
-            let is_done = *closeness > source_closeness;
+        self.priority.retain(|series, priority| {
+            let is_done = *priority > source_priority;
             if is_done {
                 done.insert(*series);
             }
@@ -344,11 +344,11 @@ mod tests {
         first.record(&input);
         assert!(
             first
-                .take_completed(SeriesEnd::First.closeness(10))
+                .take_completed(SeriesEnd::First.priority(10))
                 .is_empty()
         );
         assert_eq!(
-            first.take_completed(SeriesEnd::First.closeness(11)),
+            first.take_completed(SeriesEnd::First.priority(11)),
             [1].into()
         );
     }

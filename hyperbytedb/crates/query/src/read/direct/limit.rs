@@ -74,8 +74,8 @@ impl LimitScan {
         let mut view = units.view.clone();
         let mut progress = Mutex::new(GroupProgress::new(self, groups));
         let mut total_cost = 0;
-        for (closeness, source) in first_last::sources_by_closeness(&units.view, self.end) {
-            if progress.get_mut().mark_complete(closeness) {
+        for (priority, source) in first_last::sources_by_priority(&units.view, self.end) {
+            if progress.get_mut().mark_complete(priority) {
                 let mut remaining = view.series();
                 remaining -= progress.get_mut().complete_series(&remaining);
                 if remaining.is_empty() {
@@ -236,8 +236,8 @@ impl SourcePart for RunPart {
 struct GroupProgress<'a> {
     limit_scan: LimitScan,
     groups: &'a SeriesGroups,
-    /// For each group, the closeness of the up to `limit` rows that are nearest to the end, closest first.
-    closeness: HashMap<u32, Vec<i64>>,
+    /// For each group, the priorities of the up to `limit` rows that are nearest to the end, closest first.
+    priority: HashMap<u32, Vec<i64>>,
     /// True for groups that need nothing from other sources.
     complete: Vec<bool>,
 }
@@ -247,7 +247,7 @@ impl<'a> GroupProgress<'a> {
         Self {
             limit_scan,
             groups,
-            closeness: HashMap::new(),
+            priority: HashMap::new(),
             complete: vec![false; groups.count()],
         }
     }
@@ -259,26 +259,26 @@ impl<'a> GroupProgress<'a> {
             if group == NO_GROUP || self.complete[group as usize] {
                 continue;
             }
-            let closest = self.closeness.entry(group).or_default();
+            let closest = self.priority.entry(group).or_default();
             let with_value = range.filter(|row| has_value(rows, *row));
-            closest.extend(with_value.map(|row| self.limit_scan.end.closeness(rows.times[row])));
+            closest.extend(with_value.map(|row| self.limit_scan.end.priority(rows.times[row])));
             closest.sort_unstable_by(|a, b| b.cmp(a));
             closest.truncate(limit);
         }
     }
 
-    /// Marks a group as complete if it already has `limit` rows that are closer to the end than `source_closeness`.
+    /// Marks a group as complete if it already has `limit` rows with a higher priority than `source_priority`.
     /// Returns true if any group was marked.
-    fn mark_complete(&mut self, source_closeness: i64) -> bool {
-        let open_groups = self.closeness.len();
+    fn mark_complete(&mut self, source_priority: i64) -> bool {
+        let open_groups = self.priority.len();
         let (limit, complete) = (self.limit_scan.limit, &mut self.complete);
-        self.closeness.retain(|group, closest| {
+        self.priority.retain(|group, closest| {
             let is_complete = closest.len() as u64 >= limit
-                && closest.last().is_none_or(|last| *last > source_closeness);
+                && closest.last().is_none_or(|last| *last > source_priority);
             complete[*group as usize] |= is_complete;
             !is_complete
         });
-        self.closeness.len() < open_groups
+        self.priority.len() < open_groups
     }
 
     /// The given series that belong to complete groups.

@@ -91,7 +91,7 @@ impl Schema {
     }
 
     /// The streams that copy a table, which is given by its stored name.
-    pub(crate) fn streams_of<'a>(
+    pub(crate) fn streams_for_table<'a>(
         &'a self,
         table: &'a TableName,
     ) -> impl Iterator<Item = &'a Stream> {
