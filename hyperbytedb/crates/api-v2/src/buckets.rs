@@ -326,7 +326,7 @@ fn check_rename<'a>(
         "another database has that name, or still receives the writes to it"
     } else if moves
         && schema
-            .mappings_of(database)
+            .mappings_for_database(database)
             .any(|(_, other)| other.id() != bucket.id())
     {
         "a mapping gives that name to another bucket"

@@ -182,7 +182,7 @@ impl NewLogin {
             return Err(ApiError::invalid(message));
         }
         let name = users::valid_name("token", self.token.as_ref())?;
-        if schema.user_of_login(name).is_some() {
+        if schema.user_by_login_name(name).is_some() {
             let message = format!("authorization with username {name:?} already exists");
             return Err(ApiError::new(ErrorCode::Conflict, message));
         }

@@ -53,7 +53,7 @@ fn entries(schema: &Schema) -> impl Iterator<Item = MappingEntry<'_>> {
             bucket: bucket.id(),
         };
         let is_hidden = schema
-            .mappings_of(&mapping.database)
+            .mappings_for_database(&mapping.database)
             .any(|(other, _)| other.policy == mapping.policy);
         (!is_hidden).then_some((mapping, bucket, true))
     });
@@ -145,7 +145,8 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
 /// the clients of 1.x that write to it expect.
 fn becomes_default(name: &str, schema: &Schema) -> bool {
     let database = schema.databases.get(name);
-    schema.mappings_of(name).next().is_none() && database.is_none_or(Database::began_as_bucket)
+    schema.mappings_for_database(name).next().is_none()
+        && database.is_none_or(Database::began_as_bucket)
 }
 
 pub(crate) fn update(
@@ -237,7 +238,7 @@ pub(crate) fn check_name_can_be_freed(
     identity: &Identity,
     schema: &Schema,
 ) -> Result<(), ApiError> {
-    let mut mappings = schema.mappings_of(name);
+    let mut mappings = schema.mappings_for_database(name);
     if mappings.all(|(mapping, _)| Some(mapping.bucket) == dropped_bucket) {
         return Ok(());
     }
@@ -259,7 +260,7 @@ fn require_mapping_rights(
     )?;
     let database = schema.write_target(&mapping.database, now_ns).ok();
     let mapped = schema
-        .mappings_of(&mapping.database)
+        .mappings_for_database(&mapping.database)
         .map(|(_, bucket)| bucket);
     let mut others = database
         .into_iter()

@@ -106,7 +106,7 @@ pub fn check_organization(
 ) -> Result<(), ApiError> {
     match name_or_id {
         Some(text)
-            if !organization.answers_to(text)
+            if !organization.accepts_name(text)
                 && ResourceId::parse(text) != Some(organization.id()) =>
         {
             let message = format!("organization {text:?} not found");
@@ -143,7 +143,7 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
             // Clients search the list for the name that they asked for.
             if let Some(name) = request
                 .parameter("org")
-                .filter(|name| organization.answers_to(name))
+                .filter(|name| organization.accepts_name(name))
             {
                 json["name"] = name.into();
             }

@@ -32,7 +32,7 @@ pub(crate) enum Role {
 
 impl Role {
     fn permissions(self) -> impl Iterator<Item = Permission> {
-        Permission::of_role(self == Self::Owner)
+        Permission::for_role(self == Self::Owner)
     }
 
     fn name(self) -> &'static str {

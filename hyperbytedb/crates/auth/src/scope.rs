@@ -81,7 +81,7 @@ impl<'a> ScopeBuilder<'a> {
         let is_mapped = || {
             let mut databases = named_databases(statement, names.database).into_iter();
             lists_all_databases(statement)
-                || databases.any(|name| schema.mappings_of(&name).next().is_some())
+                || databases.any(|name| schema.mappings_for_database(&name).next().is_some())
         };
         let is_needed = is_about_points(statement)
             && (identity.has_bucket_rights()
@@ -130,7 +130,7 @@ impl<'a> ScopeBuilder<'a> {
 
     /// All policy names under a database name, with their buckets.
     fn policies(&self, database: &str) -> Vec<(&'a str, Bucket<'a>)> {
-        let mappings = self.schema.mappings_of(database);
+        let mappings = self.schema.mappings_for_database(database);
         let mappings = mappings.filter(|_| self.names.uses_mappings);
         let mapped: Vec<_> = mappings.map(|(it, bucket)| (&*it.policy, bucket)).collect();
         let record = self.schema.databases.get(database).into_iter();
@@ -225,8 +225,8 @@ impl<'a> ScopeBuilder<'a> {
     ) -> Result<Vec<(String, Statement)>, Denied> {
         let database = self.names.database;
         let unchanged = || vec![(database.to_string(), into_statement(delete.clone()))];
-        let is_mapped =
-            self.names.uses_mappings && self.schema.mappings_of(database).next().is_some();
+        let is_mapped = self.names.uses_mappings
+            && self.schema.mappings_for_database(database).next().is_some();
         if !is_mapped && self.identity.can_write(database) {
             self.scope.databases.insert(database.to_string());
             return Ok(unchanged());
@@ -334,10 +334,10 @@ pub fn is_about_points(statement: &Statement) -> bool {
 #[must_use]
 pub fn default_policy_name<'a>(database: &str, schema: &'a Schema) -> Option<&'a str> {
     let mapped = schema
-        .mappings_of(database)
+        .mappings_for_database(database)
         .find(|(mapping, _)| mapping.is_default);
     let stored_default = || Some(&schema.databases.get(database)?.bucket(None)?.policy.name);
-    let first = || Some(&schema.mappings_of(database).next()?.0.policy);
+    let first = || Some(&schema.mappings_for_database(database).next()?.0.policy);
     let name = mapped
         .map(|(mapping, _)| &mapping.policy)
         .or_else(stored_default)

@@ -164,7 +164,7 @@ impl Authenticator {
     ///
     /// # Errors
     /// When its user has been dropped, or its token has been deleted or is inactive.
-    pub fn identity_of_owner(&self, owner: &TaskOwner) -> Result<Identity, AuthError> {
+    pub fn task_owner_identity(&self, owner: &TaskOwner) -> Result<Identity, AuthError> {
         let user = match owner {
             TaskOwner::User { name, created } if self.settings.enabled => {
                 let user = self.find_user(name).map(|(_, user)| user);
@@ -189,7 +189,7 @@ impl Authenticator {
     ) -> Result<(String, AuthenticatedUser), AuthError> {
         let namesake = self.engine.with_schema(|schema| {
             let user = schema
-                .user_of_login(name)
+                .user_by_login_name(name)
                 .filter(|user| user.name != name)?;
             Some((user.name.clone(), user.hash.clone()))
         });

@@ -31,7 +31,7 @@ pub async fn handle(
     }
     let (target, _, consistency) = write::check(&request.parameters, &request.identity, engine)?;
     let requested = request.parameters.get("db").unwrap_or_default();
-    if engine.with_schema(|schema| schema.mappings_of(requested).next().is_none()) {
+    if engine.with_schema(|schema| schema.mappings_for_database(requested).next().is_none()) {
         check_current_name(requested, &target.database)?;
     }
     let is_dry_run = request.parameters.flag("dry_run")?;

@@ -91,7 +91,7 @@ impl RequestTarget {
         engine: &Engine,
     ) -> Result<Option<Self>, HttpError> {
         engine.with_schema(|schema| {
-            let bucket = schema.mappings_of(&self.database).next();
+            let bucket = schema.mappings_for_database(&self.database).next();
             match bucket.and_then(|_| schema.resolve_names(&self.database, self.policy.as_deref()))
             {
                 Some(bucket) if !identity.can_use_bucket(action, &bucket) => {

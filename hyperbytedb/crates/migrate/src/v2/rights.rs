@@ -196,7 +196,7 @@ impl<'a> Accounts<'a> {
     /// Of the roles on other resources than organizations, InfluxDB honours only the membership of a bucket.
     fn translate_role(&self, role: &v2::Role) -> Vec<Permission> {
         match (role.kind.as_str(), role.is_owner()) {
-            ("orgs", is_owner) => Permission::of_role(is_owner)
+            ("orgs", is_owner) => Permission::for_role(is_owner)
                 .flat_map(|it| self.in_organization((it.action, it.resource), role.resource))
                 .collect(),
             ("buckets", false) => vec![one((Action::Read, ResourceType::Buckets), role.resource)],

@@ -136,7 +136,7 @@ fn find_identity(
     };
     context
         .authenticator
-        .identity_of_owner(owner)
+        .task_owner_identity(owner)
         .map_err(|_| RunFailure {
             message: format!("{cause}, so the run lacks the rights of {role}"),
             may_succeed_later: true,

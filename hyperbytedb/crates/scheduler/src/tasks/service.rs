@@ -249,7 +249,8 @@ impl TaskService {
         buckets: &ScriptBuckets,
     ) -> Result<(), FluxError> {
         let could_run = || {
-            let owner = previous.and_then(|owner| self.authenticator.identity_of_owner(owner).ok());
+            let owner =
+                previous.and_then(|owner| self.authenticator.task_owner_identity(owner).ok());
             owner.is_some_and(|owner| self.check_rights(&owner, buckets).is_ok())
         };
         match self.check_rights(identity, buckets) {

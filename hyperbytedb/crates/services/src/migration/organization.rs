@@ -64,7 +64,7 @@ impl OrganizationPlanner<'_> {
     fn sync_profile(&mut self, source: &OrganizationProfile) {
         let organization = &self.schema.organization;
         let name = source.name.as_deref().unwrap_or_default();
-        if !organization.answers_to(name) {
+        if !organization.accepts_name(name) {
             self.plan.notes.push(format!(
                 "the organization keeps the name {:?}; in InfluxDB it is {name:?}",
                 organization.name()
@@ -156,7 +156,7 @@ impl OrganizationPlanner<'_> {
                 continue;
             }
             let others = schema
-                .mappings_of(&mapping.database)
+                .mappings_for_database(&mapping.database)
                 .map(|(other, _)| other);
             let others: Vec<&Mapping> = others.filter(|other| other.id != mapping.id).collect();
             if others.iter().any(|other| other.policy == mapping.policy) {

@@ -242,11 +242,7 @@ impl Execution<'_> {
     }
 }
 
-fn compile(
-    script: &FluxScript,
-    context: &QueryContext,
-    optimize: bool,
-) -> Result<Plan, FluxError> {
+fn compile(script: &FluxScript, context: &QueryContext, optimize: bool) -> Result<Plan, FluxError> {
     let mut options = Options::new(context.now_ns);
     options.externs = script.externs().cloned();
     options.optimize = optimize;

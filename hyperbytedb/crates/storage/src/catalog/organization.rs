@@ -152,7 +152,7 @@ impl Organization {
 
     /// Returns true if a client that asks for the organization `name` means this one.
     #[must_use]
-    pub fn answers_to(&self, name: &str) -> bool {
+    pub fn accepts_name(&self, name: &str) -> bool {
         self.given_name().is_none_or(|given| given == name)
     }
 

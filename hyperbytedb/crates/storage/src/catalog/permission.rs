@@ -150,7 +150,7 @@ impl Permission {
     }
 
     /// The permissions of a role in the organization. An owner may read and write all in it, and a member may read it.
-    pub fn of_role(is_owner: bool) -> impl Iterator<Item = Self> {
+    pub fn for_role(is_owner: bool) -> impl Iterator<Item = Self> {
         let granted = Self::operator().filter(move |all| is_owner || all.action == Action::Read);
         granted.map(|all| Self {
             scope: PermissionScope::Organization,

@@ -254,7 +254,7 @@ impl Schema {
 
     /// The user that stands for the login for 1.x clients with this name.
     #[must_use]
-    pub fn user_of_login(&self, name: &str) -> Option<&User> {
+    pub fn user_by_login_name(&self, name: &str) -> Option<&User> {
         let mut users = self.users.iter();
         users.find(|user| user.login.as_ref().is_some_and(|login| login.name == name))
     }

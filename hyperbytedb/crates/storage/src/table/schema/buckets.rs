@@ -110,7 +110,7 @@ impl Schema {
     }
 
     /// The mappings that use a database name, with their buckets.
-    pub fn mappings_of<'a>(
+    pub fn mappings_for_database<'a>(
         &'a self,
         database: &str,
     ) -> impl Iterator<Item = (&'a Mapping, Bucket<'a>)> + use<'a> {
@@ -126,7 +126,7 @@ impl Schema {
     #[must_use]
     pub fn resolve_names(&self, database: &str, policy: Option<&str>) -> Option<Bucket<'_>> {
         let policy = policy.filter(|policy| !policy.is_empty());
-        let mapped = self.mappings_of(database).find(|(mapping, _)| {
+        let mapped = self.mappings_for_database(database).find(|(mapping, _)| {
             policy.map_or(mapping.is_default, |policy| mapping.policy == policy)
         });
         if let Some((_, bucket)) = mapped {
@@ -136,7 +136,10 @@ impl Schema {
         match (record.and_then(|record| record.bucket(policy)), policy) {
             // A mapping may hide the default policy.
             (Some(default), None) => self.resolve_names(database, Some(&default.policy.name)),
-            (None, None) => self.mappings_of(database).next().map(|(_, bucket)| bucket),
+            (None, None) => self
+                .mappings_for_database(database)
+                .next()
+                .map(|(_, bucket)| bucket),
             (bucket, Some(_)) => bucket,
         }
     }
