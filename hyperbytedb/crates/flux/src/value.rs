@@ -208,7 +208,7 @@ impl Array {
         }
     }
 
-    /// Returns true if the next [`Array::has`] must first hash all values.
+    /// Returns true if the next [`Array::contains_hashed`] must first hash all values.
     pub fn is_unhashed(&self) -> bool {
         self.elements.hash_index.get().is_none()
     }
