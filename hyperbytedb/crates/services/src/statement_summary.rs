@@ -13,4 +13,4 @@ mod tracker;
 pub use digest::StatementDigest;
 pub use entries::{ExecutionOutcome, SummaryEntries, SummaryEntry};
 pub use list::{SortKey, SummaryRequest, UnknownSortKey};
-pub use tracker::{RequestRecorder, StatementRecorder, StatementTracker};
+pub use tracker::{StatementRecorder, StatementText, StatementTracker};

@@ -45,5 +45,5 @@ pub use response::{ReadResponse, ResponseChunks};
 pub(crate) use running::{RunningQueries, RunningText};
 pub use service::{QueryLimits, QueryService, QueryServiceParts};
 pub use stack::{Read, ReadService};
-pub(crate) use stack::{ReadOrigin, RunningRead, SlotPools};
+pub(crate) use stack::{ReadOrigin, RunningRead, SlotPools, SummaryUnit};
 pub use stream::ResponseChunk;

@@ -12,7 +12,7 @@ use super::read::{build_select, execute_read};
 use super::{PrometheusError, ReadRequest, encode};
 use crate::statements::{
     QueryPermit, QueryService, Read, ReadOrigin, ReadResponse, RunningQueries, RunningRead,
-    RunningText, SlotPools, panic_error, spawn_in_span,
+    RunningText, SlotPools, SummaryUnit, panic_error, spawn_in_span,
 };
 
 /// A decoded remote read.
@@ -28,6 +28,8 @@ pub struct RemoteRead {
 impl Read for RemoteRead {
     type Error = PrometheusError;
     type Slot = QueryPermit;
+
+    const SUMMARY_UNIT: SummaryUnit = SummaryUnit::Statement;
 
     fn origin(&self) -> ReadOrigin<'_> {
         ReadOrigin {

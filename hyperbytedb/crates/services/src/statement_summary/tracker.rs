@@ -1,6 +1,5 @@
 //! Records the execution of statements in the summary, the metrics and the log of slow statements.
 
-use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use http_server::layers::RequestId;
@@ -27,29 +26,28 @@ pub struct StatementRecorder {
     slow_threshold: Option<Duration>,
 }
 
-/// Records the statements of one request.
-#[derive(Debug)]
-pub struct RequestRecorder {
-    recorder: Arc<StatementRecorder>,
-    /// The request id in logs.
-    id: Option<RequestId>,
-}
-
-/// A statement in any language, or the text that stands for an export.
+/// A statement in any language.
 #[derive(Debug, Clone, Copy)]
-enum TrackedStatement<'a> {
+pub enum StatementText<'a> {
     InfluxQl(&'a Statement),
-    Flux(&'a str),
+    /// `normalized` is the text without literals.
+    Flux {
+        text: &'a str,
+        normalized: &'a str,
+    },
     Sql(&'a str),
-    Export(&'a str),
+    /// A text without literals that stands for a whole request, such as an export.
+    Request {
+        kind: &'static str,
+        text: &'a str,
+    },
 }
 
 /// A running statement.
 #[derive(Debug)]
 pub struct StatementTracker<'a> {
     recorder: &'a StatementRecorder,
-    statement: TrackedStatement<'a>,
-    database: &'a str,
+    statement: StatementText<'a>,
     request: Option<&'a RequestId>,
     digest: StatementDigest,
     text: String,
@@ -73,34 +71,31 @@ impl StatementRecorder {
         self.entries.as_ref()
     }
 
-    /// Records the start of a statement.
+    /// Begins to track a statement. `request` is the request id in logs.
     #[must_use]
     pub fn begin<'a>(
         &'a self,
-        statement: &'a Statement,
-        database: &'a str,
+        statement: StatementText<'a>,
+        request: Option<&'a RequestId>,
+        started: Instant,
     ) -> StatementTracker<'a> {
-        self.track(
-            TrackedStatement::InfluxQl(statement),
-            StatementDigest::from_statement(statement),
-            database,
-        )
-    }
-
-    fn track<'a>(
-        &'a self,
-        statement: TrackedStatement<'a>,
-        (digest, text): (StatementDigest, String),
-        database: &'a str,
-    ) -> StatementTracker<'a> {
+        let (digest, text) = match statement {
+            StatementText::InfluxQl(statement) => StatementDigest::from_statement(statement),
+            StatementText::Sql(text) => StatementDigest::from_sql(text),
+            StatementText::Flux {
+                normalized: text, ..
+            }
+            | StatementText::Request { text, .. } => {
+                (StatementDigest::from_text(text), text.to_string())
+            }
+        };
         StatementTracker {
             recorder: self,
             statement,
-            database,
-            request: None,
+            request,
             digest,
             text,
-            started: Instant::now(),
+            started,
         }
     }
 
@@ -152,91 +147,27 @@ impl StatementRecorder {
     }
 }
 
-impl RequestRecorder {
-    #[must_use]
-    pub fn new(recorder: Arc<StatementRecorder>, id: Option<RequestId>) -> Self {
-        Self { recorder, id }
-    }
-
-    /// Records the start of an InfluxQL statement.
-    #[must_use]
-    pub fn begin<'a>(
-        &'a self,
-        statement: &'a Statement,
-        database: &'a str,
-    ) -> StatementTracker<'a> {
-        self.with_id(self.recorder.begin(statement, database))
-    }
-
-    /// Records the start of an SQL statement.
-    #[must_use]
-    pub fn begin_sql<'a>(&'a self, text: &'a str, database: &'a str) -> StatementTracker<'a> {
-        let digest = StatementDigest::from_sql(text);
-        self.with_id(
-            self.recorder
-                .track(TrackedStatement::Sql(text), digest, database),
-        )
-    }
-
-    /// Records the start of a Flux script. `normalized` is its text without literals.
-    #[must_use]
-    pub fn begin_flux<'a>(&'a self, text: &'a str, normalized: &str) -> StatementTracker<'a> {
-        let digest = (
-            StatementDigest::from_text(normalized),
-            normalized.to_string(),
-        );
-        self.with_id(
-            self.recorder
-                .track(TrackedStatement::Flux(text), digest, ""),
-        )
-    }
-
-    /// Records the start of an export.
-    #[must_use]
-    pub fn begin_export<'a>(&'a self, text: &'a str, database: &'a str) -> StatementTracker<'a> {
-        let digest = (StatementDigest::from_text(text), text.to_string());
-        self.with_id(
-            self.recorder
-                .track(TrackedStatement::Export(text), digest, database),
-        )
-    }
-
-    fn with_id<'a>(&'a self, tracker: StatementTracker<'a>) -> StatementTracker<'a> {
-        StatementTracker {
-            request: self.id.as_ref(),
-            ..tracker
-        }
-    }
-}
-
-impl<'a> StatementTracker<'a> {
-    /// Sets the database, for a statement that names it itself.
-    #[must_use]
-    pub fn in_database(self, database: &'a str) -> Self {
-        Self { database, ..self }
-    }
-
+impl StatementTracker<'_> {
     /// The tracing span of the execution. It never contains the statement's text, which may hold sensitive values.
     #[must_use]
     pub fn span(&self) -> Span {
         tracing::debug_span!("statement", kind = self.kind(), digest = %self.digest)
     }
 
-    /// The name of the statement's [`StatementKind`](query::kind::StatementKind), `flux`, `sql` or `export`.
-    #[must_use]
-    pub fn kind(&self) -> &'static str {
+    /// The name of the statement's [`StatementKind`](query::kind::StatementKind), `flux`, `sql` or that of a request.
+    fn kind(&self) -> &'static str {
         match self.statement {
-            TrackedStatement::InfluxQl(statement) => statement_kind(statement).name,
-            TrackedStatement::Flux(_) => "flux",
-            TrackedStatement::Sql(_) => "sql",
-            TrackedStatement::Export(_) => "export",
+            StatementText::InfluxQl(statement) => statement_kind(statement).name,
+            StatementText::Flux { .. } => "flux",
+            StatementText::Sql(_) => "sql",
+            StatementText::Request { kind, .. } => kind,
         }
     }
 
     /// Records that the text was no valid SQL query or Flux script. As for a parse error, the text itself is not stored.
     pub fn end_without_text(self) {
         match self.statement {
-            TrackedStatement::Flux(_) => self.recorder.record_invalid_flux(),
+            StatementText::Flux { .. } => self.recorder.record_invalid_flux(),
             _ => self
                 .recorder
                 .record_invalid("SQL", "not a valid read-only statement"),
@@ -244,7 +175,7 @@ impl<'a> StatementTracker<'a> {
     }
 
     /// Records the end of the statement.
-    pub fn end(self, rows: u64, bytes: u64, error: Option<&str>) {
+    pub fn end(self, database: &str, rows: u64, bytes: u64, error: Option<&str>) {
         let duration = self.started.elapsed();
         let outcome = ExecutionOutcome {
             duration,
@@ -265,7 +196,7 @@ impl<'a> StatementTracker<'a> {
             .slow_threshold
             .is_some_and(|limit| duration >= limit)
         {
-            self.log_slow(&outcome);
+            self.log_slow(database, &outcome);
         }
         if let Some(entries) = &self.recorder.entries {
             let (statement, text) = (self.statement, self.text);
@@ -273,16 +204,16 @@ impl<'a> StatementTracker<'a> {
                 let sample = sample(statement, &text);
                 (text, sample, kind)
             };
-            entries.record(self.digest, self.database, now(), outcome, describe);
+            entries.record(self.digest, database, now(), outcome, describe);
         }
     }
 
-    fn log_slow(&self, outcome: &ExecutionOutcome<'_>) {
+    fn log_slow(&self, database: &str, outcome: &ExecutionOutcome<'_>) {
         let end = self.text.floor_char_boundary(MAX_LOGGED_BYTES);
         tracing::warn!(
             id = self.request.map(|id| &*id.0),
             digest = %self.digest,
-            database = self.database,
+            database,
             milliseconds = outcome.duration.as_secs_f64() * 1e3,
             rows = outcome.rows,
             failed = outcome.error.is_some(),
@@ -294,13 +225,13 @@ impl<'a> StatementTracker<'a> {
 
 /// Returns the sample text of a statement, which normally includes its literals. Formatting always hides user
 /// passwords, but a subscription's URL may also contain one, so subscriptions use the normalised text.
-fn sample(statement: TrackedStatement<'_>, normalised: &str) -> String {
+fn sample(statement: StatementText<'_>, normalised: &str) -> String {
     match statement {
-        TrackedStatement::InfluxQl(Statement::CreateSubscription(_)) => normalised.to_string(),
-        TrackedStatement::InfluxQl(other) => other.to_string(),
-        TrackedStatement::Flux(text)
-        | TrackedStatement::Sql(text)
-        | TrackedStatement::Export(text) => text.to_string(),
+        StatementText::InfluxQl(Statement::CreateSubscription(_)) => normalised.to_string(),
+        StatementText::InfluxQl(other) => other.to_string(),
+        StatementText::Flux { text, .. }
+        | StatementText::Sql(text)
+        | StatementText::Request { text, .. } => text.to_string(),
     }
 }
 
@@ -317,7 +248,9 @@ mod tests {
         match influxql::parse_query(text) {
             Ok(query) => {
                 for statement in &query.statements {
-                    recorder.begin(statement, "db").end(1, 2, None);
+                    let text = StatementText::InfluxQl(statement);
+                    let tracker = recorder.begin(text, None, Instant::now());
+                    tracker.end("db", 1, 2, None);
                 }
             }
             Err(error) => recorder.record_parse_error(&error),

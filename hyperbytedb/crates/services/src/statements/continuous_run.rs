@@ -17,8 +17,8 @@ use super::into::IntoWriter;
 use super::query_thread;
 use super::response::ReadResponse;
 use super::running::{RunningQueries, RunningText};
-use super::service::{QueryService, run_recorded};
-use super::stack::{Read, ReadOrigin, RunningRead, SlotPools};
+use super::service::QueryService;
+use super::stack::{Read, ReadOrigin, RunningRead, SlotPools, SummaryUnit};
 
 /// `SELECT … INTO` statements that differ only in their time ranges. They share write batches, so their writes are
 /// unordered. Unlike other queries, they can still read points that have only just expired.
@@ -43,6 +43,8 @@ impl Read for ContinuousRun {
     type Error = StatementError;
     /// The scheduler has its own limit, so that dashboards cannot delay roll-ups.
     type Slot = ();
+
+    const SUMMARY_UNIT: SummaryUnit = SummaryUnit::Statement;
 
     fn origin(&self) -> ReadOrigin<'_> {
         ReadOrigin {
@@ -90,10 +92,8 @@ fn run(running: &RunningRead<ContinuousRun>, service: &QueryService) -> Result<(
         };
         let query = Arc::new(to_query(Some(select)));
         running.list_as(RunningText::InfluxQl(query.clone()));
-        let tracker = running
-            .recorder
-            .begin(&query.statements[0], &request.database);
-        run_recorded(tracker, &context, |rows| writer.add(select, &context, rows))?;
+        let add = |rows: &_| writer.add(select, &context, rows);
+        running.select_statement(&query.statements[0], &context, add)?;
     }
     request.written.store(writer.finish()?, Ordering::Relaxed);
     Ok(())

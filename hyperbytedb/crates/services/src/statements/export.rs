@@ -15,7 +15,7 @@ use super::query_thread;
 use super::response::ReadResponse;
 use super::running::{RunningQueries, RunningText};
 use super::service::QueryService;
-use super::stack::{Read, ReadOrigin, RunningRead, SlotPools};
+use super::stack::{Read, ReadOrigin, RunningRead, SlotPools, SummaryUnit};
 use super::stream::ResultStream;
 
 /// Sends one chunk at the pace at which the client reads. Returns false if the export must stop; an empty chunk only
@@ -42,6 +42,8 @@ pub struct ExportRead {
 impl Read for ExportRead {
     type Error = StatementError;
     type Slot = QueryPermit;
+
+    const SUMMARY_UNIT: SummaryUnit = SummaryUnit::Request("export");
 
     /// An export takes as long as there are points.
     fn timeout(&self, _configured: Option<Duration>) -> Option<Duration> {
@@ -74,7 +76,7 @@ impl Read for ExportRead {
         service: Arc<QueryService>,
     ) -> Result<ReadResponse, StatementError> {
         let permit = slot.ok_or(QueryError::Killed)?;
-        let (stream, chunks) = ResultStream::open(running.cancelled.clone(), Some(permit));
+        let (stream, chunks) = ResultStream::open(&running, Some(permit));
         query_thread::spawn_in_span(move || run(&running, &service, stream));
         // The first chunk may take longer than a client waits for the head.
         Ok(ReadResponse::pending(chunks))
@@ -83,9 +85,6 @@ impl Read for ExportRead {
 
 fn run(running: &RunningRead<ExportRead>, service: &QueryService, mut stream: ResultStream) {
     let (request, context) = (&running.request, running.context(service));
-    let tracker = running
-        .recorder
-        .begin_export(request.text, &request.database);
     let mut send = |bytes: Bytes| {
         let goes_on = context.check().is_ok();
         if goes_on && !bytes.is_empty() {
@@ -93,8 +92,7 @@ fn run(running: &RunningRead<ExportRead>, service: &QueryService, mut stream: Re
         }
         goes_on
     };
-    let write = || (request.write)(&running.cancelled, &mut send);
-    let result = tracker.span().in_scope(write);
+    let result = (request.write)(&running.cancelled, &mut send);
     // A writer that was told to stop reports no error.
     let is_cancelled = running.cancelled.load(Ordering::Relaxed);
     let error = match result {
@@ -105,12 +103,11 @@ fn run(running: &RunningRead<ExportRead>, service: &QueryService, mut stream: Re
             Some(error)
         }
     };
-    tracker.end(0, 0, error.as_deref());
     match error {
         None => stream.finish(),
         Some(error) => {
             stream.buffer = (request.failure_line)(&error).into_bytes();
-            stream.break_off();
+            stream.break_off(&error);
         }
     }
 }

@@ -39,9 +39,9 @@ use super::request::InlineBudget;
 use super::response::{ReadResponse, panic_error};
 use super::running::{RunningQueries, RunningText};
 use super::service::QueryService;
-use super::stack::{Read, ReadOrigin, RunningRead, SlotPools};
+use super::stack::{Read, ReadOrigin, RunningRead, SlotPools, SummaryUnit};
 use super::stream::{CHUNK_BYTES, ResultStream};
-use crate::statement_summary::RequestRecorder;
+use crate::statement_summary::StatementText;
 
 /// A request for the results of a script as annotated CSV.
 pub struct FluxRequest {
@@ -61,6 +61,8 @@ pub struct FluxRequest {
 impl Read for FluxRequest {
     type Error = FluxError;
     type Slot = QueryPermit;
+
+    const SUMMARY_UNIT: SummaryUnit = SummaryUnit::Statement;
 
     fn origin(&self) -> ReadOrigin<'_> {
         ReadOrigin {
@@ -105,7 +107,7 @@ impl Read for FluxRequest {
         {
             return result.map(ReadResponse::Complete);
         }
-        let (stream, chunks) = ResultStream::open(running.cancelled.clone(), Some(permit));
+        let (stream, chunks) = ResultStream::open(&running, Some(permit));
         let thread = query_thread::spawn_in_span(move || run(&running, &service, stream));
         ReadResponse::started(chunks, thread, panic_error).await
     }
@@ -169,6 +171,7 @@ fn write_results(
             stream.buffer.extend(chunk);
         }
         if stream.is_full() {
+            context.scan_budget.mark_exceeded();
             return Err(error::to_flux(QueryError::ScanLimit));
         }
         let is_due = stream.buffer.len() >= CHUNK_BYTES;
@@ -181,7 +184,7 @@ fn write_results(
         identity: &request.identity,
         script: &request.script,
         context: &context,
-        recorder: &running.recorder,
+        running,
         task: None,
     };
     execution.run(!request.skip_pushdown, |plan, storage, budget| {
@@ -190,55 +193,41 @@ fn write_results(
 }
 
 /// What every execution of a script needs.
-struct Execution<'a> {
+struct Execution<'a, R> {
     service: &'a QueryService,
     identity: &'a Identity,
     script: &'a FluxScript,
     context: &'a QueryContext,
-    recorder: &'a RequestRecorder,
+    running: &'a RunningRead<R>,
     task: Option<&'a TaskRun>,
 }
 
-impl Execution<'_> {
-    /// Compiles the script, lets `execute` run it and count its rows, and records the outcome.
+impl<R: Read> Execution<'_, R> {
+    /// Compiles the script, and lets `execute` run it and count its rows.
     fn run(
         &self,
         optimize: bool,
         execute: impl FnOnce(&Plan, &NodeStorage<'_>, &NodeBudget<'_>) -> flux::Result<u64>,
     ) -> Result<(), FluxError> {
         let (service, script, context) = (self.service, self.script, self.context);
-        let tracker = self.recorder.begin_flux(script.text(), script.normalized());
-        let plan = match compile(script, context, optimize) {
-            Ok(plan) => plan,
-            Err(error) => {
-                tracker.end_without_text();
-                return Err(error);
-            }
+        let text = StatementText::Flux {
+            text: script.text(),
+            normalized: script.normalized(),
         };
-        let storage = NodeStorage::new(service, self.identity, context, script.may_write());
-        let storage = storage.for_task(self.task);
-        let database = plan
-            .reads()
-            .first()
-            .and_then(|bucket| storage.database_of(bucket));
-        let tracker = tracker.in_database(database.as_deref().unwrap_or_default());
-        let result = tracker
-            .span()
-            .in_scope(|| execute(&plan, &storage, &NodeBudget::new(context)));
-        let bytes_read = context.scan_budget.bytes();
-        match result.map_err(FluxError::from) {
-            Ok(rows) => {
-                tracker.end(rows, bytes_read, None);
-                Ok(())
-            }
-            // An abandoned attempt is not recorded.
-            Err(error @ FluxError::Query(QueryError::ScanLimit)) => Err(error),
-            Err(error) => {
-                let error = error.with_reason_of_kill(&service.running, &context.cancelled);
-                tracker.end(0, bytes_read, Some(&error.to_string()));
-                Err(error)
-            }
-        }
+        self.running.statement(text, context, |report| {
+            let plan =
+                compile(script, context, optimize).inspect_err(|_| report.is_invalid = true)?;
+            let storage = NodeStorage::new(service, self.identity, context, script.may_write());
+            let storage = storage.for_task(self.task);
+            report.database = plan
+                .reads()
+                .first()
+                .and_then(|bucket| storage.database_of(bucket));
+            report.rows = execute(&plan, &storage, &NodeBudget::new(context)).map_err(|error| {
+                FluxError::from(error).with_reason_of_kill(&service.running, &context.cancelled)
+            })?;
+            Ok(())
+        })
     }
 }
 

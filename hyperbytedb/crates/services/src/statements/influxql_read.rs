@@ -21,7 +21,7 @@ use super::request::{InlineBudget, may_run_inline, may_run_non_blocking, run, ru
 use super::response::ReadResponse;
 use super::running::{RunningQueries, RunningText};
 use super::service::QueryService;
-use super::stack::{Read, ReadOrigin, RunningRead, SlotPools};
+use super::stack::{Read, ReadOrigin, RunningRead, SlotPools, SummaryUnit};
 use super::stream::ResultStream;
 
 /// Creates an empty encoder.
@@ -75,6 +75,8 @@ impl QueryRequest {
 impl Read for QueryRequest {
     type Error = StatementError;
     type Slot = QueryPermit;
+
+    const SUMMARY_UNIT: SummaryUnit = SummaryUnit::Statement;
 
     fn origin(&self) -> ReadOrigin<'_> {
         ReadOrigin {
@@ -161,7 +163,7 @@ impl Read for QueryRequest {
                 return response.map(ReadResponse::Complete);
             }
         }
-        let (stream, chunks) = ResultStream::open(running.cancelled.clone(), permit);
+        let (stream, chunks) = ResultStream::open(&running, permit);
         let thread = query_thread::spawn_in_span(move || run(&service, &running, stream));
         if is_async {
             return Ok(ReadResponse::pending(chunks));

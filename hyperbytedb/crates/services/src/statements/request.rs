@@ -34,6 +34,7 @@ use super::service::QueryService;
 use super::stack::RunningRead;
 use super::stream::{CHUNK_BYTES, ResultStream};
 use super::users;
+use crate::statement_summary::StatementText;
 
 /// The limits of a request that is executed inline, on the thread that received it.
 pub struct InlineBudget {
@@ -92,6 +93,14 @@ struct StatementOutcome {
     error: Option<QueryError>,
 }
 
+/// The error of a statement, with the message that its client gets.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+struct StatementFailure {
+    error: QueryError,
+    message: String,
+}
+
 /// The request exceeded its inline budget and was abandoned.
 struct BudgetExceeded;
 
@@ -113,9 +122,10 @@ pub fn run(
         return Ok(());
     };
     if stream.has_started() {
+        let reason = failure.to_string();
         stream.buffer.push(b'\n');
-        csv::write_error(&failure.to_string(), &mut stream.buffer);
-        stream.break_off();
+        csv::write_error(&reason, &mut stream.buffer);
+        stream.break_off(&reason);
     }
     Err(failure)
 }
@@ -247,47 +257,43 @@ impl<'a> RequestExecution<'a> {
         let authorized = self.authorize(id, statement);
         let context = self.context();
         let running = self.running;
-        let tracker = running.recorder.begin(statement, &context.database);
-        let result = authorized.and_then(|()| {
-            let result = tracker
-                .span()
-                .in_scope(|| self.execute(id, statement, &context));
-            // Verify the permit first: if the database name was reused, the error may describe the new database.
-            result.or_else(|error| self.permit.verify(&self.service.engine).and(Err(error)))
+        let mut has_result = false;
+        let result = running.statement(StatementText::InfluxQl(statement), &context, |report| {
+            let result = authorized.and_then(|()| {
+                let result = self.execute(id, statement, &context);
+                // Verify the permit first: if the database name was reused, the error may describe the new database.
+                result.or_else(|error| self.permit.verify(&self.service.engine).and(Err(error)))
+            });
+            let outcome = std::mem::take(&mut self.outcome);
+            has_result = result.is_ok();
+            report.rows = outcome.rows;
+            self.has_rows |= outcome.rows > 0;
+            result.err().or(outcome.error).map_or(Ok(()), |error| {
+                let message = self.error_message(&error);
+                Err(StatementFailure { error, message })
+            })
         });
-        let mut outcome = std::mem::take(&mut self.outcome);
         if context.scan_budget.is_exceeded() {
             return Err(BudgetExceeded);
         }
-        let is_ok = result.is_ok();
-        match result {
-            Ok(()) => {}
-            Err(error @ QueryError::Unavailable(_)) if id == 0 && self.inline_limits.is_none() => {
+        let Err(StatementFailure { error, message }) = result else {
+            return Ok(true);
+        };
+        match &error {
+            // The result already ends with the error.
+            _ if has_result => {}
+            QueryError::Unavailable(_) if id == 0 && self.inline_limits.is_none() => {
                 self.failure = Some(error.clone().into());
-                outcome.error = Some(error);
             }
-            Err(error) => {
+            _ => {
                 self.begin_statement(id, None, &[]);
-                self.end_statement(Some(&self.error_message(&error)));
-                outcome.error = Some(error);
+                self.end_statement(Some(&message));
             }
         }
-        self.has_rows |= outcome.rows > 0;
-        let message = outcome
-            .error
-            .as_ref()
-            .map(|error| self.error_message(error));
-        tracker.end(
-            outcome.rows,
-            context.scan_budget.bytes(),
-            message.as_deref(),
-        );
-        if let Some((error, message)) = outcome.error.zip(message)
-            && !self.encoder.shows_errors()
-        {
+        if !self.encoder.shows_errors() {
             self.fail_response(&error, message);
         }
-        Ok(is_ok)
+        Ok(has_result)
     }
 
     /// Fails a response that would otherwise look complete.

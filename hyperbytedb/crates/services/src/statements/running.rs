@@ -13,6 +13,7 @@ use query::expression::value::Value;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, count_cell, text_cell};
 
+use super::flux::FluxScript;
 use super::request::may_run_inline;
 
 const LOW_MEMORY_MESSAGE: &str = "query stopped: the node is low on memory; narrow the time range or the select \
@@ -36,11 +37,25 @@ pub enum RunningText {
         text: Arc<str>,
         may_write: bool,
     },
-    /// SQL, or the text that stands for an export.
+    /// SQL, or a text without secrets that stands for a request, such as an export.
     Opaque(String),
 }
 
 impl RunningText {
+    /// The text with `?` for the literals of InfluxQL and Flux.
+    pub(super) fn into_normalized(self) -> String {
+        match self {
+            Self::InfluxQl(query) => {
+                let statements = query.statements.iter().map(influxql::normalise);
+                statements.collect::<Vec<_>>().join("; ")
+            }
+            Self::Flux { text, .. } => FluxScript::parse(&text, None)
+                .map(|script| script.normalized().to_string())
+                .unwrap_or_default(),
+            Self::Opaque(text) => text,
+        }
+    }
+
     /// Returns true if the node itself computes the result, and nothing is left half done if it stops.
     fn is_stoppable_read(&self) -> bool {
         match self {

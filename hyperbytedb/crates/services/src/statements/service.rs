@@ -1,7 +1,7 @@
 //! The query service: executes single InfluxQL statements, for the read service and for the server itself.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use auth::{Forbidden, Identity, Permit, RequestNames, ScopedStatement};
@@ -25,7 +25,7 @@ use super::shards::ShardIds;
 use super::stack::{Read, RunningRead};
 use crate::monitor::metrics::QueryLoad;
 use crate::monitor::{Diagnostics, Statistics, collect};
-use crate::statement_summary::{StatementRecorder, StatementTracker};
+use crate::statement_summary::StatementRecorder;
 use crate::write::WriteService;
 
 /// The limits of one statement.
@@ -155,8 +155,7 @@ impl QueryService {
         running.list_as(RunningText::InfluxQl(Arc::new(Query {
             statements: vec![statement.clone()],
         })));
-        let tracker = running.recorder.begin(&statement, origin.database);
-        run_recorded(tracker, &context, |rows| {
+        running.select_statement(&statement, &context, |rows| {
             let (schema, reader) = (self.schema_for(&permit), self.reader.as_ref());
             // A scope names the policy in full, so that a change of the default cannot redirect the read.
             let select = match permit.scope.as_ref().map(|scope| scope.to_run(&statement)) {
@@ -363,18 +362,4 @@ fn real_names(database: &str) -> RequestNames<'_> {
         policy: None,
         uses_mappings: false,
     }
-}
-
-/// Records the outcome of `run`, which counts the rows.
-pub(super) fn run_recorded<T>(
-    tracker: StatementTracker<'_>,
-    context: &QueryContext,
-    run: impl FnOnce(&Arc<AtomicU64>) -> Result<T, QueryError>,
-) -> Result<T, QueryError> {
-    let rows = Arc::new(AtomicU64::new(0));
-    let result = tracker.span().in_scope(|| run(&rows));
-    let error = result.as_ref().err().map(ToString::to_string);
-    let (rows, bytes) = (rows.load(Ordering::Relaxed), context.scan_budget.bytes());
-    tracker.end(rows, bytes, error.as_deref());
-    result
 }

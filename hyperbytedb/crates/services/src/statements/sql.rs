@@ -18,8 +18,9 @@ use super::query_thread;
 use super::response::{ReadResponse, panic_error};
 use super::running::{RunningQueries, RunningText};
 use super::service::QueryService;
-use super::stack::{Read, ReadOrigin, RunningRead, SlotPools};
+use super::stack::{Read, ReadOrigin, RunningRead, SlotPools, SummaryUnit};
 use super::stream::ResultStream;
+use crate::statement_summary::StatementText;
 
 /// The start of a result is held back, so that most errors can still be reported with a status code.
 const HELD_BACK_BYTES: usize = 1 << 20;
@@ -66,6 +67,8 @@ impl Read for SqlRequest {
     type Error = SqlError;
     type Slot = EngineSlot;
 
+    const SUMMARY_UNIT: SummaryUnit = SummaryUnit::Statement;
+
     fn origin(&self) -> ReadOrigin<'_> {
         ReadOrigin {
             identity: &self.identity,
@@ -94,7 +97,7 @@ impl Read for SqlRequest {
     ) -> Result<ReadResponse, SqlError> {
         service.check_duty(replication::Duty::ReadPoints)?;
         let slot = slot.ok_or(QueryError::Killed)?;
-        let (stream, chunks) = ResultStream::open(running.cancelled.clone(), None);
+        let (stream, chunks) = ResultStream::open(&running, None);
         let thread = query_thread::spawn_in_span(move || run(&running, slot, &service, stream));
         ReadResponse::started(chunks, thread, panic_error).await
     }
@@ -113,9 +116,37 @@ fn run(
         scan_budget: Arc::new(ScanBudget::new(None).with_stats(request.scan_stats.clone())),
         ..running.context(service)
     };
-    let tracker = running
-        .recorder
-        .begin_sql(&statement.text, &statement.database);
+    let result = running.statement(StatementText::Sql(&statement.text), &context, |report| {
+        let result = execute(request, slot, service, &context, &mut stream);
+        report.is_invalid =
+            result.as_ref().is_err_and(SqlError::is_not_a_query) && !stream.has_started();
+        result.map(|rows| report.rows = rows)
+    });
+    match &result {
+        Ok(()) => stream.finish(),
+        Err(error) if stream.has_started() => {
+            if stream.buffer == ARROW_END_MARKER {
+                stream.buffer.clear();
+            }
+            // The status has been sent. ClickHouse's clients look for this line at the end of a broken response.
+            let line = format!("\nCode: {}. DB::Exception: {error}\n", error.code());
+            stream.buffer.extend_from_slice(line.as_bytes());
+            stream.break_off(&error.to_string());
+        }
+        Err(_) => {}
+    }
+    result
+}
+
+/// Sends all of the result but its end, and returns the number of rows.
+fn execute(
+    request: &SqlRequest,
+    slot: EngineSlot,
+    service: &QueryService,
+    context: &QueryContext,
+    stream: &mut ResultStream,
+) -> Result<u64, SqlError> {
+    let statement = &request.statement;
     let is_arrow = statement.format.eq_ignore_ascii_case("ArrowStream");
     let tail_bytes = if is_arrow { ARROW_END_MARKER.len() } else { 0 };
     let mut output = |bytes: &[u8]| {
@@ -130,37 +161,8 @@ fn run(
         // A cancelled stream drops chunks.
         context.check()
     };
-    let result = tracker.span().in_scope(|| {
-        sql::execute(
-            statement,
-            &request.identity,
-            &service.engine,
-            slot,
-            &context,
-            &mut output,
-        )
-    });
-    let bytes_read = context.scan_budget.bytes();
-    match &result {
-        Ok(rows) => {
-            tracker.end(*rows, bytes_read, None);
-            stream.finish();
-        }
-        Err(error) if error.is_not_a_query() && !stream.has_started() => tracker.end_without_text(),
-        Err(error) => {
-            tracker.end(0, bytes_read, Some(&error.to_string()));
-            if stream.buffer == ARROW_END_MARKER {
-                stream.buffer.clear();
-            }
-            // The status has been sent. ClickHouse's clients look for this line at the end of a broken response.
-            let line = format!("\nCode: {}. DB::Exception: {error}\n", error.code());
-            stream.buffer.extend_from_slice(line.as_bytes());
-            if stream.has_started() {
-                stream.break_off();
-            }
-        }
-    }
-    result.map(drop)
+    let (identity, engine) = (&request.identity, &service.engine);
+    sql::execute(statement, identity, engine, slot, context, &mut output)
 }
 
 /// Ends the engine processes that are no longer needed.

@@ -8,6 +8,7 @@ mod admit;
 mod call;
 mod cancel;
 mod prepare;
+mod summarize;
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
@@ -20,12 +21,14 @@ pub use self::admit::SlotPools;
 use self::admit::{Admit, ReadFuture};
 pub use self::call::{Read, ReadCall, ReadOrigin, RunningRead};
 use self::cancel::Cancel;
-use self::prepare::{List, Summarize, Timeout};
+use self::prepare::{List, Timeout};
+use self::summarize::Summarize;
+pub use self::summarize::{RequestRecord, SummaryUnit};
 use super::response::ReadResponse;
 use super::running::RunningQueries;
 use super::service::QueryService;
 
-type Stack = Authorize<Cancel<List<Timeout<Summarize<Admit<Execute>>>>>>;
+type Stack = Authorize<Cancel<List<Timeout<Admit<Summarize<Execute>>>>>>;
 
 /// Executes every kind of [`Read`].
 #[derive(Clone)]
@@ -50,9 +53,9 @@ impl ReadService {
             // The list and the timeout precede admission, so that a waiting request can be killed and can time out.
             .layer_fn(List)
             .layer_fn(|inner| Timeout(inner, queries.limits.timeout))
-            // Hands down a recorder, because only the reader knows where each statement of a request begins and ends.
-            .layer_fn(|inner| Summarize(inner, queries.statements.clone()))
             .layer_fn(|inner| Admit(inner, pools.clone()))
+            // The summary follows admission, so that durations leave out the wait for a slot.
+            .layer_fn(|inner| Summarize(inner, queries.statements.clone()))
             .service(Execute(Arc::new(queries.clone())));
         Self {
             stack,

@@ -9,6 +9,7 @@ use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
 use super::admission::QueryPermit;
+use super::stack::{Read, RequestRecord, RunningRead};
 
 /// The number of bytes that are buffered before they are sent.
 pub const CHUNK_BYTES: usize = 64 << 10;
@@ -52,19 +53,27 @@ pub struct ResultStream {
     /// The permit of the request. It is released while the request waits for its client, so that slow readers do not
     /// block other queries.
     permit: Option<QueryPermit>,
+    /// Is ended before the last chunk is sent, so that a client that has its result finds it in the summary.
+    record: Option<Arc<RequestRecord>>,
 }
 
 impl ResultStream {
     /// Returns a stream and the receiver of its chunks.
     #[must_use]
     pub fn open(
-        cancelled: Arc<AtomicBool>,
+        running: &RunningRead<impl Read>,
         permit: Option<QueryPermit>,
     ) -> (Self, mpsc::Receiver<ResponseChunk>) {
         let (sender, receiver) = mpsc::channel(MAX_PENDING_CHUNKS + 1);
         let stream = Self {
             reason_slot: sender.clone().try_reserve_owned().ok(),
-            ..Self::new(sender, cancelled, CLIENT_READ_TIMEOUT, permit)
+            record: running.request_record(),
+            ..Self::new(
+                sender,
+                running.cancelled.clone(),
+                CLIENT_READ_TIMEOUT,
+                permit,
+            )
         };
         (stream, receiver)
     }
@@ -86,6 +95,7 @@ impl ResultStream {
             client_timeout,
             wait_time: Duration::ZERO,
             permit,
+            record: None,
         }
     }
 
@@ -109,6 +119,7 @@ impl ResultStream {
             client_timeout: Duration::MAX,
             wait_time: Duration::ZERO,
             permit: None,
+            record: None,
         }
     }
 
@@ -140,8 +151,11 @@ impl ResultStream {
         self.last_sent = Some(Instant::now());
     }
 
-    /// Ends a failed response with the buffer, which holds the reason. This never waits, and also follows a lost chunk.
-    pub fn break_off(&mut self) {
+    /// Ends a failed response with the buffer, which holds `reason`. This never waits, and also follows a lost chunk.
+    pub fn break_off(&mut self, reason: &str) {
+        if let Some(record) = self.record.take() {
+            record.end(Some(reason));
+        }
         if let Some(slot) = self.reason_slot.take() {
             slot.send(ResponseChunk::Part(std::mem::take(&mut self.buffer).into()));
         }
@@ -149,6 +163,9 @@ impl ResultStream {
 
     /// Sends the remaining bytes as the last chunk.
     pub fn finish(&mut self) {
+        if let Some(record) = self.record.take() {
+            record.end(None);
+        }
         let rest = Bytes::from(std::mem::take(&mut self.buffer));
         self.send(ResponseChunk::Last(rest));
     }

@@ -49,7 +49,7 @@ impl FluxScript {
     }
 
     /// The text in one line, with `?` for its literals and without comments.
-    pub(super) fn normalized(&self) -> &str {
+    pub(in crate::statements) fn normalized(&self) -> &str {
         &self.normalized
     }
 

@@ -17,7 +17,7 @@ use crate::statements::query_thread;
 use crate::statements::response::{ReadResponse, panic_error};
 use crate::statements::running::{RunningQueries, RunningText};
 use crate::statements::service::QueryService;
-use crate::statements::stack::{Read, ReadOrigin, RunningRead, SlotPools};
+use crate::statements::stack::{Read, ReadOrigin, RunningRead, SlotPools, SummaryUnit};
 
 /// A script that runs for what it writes. Points that it has written before a failure stay.
 pub struct TaskRun {
@@ -37,6 +37,8 @@ impl Read for TaskRun {
     type Error = FluxError;
     /// The scheduler has its own limit, so that dashboards cannot delay roll-ups.
     type Slot = ();
+
+    const SUMMARY_UNIT: SummaryUnit = SummaryUnit::Statement;
 
     fn origin(&self) -> ReadOrigin<'_> {
         ReadOrigin {
@@ -91,7 +93,7 @@ fn run(running: &RunningRead<TaskRun>, service: &QueryService) -> Result<(), Flu
         identity: &task.owner,
         script: &task.script,
         context: &context,
-        recorder: &running.recorder,
+        running,
         task: Some(task),
     };
     execution.run(true, |plan, storage, budget| plan.run(storage, budget))

@@ -10,7 +10,7 @@ use query::error::QueryError;
 use sql::EnginePool;
 use tower::{Service, ServiceExt};
 
-use super::{Read, RunningRead};
+use super::{Read, ReadCall};
 use crate::statements::admission::AdmissionControl;
 use crate::statements::response::ReadResponse;
 use crate::statements::stream::CANCEL_POLL_INTERVAL;
@@ -28,10 +28,10 @@ pub struct SlotPools {
 #[derive(Clone)]
 pub struct Admit<S>(pub S, pub Arc<SlotPools>);
 
-impl<S, R> Service<RunningRead<R>> for Admit<S>
+impl<S, R> Service<ReadCall<R>> for Admit<S>
 where
     R: Read,
-    S: Service<(RunningRead<R>, Option<R::Slot>), Response = ReadResponse, Error = R::Error>,
+    S: Service<(ReadCall<R>, Option<R::Slot>), Response = ReadResponse, Error = R::Error>,
     S: Clone + Send + 'static,
     S::Future: Send,
 {
@@ -44,15 +44,15 @@ where
         Poll::Ready(Ok(()))
     }
 
-    fn call(&mut self, running: RunningRead<R>) -> Self::Future {
+    fn call(&mut self, call: ReadCall<R>) -> Self::Future {
         let Self(inner, pools) = self.clone();
         Box::pin(async move {
             let slot = tokio::select! {
                 biased;
-                slot = running.request.reserve(&pools) => slot?,
-                result = wait_until_cancelled(&running.cancelled, running.deadline) => result.map(|()| None)?,
+                slot = call.request.reserve(&pools) => slot?,
+                result = wait_until_cancelled(&call.cancelled, call.deadline) => result.map(|()| None)?,
             };
-            inner.oneshot((running, slot)).await
+            inner.oneshot((call, slot)).await
         })
     }
 }

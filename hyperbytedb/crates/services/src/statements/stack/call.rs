@@ -1,5 +1,6 @@
 //! What the layers of the read service know about a request.
 
+use std::fmt::Display;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
@@ -10,7 +11,7 @@ use query::context::QueryContext;
 use query::error::QueryError;
 
 use super::SlotPools;
-use crate::statement_summary::RequestRecorder;
+use super::summarize::{CallSummary, SummaryUnit};
 use crate::statements::response::ReadResponse;
 use crate::statements::running::{RunningGuard, RunningQueries, RunningText};
 use crate::statements::service::QueryService;
@@ -25,9 +26,12 @@ pub struct ReadOrigin<'a> {
 
 /// A kind of request to the read service.
 pub trait Read: Sized + Send + Sync + 'static {
-    type Error: From<Forbidden> + From<QueryError> + Send + 'static;
+    type Error: From<Forbidden> + From<QueryError> + Display + Send + 'static;
     /// The right to execute.
     type Slot: Send + 'static;
+
+    /// How the statement summary shows this kind of request.
+    const SUMMARY_UNIT: SummaryUnit = SummaryUnit::Request("other");
 
     fn origin(&self) -> ReadOrigin<'_>;
 
@@ -65,7 +69,7 @@ pub trait Read: Sized + Send + Sync + 'static {
 }
 
 /// A request with what the layers have added so far.
-pub struct ReadCall<R, Recorder = ()> {
+pub struct ReadCall<R, Summary = ()> {
     pub request: R,
     pub(super) running: Arc<RunningQueries>,
     /// Set to stop the request.
@@ -76,11 +80,11 @@ pub struct ReadCall<R, Recorder = ()> {
     pub(super) timeout: Option<Duration>,
     /// When the time limit ends if it is counted from the arrival.
     pub deadline: Option<Instant>,
-    pub recorder: Recorder,
+    pub(super) summary: Summary,
 }
 
 /// A call that is listed, timed and recorded.
-pub type RunningRead<R> = ReadCall<R, RequestRecorder>;
+pub type RunningRead<R> = ReadCall<R, CallSummary>;
 
 impl<R> ReadCall<R> {
     pub(super) fn new(request: R, running: Arc<RunningQueries>) -> Self {
@@ -91,11 +95,11 @@ impl<R> ReadCall<R> {
             listing: None,
             timeout: None,
             deadline: None,
-            recorder: (),
+            summary: (),
         }
     }
 
-    pub(super) fn with_recorder(self, recorder: RequestRecorder) -> RunningRead<R> {
+    pub(super) fn with_summary(self, summary: CallSummary) -> RunningRead<R> {
         ReadCall {
             request: self.request,
             running: self.running,
@@ -103,7 +107,7 @@ impl<R> ReadCall<R> {
             listing: self.listing,
             timeout: self.timeout,
             deadline: self.deadline,
-            recorder,
+            summary,
         }
     }
 }

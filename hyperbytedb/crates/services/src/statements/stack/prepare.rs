@@ -1,13 +1,11 @@
 //! The layers that add something to a call and pass it on at once.
 
-use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::{Duration, Instant};
 
 use tower::Service;
 
-use super::{Read, ReadCall, RunningRead};
-use crate::statement_summary::{RequestRecorder, StatementRecorder};
+use super::{Read, ReadCall};
 
 /// Adds a request to the list that `SHOW QUERIES` shows and in which `KILL QUERY` finds it.
 #[derive(Clone)]
@@ -49,24 +47,5 @@ impl<S: Service<ReadCall<R>>, R: Read> Service<ReadCall<R>> for Timeout<S> {
         call.timeout = call.request.timeout(self.1);
         call.deadline = call.timeout.map(|timeout| Instant::now() + timeout);
         self.0.call(call)
-    }
-}
-
-/// Gives a request the recorder for the statement summary.
-#[derive(Clone)]
-pub struct Summarize<S>(pub S, pub Arc<StatementRecorder>);
-
-impl<S: Service<RunningRead<R>>, R: Read> Service<ReadCall<R>> for Summarize<S> {
-    type Response = S::Response;
-    type Error = S::Error;
-    type Future = S::Future;
-
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
-        self.0.poll_ready(context)
-    }
-
-    fn call(&mut self, call: ReadCall<R>) -> S::Future {
-        let recorder = RequestRecorder::new(self.1.clone(), call.request.origin().id.cloned());
-        self.0.call(call.with_recorder(recorder))
     }
 }
