@@ -188,7 +188,9 @@ async fn create_database(
     let context = format!("cannot create the database {name:?}");
     let task = queries.run_blocking(move |service| service.create_database(name, &identity));
     task.await.map_err(|error| match error {
-        QueryError::Invalid(reason) => HttpError::Parameter(format!("{context}: {reason}")),
+        QueryError::Invalid(reason) | QueryError::Conflict(_, reason) => {
+            HttpError::Parameter(format!("{context}: {reason}"))
+        }
         other => HttpError::Query(other),
     })
 }

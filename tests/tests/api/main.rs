@@ -9,6 +9,7 @@ mod api_v3;
 mod clock_changes;
 mod compat;
 mod devices;
+mod failure_codes;
 mod field_types;
 mod flux;
 mod http;

@@ -148,6 +148,16 @@ fn all_policies_are_created_when_an_influxdb_export_is_imported() {
 }
 
 #[test]
+fn failed_statement_is_reported_even_if_its_message_reads_like_a_harmless_one() {
+    let fixture = ImportFixture::new();
+    let export = "# DDL\nCREATE RETENTION POLICY p ON \"already exists\" DURATION 1d REPLICATION 1\n\
+        # DML\n# CONTEXT-DATABASE:d\nm v=1 1\n";
+    let output = fixture.run(&["import", "--path", &fixture.write_file("export", export)]);
+    assert_eq!(output.status, Some(3), "{output:?}");
+    assert!(output.stderr.contains("database not found"), "{output:?}");
+}
+
+#[test]
 fn write_command_ignores_ddl_and_context_lines() {
     let fixture = ImportFixture::new();
     fixture

@@ -49,3 +49,25 @@ fn drop_waits_for_members_between_rare_heartbeats() {
     });
     assert_drop_waits_for_frozen_follower(&cluster);
 }
+
+#[test]
+fn change_that_the_cluster_rejects_has_the_code_of_its_reason_on_every_node() {
+    let cluster = Cluster::start(3);
+    cluster.client(cluster.leader()).run("CREATE DATABASE d");
+    for node in 0..3 {
+        for (statement, code) in [
+            ("CREATE DATABASE d WITH NAME year", "policy_conflict"),
+            (
+                "CREATE RETENTION POLICY autogen ON d DURATION 1d REPLICATION 1",
+                "already_exists",
+            ),
+            (
+                "CREATE RETENTION POLICY p ON missing DURATION 1d REPLICATION 1",
+                "other",
+            ),
+        ] {
+            let reply = cluster.client(node).try_query("", statement).unwrap();
+            assert_eq!(reply.header("X-Hyperbytedb-Code"), code, "{}", reply.text());
+        }
+    }
+}

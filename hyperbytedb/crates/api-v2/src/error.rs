@@ -152,7 +152,9 @@ impl From<ReplicationError> for ApiError {
     fn from(error: ReplicationError) -> Self {
         match error {
             ReplicationError::Storage(error) => error.into(),
-            ReplicationError::Rejected(message) => Self::new(ErrorCode::Conflict, message),
+            ReplicationError::Rejected(message) | ReplicationError::Conflict(_, message) => {
+                Self::new(ErrorCode::Conflict, message)
+            }
             other => Self::new(ErrorCode::Unavailable, other.to_string()),
         }
     }
@@ -161,7 +163,7 @@ impl From<ReplicationError> for ApiError {
 impl From<QueryError> for ApiError {
     fn from(error: QueryError) -> Self {
         let code = match error {
-            QueryError::Invalid(_) => ErrorCode::Conflict,
+            QueryError::Invalid(_) | QueryError::Conflict(..) => ErrorCode::Conflict,
             QueryError::DatabaseNotFound(_) => ErrorCode::NotFound,
             QueryError::Internal(_) => ErrorCode::Internal,
             _ => ErrorCode::Unavailable,

@@ -25,6 +25,7 @@ use tokio::time::timeout;
 use url::Url;
 
 pub use self::streaming::{StreamingError, StreamingRequest};
+use super::failure::{CODE_HEADER, FailureCode};
 use super::server_url::parse_database_url;
 
 pub const FORM_CONTENT_TYPE: &str = "application/x-www-form-urlencoded";
@@ -131,6 +132,8 @@ pub struct HttpResponse {
     pub retry_after: Option<u64>,
     /// The number of lines in a write that were not stored, if the node has counted them.
     pub rejected_lines: Option<u64>,
+    /// Why a write or a statement has failed, if the node has said so.
+    pub code: Option<FailureCode>,
     pub body: Incoming,
 }
 
@@ -171,10 +174,12 @@ impl HttpSession {
         ];
         let response = self.send_with_headers(method, path, &headers, body, time_limit)?;
         let numeric_header = |name: &str| response.headers().get(name)?.to_str().ok()?.parse().ok();
+        let code = response.headers().get(CODE_HEADER);
         Ok(HttpResponse {
             status: response.status().as_u16(),
             retry_after: numeric_header(RETRY_AFTER.as_str()),
             rejected_lines: numeric_header("x-hyperbytedb-refused"),
+            code: code.map(|code| FailureCode::parse(code.as_bytes())),
             body: response.into_body(),
         })
     }
@@ -226,15 +231,22 @@ impl HttpSession {
         form: String,
         time_limit: Duration,
     ) -> Result<Vec<u8>, ConnectionError> {
-        let response = self.send(
-            Method::POST,
-            "/query",
-            FORM_CONTENT_TYPE,
-            form.into(),
-            time_limit,
-        )?;
+        let response = self.send_query(form, time_limit)?;
         let body = self.check_status(response)?;
         self.read_to_end(body)
+    }
+
+    /// As [`HttpSession::query`], but only waits for the response headers.
+    ///
+    /// # Errors
+    /// When the response does not arrive in time.
+    pub fn send_query(
+        &mut self,
+        form: String,
+        time_limit: Duration,
+    ) -> Result<HttpResponse, ConnectionError> {
+        let body = form.into();
+        self.send(Method::POST, "/query", FORM_CONTENT_TYPE, body, time_limit)
     }
 
     /// Passes the bytes of a response to `on_chunk` as they arrive.

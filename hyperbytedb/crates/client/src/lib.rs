@@ -1,6 +1,7 @@
 //! Code shared by all subcommands: a connection to a node or an InfluxDB, terminal output and exit statuses.
 
 pub mod connection;
+pub mod failure;
 pub mod influx_login;
 pub mod output;
 pub mod progress;

@@ -8,6 +8,7 @@ use hyper::Method;
 use serde_json::Value;
 
 use super::connection::{ConnectionError, HttpSession, is_access_denied};
+use super::failure::FailureCode;
 
 /// How long the node may take for one write.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(120);
@@ -18,6 +19,8 @@ const MAX_ATTEMPTS: u32 = 60;
 pub struct WriteResponse {
     pub status: u16,
     pub message: String,
+    /// Means nothing if the write has succeeded.
+    pub code: FailureCode,
     /// The number of lines that were not stored, if the node has counted them.
     pub rejected_lines: Option<u64>,
 }
@@ -53,6 +56,7 @@ pub fn write_with_retry(
             }
             Ok(response) => {
                 let (status, rejected_lines) = (response.status, response.rejected_lines);
+                let sent_code = response.code;
                 let response_body = session.read_to_end(response.body)?;
                 let document: Value = serde_json::from_slice(&response_body).unwrap_or_default();
                 let message = match document["error"].as_str() {
@@ -64,6 +68,7 @@ pub fn write_with_retry(
                 }
                 return Ok(WriteResponse {
                     status,
+                    code: FailureCode::of_write(sent_code, &message),
                     message,
                     rejected_lines,
                 });

@@ -4,6 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use client::connection::{Connection, ConnectionError};
+use client::failure::{FailureCode, parse_rejected_count};
 use client::output::warn;
 use client::retry::{WriteResponse, write_with_retry};
 use crossbeam_channel::Receiver;
@@ -168,7 +169,7 @@ impl BatchSender<'_> {
             204 => 0,
             413 => count,
             // In a partial write, the node stores the valid lines of the request.
-            400 if is_v1 && is_partial_write(&response.message) => {
+            400 if is_v1 && response.code.concerns_lines() => {
                 let reported_count = response
                     .rejected_lines
                     .unwrap_or_else(|| parse_rejected_count(&response.message));
@@ -186,7 +187,7 @@ impl BatchSender<'_> {
             }
         };
         // Split even if all lines were rejected with parse errors, since each line has its own reason.
-        let is_mixed = rejected_count < count || response.message.contains("unable to parse");
+        let is_mixed = rejected_count < count || response.code == FailureCode::Malformed;
         let should_split = rejected_count > 0
             && count > 1
             && (response.status == 413 || is_mixed && self.should_bisect());
@@ -217,22 +218,7 @@ impl BatchSender<'_> {
     }
 }
 
-/// Returns true if an error concerns only some lines. Otherwise, no line of the request was stored.
-fn is_partial_write(message: &str) -> bool {
-    message.contains("partial write") || message.contains("unable to parse")
-}
-
-/// Extracts the number of rejected lines from an error message. This is for nodes that do not report it separately.
-fn parse_rejected_count(message: &str) -> u64 {
-    let dropped = message.rsplit_once("dropped=").map(|(_, rest)| rest);
-    let dropped = dropped.and_then(|rest| {
-        let digits = rest.split(|c: char| !c.is_ascii_digit()).next()?;
-        digits.parse::<u64>().ok()
-    });
-    dropped.unwrap_or(0) + message.matches("unable to parse").count() as u64
-}
-
-/// The reason in a message, without the line that it refers to.
+/// The reason in a message, without the line that it refers to. It is only shown, and decides nothing.
 fn extract_reason(message: &str) -> &str {
     let message = message.strip_prefix("partial write: ").unwrap_or(message);
     let message = message
@@ -252,18 +238,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reason_and_number_of_rejected_points_are_parsed_from_write_errors() {
+    fn reason_of_a_write_error_lacks_the_line_and_the_count() {
         let partial = "partial write: field type conflict: dropped=3";
-        assert_eq!(parse_rejected_count(partial), 3);
         assert_eq!(extract_reason(partial), "field type conflict:");
-        let parse_errors =
-            "unable to parse 'a': missing fields\nunable to parse 'b': missing fields";
-        assert_eq!(parse_rejected_count(parse_errors), 2);
         let single_error = "partial write: unable to parse 'm v=': missing field value dropped=0";
         assert_eq!(extract_reason(single_error), "missing field value");
-        assert!(is_partial_write(partial) && is_partial_write(parse_errors));
-        assert!(!is_partial_write(
-            "invalid precision \"sec\" (use n, u, ms, s, m or h)"
-        ));
     }
 }

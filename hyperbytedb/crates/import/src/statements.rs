@@ -1,54 +1,63 @@
 //! Executes the statements that precede the points of a file.
 
 use client::connection::{ConnectionError, HttpSession, encode_parameter};
+use client::failure::FailureCode;
 use influxql::ast::{CreateDatabase, Statement};
 use influxql::{format_duration, parse_statement, quote_ident};
 use serde_json::Value;
 
 use super::STATEMENT_TIMEOUT;
 
-const POLICY_CONFLICT: &str = "retention policy conflicts with an existing policy";
-const ALREADY_EXISTS: &str = "already exists";
+/// The error of a statement.
+struct StatementFailure {
+    code: FailureCode,
+    message: String,
+}
 
 /// Executes a statement. Objects that already exist are not an error.
 ///
 /// # Errors
 /// When the node is unreachable or rejects the statement.
 pub fn execute(session: &mut HttpSession, statement: &str) -> Result<(), ConnectionError> {
-    let Some(error) = execute_for_error(session, statement)? else {
+    let Some(StatementFailure { code, message }) = execute_for_error(session, statement)? else {
         return Ok(());
     };
-    if error.contains(ALREADY_EXISTS) {
+    if code == FailureCode::AlreadyExists {
         return Ok(());
     }
     // Exports contain a `CREATE DATABASE` for each policy of a database.
-    if error.contains(POLICY_CONFLICT)
+    if code == FailureCode::PolicyConflict
         && let Some(policy) = InlinePolicy::parse(statement)
     {
         match execute_for_error(session, &policy.statement)? {
             None => return Ok(()),
-            Some(error) if error.contains(ALREADY_EXISTS) && !policy.has_options => return Ok(()),
+            Some(error) if error.code == FailureCode::AlreadyExists && !policy.has_options => {
+                return Ok(());
+            }
             Some(_) => {}
         }
     }
-    Err(ConnectionError::Rejected(format!("{statement}: {error}")))
+    Err(ConnectionError::Rejected(format!("{statement}: {message}")))
 }
 
 /// Executes a statement and returns its error, if there is one.
 fn execute_for_error(
     session: &mut HttpSession,
     statement: &str,
-) -> Result<Option<String>, ConnectionError> {
-    let response = session.query(
-        format!("q={}", encode_parameter(statement)),
-        STATEMENT_TIMEOUT,
-    )?;
-    let response: Value = serde_json::from_slice(&response).unwrap_or_default();
+) -> Result<Option<StatementFailure>, ConnectionError> {
+    let form = format!("q={}", encode_parameter(statement));
+    let response = session.send_query(form, STATEMENT_TIMEOUT)?;
+    let sent_code = response.code;
+    let body = session.check_status(response)?;
+    let response: Value = serde_json::from_slice(&session.read_to_end(body)?).unwrap_or_default();
     let results = response["results"].as_array().into_iter().flatten();
     let mut errors = results
         .chain([&response])
         .filter_map(|result| result["error"].as_str());
-    Ok(errors.next().map(str::to_string))
+    Ok(errors.next().map(|message| StatementFailure {
+        code: FailureCode::of_statement(sent_code, message),
+        message: message.to_string(),
+    }))
 }
 
 /// The policy in a `CREATE DATABASE` statement.

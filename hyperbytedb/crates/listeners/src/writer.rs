@@ -69,7 +69,9 @@ impl Recovery {
                 | ReplicationError::NotMember { .. }
                 | ReplicationError::OutcomeUnknown(_),
             ) => Self::Wait,
-            WriteError::Replication(ReplicationError::Rejected(_)) => Self::RereadSchema,
+            WriteError::Replication(
+                ReplicationError::Rejected(_) | ReplicationError::Conflict(..),
+            ) => Self::RereadSchema,
             _ => Self::None,
         }
     }

@@ -5,6 +5,7 @@ use std::thread;
 
 use bytes::Bytes;
 use client::connection::{ConnectionError, HttpSession, encode_parameter};
+use client::failure::FailureCode;
 use client::output::{CommandError, warn};
 use client::retry::write_with_retry;
 use crossbeam_channel::bounded;
@@ -90,7 +91,7 @@ pub fn write_body(
         (400, Some(count)) => losses.add(DataLoss {
             count,
             // Points can expire between reading and writing.
-            reason: if response.message.contains("beyond retention policy") {
+            reason: if response.code == FailureCode::Expired {
                 EXPIRED.to_string()
             } else {
                 response.message

@@ -17,6 +17,9 @@ pub enum QueryError {
     /// The statement cannot be executed as written.
     #[error("{0}")]
     Invalid(String),
+    /// The statement is invalid because of something that exists already.
+    #[error("{1}")]
+    Conflict(ConflictKind, String),
     /// Some points that the statement writes are rejected, and a retry would not help. All other points are written.
     #[error("{0}")]
     WriteRejected(String),
@@ -41,6 +44,31 @@ pub enum QueryError {
     Internal(String),
 }
 
+/// How a change conflicts with the schema.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ConflictKind {
+    /// The name is taken.
+    AlreadyExists,
+    /// The database has another default policy.
+    DefaultPolicy,
+}
+
+impl ConflictKind {
+    /// The conflict that a [`StorageError::code`] stands for, if any. A cluster keeps only the code of a rejection.
+    #[must_use]
+    pub fn from_code(code: &str) -> Option<Self> {
+        match code {
+            "continuous_query_exists"
+            | "database_exists"
+            | "policy_conflict"
+            | "subscription_exists"
+            | "user_exists" => Some(Self::AlreadyExists),
+            "policy_not_default" => Some(Self::DefaultPolicy),
+            _ => None,
+        }
+    }
+}
+
 impl QueryError {
     /// The error for a statement that was routed to the wrong executor; see [`crate::kind`].
     #[must_use]
@@ -60,8 +88,11 @@ impl From<StorageError> for QueryError {
             | StorageError::DatabaseReplaced(_)
             | StorageError::WritesMissing { .. }
             | StorageError::TableIncomplete(_) => QueryError::Unavailable(error.to_string()),
-            other if other.code().is_some() => QueryError::Invalid(other.to_string()),
-            other => QueryError::Internal(other.to_string()),
+            other => match other.code().map(ConflictKind::from_code) {
+                Some(Some(kind)) => QueryError::Conflict(kind, other.to_string()),
+                Some(None) => QueryError::Invalid(other.to_string()),
+                None => QueryError::Internal(other.to_string()),
+            },
         }
     }
 }

@@ -5,11 +5,12 @@ use std::time::{Duration, Instant};
 
 use proto::member::Duty;
 use proto::v1::{self, ProposeRequest};
-use query::error::QueryError;
+use query::error::{ConflictKind, QueryError};
 use storage::migration::MigrationStep;
 use storage::{DatabasePin, Engine, MeasurementScope, PolicyChange, Schema, SchemaChange, Version};
 
 use super::alter_message::encode_pin;
+use super::apply::hex;
 use super::change_message::encode_change;
 use super::cluster::Cluster;
 use super::error::ReplicationError;
@@ -182,9 +183,9 @@ impl Cluster {
     ) -> Result<(), ReplicationError> {
         self.check_duty(Duty::ChangeSchema)?;
         self.wait_for_cluster_time().await;
-        let request_id = uuid::Uuid::new_v4().into_bytes().to_vec();
+        let request_id = uuid::Uuid::new_v4().into_bytes();
         let mut request = tonic::Request::new(ProposeRequest {
-            request_id: request_id.into(),
+            request_id: request_id.to_vec().into(),
             version: self.version_for(change).0,
             change: Some(v1::Change {
                 pins: pins.iter().map(encode_pin).collect(),
@@ -213,7 +214,13 @@ impl Cluster {
         }
         match response.result {
             Some(result) if !result.code.is_empty() => {
-                Err(ReplicationError::Rejected(result.message))
+                // The replicator's code is the same for every rejection, but this node has applied the change too.
+                let rejection = self.engine.rejection(&hex(&request_id));
+                let kind = rejection.and_then(|rejection| ConflictKind::from_code(&rejection.code));
+                Err(match kind {
+                    Some(kind) => ReplicationError::Conflict(kind, result.message),
+                    None => ReplicationError::Rejected(result.message),
+                })
             }
             _ => Ok(()),
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use proto::member::MemberState;
 use proto::{ClusterError, ErrorCode};
-use query::error::QueryError;
+use query::error::{ConflictKind, QueryError};
 use storage::StorageError;
 
 /// The reason why a message is not a schema change that this version can apply.
@@ -61,6 +61,9 @@ pub enum ReplicationError {
     /// Carries the message of the node that rejected the request.
     #[error("{0}")]
     Rejected(String),
+    /// The cluster has rejected a change because of something that exists already.
+    #[error("{1}")]
+    Conflict(ConflictKind, String),
     #[error(
         "the replicator of this node does not respond ({address}): {message}; writes and queries still work"
     )]
@@ -107,6 +110,7 @@ impl From<ReplicationError> for QueryError {
         match error {
             ReplicationError::Storage(error) => error.into(),
             ReplicationError::Rejected(message) => QueryError::Invalid(message),
+            ReplicationError::Conflict(kind, message) => QueryError::Conflict(kind, message),
             other => QueryError::Unavailable(other.to_string()),
         }
     }

@@ -6,6 +6,6 @@ mod service;
 mod v3;
 
 pub use destination::{WriteDestination, check_current_name};
-pub use error::{DropCause, WriteError};
+pub use error::{DropCause, PartialKind, WriteError};
 pub use service::{BodyFormat, Consistency, WriteRequest, WriteService};
 pub use v3::{RejectedLines, V3Options};

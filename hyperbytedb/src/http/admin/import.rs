@@ -2,6 +2,7 @@
 
 use auth::Identity;
 use bytes::Bytes;
+use client::failure::FailureCode;
 use http_server::layers::Authorize;
 use hyper::StatusCode;
 use import::{FileUpload, UPLOAD_OPTIONS, WriteResponse};
@@ -142,11 +143,13 @@ async fn store(mut service: Authorize<WriteService>, request: WriteRequest) -> W
         Ok(_) => WriteResponse {
             status: StatusCode::NO_CONTENT.as_u16(),
             message: String::new(),
+            code: FailureCode::Other,
             rejected_lines: None,
         },
         Err(error) => WriteResponse {
             status: error.status().as_u16(),
             message: error.to_string(),
+            code: error.code(),
             rejected_lines: error.rejected_lines(),
         },
     }

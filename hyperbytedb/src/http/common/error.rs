@@ -6,6 +6,7 @@
 use api_v2::{ApiError, ErrorCode};
 use auth::{AuthError, Forbidden};
 use bytes::Bytes;
+use client::failure::{CODE_HEADER, FailureCode};
 use http_server::layers::{
     ForgedReplicationHeader, HeadError, OriginError, OutcomeUnknown, Overloaded, RateLimited,
     ReceiveError, names,
@@ -14,11 +15,11 @@ use hyper::StatusCode;
 use hyper::header::{ALLOW, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use iceberg_node::{CatalogError, ExportRequestError};
 use proto::ClusterError;
-use query::error::QueryError;
+use query::error::{ConflictKind, QueryError};
 use replication::ReplicationError;
 use services::prometheus::PrometheusError;
 use services::statements::{FluxError, StatementError};
-use services::write::WriteError;
+use services::write::{PartialKind, WriteError};
 use sql::SqlError;
 use storage::StorageError;
 
@@ -298,6 +299,14 @@ impl HttpError {
         }
     }
 
+    /// The code by which the subcommands tell failures apart.
+    pub fn code(&self) -> FailureCode {
+        match self {
+            HttpError::Write(error) | HttpError::PartialV2(error) => write_code(error),
+            _ => FailureCode::Other,
+        }
+    }
+
     /// The response in the format that the client requested.
     #[must_use]
     pub fn to_response(&self, format: ResponseFormat) -> HttpResponse {
@@ -329,6 +338,7 @@ impl HttpError {
         if let Ok(value) = HeaderValue::from_bytes(to_header_text(&message).as_bytes()) {
             headers.insert(ERROR_MESSAGE_HEADER, value);
         }
+        headers.insert(CODE_HEADER, HeaderValue::from_static(self.code().text()));
         if let Some(rejected) = self.rejected_lines() {
             headers.insert(REJECTED_COUNT_HEADER, HeaderValue::from(rejected));
         }
@@ -356,6 +366,27 @@ fn plain_text_response(status: StatusCode, text: &'static str) -> HttpResponse {
     let headers = response.headers_mut();
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     response
+}
+
+fn write_code(error: &WriteError) -> FailureCode {
+    match error {
+        WriteError::Parse { .. } => FailureCode::Malformed,
+        WriteError::Partial { kind, .. } => match kind {
+            PartialKind::Malformed => FailureCode::Malformed,
+            PartialKind::Expired => FailureCode::Expired,
+            PartialKind::Dropped => FailureCode::PartialWrite,
+        },
+        _ => FailureCode::Other,
+    }
+}
+
+/// As [`HttpError::code`], for the error of a single statement.
+pub fn statement_code(error: &QueryError) -> FailureCode {
+    match error {
+        QueryError::Conflict(ConflictKind::AlreadyExists, _) => FailureCode::AlreadyExists,
+        QueryError::Conflict(ConflictKind::DefaultPolicy, _) => FailureCode::PolicyConflict,
+        _ => FailureCode::Other,
+    }
 }
 
 fn write_status(error: &WriteError) -> StatusCode {
@@ -443,7 +474,7 @@ fn replication_status(error: &ReplicationError) -> StatusCode {
     match error {
         ReplicationError::Storage(StorageError::Migration(_)) => StatusCode::CONFLICT,
         ReplicationError::Storage(_) => StatusCode::INTERNAL_SERVER_ERROR,
-        ReplicationError::Rejected(_) => StatusCode::BAD_REQUEST,
+        ReplicationError::Rejected(_) | ReplicationError::Conflict(..) => StatusCode::BAD_REQUEST,
         ReplicationError::ReplicatorDown { .. }
         | ReplicationError::Unavailable(_)
         | ReplicationError::Syncing { .. }

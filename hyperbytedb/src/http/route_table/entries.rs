@@ -30,7 +30,8 @@ pub const ROUTES: &[Route] = &[
         (`application/x-msgpack`). If an individual statement fails, the status is still 200, and the body contains \
         the statement's error. CSV has no place for errors: the response is empty if the statement is at fault and no \
         rows precede it. Otherwise the status is 400 or 503, or, if rows were already sent, the error is appended and \
-        the connection breaks.\n\n\
+        the connection breaks. If a request makes changes, the `X-Hyperbytedb-Code` header classifies its first \
+        error: `already_exists`, `policy_conflict` (another default policy) or `other`.\n\n\
         If `query.max_row_limit` is set, a response that is not chunked ends after that many rows, counted over all \
         statements. The remaining statements are not executed. If anything is left out, the last series has \
         `\"partial\":true`; CSV has no such mark. The console and the subcommands are exempt, as is any request with \
@@ -58,7 +59,8 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
         instead of forwarding them. For a renamed database, the status is 409. |\n\n\
         Status 204 means that the points are on disk. If some lines are rejected, the others are still written: the \
         status is 400, the body identifies the rejected lines, and the `X-Hyperbytedb-Refused` header gives the number \
-        of rejected lines.\n\n\
+        of rejected lines. `X-Hyperbytedb-Code` classifies the error: `malformed`, `expired`, `partial_write` (another \
+        reason for rejecting points) or `other`.\n\n\
         To import historical data from another database, an admin can add the `X-Hyperbytedb-Import` header. With this \
         header, the node rejects a point only if it has expired, and sends no points to subscriptions.\n\n\
         `hyperbytedb import` sends the lines of [an export](import.md#exports) with the `Content-Type` \

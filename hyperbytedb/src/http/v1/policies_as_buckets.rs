@@ -171,7 +171,9 @@ fn check_privileges(identity: &Identity, statement: &Statement) -> Result<(), Ht
 async fn execute(service: &QueryService, statement: Statement) -> Result<(), HttpError> {
     let task = service.run_blocking(move |service| service.run_internal(&statement));
     task.await.map_err(|error| match error {
-        QueryError::Invalid(message) | QueryError::WriteRejected(message) => bucket_error(message),
+        QueryError::Invalid(message)
+        | QueryError::Conflict(_, message)
+        | QueryError::WriteRejected(message) => bucket_error(message),
         other => HttpError::Query(other),
     })
 }

@@ -1,10 +1,12 @@
 //! `GET` and `POST /query`.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use bytes::Bytes;
+use client::failure::CODE_HEADER;
 use http_server::layers::{CONSOLE_HEADER, OriginError, UnknownPage};
+use hyper::header::HeaderValue;
 use hyper::{HeaderMap, Method, StatusCode};
 use influxql::{Params, parse_query_with_params};
 use query::encode::{EncodeOptions, Epoch};
@@ -14,7 +16,7 @@ use storage::Engine;
 
 use super::params::parse_bound_params;
 use super::read_only;
-use crate::http::common::error::HttpError;
+use crate::http::common::error::{HttpError, statement_code};
 use crate::http::common::format::ResponseFormat;
 use crate::http::common::query_cost;
 use crate::http::common::request::{HttpRequest, RequestParameters, has_media_type};
@@ -118,6 +120,9 @@ pub async fn handle(
     let is_async = parameters.get("async") == Some("true");
     let is_limited =
         max_row_limit > 0 && !chunked && !is_async && !needs_all_rows(&request.headers);
+    // Only changes have codes, so a read is spared the allocation.
+    let has_change = query.statements.iter().any(read_only::is_change);
+    let first_error = has_change.then(|| Arc::new(OnceLock::new()));
     let request = QueryRequest {
         identity: request.identity.clone(),
         engine: engine.clone(),
@@ -132,6 +137,7 @@ pub async fn handle(
         is_async,
         is_strict: request.headers.contains_key(CONSOLE_HEADER),
         scan_stats: cost.clone(),
+        first_error: first_error.clone(),
     };
     let result = service.read(request).await?;
     if is_async {
@@ -140,6 +146,10 @@ pub async fn handle(
     }
     let is_complete = matches!(result, ReadResponse::Complete(_));
     let mut response = respond(StatusCode::OK, content_type, result);
+    if let Some(error) = first_error.as_deref().and_then(OnceLock::get) {
+        let code = HeaderValue::from_static(statement_code(error).text());
+        response.headers_mut().insert(CODE_HEADER, code);
+    }
     if let Some(cost) = cost {
         let elapsed = is_complete.then(|| started.elapsed());
         query_cost::add_headers(response.headers_mut(), &cost.snapshot(), elapsed);

@@ -19,7 +19,8 @@ pub fn rejection(query: &Query) -> Option<HttpError> {
     })
 }
 
-fn is_change(statement: &Statement) -> bool {
+/// Returns true if a statement would change something.
+pub fn is_change(statement: &Statement) -> bool {
     match statement_kind(statement).effect {
         StatementEffect::Reads => false,
         StatementEffect::Explains => {

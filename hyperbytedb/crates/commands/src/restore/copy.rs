@@ -4,6 +4,7 @@ use std::collections::{HashMap, HashSet};
 
 use bytes::Bytes;
 use client::connection::{Connection, ConnectionError, HttpSession, encode_parameter};
+use client::failure::FailureCode;
 use client::output::{CommandError, warn};
 use client::retry::write_with_retry;
 use points::columnar::ColumnarEncoder;
@@ -148,11 +149,11 @@ impl PointSender {
             &on_backoff,
         )?;
         let (status, message) = (response.status, response.message);
-        let is_malformed = status == 400 && message.starts_with("unable to parse");
+        let is_malformed = status == 400 && response.code == FailureCode::Malformed;
         match (status, parts) {
             (204, _) => Ok(()),
             // These points have expired since they were read.
-            (400, _) if !is_malformed && message.contains("beyond retention policy") => Ok(()),
+            (400, _) if response.code == FailureCode::Expired => Ok(()),
             _ if status != 413 && !is_malformed => {
                 Err(ConnectionError::Rejected(format!("{status}: {message}")))
             }

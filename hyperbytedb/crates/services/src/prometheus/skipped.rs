@@ -1,6 +1,6 @@
 //! Accounts for the parts of a remote write that do not become points.
 
-use crate::write::WriteError;
+use crate::write::{PartialKind, WriteError};
 
 /// The NaN with which a sender marks the end of a series.
 const STALE_MARKER_BITS: u64 = 0x7ff0_0000_0000_0002;
@@ -69,6 +69,7 @@ impl SkippedData {
             other => return other,
         };
         Err(WriteError::Partial {
+            kind: PartialKind::Dropped,
             reason: format!(
                 "invalid tag key: input tag \"time\" on measurement \"{metric}\" is invalid"
             ),

@@ -3,7 +3,7 @@
 use auth::{Identity, may_see_query};
 use influxql::ast::{CreateContinuousQuery, Statement};
 use influxql::{parse_query, parse_statement};
-use query::error::QueryError;
+use query::error::{ConflictKind, QueryError};
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, text_cell};
 use replication::SchemaChanger;
@@ -123,9 +123,12 @@ fn check_owner_exists(
     match owner {
         // Without authentication, owners do not matter.
         Some(owner) if identity.name().is_some() && schema.user(owner).is_err() => {
-            Err(QueryError::Invalid(format!(
-                "continuous query already exists, but fails because its creator {owner:?} was dropped: drop it first"
-            )))
+            Err(QueryError::Conflict(
+                ConflictKind::AlreadyExists,
+                format!(
+                    "continuous query already exists, but fails because its creator {owner:?} was dropped: drop it first"
+                ),
+            ))
         }
         _ => Ok(()),
     }

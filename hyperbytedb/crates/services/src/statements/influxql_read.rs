@@ -1,6 +1,6 @@
 //! InfluxQL as a request to the read service.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use auth::{
     Forbidden, Identity, Permit, RequestNames, authorize, authorize_statement, is_about_points,
@@ -8,6 +8,7 @@ use auth::{
 use http_server::layers::RequestId;
 use influxql::ast::{Query, Statement};
 use query::encode::Encode;
+use query::error::QueryError;
 use query::kind::{StatementEffect, reads_schema, statement_kind};
 use query::scan_stats::ScanStats;
 use replication::Duty;
@@ -51,6 +52,8 @@ pub struct QueryRequest {
     pub is_strict: bool,
     /// Collects scan statistics, if the client requested them.
     pub scan_stats: Option<Arc<ScanStats>>,
+    /// Receives the error of the first statement that fails, of which the response has only the message.
+    pub first_error: Option<Arc<OnceLock<QueryError>>>,
 }
 
 impl QueryRequest {

@@ -2,7 +2,7 @@
 
 use influxql::ast::{CreateContinuousQuery, MeasurementName, SelectStatement, Statement};
 use influxql::parse_statement;
-use query::error::QueryError;
+use query::error::{ConflictKind, QueryError};
 use replication::SchemaChanger;
 use storage::{BackfillState, MeasurementRename, NameChange, QueryEdit, Schema, SchemaChange};
 
@@ -61,7 +61,7 @@ pub fn rename_measurement(
         let renames = &schema.database(database)?.measurement_names;
         check_measurement_exists(schema, database, from)?;
         if check_measurement_exists(schema, database, to).is_ok() {
-            return Err(QueryError::Invalid(format!(
+            return Err(QueryError::Conflict(ConflictKind::AlreadyExists, format!(
                 "measurement {to:?} already exists: drop or rename it first, or merge both with SELECT INTO"
             )));
         }

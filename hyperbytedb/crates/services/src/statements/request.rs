@@ -279,6 +279,9 @@ impl<'a> RequestExecution<'a> {
         let Err(StatementFailure { error, message }) = result else {
             return Ok(true);
         };
+        if let Some(first_error) = &self.request.first_error {
+            first_error.get_or_init(|| error.clone());
+        }
         match &error {
             // The result already ends with the error.
             _ if has_result => {}

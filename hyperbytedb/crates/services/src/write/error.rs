@@ -28,6 +28,17 @@ impl DropCause {
     }
 }
 
+/// Which kind of rejection the message of a partial write reports.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum PartialKind {
+    /// Lines could not be parsed.
+    Malformed,
+    /// Points are older than their retention policy keeps them.
+    Expired,
+    /// Points break another rule.
+    Dropped,
+}
+
 /// The reason why a write was refused, fully or partially.
 #[derive(Debug, thiserror::Error)]
 pub enum WriteError {
@@ -51,6 +62,7 @@ pub enum WriteError {
     /// InfluxDB counts.
     #[error("partial write: {reason} dropped={dropped}")]
     Partial {
+        kind: PartialKind,
         reason: String,
         dropped: usize,
         rejected: usize,

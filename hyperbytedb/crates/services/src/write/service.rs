@@ -20,7 +20,7 @@ use tower::Service;
 use tracing::Instrument;
 
 use super::destination::WriteDestination;
-use super::error::{DropCause, WriteError};
+use super::error::{DropCause, PartialKind, WriteError};
 use super::v3::{self, V3Options};
 use crate::monitor::{Statistics, metrics};
 use crate::subscriber::Subscriber;
@@ -399,6 +399,7 @@ fn write_result(
     if decoded.dropped.points > 0 {
         let dropped_by_engine = stored.map_or(0, |report| report.rejected.points);
         return Err(WriteError::Partial {
+            kind: PartialKind::Dropped,
             reason: decoded.dropped.reason.clone().unwrap_or_default(),
             dropped: decoded.dropped.points + dropped_by_engine,
             rejected,
@@ -410,6 +411,7 @@ fn write_result(
     }
     if decoded.failed_lines > 0 {
         return Err(WriteError::Partial {
+            kind: PartialKind::Malformed,
             reason: decoded.error_text().unwrap_or_default(),
             dropped: 0,
             rejected,
@@ -424,6 +426,10 @@ fn check_dropped(report: &WriteReport, undecoded: usize) -> Result<(), WriteErro
     match report.rejected.client_report() {
         None => Ok(()),
         Some((reason, dropped)) => Err(WriteError::Partial {
+            kind: match report.rejected.points {
+                0 => PartialKind::Expired,
+                _ => PartialKind::Dropped,
+            },
             reason: reason.to_string(),
             dropped,
             rejected: undecoded + report.rejected.total(),

@@ -113,6 +113,12 @@ impl Engine {
         self.state.applied.last_applied()
     }
 
+    /// Why the change of a recent request was rejected, if it was.
+    #[must_use]
+    pub fn rejection(&self, request_id: &str) -> Option<ChangeRejection> {
+        self.state.applied.result(request_id)?.rejection
+    }
+
     /// Subscribes to changes of the last applied Raft index.
     #[must_use]
     pub fn watch_applied(&self) -> watch::Receiver<u64> {
