@@ -57,6 +57,7 @@ WORKDIR /var/lib/hyperbytedb
 USER 1500:1500
 STOPSIGNAL SIGTERM
 LABEL org.opencontainers.image.title="HyperbyteDB" \
+      org.opencontainers.image.description="A time-series database that replaces InfluxDB 1.x and 2.x, and answers InfluxQL, Flux and SQL" \
       org.opencontainers.image.licenses="Apache-2.0"
 ENV HYPERBYTEDB__CLUSTER__SOCKET_DIR=/run/hyperbytedb \
     HYPERBYTEDB__CLUSTER__REPLICATOR_DIR=/var/lib/hyperbytedb-replicator
@@ -103,6 +104,7 @@ WORKDIR /var/lib/hyperbytedb
 USER 1500:1500
 STOPSIGNAL SIGTERM
 LABEL org.opencontainers.image.title="HyperbyteDB" \
+      org.opencontainers.image.description="A time-series database that replaces InfluxDB 1.x and 2.x, and answers InfluxQL, Flux and SQL" \
       org.opencontainers.image.licenses="Apache-2.0"
 ENV HYPERBYTEDB__CLUSTER__SOCKET_DIR=/run/hyperbytedb \
     HYPERBYTEDB__CLUSTER__REPLICATOR_DIR=/var/lib/hyperbytedb-replicator \

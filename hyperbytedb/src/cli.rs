@@ -31,9 +31,9 @@ use crate::app::{App, AppError, influxdb_volume, preflight};
 /// The time to wait for the threads of abandoned requests before the process exits.
 const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
-const INFLUX_HELP: &str = "`hyperbytedb influx` and `hyperbytedb influxd` accept the command lines of InfluxDB 1.x's programs.";
+const INFLUX_HELP: &str = "`hyperbytedb influx` and `hyperbytedb influxd` accept the command lines of InfluxDB's programs.";
 
-/// A time-series database that speaks InfluxDB 1.x.
+/// A time-series database that replaces InfluxDB 1.x and 2.x, and answers InfluxQL, Flux and SQL.
 #[derive(Debug, Parser)]
 #[command(name = "hyperbytedb", version, after_help = INFLUX_HELP)]
 struct Arguments {

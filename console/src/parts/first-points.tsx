@@ -33,7 +33,7 @@ export function FirstPoints({ database }: { database?: string }): JSX.Element {
         </>
       )}
       <p>
-        Telegraf and other InfluxDB 1.x clients connect to <code>{url}</code>.
+        Clients of InfluxDB 1.x and 2.x connect to <code>{url}</code>. Query in InfluxQL, Flux or SQL.
       </p>
     </section>
   )

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: hyperbytedb
-description: A time-series database that replaces InfluxDB 1.x, as one node or a cluster
+description: A time-series database that replaces InfluxDB 1.x and 2.x and answers InfluxQL, Flux and SQL, as one node or a cluster
 type: application
 version: 0.1.0
 appVersion: 0.1.0
