@@ -1,8 +1,8 @@
-//! Generates `docs/configuration.md`: every key with its default, description and environment variable.
+//! Generates `docs/configuration.md`: every key with its default and description.
 
 use std::fmt::Write;
 
-use proto::config::{ConfigSection, ENV_PREFIX, Replication, SyncQuorum};
+use proto::config::{ConfigSection, Replication, SyncQuorum};
 use toml::{Table, Value};
 
 use super::keys::{Compaction, Retention};
@@ -53,7 +53,8 @@ Settings come from four sources. Later ones take precedence:
 2. [InfluxDB's settings](drop-in.md): first the file named by `INFLUXDB_CONFIG_PATH`, then
    InfluxDB's environment variables, such as `INFLUXDB_HTTP_AUTH_ENABLED=true`
 3. the TOML file given with `--config`
-4. the environment variables listed on this page
+4. environment variables. Each key has one: `HYPERBYTEDB__`, then the key in capitals with `__` for each dot, as in
+   `HYPERBYTEDB__SERVER__BIND_ADDRESS` or `HYPERBYTEDB__STORAGE__S3__BUCKET`
 
 A configuration file only needs the keys that differ from the defaults:
 
@@ -69,9 +70,7 @@ underscores, such as `HYPERBYTEDB_SERVER_PORT`. If such a variable asks for a pr
 `HYPERBYTEDB_AUTH_ENABLED=true` does, the node does not start. At the start, the log line that begins with
 `configuration:` names the files and directories in use, and says whether authentication and TLS are on.
 
-- `hyperbytedb config check` checks a configuration.
-- `hyperbytedb config show --changed` prints the settings that differ from the defaults.
-- `hyperbytedb config convert influxdb.conf` converts an InfluxDB configuration file.
+[`hyperbytedb config`](command-line.md) checks, shows and converts configurations.
 
 If the name of a duration key does not end in a unit such as `_secs`, write the value as an InfluxQL duration: `90s`,
 `30m` or `1d`.
@@ -88,7 +87,7 @@ pub fn document() -> String {
         // Writing to a string cannot fail.
         let _written = write!(
             text,
-            "\n## {name}\n\n{}\n\n| Key | Default | Description | Variable |\n|---|---|---|---|\n",
+            "\n## {name}\n\n{}\n\n| Key | Default | Description |\n|---|---|---|\n",
             section.about.trim()
         );
         for key in section.keys {
@@ -98,19 +97,10 @@ pub fn document() -> String {
             };
             let lines: Vec<&str> = key.lines.iter().map(|line| line.trim()).collect();
             let description = lines.join(" ");
-            let variable = variable_name(&path);
-            let _written = writeln!(
-                text,
-                "| `{path}` | {default} | {description} | `{variable}` |"
-            );
+            let _written = writeln!(text, "| `{path}` | {default} | {description} |");
         }
     }
     text
-}
-
-/// The environment variable that sets a key.
-fn variable_name(path: &str) -> String {
-    format!("{ENV_PREFIX}{}", path.replace('.', "__").to_uppercase())
 }
 
 /// Formats a default value for the documentation; `None` for a section.
