@@ -52,6 +52,6 @@ fn library_examples_work_in_namespace() {
     };
     assert_eq!(commands.len(), 5);
     let output = shell.run_with_node(&commands.join("\n"));
-    assert_eq!(output.matches("Oslo").count(), 3, "{output}");
-    assert_eq!(output.lines().count(), 3, "{output}");
+    assert_eq!(output.matches("Oslo").count(), 4, "{output}");
+    assert_eq!(output.lines().count(), 4, "{output}");
 }

@@ -430,7 +430,10 @@ const METRICS: &[Metric] = &[
         names::PAGE_MISSES,
         "Page cache misses: pages that queries had to read from files.",
     ),
-    counter(names::QUERY_REQUESTS, "Requests to /query."),
+    counter(
+        names::QUERY_REQUESTS,
+        "Requests to /query and /api/v2/query.",
+    ),
     metric(
         summary::QUERIES,
         MetricKind::Counter,
@@ -625,10 +628,7 @@ pub fn render_documentation() -> String {
     let mut text = String::from(
         "# Metrics\n\n\
          `GET /metrics` returns metrics in the Prometheus text format. The keys `metrics.enabled` and\n\
-         `metrics.require_auth` control access to it. To scrape a node, add this to the Prometheus configuration:\n\n\
-         \x20   scrape_configs:\n\
-         \x20     - job_name: hyperbytedb\n\
-         \x20       static_configs: [{targets: ['127.0.0.1:8086']}]\n\n\
+         `metrics.require_auth` control access to it. See [Monitoring](operating.md#monitoring).\n\n\
          Labels have low cardinality and do not depend on client input: they never contain a database name, a\n\
          measurement name or query text. Gauges show the state at the time of the scrape. A scrape does not wait\n\
          for locks: if a value is locked, its gauge repeats the previous value.\n\n\
