@@ -48,11 +48,11 @@ const MODULES: &[(&str, Levels)] = &[
         ],
     ),
     (
-        "crates/http-server/src",
+        "crates/server/http-server/src",
         &[&["detach", "metric_cache"], &["layers"], &["server"]],
     ),
     (
-        "crates/services/src",
+        "crates/server/services/src",
         &[
             &["cardinality", "huge_pages", "statement_summary"],
             &["monitor"],
@@ -78,6 +78,9 @@ fn modules_depend_only_on_lower_layers() {
         assert!(violations.is_empty(), "{violations:#?}");
     }
 }
+
+/// The folders of `crates/`, lowest first. A crate may use the crates of its own folder and of earlier ones.
+const FOLDERS: [&str; 6] = ["formats", "base", "storage", "query", "server", "tools"];
 
 /// The crates that are only useful to an executable, not to a core library.
 const PROCESS_CRATES: [&str; 3] = ["daemon", "observability", "proto"];
@@ -147,20 +150,64 @@ fn crates_directory() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("crates")
 }
 
+fn directory_entries(directory: &Path) -> BTreeSet<String> {
+    let entries = fs::read_dir(directory).unwrap();
+    let names = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    names.filter(|name| !name.starts_with('.')).collect()
+}
+
+fn crates_in(folder: &str) -> BTreeSet<String> {
+    directory_entries(&crates_directory().join(folder))
+}
+
+/// The position in [`FOLDERS`] of a crate's folder; `None` for a crate from elsewhere.
+fn folder_index(name: &str) -> Option<usize> {
+    FOLDERS
+        .iter()
+        .position(|folder| crates_in(folder).contains(name))
+}
+
+fn read_manifest(name: &str) -> String {
+    let folder = crates_directory().join(FOLDERS[folder_index(name).unwrap()]);
+    fs::read_to_string(folder.join(name).join("Cargo.toml")).unwrap()
+}
+
+/// The first word of each line, which is the name of the crate in a list of dependencies.
+fn keys(manifest: &str) -> impl Iterator<Item = &str> {
+    manifest
+        .lines()
+        .filter_map(|line| line.split(['.', ' ']).next())
+}
+
 /// The names in the section `[dependencies]` of a crate.
 fn dependencies(name: &str) -> Vec<String> {
-    let manifest = fs::read_to_string(crates_directory().join(name).join("Cargo.toml")).unwrap();
+    let manifest = read_manifest(name);
     let section = manifest.split("[dependencies]").nth(1).unwrap();
-    let lines = section.split("\n[").next().unwrap().lines();
-    let names = lines.filter_map(|line| line.split(['.', ' ']).next());
-    names.map(str::to_string).collect()
+    let section = section.split("\n[").next().unwrap();
+    keys(section).map(str::to_string).collect()
+}
+
+/// This covers the dependencies of tests and build scripts too.
+#[test]
+fn crates_use_no_crate_of_a_later_folder() {
+    let folders = BTreeSet::from(FOLDERS.map(str::to_string));
+    assert_eq!(directory_entries(&crates_directory()), folders);
+    for (index, folder) in FOLDERS.iter().enumerate() {
+        for name in crates_in(folder) {
+            for dependency in keys(&read_manifest(&name)) {
+                assert!(
+                    folder_index(dependency).is_none_or(|other| other <= index),
+                    "{folder}/{name} uses {dependency}, which is in a later folder"
+                );
+            }
+        }
+    }
 }
 
 #[test]
 fn crates_use_only_allowed_dependencies() {
     let libraries: Vec<&str> = ALLOWED_DEPENDENCIES.iter().map(|(name, _)| *name).collect();
-    for entry in fs::read_dir(crates_directory()).unwrap() {
-        let name = entry.unwrap().file_name().into_string().unwrap();
+    for name in FOLDERS.into_iter().flat_map(crates_in) {
         let rule = ALLOWED_DEPENDENCIES
             .iter()
             .find(|(library, _)| *library == name);

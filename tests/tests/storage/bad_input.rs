@@ -341,8 +341,9 @@ fn environment_overrides_config_file_and_is_validated() {
 #[test]
 fn files_without_checksums_are_read_and_counted_in_a_warning() {
     let sandbox = Sandbox::new();
-    let fixture =
-        process_tests::tests_path("../hyperbytedb/crates/storage/tests/fixtures/format-1/.");
+    let fixture = process_tests::tests_path(
+        "../hyperbytedb/crates/storage/storage/tests/fixtures/format-1/.",
+    );
     let mut copy = std::process::Command::new("cp");
     process_tests::tools::run(copy.arg("-r").arg(fixture).arg(sandbox.path()));
     let node = sandbox.start();

@@ -1,8 +1,8 @@
 //! The recorded answers of InfluxDB, through the real node. The cases and their comparison belong to the crate `flux`.
 
-#[path = "../../../../hyperbytedb/crates/flux/tests/flux/corpus/answer.rs"]
+#[path = "../../../../hyperbytedb/crates/query/flux/tests/flux/corpus/answer.rs"]
 pub mod answer;
-#[path = "../../../../hyperbytedb/crates/flux/tests/flux/corpus/cases.rs"]
+#[path = "../../../../hyperbytedb/crates/query/flux/tests/flux/corpus/cases.rs"]
 mod cases;
 
 use process_tests::{Node, Reply, Sandbox};

@@ -632,7 +632,7 @@ pub fn render_documentation() -> String {
          Labels have low cardinality and do not depend on client input: they never contain a database name, a\n\
          measurement name or query text. Gauges show the state at the time of the scrape. A scrape does not wait\n\
          for locks: if a value is locked, its gauge repeats the previous value.\n\n\
-         This page is generated from `hyperbytedb/crates/services/src/monitor/metrics/table.rs`. A test checks\n\
+         This page is generated from `hyperbytedb/crates/server/services/src/monitor/metrics/table.rs`. A test checks\n\
          that the page matches both that file and the metrics that a running node returns.\n\n\
          | Name | Type | Labels | Description |\n|---|---|---|---|\n",
     );
@@ -696,7 +696,7 @@ mod tests {
     /// `HYPERBYTEDB_WRITE_DOCS=1 cargo test --release --workspace` regenerates the file.
     #[test]
     fn documentation_matches_table() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../docs/metrics.md");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../../docs/metrics.md");
         let contents = std::fs::read_to_string(path).unwrap();
         // The replicator generates its own part.
         let (node_part, replicator_part) = contents.split_once("\n## Replicator\n").unwrap();

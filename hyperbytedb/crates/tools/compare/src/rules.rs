@@ -67,7 +67,7 @@ mod tests {
 
     #[test]
     fn rule_ids_match_compatibility_page_anchors() {
-        let page = include_str!("../../../../docs/compatibility.md");
+        let page = include_str!("../../../../../docs/compatibility.md");
         let anchors = page.split("<a id=\"").skip(1);
         let anchors: Vec<&str> = anchors.filter_map(|rest| rest.split('"').next()).collect();
         let ids: Vec<&str> = rules().map(|rule| rule.id).collect();

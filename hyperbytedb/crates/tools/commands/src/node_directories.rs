@@ -319,7 +319,8 @@ mod tests {
 
     #[test]
     fn data_files_of_every_earlier_format_are_recognized_without_a_catalog() {
-        let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("../storage/tests/fixtures");
+        let fixtures =
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../../storage/storage/tests/fixtures");
         for format in 1..=5 {
             let data_dir = fixtures.join(format!("format-{format}/data"));
             let mut files = vec![data_dir.clone()];

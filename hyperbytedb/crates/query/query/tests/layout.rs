@@ -4,7 +4,7 @@
 // Tests may panic.
 #![allow(clippy::unwrap_used)]
 
-#[path = "../../../tests/layer_rules/mod.rs"]
+#[path = "../../../../tests/layer_rules/mod.rs"]
 mod layer_rules;
 
 use std::path::Path;

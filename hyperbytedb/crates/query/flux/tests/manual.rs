@@ -91,7 +91,7 @@ fn completions() -> String {
 
 /// With `HYPERBYTEDB_WRITE_DOCS=1`, this rewrites the file instead.
 fn check(file: &str, wanted: impl Fn(&str) -> String) {
-    let path = format!("{}/../../../{file}", env!("CARGO_MANIFEST_DIR"));
+    let path = format!("{}/../../../../{file}", env!("CARGO_MANIFEST_DIR"));
     let found = std::fs::read_to_string(&path).unwrap();
     if std::env::var_os("HYPERBYTEDB_WRITE_DOCS").is_some() {
         return std::fs::write(path, wanted(&found)).unwrap();

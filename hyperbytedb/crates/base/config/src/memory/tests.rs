@@ -150,7 +150,7 @@ fn summary_reports_real_keys_with_values_and_origin() {
 #[test]
 fn table_in_the_manual_shows_the_derived_limits() {
     let directory = std::env::var("CARGO_MANIFEST_DIR").unwrap();
-    let page = std::fs::read_to_string(format!("{directory}/../../../docs/sizing.md")).unwrap();
+    let page = std::fs::read_to_string(format!("{directory}/../../../../docs/sizing.md")).unwrap();
     let configs = [256, 512, 1024, 4096, 8192].map(|mebibytes| json!(derive(mebibytes, &[]).0));
     // The number of threads depends on the cores as well.
     let limits = derive(256, &[]).1.limits.into_iter();

@@ -4,7 +4,7 @@
 // A test that cannot continue has failed.
 #![allow(clippy::unwrap_used)]
 
-#[path = "../../../tests/layer_rules/mod.rs"]
+#[path = "../../../../tests/layer_rules/mod.rs"]
 mod layer_rules;
 
 use std::path::Path;

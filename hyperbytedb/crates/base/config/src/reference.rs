@@ -75,7 +75,7 @@ underscores, such as `HYPERBYTEDB_SERVER_PORT`. If such a variable asks for a pr
 If the name of a duration key does not end in a unit such as `_secs`, write the value as an InfluxQL duration: `90s`,
 `30m` or `1d`.
 
-This page is generated from `hyperbytedb/crates/config/src/keys.rs`. A test checks that it is up to date.
+This page is generated from `hyperbytedb/crates/base/config/src/keys.rs`. A test checks that it is up to date.
 ";
 
 /// The text of `docs/configuration.md`.
@@ -127,7 +127,7 @@ mod tests {
     fn configuration_page_is_up_to_date() {
         let path = concat!(
             env!("CARGO_MANIFEST_DIR"),
-            "/../../../docs/configuration.md"
+            "/../../../../docs/configuration.md"
         );
         if std::env::var_os("HYPERBYTEDB_WRITE_DOCS").is_some() {
             return std::fs::write(path, document()).unwrap();

@@ -378,7 +378,7 @@ mod tests {
     /// A client that is added to the tests needs a probe table too.
     #[test]
     fn every_tested_client_has_probe_table() {
-        let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../tests/tests/clients");
+        let tests = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../../tests/tests/clients");
         let files = std::fs::read_dir(tests)
             .unwrap()
             .map(|entry| entry.unwrap().path());
