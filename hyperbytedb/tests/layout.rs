@@ -99,7 +99,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("points", &[]),
     ("s3", &[]),
     ("file-store", &["s3"]),
-    ("compare", &["flux", "flux-syntax", "influxql"]),
+    ("doctor", &["flux", "flux-syntax", "influxql"]),
     ("file-formats", &["points"]),
     ("listener-formats", &["points"]),
     ("storage", &["points"]),
@@ -140,7 +140,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         "client", "flux-syntax", "influxdb-files", "influxql", "migration-protocol", "points", "storage", "task-script",
     ]),
     ("commands", &[
-        "client", "compare", "config", "export-formats", "file-formats", "file-store", "iceberg", "import",
+        "client", "config", "doctor", "export-formats", "file-formats", "file-store", "iceberg", "import",
         "influxdb-files", "influxql", "migrate", "migration-protocol", "mirror", "points", "s3", "storage",
         "storage-settings",
     ]),
@@ -289,7 +289,7 @@ fn configuration_http_server_and_authentication_are_built_independently() {
 #[test]
 fn core_libraries_do_not_depend_on_process_level_crates() {
     let core = [
-        "compare",
+        "doctor",
         "file-formats",
         "influxdb-files",
         "influxql",

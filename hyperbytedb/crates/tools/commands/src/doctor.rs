@@ -17,9 +17,9 @@ use client::output::{
     CommandError, EXIT_DATA_MISMATCH, EXIT_PARTIAL, print, print_json, report_outcome,
 };
 use client::server_url::{parse_database_url, parse_grafana_url};
-use compare::access_log;
-use compare::examine::{ExamineError, ExamineOptions, SCRATCH_PREFIX, Server, Side, examine};
-use compare::report::{Conclusion, Report};
+use doctor::access_log;
+use doctor::examine::{ExamineError, ExamineOptions, SCRATCH_PREFIX, Server, Side, examine};
+use doctor::report::{Conclusion, Report};
 use influxql::parse_duration;
 use url::Url;
 

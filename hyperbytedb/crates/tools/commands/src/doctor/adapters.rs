@@ -8,10 +8,10 @@ use std::time::{Duration, Instant, SystemTime};
 
 use client::connection::{Connection, ConnectionError, HttpSession};
 use client::output::{CommandError, format_count, warn};
-use compare::examine::{
+use doctor::examine::{
     DOCTOR_USER_AGENT, Environment, MAX_RESPONSE_BYTES, RequestFailure, Server, Stage,
 };
-use compare::request::{Request, Response};
+use doctor::request::{Request, Response};
 use hyper::Method;
 use hyper::header::USER_AGENT;
 

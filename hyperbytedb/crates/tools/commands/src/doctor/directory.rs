@@ -6,8 +6,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use client::output::CommandError;
-use compare::dashboard::Dashboards;
-use compare::skipped::SkippedInput;
+use doctor::dashboard::Dashboards;
+use doctor::skipped::SkippedInput;
 
 /// Reads a file, or the `.json` files in a directory and its subdirectories. Unreadable files and directories are
 /// recorded as skipped.

@@ -10,8 +10,8 @@ use client::connection::{
     Connection, ConnectionError, HttpSession, encode_parameter, is_access_denied,
 };
 use client::output::CommandError;
-use compare::dashboard::Dashboards;
-use compare::skipped::SkippedInput;
+use doctor::dashboard::Dashboards;
+use doctor::skipped::SkippedInput;
 use hyper::Method;
 use hyper::header::AUTHORIZATION;
 use serde_json::Value;

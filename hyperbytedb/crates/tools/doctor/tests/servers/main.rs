@@ -4,12 +4,12 @@ mod http;
 
 use std::time::SystemTime;
 
-use compare::Verdict;
-use compare::dashboard::Dashboards;
-use compare::difference::DifferenceKind;
-use compare::examine::{ExamineOptions, RequestFailure, Server, examine};
-use compare::report::Report;
-use compare::request::{Request, Response};
+use doctor::Verdict;
+use doctor::dashboard::Dashboards;
+use doctor::difference::DifferenceKind;
+use doctor::examine::{ExamineOptions, RequestFailure, Server, examine};
+use doctor::report::Report;
+use doctor::request::{Request, Response};
 use http::{HttpServer, SystemClock};
 use process_tests::{Client, InfluxDb, tools};
 use serde_json::{Value, json};

@@ -4,8 +4,8 @@ use std::io::Cursor;
 use std::thread;
 use std::time::{Duration, Instant, SystemTime};
 
-use compare::examine::{Environment, RequestFailure, Server};
-use compare::request::{Request, Response};
+use doctor::examine::{Environment, RequestFailure, Server};
+use doctor::request::{Request, Response};
 use process_tests::Client;
 use ureq::SendBody;
 
