@@ -7,9 +7,9 @@ use streams::StreamSettings;
 
 use auth::{AuthSettings, PublicRoutes};
 use config::{Config, Server};
+use http_common::origins::AllowedOrigins;
 use http_server::layers::{OriginPolicy, PeerAuth, ReceiveLimits, ShedLimits};
 use http_server::server::{ConnectionTimeouts, ServerSettings};
-use origins::AllowedOrigins;
 use services::statement_summary::StatementRecorder;
 use services::subscriber;
 use sql::{EngineLimits, PoolSettings};

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use certificates::ServerTlsFiles;
-use origins::AllowedOrigins;
+use http_common::origins::AllowedOrigins;
 
 use super::keys::Server;
 use super::{Config, RateLimit};

@@ -11,7 +11,7 @@ use certificates::{ClientTlsFiles, PemContents, TlsError};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use http_body_util::{BodyExt, Full, Limited};
-use http_client::{HttpClientError, KeptConnection};
+use http_common::client::{self as http_client, HttpClientError, KeptConnection};
 use hyper::body::Incoming;
 use hyper::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE, HOST, RETRY_AFTER};
 use hyper::{Request, Response, StatusCode};

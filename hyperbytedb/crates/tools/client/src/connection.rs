@@ -11,7 +11,7 @@ use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use clap::Args;
 use http_body_util::{BodyExt, Full};
-use http_client::HttpClientError;
+use http_common::client::{self as http_client, HttpClientError};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::SendRequest;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, RETRY_AFTER, SET_COOKIE};

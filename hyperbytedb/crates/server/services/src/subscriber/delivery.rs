@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use http_client::HttpClientError;
+use http_common::client::HttpClientError;
 use parking_lot::Mutex;
 
 use super::backlog::{BacklogChunk, BacklogCursor};

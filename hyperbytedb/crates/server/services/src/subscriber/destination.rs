@@ -7,7 +7,7 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use http_body_util::{BodyExt, Full, Limited};
-use http_client::{HttpClientError, KeptConnection};
+use http_common::client::{self as http_client, HttpClientError, KeptConnection};
 use hyper::body::Incoming;
 
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};

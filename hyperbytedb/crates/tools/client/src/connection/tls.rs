@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use certificates::{ClientTlsFiles, PemContents, TlsError, accept_any_certificate};
-use http_client::HttpClientError;
+use http_common::client::HttpClientError;
 use rustls::{CertificateError, ClientConfig};
 
 use super::{Connection, ConnectionError, ServerKind};

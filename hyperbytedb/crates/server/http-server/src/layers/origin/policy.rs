@@ -17,10 +17,10 @@
 //! `Host` header reveals this. The attack needs a public host name, and only works over plain HTTP, because neither the
 //! node nor a proxy has a certificate for that name.
 
+use http_common::origins::{AllowedOrigins, PageOrigin, Site};
 use hyper::header::{ACCEPT, ACCEPT_LANGUAGE, AsHeaderName, CONNECTION, HOST, ORIGIN};
 use hyper::header::{FORWARDED, REFERER, USER_AGENT};
 use hyper::{HeaderMap, Method, Request};
-use origins::{AllowedOrigins, PageOrigin, Site};
 use url::Host;
 
 /// A header that the web console sends. It proves that the request is same-origin, even if a proxy has replaced `Host`.
