@@ -89,20 +89,21 @@ const PROCESS_CRATES: [&str; 3] = ["daemon", "observability", "proto"];
 /// `migrate`, `commands`) and the server's libraries do not use each other.
 #[rustfmt::skip]
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
-    ("flux", &["flux-syntax", "holt-winters", "influxql", "points"]),
+    ("flux", &["flux-syntax", "holt-winters", "points", "re2-syntax"]),
     ("flux-syntax", &[]),
     ("holt-winters", &[]),
     ("http-common", &[]),
     ("influxdb-files", &[]),
-    ("influxql", &[]),
     ("points", &[]),
+    ("re2-syntax", &[]),
     ("s3", &[]),
+    ("influxql", &["re2-syntax"]),
     ("file-store", &["s3"]),
-    ("doctor", &["flux", "flux-syntax", "influxql"]),
+    ("doctor", &["flux", "flux-syntax", "influxql", "re2-syntax"]),
     ("file-formats", &["points"]),
     ("listener-formats", &["points"]),
     ("storage", &["points"]),
-    ("query", &["holt-winters", "influxql", "points", "storage"]),
+    ("query", &["holt-winters", "influxql", "points", "re2-syntax", "storage"]),
     ("flux-reader", &["flux", "query", "storage"]),
     ("config", &["http-common", "influxql", "listener-formats", "points"]),
     ("storage-settings", &["config", "s3", "storage"]),
@@ -118,7 +119,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("clickhouse-http", &[]),
     ("services", &[
         "auth", "config", "flux", "flux-reader", "flux-syntax", "http-common", "http-server", "influxql",
-        "migration-protocol", "mirror", "points", "query", "replication", "sql", "storage",
+        "migration-protocol", "mirror", "points", "query", "re2-syntax", "replication", "sql", "storage",
     ]),
     ("listeners", &["auth", "listener-formats", "points", "replication", "services", "storage"]),
     ("task-script", &["flux", "flux-syntax", "points", "storage"]),
@@ -270,12 +271,13 @@ fn edit_in_storage_rebuilds_only_the_crates_that_need_it() {
 }
 
 #[test]
-fn configuration_http_server_and_authentication_are_built_independently() {
+fn independent_crates_do_not_need_each_other() {
     for (name, unwanted) in [
         ("config", "s3"),
         ("config", "storage"),
         ("http-server", "config"),
         ("auth", "http-server"),
+        ("flux", "influxql"),
     ] {
         assert!(
             !transitive_dependencies(name).contains(unwanted),
@@ -294,6 +296,7 @@ fn core_libraries_do_not_depend_on_process_level_crates() {
         "influxql",
         "points",
         "query",
+        "re2-syntax",
         "storage",
     ];
     for name in core {

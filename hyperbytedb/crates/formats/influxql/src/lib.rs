@@ -1,6 +1,6 @@
 //! The InfluxQL front end: everything that needs neither a schema nor data.
 //!
-//! This crate does no I/O and depends on no other crate of the workspace. No input may make it panic or overflow the
+//! This crate does no I/O and uses only `re2-syntax` from the workspace. No input may make it panic or overflow the
 //! stack: depth, sizes and counts are bounded, recursion over expressions goes through `ensure_stack`, and the parser is
 //! fuzzed.
 //!
@@ -13,7 +13,6 @@
 //! | `depth.rs`, `chain.rs` | expressions of any depth, balanced `AND`/`OR` chains |
 //! | `printer/` | prints the tree as InfluxDB prints statements |
 //! | `quote.rs`, `duration.rs`, `period.rs`, `time_literal.rs` | literals |
-//! | `regex.rs`, `regex/` | parses regular expressions and translates them for the `regex` crate |
 //! | `normalise.rs` | fingerprints of statements, redaction of passwords |
 //! | `walk.rs`, `columns.rs`, `interval.rs` | queries on the tree |
 //! | `reduce/` | constant folding |
@@ -34,7 +33,6 @@ mod period;
 mod printer;
 mod quote;
 mod reduce;
-mod regex;
 mod time_literal;
 mod time_range;
 mod token;
@@ -60,7 +58,6 @@ pub use period::Period;
 pub use quote::{ident_needs_quotes, quote_ident, quote_string};
 pub use reduce::math::MATH_FUNCTIONS;
 pub use reduce::{reduce, reduce_dimension, reduce_field};
-pub use regex::{RegexError, SearchRegex, translate_regex, translate_regex_for_search};
 pub use time_literal::{TIME_MAX, TIME_MIN, find_zone, set_local_zone, utc_offset};
 pub use time_range::{ConditionError, TimeRange, split_condition};
 pub use validate::{

@@ -45,7 +45,7 @@ impl Pattern {
         mut charge: impl FnMut(usize) -> Result<()>,
     ) -> Result<Self> {
         charge(source.len())?;
-        let translated = influxql::translate_regex_for_search(source)
+        let translated = re2_syntax::translate_regex_for_search(source)
             .map_err(|error| Error::script(error.to_string()))?;
         charge(class_steps(&translated.pattern))?;
         let groups = translated.group_names.len();

@@ -5,7 +5,6 @@ use crate::ast::{BinaryOp, DataType, Expr, WildcardKind};
 use crate::chain::{ExprWithDepth, MAX_EXPR_DEPTH, balance};
 use crate::duration::{parse_duration, parse_months};
 use crate::lexer::Lexeme;
-use crate::regex::translate_regex;
 use crate::token::{Keyword, Token};
 
 impl Parser<'_> {
@@ -368,7 +367,7 @@ fn parse_literal(lexeme: Lexeme) -> Result<Expr> {
 }
 
 fn validate_regex(lexeme: Lexeme) -> Result<String> {
-    match translate_regex(&lexeme.text) {
+    match re2_syntax::translate_regex(&lexeme.text) {
         Ok(_) => Ok(lexeme.text),
         Err(error) => Err(ParseError::with_position(
             lexeme.position,

@@ -3,9 +3,9 @@
 use std::num::NonZeroUsize;
 use std::sync::LazyLock;
 
-use influxql::translate_regex;
 use lru::LruCache;
 use parking_lot::Mutex;
+use re2_syntax::translate_regex;
 use regex::{Regex, RegexBuilder};
 
 use crate::error::QueryError;

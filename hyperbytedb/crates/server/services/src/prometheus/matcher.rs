@@ -30,7 +30,7 @@ impl<'a> Matcher<'a> {
             .ok_or(PrometheusError::UnknownMatchType(matcher.kind))?;
         let regex = matches!(kind, MatchType::Regex | MatchType::NotRegex).then(|| {
             // On its own, `a)|(b` is invalid. Between the anchors it would be valid, and escape from them.
-            influxql::translate_regex(&matcher.value).map_err(|error| error.to_string())?;
+            re2_syntax::translate_regex(&matcher.value).map_err(|error| error.to_string())?;
             compile_regex(&anchor_pattern(&matcher.value)).map_err(|error| error.to_string())
         });
         Ok(Self {

@@ -98,7 +98,7 @@ impl Schema {
     pub fn databases_with(&self, measurement: &Measurement) -> Vec<&str> {
         let pattern = match &measurement.name {
             MeasurementName::Regex(pattern) => {
-                let translated = influxql::translate_regex(pattern).ok();
+                let translated = re2_syntax::translate_regex(pattern).ok();
                 translated.and_then(|pattern| Regex::new(&pattern).ok())
             }
             _ => None,

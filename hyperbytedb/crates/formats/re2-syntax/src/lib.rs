@@ -253,7 +253,7 @@ impl<'a> Translator<'a> {
         let Some((name, after)) = tail.split_once('>') else {
             return Err(RegexError::NamedCapture(self.rest.to_string()));
         };
-        if name.is_empty() || !name.chars().all(crate::lexer::is_ident_char) {
+        if name.is_empty() || !name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_') {
             return Err(RegexError::NamedCapture(self.text_until(after)));
         }
         self.rest = after;
