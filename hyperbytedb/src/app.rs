@@ -18,18 +18,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use ::listeners::{RunningListeners, WriteBackend};
+use bootstrap::FirstStartError;
 use config::Config;
 use daemon::worker::Workers;
 use http_server::layers::InFlightRequests;
 use http_server::server::ServerError;
 use mirror::{BucketFiles, MirrorError, MirrorStatus, MirrorWorker};
 use replication::{ReplicationServer, ReplicationServerError};
-use services::bootstrap::FirstStartError;
 use services::memory::{MemoryPurger, MemoryWatchdog};
 use services::statements::EngineReaper;
-use services::subscriber::{self, DeliveryWorker, Subscriber};
 use storage::{Engine, RemoteStore, StorageError};
 use storage_settings::mirror_settings;
+use subscriber::{DeliveryWorker, Subscriber};
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 

@@ -56,11 +56,10 @@ const MODULES: &[(&str, Levels)] = &[
         &[
             &["cardinality", "huge_pages", "statement_summary"],
             &["monitor"],
-            &["subscriber"],
             &["write"],
             &["statements"],
             &["organization"],
-            &["bootstrap", "memory", "migration", "prometheus"],
+            &["memory", "prometheus"],
         ],
     ),
 ];
@@ -117,16 +116,19 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("replication", &["http-server", "points", "query", "storage"]),
     ("sql", &["auth", "export-formats", "points", "query", "storage"]),
     ("clickhouse-http", &[]),
+    ("subscriber", &["http-common", "points", "storage"]),
     ("services", &[
-        "auth", "config", "flux", "flux-reader", "flux-syntax", "http-common", "http-server", "influxql",
-        "migration-protocol", "mirror", "points", "query", "re2-syntax", "replication", "sql", "storage",
+        "auth", "flux", "flux-reader", "flux-syntax", "http-server", "influxql", "mirror", "points", "query",
+        "re2-syntax", "replication", "sql", "storage", "subscriber",
     ]),
+    ("bootstrap", &["auth", "config", "influxql", "query", "replication", "services", "storage"]),
+    ("migration-node", &["auth", "migration-protocol", "replication", "services", "storage"]),
     ("listeners", &["auth", "listener-formats", "points", "replication", "services", "storage"]),
     ("task-script", &["flux", "flux-syntax", "points", "storage"]),
     ("scheduler", &[
         "auth", "flux", "influxql", "points", "query", "replication", "services", "storage", "task-script",
     ]),
-    ("streams", &["http-common", "points", "replication", "services", "storage"]),
+    ("streams", &["http-common", "points", "replication", "services", "storage", "subscriber"]),
     ("api-v2", &[
         "auth", "flux-syntax", "query", "replication", "scheduler", "services", "storage", "streams", "task-script",
     ]),
@@ -250,12 +252,14 @@ fn edit_in_storage_rebuilds_only_the_crates_that_need_it() {
     let expected = BTreeSet::from([
         "api-v2",
         "auth",
+        "bootstrap",
         "commands",
         "export-formats",
         "flux-reader",
         "iceberg-node",
         "listeners",
         "migrate",
+        "migration-node",
         "migration-protocol",
         "mirror",
         "query",
@@ -265,6 +269,7 @@ fn edit_in_storage_rebuilds_only_the_crates_that_need_it() {
         "sql",
         "storage-settings",
         "streams",
+        "subscriber",
         "task-script",
     ]);
     assert_eq!(rebuilt, expected);

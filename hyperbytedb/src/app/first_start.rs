@@ -9,11 +9,11 @@ mod peer_process;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
+use bootstrap::{FirstStart, FirstStartError};
 use config::Config;
 use config::influxdb2::FOLLOWS_FILE_MARKER;
 use daemon::throttle::SOCKET_ERROR_PAUSE;
 use http_server::server::{Listeners, Server, listen, raise_open_file_limit};
-use services::bootstrap::{FirstStart, FirstStartError};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 

@@ -9,22 +9,22 @@ use config::Config;
 use daemon::worker::Workers;
 use http_server::layers::AuthorizeLayer;
 use iceberg_node::{ExportStatus, ExportWorker, IcebergCatalog};
+use migration_node::MigrationService;
 use mirror::MirrorStatus;
 use query::read::DirectReader;
 use query::schema::EngineSchema;
 use replication::{Cluster, SchemaChanger};
 use scheduler::{ContinuousQueryList, TaskService};
-use services::migration::MigrationService;
 use services::monitor::metrics::{self, MetricSources, MetricsUpkeep, ScrapeHandler};
 use services::monitor::{Diagnostics, Statistics};
 use services::statement_summary::StatementRecorder;
 use services::statements::{QueryLimits, QueryService, QueryServiceParts, ReadService};
-use services::subscriber::Subscriber;
 use services::write::WriteService;
 use sql::EnginePool;
 use storage::{Engine, Environment, RemoteStore, SchemaChange};
 use storage_settings::engine_config;
 use streams::StreamService;
+use subscriber::Subscriber;
 use tower::Layer;
 
 use super::{AppError, settings};
@@ -100,7 +100,7 @@ impl NodeServices {
         let statistics: Arc<Statistics> = Arc::default();
         let components = SharedComponents {
             continuous_queries: ContinuousQueryList::new(engine.clone(), cluster.clone()),
-            subscriber: Subscriber::new(engine.clone(), statistics.clone()),
+            subscriber: Subscriber::new(engine.clone(), statistics.subscriptions.clone()),
             engine,
             cluster,
             statistics,

@@ -11,7 +11,6 @@ use http_common::origins::AllowedOrigins;
 use http_server::layers::{OriginPolicy, PeerAuth, ReceiveLimits, ShedLimits};
 use http_server::server::{ConnectionTimeouts, ServerSettings};
 use services::statement_summary::StatementRecorder;
-use services::subscriber;
 use sql::{EngineLimits, PoolSettings};
 
 use crate::http::request_class;

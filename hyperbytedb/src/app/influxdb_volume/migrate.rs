@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, ExitStatus, Stdio};
 use std::time::Duration;
 
+use bootstrap::SCRIPTS_VARIABLE;
 use clap::Args;
 use client::connection::{Connection, ConnectionError};
 use client::output::{EXIT_DATA_MISMATCH, EXIT_PARTIAL, fail, print};
@@ -18,7 +19,6 @@ use client::rows::query_rows;
 use config::Config;
 use config::influxdb2::FOLLOWS_FILE_MARKER;
 use rustix::process::{Pid, Signal, kill_process};
-use services::bootstrap::SCRIPTS_VARIABLE;
 
 use super::node_variables;
 use super::passage::allow_passage;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hyper::StatusCode;
+use migration_node::MigrationService;
 use migration_protocol::{
     CloseRequest, CompleteRequest, CopyUserRequest, MeasurementDigests, StatusRequest,
     SurplusRequest,
@@ -12,7 +13,6 @@ use points::columnar::{self, ColumnarOptions};
 use points::line_protocol::Precision;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use services::migration::MigrationService;
 use services::write::WriteError;
 use storage::migration::{MigrationStep, VerifyScope};
 use storage::{Engine, StorageError};

@@ -7,12 +7,12 @@ use hyper::header::{CONTENT_TYPE, HeaderName};
 use migration_protocol::COPY_USER;
 use points::line_protocol::{EXPORT_MEDIA_TYPE, Precision};
 use replication::ConsistencyLevel;
-use services::subscriber::DELIVERED_BY_HEADER;
 use services::write::{
     BodyFormat, Consistency, WriteError, WriteRequest, WriteService, check_current_name,
 };
 use storage::{Action, Engine, MigratedWrite, OldNamePolicy, Version, WriteOrigin};
 use streams::ring;
+use subscriber::DELIVERED_BY_HEADER;
 use tower::{Service, ServiceExt};
 
 use crate::http::common::client::ClientKind;

@@ -170,6 +170,7 @@ impl Config {
             service: "hyperbytedb",
             crates: &[
                 "auth",
+                "bootstrap",
                 "export_formats",
                 "file_store",
                 "http_server",
@@ -184,6 +185,7 @@ impl Config {
                 "scheduler",
                 "services",
                 "storage",
+                "subscriber",
             ],
         }
     }

@@ -1,15 +1,13 @@
-//! The services behind the HTTP routes and the listeners. [`write`](mod@write) stores points and [`statements`]
-//! executes InfluxQL; the other modules build on these two or report on them.
+//! The two services behind the HTTP routes, the listeners and the scheduler. [`write`](mod@write) stores points.
+//! [`statements`] runs InfluxQL, Flux, SQL and exports through one stack of layers. The other modules build on these
+//! two or report on them.
 
-pub mod bootstrap;
 pub mod cardinality;
 pub mod huge_pages;
 pub mod memory;
-pub mod migration;
 pub mod monitor;
 pub mod organization;
 pub mod prometheus;
 pub mod statement_summary;
 pub mod statements;
-pub mod subscriber;
 pub mod write;

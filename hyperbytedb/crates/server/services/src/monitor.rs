@@ -8,5 +8,6 @@ mod vars;
 
 pub use diagnostics::Diagnostics;
 pub use listeners::{ListenerProtocol, ListenerStatistics};
-pub use statistics::{Counter, Statistics, collect};
+pub use observability::Counter;
+pub use statistics::{Statistics, collect};
 pub use vars::debug_vars;

@@ -3,8 +3,8 @@
 //! A stream names its bucket in each request. The receiving bucket answers with its own name and with all that its streams
 //! feed, and refuses a sender that is on that list. A stream stores the answer before it sends points.
 
-use services::subscriber::server_identity;
 use storage::{Engine, ResourceId};
+use subscriber::server_identity;
 
 /// Names the bucket that a stream copies.
 pub const SENDER_HEADER: &str = "x-hyperbytedb-stream";

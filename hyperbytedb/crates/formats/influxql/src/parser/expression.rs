@@ -1,5 +1,7 @@
 //! Parses expressions: operators, calls, references and literals.
 
+use re2_syntax::translate_regex;
+
 use super::{ParseError, Parser, Result, source};
 use crate::ast::{BinaryOp, DataType, Expr, WildcardKind};
 use crate::chain::{ExprWithDepth, MAX_EXPR_DEPTH, balance};
@@ -367,7 +369,7 @@ fn parse_literal(lexeme: Lexeme) -> Result<Expr> {
 }
 
 fn validate_regex(lexeme: Lexeme) -> Result<String> {
-    match re2_syntax::translate_regex(&lexeme.text) {
+    match translate_regex(&lexeme.text) {
         Ok(_) => Ok(lexeme.text),
         Err(error) => Err(ParseError::with_position(
             lexeme.position,

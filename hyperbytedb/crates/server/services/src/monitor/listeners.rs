@@ -3,7 +3,8 @@
 use std::fmt;
 use std::net::SocketAddr;
 
-use super::statistics::{Counter, StatisticsGroup};
+use super::Counter;
+use super::statistics::StatisticsGroup;
 
 /// What a listener receives.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

@@ -2,39 +2,15 @@
 
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
+use observability::Counter;
 use parking_lot::Mutex;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, count_cell};
 use storage::{Engine, EngineStatus};
+use subscriber::SubscriptionStatistics;
 
 use super::listeners::{ListenerProtocol, ListenerStatistics};
-
-/// A counter, or a gauge of the current state.
-#[derive(Debug, Default)]
-pub struct Counter(AtomicU64);
-
-impl Counter {
-    pub fn add(&self, amount: u64) {
-        self.0.fetch_add(amount, Ordering::Relaxed);
-    }
-
-    /// Decrements a gauge.
-    pub fn decrement(&self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
-    }
-
-    /// Sets a gauge.
-    pub fn set(&self, value: u64) {
-        self.0.store(value, Ordering::Relaxed);
-    }
-
-    #[must_use]
-    pub fn get(&self) -> u64 {
-        self.0.load(Ordering::Relaxed)
-    }
-}
 
 /// All counters of the process.
 #[derive(Debug, Default)]
@@ -70,7 +46,7 @@ pub struct Statistics {
     /// Intervals that were skipped because they were too old.
     pub continuous_skipped: Counter,
     pub tasks: TaskStatistics,
-    pub subscriptions: SubscriptionStatistics,
+    pub subscriptions: Arc<SubscriptionStatistics>,
     pub streams: StreamStatistics,
     listeners: Mutex<Vec<Arc<ListenerStatistics>>>,
 }
@@ -113,22 +89,6 @@ impl Statistics {
 
     pub(super) fn listeners(&self) -> Vec<Arc<ListenerStatistics>> {
         self.listeners.lock().clone()
-    }
-}
-
-/// Deliveries to subscribers.
-#[derive(Debug, Default)]
-pub struct SubscriptionStatistics {
-    pub points_written: Counter,
-    pub points_lost: Counter,
-    /// Failed requests.
-    pub failures: Counter,
-}
-
-impl SubscriptionStatistics {
-    /// Counts points that will not be delivered.
-    pub fn record_lost(&self, points: u64) {
-        self.points_lost.add(points);
     }
 }
 

@@ -15,6 +15,7 @@ use replication::{Cluster, ConsistencyLevel, Duty};
 use storage::{
     Action, Engine, MeasurementNames, MigratedWrite, OldNamePolicy, WriteOrigin, WriteReport,
 };
+use subscriber::Subscriber;
 use tokio::runtime::Handle;
 use tower::Service;
 use tracing::Instrument;
@@ -23,7 +24,6 @@ use super::destination::WriteDestination;
 use super::error::{DropCause, PartialKind, WriteError};
 use super::v3::{self, V3Options};
 use crate::monitor::{Statistics, metrics};
-use crate::subscriber::Subscriber;
 
 /// Bodies of at least this size are decoded on blocking threads, not on those that serve connections.
 const LARGE_BODY_BYTES: usize = 64 << 10;
@@ -37,7 +37,7 @@ pub struct WriteRequest {
     pub identity: Identity,
     /// Where the points come from. Points that an authenticated peer has already accepted are not replicated further.
     pub origin: WriteOrigin,
-    /// The [`DELIVERED_BY_HEADER`](crate::subscriber::DELIVERED_BY_HEADER) header: the servers that have already
+    /// The [`DELIVERED_BY_HEADER`](subscriber::DELIVERED_BY_HEADER) header: the servers that have already
     /// delivered this write to subscribers.
     pub delivered_by: String,
     pub database: String,

@@ -20,8 +20,8 @@ use crate::statements::{
     ResponseChunk, RunningQueries, RunningRead, RunningText, SlotPools, StatementError,
     spawn_in_span,
 };
-use crate::subscriber::Subscriber;
 use crate::write::WriteService;
+use subscriber::Subscriber;
 
 const TEXT: &str = "CREATE USER u WITH PASSWORD 'hunter2'; SELECT v FROM m WHERE t = 'a'";
 
@@ -95,7 +95,7 @@ impl Fixture {
         let directory = TempDir::new().unwrap();
         let engine = Arc::new(Engine::open(EngineConfig::in_directory(directory.path())).unwrap());
         let statistics = Arc::<Statistics>::default();
-        let subscriber = Subscriber::new(engine.clone(), statistics.clone());
+        let subscriber = Subscriber::new(engine.clone(), statistics.subscriptions.clone());
         let observers = (subscriber, statistics.clone());
         let recorder = Arc::new(StatementRecorder::new(Some(100), None));
         let parts = QueryServiceParts {

@@ -10,7 +10,7 @@ use storage::{Engine, NewBucket, PolicyChange};
 
 use super::variables::{Credentials, read_secret};
 use super::{FirstStartError, Result};
-use crate::organization::{Setup, new_bucket, set_up};
+use services::organization::{Setup, new_bucket, set_up};
 
 /// What the variables ask for.
 #[derive(Clone)]

@@ -17,6 +17,7 @@ mod balancer;
 mod delivery;
 mod destination;
 mod registry;
+mod statistics;
 mod worker;
 
 use std::sync::Arc;
@@ -27,9 +28,9 @@ use points::Batch;
 use storage::Engine;
 
 use self::registry::DeliveryRegistry;
-use crate::monitor::Statistics;
 
 pub use certificates::TlsError;
+pub use statistics::SubscriptionStatistics;
 pub use worker::{DeliverySettings, DeliveryWorker};
 
 /// Lists the identities of the servers that have already delivered a write.
@@ -49,7 +50,7 @@ pub struct Subscriber(Arc<SubscriberState>);
 
 struct SubscriberState {
     engine: Arc<Engine>,
-    statistics: Arc<Statistics>,
+    statistics: Arc<SubscriptionStatistics>,
     /// `None` if subscriptions are off. Locked before the schema, and held from reading the schema until the points are
     /// appended, so that no update based on an older schema can come in between.
     registry: RwLock<Option<DeliveryRegistry>>,
@@ -88,7 +89,7 @@ impl EncodedPoints {
 
 impl Subscriber {
     #[must_use]
-    pub fn new(engine: Arc<Engine>, statistics: Arc<Statistics>) -> Self {
+    pub fn new(engine: Arc<Engine>, statistics: Arc<SubscriptionStatistics>) -> Self {
         Self(Arc::new(SubscriberState {
             engine,
             statistics,

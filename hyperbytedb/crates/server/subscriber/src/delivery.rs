@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use super::backlog::{BacklogChunk, BacklogCursor};
 use super::balancer::DestinationBalancer;
 use super::destination::{DeliveryCause, DeliveryError, DeliveryRequest};
-use crate::monitor::Statistics;
+use crate::SubscriptionStatistics;
 
 const MIN_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
@@ -33,7 +33,7 @@ pub struct DeliveryTask {
     pub destinations: DestinationBalancer,
     /// The maximum time that points wait for an unreachable destination.
     pub max_age: Duration,
-    pub statistics: Arc<Statistics>,
+    pub statistics: Arc<SubscriptionStatistics>,
 }
 
 impl DeliveryTask {
@@ -84,7 +84,7 @@ impl DeliveryTask {
             lines: chunk.lines.clone(),
             delivered_by: &chunk.delivered_by,
         };
-        let counters = &self.statistics.subscriptions;
+        let counters = &self.statistics;
         let result = self.destinations.send(&request, &self.statistics).await;
         if matches!(result, Err(DeliveryError::TooLarge(_))) && chunk.truncate(half_bytes) {
             *max_bytes = half_bytes;
@@ -125,7 +125,7 @@ impl DeliveryTask {
         if lost == 0 {
             return;
         }
-        self.statistics.subscriptions.record_lost(lost);
+        self.statistics.record_lost(lost);
         let database = self.database_name.lock().clone();
         tracing::warn!(
             subscription = self.subscription,

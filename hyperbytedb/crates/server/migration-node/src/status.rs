@@ -6,7 +6,7 @@ use migration_protocol::{
 use storage::migration::Ownership;
 use storage::{Backfill, BackfillState, Engine, Schema};
 
-use crate::statements::backfills;
+use services::statements::backfills;
 
 /// Describes the migration relative to a source that was captured at `as_of_ns`.
 pub fn describe(engine: &Engine, schema: &Schema, as_of_ns: i64) -> MigrationStatus {

@@ -32,9 +32,9 @@ use query::kind::{StatementExecutor, statement_kind};
 use replication::{Cluster, ReplicationError, SchemaChanger};
 use storage::{Engine, StorageError};
 
-use crate::statements::QueryService;
 use processes::{ScriptMode, ScriptRunner};
 pub use scripts::SCRIPTS_VARIABLE;
+use services::statements::QueryService;
 use v2::V2Setup;
 use variables::Credentials;
 

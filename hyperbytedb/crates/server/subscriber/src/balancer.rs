@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::time::Instant;
 
 use super::destination::{DeliveryCause, DeliveryError, DeliveryRequest, SubscriptionDestination};
-use crate::monitor::Statistics;
+use crate::SubscriptionStatistics;
 
 /// A failed destination goes last for this many times the duration of the failed request.
 const PENALTY_FACTOR: u32 = 10;
@@ -84,7 +84,7 @@ impl DestinationBalancer {
     pub async fn send(
         &mut self,
         request: &DeliveryRequest<'_>,
-        statistics: &Statistics,
+        statistics: &SubscriptionStatistics,
     ) -> Result<u64, DeliveryError> {
         let mut errors = Vec::new();
         for index in self.rotation.order(Instant::now()) {
@@ -95,7 +95,7 @@ impl DestinationBalancer {
                     return Ok(oversized);
                 }
                 Err(error) => {
-                    statistics.subscriptions.failures.add(1);
+                    statistics.failures.add(1);
                     tracing::debug!(
                         destination = destination.name(),
                         "delivery to subscriber failed: {error}"

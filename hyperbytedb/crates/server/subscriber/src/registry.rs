@@ -14,13 +14,13 @@ use super::balancer::DestinationBalancer;
 use super::delivery::DeliveryTask;
 use super::destination::SubscriptionDestination;
 use super::{DeliverySettings, EncodedPoints, SubscriptionTarget};
-use crate::monitor::Statistics;
+use crate::SubscriptionStatistics;
 
 /// The deliveries of all policies that have been written to.
 pub struct DeliveryRegistry {
     settings: DeliverySettings,
     tls: Option<Arc<ClientConfig>>,
-    statistics: Arc<Statistics>,
+    statistics: Arc<SubscriptionStatistics>,
     policies: HashMap<SubscriptionTarget, PolicyDeliveries>,
     /// Includes the tasks of dropped subscriptions until they have finished.
     tasks: JoinSet<()>,
@@ -59,7 +59,7 @@ impl DeliveryRegistry {
     pub fn new(
         settings: DeliverySettings,
         tls: Option<Arc<ClientConfig>>,
-        statistics: Arc<Statistics>,
+        statistics: Arc<SubscriptionStatistics>,
     ) -> Self {
         Self {
             settings,
@@ -182,7 +182,7 @@ impl DeliveryRegistry {
         let subscriptions = deliveries.subscriptions.iter();
         let groups = subscriptions.map(|(subscription, _)| destination_groups(subscription).len());
         let lost = points * groups.sum::<usize>() as u64;
-        self.statistics.subscriptions.record_lost(lost);
+        self.statistics.record_lost(lost);
         let database = deliveries.database_name.lock().clone();
         tracing::warn!(
             database,
