@@ -125,7 +125,7 @@ fn parse_filter(level: &str) -> Result<EnvFilter, String> {
     {
         return Err(format!("{level:?} is not a log level"));
     }
-    EnvFilter::try_new(expand_former_crates(level))
+    EnvFilter::try_new(expand_moved_modules(&expand_former_crates(level)))
         .map_err(|error| format!("{level:?} is not a valid filter: {error}"))
 }
 
@@ -159,6 +159,41 @@ fn expand_former_crates(filter: &str) -> String {
     }
     directives.push(filter.to_string());
     directives.join(",")
+}
+
+/// Modules and crates that moved as a whole, each with its path today. Unlike the code of [`FORMER_CRATES`], they kept
+/// their inner modules.
+const MOVED_MODULES: [(&str, &str); 7] = [
+    ("compare", "doctor"),
+    ("http_client", "http_common::client"),
+    ("influxql::regex", "re2_syntax"),
+    ("origins", "http_common::origins"),
+    ("services::bootstrap", "bootstrap"),
+    ("services::migration", "migration_node"),
+    ("services::subscriber", "subscriber"),
+];
+
+/// For each directive that selected a moved module or a part of it, adds the same directive for the new path.
+fn expand_moved_modules(filter: &str) -> String {
+    let directives = filter.split(',').map(str::trim);
+    let mut directives: Vec<(&str, &str)> = directives
+        .map(|directive| directive.split_at(directive.find(['[', '=']).unwrap_or(directive.len())))
+        .filter(|(target, _)| !target.is_empty())
+        .collect();
+    // `services` and `services::subscriber` both lead to `subscriber`. The last one wins, and must be the more specific.
+    directives.sort_by_key(|(target, _)| target.len());
+    let mut expanded = Vec::new();
+    for (target, rest) in directives {
+        for (old, new) in MOVED_MODULES {
+            if let Some(inner) = target.strip_prefix(old) {
+                expanded.push(format!("{new}{inner}{rest}"));
+            } else if old.starts_with(target) {
+                expanded.push(format!("{new}{rest}"));
+            }
+        }
+    }
+    expanded.push(filter.to_string());
+    expanded.join(",")
 }
 
 /// The current level; `None` before [`init`].
@@ -211,5 +246,37 @@ mod tests {
             assert!(!enabled!(target: "auth::users", Level::INFO));
             assert!(!enabled!(target: "storage::flush", Level::DEBUG));
         });
+    }
+
+    #[test]
+    fn log_filter_for_a_moved_module_selects_the_same_messages_at_its_new_path() {
+        use ::tracing::Level;
+
+        for (filter, expected) in [
+            ("info", Level::INFO),
+            ("info,services=debug", Level::DEBUG),
+            ("info,services", Level::TRACE),
+            ("info,node=debug", Level::DEBUG),
+            ("info,services=warn,node=debug", Level::WARN),
+            ("info,services::subscriber=warn,services=debug", Level::WARN),
+            ("info,services::subscriber::delivery=debug", Level::DEBUG),
+            ("info,services::subscriber::balancer=debug", Level::INFO),
+            ("info,services::write=debug", Level::INFO),
+            ("info,subscriber=warn,services=debug", Level::WARN),
+        ] {
+            let subscriber = tracing_subscriber::registry().with(parse_filter(filter).unwrap());
+            let levels = ::tracing::subscriber::with_default(subscriber, || {
+                use ::tracing::enabled;
+                const TARGET: &str = "subscriber::delivery";
+                [
+                    enabled!(target: TARGET, Level::TRACE).then_some(Level::TRACE),
+                    enabled!(target: TARGET, Level::DEBUG).then_some(Level::DEBUG),
+                    enabled!(target: TARGET, Level::INFO).then_some(Level::INFO),
+                    enabled!(target: TARGET, Level::WARN).then_some(Level::WARN),
+                ]
+            });
+            let most_detailed = levels.into_iter().flatten().next();
+            assert_eq!(most_detailed, Some(expected), "{filter}");
+        }
     }
 }
