@@ -207,6 +207,23 @@ fn crates_use_no_crate_of_a_later_folder() {
 }
 
 #[test]
+fn architecture_page_lists_the_folders_in_order_with_their_crates() {
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../ARCHITECTURE.md");
+    let page = fs::read_to_string(path).unwrap();
+    let (_, table) = page.split_once("\n| Folder |").unwrap();
+    let rows = table.lines().skip(2).take_while(|line| !line.is_empty());
+    let listed: Vec<(&str, BTreeSet<String>)> = rows
+        .map(|row| {
+            let cells: Vec<&str> = row.split('|').collect();
+            let crates = cells[3].split('`').skip(1).step_by(2);
+            let folder = cells[1].trim_matches([' ', '`']);
+            (folder, crates.map(str::to_string).collect())
+        })
+        .collect();
+    assert_eq!(listed, FOLDERS.map(|folder| (folder, crates_in(folder))));
+}
+
+#[test]
 fn crates_use_only_allowed_dependencies() {
     let libraries: Vec<&str> = ALLOWED_DEPENDENCIES.iter().map(|(name, _)| *name).collect();
     for name in FOLDERS.into_iter().flat_map(crates_in) {

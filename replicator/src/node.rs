@@ -1,4 +1,8 @@
 //! This node's configuration, and the state that all parts of the replicator share.
+//!
+//! Take locks in this order: `last_runs`, `database_status.state`, `raft.view`, `PipelineSet::running`, the peer
+//! directory, and then any other lock. The first three are Tokio watch channels, whose `borrow()` is a read lock: clone
+//! the value before calling anything that may borrow it again.
 
 pub mod job;
 pub mod replicated_version;

@@ -1,17 +1,38 @@
 //! The state that all threads of the engine share.
 //!
-//! Take locks in this order:
+//! # Lock order
 //!
-//! 0. `ReplicationState::setting_aside`
-//! 1. `FlushState::running`, `RetentionState::running`, `SummaryStore::writing` or a compaction claim
-//! 2. `positions` or `FileInventory::orphans`
-//! 3. `schema`
-//! 4. `series_bounds`
-//! 5. the lock of one table
-//! 6. any other lock
+//! A thread that holds a lock may only take locks of a later rank. Names are fields of `EngineState` unless a type is
+//! given.
 //!
-//! ARCHITECTURE.md has the details. No data file is read or removed while `positions` is held, because every write
-//! waits for that lock.
+//! 0. `ReplicationState::setting_aside`, held while untrusted files are set aside.
+//! 1. `FlushState::running`, `RetentionState::running`, `SummaryStore::writing`, or a `CompactionClaim` on a table. Each
+//!    is held for one whole flush, retention pass, summary or compaction.
+//! 2. `positions`, the WAL positions. It is held for each group commit, schema change, delete and freeze, and for each
+//!    catalog transaction that changes a table's files. `FileInventory::orphans`, the list of orphaned files, has the
+//!    same rank.
+//! 3. `schema` (read-write): databases, users, tombstones and the set of tables. `RetentionState::clock`, which says
+//!    whether the wall clock is trusted, has the same rank.
+//! 4. `series_bounds`: cached upper bounds on the number of series.
+//! 5. `Table::inner` (read-write): one table's columns, series index, memtable and file list.
+//! 6. All other locks: `Catalog::commits`, `Wal::segments`, watermarks, caches and wake-up signals.
+//!
+//! Locks of rank 6 are never held while taking a lock of ranks 1 to 5. They nest with each other in only two orders:
+//!
+//! - `FlushState::last_delete_request`, then `FlushState::request`, then `FlushState::oldest_unflushed`.
+//! - The open-file cache or a remote file's `blocks`, then the read-ahead queue `PREFETCHES` or `DataFiles::evicted`.
+//!
+//! Three more rules apply:
+//!
+//! - **Never take a read lock twice, or two table locks at once.** The read-write locks are fair: a waiting writer
+//!   blocks new readers, so a second read on the same thread can deadlock. `Engine::with_schema` runs its closure under
+//!   `schema`, and `Table::with_series`, `visit_tag_values` and `witnesses` run theirs under the table lock. These
+//!   closures must not call anything that takes the same lock or an earlier one.
+//! - **Never read or remove a data file while holding `positions`.** Every write waits for this lock. Do the slow work
+//!   first, then take the lock, check that the inputs are unchanged, and commit.
+//! - **Never wait for a commit while holding a lock of ranks 2 to 6.** The group commit thread may need it.
+//!
+//! ARCHITECTURE.md lists the locks that are taken before these.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};

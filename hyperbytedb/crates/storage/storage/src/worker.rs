@@ -1,4 +1,17 @@
-//! The engine's worker threads. They run until stopped, and their panics are recorded.
+//! The engine's worker threads. They run until stopped, and their panics are recorded for `/health`.
+//!
+//! - `wal-writer`: group commit; the only thread that appends entries to the WAL.
+//! - `memtable-merge`: merges small sorted runs in memory, on a temporary thread.
+//! - `flush`: writes memtables to files, on temporary threads that return their memory.
+//! - `compaction`: a configurable number of threads. Each runs one job at a time on a temporary `merge` thread. A
+//!   table never has two concurrent jobs.
+//! - `deletes`: after a delete, removes empty series from the index.
+//! - `retention`: removes files that are expired or completely deleted.
+//! - `scrub`: verifies the checksums of every file once a week, and those of a corrupt file after it has changed. In a
+//!   cluster it quarantines corrupt files, and takes back lost ones.
+//! - `orphan-sweep`: removes orphaned files after the start, if there are many files.
+//! - `summaries`: summarizes settled files, on a temporary `summarize` thread.
+//! - `file-purger`: removes replaced files after their last reader is done.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
