@@ -31,7 +31,8 @@ pub const ROUTES: &[Route] = &[
         the statement's error. CSV has no place for errors: the response is empty if the statement is at fault and no \
         rows precede it. Otherwise the status is 400 or 503, or, if rows were already sent, the error is appended and \
         the connection breaks. If a request makes changes, the `X-Hyperbytedb-Code` header classifies its first \
-        error: `already_exists`, `policy_conflict` (another default policy) or `other`.\n\n\
+        error, unless rows were already sent: `already_exists`, `policy_conflict` (another default policy) or \
+        `other`.\n\n\
         If `query.max_row_limit` is set, a response that is not chunked ends after that many rows, counted over all \
         statements. The remaining statements are not executed. If anything is left out, the last series has \
         `\"partial\":true`; CSV has no such mark. The console and the subcommands are exempt, as is any request with \

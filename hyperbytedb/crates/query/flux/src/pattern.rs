@@ -1,6 +1,7 @@
 //! Regular expressions in RE2's syntax.
 //!
-//! InfluxQL's translation reads them, so a pattern means the same here and in a filter that the node's reader runs.
+//! `re2_syntax` translates them, as for InfluxQL, so a pattern means the same here and in a filter that the node's
+//! reader runs.
 
 use foldhash::HashMap;
 use regex::{Regex, RegexBuilder};

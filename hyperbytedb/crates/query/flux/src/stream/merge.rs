@@ -55,7 +55,7 @@ impl<'a> Merger<'a> {
         Self::with_concat(run, concat_with_nulls, None)
     }
 
-    /// With `condense`, only what the next operation needs of the rows is kept.
+    /// With `condenser`, only what the next operation needs of the rows is kept.
     pub fn with_concat(
         run: RunContext<'a>,
         concat: Concat,
