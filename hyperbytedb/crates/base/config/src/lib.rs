@@ -179,6 +179,7 @@ impl Config {
                 "iceberg_node",
                 "listener_formats",
                 "listeners",
+                "migration_node",
                 "mirror",
                 "query",
                 "replication",
