@@ -70,7 +70,7 @@ impl DataFiles {
         Ok(())
     }
 
-    /// Returns true if the footer of a file need not be read and parsed.
+    /// Returns true if the footer of a file and its list of series need not be read and parsed.
     #[must_use]
     pub fn has_cached_footer(&self, file: &FileEntry) -> bool {
         self.footers.contains(&file.path)

@@ -265,10 +265,13 @@ impl FooterCache {
         (entries, bytes)
     }
 
-    /// Returns true if the footer of a file is in the cache.
+    /// Returns true if the footer of a file is in the cache, with its list of series.
     #[must_use]
     pub fn contains(&self, path: &str) -> bool {
-        self.footers.lock().contains(path)
+        let footers = self.footers.lock();
+        footers
+            .peek(path)
+            .is_some_and(|footer| footer.has_series_list)
     }
 
     /// Removes the footer of a file from the cache.

@@ -26,15 +26,17 @@ pub enum Task<'a> {
     Summary(&'a SummaryPart),
 }
 
-/// Lists rows first: a gap may take much longer than a summary, and should not be left for the end.
+/// Lists rows before summaries: a gap may take much longer than a summary, and should not be left for the end. Sections
+/// take longer still but come last, or the results of all later tasks would pile up while they wait to be merged.
 pub fn list_tasks(units: &ScanUnits) -> Vec<Task<'_>> {
-    let sources = std::iter::once(units).chain(&units.gaps);
-    let rows = sources.flat_map(|source| {
-        let sections = (source.streamed.iter()).map(move |section| Task::Section(source, section));
-        sections.chain(source.list.iter().map(move |unit| Task::Rows(source, unit)))
+    let sources = || std::iter::once(units).chain(&units.gaps);
+    let rows =
+        sources().flat_map(|source| source.list.iter().map(move |unit| Task::Rows(source, unit)));
+    let sections = sources().flat_map(|source| {
+        (source.streamed.iter()).map(move |section| Task::Section(source, section))
     });
-    rows.chain(units.summaries.iter().map(Task::Summary))
-        .collect()
+    let summaries = units.summaries.iter().map(Task::Summary);
+    rows.chain(summaries).chain(sections).collect()
 }
 
 impl AggregatePlan<'_> {
