@@ -19,16 +19,13 @@ const COMBINATORS: [&str; 8] = [
     "argmax",
 ];
 
-/// Casts the one element of an array to its own type, with `Int128` in place of a 64-bit integer. Any other type stays,
-/// since the mean of times is a time. Outside a lambda, the type of an aggregate would not count as a constant.
-const WIDEN_START: &str = r"arrayMap(x -> CAST(x, replaceRegexpOne(toTypeName(x), '^((Array.|Nullable.)*)U?Int64', '\\1Int128')), [";
-
 /// Returns the text to run in place of `body`, if it has a mean.
 #[must_use]
 pub fn widen_means(body: &str, analyzer: &dyn Analyzer) -> Option<String> {
     let outline = &Outline::new(body);
     let mut rewriter = Rewriter::new(outline, analyzer);
     let is_mean = |&index: &usize| outline.function(index).is_some_and(|name| is_avg(&name));
+    let has_window = outline.all().any(|index| outline.is_keyword(index, "over"));
     for index in outline.all().filter(is_mean) {
         let Some(mut value) = outline.arguments(index).into_iter().next() else {
             continue;
@@ -36,16 +33,32 @@ pub fn widen_means(body: &str, analyzer: &dyn Analyzer) -> Option<String> {
         if value.len() > 1 && outline.is_any_keyword(value.start, &["distinct", "all"]) {
             value.start += 1;
         }
-        rewriter.edits.wrap(value, WIDEN_START, "])[1]");
+        if outline.column(value.clone()).is_some() && !has_window {
+            let wide_type = wide_type(&Edits::default().apply(outline, value.clone()));
+            (rewriter.edits).wrap(value, "CAST(", &format!(", {wide_type})"));
+        } else {
+            // This is slower, but an expression may define an alias and so cannot be repeated. And the type of an
+            // aggregate, which a window may average, counts as a constant only inside a lambda.
+            let start = format!("arrayMap(x -> CAST(x, {}), [", wide_type("x"));
+            rewriter.edits.wrap(value, &start, "])[1]");
+        }
     }
     if rewriter.edits.is_empty() {
         return None;
     }
+    // The error of an invalid statement must quote the user's text.
+    let columns = names::describe(&rewriter, &Edits::default())?;
     names::keep(&mut rewriter);
     // Tokens can mislead, as in `WITH avg(a) AS (…)`. Such a statement runs as it is.
-    let is_same = names::describe(&rewriter, &rewriter.edits)
-        == names::describe(&rewriter, &Edits::default());
+    let is_same = names::describe(&rewriter, &rewriter.edits) == Some(columns);
     is_same.then(|| rewriter.text(outline.all()))
+}
+
+/// A constant expression for the type of `value`, with `Int128` in place of a 64-bit integer. Any other type stays,
+/// since the mean of times is a time. ClickHouse refuses a cast to a `LowCardinality` number.
+fn wide_type(value: &str) -> String {
+    let plain = format!(r"replaceRegexpOne(toTypeName({value}), '^LowCardinality.(.*).$', '\\1')");
+    format!(r"replaceRegexpOne({plain}, '^((Array.|Nullable.)*)U?Int64', '\\1Int128')")
 }
 
 fn is_avg(name: &str) -> bool {

@@ -16,6 +16,8 @@ const FORMS: &[(&str, bool)] = &[
     ("SELECT avg(#), median(#) FROM m", false),
     ("SELECT `avg(#)` FROM (SELECT avg( # ), median(#) FROM m)", false),
     ("SELECT * FROM (SELECT avg(# AS x) + 0 FROM m WHERE x IS NOT NULL)", false),
+    ("SELECT avg(x) FROM (SELECT toLowCardinality(#) AS x FROM m)", false),
+    ("SELECT avg(x) FROM (SELECT max(#) AS x FROM m GROUP BY time)", false),
     ("SELECT avgIf(#, time > 0) FROM m", false),
     ("SELECT avg(#) FILTER (WHERE time > 0) FROM m", false),
     ("SELECT avg(DISTINCT #) FROM m", false),
@@ -109,4 +111,13 @@ fn mean_wraps_around_as_in_clickhouse_without_standard_sql() {
         let statement = "SELECT avg(n) FROM m SETTINGS standard_sql = 0";
         assert_eq!(sql.with("pushdown", pushdown).value(statement), json!(-1));
     }
+}
+
+#[test]
+fn error_of_an_invalid_mean_quotes_it_as_written() {
+    let sandbox = Sandbox::new();
+    let (_node, sql) = start_with_database(&sandbox);
+    sql.write("m n=1i 1");
+    let error = sql.send("SELECT avg(n) FROM m WHERE avg(n) > 1").text();
+    assert!(error.contains("avg(n) is found in WHERE"), "{error}");
 }
