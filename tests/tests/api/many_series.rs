@@ -104,10 +104,17 @@ fn aggregates_of_very_many_series_match_a_model_and_decode_no_list_of_series() {
         );
     }
     let client = node.client();
-    check(client, &points, "sum", ("", &|_, _, _| true));
+    // The first aggregate finds out that the files need no merge, even though it selects only some series.
+    let in_most_regions = |host, _, _| host % REGIONS != 1;
+    check(
+        client,
+        &points,
+        "sum",
+        ("WHERE region != 'r1'", &in_most_regions),
+    );
+    check_all(client, &points);
     // A decoded list takes more than 50 bytes for each series.
     assert!(footer_cache_bytes(client) < 2 * FILE_HOSTS * 20);
-    check_all(client, &points);
 
     // A query of one series decodes the lists, which the streams then use.
     check(

@@ -179,8 +179,13 @@ impl ReadView {
             }
             low = low.min(shared.first);
             high = high.max(shared.last);
-            let length = |span: TimeSpan| (i128::from(span.last) - i128::from(span.first)) as f64;
-            let fraction = length(shared) / length(source).max(1.0);
+            let length = |span: TimeSpan| span.last.abs_diff(span.first) as f64;
+            // A source whose rows all have the same time has no length.
+            let fraction = if shared == source {
+                1.0
+            } else {
+                length(shared) / length(source)
+            };
             rows += (count as f64 * fraction.clamp(0.0, 1.0)) as u64 + 1;
         }
         ((low <= high).then_some(TimeSpan::new(low, high)), rows)
@@ -311,6 +316,15 @@ impl ReadView {
     pub fn for_series(&self, series: SeriesSet) -> ReadView {
         let mut view = self.clone();
         view.selection = Some(series);
+        view
+    }
+
+    /// Returns a copy of the view without its selection of series.
+    #[must_use]
+    pub fn for_all_series(&self) -> ReadView {
+        let mut view = self.clone();
+        view.selection = None;
+        view.windows = view.find_windows();
         view
     }
 

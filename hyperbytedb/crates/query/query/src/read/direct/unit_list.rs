@@ -3,7 +3,32 @@
 use storage::{FileSection, ReadPlan, ReadView};
 
 use super::units::ScanUnit;
+use crate::context::QueryContext;
 use crate::error::QueryError;
+use crate::read::cost::VALUES_PER_COST_UNIT;
+
+/// An aggregate streams the units of files with many series if listing them would take this fraction of its memory limit.
+const UNIT_LIST_DIVISOR: usize = 8;
+
+/// Returns true if an aggregate should stream its files with many series.
+pub fn should_stream(view: &ReadView, context: &QueryContext) -> bool {
+    view.streamable_part_bytes() > (context.max_memory_bytes / UNIT_LIST_DIVISOR) as u64
+}
+
+/// Finds out which overlaps need no merge. That takes all series, so a scan of some of them does it only in order to
+/// stream: files that must be merged cannot be streamed.
+pub fn examine_overlaps(
+    view: &ReadView,
+    may_stream: bool,
+    context: &QueryContext,
+) -> Result<(), QueryError> {
+    let check = |rows| context.scan_budget.check(rows / VALUES_PER_COST_UNIT);
+    if may_stream {
+        view.for_all_series().examine_overlaps(check)
+    } else {
+        view.examine_overlaps(check)
+    }
+}
 
 pub struct UnitList {
     pub list: Vec<ScanUnit>,

@@ -17,7 +17,7 @@ use super::filter::{RowFilter, set_indices};
 use super::first_last::{self, SeriesEnd, required_end};
 use super::limit::LimitScan;
 use super::summaries;
-use super::unit_list::UnitList;
+use super::unit_list::{UnitList, examine_overlaps, should_stream};
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::read::cost::{
@@ -30,9 +30,6 @@ use crate::scan_budget::ScanBudget;
 
 /// How much slower an aggregate is, at worst, if it must buffer its values.
 const SLOW_AGGREGATE_FACTOR: u64 = 8;
-
-/// An aggregate streams the units of files with many series if listing them would take this fraction of its memory limit.
-const UNIT_LIST_DIVISOR: usize = 8;
 
 /// A unit of work: rows that are read together.
 pub enum ScanUnit {
@@ -183,12 +180,12 @@ impl ScanUnits {
         let end = required_end(&scan.output).filter(|_| filter.is_none());
         let thread_count = |rows: u64| thread_count(rows, &layout, max_threads);
         let limit_scan = LimitScan::for_scan(scan, &view).filter(|_| filter.is_none());
+        let may_stream =
+            matches!(scan.output, ScanOutput::Aggregates { .. }) && should_stream(&view, context);
         if end.is_none() && limit_scan.is_none() {
-            view.examine_overlaps(|rows| context.scan_budget.check(rows / VALUES_PER_COST_UNIT))?;
+            examine_overlaps(&view, may_stream, context)?;
         }
         view.skip_duplicate_free_overlaps();
-        let may_stream = matches!(scan.output, ScanOutput::Aggregates { .. })
-            && view.streamable_part_bytes() > (context.max_memory_bytes / UNIT_LIST_DIVISOR) as u64;
         let list_units = |plan: ReadPlan, max_rows: u64| {
             UnitList::new(&view, plan, max_rows, may_stream.then_some(max_threads))
         };

@@ -17,6 +17,7 @@ use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::read::direct::accumulate::new_accumulator;
 use crate::read::direct::aggregates::aggregate;
+use crate::read::direct::unit_list::{examine_overlaps, should_stream};
 use crate::read::direct::units::ScanUnits;
 use crate::scan::{
     AggregateCall, AggregateFunction, BucketInterval, FieldRef, Scan, ScanOutput, ScanWindow,
@@ -65,6 +66,9 @@ pub fn aggregate_table(
         let periods = partials.periods.iter();
         for period in periods.filter(|period| period.time.overlaps(segment.time)) {
             let mut view = segment.view(view, period.time);
+            if should_stream(&view, context) {
+                examine_overlaps(&view, true, context)?;
+            }
             view.skip_duplicate_free_overlaps();
             for (time, field) in split_by_common_field(&view, &fields)? {
                 context.check()?;
