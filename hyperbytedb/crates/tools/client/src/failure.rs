@@ -57,7 +57,7 @@ impl FailureCode {
 
     /// The code of a failed write: the one that was `sent`, or else the one that its message implies.
     #[must_use]
-    pub fn of_write(sent: Option<Self>, message: &str) -> Self {
+    pub fn for_write(sent: Option<Self>, message: &str) -> Self {
         match sent {
             Some(code) => code,
             None if message.contains(PARSE_ERROR) => Self::Malformed,
@@ -67,9 +67,9 @@ impl FailureCode {
         }
     }
 
-    /// As [`FailureCode::of_write`], for a statement.
+    /// As [`FailureCode::for_write`], for a statement.
     #[must_use]
-    pub fn of_statement(sent: Option<Self>, message: &str) -> Self {
+    pub fn for_statement(sent: Option<Self>, message: &str) -> Self {
         match sent {
             Some(code) => code,
             None if message.contains("already exists") => Self::AlreadyExists,
@@ -134,7 +134,7 @@ mod tests {
                 0,
             ),
         ] {
-            assert_eq!(FailureCode::of_write(None, message), code, "{message}");
+            assert_eq!(FailureCode::for_write(None, message), code, "{message}");
             assert_eq!(parse_rejected_count(message), count, "{message}");
         }
         for (message, code) in [
@@ -145,7 +145,7 @@ mod tests {
             ),
             ("database not found: d", Other),
         ] {
-            assert_eq!(FailureCode::of_statement(None, message), code, "{message}");
+            assert_eq!(FailureCode::for_statement(None, message), code, "{message}");
         }
     }
 
@@ -154,8 +154,8 @@ mod tests {
         let codes = FailureCode::ALL.map(|code| (code.text(), code));
         for (text, code) in codes.into_iter().chain([("of_a_later_version", Other)]) {
             let sent = Some(FailureCode::parse(text.as_bytes()));
-            assert_eq!(FailureCode::of_write(sent, "unable to parse"), code);
-            assert_eq!(FailureCode::of_statement(sent, "already exists"), code);
+            assert_eq!(FailureCode::for_write(sent, "unable to parse"), code);
+            assert_eq!(FailureCode::for_statement(sent, "already exists"), code);
         }
     }
 }

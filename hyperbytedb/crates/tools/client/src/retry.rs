@@ -68,7 +68,7 @@ pub fn write_with_retry(
                 }
                 return Ok(WriteResponse {
                     status,
-                    code: FailureCode::of_write(sent_code, &message),
+                    code: FailureCode::for_write(sent_code, &message),
                     message,
                     rejected_lines,
                 });

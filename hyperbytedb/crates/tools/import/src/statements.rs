@@ -55,7 +55,7 @@ fn execute_for_error(
         .chain([&response])
         .filter_map(|result| result["error"].as_str());
     Ok(errors.next().map(|message| StatementFailure {
-        code: FailureCode::of_statement(sent_code, message),
+        code: FailureCode::for_statement(sent_code, message),
         message: message.to_string(),
     }))
 }
