@@ -14,14 +14,21 @@ setup: ## install what a build needs
 	@scripts/setup
 
 # The whole workspace, so that every command resolves the same features and none
-# compiles a dependency anew. For the same reason, with the feature that tests turn on.
-BUILD := cargo build --release --workspace --features storage/injected-bugs --bins
+# compiles a dependency anew. For the same reason, with the features that tests turn on.
+FEATURES := --features storage/injected-bugs,process-tests/test-clock
+BUILD := cargo build --release --workspace $(FEATURES) --bins
+
+# FAST=1 compiles our own crates without optimization. Cargo keeps the results of each wrapper apart, and shares the
+# dependencies.
+ifeq ($(FAST),1)
+build run test test-quick test-root test-all: export RUSTC_WORKSPACE_WRAPPER := $(CURDIR)/scripts/lib/rustc-unoptimized
+endif
 
 # Leaves the SQL engine out if scripts/setup could not fetch its library, which setup then says. Make expands a whole
 # recipe before it runs the first line, so this is only for targets that have `setup` as a prerequisite.
 WITHOUT_ENGINE = $(shell test -f .cargo/chdb.toml || echo --exclude hyperbytedb-engine)
 
-build: setup ## build the database, its SQL engine and the replicator
+build: setup ## build the database, its SQL engine and the replicator; FAST=1 without optimization
 	$(BUILD) $(WITHOUT_ENGINE)
 
 # A node on 127.0.0.1:8086 with its data in ./data. A node alone needs no replicator, which takes minutes to compile.
@@ -32,7 +39,7 @@ run: setup ## build and start a node
 # Compares a node that has summaries with one that has none.
 FUZZ_SUMMARIES := python3 -B tests/compat/fuzz_summaries.py --node $(or $(HYPERBYTEDB_BIN),$(TARGET)/release/hyperbytedb)
 
-# ONLY=TEXT runs the tests whose names contain the text.
+# ONLY=TEXT runs the tests whose names contain the text. FAST=1 leaves out those that need an optimized build.
 test: ## every test that needs no root, with real clients, clusters and crashes
 	@scripts/test user
 
@@ -50,7 +57,7 @@ check: ## formatting, lints, documentation and licences
 	@scripts/lint
 	cargo fmt --all --check
 	cargo clippy --release --workspace --all-targets -- -D warnings
-	RUSTDOCFLAGS=-Dwarnings cargo doc --release --no-deps --workspace
+	RUSTDOCFLAGS=-Dwarnings cargo doc --release --no-deps --workspace $(FEATURES)
 	@scripts/deny
 
 # The part of `make check` that needs no Rust: Python, shell scripts, TypeScript.

@@ -4,6 +4,7 @@
 // A failed `unwrap` simply fails the test.
 #![allow(clippy::unwrap_used)]
 
+mod build_rules;
 mod layer_rules;
 
 use std::collections::BTreeSet;

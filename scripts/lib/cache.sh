@@ -14,6 +14,10 @@ DENY=$DENY_DIR/bin/cargo-deny
 
 deny_installed() { [ -x "$DENY" ]; }
 
+# The S3 service of tests and benchmarks. tests/src/tools.rs has this path too.
+S3S_VERSION=0.14.1
+S3S_DIR=$CACHE/tools/cargo-s3s-fs-$S3S_VERSION
+
 NEXTEST_VERSION=0.9.143
 NEXTEST_DIR=$CACHE/cargo-nextest/$NEXTEST_VERSION
 

@@ -82,9 +82,7 @@ pub fn faketime() -> PathBuf {
 /// The newest ClickHouse library that `scripts/setup` has fetched for this machine.
 #[must_use]
 pub fn clickhouse_library() -> PathBuf {
-    let cache = std::env::var_os("HYPERBYTEDB_CACHE");
-    let cache = cache.map_or_else(|| cache_directory().with_file_name(""), PathBuf::from);
-    let versions = fs::read_dir(cache.join("libchdb"))
+    let versions = fs::read_dir(setup_cache().join("libchdb"))
         .into_iter()
         .flatten()
         .flatten();
@@ -177,26 +175,16 @@ pub fn build_go(source: &str) -> Result<PathBuf, String> {
     Ok(install_dir.join("program"))
 }
 
-/// The S3 server s3s-fs, which is built from its crate once.
+/// The S3 server s3s-fs, which `scripts/setup` has built.
 ///
 /// # Errors
-/// When it cannot be built.
+/// When it is not installed.
 pub fn s3s_fs() -> Result<PathBuf, String> {
-    const ARGUMENTS: [&str; 3] = ["s3s-fs@0.14.1", "--features", "binary"];
-    let install_dir = cached_install("cargo", &ARGUMENTS, |directory| {
-        let target_dir = directory.join("built");
-        try_run(
-            Command::new("cargo")
-                // Build time matters more than the speed of the program.
-                .env("CARGO_PROFILE_RELEASE_OPT_LEVEL", "1")
-                .env("CARGO_TARGET_DIR", &target_dir)
-                .args(["install", "--quiet", "--locked", "--no-track", "--root"])
-                .arg(directory)
-                .args(ARGUMENTS),
-        )?;
-        fs::remove_dir_all(target_dir).map_err(|error| error.to_string())
-    })?;
-    Ok(install_dir.join("bin/s3s-fs"))
+    let program = setup_cache().join("tools/cargo-s3s-fs-0.14.1/bin/s3s-fs");
+    if !program.is_file() {
+        return Err(format!("no {} (scripts/setup tests)", program.display()));
+    }
+    Ok(program)
 }
 
 /// A directory with the files of these Debian packages, which are downloaded but not installed.
@@ -284,6 +272,12 @@ fn cached_install(
         fs::write(stamp, packages.join("\n")).map_err(describe_error)?;
     }
     Ok(directory)
+}
+
+/// Where `scripts/setup` keeps what it fetches and builds.
+fn setup_cache() -> PathBuf {
+    let cache = std::env::var_os("HYPERBYTEDB_CACHE");
+    cache.map_or_else(|| cache_directory().with_file_name(""), PathBuf::from)
 }
 
 /// `$XDG_CACHE_HOME/hyperbytedb/tools`, outside the source tree.

@@ -63,8 +63,10 @@ fn only_the_leader_exports_and_another_node_takes_over_when_it_is_killed() {
     cluster.nodes[first].kill();
     assert!(status(&cluster, follower)["lag_seconds"].is_number());
     cluster.client(follower).write("d", "m v=3");
-    let second = wait_for_export(&cluster, follower, 3);
-    assert_ne!(second, first);
+    // The rows are read from the location at once. The follower's leader and last success are each up to a second old.
+    wait::until("the follower names the new exporter", TIMEOUT, || {
+        (wait_for_export(&cluster, follower, 3) != first).then_some(())
+    });
 }
 
 #[test]
