@@ -115,10 +115,11 @@ laws: setup ## every property test on a thousand new cases
 damage: setup ## a thousand corrupt catalogs and WALs; no point may be lost silently
 	DAMAGE_SEEDS=$${DAMAGE_SEEDS:-1000} cargo test --release --workspace --exclude hyperbytedb-engine --lib --test engine -- damage corrupt
 
-# Nodes whose bucket fails, for long: BUCKET_SEED=7 repeats one.
-bucket: ## nodes whose S3 service fails
+# Nodes whose bucket fails, and nodes that are reset, cloned or restored, for long: BUCKET_SEED=7 repeats one.
+bucket: ## nodes whose S3 service fails, or that go back in time
 	@scripts/setup tests
 	BUCKET_SEEDS=$${BUCKET_SEEDS:-100} cargo test --release --workspace --test storage bucket_faults:: -- --nocapture
+	OWNERSHIP_SEEDS=$${OWNERSHIP_SEEDS:-20} cargo test --release --workspace --test parquet ownership_model:: -- --nocapture
 
 # 200 moves from a real InfluxDB under random changes, and 200 faults that `migrate verify` must name.
 migration: ## 200 migrations from a real InfluxDB under random changes

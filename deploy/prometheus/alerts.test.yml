@@ -309,6 +309,20 @@ tests:
         exp_samples: []
   - interval: 1m
     input_series:
+      - {series: "hyperbytedb_loss_warnings{instance=\"a\"}", values: "1x20"}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count(ALERTS{alertname="PointsMayBeLost", alertstate="firing"})
+        exp_samples: [{labels: "{}", value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_loss_warnings{instance=\"a\"}", values: "0x20"}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count(ALERTS{alertname="PointsMayBeLost", alertstate="firing"})
+        exp_samples: []
+  - interval: 1m
+    input_series:
       - {series: "hyperbytedb_tables_incomplete{instance=\"a\"}", values: "1x20"}
     promql_expr_test:
       - eval_time: 6m

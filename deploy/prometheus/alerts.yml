@@ -163,6 +163,13 @@ groups:
           summary: "A table cannot be read"
           description: "{{ $labels.instance }} has lost files of {{ $value }} table(s), and has not fetched their points yet."
           runbook_url: docs/runbook.md#tableincomplete
+      - alert: PointsMayBeLost
+        expr: "hyperbytedb_loss_warnings > 0"
+        labels: {severity: ticket}
+        annotations:
+          summary: "Points may have been lost with a disk"
+          description: "{{ $value }} table(s) on {{ $labels.instance }} may lack points that only a damaged node had."
+          runbook_url: docs/runbook.md#pointsmaybelost
       - alert: PeerBehind
         expr: "hyperbytedb_replicator_peer_lag_seconds > 60"
         for: 10m

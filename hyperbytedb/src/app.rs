@@ -2,7 +2,8 @@
 //!
 //! On SIGTERM the node stops accepting connections and closes idle ones. Running requests get
 //! `server.shutdown_grace_secs` to finish, and those that do not are logged. What the listeners have received is written,
-//! and the memtables are flushed. Correctness does not depend on any of this: the process may be killed at any time.
+//! the memtables are flushed, and the mirror uploads the files. Correctness does not depend on any of this: the process
+//! may be killed at any time.
 
 mod first_start;
 pub mod influxdb_volume;
@@ -23,8 +24,8 @@ use config::Config;
 use daemon::worker::Workers;
 use http_server::layers::InFlightRequests;
 use http_server::server::ServerError;
-use mirror::{BucketFiles, MirrorError, MirrorStatus, MirrorWorker};
-use replication::{ReplicationServer, ReplicationServerError};
+use mirror::{BucketFiles, ClusterFacts, ClusterProbe, Mirror, MirrorError};
+use replication::{Cluster, Duty, ReplicationServer, ReplicationServerError};
 use services::memory::{MemoryPurger, MemoryWatchdog};
 use services::statements::EngineReaper;
 use storage::{Engine, RemoteStore, StorageError};
@@ -53,6 +54,7 @@ pub struct App {
     flush_on_shutdown: bool,
     /// The background workers.
     workers: Workers,
+    mirror: Option<Mirror>,
     /// The UDP, Graphite and collectd listeners.
     listeners: RunningListeners,
     subscriber: Subscriber,
@@ -138,8 +140,9 @@ impl App {
         let (engine, statistics) = (&components.engine, &components.statistics);
         let in_flight = InFlightRequests::default();
         let mut workers = Workers::default();
-        let mirror = start_mirror(&config, engine, &mut workers).await?;
-        let routes = services.routes(&config, &mut workers, mirror)?;
+        let mirror = start_mirror(&config, &services, &mut workers).await?;
+        let mirror_status = mirror.as_ref().map(Mirror::status).unwrap_or_default();
+        let routes = services.routes(&config, &mut workers, mirror_status)?;
         let gate = services.gate(&config);
         let http = HttpService::new(stack(&config, in_flight.clone(), gate, routes));
         // Before anything writes, so that every point is delivered.
@@ -185,6 +188,7 @@ impl App {
             shutdown_grace: Duration::from_secs(config.server.shutdown_grace_secs),
             flush_on_shutdown: config.server.flush_on_shutdown,
             workers,
+            mirror,
             listeners: RunningListeners::start(listeners, &backend),
             subscriber: components.subscriber.clone(),
             replication_server,
@@ -220,15 +224,25 @@ impl App {
         if let Some(server) = &self.replication_server {
             server.abort();
         }
-        if !self.flush_on_shutdown {
-            return;
+        if self.flush_on_shutdown {
+            flush_before_exit(self.engine).await;
         }
-        tracing::info!("stopping: flushing memory to files");
-        let engine = self.engine;
-        let result = tokio::task::spawn_blocking(move || engine.flush()).await;
-        if let Ok(Err(error)) = result {
-            tracing::warn!(%error, "flush failed; the WAL still has all points");
+        if let Some(mirror) = self.mirror {
+            if !self.flush_on_shutdown {
+                tracing::warn!(
+                    "server.flush_on_shutdown is off, so the latest points are not in the bucket"
+                );
+            }
+            mirror.finish().await;
         }
+    }
+}
+
+async fn flush_before_exit(engine: Arc<Engine>) {
+    tracing::info!("stopping: flushing memory to files");
+    let result = tokio::task::spawn_blocking(move || engine.flush()).await;
+    if let Ok(Err(error)) = result {
+        tracing::warn!(%error, "flush failed; the WAL still has all points");
     }
 }
 
@@ -272,13 +286,27 @@ fn start_scheduler(config: &Config, services: &NodeServices, workers: &mut Worke
 /// Starts the mirror, if a bucket is configured.
 async fn start_mirror(
     config: &Config,
-    engine: &Arc<Engine>,
+    services: &NodeServices,
     workers: &mut Workers,
-) -> Result<MirrorStatus, AppError> {
+) -> Result<Option<Mirror>, AppError> {
     let Some(settings) = mirror_settings(config) else {
-        return Ok(MirrorStatus::default());
+        return Ok(None);
     };
-    let (mirror, status) = MirrorWorker::open(engine.clone(), &settings).await?;
-    workers.start(mirror);
-    Ok(status)
+    let components = &services.components;
+    let cluster = components.cluster.clone();
+    let probe = cluster.map(|cluster| Box::new(move || cluster_facts(&cluster)) as ClusterProbe);
+    let mirror = Mirror::start(components.engine.clone(), &settings, probe, workers).await?;
+    Ok(Some(mirror))
+}
+
+fn cluster_facts(cluster: &Cluster) -> ClusterFacts {
+    let mut facts = ClusterFacts::default();
+    if cluster.member_state().allows(Duty::ReadPoints) {
+        facts.complete_until_ns = cluster.replicated_until_ns();
+    }
+
+    let progress = cluster.progress.borrow();
+    let runs = progress.peers.iter().map(|peer| peer.syncing_round);
+    facts.peer_runs = runs.filter(|run| *run != 0).collect();
+    facts
 }

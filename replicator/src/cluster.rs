@@ -77,6 +77,7 @@ pub async fn restart(
     let state_machine = StateMachine::new(node.database.clone(), node.raft.applied.clone());
     let network = RaftConnector { node: node.clone() };
     let id = identity.raft_id();
+    raft_log.resign(id)?;
     let raft = Raft::new(
         id,
         Arc::new(config),

@@ -11,11 +11,12 @@ use proto::frame::header;
 use proto::limits::{CheckLimits, MAX_CHUNK_BYTES, MAX_MESSAGE_BYTES};
 use proto::v1::database_client::DatabaseClient;
 use proto::v1::{
-    ApplyRequest, ApplyResult, CloseGapsRequest, DigestsRequest, DigestsResponse, Fence,
-    FollowItem, FollowRequest, OpenGapsRequest, ProgressUpdate, RenewRequest, RowsChunk,
-    RowsRequest, SeriesDigestsRequest, SeriesDigestsResponse, SetFenceRequest, SetSyncingRequest,
-    SettleLossesRequest, SnapshotChunk, SnapshotHeader, SnapshotRequest, StateRequest,
-    StateResponse, TablesRequest, TablesResponse, Watermark,
+    AcceptedLosses, ApplyRequest, ApplyResult, ClearLossesRequest, CloseGapsRequest,
+    DigestsRequest, DigestsResponse, Fence, FollowItem, FollowRequest, OpenGapsRequest,
+    ProgressUpdate, RenewRequest, RowsChunk, RowsRequest, SeriesDigestsRequest,
+    SeriesDigestsResponse, SetFenceRequest, SetSyncingRequest, SettleLossesRequest, SnapshotChunk,
+    SnapshotHeader, SnapshotRequest, StateRequest, StateResponse, TablesRequest, TablesResponse,
+    Watermark,
 };
 use proto::{ClusterError, ErrorCode};
 use tokio::net::UnixStream;
@@ -263,13 +264,8 @@ impl LocalDatabase {
     ///
     /// # Errors
     /// When the database does not respond.
-    pub async fn close_gaps(&self, watermarks: Vec<Watermark>) -> Result<(), ClusterError> {
-        let request = self.request(
-            CloseGapsRequest {
-                through: watermarks,
-            },
-            Some(STATE_TIMEOUT),
-        );
+    pub async fn close_gaps(&self, request: CloseGapsRequest) -> Result<(), ClusterError> {
+        let request = self.request(request, Some(APPLY_TIMEOUT));
         let response = self.client.clone().close_gaps(request).await;
         response
             .map(drop)
@@ -292,11 +288,26 @@ impl LocalDatabase {
     ///
     /// # Errors
     /// When the database does not respond, or cannot store the record.
-    pub async fn settle_losses(&self, request: SettleLossesRequest) -> Result<(), ClusterError> {
+    pub async fn settle_losses(&self, request: SettleLossesRequest) -> Result<bool, ClusterError> {
         let request = self.request(request, Some(APPLY_TIMEOUT));
         let response = self.client.clone().settle_losses(request).await;
         response
-            .map(drop)
+            .map(|response| response.into_inner().is_source_damaged)
+            .map_err(|status| self.convert_error(status))
+    }
+
+    /// Ends the losses and warnings that an operator accepts.
+    ///
+    /// # Errors
+    /// When the database does not respond, or is in its initial sync.
+    pub async fn clear_losses(
+        &self,
+        request: ClearLossesRequest,
+    ) -> Result<AcceptedLosses, ClusterError> {
+        let request = self.request(request, Some(APPLY_TIMEOUT));
+        let response = self.client.clone().clear_losses(request).await;
+        response
+            .map(tonic::Response::into_inner)
             .map_err(|status| self.convert_error(status))
     }
 

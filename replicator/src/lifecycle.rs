@@ -19,6 +19,7 @@
 //! One `task` both decides the fence and carries out the departure, so the fence cannot be lifted meanwhile. An
 //! operator's command only polls (`removal`), and can be interrupted and repeated at any time.
 
+pub mod accept_loss;
 pub mod addition;
 pub mod fencing;
 pub mod fetch;

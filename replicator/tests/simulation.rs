@@ -17,7 +17,8 @@ use process_tests::random::{seed_or, seeds};
 use simulated::determinism::run_seeded;
 use simulated::operator::Operator;
 use simulated::{
-    CHECK_INTERVAL, ClusterFault, DiskLoss, InjectedBug, NODES, SeededRng, SimulatedCluster, reset,
+    CHECK_INTERVAL, ClusterFault, DiskLoss, InjectedBug, NODES, SeededRng, SimulatedCluster,
+    lost_file, reset,
 };
 
 /// How long faults are injected, in simulated time. The seed selects one of these durations. Some runs are long
@@ -139,6 +140,24 @@ fn single_reset_run() {
     println!("\n{SUMMARY_PREFIX}{}", summary.unwrap());
 }
 
+#[test]
+#[ignore = "run as a subprocess by the other tests"]
+fn single_leader_reset_run() {
+    let seed = seed_or(0);
+    init_logging();
+    let summary = run_seeded(seed, move || reset::run_with_leader_cut_off(seed));
+    println!("\n{SUMMARY_PREFIX}{}", summary.unwrap());
+}
+
+#[test]
+#[ignore = "run as a subprocess by the other tests"]
+fn single_lost_file_run() {
+    let seed = seed_or(0);
+    init_logging();
+    let summary = run_seeded(seed, move || lost_file::run(seed, injected_bug()));
+    println!("\n{SUMMARY_PREFIX}{}", summary.unwrap());
+}
+
 fn injected_bug() -> InjectedBug {
     let name = std::env::var("SIM_BUG").unwrap_or_default();
     let mut bugs = InjectedBug::ALL.into_iter();
@@ -168,6 +187,16 @@ fn operator_neither_loses_nor_revives_points() {
 #[test]
 fn node_reset_to_an_earlier_state_neither_revives_nor_loses_points() {
     run_seeds("single_reset_run", seeds("SIM_SEEDS", 12));
+}
+
+#[test]
+fn leader_that_is_reset_and_cut_off_does_not_reuse_the_indexes_of_forgotten_changes() {
+    run_seeds("single_leader_reset_run", seeds("SIM_SEEDS", 1));
+}
+
+#[test]
+fn lost_file_stops_no_intact_node_and_is_repaired_or_warned_of() {
+    run_seeds("single_lost_file_run", seeds("SIM_SEEDS", 9));
 }
 
 fn run_seeds(test: &str, Range { start: first, end }: Range<u64>) {
@@ -213,6 +242,7 @@ fn injected_bugs_are_detected() {
     {
         let test = match bug {
             InjectedBug::Resets => "single_reset_run",
+            InjectedBug::Losses => "single_lost_file_run",
             _ => "single_run",
         };
         let failing_seed = (0..30).find(|seed| run_in_subprocess(test, *seed, bug).is_err());

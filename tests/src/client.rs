@@ -143,6 +143,14 @@ impl Client {
         let _document = self.query("", statements);
     }
 
+    /// Writes the memtables to files, and compacts nothing.
+    pub fn flush(&self) {
+        let body = r#"{"measurement": "no such measurement", "wait_secs": 60}"#;
+        let reply = self.send("POST", "/api/v1/compact", &[], body);
+        let reply = reply.expect("a reply");
+        assert_eq!(reply.status, 200, "{}", reply.text());
+    }
+
     /// The error of a statement; panics if it succeeds.
     #[must_use]
     pub fn query_error(&self, database: &str, statement: &str) -> String {

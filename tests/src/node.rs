@@ -233,6 +233,16 @@ impl Sandbox {
         self.command_for(&binary::hyperbytedb(), arguments)
     }
 
+    /// Runs a command with the node's configuration, and returns whether it succeeded and all its output.
+    #[must_use]
+    pub fn run_with_config(&self, arguments: &[&str]) -> (bool, String) {
+        let mut command = self.command(arguments);
+        let output = command.arg("--config").arg(self.write_config()).output();
+        let output = output.expect("the command");
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        (output.status.success(), text)
+    }
+
     /// Like [`Sandbox::command`], for another binary.
     #[must_use]
     pub fn command_for(&self, binary: &Path, arguments: &[&str]) -> Command {
@@ -358,6 +368,19 @@ impl Node {
 
     pub fn signal(&self, name: &str) {
         signal(&self.child, name);
+    }
+
+    /// Suspends all threads of the node, until it gets the signal `CONT`.
+    pub fn freeze(&self) {
+        self.signal("STOP");
+        let is_stopped = |thread: fs::DirEntry| {
+            let status = fs::read_to_string(thread.path().join("status"));
+            status.is_ok_and(|status| status.contains("(stopped)"))
+        };
+        wait::until("the node is frozen", STOP_TIMEOUT, || {
+            let threads = fs::read_dir(format!("/proc/{}/task", self.pid())).ok()?;
+            threads.flatten().all(is_stopped).then_some(())
+        });
     }
 
     /// Waits for the node to exit; panics unless it exits successfully.

@@ -180,15 +180,26 @@ impl S3Service {
 
     /// Configures a node to use the service.
     #[must_use]
-    pub fn configure(&self, sandbox: Sandbox) -> Sandbox {
+    pub fn configure(&self, mut sandbox: Sandbox) -> Sandbox {
+        self.configure_in_place(&mut sandbox);
         sandbox
-            .with("storage.s3", "endpoint", &format!("{:?}", self.url()))
-            .with("storage.s3", "access_key_id", &format!("{ACCESS_KEY:?}"))
-            .with(
-                "storage.s3",
-                "secret_access_key",
-                &format!("{SECRET_KEY:?}"),
-            )
+    }
+
+    pub fn configure_in_place(&self, sandbox: &mut Sandbox) {
+        for (key, value) in [
+            ("endpoint", self.url()),
+            ("access_key_id", ACCESS_KEY),
+            ("secret_access_key", SECRET_KEY),
+        ] {
+            sandbox.set("storage.s3", key, &format!("{value:?}"));
+        }
+    }
+
+    /// The file in which s3s-fs stores an object.
+    #[must_use]
+    pub fn object_path(&self, key: &str) -> PathBuf {
+        assert_eq!(self.implementation, S3Implementation::S3s);
+        self.root().join(BUCKET).join(key)
     }
 
     /// Reads an object; returns an empty vector if it does not exist. Not available for MinIO.
@@ -196,7 +207,7 @@ impl S3Service {
     pub fn read(&self, key: &str) -> Vec<u8> {
         assert_ne!(self.implementation, S3Implementation::Minio);
         if self.implementation == S3Implementation::S3s {
-            return fs::read(self.root().join(BUCKET).join(key)).unwrap_or_default();
+            return fs::read(self.object_path(key)).unwrap_or_default();
         }
         let target = format!("/{BUCKET}/{key}");
         let reply = self.client.send("GET", &target, &[AUTH_HEADER], "");

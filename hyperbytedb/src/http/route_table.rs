@@ -88,6 +88,7 @@ pub enum ClusterOperation {
     Replicas,
     AddNode,
     RemoveNode,
+    AcceptLoss,
     Drain,
 }
 

@@ -2,6 +2,7 @@
 
 use proto::v1::{
     Cells, CompareRequest, CompareResponse, Comparison, DifferingDay, DigestScope, Introduction,
+    TablesResponse,
 };
 use proto::{ClusterError, ErrorCode};
 
@@ -101,6 +102,18 @@ fn check_schema_index(expected: u64, actual: u64) -> Result<(), ClusterError> {
     }
 }
 
+/// Fails if a node does not know whether it still has the files that it has evicted.
+///
+/// # Errors
+/// The error names the node and the cause.
+pub fn check_evicted_files(address: &str, tables: &TablesResponse) -> Result<(), ClusterError> {
+    if tables.unchecked.is_empty() {
+        return Ok(());
+    }
+    let message = format!("{address} {}", tables.unchecked);
+    Err(ClusterError::new(ErrorCode::NotReady, message))
+}
+
 async fn compare_with_peer(
     node: &Node,
     peer: &str,
@@ -111,6 +124,9 @@ async fn compare_with_peer(
         local_replica.tables(request.flush),
         peer_replica.tables(request.flush)
     )?;
+    // Stored digests are equal even if their objects are gone.
+    check_evicted_files(node.address(), &local)?;
+    check_evicted_files(peer, &remote)?;
     let schema_index = local.schema_index;
     check_schema_index(schema_index, remote.schema_index)?;
     let below = if request.flush { request.below } else { 0 };

@@ -1,10 +1,13 @@
 //! Tracks lost gaps: gaps in a WAL that no member has any more. Every node may have the same gap, in which case no
 //! single peer can close it. Instead, a node closes it after fetching from all members, which together hold every entry
 //! that still exists.
+//!
+//! The same goes for a gap whose only sources are damaged: they have lost a file that may have held some of its writes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use proto::v1::{Gap, Watermark};
+use bytes::Bytes;
+use proto::v1::{CloseGapsRequest, Gap, Watermark};
 
 /// Whether the gap is in a WAL that no member has any more. `wal_ids` are the WAL ids of all members, or `None` while
 /// some are unknown.
@@ -12,9 +15,11 @@ pub fn is_lost(gap: &Gap, wal_ids: Option<&[u64]>) -> bool {
     wal_ids.is_some_and(|wal_ids| !wal_ids.contains(&gap.log_id))
 }
 
-/// For each lost gap, the members whose data this node has fetched since it learned of the gap.
+/// The members whose data this node has fetched since it learned of a gap, each with its reports if it was damaged.
+type Sources = BTreeMap<String, Vec<Bytes>>;
+
 #[derive(Debug, Default)]
-pub struct LostGaps(BTreeMap<(u32, u64, u64), BTreeSet<String>>);
+pub struct LostGaps(BTreeMap<(u32, u64, u64), Sources>);
 
 impl LostGaps {
     /// Starts tracking new lost gaps and forgets those that are gone. `wal_ids` has the same meaning as in [`is_lost`].
@@ -34,27 +39,34 @@ impl LostGaps {
         self.0.is_empty()
     }
 
-    /// Returns the gaps that a full fetch from `peer` would close, because all other members have already been fetched
-    /// from.
+    /// Returns the gaps for which all members have been fetched from.
     #[must_use]
-    pub fn closed_by(&self, peer: &str, other_members: &[String]) -> Vec<Watermark> {
-        let is_closable = |sources: &BTreeSet<String>| {
-            let mut members = other_members.iter();
-            members.all(|other| other == peer || sources.contains(other))
-        };
-        let closed = self.0.iter().filter(|(_, sources)| is_closable(sources));
-        let closed = closed.map(|((origin_node, log_id, position), _)| Watermark {
-            origin_node: *origin_node,
-            log_id: *log_id,
-            position: *position,
-        });
-        closed.collect()
+    pub fn closable(&self, other_members: &[String]) -> CloseGapsRequest {
+        let mut through = Vec::new();
+        let mut damaged_sources = BTreeSet::new();
+        for (&(origin_node, log_id, position), sources) in &self.0 {
+            if other_members
+                .iter()
+                .all(|member| sources.contains_key(member))
+            {
+                through.push(Watermark {
+                    origin_node,
+                    log_id,
+                    position,
+                });
+                damaged_sources.extend(sources.values().flatten().cloned());
+            }
+        }
+        CloseGapsRequest {
+            through,
+            damaged_sources: damaged_sources.into_iter().collect(),
+        }
     }
 
     /// Records that this node has fetched all data of a member.
-    pub fn record_fetch(&mut self, peer: &str) {
+    pub fn record_fetch(&mut self, peer: &str, damage: &[Bytes]) {
         for sources in self.0.values_mut() {
-            sources.insert(peer.to_string());
+            sources.insert(peer.to_string(), damage.to_vec());
         }
     }
 }
@@ -76,13 +88,18 @@ mod tests {
         lost_gaps.update(&[gap(7)], None);
         assert!(lost_gaps.is_empty(), "a member may still have the WAL");
         lost_gaps.update(&[gap(7), gap(8)], Some(&[8]));
-        assert_eq!(lost_gaps.closed_by("a", &other_members), []);
-        lost_gaps.record_fetch("a");
-        let closed = lost_gaps.closed_by("b", &other_members);
-        assert_eq!((closed.len(), closed[0].log_id), (1, 7));
+        let damage = [Bytes::from_static(b"report")];
+        lost_gaps.record_fetch("a", &damage);
+        assert_eq!(
+            lost_gaps.closable(&other_members),
+            CloseGapsRequest::default()
+        );
         // For a gap that appears later, earlier fetches do not count.
         lost_gaps.update(&[gap(7), gap(9)], Some(&[8]));
-        assert_eq!(lost_gaps.closed_by("b", &other_members).len(), 1);
+        lost_gaps.record_fetch("b", &[]);
+        let closed = lost_gaps.closable(&other_members);
+        assert_eq!((closed.through.len(), closed.through[0].log_id), (1, 7));
+        assert_eq!(closed.damaged_sources, damage);
         lost_gaps.update(&[], Some(&[8]));
         assert!(lost_gaps.is_empty());
     }

@@ -9,7 +9,7 @@ use proto::v1::{
     SeriesDigestsResponse, TablesRequest, TablesResponse,
 };
 use proto::{ClusterError, ErrorCode};
-use tonic::Streaming;
+use tonic::{Status, Streaming};
 
 use crate::node::Node;
 
@@ -37,6 +37,14 @@ impl Replica<'_> {
         }
     }
 
+    /// Notes whether a peer has failed to read its own data.
+    pub fn check<T>(&self, response: Result<T, Status>) -> Result<T, ClusterError> {
+        response.map_err(|status| match self.peer() {
+            Some((node, address)) => node.sessions.peer_error(address, status),
+            None => status.into(),
+        })
+    }
+
     /// Lists the node's measurements. With `flush`, the node flushes first, so that all earlier writes are included.
     ///
     /// # Errors
@@ -52,7 +60,7 @@ impl Replica<'_> {
         };
         let request = node.directory.request(request, REQUEST_TIMEOUT);
         let mut client = peer_client(node, address)?;
-        Ok(client.tables(request).await?.into_inner())
+        Ok(self.check(client.tables(request).await)?.into_inner())
     }
 
     /// The digest of each scope, and the index of the node's last schema change.
@@ -74,7 +82,7 @@ impl Replica<'_> {
                     };
                     let request = node.directory.request(request, REQUEST_TIMEOUT);
                     let mut client = peer_client(node, address)?;
-                    client.digests(request).await?.into_inner()
+                    self.check(client.digests(request).await)?.into_inner()
                 }
             };
             schema_index = response.schema_index;
@@ -104,7 +112,9 @@ impl Replica<'_> {
         };
         let request = node.directory.request(request, REQUEST_TIMEOUT);
         let mut client = peer_client(node, address)?;
-        Ok(client.series_digests(request).await?.into_inner())
+        Ok(self
+            .check(client.series_digests(request).await)?
+            .into_inner())
     }
 
     /// Streams rows.
@@ -121,7 +131,7 @@ impl Replica<'_> {
         };
         let request = node.directory.request(request, REQUEST_TIMEOUT);
         let mut client = peer_client(node, address)?;
-        Ok(client.rows(request).await?.into_inner())
+        Ok(self.check(client.rows(request).await)?.into_inner())
     }
 }
 

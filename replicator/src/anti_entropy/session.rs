@@ -103,11 +103,13 @@ impl<'a> RepairSession<'a> {
             reports.retain(|report| !report.is_empty());
             let request = SettleLossesRequest {
                 local: local.completeness,
-                source: reports,
+                source: reports.clone(),
                 is_source_up_to_date: source.is_up_to_date,
                 replaces_writes: kind == SessionKind::Replacement,
             };
-            node.database.settle_losses(request).await?;
+            if node.database.settle_losses(request).await? {
+                session.report.damage = reports;
+            }
         }
         Ok(session.report)
     }
@@ -248,7 +250,7 @@ impl<'a> RepairSession<'a> {
             let next = tokio::time::timeout(STREAM_IDLE_TIMEOUT, chunks.message()).await;
             let timed_out =
                 |_| ClusterError::new(ErrorCode::NotReady, "the peer stopped sending rows");
-            let Some(chunk) = next.map_err(timed_out)?? else {
+            let Some(chunk) = self.peer_replica.check(next.map_err(timed_out)?)? else {
                 return Ok(());
             };
             self.wait_for_schema(chunk.schema_index).await?;

@@ -1,13 +1,14 @@
 //! The background task of anti-entropy.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use daemon::throttle::WarningThrottle;
 use proto::ClusterError;
 use proto::limits::MAX_WATERMARKS;
-use proto::v1::{Gap, Introduction, Member, StateResponse, Watermark};
+use proto::v1::{CloseGapsRequest, Gap, Introduction, Member, StateResponse, Watermark};
 use tokio::time::Instant;
 
 use super::initial_sync::{InitialSync, SyncStep};
@@ -65,11 +66,12 @@ pub fn best_repair_peer(
 }
 
 /// The ids of the WALs that the other members have, as they last reported: their own, and those whose gap they can
-/// fill. `None` until each has sent a heartbeat.
-fn member_wal_ids(node: &Node, gaps: &[Gap]) -> Option<Vec<u64>> {
+/// fill. Leaves out the members in `except`. `None` until each has sent a heartbeat.
+fn member_wal_ids(node: &Node, gaps: &[Gap], except: &BTreeSet<String>) -> Option<Vec<u64>> {
+    let members = other_members(node);
     let mut wal_ids = Vec::new();
-    for address in other_members(node) {
-        let member = node.directory.last_heartbeat(&address)?.introduction;
+    for address in members.iter().filter(|address| !except.contains(*address)) {
+        let member = node.directory.last_heartbeat(address)?.introduction;
         if member.log_id == 0 {
             // Its database does not respond, and may have anything.
             return None;
@@ -77,7 +79,7 @@ fn member_wal_ids(node: &Node, gaps: &[Gap]) -> Option<Vec<u64>> {
         let covered = gaps.iter().filter(|gap| covers(&member, gap));
         wal_ids.extend(covered.map(|gap| gap.log_id).chain([member.log_id]));
     }
-    (!wal_ids.is_empty()).then_some(wal_ids)
+    (!members.is_empty()).then_some(wal_ids)
 }
 
 /// Whether this node is the only member, so that it has no peer to fetch data from.
@@ -90,7 +92,7 @@ fn is_only_member(node: &Node) -> bool {
 /// A session to run.
 struct SessionPlan {
     peer: String,
-    /// The gaps that the session closes.
+    /// The gaps that the session closes, unless the peer turns out to be damaged.
     closed_gaps: Vec<Watermark>,
     kind: SessionKind,
 }
@@ -98,7 +100,8 @@ struct SessionPlan {
 impl SessionPlan {
     /// A session that also closes the gaps which the peer can close.
     fn new(node: &Node, peer: &Introduction, gaps: &[Gap], kind: SessionKind) -> Self {
-        let closed_gaps = gaps_closed_by(peer, gaps, member_wal_ids(node, gaps).as_deref());
+        let wal_ids = member_wal_ids(node, gaps, &BTreeSet::new());
+        let closed_gaps = gaps_closed_by(peer, gaps, wal_ids.as_deref());
         Self {
             peer: sender_address(peer),
             kind: if closed_gaps.is_empty() {
@@ -118,6 +121,8 @@ struct SessionScheduler {
     initial_sync: InitialSync,
     lost_files: LostFileRequests,
     lost_gaps: LostGaps,
+    /// The members that have lost files which may have held writes in a gap, until they are whole again.
+    damaged_peers: BTreeSet<String>,
     /// When a gap was last opened in each WAL.
     gaps_opened_at: BTreeMap<u64, Instant>,
     last_routine_at: Instant,
@@ -133,6 +138,7 @@ pub async fn run(node: Arc<Node>) {
         initial_sync: InitialSync::default(),
         lost_files: LostFileRequests::default(),
         lost_gaps: LostGaps::default(),
+        damaged_peers: BTreeSet::new(),
         gaps_opened_at: BTreeMap::new(),
         last_routine_at: Instant::now(),
         peer_index: 0,
@@ -159,6 +165,9 @@ impl SessionScheduler {
             self.initial_sync = InitialSync::default();
             self.lost_files = LostFileRequests::default();
         }
+        for peer in live_peers.iter().filter(|peer| peer.is_whole) {
+            self.damaged_peers.remove(&sender_address(peer));
+        }
         // A database of an earlier release treats a lost file like an initial sync.
         if state.syncing && (!state.lacks_only_files || state.protocol == 0) {
             return self.continue_initial_sync(&state, &live_peers).await;
@@ -174,13 +183,31 @@ impl SessionScheduler {
             let succeeded = run_session(&node, &plan).await.is_ok();
             return self.lost_files.record(&plan.peer, succeeded);
         }
-        if let Some(plan) = self.plan_repair(&state.gaps, &live_peers, interval) {
-            match run_session(&node, &plan).await {
-                Ok(()) if plan.kind == SessionKind::Routine => {}
-                Ok(()) => self.lost_gaps.record_fetch(&plan.peer),
-                Err(_) => tokio::time::sleep(RETRY_DELAY).await,
-            }
+        if let Some(plan) = self.plan_repair(&state.gaps, &live_peers, interval)
+            && self.repair(&plan).await.is_err()
+        {
+            tokio::time::sleep(RETRY_DELAY).await;
         }
+    }
+
+    /// Runs a session, and closes the lost gaps for which its peer was the last source.
+    async fn repair(&mut self, plan: &SessionPlan) -> Result<(), ClusterError> {
+        let node = &self.node;
+        let damage = run_session(node, plan).await?;
+        if plan.kind == SessionKind::Routine {
+            return Ok(());
+        }
+        if !damage.is_empty() {
+            self.damaged_peers.insert(plan.peer.clone());
+        }
+
+        self.lost_gaps.record_fetch(&plan.peer, &damage);
+        let request = self.lost_gaps.closable(&other_members(node));
+        if !request.through.is_empty() {
+            node.database.close_gaps(request).await?;
+            refresh_state(node).await;
+        }
+        Ok(())
     }
 
     /// Has the database record the entries that peers have from a silent origin, so that it knows what it lacks.
@@ -240,15 +267,17 @@ impl SessionScheduler {
         interval: Duration,
     ) -> Option<SessionPlan> {
         let node = &self.node;
-        let (members, wal_ids) = (other_members(node), member_wal_ids(node, gaps));
-        if let Some((peer, closed_gaps)) = best_repair_peer(gaps, live_peers, wal_ids.as_deref()) {
+        let members = other_members(node);
+        let wal_ids = member_wal_ids(node, gaps, &self.damaged_peers);
+        self.lost_gaps.update(gaps, wal_ids.as_deref());
+        if let Some((peer, closed_gaps)) = self.choose_source(gaps, live_peers) {
             return Some(SessionPlan {
                 peer,
                 closed_gaps,
                 kind: SessionKind::Replacement,
             });
         }
-        self.lost_gaps.update(gaps, wal_ids.as_deref());
+
         let can_close_lost_gaps = !self.lost_gaps.is_empty() && live_peers.len() == members.len();
         let is_due =
             node.config.cluster.anti_entropy_enabled && self.last_routine_at.elapsed() >= interval;
@@ -259,7 +288,7 @@ impl SessionScheduler {
         self.peer_index = (self.peer_index + 1) % live_peers.len();
         let peer = sender_address(&live_peers[self.peer_index]);
         Some(SessionPlan {
-            closed_gaps: self.lost_gaps.closed_by(&peer, &members),
+            closed_gaps: Vec::new(),
             kind: if self.lost_gaps.is_empty() {
                 SessionKind::Routine
             } else {
@@ -267,6 +296,22 @@ impl SessionScheduler {
             },
             peer,
         })
+    }
+
+    /// An undamaged peer that can close gaps, if possible one that was able to read its data.
+    fn choose_source(
+        &self,
+        gaps: &[Gap],
+        live_peers: &[Introduction],
+    ) -> Option<(String, Vec<Watermark>)> {
+        let wal_ids = member_wal_ids(&self.node, gaps, &BTreeSet::new());
+        let mut undamaged = live_peers.to_vec();
+        undamaged.retain(|peer| !self.damaged_peers.contains(&sender_address(peer)));
+        let mut readable = undamaged.clone();
+        readable.retain(|peer| !self.node.sessions.is_unreadable(&sender_address(peer)));
+
+        best_repair_peer(gaps, &readable, wal_ids.as_deref())
+            .or_else(|| best_repair_peer(gaps, &undamaged, wal_ids.as_deref()))
     }
 }
 
@@ -307,15 +352,22 @@ async fn finish_initial_sync(node: &Node, round: u64) {
 
 /// The last member has everything that is left of the WALs of removed nodes.
 async fn close_all_gaps(node: &Node, gaps: &[Gap]) {
-    let ends = gaps.iter().map(gap_end).collect();
-    if let Err(error) = node.database.close_gaps(ends).await {
+    if let Err(error) = close_gaps(node, gaps.iter().map(gap_end).collect()).await {
         tracing::warn!(%error, "cannot close the gaps that removed nodes have left");
     }
     refresh_state(node).await;
 }
 
-/// Runs a session and closes the gaps that it covers.
-async fn run_session(node: &Node, plan: &SessionPlan) -> Result<(), ClusterError> {
+async fn close_gaps(node: &Node, through: Vec<Watermark>) -> Result<(), ClusterError> {
+    let request = CloseGapsRequest {
+        through,
+        damaged_sources: Vec::new(),
+    };
+    node.database.close_gaps(request).await
+}
+
+/// Runs a session and closes the gaps that it covers. If the peer is damaged, returns its reports instead.
+async fn run_session(node: &Node, plan: &SessionPlan) -> Result<Vec<Bytes>, ClusterError> {
     let (peer, closed_gaps) = (plan.peer.as_str(), &plan.closed_gaps);
     if plan.kind != SessionKind::Routine {
         tracing::info!(peer, gaps = closed_gaps.len(), "fetching missing data");
@@ -331,13 +383,13 @@ async fn run_session(node: &Node, plan: &SessionPlan) -> Result<(), ClusterError
         let (rows, elapsed) = (report.rows, started_at.elapsed());
         tracing::info!(peer, rows, took = ?elapsed, "fetched missing data");
     }
-    if !closed_gaps.is_empty() {
-        node.database.close_gaps(closed_gaps.clone()).await?;
+    if !closed_gaps.is_empty() && report.damage.is_empty() {
+        close_gaps(node, closed_gaps.clone()).await?;
     }
     if plan.kind != SessionKind::Routine {
         refresh_state(node).await;
     }
-    Ok(())
+    Ok(report.damage)
 }
 
 #[cfg(test)]

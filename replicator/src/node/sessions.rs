@@ -1,15 +1,16 @@
 //! The results of anti-entropy sessions, for status pages and metrics.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
+use bytes::Bytes;
 use parking_lot::Mutex;
-use proto::ClusterError;
 use proto::v1::LastSession;
+use proto::{ClusterError, ErrorCode};
 use tokio::time::Instant;
 
 /// The result of a session.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SessionReport {
     pub tables: u64,
     /// Hours that were skipped because they were being written to.
@@ -18,6 +19,8 @@ pub struct SessionReport {
     pub differing_ranges: u64,
     pub rows: u64,
     pub bytes: u64,
+    /// The peer's reports of what it lacks, if it may have lost some of the writes in a gap.
+    pub damage: Vec<Bytes>,
 }
 
 /// The sessions of this node.
@@ -26,6 +29,8 @@ pub struct SessionStats {
     /// The progress of the running session, in percent.
     percent: AtomicU32,
     last_sessions: Mutex<BTreeMap<String, LastSession>>,
+    /// The peers that could not read their own data, and have completed no session since.
+    unreadable_peers: Mutex<BTreeSet<String>>,
     pub completed: AtomicU64,
     pub failed: AtomicU64,
     pub differing_ranges: AtomicU64,
@@ -50,6 +55,20 @@ impl SessionStats {
         self.last_sessions.lock().get(peer).cloned()
     }
 
+    /// Converts the error with which a peer has answered a request for its data.
+    pub fn peer_error(&self, peer: &str, status: tonic::Status) -> ClusterError {
+        let error = ClusterError::from(status);
+        if error.code == ErrorCode::Storage {
+            self.unreadable_peers.lock().insert(peer.to_string());
+        }
+        error
+    }
+
+    #[must_use]
+    pub fn is_unreadable(&self, peer: &str) -> bool {
+        self.unreadable_peers.lock().contains(peer)
+    }
+
     pub fn record(
         &self,
         peer: &str,
@@ -63,6 +82,7 @@ impl SessionStats {
         };
         match outcome {
             Ok(report) => {
+                self.unreadable_peers.lock().remove(peer);
                 self.completed.fetch_add(1, Ordering::Relaxed);
                 self.differing_ranges
                     .fetch_add(report.differing_ranges, Ordering::Relaxed);

@@ -120,6 +120,30 @@ impl LogStore {
         vote.map_err(RaftStoreError::Record)
     }
 
+    /// Ends the leadership that the member had when it stopped, so that it leads again only in a new term.
+    ///
+    /// The Raft library would resume the old term. If the disk was reset meanwhile, the member would give new entries
+    /// the term and index of entries that it has forgotten, and Raft takes such entries to be the same.
+    ///
+    /// # Errors
+    /// When the disk cannot be read or written.
+    pub fn resign(&self, raft_id: u64) -> std::result::Result<(), RaftStoreError> {
+        let Some(vote) = self.vote()? else {
+            return Ok(());
+        };
+        if !vote.is_committed() || vote.leader_id.node_id != raft_id {
+            return Ok(());
+        }
+
+        let candidacy = Vote::new(vote.leader_id.term, raft_id);
+        let value = encode(&candidacy).map_err(RaftStoreError::Record)?;
+        self.disk.write(DiskBatch {
+            puts: vec![(VOTE_KEY.to_vec(), value)],
+            delete_range: None,
+        })?;
+        Ok(())
+    }
+
     /// Whether the log has a vote or an entry.
     ///
     /// # Errors

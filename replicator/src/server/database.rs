@@ -5,14 +5,15 @@ use std::sync::atomic::Ordering;
 
 use proto::v1::replicator_server::Replicator;
 use proto::v1::{
-    ChangeMembersRequest, ChangeMembersResponse, CompareRequest, CompareResponse, DrainRequest,
-    DrainResponse, MembersRequest, MembersResponse, ProposeRequest, ProposeResponse,
-    ReadIndexRequest, ReadIndexResponse, StatusRequest, StatusResponse,
+    AcceptedLosses, ChangeMembersRequest, ChangeMembersResponse, CompareRequest, CompareResponse,
+    DrainRequest, DrainResponse, MeasurementName, MembersRequest, MembersResponse, ProposeRequest,
+    ProposeResponse, ReadIndexRequest, ReadIndexResponse, StatusRequest, StatusResponse,
 };
 use tonic::{Request, Response, Status};
 
 use crate::anti_entropy::compare::compare;
 use crate::cluster::members::task::hand_over;
+use crate::lifecycle::accept_loss::accept_loss;
 use crate::lifecycle::change_members;
 use crate::node::Node;
 use crate::schema::{propose, read_index};
@@ -86,6 +87,14 @@ impl Replicator for ReplicatorService {
             })
         });
         Ok(Response::new(DrainResponse { remaining }))
+    }
+
+    async fn accept_loss(
+        &self,
+        request: Request<MeasurementName>,
+    ) -> Result<Response<AcceptedLosses>, Status> {
+        let accepted = accept_loss(&self.node, request.into_inner()).await?;
+        Ok(Response::new(accepted))
     }
 
     async fn compare(

@@ -83,9 +83,10 @@ impl Peer for PeerService {
         &self,
         request: Request<FetchRequest>,
     ) -> Result<Response<FetchResponse>, Status> {
+        let accepted = request.get_ref().accepted.clone();
         let sender =
             self.unwrap_data_request(request, |message| (message.sender.clone(), message.sender))?;
-        let response = fetch::serve(&self.node, &sender.cluster_addr).await?;
+        let response = fetch::serve(&self.node, &sender.cluster_addr, accepted).await?;
         Ok(Response::new(response))
     }
 

@@ -100,7 +100,11 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
             dropped_through: cursor.dropped_through,
             settled_version: (heartbeat.as_ref())
                 .map_or(0, |heartbeat| heartbeat.introduction.settled_version),
+            syncing_round: (heartbeat.as_ref())
+                .map_or(0, |heartbeat| heartbeat.introduction.syncing_round),
+            // A peer that cannot read its data is no better choice for clients than this node.
             is_whole: node.is_same_cluster(sender.as_ref())
+                && !node.sessions.is_unreadable(&address)
                 && heartbeat
                     .as_ref()
                     .is_some_and(|heartbeat| heartbeat.introduction.is_whole),

@@ -17,6 +17,7 @@ use replicator::clock::SystemClock;
 use tokio::sync::watch;
 
 use super::clock::DatabaseClock;
+use super::losses::Losses;
 use super::points::{self, PointKey, PointStore, Tombstone, VersionedValue};
 
 type Origin = (u32, u64);
@@ -26,6 +27,8 @@ type Origin = (u32, u64);
 pub struct DiskState {
     pub local_entries: Vec<(u64, Bytes)>,
     pub truncated_through: u64,
+    /// The entries up to this one are in files.
+    pub flushed: u64,
     pub last_position: u64,
     pub watermarks: BTreeMap<Origin, u64>,
     pub gaps: BTreeMap<Origin, Vec<(u64, u64)>>,
@@ -40,6 +43,7 @@ pub struct DiskState {
     pub member_list: MemberList,
     pub results: Vec<(Bytes, ApplyResult)>,
     pub is_syncing: bool,
+    pub losses: Losses,
     pub points: PointStore,
     /// The newest version that the database has assigned or seen.
     pub max_version: u64,
@@ -84,6 +88,8 @@ pub struct DatabaseModel {
     pub observer: Option<Arc<ClusterObserver>>,
     /// If true, the model acknowledges every fourth request without storing its entries.
     pub drops_writes: bool,
+    /// If true, the model takes over a peer's losses whenever it closes a gap.
+    pub always_inherits: bool,
     pub clock: DatabaseClock,
 }
 
@@ -103,6 +109,7 @@ impl DatabaseModel {
             wal_end: watch::Sender::new(0),
             observer: None,
             drops_writes: false,
+            always_inherits: false,
             clock: DatabaseClock::new(Arc::new(SystemClock)),
         }
     }
@@ -211,6 +218,13 @@ impl DatabaseModel {
         let rule = self.disk.lock().points.rule;
         self.wipe();
         self.disk.lock().points.rule = rule;
+        self.wal_id.fetch_add(0x100, Ordering::Relaxed);
+    }
+
+    /// Loses the WAL after a flush. The new one begins at the flushed position.
+    pub fn lose_wal(&self) {
+        let last_position = self.disk.lock().last_position;
+        self.truncate(last_position);
         self.wal_id.fetch_add(0x100, Ordering::Relaxed);
     }
 
@@ -472,6 +486,7 @@ impl DatabaseModel {
             cluster_id: disk.cluster_id.clone(),
             positions: Some(Positions {
                 truncated: disk.truncated_through,
+                flushed: disk.flushed,
                 durable: disk.last_position,
                 visible: disk.last_position,
                 ..Positions::default()
@@ -482,7 +497,8 @@ impl DatabaseModel {
             member_list: Some(disk.member_list.clone()),
             entry_format: 2,
             schema_index: disk.applied.map_or(0, |applied| applied.index),
-            syncing: disk.is_syncing,
+            syncing: disk.is_syncing || !disk.losses.lost.is_empty(),
+            lacks_only_files: !disk.is_syncing,
             syncing_round: self.syncing_round.load(Ordering::Relaxed),
             protocol: self.protocol.load(Ordering::Relaxed),
             version,

@@ -5,6 +5,7 @@
 pub mod clock;
 pub mod database;
 pub mod latency;
+pub mod losses;
 pub mod points;
 mod schema;
 mod server;

@@ -40,8 +40,10 @@ impl Database for ModelService {
             id: Some(id),
             ..ComparedTable::default()
         };
+        let state = self.0.state_response();
         Ok(Response::new(TablesResponse {
-            schema_index: self.0.state_response().schema_index,
+            schema_index: state.schema_index,
+            completeness: self.0.disk.lock().completeness(!state.gaps.is_empty()),
             tables: has_points.then_some(table).into_iter().collect(),
             ..TablesResponse::default()
         }))
@@ -114,6 +116,7 @@ impl Database for ModelService {
             return Err(Status::unimplemented("gaps stay"));
         }
         let mut disk = self.0.disk.lock();
+        disk.warn_of_losses(&request.get_ref().damaged_sources);
         for watermark in request.into_inner().through {
             let origin = (watermark.origin_node, watermark.log_id);
             let gaps = disk.gaps.entry(origin).or_default();
@@ -147,9 +150,20 @@ impl Database for ModelService {
 
     async fn settle_losses(
         &self,
-        _: Request<SettleLossesRequest>,
+        request: Request<SettleLossesRequest>,
     ) -> Result<Response<SettleLossesResponse>, Status> {
-        Err(Status::unimplemented("the model has no files to lose"))
+        let mut disk = self.0.disk.lock();
+        let is_source_damaged = disk.settle_losses(request.get_ref(), self.0.always_inherits);
+        Ok(Response::new(SettleLossesResponse { is_source_damaged }))
+    }
+
+    async fn clear_losses(
+        &self,
+        _: Request<ClearLossesRequest>,
+    ) -> Result<Response<AcceptedLosses>, Status> {
+        Err(Status::unimplemented(
+            "a cluster must heal without an operator",
+        ))
     }
 
     async fn set_syncing(

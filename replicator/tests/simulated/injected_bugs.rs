@@ -33,10 +33,12 @@ pub enum InjectedBug {
     Clocks,
     /// A database that was reset keeps the points whose delete it has missed.
     Resets,
+    /// A database that closes a gap takes over the losses of its source.
+    Losses,
 }
 
 impl InjectedBug {
-    pub const ALL: [Self; 10] = [
+    pub const ALL: [Self; 11] = [
         Self::None,
         Self::Hints,
         Self::Raft,
@@ -47,6 +49,7 @@ impl InjectedBug {
         Self::Identity,
         Self::Clocks,
         Self::Resets,
+        Self::Losses,
     ];
 }
 

@@ -104,6 +104,7 @@ impl SimulatedMachine {
         model.clock.ignores_cluster_time = bug == InjectedBug::Clocks;
         model.observer = Some(history.observer.clone());
         model.drops_writes = bug == InjectedBug::Watermarks;
+        model.always_inherits = bug == InjectedBug::Losses;
         model.disk.lock().points.rule = match bug {
             InjectedBug::Deletes => ConflictRule::DeleteRemovesNewer,
             InjectedBug::Purges => ConflictRule::PurgesImmediately,

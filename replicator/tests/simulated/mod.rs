@@ -5,6 +5,7 @@ mod command;
 pub mod determinism;
 mod injected_bugs;
 mod invariants;
+pub mod lost_file;
 mod machine;
 mod network;
 pub mod operator;
@@ -82,6 +83,8 @@ pub struct SimulatedCluster {
     history: Arc<ClientHistory>,
     watermarks: WatermarkChecker,
     has_lost_disk: bool,
+    /// The only node that may lack the points of a lost file.
+    damaged_node: Option<usize>,
     /// The node that is being replaced. It is wiped once it has been removed from the cluster.
     leaving_node: Option<usize>,
     trace: DefaultHasher,
@@ -142,6 +145,7 @@ impl SimulatedCluster {
             history,
             watermarks: WatermarkChecker::default(),
             has_lost_disk: false,
+            damaged_node: None,
             leaving_node: None,
             trace: DefaultHasher::new(),
             _home: home,
@@ -240,6 +244,20 @@ impl SimulatedCluster {
         }
     }
 
+    /// Injects up to five passing faults, a few seconds apart.
+    fn inject_passing_faults(&mut self, rng: &SeededRng) {
+        for _ in 0..rng.below(6) {
+            let a = rng.below(NODES as u64) as usize;
+            self.inject(&match rng.below(4) {
+                0 => ClusterFault::Isolate(a),
+                1 => ClusterFault::Partition(a, (a + 1) % NODES),
+                2 => ClusterFault::Restart(a),
+                _ => ClusterFault::Heal,
+            });
+            self.run_for(Duration::from_millis(rng.below(5000)));
+        }
+    }
+
     fn set_clock(&self, index: usize, ahead_ms: i64) {
         let clock = &self.machines[index].clock;
         clock.ahead_ms.store(ahead_ms, Ordering::Relaxed);
@@ -277,6 +295,9 @@ impl SimulatedCluster {
         self.watermarks.check(&self.machines);
         schema::check_order(&self.machines);
         self.history.clocks.assert_no_violation();
+        if let Some(damaged_node) = self.damaged_node {
+            lost_file::check_others_answer(&self.machines, damaged_node);
+        }
         if !self.has_lost_disk {
             check_acknowledged(&self.machines);
             check_stored(&self.machines);

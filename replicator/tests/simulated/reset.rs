@@ -7,6 +7,9 @@ use std::time::Duration;
 
 use replicator::hints::MemoryHintStore;
 use replicator::raft::disk::MemoryDisk;
+use replicator::raft::identity::RaftIdentity;
+use replicator::raft::log_store::LogStore;
+use tokio::sync::watch;
 
 use super::client::ClientHistory;
 use super::invariants::wals::WatermarkChecker;
@@ -93,16 +96,53 @@ pub fn run(seed: u64, bug: InjectedBug) -> String {
     (cluster.has_lost_disk, cluster.watermarks) = (true, WatermarkChecker::default());
     cluster.sim.bounce(host_name(index));
     history.are_changes_paused.store(false, Ordering::Relaxed);
-    for _ in 0..rng.below(6) {
-        let a = rng.below(NODES as u64) as usize;
-        cluster.inject(&match rng.below(4) {
-            0 => ClusterFault::Isolate(a),
-            1 => ClusterFault::Partition(a, (a + 1) % NODES),
-            2 => ClusterFault::Restart(a),
-            _ => ClusterFault::Heal,
-        });
-        cluster.run_for(up_to(5000));
+    cluster.inject_passing_faults(&rng);
+    let elapsed = cluster.converge();
+    format!("{}, equal after {elapsed:?}", cluster.summary())
+}
+
+fn is_leader(machine: &SimulatedMachine) -> bool {
+    let directory = PathBuf::from(machine.config.lock().cluster.raft_dir());
+    let identity = RaftIdentity::load(&directory).unwrap().unwrap();
+    let log = LogStore::new(machine.raft.clone(), watch::Sender::new(None));
+    let vote = log.vote().unwrap().unwrap();
+    vote.is_committed() && vote.leader_id.node_id == identity.raft_id()
+}
+
+/// The leader is reset, and gets schema changes while no peer can tell it what it has forgotten. The events are the
+/// same for every seed.
+pub fn run_with_leader_cut_off(seed: u64) -> String {
+    let history = ClientHistory {
+        field_count: u8::MAX,
+        ..ClientHistory::default()
+    };
+    let mut cluster = SimulatedCluster::with_machines(NODES, history, (seed, InjectedBug::None));
+    let history = cluster.history.clone();
+    history.are_deletes_stopped.store(true, Ordering::Relaxed);
+    cluster.run_for(Duration::from_secs(8));
+
+    let index = cluster.machines.iter().position(is_leader).unwrap();
+    let machine = cluster.machines[index].clone();
+    let image = MachineImage::new(&machine);
+    cluster.run_for(Duration::from_secs(5));
+    history.are_changes_paused.store(true, Ordering::Relaxed);
+    cluster.run_for(Duration::from_secs(3));
+
+    cluster.inject(&ClusterFault::Isolate(index));
+    cluster.sim.crash(host_name(index));
+    machine.excuse_own_values(&cluster.machines);
+    image.restore(&machine);
+    cluster.has_lost_disk = true;
+    cluster.watermarks = WatermarkChecker::default();
+    cluster.sim.bounce(host_name(index));
+
+    // Only in memory do the peers know how far the leader had come.
+    for other in (0..NODES).filter(|other| *other != index) {
+        cluster.inject(&ClusterFault::Restart(other));
     }
+    history.are_changes_paused.store(false, Ordering::Relaxed);
+    cluster.run_for(Duration::from_secs(15));
+
     let elapsed = cluster.converge();
     format!("{}, equal after {elapsed:?}", cluster.summary())
 }

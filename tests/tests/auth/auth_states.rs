@@ -9,7 +9,7 @@ const ADMIN_TOKEN: &str = "Token root:pw";
 const CREATE_ROGUE_ADMIN: &str = "CREATE USER x WITH PASSWORD 'x' WITH ALL PRIVILEGES";
 
 /// Routes that require a user.
-const ROUTES: [(&str, &str, &str); 10] = [
+const ROUTES: [(&str, &str, &str); 11] = [
     ("GET", "/query?q=SHOW%20DATABASES", ""),
     ("POST", "/write?db=d", "m v=1 1"),
     ("POST", "/api/v2/write?bucket=d", "m v=1 1"),
@@ -20,6 +20,7 @@ const ROUTES: [(&str, &str, &str); 10] = [
     ("GET", "/api/v1/storage", ""),
     ("GET", "/api/v1/backup", ""),
     ("POST", "/cluster/membership/remove-node", "{}"),
+    ("POST", "/cluster/accept-loss", "{}"),
 ];
 
 fn send(client: &Client, (method, target, body): (&str, &str, &str), token: &str) -> Reply {

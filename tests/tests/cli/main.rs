@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod backup;
+mod backup_history;
 mod commands;
 mod convert;
 mod doctor;

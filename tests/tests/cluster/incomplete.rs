@@ -1,11 +1,10 @@
 //! A node notices what it lacks or must not trust, repairs that if it can, and says so if it cannot.
 
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::PathBuf;
 
-use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT, STATE_DIRS};
-use process_tests::{Cluster, WriterPool, tools, wait};
+use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
+use process_tests::{Cluster, DiskSnapshot, WriterPool, wait};
 
 use crate::{COUNT, assert_mentions, points, start_with_points};
 
@@ -40,21 +39,13 @@ fn damage_file(node: &ClusterNode) -> (PathBuf, Vec<u8>) {
     (path, intact)
 }
 
-fn copy_directories(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for name in STATE_DIRS {
-        tools::run(Command::new("cp").arg("-a").arg(from.join(name)).arg(to));
-    }
-}
-
 #[test]
 fn node_reset_to_a_snapshot_is_noticed_without_writes_of_its_own() {
     let mut cluster = cluster_without_routine(3);
     cluster.set("cluster", "raft_snapshot_threshold", "1");
     let mut cluster = start_with_points(cluster);
-    let home = cluster.nodes[2].sandbox.path().to_path_buf();
     cluster.nodes[2].kill();
-    copy_directories(&home, &home.join("snapshot"));
+    let snapshot = DiskSnapshot::take(&cluster.nodes[2].sandbox);
     cluster.nodes[2].start();
     cluster.change_schema(0, "d", "DELETE FROM m WHERE time < 50");
     // More changes than the Raft log retains.
@@ -64,8 +55,8 @@ fn node_reset_to_a_snapshot_is_noticed_without_writes_of_its_own() {
     }
     cluster.client(0).write("d", &points(100..110));
     cluster.wait_in_sync(0);
-    cluster.nodes[2].wipe();
-    copy_directories(&home.join("snapshot"), &home);
+    cluster.nodes[2].kill();
+    snapshot.apply_to(&cluster.nodes[2].sandbox);
     cluster.nodes[2].start();
     cluster.wait_for_count(COUNT, 60);
     cluster.change_schema(2, "", "CREATE DATABASE e");
@@ -126,7 +117,8 @@ fn cluster_that_has_lost_a_file() -> (Cluster, PathBuf, Vec<u8>) {
             (node.is_ready() && health.contains("has lost a file")).then_some(())
         });
         let reply = node.client().try_query("d", COUNT).unwrap();
-        assert_mentions(&reply.text(), "DROP SHARD");
+        assert_mentions(&reply.text(), "accept-loss --db d --measurement m");
+        assert_mentions(&reply.text(), "from 1970-01-01T00:00:00Z to");
         assert_mentions(
             &node.refusal("cluster status --wait-equal 1"),
             "has lost a file",
@@ -149,6 +141,30 @@ fn file_that_no_peer_has_fails_all_nodes_until_its_shard_is_dropped() {
     let (cluster, ..) = cluster_that_has_lost_a_file();
     let shard = cluster.client(1).rows("d", "SHOW SHARDS")[0][0].clone();
     cluster.change_schema(1, "d", &format!("DROP SHARD {shard}"));
+    wait_for_health(&cluster);
+    cluster.wait_in_sync(0);
+}
+
+#[test]
+fn accepting_a_loss_needs_all_members_and_keeps_the_other_points_of_its_time() {
+    let (mut cluster, ..) = cluster_that_has_lost_a_file();
+    cluster.client(1).write("d", "m,h=intact v=1 50");
+    let accept = "cluster accept-loss --db d --measurement m";
+    let misspelled = "cluster accept-loss --db d --measurement n";
+    assert_mentions(&cluster.nodes[0].refusal(misspelled), "not found");
+
+    cluster.nodes[1].kill();
+    assert_mentions(&cluster.nodes[0].refusal(accept), &cluster.nodes[1].address);
+    assert!(!is_healthy(&cluster.nodes[0]));
+
+    cluster.nodes[1].start();
+    cluster.wait_for_leader();
+    let output = wait::until("the loss is accepted", RECOVERY_TIMEOUT, || {
+        let output = cluster.nodes[1].command(accept).output().unwrap();
+        output.status.success().then_some(output.stdout)
+    });
+    assert_mentions(&String::from_utf8(output).unwrap(), "accepted:");
+    cluster.wait_for_count(READ_ALL, 1);
     wait_for_health(&cluster);
     cluster.wait_in_sync(0);
 }

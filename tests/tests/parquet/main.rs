@@ -8,6 +8,8 @@ mod iceberg;
 mod iceberg_catalog;
 mod iceberg_manual;
 mod iceberg_worker;
+mod ownership;
+mod ownership_model;
 
 use std::process::Command;
 use std::time::Duration;

@@ -41,6 +41,8 @@ fn s3_sandbox(service: &S3Service) -> Sandbox {
         .with("storage", "backend", "\"s3\"")
         .with("storage.s3", "bucket", "\"files\"")
         .with("storage.s3", "prefix", "\"some/where\"")
+        // This also shortens the time for which a recovery watches a killed node.
+        .with("storage.s3", "delete_after", "\"1s\"")
 }
 
 /// Waits until all points of the node are in files, and all files are in the bucket.
@@ -121,15 +123,6 @@ fn check_recovery(service: &S3Service) {
     wait_for_upload(&sandbox, &node, service);
 }
 
-/// Runs a command with the node's configuration, and returns whether it succeeded and its output.
-fn run_offline(sandbox: &Sandbox, arguments: &[&str]) -> (bool, String) {
-    let mut command = sandbox.command(arguments);
-    let output = command.arg("--config").arg(sandbox.write_config()).output();
-    let output = output.unwrap();
-    let text = String::from_utf8([output.stdout, output.stderr].concat()).unwrap();
-    (output.status.success(), text)
-}
-
 fn wipe(sandbox: &Sandbox) {
     for directory in ["data", "wal", "meta"] {
         fs::remove_dir_all(sandbox.path().join(directory)).unwrap();
@@ -164,7 +157,7 @@ fn restore_replaces_only_its_own_bucket() {
         wait_for_upload(&sandbox, &node, &service);
         node.stop();
         for _attempt in 0..2 {
-            let (is_restored, output) = run_offline(&sandbox, &restore);
+            let (is_restored, output) = sandbox.run_with_config(&restore);
             assert!(is_restored, "{output}");
         }
         assert_bucket_rejected(&s3_sandbox(&service));
@@ -180,12 +173,12 @@ fn restore_replaces_only_its_own_bucket() {
         (&restore[..], "another database"),
         (&restore[..3], "--force"),
     ] {
-        let (is_restored, output) = run_offline(&other_node, arguments);
+        let (is_restored, output) = other_node.run_with_config(arguments);
         assert!(!is_restored && output.contains(cause), "{output}");
     }
 
     wipe(&sandbox);
-    let (is_recovered, output) = run_offline(&sandbox, &["recover", "--from", "s3"]);
+    let (is_recovered, output) = sandbox.run_with_config(&["recover", "--from", "s3"]);
     assert!(is_recovered, "{output}");
     assert_bucket_rejected(&other_node);
     let node = sandbox.start();
@@ -195,7 +188,7 @@ fn restore_replaces_only_its_own_bucket() {
     tools::run(&mut sandbox.command(&["backup", "--to", "new", "--url", node.url()]));
     node.stop();
     wipe(&sandbox);
-    let (is_restored, output) = run_offline(&sandbox, &["restore", "--from", "new", "--force"]);
+    let (is_restored, output) = sandbox.run_with_config(&["restore", "--from", "new", "--force"]);
     assert!(is_restored, "{output}");
     assert_eq!(query_results(&sandbox.start()), backed_up);
 }
@@ -214,9 +207,9 @@ fn inspect_tells_evicted_files_from_missing_ones() {
         marker.filter(|_| sandbox.data_files(".parquet").is_empty())
     });
     node.kill();
-    let (is_success, output) = run_offline(&sandbox, &["inspect", "orphans"]);
+    let (is_success, output) = sandbox.run_with_config(&["inspect", "orphans"]);
     assert!(is_success && output.contains("missing: 0"), "{output}");
-    let (is_success, output) = run_offline(&sandbox, &["inspect", "verify"]);
+    let (is_success, output) = sandbox.run_with_config(&["inspect", "verify"]);
     assert!(output.contains("0 corrupt or missing"), "{output}");
     assert!(
         !is_success && output.contains("not checked: 1 file"),
@@ -225,7 +218,7 @@ fn inspect_tells_evicted_files_from_missing_ones() {
 
     fs::remove_file(marker).unwrap();
     for subcommand in ["orphans", "verify"] {
-        let (is_success, output) = run_offline(&sandbox, &["inspect", subcommand]);
+        let (is_success, output) = sandbox.run_with_config(&["inspect", subcommand]);
         let is_named = output
             .lines()
             .any(|line| line.contains("missing") && line.contains(".parquet"));
@@ -381,7 +374,7 @@ fn node_recovered_from_files_starts_with_new_prefix() {
     node.client().write("d", "m v=1 1");
     node.kill();
     process_tests::cluster::wipe(sandbox.path(), &["meta"]);
-    let (is_recovered, output) = run_offline(&sandbox, &["recover", "--from", "files"]);
+    let (is_recovered, output) = sandbox.run_with_config(&["recover", "--from", "files"]);
     assert!(output.contains("warning: the checksums"), "{output}");
     assert!(
         is_recovered && output.contains("set a new storage.s3.prefix"),

@@ -7,6 +7,7 @@ mod bad_input;
 mod bucket;
 mod bucket_contract;
 mod bucket_faults;
+mod bucket_owner;
 mod crash;
 mod durability;
 mod idle_memory;

@@ -17,8 +17,10 @@ use export_formats::{
 use http_server::server::LAST_BACKUP_TIME;
 use hyper::{Method, StatusCode};
 use metrics::gauge;
+use ownership::Mark;
 use parking_lot::Mutex;
-use replication::Cluster;
+use query::error::QueryError;
+use replication::{Cluster, Duty, check_duty};
 use serde_json::json;
 use services::statements::{ExportRead, ExportWriter, ReadResponse, ReadService, ResponseChunk};
 use services::write::WriteError;
@@ -174,6 +176,7 @@ impl ActiveBackups {
 ///   microseconds, or in nanoseconds with `timestamps=ns`. With `partitioned=true`, column names avoid the keys that
 ///   `export --parquet` uses in its directory names.
 /// - `expiry`: for each policy, the time in nanoseconds before which points may have expired.
+/// - `history`: whether this node continues the history of a copy that has `mark`, and the copy's next mark.
 /// - `iceberg_tables` and `iceberg_rows`: see [`iceberg_source`].
 ///
 /// # Errors
@@ -199,15 +202,13 @@ pub async fn export(
     let policy = selection.policy.as_deref().filter(|_| format != "parquet");
     check_exists(engine, &selection.database, policy)?;
     // A table that has lost all its files would be left out without an error.
-    let mut incomplete = engine.incomplete_tables().into_iter();
-    if let Some(table) = incomplete.find(|table| {
+    let complete = engine.check_no_lost_file(|table| {
         let is_selected = |filter: &Option<String>, name| filter.as_ref().is_none_or(|f| f == name);
         table.database == selection.database
             && is_selected(&selection.policy, &table.policy)
             && is_selected(&selection.measurement, &table.measurement)
-    }) {
-        return Err(storage_error(storage::StorageError::TableIncomplete(table)));
-    }
+    });
+    complete.map_err(storage_error)?;
     if selection.time.is_empty() {
         return Err(HttpError::Parameter("start is after end".to_string()));
     }
@@ -223,7 +224,17 @@ pub async fn export(
             let times = expired_before(engine, &selection.database).map_err(storage_error)?;
             return Ok(json(StatusCode::OK, &json!(times)));
         }
+        "history" => {
+            check_no_writes_missing(engine)?;
+            let mark = parse_mark(&request.parameters)?;
+            let history = tokio::task::block_in_place(|| engine.history(mark));
+            return Ok(json(
+                StatusCode::OK,
+                &json!(history.map_err(storage_error)?),
+            ));
+        }
         "days" => {
+            check_no_writes_missing(engine)?;
             let day_list = tokio::task::block_in_place(|| list_days(engine, &selection));
             let day_list = day_list.map_err(storage_error)?;
             return Ok(json(StatusCode::OK, &json!(day_list)));
@@ -248,6 +259,20 @@ pub async fn export(
         }),
     };
     export.send(reads, request).await
+}
+
+/// An incremental export would remove the points that this node has yet to fetch.
+fn check_no_writes_missing(engine: &Engine) -> Result<(), HttpError> {
+    let readable = check_duty(engine, Duty::ReadPoints);
+    readable.map_err(|error| QueryError::Unavailable(error.to_string()))?;
+    engine.check_no_gap().map_err(storage_error)
+}
+
+fn parse_mark(parameters: &RequestParameters) -> Result<Option<Mark>, HttpError> {
+    let mark = parameters.get("mark").map(str::parse).transpose();
+    mark.map_err(|_| {
+        HttpError::Parameter("parameter \"mark\" must be 16 hexadecimal digits".into())
+    })
 }
 
 /// Returns digests of the selected values: per measurement, or per field of each series with `by=field`.

@@ -1,5 +1,6 @@
 //! `/cluster/…` and `/internal/drain`: the cluster's interface for operators.
 
+mod loss;
 mod membership;
 
 use hyper::StatusCode;
@@ -33,6 +34,7 @@ pub async fn handle(
         ClusterOperation::Replicas => replicas(cluster, request).await?,
         ClusterOperation::AddNode => membership::add_node(cluster, request).await?,
         ClusterOperation::RemoveNode => membership::remove_node(cluster, request).await?,
+        ClusterOperation::AcceptLoss => loss::accept(cluster, request).await?,
         ClusterOperation::Drain => {
             let response = cluster.replicator.clone().drain(DrainRequest {}).await;
             let response = response
@@ -82,6 +84,10 @@ async fn metrics(cluster: &Cluster) -> Value {
     let peers: Vec<Value> = status.peers.iter().map(peer_json).collect();
     status.degraded.extend(cluster.unconfirmed_warning());
     status.degraded.extend(missing_points(cluster));
+    let warnings = cluster.engine.loss_warnings();
+    status
+        .degraded
+        .extend(warnings.iter().map(storage::Loss::warning));
     json!({
         "mode": "master-master",
         "node_id": cluster.config.node_id,

@@ -387,6 +387,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         | `format=days` | Lists the days that contain points. Also lists each measurement's columns. |\n\
         | `format=expiry` | Returns a cutoff time in nanoseconds for each retention policy. Points older than the \
         cutoff may have expired. |\n\
+        | `format=history` | Says whether the node knows the `mark` of [a copy](recovery.md), and returns the next \
+        one. |\n\
         | `format=iceberg_tables` | Lists the tables, columns and days for `export --iceberg`. `db` is \
         optional. |\n\
         | `format=iceberg_rows` | Returns the rows of the day that begins at `day` (days since 1970) as an \
@@ -408,8 +410,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         failed; `null` if this node knows of none. |\n\
         | `running_since` | The start of this node's export in progress, or `null`. |\n\
         | `last_run` | This node's last export, until another node makes a newer one: `started`, \
-        `duration_seconds`, `tables`, `changed_tables`, `failed_tables`, `files`, `bytes`, and the first 20 \
-        `failures` and `warnings`. |\n\n\
+        `duration_seconds`, `tables`, `changed_tables`, `failed_tables`, `files`, `bytes`, `removed_files`, and the \
+        first 20 `failures` and `warnings`. |\n\n\
         `POST` starts an export after any that is in progress, waits for it and returns the status. If \
         anything fails, the response is 500 with the first failure. A node that is not the leader responds \
         with 503. With `take_over=true`, the export [takes the tables over](iceberg.md#after-a-restore).",
@@ -589,6 +591,15 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
             "/cluster/membership/remove-node",
             "POST",
             RouteAction::Cluster(ClusterOperation::RemoveNode),
+        )
+    },
+    Route {
+        description: "[Accepts the loss](clustering.md#what-a-node-lacks) of points on all members, and deletes no point there. \
+        The body is `{\"db\":\"…\",\"measurement\":\"…\"}`. `accepted` in the response lists the tables and times.",
+        ..Route::for_admins(
+            "/cluster/accept-loss",
+            "POST",
+            RouteAction::Cluster(ClusterOperation::AcceptLoss),
         )
     },
     Route {

@@ -34,10 +34,14 @@ pub struct HealthProbe<'a> {
 }
 
 impl HealthProbe<'_> {
-    /// `/health`: whether this node is ready and still has all its data.
+    /// `/health`: whether this node is ready, still has all its data, and may use its bucket.
     pub fn health(&self) -> HttpResponse {
         let problem = self
             .unready_reason()
+            .or_else(|| {
+                let refusal = self.mirror.lasting_refusal()?;
+                Some(format!("files are not being mirrored to S3: {refusal}"))
+            })
             .or_else(|| data_loss_message(self.engine));
         self.verdict(problem)
     }

@@ -13,6 +13,9 @@ pub fn find_difference(machines: &[SimulatedMachine]) -> Option<String> {
         if disk.is_syncing || !disk.gaps.is_empty() {
             return Some(format!("node {node_id} is incomplete: {:?}", disk.gaps));
         }
+        if !disk.losses.lost.is_empty() {
+            return Some(format!("node {node_id} has lost {:?}", disk.losses.lost));
+        }
     }
     for (origin, peer) in machines
         .iter()

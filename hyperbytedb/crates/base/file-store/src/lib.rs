@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use s3::BucketSettings;
 use tempfile::TempPath;
@@ -128,6 +129,27 @@ impl FileStore {
                 let objects = remote.wait(remote.bucket.list(&format!("{prefix}/")))?;
                 let objects = objects.into_iter();
                 Ok(objects.map(|object| (object.key, object.bytes)).collect())
+            }
+        }
+    }
+
+    /// Lists the files below a prefix that were written before a time, including partial ones.
+    ///
+    /// # Errors
+    /// When the files cannot be listed.
+    pub fn list_written_before(&self, prefix: &str, time: SystemTime) -> Result<Vec<String>> {
+        let is_old =
+            |modified: Option<SystemTime>| modified.is_some_and(|modified| modified < time);
+        match self {
+            Self::Directory(root) => {
+                let modified = |key: &String| fs::metadata(root.join(key)).ok()?.modified().ok();
+                let keys = self.list_with_partial_files(prefix)?.into_keys();
+                Ok(keys.filter(|key| is_old(modified(key))).collect())
+            }
+            Self::Bucket(remote) => {
+                let mut objects = remote.wait(remote.bucket.list(&format!("{prefix}/")))?;
+                objects.retain(|object| is_old(object.modified));
+                Ok(objects.into_iter().map(|object| object.key).collect())
             }
         }
     }

@@ -8,7 +8,7 @@ mod upload;
 
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use aws_config::BehaviorVersion;
 use aws_config::meta::region::RegionProviderChain;
@@ -81,6 +81,8 @@ pub enum AddressingStyle {
 pub struct ObjectInfo {
     pub key: String,
     pub bytes: u64,
+    /// `None` if the service does not say.
+    pub modified: Option<SystemTime>,
 }
 
 /// A connection to a bucket. Cheap to clone. All keys are relative to its prefix.
@@ -263,6 +265,7 @@ impl Bucket {
                     objects.extend(key.map(|key| ObjectInfo {
                         key: key.to_string(),
                         bytes: u64::try_from(object.size().unwrap_or(0)).unwrap_or(0),
+                        modified: (object.last_modified()).and_then(|time| (*time).try_into().ok()),
                     }));
                 }
             };

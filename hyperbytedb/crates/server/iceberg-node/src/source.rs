@@ -13,6 +13,7 @@ use iceberg::{
     DatabaseInfo, DayHeader, DaySink, DayStreamEncoder, IcebergError, MeasurementInfo, NodeListing,
     PolicyInfo, Source, TableListing, TableName,
 };
+use ownership::Mark;
 use points::calendar::DAY_NS;
 use query::context::QueryContext;
 use query::error::QueryError;
@@ -130,7 +131,12 @@ impl Source for NodeSource {
         }))
     }
 
-    fn describe(&mut self, name: &TableName, created: Option<u64>) -> Result<TableListing> {
+    fn describe(
+        &mut self,
+        name: &TableName,
+        created: Option<u64>,
+        mark: Option<Mark>,
+    ) -> Result<TableListing> {
         self.check_ready()?;
         let name = storage_name(name);
         let before = self.engine.with_schema(|schema| find_table(schema, &name));
@@ -149,10 +155,12 @@ impl Source for NodeSource {
         if after.map(|(_, identity)| identity) != measurement.as_ref().map(|info| info.identity) {
             return Err(IcebergError::MeasurementChanged);
         }
-        let cluster = self.engine.last_applied().cluster_id;
-        let cluster = cluster.filter(|id| !id.is_empty());
+        let warned_times = self.engine.warned_times(&name).into_iter();
+        let days = |time: TimeSpan| (time.first.div_euclid(DAY_NS), time.last.div_euclid(DAY_NS));
         Ok(TableListing {
-            origin: cluster.unwrap_or_else(|| format!("{:016x}", self.engine.identity().db_id)),
+            warned_days: warned_times.map(days).collect(),
+            origin: self.engine.origin(),
+            history: Some(self.engine.history(mark).map_err(node_error)?),
             measurement,
             databases,
             now_ns: self.engine.now_ns(),

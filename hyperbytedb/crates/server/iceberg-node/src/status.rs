@@ -38,6 +38,7 @@ pub(crate) struct RunSummary {
     pub failed_tables: u64,
     pub files: u64,
     pub bytes: u64,
+    pub removed_files: u64,
     /// Empty if the export succeeded.
     pub failures: Vec<String>,
     pub warnings: Vec<String>,

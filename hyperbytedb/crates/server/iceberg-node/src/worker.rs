@@ -145,6 +145,7 @@ impl ExportWorker {
                 tables = run.changed_tables,
                 files = run.files,
                 bytes = run.bytes,
+                removed_files = run.removed_files,
                 seconds = run.duration_seconds,
                 "updated Iceberg tables"
             );

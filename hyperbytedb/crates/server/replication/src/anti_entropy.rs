@@ -6,9 +6,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use proto::limits::{MAX_SERIES, MAX_WATERMARKS};
 use proto::v1::{
-    Cell, Cells, ComparedTable, DigestScope, DigestsRequest, DigestsResponse, RowsChunk,
-    RowsRequest, SeriesDigest, SeriesDigestsRequest, SeriesDigestsResponse, SettleLossesRequest,
-    TableId, TablesRequest, TablesResponse, Watermark,
+    AcceptedLosses, Cell, Cells, ClearLossesRequest, CloseGapsRequest, ComparedTable, DigestScope,
+    DigestsRequest, DigestsResponse, RowsChunk, RowsRequest, SeriesDigest, SeriesDigestsRequest,
+    SeriesDigestsResponse, SettleLossesRequest, TableId, TablesRequest, TablesResponse, Watermark,
 };
 use proto::{ClusterError, ErrorCode};
 use storage::{Completeness, DigestQuery, Engine, FinishedFetch, TableName, Version, WalPosition};
@@ -43,7 +43,7 @@ pub fn list_tables(engine: &Engine, request: TablesRequest) -> Result<TablesResp
         engine.flush().map_err(|error| storage_status(&error))?;
     }
     let prepared = engine.prepare_comparison(request.flush);
-    prepared.map_err(|error| storage_status(&error))?;
+    let unchecked = prepared.map_err(|error| storage_status(&error))?;
     let completeness = serde_json::to_vec(&engine.completeness());
     let completeness = completeness.map_err(|error| Status::internal(error.to_string()))?;
     let missing = engine.check_nothing_missing().err();
@@ -66,6 +66,7 @@ pub fn list_tables(engine: &Engine, request: TablesRequest) -> Result<TablesResp
         version: version.0,
         completeness: completeness.into(),
         missing: missing.map(|error| error.to_string()).unwrap_or_default(),
+        unchecked: unchecked.unwrap_or_default(),
     })
 }
 
@@ -191,9 +192,12 @@ pub async fn merge_rows(engine: &Engine, chunk: RowsChunk) -> Result<u64, Status
 ///
 /// # Errors
 /// When this cannot be recorded.
-pub async fn close_gaps(engine: Arc<Engine>, through: Vec<Watermark>) -> Result<(), Status> {
+pub async fn close_gaps(engine: Arc<Engine>, request: CloseGapsRequest) -> Result<(), Status> {
+    let damaged_sources = decode_reports(&request.damaged_sources)?;
     run_blocking(move || {
-        for watermark in through.into_iter().take(MAX_WATERMARKS) {
+        let warned = engine.warn_of_losses(&damaged_sources);
+        warned.map_err(|error| storage_status(&error))?;
+        for watermark in request.through.into_iter().take(MAX_WATERMARKS) {
             engine.close_gaps(wal_position(&watermark));
         }
         Ok(())
@@ -222,19 +226,37 @@ fn wal_position(watermark: &Watermark) -> WalPosition {
 /// # Errors
 /// When a report in it is malformed.
 pub fn decode_fetch(request: &SettleLossesRequest) -> Result<FinishedFetch, ClusterError> {
-    let decode = |json: &Bytes| {
-        serde_json::from_slice::<Completeness>(json)
-            .map_err(|error| ClusterError::new(ErrorCode::Malformed, error.to_string()))
-    };
     Ok(FinishedFetch {
-        lost: decode(&request.local)?.lost,
-        source: request
-            .source
-            .iter()
-            .map(decode)
-            .collect::<Result<_, _>>()?,
+        lost: decode_report(&request.local)?.lost,
+        source: decode_reports(&request.source)?,
         is_source_up_to_date: request.is_source_up_to_date,
         replaces_writes: request.replaces_writes,
+    })
+}
+
+fn decode_report(json: &Bytes) -> Result<Completeness, ClusterError> {
+    serde_json::from_slice(json)
+        .map_err(|error| ClusterError::new(ErrorCode::Malformed, error.to_string()))
+}
+
+fn decode_reports(reports: &[Bytes]) -> Result<Vec<Completeness>, ClusterError> {
+    reports.iter().map(decode_report).collect()
+}
+
+/// Ends the losses and warnings of a measurement.
+///
+/// # Errors
+/// When the node is in its initial sync, or the catalog cannot be written.
+pub fn clear_losses(
+    engine: &Engine,
+    request: ClearLossesRequest,
+) -> Result<AcceptedLosses, Status> {
+    let name = request.name.unwrap_or_default();
+    let known = decode_report(&request.known)?;
+    let losses = engine.accept_loss(&name.database, &name.measurement, &known);
+    let losses = losses.map_err(|error| storage_status(&error))?;
+    Ok(AcceptedLosses {
+        descriptions: losses.iter().map(ToString::to_string).collect(),
     })
 }
 

@@ -137,13 +137,9 @@ impl SchemaChanger {
     /// When the cluster does not respond.
     pub fn catch_up_for_change(&self) -> Result<(), ReplicationError> {
         self.check_duty(Duty::ChangeSchema)?;
-        let deadline = Instant::now() + ELECTION_WAIT;
-        loop {
-            match self.catch_up() {
-                // Read-index rounds have a minimum interval, so this does not spin.
-                Err(ReplicationError::Unavailable(_)) if Instant::now() < deadline => {}
-                outcome => return outcome,
-            }
+        match &self.cluster {
+            Some(cluster) => block_on(cluster.catch_up_for_change()),
+            None => Ok(()),
         }
     }
 
@@ -183,6 +179,33 @@ impl Cluster {
     ) -> Result<(), ReplicationError> {
         self.check_duty(Duty::ChangeSchema)?;
         self.wait_for_cluster_time().await;
+        if self.engine.delete_before_lengthening(change).is_some() {
+            // Another node may have lengthened the policy already, and clients may have written old points since.
+            self.catch_up_for_change().await?;
+            if let Some(delete) = self.engine.delete_before_lengthening(change) {
+                self.propose_one(&delete, pins).await?;
+            }
+        }
+        self.propose_one(change, pins).await
+    }
+
+    /// Like [`Cluster::catch_up`], but waits for a leader election for as long as a schema change would.
+    async fn catch_up_for_change(&self) -> Result<(), ReplicationError> {
+        let deadline = Instant::now() + ELECTION_WAIT;
+        loop {
+            match self.catch_up().await {
+                // Read-index rounds have a minimum interval, so this does not spin.
+                Err(ReplicationError::Unavailable(_)) if Instant::now() < deadline => {}
+                outcome => return outcome,
+            }
+        }
+    }
+
+    async fn propose_one(
+        &self,
+        change: &SchemaChange,
+        pins: &[DatabasePin],
+    ) -> Result<(), ReplicationError> {
         let request_id = uuid::Uuid::new_v4().into_bytes();
         let mut request = tonic::Request::new(ProposeRequest {
             request_id: request_id.to_vec().into(),

@@ -120,9 +120,14 @@ impl Cluster {
     /// Catches up after startup and then regularly, so that this node knows since when it is cut off. It shares no round
     /// with requests, which would otherwise wait for its timeouts.
     pub(super) async fn keep_confirming(&self) -> Infallible {
+        let mut is_recorded = false;
         loop {
             // A failure shows in the age of the last success.
-            let _failed = self.confirm(self.request_read_index()).await;
+            if self.confirm(self.request_read_index()).await.is_ok() && !is_recorded {
+                let engine = self.engine.clone();
+                let result = tokio::task::spawn_blocking(move || engine.confirm_schema()).await;
+                is_recorded = matches!(result, Ok(Ok(())));
+            }
             let delay = if self.read_index.has_caught_up.initialized() {
                 CONFIRM_INTERVAL
             } else {

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use proto::limits::CheckLimits;
 use proto::v1::database_server::Database;
 use proto::v1::{
-    ApplyRequest, ApplyResponse, CloseGapsRequest, CloseGapsResponse, DigestsRequest,
-    DigestsResponse, FollowItem, FollowRequest, Gap, InstallSnapshotResponse, MemberList,
-    MergeRowsResponse, OpenGapsRequest, OpenGapsResponse, Positions, ProgressResponse,
-    ProgressUpdate, RenewRequest, RenewResponse, RowsChunk, RowsRequest, SeriesDigestsRequest,
-    SeriesDigestsResponse, SetFenceRequest, SetFenceResponse, SetSyncingRequest,
-    SetSyncingResponse, SettleLossesRequest, SettleLossesResponse, SnapshotChunk, SnapshotRequest,
-    StateRequest, StateResponse, TablesRequest, TablesResponse, Watermark,
+    AcceptedLosses, ApplyRequest, ApplyResponse, ClearLossesRequest, CloseGapsRequest,
+    CloseGapsResponse, DigestsRequest, DigestsResponse, FollowItem, FollowRequest, Gap,
+    InstallSnapshotResponse, MemberList, MergeRowsResponse, OpenGapsRequest, OpenGapsResponse,
+    Positions, ProgressResponse, ProgressUpdate, RenewRequest, RenewResponse, RowsChunk,
+    RowsRequest, SeriesDigestsRequest, SeriesDigestsResponse, SetFenceRequest, SetFenceResponse,
+    SetSyncingRequest, SetSyncingResponse, SettleLossesRequest, SettleLossesResponse,
+    SnapshotChunk, SnapshotRequest, StateRequest, StateResponse, TablesRequest, TablesResponse,
+    Watermark,
 };
 use storage::{Engine, Version};
 use tokio_stream::Stream;
@@ -248,7 +249,7 @@ impl Database for DatabaseService {
         request: Request<CloseGapsRequest>,
     ) -> Result<Response<CloseGapsResponse>, Status> {
         let engine = self.cluster.engine.clone();
-        anti_entropy::close_gaps(engine, request.into_inner().through).await?;
+        anti_entropy::close_gaps(engine, request.into_inner()).await?;
         Ok(Response::new(CloseGapsResponse {}))
     }
 
@@ -268,9 +269,23 @@ impl Database for DatabaseService {
         request: Request<SettleLossesRequest>,
     ) -> Result<Response<SettleLossesResponse>, Status> {
         let fetch = anti_entropy::decode_fetch(request.get_ref())?;
-        self.change_engine(move |engine| engine.settle_losses(&fetch))
-            .await?;
-        Ok(Response::new(SettleLossesResponse {}))
+        let engine = self.cluster.engine.clone();
+        let settle = move || {
+            engine
+                .settle_losses(&fetch)
+                .map_err(|error| storage_status(&error))
+        };
+        let is_source_damaged = run_blocking(settle).await?;
+        Ok(Response::new(SettleLossesResponse { is_source_damaged }))
+    }
+
+    async fn clear_losses(
+        &self,
+        request: Request<ClearLossesRequest>,
+    ) -> Result<Response<AcceptedLosses>, Status> {
+        let engine = self.cluster.engine.clone();
+        let clear = move || anti_entropy::clear_losses(&engine, request.into_inner());
+        run_blocking(clear).await.map(Response::new)
     }
 
     async fn set_syncing(

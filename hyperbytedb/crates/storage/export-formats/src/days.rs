@@ -38,6 +38,15 @@ pub struct PolicyLifetime {
     pub duration_ns: i64,
 }
 
+/// A time in which a copy may be the only one to have points that a node has lost. Nanoseconds, both ends inclusive.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct WarnedTime {
+    pub policy: String,
+    pub measurement: String,
+    pub first_ns: i64,
+    pub last_ns: i64,
+}
+
 /// The days available for export.
 #[derive(Debug, Clone, Serialize)]
 pub struct ExportDays {
@@ -53,6 +62,9 @@ pub struct ExportDays {
     expired_before: BTreeMap<String, i64>,
     /// See [`is_measurement_unknown`].
     unknown_measurement: bool,
+    /// Tells this release from those that do not know `format=history`.
+    has_history: bool,
+    warned_times: Vec<WarnedTime>,
 }
 
 /// Returns, for each policy of a database, the time in nanoseconds before which points may have expired. Policies whose
@@ -125,5 +137,21 @@ pub fn list_days(engine: &Engine, request: &ExportRequest) -> Result<ExportDays,
         expired_before: expired_before(engine, &request.database)?,
         unknown_measurement: is_measurement_unknown(engine, request),
         retained_since: retained_since.collect(),
+        has_history: true,
+        warned_times: warned_times(engine, &request.database),
     })
+}
+
+fn warned_times(engine: &Engine, database: &str) -> Vec<WarnedTime> {
+    let mut warnings = engine.loss_warnings();
+    warnings.retain(|loss| loss.table.database == database);
+    let times = warnings.iter().flat_map(|loss| {
+        loss.times.iter().map(|time| WarnedTime {
+            policy: loss.table.policy.clone(),
+            measurement: loss.table.measurement.clone(),
+            first_ns: time.first,
+            last_ns: time.last,
+        })
+    });
+    times.collect()
 }

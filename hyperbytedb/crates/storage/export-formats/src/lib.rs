@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use storage::{Database, Engine, StorageError, TableName, TimeSpan};
 
-pub use days::{MeasurementColumns, PolicyLifetime, expired_before, list_days};
+pub use days::{MeasurementColumns, PolicyLifetime, WarnedTime, expired_before, list_days};
 pub use digest::{DigestGranularity, write_digests};
 pub use export_protocol::*;
 pub use lines::{create_statements, write_lines};

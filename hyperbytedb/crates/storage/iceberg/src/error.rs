@@ -2,6 +2,7 @@
 
 use arrow_schema::ArrowError;
 use file_store::StoreError;
+use ownership::Refusal;
 use parquet::errors::ParquetError;
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
@@ -30,15 +31,15 @@ pub enum IcebergError {
     )]
     ForeignTable,
     #[error(
-        "the table was exported by another node or cluster, from a database that this one does not have; move its \
-         directory away, or export to another location"
+        "the table was exported by another node or cluster, or by this one before a reset, from a database that this one \
+         does not have; move its directory away, or export to another location"
     )]
     ForeignDatabase,
     #[error(
-        "the table belongs to another node or cluster with the same database; if this one replaces it, export once \
-         with `--take-over` or with POST /api/v1/iceberg?take_over=true, and otherwise export to another location"
+        "the table {0}; to make it follow this node, which removes the points that this node lacks, export once with \
+         `--take-over` or with POST /api/v1/iceberg?take_over=true; otherwise export to another location"
     )]
-    OtherOwner,
+    Refused(Refusal),
     #[error(
         "the location refuses conditional writes (If-None-Match in S3), which Iceberg tables need for their commits; \
          export to another location, or use `export --parquet`: {0}"

@@ -27,7 +27,7 @@ pub struct ExportOptions {
     pub measurement: Option<String>,
     /// How long replaced snapshots and their files stay.
     pub keep: Duration,
-    /// Makes the node the owner of the tables that another node or cluster exported from the same databases.
+    /// Makes the node the owner of the tables of its databases, even if it does not continue their history.
     pub take_over: bool,
 }
 
@@ -42,6 +42,8 @@ pub struct ExportReport {
     pub files: u64,
     /// Their size.
     pub bytes: u64,
+    /// The number of data files that have left their tables without a replacement, because their days have no points left.
+    pub removed_files: u64,
     pub failures: Vec<TableFailure>,
     pub warnings: Vec<String>,
 }

@@ -6,10 +6,10 @@
 //! The cutoff that follows from a policy can move back: the policy is extended or dropped, a backup is restored, or the
 //! clock is corrected. So each day records which of its points have been old enough.
 //!
-//! A table has one owner: the node or cluster that exported it. A missing database looks the same whether it was
-//! dropped or the node has lost its disk, and a restored node looks the same whether it replaces the original or runs
-//! beside it. Only the owner may conclude that a database was dropped, and only the operator that the original is gone.
+//! The crate `ownership` decides who may change a table. A missing database looks the same whether it was dropped or
+//! the node has lost its disk, so not even a takeover covers the tables of a database that the node does not have.
 
+use ownership::{Basis, Mark, Writer, may_change};
 use serde::{Deserialize, Serialize};
 
 use crate::source::{DatabaseInfo, PolicyInfo, TableListing, TableName};
@@ -21,6 +21,9 @@ use crate::{IcebergError, Result};
 pub struct Provenance {
     /// The owner; see [`TableListing::origin`]. Empty for a new table.
     pub origin: String,
+    /// `None` for a new table, and for one that only an earlier release has written.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub writer: Option<Writer>,
     pub database_created: u64,
     pub policy_created: u64,
     /// True if the table has kept expired points of an earlier policy with the same name.
@@ -43,6 +46,10 @@ pub fn is_same_database(database: &DatabaseInfo, name: &str, created: u64) -> bo
 }
 
 impl Provenance {
+    pub fn mark(&self) -> Option<Mark> {
+        self.writer.as_ref().map(|writer| writer.mark)
+    }
+
     /// Returns true if both name the same policy of the same database.
     pub fn is_same_policy(&self, other: &Self) -> bool {
         (self.database_created, self.policy_created)
@@ -95,6 +102,7 @@ impl Provenance {
         let policy = find_policy(database, name)?;
         Some(Self {
             origin: listing.origin.clone(),
+            writer: None,
             database_created: database.created,
             policy_created: policy.created,
             has_earlier_policy: false,
@@ -117,16 +125,24 @@ pub enum Succession {
 /// Checks that a node may change a table, and so become its owner.
 ///
 /// # Errors
-/// When the table has another owner. `take_over` overrides that only if the node has the table's database.
-pub fn check_owner(state: &TableState, listing: &TableListing, take_over: bool) -> Result<()> {
+/// When the node does not continue the table's history. `take_over` overrides that only if it has the table's database.
+pub fn check_owner(state: &TableState, listing: &TableListing, take_over: bool) -> Result<Basis> {
     let provenance = &state.provenance;
-    if provenance.origin.is_empty() || provenance.origin == listing.origin {
-        return Ok(());
-    }
-    match provenance.find_database(&state.name, listing) {
-        Some(_) if !take_over => Err(IcebergError::OtherOwner),
-        None if !state.is_empty() => Err(IcebergError::ForeignDatabase),
-        _ => Ok(()),
+    let has_database = provenance.find_database(&state.name, listing).is_some();
+    let verdict = may_change(
+        provenance.writer.as_ref(),
+        listing.history.as_ref(),
+        provenance.origin.is_empty() || provenance.origin == listing.origin,
+        if has_database {
+            take_over
+        } else {
+            state.is_empty()
+        },
+    );
+    match verdict {
+        Ok(basis) => Ok(basis),
+        Err(refusal) if has_database => Err(IcebergError::Refused(refusal)),
+        Err(_) => Err(IcebergError::ForeignDatabase),
     }
 }
 
@@ -161,6 +177,7 @@ pub fn update_provenance(state: &mut TableState, listing: &TableListing) -> Succ
     };
     state.provenance = Provenance {
         has_earlier_policy,
+        writer: state.provenance.writer.take(),
         ..current
     };
     succession
@@ -173,6 +190,8 @@ fn find_policy<'a>(database: &'a DatabaseInfo, name: &TableName) -> Option<&'a P
 
 #[cfg(test)]
 mod tests {
+    use ownership::{NodeHistory, Refusal};
+
     use super::*;
     use crate::source::MeasurementInfo;
     use crate::state::{ColumnSet, DataFile, FileContent, SnapshotId};
@@ -210,6 +229,8 @@ mod tests {
         });
         TableListing {
             origin: origin.into(),
+            history: None,
+            warned_days: Vec::new(),
             measurement: database.and_then(|(name, _)| (name == "db").then_some(measurement)),
             databases: databases.into_iter().collect(),
             now_ns: NOW_NS,
@@ -296,7 +317,10 @@ mod tests {
         }
         let (mut state, restored) = (table(YOUNG), listing("b", Some(("db", 5))));
         let result = check_owner(&state, &restored, false);
-        assert!(matches!(result, Err(IcebergError::OtherOwner)));
+        assert!(matches!(
+            result,
+            Err(IcebergError::Refused(Refusal::OtherOwner))
+        ));
         check_owner(&state, &restored, true).unwrap();
         assert_eq!(
             update_provenance(&mut state, &restored),
@@ -304,7 +328,42 @@ mod tests {
         );
         check_owner(&state, &restored, false).unwrap();
         let result = check_owner(&state, &listing("a", Some(("db", 5))), false);
-        assert!(matches!(result, Err(IcebergError::OtherOwner)));
+        assert!(matches!(
+            result,
+            Err(IcebergError::Refused(Refusal::OtherOwner))
+        ));
+    }
+
+    #[test]
+    fn reset_node_may_change_the_table_only_by_taking_it_over_with_the_same_database() {
+        let writer = Writer {
+            origin: "a".into(),
+            db_id: "a".into(),
+            mark: Mark(1),
+        };
+        let mut state = table(YOUNG);
+        state.provenance.writer = Some(writer.clone());
+        let check = |database, knows_mark, take_over| {
+            let mut listing = listing("a", database);
+            listing.history = Some(NodeHistory {
+                writer: writer.clone(),
+                knows_mark,
+                runs_in_cluster: false,
+            });
+            check_owner(&state, &listing, take_over)
+        };
+
+        let same = Some(("db", 5));
+        assert!(matches!(
+            check(same, false, false),
+            Err(IcebergError::Refused(Refusal::Diverged))
+        ));
+        assert_eq!(check(same, false, true).unwrap(), Basis::TakesOver);
+        assert!(matches!(
+            check(None, false, true),
+            Err(IcebergError::ForeignDatabase)
+        ));
+        assert_eq!(check(None, true, false).unwrap(), Basis::Continues);
     }
 
     #[test]

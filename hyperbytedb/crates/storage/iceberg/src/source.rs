@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use arrow_array::RecordBatch;
 use export_protocol::ExportColumn;
+use ownership::{Mark, NodeHistory};
 use serde::{Deserialize, Serialize};
 
 use crate::Result;
@@ -46,10 +47,16 @@ pub struct NodeListing {
 pub struct TableListing {
     /// Identifies the cluster, or the standalone node.
     pub origin: String,
+    /// Read after the days. An earlier release does not send it.
+    #[serde(default)]
+    pub history: Option<NodeHistory>,
     /// `None` if the node has no such measurement.
     pub measurement: Option<MeasurementInfo>,
     /// The database with the table's name, and the one with the requested creation version, if they exist.
     pub databases: Vec<DatabaseInfo>,
+    /// The first and last days of times in which the table may have the only copy of points that a node has lost.
+    #[serde(default)]
+    pub warned_days: Vec<(i64, i64)>,
     /// The clock and the policies are read after the days, so any day that is missing through expiry is before the cutoff.
     pub now_ns: i64,
     pub is_clock_trusted: bool,
@@ -97,12 +104,16 @@ pub trait Source {
     /// When the node is unavailable.
     fn list(&mut self) -> Result<NodeListing>;
 
-    /// Describes a measurement. `database_created` identifies the database from which the table was last exported.
+    /// Describes a measurement. `database_created` and `mark` are from the last export of the table.
     ///
     /// # Errors
     /// When the node is unavailable.
-    fn describe(&mut self, name: &TableName, database_created: Option<u64>)
-    -> Result<TableListing>;
+    fn describe(
+        &mut self,
+        name: &TableName,
+        database_created: Option<u64>,
+        mark: Option<Mark>,
+    ) -> Result<TableListing>;
 
     /// Sends each point of a day to `sink`, once.
     ///

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use ownership::Basis;
 use uuid::Uuid;
 
 use crate::catalog::CatalogEntry;
@@ -32,6 +33,8 @@ struct TableExport<'a, 'b> {
     succession: Succession,
     /// The current cutoff of the policy from which the table's points came.
     cutoff_ns: i64,
+    /// See [`crate::TableListing::warned_days`].
+    warned_days: Vec<(i64, i64)>,
     /// The days that this run has read. Later writes to them wait for the next run.
     refreshed: BTreeSet<i64>,
 }
@@ -97,8 +100,8 @@ fn update(
         None => {}
     }
     let created = (table.latest.as_ref()).map(|_| state.provenance.database_created);
-    let listing = source.describe(&state.name, created)?;
-    check_owner(&state, &listing, options.take_over)?;
+    let listing = source.describe(&state.name, created, state.provenance.mark())?;
+    let basis = check_owner(&state, &listing, options.take_over)?;
     let succession = update_provenance(&mut state, &listing);
     let is_allowed = succession != Succession::Blocked;
     let mut export = TableExport {
@@ -108,6 +111,7 @@ fn update(
         },
         succession,
         measurement: listing.measurement.filter(|_| is_allowed),
+        warned_days: listing.warned_days,
         refreshed: BTreeSet::new(),
         source,
         table,
@@ -116,14 +120,47 @@ fn update(
     };
     let warnings = export.forget_missing_files()?;
     export.refresh_days()?;
-    let state = export.state;
+    let mut state = export.state;
+
+    let previous = table.latest.as_ref().map(|latest| &latest.state);
+    let removed_files = previous.map_or(0, |previous| count_removed_files(previous, &state));
+    // A newer mark alone is worth no commit, and would let an idle clone lock the original out.
+    if basis != Basis::Continues || previous != Some(&state) {
+        state.provenance.writer = basis.next_writer(state.provenance.writer, listing.history);
+        renew_mark(source, &mut state)?;
+    }
+
     let added = state.data_files().filter(|file| file.added_in == snapshot);
     let sizes: Vec<u64> = added.map(|file| file.bytes).collect();
     report.changed_tables += u64::from(table.commit(state, snapshot, options.keep)?);
     report.files += sizes.len() as u64;
     report.bytes += sizes.iter().sum::<u64>();
+    report.removed_files += removed_files;
     report.warnings.extend(warnings);
     Ok(is_allowed)
+}
+
+/// Records a mark that covers the days which were read after the listing. Fails if the node was replaced meanwhile.
+fn renew_mark(source: &mut dyn Source, state: &mut TableState) -> Result<()> {
+    let created = state.provenance.database_created;
+    let listing = source.describe(&state.name, Some(created), state.provenance.mark())?;
+    let basis = check_owner(state, &listing, false)?;
+    let provenance = &mut state.provenance;
+    provenance.writer = basis.next_writer(provenance.writer.take(), listing.history);
+    Ok(())
+}
+
+/// The number of days that had a file, and no longer have one.
+fn count_removed_files(before: &TableState, after: &TableState) -> u64 {
+    let has_file = |state: &TableState, day| {
+        state
+            .days
+            .get(day)
+            .is_some_and(|day: &DayState| day.file.is_some())
+    };
+    let days = before.days.keys();
+    days.filter(|day| has_file(before, *day) && !has_file(after, *day))
+        .count() as u64
 }
 
 impl TableExport<'_, '_> {
@@ -167,6 +204,15 @@ impl TableExport<'_, '_> {
         Err(IcebergError::MeasurementChanged)
     }
 
+    /// The time before which a day's points stay for now, even if the node lacks them.
+    fn cutoff_ns(&self, day: i64) -> i64 {
+        let mut warned = self.warned_days.iter();
+        if warned.any(|(first, last)| (*first..=*last).contains(&day)) {
+            return i64::MAX;
+        }
+        self.cutoff_ns
+    }
+
     fn node_fingerprint(&self, day: i64) -> Option<u64> {
         self.measurement.as_ref()?.days.get(&day).copied()
     }
@@ -180,7 +226,7 @@ impl TableExport<'_, '_> {
     fn remove_deleted_days(&mut self) {
         let mut days = std::mem::take(&mut self.state.days);
         days.retain(|day, state| {
-            self.node_fingerprint(*day).is_some() || state.has_expired_points(self.cutoff_ns)
+            self.node_fingerprint(*day).is_some() || state.has_expired_points(self.cutoff_ns(*day))
         });
         self.state.days = days;
     }
@@ -192,9 +238,9 @@ impl TableExport<'_, '_> {
         };
         let mut needed = BTreeSet::from([TIME_ID]);
         needed.extend(self.state.columns.set_current(&measurement.columns));
-        let days = self.state.days.values();
-        let expired = days.filter(|day| day.has_expired_points(self.cutoff_ns));
-        for file in expired.filter_map(|day| day.file.as_ref()) {
+        let days = self.state.days.iter();
+        let expired = days.filter(|(day, state)| state.has_expired_points(self.cutoff_ns(**day)));
+        for file in expired.filter_map(|(_, state)| state.file.as_ref()) {
             needed.extend(file.content.used_columns.ids());
         }
         self.state.columns.retain(&needed);
@@ -206,7 +252,7 @@ impl TableExport<'_, '_> {
             let Some(state) = self.state.days.get(day) else {
                 return true;
             };
-            let (file, cutoff_ns) = (state.file.as_ref(), state.cutoff_ns(self.cutoff_ns));
+            let (file, cutoff_ns) = (state.file.as_ref(), state.cutoff_ns(self.cutoff_ns(*day)));
             let differs = match self.node_fingerprint(*day) {
                 Some(fingerprint) => {
                     let used = file.map(|file| &file.content.used_columns);
@@ -228,7 +274,7 @@ impl TableExport<'_, '_> {
         let (store, directory) = (self.table.store, self.table.directory);
         let staged = store.stage(&directory.key(&path))?;
         let old_state = self.state.days.remove(&day).unwrap_or_default();
-        let (cutoff_ns, previous) = (old_state.cutoff_ns(self.cutoff_ns), old_state.file);
+        let (cutoff_ns, previous) = (old_state.cutoff_ns(self.cutoff_ns(day)), old_state.file);
         let is_on_node = self.node_fingerprint(day).is_some();
         let mut builder = DayBuilder::new(
             &mut self.state.columns,

@@ -42,14 +42,16 @@ impl Fingerprint {
 }
 
 impl BucketContents {
-    /// Builds the contents from a listing of the bucket. Only the files in the manifest are known to be complete. Any
-    /// others are leftovers from an interrupted node.
-    pub fn from_listing(
+    /// Builds the contents from a listing of the bucket. Only the files in the manifest and the evicted ones are known
+    /// to be complete. Any others are leftovers from an interrupted node.
+    pub fn from_listing<'a>(
         listing: impl Iterator<Item = (String, u64)>,
-        manifest: Option<&Manifest>,
+        manifest: Option<&'a Manifest>,
+        evicted: impl Iterator<Item = &'a FileEntry>,
         now: Instant,
     ) -> Self {
-        let files = manifest.into_iter().flat_map(Manifest::files);
+        // If both have a path, the manifest knows what the object holds.
+        let files = evicted.chain(manifest.into_iter().flat_map(Manifest::files));
         let manifest_files: HashMap<&str, &FileEntry> =
             files.map(|file| (file.path.as_str(), file)).collect();
         let mut contents = Self {
@@ -138,6 +140,13 @@ impl BucketContents {
             .collect()
     }
 
+    /// Starts the delay of all obsolete files anew.
+    pub fn postpone_deletions(&mut self, now: Instant) {
+        for (since, _) in &mut self.obsolete {
+            *since = now;
+        }
+    }
+
     /// Records that a file was deleted.
     pub fn record_deleted(&mut self, deleted_path: &str) {
         self.obsolete.retain(|(_, path)| path != deleted_path);
@@ -171,6 +180,7 @@ mod tests {
         Manifest {
             format: 1,
             db_id: 1,
+            lineage: None,
             database: None,
             taken_ns: 0,
             version: Version(1),
@@ -252,8 +262,12 @@ mod tests {
             manifest
         };
         let listing = [("a".to_string(), 1)].into_iter();
-        let contents =
-            BucketContents::from_listing(listing, Some(&with_checksum(1)), Instant::now());
+        let contents = BucketContents::from_listing(
+            listing,
+            Some(&with_checksum(1)),
+            [].iter(),
+            Instant::now(),
+        );
         assert_eq!(paths(&contents.missing(&with_checksum(1))), [""; 0]);
         assert_eq!(paths(&contents.missing(&with_checksum(2))), ["a"]);
     }
@@ -281,12 +295,24 @@ mod tests {
     }
 
     #[test]
+    fn evicted_file_that_the_manifest_lacks_is_neither_missing_nor_deleted() {
+        let now = Instant::now();
+        let node = manifest(&[("evicted", 1)]);
+        let listing = [("evicted".to_string(), 1)].into_iter();
+        let mut contents = BucketContents::from_listing(listing, None, node.files(), now);
+        assert_eq!(paths(&contents.missing(&node)), [""; 0]);
+        contents.record_manifest(&node, now);
+        assert_eq!(contents.due_for_deletion(now + HOUR, HOUR), [""; 0]);
+    }
+
+    #[test]
     fn leftover_objects_are_uploaded_again_or_deleted() {
         let now = Instant::now();
         let before = manifest(&[("a", 1), ("b", 2)]);
         let listing = [("a", 1), ("b", 1), ("x", 9), ("y", 9)];
         let listing = listing.map(|(path, bytes)| (path.to_string(), bytes));
-        let mut contents = BucketContents::from_listing(listing.into_iter(), Some(&before), now);
+        let mut contents =
+            BucketContents::from_listing(listing.into_iter(), Some(&before), [].iter(), now);
         let next = manifest(&[("a", 1), ("b", 2), ("x", 9)]);
         let missing = contents.missing(&next);
         assert_eq!(paths(&missing), ["b", "x"]);

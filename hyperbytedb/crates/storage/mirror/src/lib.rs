@@ -5,29 +5,44 @@
 //! complete copy of the node as of the last manifest, and `hyperbytedb recover --from s3` restores it. When mirrored
 //! files take up too much disk space, the node evicts the local copies, oldest data first, and reads those files from
 //! the bucket instead.
+//!
+//! Reading order: `worker` (when passes run), `pass` (one pass), `claim` and `owner` (who may change the bucket),
+//! `recover`.
 
+mod claim;
 mod contents;
+mod error;
 mod owner;
+mod pass;
 mod recover;
 mod remote;
+mod status;
+mod succession;
 mod unreadable;
 mod uploads;
 mod worker;
 
+use std::collections::HashMap;
 use std::fmt;
 use std::io::{Read, Write};
+use std::sync::Arc;
 
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
-use s3::{Bucket, BucketError};
-use storage::StorageError;
+use s3::Bucket;
 use storage::backup::Manifest;
+use storage::{Engine, StorageError};
 
+pub use claim::ClusterProbe;
+pub use error::MirrorError;
 pub use owner::Predecessors;
-pub use recover::{MirroredNode, RecoverySummary, find_mirrored_node};
+pub use pass::{BYTES_SENT, BYTES_WAITING, FILES_WAITING};
+pub use recover::{MirroredNode, OwnerEnd, Recovery, find_mirrored_node};
 pub use remote::{BYTES_READ, BucketFiles};
-pub use worker::{BYTES_SENT, BYTES_WAITING, FAILURES, FILES_WAITING, MirrorStatus, MirrorWorker};
+pub use status::MirrorStatus;
+pub use succession::ClusterFacts;
+pub use worker::{FAILURES, Mirror};
 
 /// The key prefix of data files. The rest of a key is the file's path within the data directory.
 const FILES_PREFIX: &str = "data/";
@@ -36,46 +51,33 @@ const MANIFEST_KEY: &str = "manifest.json.gz";
 /// The number of concurrent transfers.
 const CONCURRENT_UPLOADS: usize = 8;
 
-/// An error in mirroring to the bucket, or in restoring from it.
-#[derive(Debug, thiserror::Error)]
-pub enum MirrorError {
-    #[error("{0}")]
-    Bucket(#[from] BucketError),
-    #[error("{0}")]
-    Storage(#[from] StorageError),
-    #[error(
-        "{location} holds the files of another database: set another storage.s3.prefix to keep both. Otherwise, \
-         `hyperbytedb recover --from s3 --force` replaces this node's data with the bucket's, and deleting the \
-         object {location}{} lets this node's data replace the bucket's",
-        owner::OWNER_KEY
-    )]
-    OwnedByOther { location: String },
-    #[error("{location}: there is no manifest: no node has completed an upload to this location")]
-    NoManifest { location: String },
-    #[error("{location} is corrupt: {message}")]
-    Corrupt { location: String, message: String },
-    #[error("{files} file(s) are left out, and all others are uploaded: {first_error}")]
-    FilesLeftOut { files: usize, first_error: String },
-    #[error("{0}")]
-    TaskFailed(&'static str),
-}
-
-impl MirrorError {
-    /// Returns true if the error persists until somebody fixes its cause.
-    #[must_use]
-    pub fn is_permanent(&self) -> bool {
-        match self {
-            Self::OwnedByOther { .. } => true,
-            Self::Bucket(error) => error.is_permanent(),
-            _ => false,
-        }
-    }
-}
-
 /// The object key of a data file.
 #[must_use]
 pub fn object_key(path: &str) -> String {
     format!("{FILES_PREFIX}{path}")
+}
+
+/// Calls the storage engine on a thread that may block.
+async fn run_blocking<T: Send + 'static>(
+    engine: &Arc<Engine>,
+    call: impl FnOnce(&Engine) -> Result<T, StorageError> + Send + 'static,
+) -> Result<T, MirrorError> {
+    let engine = engine.clone();
+    let result = tokio::task::spawn_blocking(move || call(&engine)).await;
+    Ok(result.map_err(|_| MirrorError::TaskFailed("a call of the storage engine failed"))??)
+}
+
+/// The data files whose paths begin with `prefix`, with their lengths, whether the manifest lists them or not.
+async fn list_data_files(
+    bucket: &Bucket,
+    prefix: &str,
+) -> Result<HashMap<String, u64>, MirrorError> {
+    let objects = bucket.list(&object_key(prefix)).await?.into_iter();
+    let files = objects.filter_map(|object| {
+        let path = object.key.strip_prefix(FILES_PREFIX)?;
+        Some((path.to_string(), object.bytes))
+    });
+    Ok(files.collect())
 }
 
 async fn read_manifest(bucket: &Bucket) -> Result<Option<Manifest>, MirrorError> {

@@ -1,39 +1,115 @@
-//! The ownership of a bucket, which keeps two databases from deleting each other's files.
+//! The two objects that say who owns a bucket.
 //!
-//! An object in the bucket holds the catalog id of the bucket's owner. A restore creates a catalog with a new id, so it
-//! records the ids of the catalogs it replaces in a file in the node's meta directory. On its next start, the node
-//! takes over the bucket if one of those catalogs owns it, and then removes the file. The bucket is never left without
-//! an owner, so no other node can claim it in the meantime.
+//! `owner` holds the id of the owner's catalog. `mark` holds the owner's last beat: its mark, and whether it still runs.
+//! They are separate because earlier releases compare all of `owner`. These releases leave `mark` as it is, so a beat
+//! counts only if it has the owner's id. Deleting `owner` thus gives the bucket to the next node that claims it.
+//!
+//! A restore creates a catalog with a new id, so it records the owners that it replaces in a file in the node's meta
+//! directory. On its next start, the node takes the bucket over from one of those, and then removes the file. The bucket
+//! is never left without an owner, so no other node can claim it in the meantime.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use ownership::{Mark, Writer};
 use s3::Bucket;
+use serde::{Deserialize, Serialize};
 use storage::StorageError;
 use storage_settings::MirrorSettings;
 
 use super::MirrorError;
 
-/// The key of the object with the owner's id.
 pub(super) const OWNER_KEY: &str = "owner";
+const BEAT_KEY: &str = "mark";
 const PREDECESSORS_FILE: &str = "bucket-predecessors";
 
-fn format_id(db_id: u64) -> String {
-    format!("{db_id:016x}")
+/// The longest time between two beats. A clone of a running node is refused once it is older than this.
+pub(super) const MAX_BEAT_INTERVAL: Duration = Duration::from_secs(10);
+/// An owner counts as gone after missing this many beats, and no sooner than after `MIN_SILENCE`.
+const MISSED_BEATS: u32 = 3;
+const MIN_SILENCE: Duration = Duration::from_secs(5);
+
+/// What the owner writes regularly, and before each change.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Beat {
+    #[serde(flatten)]
+    pub writer: Writer,
+    /// Makes beats differ even if the mark cannot be renewed. Never compared with another machine's clock.
+    pub time_ns: i64,
+    pub interval_ms: u64,
+    /// No further beat follows until the next start.
+    pub stopped: bool,
 }
 
-pub(super) async fn read_owner(bucket: &Bucket) -> Result<Option<String>, MirrorError> {
-    let owner = bucket.get(OWNER_KEY).await?;
-    Ok(owner.map(|id| String::from_utf8_lossy(&id).into_owned()))
+impl Beat {
+    /// How long this beat must stay the last one before its writer counts as gone.
+    pub fn required_silence(&self) -> Duration {
+        if self.stopped {
+            return Duration::ZERO;
+        }
+        let interval = Duration::from_millis(self.interval_ms).min(MAX_BEAT_INTERVAL);
+        (interval * MISSED_BEATS).max(MIN_SILENCE)
+    }
+
+    pub async fn write(&self, bucket: &Bucket) -> Result<(), MirrorError> {
+        let json = serde_json::to_vec(self).map_err(|error| corrupt_beat(bucket, &error))?;
+        let result = bucket.put(BEAT_KEY, json).await;
+        result.map_err(MirrorError::BeatRejected)
+    }
 }
 
-/// The ids of the catalogs that a restored node replaces. The node may take over a bucket that one of them owns.
+fn corrupt_beat(bucket: &Bucket, error: &serde_json::Error) -> MirrorError {
+    MirrorError::Corrupt {
+        location: bucket.location(BEAT_KEY),
+        message: format!("{error}; delete the object, unless its node was reset or cloned"),
+    }
+}
+
+/// The owner of a bucket.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Owner {
+    pub db_id: String,
+    /// `None` if it runs an earlier release.
+    pub beat: Option<Beat>,
+}
+
+impl Owner {
+    pub async fn read(bucket: &Bucket) -> Result<Option<Self>, MirrorError> {
+        // In the other order, a takeover in between would leave the old owner without a mark to compare.
+        let beat = bucket.get(BEAT_KEY).await?;
+        let Some(db_id) = bucket.get(OWNER_KEY).await? else {
+            return Ok(None);
+        };
+        let db_id = String::from_utf8_lossy(&db_id).trim().to_string();
+
+        let beat = beat.map(|json| serde_json::from_slice::<Beat>(&json));
+        let beat = beat.transpose();
+        let beat = beat.map_err(|error| corrupt_beat(bucket, &error))?;
+        Ok(Some(Self {
+            beat: beat.filter(|beat| beat.writer.db_id == db_id),
+            db_id,
+        }))
+    }
+
+    pub fn mark(&self) -> Option<Mark> {
+        self.beat.as_ref().map(|beat| beat.writer.mark)
+    }
+
+    /// Names the owner in its present state, for [`Predecessors`].
+    fn exact_name(&self) -> String {
+        let mark = self.mark().map_or("unmarked".to_string(), String::from);
+        format!("{} {mark}", self.db_id)
+    }
+}
+
+/// The owners whose bucket a restored node may take over. Each is a catalog's id, which may be followed by a mark.
 #[derive(Debug, Default)]
-pub struct Predecessors(pub(super) Vec<String>);
+pub struct Predecessors(Vec<String>);
 
 impl Predecessors {
-    /// Reads the ids that an earlier restore has left in a meta directory.
+    /// Reads the owners that an earlier restore has left in a meta directory.
     ///
     /// # Errors
     /// When the file exists but cannot be read.
@@ -46,11 +122,27 @@ impl Predecessors {
         }
     }
 
-    pub fn add(&mut self, db_id: u64) {
-        self.0.push(format_id(db_id));
+    /// Only an owner that has not changed the bucket since.
+    pub(super) fn exactly(owner: Option<&Owner>) -> Self {
+        Self(owner.iter().map(|owner| owner.exact_name()).collect())
     }
 
-    /// Stores the ids. Call this only after the catalog is fully restored. Otherwise, the node would take over the
+    /// Adds a catalog, in whatever state it is.
+    pub fn add(&mut self, db_id: u64) {
+        self.0.push(format!("{db_id:016x}"));
+    }
+
+    pub(super) fn contains(&self, owner: &Owner) -> bool {
+        self.0.contains(&owner.db_id) || self.0.contains(&owner.exact_name())
+    }
+
+    /// Returns true if a recovery has seen this owner, but in another state.
+    pub(super) fn contains_earlier(&self, owner: &Owner) -> bool {
+        let mut db_ids = self.0.iter().filter_map(|name| name.split_once(' '));
+        db_ids.any(|(db_id, _)| db_id == owner.db_id)
+    }
+
+    /// Stores the owners. Call this only after the catalog is fully restored. Otherwise, the node would take over the
     /// bucket with an empty catalog and wipe its contents.
     ///
     /// # Errors
@@ -65,45 +157,31 @@ impl Predecessors {
         written.map_err(|error| StorageError::io("cannot write", &path, error))
     }
 
+    pub(super) fn remove(meta_dir: &Path) -> Result<(), StorageError> {
+        let path = predecessors_path(meta_dir);
+        match fs::remove_file(&path) {
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(StorageError::io("cannot remove", &path, error))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Checks that a node with these predecessors could use a bucket.
     ///
     /// # Errors
     /// When another database owns the bucket, or the bucket cannot be read.
     pub async fn check(&self, settings: &MirrorSettings) -> Result<(), MirrorError> {
         let bucket = Bucket::open(&settings.bucket).await?;
-        self.check_owner(read_owner(&bucket).await?, &bucket)
-    }
-
-    fn check_owner(&self, owner: Option<String>, bucket: &Bucket) -> Result<(), MirrorError> {
-        if owner.is_none_or(|owner| self.0.contains(&owner)) {
-            return Ok(());
+        match Owner::read(&bucket).await? {
+            Some(owner) if !self.contains(&owner) => Err(MirrorError::OwnedByOther {
+                location: bucket.location(""),
+            }),
+            _ => Ok(()),
         }
-        Err(MirrorError::OwnedByOther {
-            location: bucket.location(""),
-        })
     }
 }
 
 fn predecessors_path(meta_dir: &Path) -> PathBuf {
     meta_dir.join(PREDECESSORS_FILE)
-}
-
-/// Makes the catalog `db_id` the owner of the bucket, provided that the bucket is unowned or owned by a predecessor.
-///
-/// # Errors
-/// When another database owns the bucket, or the bucket cannot be reached.
-pub(super) async fn claim(bucket: &Bucket, db_id: u64, meta_dir: &Path) -> Result<(), MirrorError> {
-    let id = format_id(db_id);
-    let owner = read_owner(bucket).await?;
-    if owner.as_ref() != Some(&id) {
-        Predecessors::read(meta_dir)?.check_owner(owner, bucket)?;
-        bucket.put(OWNER_KEY, id.into_bytes()).await?;
-    }
-    let path = predecessors_path(meta_dir);
-    match fs::remove_file(&path) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            Err(StorageError::io("cannot remove", &path, error).into())
-        }
-        _ => Ok(()),
-    }
 }

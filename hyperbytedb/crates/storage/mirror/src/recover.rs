@@ -1,23 +1,37 @@
 //! Restores a node from its bucket.
 
 use std::collections::HashMap;
+use std::time::{Duration, Instant};
 
 use s3::Bucket;
 use storage::backup::{Manifest, restore_from};
 use storage::{EngineConfig, FileEntry, StorageError};
 use storage_settings::MirrorSettings;
 
-use super::owner::{Predecessors, read_owner};
-use super::{BucketFiles, FILES_PREFIX, MirrorError, object_key, read_manifest};
+use super::owner::{Owner, Predecessors};
+use super::{BucketFiles, MirrorError, list_data_files, object_key, read_manifest};
 
-/// A summary of the restored node.
+/// How often a recovery looks for a beat of the owner.
+const WATCH_INTERVAL: Duration = Duration::from_millis(250);
+
+/// What a bucket shows of its owner's end. Times are in nanoseconds since 1970, by the owner's clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct RecoverySummary {
-    pub databases: usize,
-    pub files: usize,
-    pub bytes: u64,
-    /// The time of the restored state in nanoseconds since 1970.
-    pub taken_ns: i64,
+pub enum OwnerEnd {
+    Stopped {
+        time_ns: i64,
+    },
+    /// It has crashed, or cannot reach the bucket.
+    Silent {
+        since_ns: i64,
+    },
+    /// There is no owner, or it runs an earlier release.
+    Unknown,
+}
+
+/// A complete mirror whose owner is gone.
+pub struct Recovery {
+    pub manifest: Manifest,
+    owner: Option<Owner>,
 }
 
 /// A node's mirror in a bucket.
@@ -32,21 +46,52 @@ pub struct MirroredNode {
 /// When there is no manifest, or the bucket cannot be read.
 pub async fn find_mirrored_node(settings: &MirrorSettings) -> Result<MirroredNode, MirrorError> {
     let bucket = Bucket::open(&settings.bucket).await?;
-    let manifest = read_manifest(&bucket).await?;
-    let manifest = manifest.ok_or_else(|| MirrorError::NoManifest {
-        location: bucket.location(""),
-    })?;
+    let manifest = require_manifest(&bucket).await?;
     Ok(MirroredNode { bucket, manifest })
 }
 
-/// The data files in a bucket with their lengths, whether the manifest lists them or not.
-async fn list_data_files(bucket: &Bucket) -> Result<HashMap<String, u64>, MirrorError> {
-    let objects = bucket.list(FILES_PREFIX).await?.into_iter();
-    let files = objects.filter_map(|object| {
-        let path = object.key.strip_prefix(FILES_PREFIX)?;
-        Some((path.to_string(), object.bytes))
-    });
-    Ok(files.collect())
+async fn require_manifest(bucket: &Bucket) -> Result<Manifest, MirrorError> {
+    let manifest = read_manifest(bucket).await?;
+    manifest.ok_or_else(|| MirrorError::NoManifest {
+        location: bucket.location(""),
+    })
+}
+
+/// Returns the owner once it has stopped, or has been silent for long enough.
+async fn watch_owner(
+    bucket: &Bucket,
+    on_wait: impl FnOnce(Duration),
+) -> Result<Option<Owner>, MirrorError> {
+    let required_silence = |owner: &Option<Owner>| {
+        let beat = owner.as_ref().and_then(|owner| owner.beat.as_ref());
+        beat.map_or(Duration::ZERO, |beat| beat.required_silence())
+    };
+    let first = Owner::read(bucket).await?;
+    let silence = required_silence(&first);
+    if silence.is_zero() {
+        return Ok(first);
+    }
+
+    on_wait(silence);
+    let deadline = Instant::now() + silence;
+    while Instant::now() < deadline {
+        tokio::time::sleep(WATCH_INTERVAL).await;
+        let owner = Owner::read(bucket).await?;
+        if owner == first {
+            continue;
+        }
+        if owner
+            .as_ref()
+            .and_then(|owner| owner.beat.as_ref())
+            .is_some_and(|beat| beat.stopped)
+        {
+            return Ok(owner);
+        }
+        return Err(MirrorError::OwnerIsAlive {
+            location: bucket.location(""),
+        });
+    }
+    Ok(first)
 }
 
 impl MirroredNode {
@@ -61,21 +106,23 @@ impl MirroredNode {
     /// # Errors
     /// When the bucket cannot be listed.
     pub async fn files(&self) -> Result<HashMap<String, u64>, MirrorError> {
-        list_data_files(&self.bucket).await
+        list_data_files(&self.bucket, "").await
     }
 
-    /// Restores the catalog on an empty node. The data files stay in the bucket until they are read. The node takes
-    /// over the bucket at its next start.
+    /// Makes all checks of a recovery, and changes nothing. Calls `on_wait` if it has to watch the owner for a while.
     ///
     /// # Errors
-    /// When a file is missing, or a directory cannot be written.
-    pub async fn restore(
+    /// When the owner is alive, a file is missing, or the bucket cannot be read.
+    pub async fn prepare_recovery(
         self,
-        config: &EngineConfig,
-        settings: &MirrorSettings,
-    ) -> Result<RecoverySummary, MirrorError> {
-        let Self { bucket, manifest } = self;
-        let file_sizes = list_data_files(&bucket).await?;
+        on_wait: impl FnOnce(Duration),
+    ) -> Result<Recovery, MirrorError> {
+        let bucket = self.bucket;
+        let owner = watch_owner(&bucket, on_wait).await?;
+        // The owner may have uploaded another one before it stopped.
+        let manifest = require_manifest(&bucket).await?;
+
+        let file_sizes = list_data_files(&bucket, "").await?;
         let is_missing = |file: &&FileEntry| file_sizes.get(&file.path) != Some(&file.bytes);
         if let Some(file) = manifest.files().find(is_missing) {
             return Err(MirrorError::Corrupt {
@@ -86,15 +133,38 @@ impl MirroredNode {
                 ),
             });
         }
-        let summary = RecoverySummary {
-            databases: manifest.databases.len(),
-            files: manifest.files().count(),
-            bytes: manifest.files().map(|file| file.bytes).sum(),
-            taken_ns: manifest.taken_ns,
-        };
-        let predecessors = Predecessors(read_owner(&bucket).await?.into_iter().collect());
+        Ok(Recovery { manifest, owner })
+    }
+}
+
+impl Recovery {
+    #[must_use]
+    pub fn owner_end(&self) -> OwnerEnd {
+        match self.owner.as_ref().and_then(|owner| owner.beat.as_ref()) {
+            Some(beat) if beat.stopped => OwnerEnd::Stopped {
+                time_ns: beat.time_ns,
+            },
+            Some(beat) => OwnerEnd::Silent {
+                since_ns: beat.time_ns,
+            },
+            None => OwnerEnd::Unknown,
+        }
+    }
+
+    /// Restores the catalog on an empty node. The data files stay in the bucket until they are read. The node takes
+    /// over the bucket at its next start, unless the owner has returned by then.
+    ///
+    /// # Errors
+    /// When a file cannot be read, or a directory cannot be written.
+    pub async fn restore(
+        &self,
+        config: &EngineConfig,
+        settings: &MirrorSettings,
+    ) -> Result<(), MirrorError> {
+        let predecessors = Predecessors::exactly(self.owner.as_ref());
         let remote = BucketFiles::open(settings).await?;
         let config = config.clone();
+        let manifest = self.manifest.clone();
         let task = tokio::task::spawn_blocking(move || {
             let directory = &config.data_dir;
             std::fs::create_dir_all(directory)
@@ -102,8 +172,7 @@ impl MirroredNode {
             restore_from(&config, &manifest, Some(remote))?;
             predecessors.write(&config.meta_dir)
         });
-        task.await
-            .map_err(|_| MirrorError::TaskFailed("creating the catalog failed"))??;
-        Ok(summary)
+        let task_failed = |_| MirrorError::TaskFailed("creating the catalog failed");
+        Ok(task.await.map_err(task_failed)??)
     }
 }

@@ -1,20 +1,28 @@
 //! Blocking reads of files in the bucket, for the storage engine's threads.
 
+use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
 use metrics::counter;
+use ownership::Writer;
 use s3::Bucket;
 use storage::{PendingBytes, RemoteStore};
 use storage_settings::MirrorSettings;
 use tokio::runtime::{Builder, Runtime};
 
-use super::{MirrorError, object_key};
+use super::owner::Owner;
+use super::{MirrorError, list_data_files, object_key};
 
 /// The time limit for reading a part of a file, including all retries.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The time limit for looking at the owner. A comparison of nodes waits for it during an outage.
+const OWNER_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time limit for a listing, which may have a million objects.
+const LIST_TIMEOUT: Duration = Duration::from_secs(500);
 
 /// Bytes of files read from the bucket.
 pub const BYTES_READ: &str = "hyperbytedb_bucket_read_bytes_total";
@@ -70,6 +78,41 @@ impl RemoteStore for BucketFiles {
             }
         })
     }
+
+    fn list_owned(&self, prefix: &str, node: &Writer) -> io::Result<HashMap<String, u64>> {
+        let runtime = self.runtime.as_ref().ok_or(io::ErrorKind::BrokenPipe)?;
+        let (sender, receiver) = sync_channel(1);
+        let listing = list_if_owned(self.bucket.clone(), prefix.to_string(), node.clone());
+        runtime.spawn(async move { sender.send(listing.await).is_ok() });
+        receiver.recv().map_err(io::Error::other)?
+    }
+}
+
+/// A service that is being started or failed over may briefly show an empty bucket, so the owner is checked twice.
+async fn list_if_owned(
+    bucket: Bucket,
+    prefix: String,
+    node: Writer,
+) -> io::Result<HashMap<String, u64>> {
+    check_owner(&bucket, &node).await?;
+    let listing = tokio::time::timeout(LIST_TIMEOUT, list_data_files(&bucket, &prefix)).await?;
+    check_owner(&bucket, &node).await?;
+    listing.map_err(io::Error::other)
+}
+
+/// A cluster node that was reset has another id than its bucket's owner until it has caught up.
+async fn check_owner(bucket: &Bucket, node: &Writer) -> io::Result<()> {
+    let owner = tokio::time::timeout(OWNER_TIMEOUT, Owner::read(bucket)).await?;
+    let is_node = |owner: Owner| {
+        owner.db_id == node.db_id
+            || owner
+                .beat
+                .is_some_and(|beat| beat.writer.origin == node.origin)
+    };
+    if owner.map_err(io::Error::other)?.is_some_and(is_node) {
+        return Ok(());
+    }
+    Err(io::Error::other("the bucket does not belong to this node"))
 }
 
 impl Drop for BucketFiles {

@@ -7,7 +7,7 @@ mod restore;
 
 pub use crate::files::ChecksumWriter;
 pub use recover::{RecoveryReport, recover};
-pub use restore::{catalog_id, restore, restore_from};
+pub use restore::{ReplacedCatalog, restore, restore_from};
 
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
@@ -44,6 +44,9 @@ pub struct Manifest {
     /// The id of the catalog that assigned the file ids; 0 if unknown.
     #[serde(default)]
     pub db_id: u64,
+    /// See [`Manifest::node_id`]. Earlier releases ignore it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lineage: Option<u64>,
     /// Set if the backup holds this database alone.
     #[serde(default)]
     pub database: Option<String>,
@@ -75,6 +78,12 @@ pub struct ManifestTable {
 }
 
 impl Manifest {
+    /// Identifies the node. Unlike `db_id`, it stays the same if the node is restored in place or gets a new identity.
+    #[must_use]
+    pub fn node_id(&self) -> u64 {
+        self.lineage.unwrap_or(self.db_id)
+    }
+
     /// All files.
     pub fn files(&self) -> impl Iterator<Item = &FileEntry> {
         self.tables.iter().flat_map(|table| &table.files)
@@ -118,6 +127,17 @@ impl Backup {
     #[must_use]
     pub fn local_path(&self, file: &FileEntry) -> PathBuf {
         self.data.local_path(file)
+    }
+
+    /// Returns true if a file of the manifest is only in S3.
+    #[must_use]
+    pub fn is_evicted(&self, file: &FileEntry) -> bool {
+        self.data.is_evicted(file)
+    }
+
+    /// Reports that the bucket seems to lack an evicted file. The node checks that, and then treats it as corrupt.
+    pub fn report_missing_object(&self, file: &FileEntry) {
+        self.data.suspect(&file.path, false);
     }
 
     /// Verifies the local copy of a file of the manifest, so that damage is not copied. The node records a corrupt file
@@ -174,6 +194,7 @@ impl Engine {
     /// When there is no such database.
     pub fn backup_without_flush(&self, database: Option<&str>) -> Result<Backup> {
         let state = &self.state;
+        let lineage = state.catalog.lineage()?;
         let _positions = state.positions.lock();
         let schema = state.schema.read();
         if let Some(name) = database {
@@ -211,6 +232,7 @@ impl Engine {
             migration: migration(&schema, database),
             organization,
             db_id: state.identity.read().db_id,
+            lineage,
             database: database.map(str::to_string),
             taken_ns: state.clock.now_ns(),
             version: state.clock.newest(),

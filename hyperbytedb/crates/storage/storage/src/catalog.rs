@@ -14,6 +14,7 @@ use crate::catalog::applied::{AppliedResult, LastApplied};
 use crate::catalog::commits::CommitCounter;
 use crate::catalog::database::Database;
 use crate::catalog::file::FileEntry;
+use crate::catalog::marks::RecentMarks;
 use crate::catalog::record::{ColumnDef, LastRun, TableName, Tombstone, User};
 use crate::clock::Version;
 use crate::clock::trust::ClockRecord;
@@ -32,6 +33,7 @@ pub mod corruption;
 pub mod database;
 pub mod digests;
 pub mod file;
+mod marks;
 pub mod membership;
 pub mod migration;
 pub mod missing;
@@ -85,6 +87,13 @@ const STREAMS: u8 = b'S';
 const LOST_FILE: u8 = b'L';
 const UNDELIVERED: u8 = b'U';
 const UNTRUSTED: u8 = b'R';
+const LOSS_WARNING: u8 = b'W';
+const FIRST_WRITE: u8 = b'F';
+const NEWEST_MARKS: u8 = b'N';
+const EXPORT_MARK: u8 = b'E';
+const MIRROR_MARK: u8 = b'B';
+const PEER_RUNS: u8 = b'P';
+const LINEAGE: u8 = b'G';
 
 /// The base format of the records. Version 1 kept tombstones below tables, and did not record its format.
 const FORMAT_BASE: u64 = 2;
@@ -144,6 +153,7 @@ struct GarbageRecord {
 pub struct Catalog {
     kv: KvStore,
     commits: Mutex<CommitCounter>,
+    marks: Mutex<RecentMarks>,
 }
 
 /// Reads a name and returns the bytes after it.
@@ -220,7 +230,8 @@ impl Catalog {
 
     fn new(kv: KvStore) -> Result<Self> {
         let commits = Mutex::new(CommitCounter::load(&kv)?);
-        Ok(Self { kv, commits })
+        let marks = Mutex::new(RecentMarks::load(&kv)?);
+        Ok(Self { kv, commits, marks })
     }
 
     /// Opens the catalog that belongs to a WAL. The WAL records each transaction of the catalog.
@@ -306,7 +317,10 @@ impl Catalog {
         }
         let number = commits.next_number(transaction.identity);
         transaction.batch.put([COMMITS], encode(&number));
+        let mut marks = self.marks.lock();
+        let next_marks = marks.add_to(&mut transaction.batch);
         self.kv.write(transaction.batch, true)?;
+        *marks = next_marks;
         commits.record_commit();
         Ok(())
     }

@@ -2,14 +2,17 @@
 
 mod anti_entropy;
 mod corrupt_wal;
+mod history;
 mod listing;
 mod local_files;
+mod loss_warnings;
 mod membership;
 mod migration;
 mod missing;
 mod recovery;
 mod replicate;
 mod schema_changes;
+mod settlement;
 mod status;
 mod streams;
 mod usage;
@@ -19,8 +22,8 @@ mod write;
 pub use anti_entropy::AntiEntropyTable;
 pub use listing::{DayFingerprint, FileList};
 pub use membership::MemberFacts;
-pub use missing::{Completeness, FinishedFetch};
 pub use replicate::{ReplicateRequest, ReplicateResult};
+pub use settlement::{Completeness, FinishedFetch, Settlement};
 pub use status::{ContentStats, EngineStatus};
 pub use streams::{StreamReader, Unsent};
 pub use wal_stream::{LocalEntries, ReplicationPosition};

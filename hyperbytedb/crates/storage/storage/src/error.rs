@@ -1,8 +1,12 @@
 //! The errors of the storage engine. Every message names the affected object.
 
+mod loss;
+
 use std::path::{Path, PathBuf};
 
 use crate::disk::DiskFull;
+
+pub use self::loss::Loss;
 
 /// An error of the storage engine.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -39,13 +43,8 @@ pub enum StorageError {
          user first"
     )]
     LastAdmin(String),
-    #[error(
-        "{:?}.{:?}.{:?} has lost a file on this node, and cannot be read until its points have been fetched from \
-         another node; query another node. If no node has them, put the file back, or accept the loss with DELETE or \
-         DROP SHARD",
-        .0.database, .0.policy, .0.measurement
-    )]
-    TableIncomplete(std::sync::Arc<crate::TableName>),
+    #[error("{}", .0.refusal())]
+    TableIncomplete(Loss),
     #[error(
         "this node lacks writes that node {node} has accepted, until it has fetched them from a node that has them; \
          use another node"

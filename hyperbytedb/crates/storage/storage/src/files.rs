@@ -22,7 +22,7 @@ pub use handle::{FileHandle, PurgeMessage, PurgeQueue};
 pub use local::{DirectoryListing, EVICTED_SUFFIX, LocalStore, PendingFile, SUMMARY_DIRECTORY};
 pub use name::{data_file_path, parse_file_id};
 pub use open_cache::OpenFileCache;
-pub use remote::{PendingBytes, RemoteEntry, RemoteFile, RemoteStore};
+pub use remote::{OBJECT_MISMATCH, PendingBytes, RemoteEntry, RemoteFile, RemoteStore};
 pub use slot::{FAN_OUT, TimeSlot};
 pub use summary_status::SummaryStatus;
 pub use verified::{ChecksumCache, VerifiedFile};

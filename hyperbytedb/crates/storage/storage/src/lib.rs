@@ -94,9 +94,10 @@ pub use disk::DiskFull;
 pub use engine::{
     AntiEntropyTable, Completeness, ContentStats, DayFingerprint, Engine, EngineStatus,
     Environment, FileList, FinishedFetch, LocalEntries, MemberFacts, ReplicateRequest,
-    ReplicateResult, ReplicationPosition, StreamReader, Unsent, WriteOptions, WriteRequest,
+    ReplicateResult, ReplicationPosition, Settlement, StreamReader, Unsent, WriteOptions,
+    WriteRequest,
 };
-pub use error::{MigrationError, OrganizationError, Result, StorageError, TaskRefusal};
+pub use error::{Loss, MigrationError, OrganizationError, Result, StorageError, TaskRefusal};
 pub use files::{FileHandle, PendingBytes, RemoteStore};
 pub use formats::FormatVersions;
 pub use lock::{DirectoryLock, LOCK_FILE};

@@ -3,7 +3,7 @@
 //! renamed and stays on disk.
 //!
 //! The loss stays on record until a peer that is known to have the points has supplied them, the file is put back
-//! (`scrub::returned_files`), or the points are deleted or expire.
+//! (`scrub::returned_files`), an operator accepts the loss, or the points are deleted or expire.
 
 use std::fs::File;
 use std::io;
@@ -161,6 +161,7 @@ fn quarantine_file(
         })?;
     table.write().files.retain(|other| other.id != file.id);
     state.data_files.release(file);
+    state.data_files.forget_eviction(file);
     crate::metrics::record_quarantined_file();
     Ok(())
 }
@@ -248,13 +249,16 @@ pub(crate) fn is_obsolete(state: &EngineState, lost: &LostPoints) -> bool {
     remainder.is_empty()
 }
 
-/// Removes the losses from the record that are [obsolete](is_obsolete).
+/// Removes the losses and warnings from the record that are [obsolete](is_obsolete).
 ///
 /// # Errors
 /// When the catalog cannot be written.
 pub(crate) fn forget_obsolete_losses(state: &EngineState) -> Result<()> {
     let replication = &state.replication;
-    let mut obsolete: Vec<_> = replication.missing.read().lost.keys().cloned().collect();
+    let missing = replication.missing.read();
+    let lost = missing.lost.keys().map(|lost| &**lost);
+    let mut obsolete: Vec<LostPoints> = lost.chain(missing.warnings.keys()).cloned().collect();
+    drop(missing);
     obsolete.retain(|lost| is_obsolete(state, lost));
     if obsolete.is_empty() {
         return Ok(());
@@ -263,6 +267,7 @@ pub(crate) fn forget_obsolete_losses(state: &EngineState) -> Result<()> {
     replication.commit_missing(&state.catalog, CatalogTransaction::default(), |missing| {
         for lost in &obsolete {
             missing.lost.remove(lost);
+            missing.warnings.remove(lost);
         }
     })
 }

@@ -1,6 +1,7 @@
 //! The scrubber verifies the checksums of every file once a week, so that a corrupt byte is found while another copy
 //! exists, and not years later by a query.
 
+mod evicted_files;
 mod returned_files;
 
 use std::collections::HashSet;
@@ -9,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use points::calendar::WEEK_NS;
 
+pub(crate) use self::evicted_files::check_evicted_files;
 use self::returned_files::ReturnedFiles;
 use crate::error::Result;
 use crate::files::FileHandle;
@@ -18,8 +20,10 @@ use crate::table::Table;
 
 /// The interval between searches for files that are due.
 const POLL_INTERVAL: Duration = Duration::from_secs(600);
-/// The interval at which a cluster node attends to corrupt and lost files.
+/// The interval at which a node in a cluster or with S3 attends to corrupt and lost files.
 const REPAIR_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval between checks that the objects of all evicted files exist.
+const LISTING_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 /// Limits the read rate, to leave disk bandwidth for other work.
 const BYTES_PER_SECOND: u64 = 32 << 20;
 /// Spreads the scrub times of consecutive file ids over the week (Knuth's multiplicative hash).
@@ -28,10 +32,13 @@ const HASH_MULTIPLIER: u64 = 0x9E37_79B9_7F4A_7C15;
 /// Verifies files when they are due, until stopped.
 pub(crate) fn scrub_loop(state: &EngineState) {
     let (mut last_poll, mut polled_at) = (state.clock.now_ns(), Instant::now());
+    let mut listed_at = Instant::now();
     let mut returned_files = ReturnedFiles::default();
-    let interval = match state.replication.source {
-        Some(_) => REPAIR_INTERVAL,
-        None => POLL_INTERVAL,
+    let has_repairs = state.replication.source.is_some() || state.data_files.remote().is_some();
+    let interval = if has_repairs {
+        REPAIR_INTERVAL
+    } else {
+        POLL_INTERVAL
     };
     while !state.scrub.is_stopped() {
         state.scrub.wait(state.scrub.generation(), interval);
@@ -44,6 +51,13 @@ pub(crate) fn scrub_loop(state: &EngineState) {
             let now = state.clock.now_ns();
             polled_at = Instant::now();
             scrub(state, (last_poll, now));
+            // The object of an evicted file may have been put back.
+            for path in state.data_files.corrupt_paths() {
+                state.data_files.suspect(&path, true);
+            }
+            if listed_at.elapsed() >= LISTING_INTERVAL && check_evicted_files(state).is_ok() {
+                listed_at = Instant::now();
+            }
             last_poll = now;
         }
     }
@@ -54,6 +68,7 @@ pub(crate) fn scrub_loop(state: &EngineState) {
 /// # Errors
 /// When the catalog cannot be written, or the data directory is empty.
 pub(crate) fn review_damage(state: &EngineState) -> Result<()> {
+    evicted_files::check_suspects(state);
     recheck_corrupt_files(state, u64::MAX);
     if state.scrub.is_stopped() {
         // The recheck was cut short.

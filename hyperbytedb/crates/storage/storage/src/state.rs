@@ -5,7 +5,7 @@
 //! A thread that holds a lock may only take locks of a later rank. Names are fields of `EngineState` unless a type is
 //! given.
 //!
-//! 0. `ReplicationState::setting_aside`, held while untrusted files are set aside.
+//! 0. `ReplicationState::setting_aside`, held while untrusted files are set aside, or `FirstWrite::is_confirmed`.
 //! 1. `FlushState::running`, `RetentionState::running`, `SummaryStore::writing`, or a `CompactionClaim` on a table. Each
 //!    is held for one whole flush, retention pass, summary or compaction.
 //! 2. `positions`, the WAL positions. It is held for each group commit, schema change, delete and freeze, and for each
@@ -17,8 +17,9 @@
 //! 5. `Table::inner` (read-write): one table's columns, series index, memtable and file list.
 //! 6. All other locks: `Catalog::commits`, `Wal::segments`, watermarks, caches and wake-up signals.
 //!
-//! Locks of rank 6 are never held while taking a lock of ranks 1 to 5. They nest with each other in only two orders:
+//! Locks of rank 6 are never held while taking a lock of ranks 1 to 5. They nest with each other in only three orders:
 //!
+//! - `Catalog::commits`, then `Catalog::marks`, then `Wal::segments`.
 //! - `FlushState::last_delete_request`, then `FlushState::request`, then `FlushState::oldest_unflushed`.
 //! - The open-file cache or a remote file's `blocks`, then the read-ahead queue `PREFETCHES` or `DataFiles::evicted`.
 //!
@@ -39,6 +40,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use crossbeam_channel::Sender;
+use ownership::{Mark, Writer};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
@@ -81,6 +83,7 @@ pub struct EnginePositions {
 
 mod compaction;
 mod deletes;
+mod first_write;
 mod flush;
 mod inventory;
 mod replication;
@@ -217,6 +220,14 @@ impl EngineState {
     /// The time before which points of a table are removed from disk, in nanoseconds since 1970; `None` if its policy
     /// keeps them forever, or while the clock is not trusted. Streams delay it, unless a disk is filling up.
     pub fn removal_cutoff(&self, table: &TableName, policy: &Policy) -> Option<i64> {
+        if policy.duration_ns > 0 && self.disks.is_low_on_space() {
+            return Some(self.retained_since(policy, self.expiry_time_ns()?));
+        }
+        self.unneeded_before(table, policy)
+    }
+
+    /// Like [`Self::removal_cutoff`], whatever the state of this node's disks.
+    pub fn unneeded_before(&self, table: &TableName, policy: &Policy) -> Option<i64> {
         if policy.duration_ns == 0 {
             return None;
         }
@@ -227,12 +238,8 @@ impl EngineState {
             .read()
             .streams_for_table(table)
             .map(|stream| stream.needs_points_since_ns(now_ns))
-            .min();
-        let needed_since_ns = needed_since_ns.filter(|_| !self.disks.is_low_on_space());
-        Some(self.retained_since(
-            policy,
-            needed_since_ns.map_or(now_ns, |needed_since_ns| needed_since_ns.min(now_ns)),
-        ))
+            .fold(now_ns, i64::min);
+        Some(self.retained_since(policy, needed_since_ns))
     }
 
     /// Returns true if a file of a table must store a version for each value. Without them, a stream would send again
@@ -298,6 +305,28 @@ impl EngineState {
     /// Requests a flush without waiting for it.
     pub fn request_flush(&self) {
         self.flush.request_flush();
+    }
+
+    /// Identifies this node to a copy of its data.
+    pub fn writer(&self, mark: Mark) -> Writer {
+        let db_id = format!("{:016x}", self.identity.read().db_id);
+        let cluster_id = self.applied.last_applied().cluster_id;
+        Writer {
+            origin: cluster_id
+                .filter(|id| !id.is_empty())
+                .unwrap_or(db_id.clone()),
+            db_id,
+            mark,
+        }
+    }
+
+    /// The id of a new file. Ids follow the clock, so that a node that is reset to a snapshot does not give a new file
+    /// the name of one in a backup or in S3.
+    pub fn next_file_id(&self) -> u64 {
+        let last_id = &self.inventory.last_id;
+        let now_ms = u64::try_from(self.clock.now_ns() / 1_000_000).unwrap_or(0);
+        last_id.fetch_max(now_ms, Ordering::Relaxed);
+        last_id.fetch_add(1, Ordering::Relaxed) + 1
     }
 
     /// Builds the record of a flush up to the WAL position `flushed`.

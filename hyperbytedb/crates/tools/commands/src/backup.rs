@@ -1,8 +1,10 @@
 //! `hyperbytedb backup`.
 
 mod layout;
+mod prune;
+mod reuse;
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::HashSet;
 use std::fs;
 use std::io::Write;
 use std::path::Path;
@@ -24,6 +26,8 @@ use storage::FileEntry;
 use storage::backup::{ChecksumWriter, Manifest, verify_copy};
 
 pub(crate) use self::layout::{BackupLayout, StoredBackup, list_backup_names};
+use self::prune::prune_backups;
+use self::reuse::{check_all_stored, files_to_copy};
 use super::rate_limit::RateLimit;
 use super::store::{FileStore, open_store};
 use crate::synced_file::SyncingFile;
@@ -139,8 +143,11 @@ pub(crate) fn create_backup(
     let backup = StoredBackup::new(manifest, layout);
     // If this fails, copying gets its normal share of CPU time, which is harmless.
     let _ignored = rustix::process::nice(NICENESS);
-    let result = copy_missing_files(command, &id, &backup, store)
-        .and_then(|copied| backup.write_manifest(store).map(|()| copied));
+    let result = copy_missing_files(command, &id, &backup, store).and_then(|copied| {
+        check_all_stored(&backup, store)?;
+        backup.write_manifest(store)?;
+        Ok(copied)
+    });
     if result.is_err() && layout == BackupLayout::Flat {
         // No later backup can use these files, and they may be what has filled the disk.
         let _ignored = backup.file_keys().try_for_each(|key| store.remove(&key));
@@ -176,14 +183,7 @@ fn copy_missing_files(
     backup: &StoredBackup,
     store: &FileStore,
 ) -> Result<(u64, u64), CommandError> {
-    let existing = match backup.shared_dir() {
-        Some(directory) => store.list(&directory)?,
-        None => BTreeMap::new(),
-    };
-    let files = backup.manifest.files();
-    let missing: Vec<_> = files
-        .filter(|file| existing.get(&backup.file_key(file)) != Some(&file.bytes))
-        .collect();
+    let missing = files_to_copy(backup, store)?;
     let bytes_missing = missing.iter().map(|file| file.bytes).sum();
     let (file_sender, file_receiver) = crossbeam_channel::unbounded();
     for file in &missing {
@@ -272,38 +272,6 @@ pub fn find_corruption(
     Ok(verify_copy(directory, &copy)?)
 }
 
-/// Keeps the `keep` newest backups that cover the same node and databases as `newest`, and removes the older ones.
-/// Also removes the files that no remaining backup refers to.
-fn prune_backups(store: &FileStore, newest: &Manifest, keep: usize) -> Result<(), CommandError> {
-    // Manifests written by older releases have node ID 0 and match any node.
-    let has_same_scope = |other: &Manifest| {
-        [newest.db_id, 0].contains(&other.db_id) && other.database == newest.database
-    };
-    let (mut expired, mut retained) = (Vec::new(), Vec::<StoredBackup>::new());
-    for name in list_backup_names(store)?.into_iter().rev() {
-        let backup = StoredBackup::read(store, &name)?;
-        let newer_count = retained
-            .iter()
-            .filter(|other| has_same_scope(&other.manifest))
-            .count();
-        if has_same_scope(&backup.manifest) && newer_count >= keep {
-            expired.push(backup);
-        } else {
-            retained.push(backup);
-        }
-    }
-    let referenced: HashSet<String> = retained.iter().flat_map(StoredBackup::file_keys).collect();
-    for backup in expired {
-        store.remove(&backup.manifest_key())?;
-        for key in backup.file_keys() {
-            if !referenced.contains(&key) {
-                store.remove(&key)?;
-            }
-        }
-    }
-    Ok(())
-}
-
 fn verify(location: &str, store: &FileStore) -> Result<(), CommandError> {
     let names = list_backup_names(store)?;
     if names.is_empty() {
@@ -314,7 +282,8 @@ fn verify(location: &str, store: &FileStore) -> Result<(), CommandError> {
         let backup = StoredBackup::read(store, &name)?;
         for file in backup.manifest.files() {
             let key = backup.file_key(file);
-            if seen.contains(&key) {
+            // An earlier release may have listed one key with two contents.
+            if !seen.insert((key.clone(), file.bytes, file.crc32c.clone())) {
                 continue;
             }
             read_bytes += file.bytes;
@@ -322,7 +291,6 @@ fn verify(location: &str, store: &FileStore) -> Result<(), CommandError> {
                 print(&format!("{}: {corruption}\n", file.path));
                 corrupt_count += 1;
             }
-            seen.insert(key);
         }
     }
     let files = format_count(seen.len() as u64, "file");
@@ -370,7 +338,7 @@ fn print_backups(store: &FileStore) -> Result<(), CommandError> {
         let databases: Vec<&str> = databases.map(|database| database.name.as_str()).collect();
         print(&format!(
             "{name}  {:016x}  {}  {}  {}\n",
-            manifest.db_id,
+            manifest.node_id(),
             format_time(manifest.taken_ns),
             format_bytes(manifest.files().map(|file| file.bytes).sum()),
             databases.join(", ")

@@ -16,6 +16,8 @@ use serde_json::{Value, json};
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// The timeout for a comparison. It is long because the nodes may have to read all their files.
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(600);
+/// The timeout for accepting a loss, before which each node may have to fetch a whole table.
+const ACCEPT_TIMEOUT: Duration = Duration::from_secs(24 * 3600);
 /// The delay between two comparisons.
 const COMPARE_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -60,6 +62,16 @@ enum ClusterSubcommand {
         node_id: u32,
         /// The node's `cluster.cluster_addr`; required if it has not been seen since the queried node started
         addr: Option<String>,
+    },
+    /// End the errors and warnings about lost points of a measurement on all nodes. It deletes no point there,
+    /// but exports and S3 mirrors then drop the points that the nodes lack
+    AcceptLoss {
+        /// The measurement's database
+        #[arg(long, visible_alias = "db")]
+        database: String,
+        /// The measurement that the error or warning names
+        #[arg(long)]
+        measurement: String,
     },
 }
 
@@ -164,12 +176,42 @@ fn execute(command: &ClusterCommand) -> Result<String, ConnectionError> {
         ClusterSubcommand::RemoveNode { node_id, addr } => {
             removal::remove_node(&command.connection, *node_id, addr.as_deref())?
         }
+        ClusterSubcommand::AcceptLoss {
+            database,
+            measurement,
+        } => accept_loss(&command.connection, database, measurement)?,
     };
     Ok(if command.json {
         format!("{response}\n")
     } else {
         text
     })
+}
+
+fn accept_loss(
+    connection: &Connection,
+    database: &str,
+    measurement: &str,
+) -> Result<(Value, String), ConnectionError> {
+    let body = json!({ "db": database, "measurement": measurement });
+    let response = connection.request_json(
+        Method::POST,
+        "/cluster/accept-loss",
+        Some(&body),
+        ACCEPT_TIMEOUT,
+    )?;
+    let losses = response["accepted"].as_array().into_iter().flatten();
+    let mut text: String = losses
+        .map(|loss| format!("accepted: {}\n", format_value(loss)))
+        .collect();
+    if text.is_empty() {
+        text.push_str("no node has a loss or a warning for this measurement\n");
+    } else {
+        text.push_str(
+            "no point was deleted; exports and S3 mirrors now follow the nodes for these times\n",
+        );
+    }
+    Ok((response, text))
 }
 
 /// Compares the writes that all nodes had at the start. While they differ, repeats the comparison for up to `wait_secs`

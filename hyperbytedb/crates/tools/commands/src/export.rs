@@ -12,13 +12,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use clap::{ArgGroup, Args};
 use client::connection::{Connection, ConnectionError, HttpSession, encode_parameter};
-use client::output::{CommandError, PartialFailure, report_outcome};
+use client::output::{CommandError, PartialFailure, format_bytes, format_count, report_outcome};
 use client::progress::ProgressDisplay;
 use export_formats::{INCOMPLETE_MARKER, SKIPPED_MARKER};
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use hyper::Method;
 use hyper::body::Incoming;
+use ownership::Mark;
 
 /// The timeout for starting an export. It is long because the node first flushes its memtables.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(600);
@@ -80,8 +81,10 @@ pub struct ExportCommand {
     #[arg(long, value_parser = parse_keep, value_name = "DURATION")]
     #[arg(requires = "to", conflicts_with = "parquet")]
     keep: Option<Duration>,
-    /// With `--iceberg`: take over the tables of the node or cluster that this one replaces, such as after a restore
-    #[arg(long, requires = "to", conflicts_with = "parquet")]
+    /// With `--parquet` or `--iceberg`: make the copy follow this node after a restore or a reset.
+    ///
+    /// The points that the node lacks are removed from the copy, unless they are old enough to have expired.
+    #[arg(long, requires = "to")]
     take_over: bool,
     /// With `--parquet`: precision of timestamps; many programs support nothing finer than `us`
     #[arg(long, default_value = "us", value_parser = ["us", "ns"])]
@@ -105,6 +108,19 @@ fn parse_keep(text: &str) -> Result<Duration, String> {
     let nanoseconds =
         u64::try_from(nanoseconds).map_err(|_| "the duration must not be negative")?;
     Ok(Duration::from_nanos(nanoseconds))
+}
+
+/// Says what an incremental export has written and removed.
+fn describe_changes(files: u64, bytes: u64, removed_files: u64) -> String {
+    let written = format!("{}, {}", format_count(files, "file"), format_bytes(bytes));
+    match removed_files {
+        0 => written,
+        count => format!("{written}; {} removed", format_count(count, "file")),
+    }
+}
+
+fn mark_parameter(mark: Option<Mark>) -> String {
+    mark.map(|mark| format!("&mark={mark}")).unwrap_or_default()
 }
 
 impl ExportCommand {

@@ -1,6 +1,7 @@
-//! `hyperbytedb restore` and `recover`: restore nodes and databases from backups, buckets or data files.
+//! `hyperbytedb restore`: restores nodes and databases from backups.
 
 mod copy;
+mod recover;
 
 use std::fs;
 use std::path::Path;
@@ -9,10 +10,7 @@ use std::process::ExitCode;
 use bytes::Bytes;
 use clap::Args;
 use client::connection::{Connection, HttpSession};
-use client::output::{
-    CommandError, PartialFailure, format_bytes, format_count, format_time, print, report_outcome,
-    warn,
-};
+use client::output::{CommandError, PartialFailure, format_count, print, report_outcome, warn};
 use client::progress::ProgressDisplay;
 use config::Config;
 use export_formats::create_statements;
@@ -20,13 +18,12 @@ use hyper::{Method, StatusCode};
 use influxql::quote_ident;
 use mirror::{MirrorError, Predecessors};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use storage::backup::{self, Manifest, verify_copy};
-use storage::{
-    Database, DeclaredType, DirectoryLock, Engine, EngineConfig, Privilege, StorageError,
-};
+use storage::backup::{self, Manifest, ReplacedCatalog, verify_copy};
+use storage::{Database, DeclaredType, DirectoryLock, Engine, EngineConfig, Privilege, Streams};
 use storage_settings::{MirrorSettings, mirror_settings};
 use tempfile::TempDir;
 
+pub use self::recover::{RecoverCommand, run_recover};
 use super::backup::{StoredBackup, list_backup_names};
 use super::node_directories::{
     Contents, STAGING_DIR, absolute_engine_config, describe_directories, examine, foreign_error,
@@ -59,20 +56,6 @@ pub struct RestoreCommand {
     name: Option<String>,
     #[command(flatten)]
     connection: Connection,
-}
-
-/// Recover an empty node from its bucket, or rebuild a lost catalog from the data files.
-///
-/// A catalog that is rebuilt from the data files and the WAL lacks users, the durations of retention policies, and
-/// deletes that had not been applied to the files yet.
-#[derive(Debug, Clone, Args)]
-pub struct RecoverCommand {
-    /// Source to recover from
-    #[arg(long, value_parser = ["files", "s3"])]
-    from: String,
-    /// With `s3`: delete the node's data first
-    #[arg(long)]
-    force: bool,
 }
 
 /// Locks the directories that are about to be filled. They must be empty or, with `force`, belong to a node.
@@ -121,7 +104,11 @@ fn select_backup(
             candidates.push(candidate);
         }
     }
-    let node_id = |index: usize| candidates.get(index).map(|stored| stored.manifest.db_id);
+    let node_id = |index: usize| {
+        candidates
+            .get(index)
+            .map(|stored| stored.manifest.node_id())
+    };
     if (1..candidates.len()).any(|index| node_id(index) != node_id(0)) {
         let location = &command.from;
         let message = format!(
@@ -147,8 +134,9 @@ fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), Command
     print(&format!("{}\n", describe_directories(config)));
     let _lock = lock_for_replacement(config, command.force)?;
     let (bucket, config) = (mirror_settings(config), absolute_engine_config(config));
+    let replaced = ReplacedCatalog::read(&config, TempDir::new()?.path(), manifest);
     let predecessors = match &bucket {
-        Some(bucket) => check_bucket(bucket, &config, manifest, command.force)?,
+        Some(bucket) => check_bucket(bucket, &config, manifest, &replaced, command.force)?,
         None => None,
     };
     // None of the node's data is removed until the whole backup has arrived intact.
@@ -161,13 +149,41 @@ fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), Command
     remove_node(&config)?;
     move_contents(&staging_dir, &config.data_dir)?;
     backup::restore(&config, manifest)?;
+    replaced.pass_on_lineage(&config)?;
     if let Some(predecessors) = predecessors {
         predecessors.write(&config.meta_dir)?;
         print("when the node starts, the restored state replaces the contents of its bucket\n");
     }
+    print_destinations(manifest);
     let files = format_count(manifest.files().count() as u64, "file");
     print(&format!("{name}: {files}; start the node\n"));
     Ok(())
+}
+
+/// Names what sends the points of a restored node to other servers. Their URLs are left out, since they may contain
+/// passwords.
+fn print_destinations(manifest: &Manifest) {
+    let buckets = manifest.databases.iter().flat_map(Database::buckets);
+    let bucket_ids: Vec<_> = buckets.map(|bucket| bucket.id()).collect();
+    for stream in manifest.organization.streams.iter().flat_map(Streams::iter) {
+        if bucket_ids.contains(&stream.definition.bucket) {
+            print(&format!(
+                "paused: stream {:?}, until `influx replication update --id {}`\n",
+                stream.definition.name, stream.id
+            ));
+        }
+    }
+
+    for database in &manifest.databases {
+        for subscription in &database.subscriptions {
+            let [name, database, policy] =
+                [&subscription.name, &database.name, &subscription.policy]
+                    .map(|name| quote_ident(name));
+            print(&format!(
+                "active: subscription {name} on {database}.{policy}; on a second node, set subscriptions.enabled = false\n"
+            ));
+        }
+    }
 }
 
 /// Checks that the restored node will be able to use its bucket. With `force`, returns the predecessors whose bucket
@@ -176,14 +192,15 @@ fn check_bucket(
     bucket: &MirrorSettings,
     config: &EngineConfig,
     manifest: &Manifest,
+    replaced: &ReplacedCatalog,
     force: bool,
 ) -> Result<Option<Predecessors>, CommandError> {
     let mut predecessors = Predecessors::default();
     if force {
         predecessors = Predecessors::read(&config.meta_dir)?;
         predecessors.add(manifest.db_id);
-        if let Some(replaced) = backup::catalog_id(config, TempDir::new()?.path()) {
-            predecessors.add(replaced);
+        if let Some(db_id) = replaced.db_id {
+            predecessors.add(db_id);
         }
     }
     match tokio::runtime::Runtime::new()?.block_on(predecessors.check(bucket)) {
@@ -475,89 +492,4 @@ fn retain_database(manifest: &mut Manifest, database: &str, name: &str) {
             .tombstones
             .retain(|(tombstone_database, _)| tombstone_database == stored_name);
     }
-}
-
-/// Runs `hyperbytedb recover`.
-#[must_use]
-pub fn run_recover(recover: &RecoverCommand, config: &Config) -> ExitCode {
-    print(&format!("{}\n", describe_directories(config)));
-    report_outcome(match recover.from.as_str() {
-        "s3" => recover_from_bucket(config, recover.force),
-        _ => recover_from_files(
-            &absolute_engine_config(config),
-            mirror_settings(config).is_some(),
-        ),
-    })
-}
-
-fn recover_from_bucket(config: &Config, force: bool) -> Result<(), CommandError> {
-    let settings = mirror_settings(config);
-    let settings = settings.ok_or("this configuration has no bucket: set storage.backend to s3")?;
-    let engine_config = absolute_engine_config(config);
-    let runtime = tokio::runtime::Runtime::new()?;
-    let remote = runtime.block_on(mirror::find_mirrored_node(&settings))?;
-    // No local data is removed until the bucket is known to contain a mirrored node.
-    let _lock = lock_for_replacement(config, force)?;
-    remove_node(&engine_config)?;
-    let recovered = runtime.block_on(remote.restore(&engine_config, &settings))?;
-    print(&format!(
-        "{} of {} in {}, as of {}; start the node\n",
-        format_bytes(recovered.bytes),
-        format_count(recovered.databases as u64, "database"),
-        format_count(recovered.files as u64, "file"),
-        format_time(recovered.taken_ns),
-    ));
-    Ok(())
-}
-
-fn recover_from_files(config: &EngineConfig, has_bucket: bool) -> Result<(), CommandError> {
-    match examine(config)? {
-        Contents::Node => {}
-        Contents::Foreign(file) => return Err(foreign_error(&file)),
-        Contents::Nothing => {
-            let advice =
-                "pass the node's --config, and run the command in the node's working directory";
-            return Err(format!("there is no node in these directories: {advice}").into());
-        }
-    }
-    let _lock = DirectoryLock::acquire(config)?;
-    let recovered = match backup::recover(config) {
-        Err(StorageError::EvictedFiles { files }) => {
-            return Err(format!(
-                "{files} data file(s) are only in the bucket, so the files on this disk are incomplete: use \
-                 `hyperbytedb recover --from s3 --force`, which loses the points that have not reached the bucket"
-            )
-            .into());
-        }
-        recovered => recovered?,
-    };
-    for (path, reason) in &recovered.unreadable {
-        print(&format!("skipped {}: {reason}\n", path.display()));
-    }
-    warn(
-        "warning: the checksums of the data files were lost with the catalog, and are computed from the files as they \
-         are now. Earlier damage to them can give wrong values; if the disk is faulty, restore a backup instead",
-    );
-    let schema_advice = match &recovered.corrupt_catalog {
-        None => {
-            "retention policies now have infinite durations and there are no users: set both, then start the node".to_string()
-        }
-        Some(corrupt_catalog) => format!(
-            "policies, users and continuous queries were salvaged where possible from the corrupt catalog, which \
-             was moved to {}: review them once the node is running",
-            corrupt_catalog.display()
-        ),
-    };
-    print(&format!(
-        "{} of {}; {schema_advice}\n",
-        format_count(recovered.files as u64, "file"),
-        format_count(recovered.databases as u64, "database"),
-    ));
-    if has_bucket {
-        // Do not take over the bucket: that would delete the copies of any files this disk lost along with its catalog.
-        warn(
-            "the bucket belongs to the lost catalog: set a new storage.s3.prefix before you start the node",
-        );
-    }
-    Ok(())
 }

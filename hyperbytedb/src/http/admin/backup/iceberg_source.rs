@@ -10,7 +10,7 @@ use query::error::QueryError;
 use serde_json::json;
 use storage::Engine;
 
-use super::{Export, incomplete_marker};
+use super::{Export, incomplete_marker, parse_mark};
 use crate::http::common::error::HttpError;
 use crate::http::common::request::RequestParameters;
 use crate::http::common::response::{HttpResponse, json};
@@ -23,8 +23,11 @@ pub fn tables(
     let mut source = NodeSource::new(engine.clone(), Arc::default());
     let name = parameters.get("db").map(|_| parse_name(parameters));
     let (name, created) = (name.transpose()?, parse_number(parameters, "created")?);
+    let mark = parse_mark(parameters)?;
     let listing = tokio::task::block_in_place(|| match name {
-        Some(name) => source.describe(&name, created).map(|table| json!(table)),
+        Some(name) => source
+            .describe(&name, created, mark)
+            .map(|table| json!(table)),
         None => source.list().map(|node| json!(node)),
     });
     let unavailable = |error: IcebergError| QueryError::Unavailable(error.to_string());

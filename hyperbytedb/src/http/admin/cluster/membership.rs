@@ -14,7 +14,7 @@ use crate::http::common::request::HttpRequest;
 const STEP_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Parses a body as JSON.
-async fn parse_json_body(request: &mut HttpRequest) -> Result<Value, HttpError> {
+pub(super) async fn parse_json_body(request: &mut HttpRequest) -> Result<Value, HttpError> {
     let body = request.decompressed_body().await?;
     serde_json::from_slice(&body).map_err(|error| HttpError::Body(format!("invalid JSON: {error}")))
 }

@@ -83,20 +83,13 @@ impl ExportJobs {
         }
     }
 
-    /// Tells this node's exports from those of an unrelated or wiped node with the same location.
-    fn source_id(&self) -> String {
-        let engine = &self.status.engine;
-        let cluster_id = engine.last_applied().cluster_id;
-        cluster_id.unwrap_or_else(|| format!("{:016x}", engine.identity().db_id))
-    }
-
     /// The stored last success, if it describes the tables that this node is configured for.
     pub fn read_last_success(&self) -> Result<Option<LastSuccess>, JobError> {
         let contents = self.store.get()?.read(LAST_SUCCESS_KEY)?;
         // A corrupt file is like a missing one: the next export replaces it.
         let success = contents.and_then(|json| serde_json::from_slice::<LastSuccess>(&json).ok());
         let databases = &self.config.iceberg.databases;
-        Ok(success.filter(|success| success.describes(&self.source_id(), databases)))
+        Ok(success.filter(|success| success.describes(&self.status.engine.origin(), databases)))
     }
 
     /// Exports the tables. Also returns the last success that the location has afterwards, if that is known.
@@ -156,7 +149,7 @@ impl ExportJobs {
         let success = LastSuccess {
             started_ns,
             node_id: self.status.node_id,
-            source: self.source_id(),
+            source: self.status.engine.origin(),
             databases: settings.databases.clone(),
             keep: settings.keep.clone(),
         };
@@ -174,6 +167,7 @@ fn summarize(report: ExportReport) -> RunSummary {
         failed_tables: report.failures.len() as u64,
         files: report.files,
         bytes: report.bytes,
+        removed_files: report.removed_files,
         warnings: report.warnings,
         ..RunSummary::default()
     };

@@ -71,6 +71,7 @@ impl Manifest {
             format: MANIFEST_FORMAT,
             organization: Organization::default(),
             db_id: 0,
+            lineage: None,
             database: None,
             taken_ns: 0,
             version,

@@ -32,13 +32,52 @@ fn last_file_id(manifest: &Manifest) -> u64 {
     ids.fold(now, u64::max)
 }
 
-/// Returns the id of the catalog that a restore would replace, or `None` if that catalog is missing or corrupt. The
-/// catalog is not changed.
-/// `scratch` is an empty directory for temporary files.
-#[must_use]
-pub fn catalog_id(config: &EngineConfig, scratch: &Path) -> Option<u64> {
-    let catalog = Catalog::open_read_only(&config.meta_dir, scratch).ok()?;
-    Some(catalog.identity().ok()??.db_id)
+/// What a restore keeps of the catalog that it replaces.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct ReplacedCatalog {
+    /// `None` if there is no readable catalog, or the node has not started with it.
+    pub db_id: Option<u64>,
+    lineage: Option<u64>,
+}
+
+impl ReplacedCatalog {
+    /// Reads a catalog without changing it. `scratch` is an empty directory for temporary files.
+    ///
+    /// The lineage is kept only if `manifest` is the node's own. After a restore of another node's backup, `--keep` would
+    /// otherwise remove the only copies of the replaced data.
+    #[must_use]
+    pub fn read(config: &EngineConfig, scratch: &Path, manifest: &Manifest) -> Self {
+        // A missing or corrupt catalog is the usual reason for a restore. The files then show whose directory it is.
+        let Ok(catalog) = Catalog::open_read_only(&config.meta_dir, scratch) else {
+            let is_present = |file: &FileEntry| {
+                let metadata = std::fs::metadata(config.data_dir.join(&file.path));
+                metadata.is_ok_and(|metadata| metadata.len() == file.bytes)
+            };
+            let is_own = manifest.node_id() != 0 && manifest.files().any(is_present);
+            return Self {
+                db_id: None,
+                lineage: is_own.then(|| manifest.node_id()),
+            };
+        };
+
+        let identity = catalog.identity().ok().flatten();
+        let lineage = catalog.lineage().ok().flatten();
+        Self {
+            db_id: identity.map(|identity| identity.db_id),
+            // The manifests of the earliest releases have no id.
+            lineage: lineage.filter(|lineage| [*lineage, 0].contains(&manifest.node_id())),
+        }
+    }
+
+    /// Makes the backups of the restored node count as those of the replaced one.
+    ///
+    /// # Errors
+    /// When the new catalog cannot be written.
+    pub fn pass_on_lineage(&self, config: &EngineConfig) -> Result<()> {
+        let mut transaction = CatalogTransaction::default();
+        transaction.put_lineage(self.lineage);
+        Catalog::open(&config.meta_dir, Arc::new(NoFaults))?.commit(transaction)
+    }
 }
 
 /// Writes the catalog of an engine whose data directory already contains the files of a manifest. The series are read

@@ -2,7 +2,8 @@
 //! ignore those that they do not know, so the catalog's format stays the same.
 
 use super::transaction::encode;
-use super::{Catalog, CatalogTransaction, FENCE, RUNS_SETTLED, decode};
+use super::{Catalog, CatalogTransaction, FENCE, FIRST_WRITE, RUNS_SETTLED, decode};
+use crate::clock::Version;
 use crate::error::Result;
 
 impl Catalog {
@@ -13,6 +14,17 @@ impl Catalog {
     pub fn fence(&self) -> Result<Option<String>> {
         let record = self.kv.get(&[FENCE])?;
         record.map(|value| decode("the fence", &value)).transpose()
+    }
+
+    /// The version from which on all writes were accepted after a start, and before the schema was confirmed.
+    ///
+    /// # Errors
+    /// When the record cannot be read.
+    pub fn first_write(&self) -> Result<Option<Version>> {
+        let record = self.kv.get(&[FIRST_WRITE])?;
+        record
+            .map(|value| decode("the first write", &value))
+            .transpose()
     }
 
     /// The time before which runs of continuous queries are settled; 0 if none is recorded.
@@ -30,6 +42,13 @@ impl CatalogTransaction {
         match fence {
             Some(fence) => self.batch.put([FENCE], encode(&fence)),
             None => self.batch.delete([FENCE]),
+        }
+    }
+
+    pub fn put_first_write(&mut self, version: Option<Version>) {
+        match version {
+            Some(version) => self.batch.put([FIRST_WRITE], encode(&version)),
+            None => self.batch.delete([FIRST_WRITE]),
         }
     }
 

@@ -11,7 +11,9 @@ use serde::{Deserialize, Serialize};
 use super::file::FileEntry;
 use super::record::TableName;
 use super::transaction::encode;
-use super::{Catalog, CatalogTransaction, LOST_FILE, SYNCING, UNDELIVERED, UNTRUSTED, decode};
+use super::{
+    Catalog, CatalogTransaction, LOSS_WARNING, LOST_FILE, SYNCING, UNDELIVERED, UNTRUSTED, decode,
+};
 use crate::clock::Version;
 use crate::error::Result;
 
@@ -23,6 +25,9 @@ pub struct MissingPoints {
     pub anywhere: bool,
     /// The points of lost files. With each comes the file's entry, if the operator may put the file back on this node.
     pub lost: BTreeMap<Arc<LostPoints>, Option<Arc<FileEntry>>>,
+    /// Lost points that may have reached no node that is left. They affect neither reads nor probes. On the node that
+    /// had the file, each has its path.
+    pub warnings: BTreeMap<LostPoints, Option<String>>,
     /// By node and WAL id, the position up to which a peer has entries that their origin may never deliver.
     pub undelivered: BTreeMap<(u64, u64), u64>,
     /// Values below this version may have been deleted while the node was away, and have yet to be set aside.
@@ -59,8 +64,8 @@ impl LostPoints {
         !self.versions.0.is_migrated() && self.versions.1 < purged_below
     }
 
-    fn key(&self) -> Vec<u8> {
-        [vec![LOST_FILE], encode(self)].concat()
+    fn key(&self, kind: u8) -> Vec<u8> {
+        [vec![kind], encode(self)].concat()
     }
 }
 
@@ -92,6 +97,11 @@ impl Catalog {
             missing.lost.insert(lost, file.map(Arc::new));
             Ok(())
         })?;
+        self.kv.scan_prefix(&[LOSS_WARNING], |key, value| {
+            let lost = decode(description, &key[1..])?;
+            missing.warnings.insert(lost, decode(description, value)?);
+            Ok(())
+        })?;
         if let Some(value) = self.kv.get(&[UNDELIVERED])? {
             let positions: Vec<((u64, u64), u64)> = decode(description, &value)?;
             missing.undelivered.extend(positions);
@@ -116,11 +126,20 @@ impl CatalogTransaction {
     /// Replaces the record `old` by `new`.
     pub fn put_missing_points(&mut self, old: &MissingPoints, new: &MissingPoints) {
         for lost in old.lost.keys().filter(|lost| !new.lost.contains_key(*lost)) {
-            self.batch.delete(lost.key());
+            self.batch.delete(lost.key(LOST_FILE));
         }
         for (lost, file) in &new.lost {
             if old.lost.get(lost) != Some(file) {
-                self.batch.put(lost.key(), encode(&file.as_deref()));
+                self.batch
+                    .put(lost.key(LOST_FILE), encode(&file.as_deref()));
+            }
+        }
+        if old.warnings != new.warnings {
+            for lost in old.warnings.keys() {
+                self.batch.delete(lost.key(LOSS_WARNING));
+            }
+            for (lost, path) in &new.warnings {
+                self.batch.put(lost.key(LOSS_WARNING), encode(path));
             }
         }
         if old.undelivered != new.undelivered {

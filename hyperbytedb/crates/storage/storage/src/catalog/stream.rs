@@ -201,6 +201,11 @@ impl Stream {
 }
 
 impl Streams {
+    /// The streams, including those of dropped buckets.
+    pub fn iter(&self) -> impl Iterator<Item = &Stream> {
+        self.streams.values()
+    }
+
     pub(crate) fn pause(&mut self) {
         self.streams
             .values_mut()

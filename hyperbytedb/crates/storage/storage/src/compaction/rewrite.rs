@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use points::TimeSpan;
 
@@ -344,7 +343,7 @@ impl<'a> OutputWriters<'a> {
             .iter()
             .flat_map(|file| file.tag_keys.clone())
             .collect();
-        let id = self.state.inventory.last_id.fetch_add(1, Ordering::Relaxed) + 1;
+        let id = self.state.next_file_id();
         let start = self.layout.start_time(index as u64);
         FileSpec {
             id,

@@ -54,10 +54,13 @@ pub(crate) fn install(state: &EngineState, snapshot: &SchemaSnapshot) -> Result<
         let mut transaction = CatalogTransaction::default();
         plan.write(state, snapshot, &mut transaction);
         if has_untrusted_points(state, snapshot) {
+            // No delete that this node has missed can have meant the writes that it has accepted since its start.
+            let purged_below = snapshot.applied.purged_below;
+            let first_write = state.catalog.first_write()?.unwrap_or(purged_below);
             let replication = &state.replication;
             replication.commit_loss(&state.catalog, transaction, |missing| {
                 missing.anywhere = true;
-                missing.untrusted_below = Some(snapshot.applied.purged_below);
+                missing.untrusted_below = Some(purged_below.min(first_write));
                 // These files could not be put back without the tombstones either.
                 missing.lost.values_mut().for_each(|file| *file = None);
             })?;

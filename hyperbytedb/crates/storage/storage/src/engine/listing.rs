@@ -92,6 +92,7 @@ impl Engine {
             time_range.first.max(policy.cutoff(self.now_ns())),
             time_range.last,
         );
+        let warned_times = self.warned_times(name);
         let inner = table.read();
         let mut days: BTreeMap<i64, String> = BTreeMap::new();
         let mut append = |span: TimeSpan, text: &str| {
@@ -135,6 +136,11 @@ impl Engine {
             // `expired_before_ns` stays if an earlier extension began at a later cutoff.
             if let Some(before_ns) = policy.expired_before_ns.filter(|ns| start < *ns) {
                 fingerprint += &format!("<{before_ns}-{} ", policy.duration_ns);
+            }
+            // An export keeps its own points of such a day, and follows the node again once the warning has ended.
+            let day_span = TimeSpan::new(start, start.saturating_add(DAY_NS - 1));
+            if warned_times.iter().any(|time| time.overlaps(day_span)) {
+                fingerprint += "? ";
             }
             DayFingerprint { start, fingerprint }
         });

@@ -78,6 +78,7 @@ impl Engine {
         self.state.wal.set_id(identity.wal_id)?;
         let mut transaction = CatalogTransaction::default();
         transaction.put_identity(&identity);
+        transaction.put_lineage(self.state.catalog.lineage()?);
         self.state.catalog.commit(transaction)?;
         *self.state.identity.write() = identity;
         if let Some(stream) = &self.state.replication.source {
@@ -85,6 +86,14 @@ impl Engine {
             stream.acknowledged.store(0, Ordering::Release);
         }
         Ok(())
+    }
+
+    /// Records that this node has applied all changes that a majority had committed at some time after its start.
+    ///
+    /// # Errors
+    /// When the catalog cannot be written; the call must then be repeated.
+    pub fn confirm_schema(&self) -> Result<()> {
+        self.state.confirm_schema()
     }
 
     /// Returns the points that have arrived from other nodes since the last call, by table.

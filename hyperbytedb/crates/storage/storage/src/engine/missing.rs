@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use points::TimeSpan;
-use serde::{Deserialize, Serialize};
 
 use crate::catalog::CatalogTransaction;
 use crate::catalog::missing::{LostPoints, MissingPoints};
@@ -14,44 +13,11 @@ use crate::compaction::set_aside::{UNTRUSTED_SUFFIX, set_aside};
 use crate::ddl::field::free_emptied_columns;
 use crate::ddl::index_cleanup::remove_empty_series;
 use crate::engine::Engine;
-use crate::error::{Result, StorageError};
+use crate::engine::settlement::{Completeness, FinishedFetch};
+use crate::error::{Loss, Result, StorageError};
 use crate::table::Table;
 use crate::wal::WalPosition;
 use crate::{quarantine, scrub};
-
-/// What a node tells a peer about the points that it may lack.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Completeness {
-    pub is_in_initial_sync: bool,
-    pub has_gaps: bool,
-    pub lost: Vec<LostPoints>,
-}
-
-/// An anti-entropy session in which this node has fetched everything that a peer has.
-#[derive(Debug, Clone, Default)]
-pub struct FinishedFetch {
-    /// What this node had lost when the session began.
-    pub lost: Vec<LostPoints>,
-    /// The peer's reports from the beginning and the end of the session.
-    pub source: Vec<Completeness>,
-    /// The peer had received all writes that this node has in files, or knew of a gap.
-    pub is_source_up_to_date: bool,
-    /// This node relies on the session for writes that it never received: it is an initial sync, or closes a gap.
-    pub replaces_writes: bool,
-}
-
-impl FinishedFetch {
-    /// Returns true if the peer is known to have had these points. That it has answered proves nothing.
-    fn has_restored(&self, lost: &LostPoints, purged_below: Version) -> bool {
-        let is_old = lost.predates(purged_below);
-        let had_points = |source: &Completeness| {
-            !source.is_in_initial_sync
-                && (is_old || !source.has_gaps)
-                && !source.lost.iter().any(|other| other.overlaps(lost))
-        };
-        (is_old || self.is_source_up_to_date) && self.source.iter().all(had_points)
-    }
-}
 
 impl Engine {
     /// Returns true if this node must fetch points from other members, because it joined empty or has lost files.
@@ -96,7 +62,7 @@ impl Engine {
         self.update_missing(|missing| missing.anywhere &= round != self.syncing_round())
     }
 
-    fn update_missing(&self, change: impl FnOnce(&mut MissingPoints)) -> Result<()> {
+    pub(super) fn update_missing(&self, change: impl FnOnce(&mut MissingPoints)) -> Result<()> {
         let state = &self.state;
         let _positions = state.positions.lock();
         (state.replication).commit_missing(&state.catalog, CatalogTransaction::default(), change)
@@ -128,56 +94,74 @@ impl Engine {
             lost: missing
                 .lost
                 .keys()
-                .map(|it| LostPoints::clone(it))
+                .map(|lost| LostPoints::clone(lost))
                 .collect(),
+            warnings: missing.warnings.keys().cloned().collect(),
         }
     }
 
-    /// Clears the losses that a session has repaired. If this node relies on the session for writes that it never
-    /// received, it takes over the peer's losses, which are now its own too.
+    /// Applies the [settlement](FinishedFetch::settle) of a session. Returns true if the source is damaged, so that the
+    /// session closes no gap.
     ///
     /// # Errors
     /// When the catalog cannot be written.
-    pub fn settle_losses(&self, fetch: &FinishedFetch) -> Result<()> {
+    pub fn settle_losses(&self, fetch: &FinishedFetch) -> Result<bool> {
         let state = &self.state;
         let purged_below = state.applied.last_applied().purged_below;
-        let is_new = state.replication.missing.read().anywhere;
-        let inherited = fetch.source.iter().flat_map(|source| &source.lost);
-        let inherited: Vec<&LostPoints> = inherited
-            .filter(|lost| fetch.replaces_writes && (is_new || !lost.predates(purged_below)))
-            .filter(|lost| !quarantine::is_obsolete(state, lost))
-            .collect();
-        for lost in &inherited {
+        let is_in_initial_sync = state.replication.missing.read().anywhere;
+        let mut settlement = fetch.settle(is_in_initial_sync, purged_below);
+        settlement
+            .inherited
+            .retain(|lost| !quarantine::is_obsolete(state, lost));
+        for lost in &settlement.inherited {
             // Reads of the table must fail, even if this node has none of its points.
             state.get_or_create_table(&lost.table);
         }
+
+        // If the process ends in between, the losses are still on record.
+        self.add_warnings(&settlement.warnings)?;
         self.update_missing(|missing| {
-            for lost in &fetch.lost {
-                if fetch.has_restored(lost, purged_below) {
-                    missing.lost.remove(lost);
+            for lost in &settlement.restored {
+                let file = missing.lost.remove(lost).flatten();
+                if missing
+                    .warnings
+                    .keys()
+                    .any(|warning| warning.overlaps(lost))
+                {
+                    missing
+                        .warnings
+                        .insert(lost.clone(), file.map(|file| file.path.clone()));
                 }
             }
-            for lost in inherited {
-                missing.lost.entry(Arc::new(lost.clone())).or_default();
+            for lost in settlement.inherited {
+                missing.lost.entry(Arc::new(lost)).or_default();
             }
-        })
+        })?;
+        Ok(settlement.is_source_damaged)
     }
 
     /// Makes this node's data fit for a comparison with peers: cached digests must not hide a file that is known to be
-    /// corrupt, and untrusted points must not spread. With `checks_lengths`, missing and truncated files are found too.
+    /// corrupt, and untrusted points must not spread. With `checks_lengths`, missing and truncated files are found too,
+    /// also in S3. Returns the reason if the files in S3 could not be checked, which is no loss, but no proof either.
     ///
     /// # Errors
     /// When a file or the catalog cannot be written, or the data directory is empty.
-    pub fn prepare_comparison(&self, checks_lengths: bool) -> Result<()> {
+    pub fn prepare_comparison(&self, checks_lengths: bool) -> Result<Option<String>> {
         let state = &self.state;
+        let mut unchecked = None;
         if checks_lengths {
             for file in state.tables().iter().flat_map(|table| table.files()) {
                 // A failure is recorded with the corrupt files.
                 let _recorded = state.data_files.check_length(&file);
             }
+            unchecked = scrub::check_evicted_files(state).err();
         }
         scrub::review_damage(state)?;
-        self.set_aside_untrusted()
+        self.set_aside_untrusted()?;
+        Ok(
+            unchecked
+                .map(|error| format!("cannot check the files that it has only in S3: {error}")),
+        )
     }
 
     fn set_aside_untrusted(&self) -> Result<()> {
@@ -219,6 +203,11 @@ impl Engine {
     /// The tables that have lost files whose points have not been restored yet, by their current names.
     #[must_use]
     pub fn incomplete_tables(&self) -> Vec<Arc<TableName>> {
+        let tables = self.incomplete_table_handles();
+        tables.iter().map(|table| table.name()).collect()
+    }
+
+    fn incomplete_table_handles(&self) -> Vec<Arc<Table>> {
         let replication = &self.state.replication;
         if replication.source.is_none() {
             return Vec::new();
@@ -227,7 +216,7 @@ impl Engine {
         let missing = replication.missing.read();
         let names = missing.tables().into_iter();
         let tables = names.filter_map(|name| schema.stored_table(name));
-        tables.map(|table| table.name()).collect()
+        tables.cloned().collect()
     }
 
     /// The times in which a table has lost points, as far as they are known.
@@ -252,9 +241,31 @@ impl Engine {
         }
         let is_in_table = |lost: &Arc<LostPoints>| lost.table == table.stored_name;
         if replication.missing.read().lost.keys().any(is_in_table) {
-            return Err(StorageError::TableIncomplete(table.name()));
+            return Err(self.incomplete_error(table.name(), &table.stored_name));
         }
         Ok(())
+    }
+
+    /// Checks that no selected table has lost a file, including those that have no other points.
+    ///
+    /// # Errors
+    /// Names such a table.
+    pub fn check_no_lost_file(&self, is_selected: impl Fn(&TableName) -> bool) -> Result<()> {
+        let mut tables = self.incomplete_table_handles().into_iter();
+        match tables.rfind(|table| is_selected(&table.name())) {
+            Some(table) => Err(self.incomplete_error(table.name(), &table.stored_name)),
+            None => Ok(()),
+        }
+    }
+
+    fn incomplete_error(&self, table: Arc<TableName>, stored_name: &TableName) -> StorageError {
+        let missing = self.state.replication.missing.read();
+        let lost = missing
+            .lost
+            .keys()
+            .filter(|lost| lost.table == *stored_name);
+        let times = lost.flat_map(|lost| lost.times.iter().copied()).collect();
+        StorageError::TableIncomplete(Loss { table, times })
     }
 
     /// Checks that this node knows of no acknowledged write that it lacks and that replication will not deliver.
@@ -273,59 +284,7 @@ impl Engine {
     /// # Errors
     /// Names something that it lacks.
     pub fn check_nothing_missing(&self) -> Result<()> {
-        match self.incomplete_tables().pop() {
-            Some(table) => Err(StorageError::TableIncomplete(table)),
-            None => self.check_no_gap(),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn lost(measurement: &str, time: i64, version: u64) -> LostPoints {
-        LostPoints {
-            table: TableName {
-                database: "d".into(),
-                policy: "p".into(),
-                measurement: measurement.into(),
-            },
-            created: Version::ZERO,
-            times: vec![TimeSpan::new(time, time + 9)],
-            versions: (Version(version), Version(version + 9)),
-        }
-    }
-
-    #[test]
-    fn loss_is_restored_only_by_a_peer_that_is_known_to_have_had_the_points() {
-        let restores = |source: Completeness, is_source_up_to_date, purged_below| {
-            let fetch = FinishedFetch {
-                source: vec![Completeness::default(), source],
-                is_source_up_to_date,
-                ..FinishedFetch::default()
-            };
-            fetch.has_restored(&lost("m", 0, 10), Version(purged_below))
-        };
-        let having_lost = |lost| Completeness {
-            lost: vec![lost],
-            ..Completeness::default()
-        };
-        assert!(!restores(having_lost(lost("m", 9, 19)), true, 99));
-        for other in [lost("n", 0, 10), lost("m", 10, 10), lost("m", 0, 20)] {
-            assert!(restores(having_lost(other), true, 0));
-        }
-        let new = Completeness {
-            is_in_initial_sync: true,
-            ..Completeness::default()
-        };
-        assert!(!restores(new, true, 99));
-        let with_gap = Completeness {
-            has_gaps: true,
-            ..Completeness::default()
-        };
-        assert!(!restores(with_gap.clone(), true, 19));
-        assert!(!restores(Completeness::default(), false, 19));
-        assert!(restores(with_gap, false, 20), "all had the older points");
+        self.check_no_lost_file(|_| true)?;
+        self.check_no_gap()
     }
 }

@@ -334,6 +334,7 @@ fn load_or_create_identity(state: &EngineState) -> Result<bool> {
             let identity = CatalogIdentity { db_id, wal_id };
             let mut transaction = CatalogTransaction::default();
             transaction.put_identity(&identity);
+            transaction.put_lineage(state.catalog.lineage()?);
             let is_new = stored.is_none() && is_wal_empty && state.catalog.databases()?.is_empty();
             transaction.set_new(is_new);
             state.catalog.commit(transaction)?;

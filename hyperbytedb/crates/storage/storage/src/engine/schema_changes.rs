@@ -4,7 +4,7 @@ use crate::catalog::applied::{ChangeRejection, LastApplied};
 use crate::catalog::change::SchemaChange;
 use crate::catalog::organization::OrganizationChange;
 use crate::catalog::pin::DatabasePin;
-use crate::catalog::record::LastRun;
+use crate::catalog::record::{LastRun, MeasurementScope, SeriesPredicate, TableName};
 use crate::catalog::snapshot::SchemaSnapshot;
 use crate::clock::Version;
 use crate::ddl::apply::RaftEntry;
@@ -15,6 +15,50 @@ use crate::quarantine;
 use tokio::sync::watch;
 
 impl Engine {
+    /// If a change lengthens a retention policy, returns a delete of the points that this node no longer keeps under
+    /// the old duration. A node that was down meanwhile would otherwise keep them, and pass them back to its peers.
+    #[must_use]
+    pub fn delete_before_lengthening(&self, change: &SchemaChange) -> Option<SchemaChange> {
+        let SchemaChange::AlterPolicy {
+            database,
+            name,
+            policy: options,
+        } = change
+        else {
+            return None;
+        };
+        let state = &self.state;
+        let schema = state.schema.read();
+        // The delete would also hide the points that a migration has yet to bring.
+        if !state.config.retention.enabled || schema.open_migration().is_ok() {
+            return None;
+        }
+        let mut altered = schema.database(database).ok()?.clone();
+        drop(schema);
+
+        let now_ns = self.now_ns();
+        let old = altered.policy(Some(name)).ok()?.clone();
+        altered.alter_policy(name, options, now_ns).ok()?;
+        if altered.policy(Some(name)).ok()?.cutoff(now_ns) >= old.cutoff(now_ns) {
+            return None;
+        }
+
+        // The cutoff is the same for all tables of a policy.
+        let table = TableName {
+            database: altered.stored_name().to_string(),
+            policy: name.clone(),
+            measurement: String::new(),
+        };
+        Some(SchemaChange::Delete {
+            database: database.clone(),
+            policy: Some(name.clone()),
+            measurements: MeasurementScope::All,
+            series: SeriesPredicate::All,
+            min_time: i64::MIN,
+            max_time: state.unneeded_before(&table, &old)?.checked_sub(1)?,
+        })
+    }
+
     /// The last runs of the continuous queries.
     #[must_use]
     pub fn last_runs(&self) -> Vec<LastRun> {

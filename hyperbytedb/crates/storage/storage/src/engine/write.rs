@@ -62,6 +62,9 @@ impl Engine {
     /// cases nothing is stored.
     pub async fn write(&self, request: WriteRequest) -> Result<WriteReport> {
         wait_for_capacity(&self.state, Waiter::Write).await?;
+        if request.origin == WriteOrigin::Local {
+            self.state.note_local_write()?;
+        }
         // Migrated points must be durable before their shard is recorded as verified.
         let force_sync = matches!(request.options.migrated, Some(MigratedWrite::Run(_)));
         let (commit, stored) = match self.admit_request(request)? {

@@ -1,7 +1,7 @@
 //! Reads files that exist only in the S3 bucket, block by block. Each block is fetched once and kept in a local partial
 //! file. That file is removed when it is closed, unless all blocks have arrived.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::fs::{self, File};
 use std::io;
 use std::ops::Range;
@@ -10,10 +10,14 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use ownership::Writer;
 use parking_lot::{Condvar, Mutex, MutexGuard};
 
 use super::ReadAt;
 use super::checksum::BLOCK_BYTES;
+
+/// Part of the error for bytes from the bucket that are not those which were written.
+pub const OBJECT_MISMATCH: &str = "checksum or length mismatch";
 
 static NEXT_HANDLE_ID: AtomicU64 = AtomicU64::new(0);
 
@@ -36,6 +40,14 @@ struct Prefetch {
 pub trait RemoteStore: Send + Sync {
     /// Requests `length` bytes of a file, by its path in the catalog. The transfer runs in the background.
     fn request_range(&self, path: &str, offset: u64, length: u64) -> PendingBytes;
+
+    /// The lengths of the files whose paths begin with `prefix`. Blocks.
+    ///
+    /// # Errors
+    /// Unless the storage responds and belongs to `node` or its cluster, so that a file which it lacks is really gone.
+    fn list_owned(&self, _prefix: &str, _node: &Writer) -> io::Result<HashMap<String, u64>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
 }
 
 /// Waits for requested bytes; fails if they do not arrive in time.
@@ -258,7 +270,7 @@ impl RemoteFile {
         let mut parts = bytes.chunks(BLOCK_BYTES).enumerate();
         if bytes.len() as u64 != length || !parts.all(is_valid) {
             let message = format!(
-                "the copy of {} in the bucket has a checksum or length mismatch between bytes {offset} and {}",
+                "the copy of {} in the bucket has a {OBJECT_MISMATCH} between bytes {offset} and {}",
                 self.entry.path,
                 offset + length
             );

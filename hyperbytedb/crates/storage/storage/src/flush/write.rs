@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
-use std::sync::atomic::Ordering;
 
 use points::TimeSpan;
 
@@ -215,7 +214,7 @@ impl TableFlush<'_> {
 
     /// Allocates the id and the path of a new file.
     fn next_id_and_path(&self, slot: TimeSlot) -> (u64, String) {
-        let id = self.state.inventory.last_id.fetch_add(1, Ordering::Relaxed) + 1;
+        let id = self.state.next_file_id();
         let partition_ns = self.split_rules.partition_ns;
         let (start, length) = (slot.start(partition_ns), slot.length(partition_ns));
         (

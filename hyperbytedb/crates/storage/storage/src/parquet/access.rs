@@ -1,10 +1,10 @@
 //! The data files with their parsed footers. All higher layers read and write files through this module.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use points::TimeSpan;
 
 use super::corrupt_files::{CorruptFiles, file_state, find_corruption};
@@ -17,8 +17,8 @@ use crate::catalog::Catalog;
 use crate::catalog::file::FileEntry;
 use crate::error::{Result, StorageError};
 use crate::files::{
-    ChecksumCache, LocalStore, OpenFileCache, ReadAt, RemoteEntry, RemoteFile, RemoteStore,
-    VerifiedFile, first_corrupt_offset, mismatch_message,
+    ChecksumCache, LocalStore, OBJECT_MISMATCH, OpenFileCache, ReadAt, RemoteEntry, RemoteFile,
+    RemoteStore, VerifiedFile, first_corrupt_offset, mismatch_message,
 };
 use crate::rows::{ColumnId, Rows};
 
@@ -33,6 +33,8 @@ pub struct DataFiles {
     /// The paths of the evicted files.
     evicted: Arc<RwLock<HashSet<String>>>,
     corrupt: CorruptFiles,
+    /// The evicted files that could not be read, which may be due to an outage. Each with whether wrong bytes arrived.
+    suspects: Mutex<BTreeMap<String, bool>>,
 }
 
 impl DataFiles {
@@ -46,6 +48,7 @@ impl DataFiles {
             remote: None,
             evicted: Arc::default(),
             corrupt: CorruptFiles::default(),
+            suspects: Mutex::default(),
         }
     }
 
@@ -271,9 +274,48 @@ impl DataFiles {
     /// Records that a file could not be read.
     fn record_failure(&self, file: &FileEntry, error: &StorageError) {
         self.close(file);
-        if !self.is_evicted(file) {
-            self.corrupt
-                .record(&file.path, &self.local_path(file), error);
+        if self.is_evicted(file) {
+            self.suspect(&file.path, error.to_string().contains(OBJECT_MISMATCH));
+        } else {
+            self.record_corruption(file, error);
+        }
+    }
+
+    pub fn record_corruption(&self, file: &FileEntry, error: &StorageError) {
+        self.corrupt
+            .record(&file.path, &self.local_path(file), error);
+    }
+
+    /// Has the scrubber look at the object of an evicted file and, with `reads_content`, at all its bytes.
+    pub fn suspect(&self, path: &str, reads_content: bool) {
+        *self.suspects.lock().entry(path.to_string()).or_default() |= reads_content;
+    }
+
+    pub fn take_suspects(&self) -> BTreeMap<String, bool> {
+        std::mem::take(&mut self.suspects.lock())
+    }
+
+    #[must_use]
+    pub fn remote(&self) -> Option<&dyn RemoteStore> {
+        self.remote.as_deref()
+    }
+
+    /// Downloads the object of a file to the file's path, and verifies it meanwhile.
+    ///
+    /// # Errors
+    /// When there is no remote storage, or the object is missing, corrupt or cannot be read.
+    pub fn download(&self, file: &FileEntry) -> Result<()> {
+        let path = self.local_path(file);
+        let failed = |error| StorageError::io("cannot download file", &path, error);
+        std::fs::create_dir_all(path.parent().unwrap_or(&path)).map_err(failed)?;
+        self.open_remote(file)?.fetch_all().map_err(failed)
+    }
+
+    /// Forgets that a file which has left the catalog was evicted.
+    pub fn forget_eviction(&self, file: &FileEntry) {
+        if self.evicted.write().remove(&file.path) {
+            // Otherwise the next start removes the marker.
+            let _ignored = self.store.remove(&file.path);
         }
     }
 
@@ -341,8 +383,11 @@ impl DataFiles {
         }
         // Taken first, so that a repair during the check leads to another one.
         let state = file_state(&self.local_path(file));
+        if self.is_evicted(file) && state.is_none() {
+            // Only the bucket can tell, which the scrubber asks.
+            return;
+        }
         let result = match self.compare_length(file) {
-            _ if self.is_evicted(file) => Ok(()),
             Ok(()) if !file.crc32c.is_empty() => self.compare_checksums(file),
             result => result,
         };
@@ -375,7 +420,8 @@ impl DataFiles {
             Err(_) if self.is_evicted(file) => self.open_remote(file)?.fetch_all(),
             metadata => metadata.map(|_| ()),
         };
-        result.map_err(|error| StorageError::io("cannot open file", path, error))
+        let result = result.map_err(|error| StorageError::io("cannot open file", path, error));
+        result.inspect_err(|error| self.record_failure(file, error))
     }
 
     /// The number of cached footers, and their size in bytes.

@@ -1,7 +1,8 @@
-//! Takes a lost file into the catalog again once an operator has put an intact copy at its path.
+//! Takes a lost file into the catalog again once an operator has put an intact copy at its path, or S3 has one.
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use crate::catalog::CatalogTransaction;
 use crate::catalog::corruption::FileState;
@@ -14,9 +15,16 @@ use crate::parquet::corrupt_files::file_state;
 use crate::state::EngineState;
 use crate::table::Table;
 
-/// The copies that were found unusable, by path. They are not read again until they change.
+/// How often the object of a lost file is looked for.
+const DOWNLOAD_INTERVAL: Duration = Duration::from_secs(60);
+
 #[derive(Default)]
-pub(super) struct ReturnedFiles(HashMap<String, FileState>);
+pub(super) struct ReturnedFiles {
+    /// The copies that were found unusable, by path. They are not read again until they change.
+    unusable: HashMap<String, FileState>,
+    /// The recent attempts to download a file, by path.
+    downloads: HashMap<String, Instant>,
+}
 
 impl ReturnedFiles {
     /// Restores all lost files that are back.
@@ -25,13 +33,16 @@ impl ReturnedFiles {
     /// When the catalog cannot be written.
     pub fn restore(&mut self, state: &EngineState) -> Result<()> {
         let missing = state.replication.missing.read().clone();
+        self.downloads
+            .retain(|_, time| time.elapsed() < DOWNLOAD_INTERVAL);
         for (lost, file) in missing.lost_files() {
+            self.try_download(state, file);
             let copy = file_state(&state.data_files.local_path(file));
             // A shorter file may still be being copied.
             let Some(copy) = copy.filter(|copy| copy.bytes == file.bytes) else {
                 continue;
             };
-            if self.0.get(&file.path) == Some(&copy) {
+            if self.unusable.get(&file.path) == Some(&copy) {
                 continue;
             }
             let table = state.get_or_create_table(&lost.table);
@@ -40,11 +51,29 @@ impl ReturnedFiles {
                 Err(error) => {
                     tracing::error!(%error, "the file that was put back is not usable");
                     state.data_files.release(file);
-                    self.0.insert(file.path.clone(), copy);
+                    self.unusable.insert(file.path.clone(), copy);
                 }
             }
         }
         Ok(())
+    }
+
+    fn try_download(&mut self, state: &EngineState, file: &FileEntry) {
+        let data = &state.data_files;
+        // Without checksums, the object could be another file with the same name.
+        let can_verify = data.remote().is_some() && !file.crc32c.is_empty();
+        if !can_verify
+            || self.downloads.contains_key(&file.path)
+            || data.local_path(file).exists()
+            || state.scrub.is_stopped()
+        {
+            return;
+        }
+
+        if let Err(error) = data.download(file) {
+            tracing::debug!(%error, "S3 has no usable copy of a lost file");
+        }
+        self.downloads.insert(file.path.clone(), Instant::now());
     }
 }
 

@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 use parking_lot::{Mutex, RwLock};
 use points::TimeSpan;
 
+use super::first_write::FirstWrite;
 use crate::catalog::missing::MissingPoints;
 use crate::catalog::record::TableName;
 use crate::catalog::{Catalog, CatalogTransaction};
@@ -45,7 +46,10 @@ pub(crate) struct ReplicationState {
     pub syncing_round: AtomicU64,
     /// Held while untrusted files are set aside.
     pub setting_aside: Mutex<()>,
+    /// Held while the objects of unreadable files are checked.
+    pub checking_suspects: Mutex<()>,
     pub fence: RwLock<Option<String>>,
+    pub first_write: FirstWrite,
     /// By the current name of the table.
     pub arrivals: Mutex<HashMap<Arc<TableName>, Arrival>>,
     pub runs_settled_ns: AtomicI64,
@@ -68,7 +72,9 @@ impl ReplicationState {
             missing: RwLock::default(),
             syncing_round: AtomicU64::new(0),
             setting_aside: Mutex::default(),
+            checking_suspects: Mutex::default(),
             fence: RwLock::default(),
+            first_write: FirstWrite::default(),
             arrivals: Mutex::default(),
             runs_settled_ns: AtomicI64::new(0),
         }

@@ -18,7 +18,7 @@ const NAME_START: &str = "2";
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum BackupLayout {
     /// `manifests/` has the manifests, and `files/` a directory for each node. All backups of a node share that
-    /// directory, which is safe because a node never reuses a file name.
+    /// directory; see `reuse`.
     Shared,
     /// Every file is at the top and begins with the name of its backup. Scripts that were written for InfluxDB rely on
     /// that when they empty a directory with `rm DIR/*`, or remove files by their age.

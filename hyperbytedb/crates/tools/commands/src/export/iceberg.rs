@@ -6,16 +6,17 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use client::connection::{ConnectionError, HttpSession, encode_parameter, is_access_denied};
-use client::output::{CommandError, PartialFailure, format_bytes, format_count, print, warn};
+use client::output::{CommandError, PartialFailure, format_count, print, warn};
 use hyper::Method;
 use hyper::body::Incoming;
 use iceberg::{
     DaySink, DayStreamDecoder, ExportOptions, IcebergError, NodeListing, Source, TableListing,
     TableName,
 };
+use ownership::Mark;
 use serde::de::DeserializeOwned;
 
-use super::{EXPORT_TIMEOUT, ExportCommand, read_export};
+use super::{EXPORT_TIMEOUT, ExportCommand, describe_changes, mark_parameter, read_export};
 use crate::store::open_store;
 
 const DEFAULT_KEEP: Duration = Duration::from_secs(24 * 3600);
@@ -46,11 +47,10 @@ pub fn write(
         error => error.into(),
     })?;
     print(&format!(
-        "{}, {} changed, {}, {}\n",
+        "{}, {} changed, {}\n",
         format_count(report.tables, "table"),
         report.changed_tables,
-        format_count(report.files, "file"),
-        format_bytes(report.bytes)
+        describe_changes(report.files, report.bytes, report.removed_files)
     ));
     report.warnings.iter().for_each(|warning| warn(warning));
     for failure in &report.failures {
@@ -93,10 +93,13 @@ impl Source for HttpSource {
         &mut self,
         name: &TableName,
         database_created: Option<u64>,
+        mark: Option<Mark>,
     ) -> Result<TableListing, IcebergError> {
         let created = database_created.map(|created| format!("&created={created}"));
-        let (name, created) = (name_parameters(name), created.unwrap_or_default());
-        self.get_json(&format!("format=iceberg_tables&{name}{created}"))
+        let created = created.unwrap_or_default();
+        let name = name_parameters(name);
+        let mark = mark_parameter(mark);
+        self.get_json(&format!("format=iceberg_tables&{name}{created}{mark}"))
     }
 
     fn scan(

@@ -2,7 +2,8 @@
 //!
 //! The exported copy has one file for each measurement and day. Each run takes these steps:
 //!
-//! 1. Record which exported points may have expired on the node. These points are never removed from the copy.
+//! 1. Check that the node may change the copy. Record which exported points may have expired on the node. These points
+//!    are never removed from the copy.
 //! 2. Download the days whose points have changed or are gone. Also download the days whose columns no longer fit the
 //!    measurement's [`ColumnLayout`], even if they are outside `--start` and `--end`. A download replaces the day's
 //!    file, but keeps its expired points.
@@ -16,6 +17,7 @@ mod day;
 mod layout;
 mod listing;
 mod merge;
+mod owner;
 mod rewrite;
 mod state;
 
@@ -25,7 +27,7 @@ use std::path::Path;
 use bytes::Bytes;
 use chrono::{DateTime, Utc};
 use client::connection::{ConnectionError, HttpSession, encode_parameter};
-use client::output::{CommandError, PartialFailure, format_bytes, format_count, print, warn};
+use client::output::{CommandError, PartialFailure, format_count, print, warn};
 use export_formats::{ExportColumn, TimeUnit};
 use hyper::Method;
 use serde::de::DeserializeOwned;
@@ -34,9 +36,10 @@ use self::day::{DayFile, FILE_NAME, directory_key};
 use self::layout::ColumnLayout;
 use self::listing::NodeListing;
 use self::merge::{RetainedRows, retain_expired_points};
+use self::owner::{Claim, Refused};
 use self::rewrite::{RewrittenFile, read_columns, rewrite};
 use self::state::ExportState;
-use super::{EXPORT_TIMEOUT, ExportCommand};
+use super::{EXPORT_TIMEOUT, ExportCommand, describe_changes};
 use crate::store::{FileStore, open_store};
 
 /// The number of files after which the state is written, so that an interrupted export can resume there.
@@ -51,12 +54,15 @@ struct ExportRun<'a> {
     listing: &'a NodeListing,
     store: FileStore,
     state: ExportState,
+    claim: Claim,
     /// The database's files in the exported copy, by key. Includes files exported before the database was renamed.
     files: BTreeMap<String, DayFile>,
     /// The node's tags and fields, by the directory of their measurement.
     node_columns: BTreeMap<String, Vec<ExportColumn>>,
     /// The keys of the files that this run has written, with their sizes.
     written: BTreeMap<String, u64>,
+    /// The number of files that this run has removed.
+    removed_files: u64,
     /// The keys of the files in which this run has kept points that the node no longer has.
     retained: BTreeSet<String>,
     /// The keys of the files for which an error was reported.
@@ -88,8 +94,9 @@ pub fn write(
         .into());
     }
     state.timestamps.clone_from(&command.timestamps);
+    let claim = Claim::new(command, &mut session, &listing, &mut state)?;
 
-    let mut run = ExportRun::new(command, store, state, &listing)?;
+    let mut run = ExportRun::new(command, store, state, claim, &listing)?;
     // A dropped measurement must still be removed from the copy.
     if listing.unknown_measurement && !run.files.values().any(|file| command.selects(file)) {
         let name = command.measurement.as_deref().unwrap_or_default();
@@ -99,14 +106,14 @@ pub fn write(
     run.download_all(&mut session, downloads)?;
     run.rewrite_mismatched_files()?;
 
-    let files = format_count(run.written.len() as u64, "file");
-    let size = format_bytes(run.written.values().sum());
-    print(&format!("{files}, {size}\n"));
+    let bytes = run.written.values().sum();
+    let changes = describe_changes(run.written.len() as u64, bytes, run.removed_files);
+    print(&format!("{changes}\n"));
     if let Some(first) = run.retained.first() {
         let days = format_count(run.retained.len() as u64, "day");
         warn(&format!(
             "the export retains points of {days} that the node no longer has, because they may have expired rather than \
-             been deleted; the first file is {first}"
+             been deleted, or were lost with a disk; the first file is {first}"
         ));
     }
     if run.failed.is_empty() {
@@ -164,6 +171,7 @@ impl<'a> ExportRun<'a> {
         command: &'a ExportCommand,
         store: FileStore,
         mut state: ExportState,
+        claim: Claim,
         listing: &'a NodeListing,
     ) -> Result<Self, CommandError> {
         // A database keeps its creation version when it is renamed.
@@ -211,9 +219,11 @@ impl<'a> ExportRun<'a> {
             listing,
             store,
             state,
+            claim,
             files,
             node_columns: node_columns.collect(),
             written: BTreeMap::new(),
+            removed_files: 0,
             retained: BTreeSet::new(),
             failed: BTreeSet::new(),
         })
@@ -228,7 +238,9 @@ impl<'a> ExportRun<'a> {
             if is_listed(key) || !self.command.selects(file) || !self.command.selects_day(file) {
                 continue;
             }
-            if self.state.expired.contains(key) {
+            if self.listing.is_warned(file) {
+                self.retained.insert(key.clone());
+            } else if self.state.expired.contains(key) {
                 if self.state.days.remove(key).is_some() {
                     self.retained.insert(key.clone());
                 }
@@ -343,10 +355,13 @@ impl<'a> ExportRun<'a> {
             if index % CHECKPOINT_FILES == 0 {
                 self.state.write(&self.store)?;
             }
+            let is_warned = self.listing.is_warned(&file);
             match self.download(session, &key, file) {
+                // The day must be downloaded again once the warning has ended.
+                Ok(false) if is_warned => {}
                 Ok(true) => drop(self.state.days.insert(key, fingerprint)),
                 Ok(false) => drop(self.state.days.remove(&key)),
-                Err(error) if is_unreachable(&error) => return Err(error),
+                Err(error) if is_unreachable(&error) || error.is::<Refused>() => return Err(error),
                 Err(error) => self.report_failure(key, &error),
             }
         }
@@ -366,6 +381,7 @@ impl<'a> ExportRun<'a> {
         self.store.put(key, &mut |path| {
             has_points = file.database == self.command.database()
                 && file.download(session, &self.command.timestamps, path)? > 0;
+            self.claim.renew(session, &mut self.state, &self.store)?;
             if self.files.contains_key(key) {
                 // Fetch the cutoff after the download, because more points may have expired since the listing.
                 if let Some(before_ns) =
@@ -374,7 +390,8 @@ impl<'a> ExportRun<'a> {
                 {
                     self.state.record_expiry(&file, before_ns);
                 }
-                if let Some(before_ns) = self.state.expired_before(key) {
+                let whole_day = self.listing.is_warned(&file).then_some(i64::MAX);
+                if let Some(before_ns) = whole_day.or(self.state.expired_before(key)) {
                     retained = self.store.with_local_file(key, |directory, name| {
                         let old = directory.join(name);
                         Ok(retain_expired_points(
@@ -398,6 +415,7 @@ impl<'a> ExportRun<'a> {
         } else if retained == RetainedRows::Nothing && self.files.contains_key(key) {
             self.store.remove(key)?;
             self.files.remove(key);
+            self.removed_files += 1;
         }
         Ok(has_points)
     }

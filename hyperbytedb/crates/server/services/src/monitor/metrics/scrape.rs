@@ -40,6 +40,7 @@ pub(super) mod names {
     pub const FILES_CORRUPT: &str = "hyperbytedb_files_damaged";
     pub const MEMBER_STATE: &str = "hyperbytedb_member_state";
     pub const CLUSTER_UNCONFIRMED: &str = "hyperbytedb_cluster_unconfirmed";
+    pub const LOSS_WARNINGS: &str = "hyperbytedb_loss_warnings";
     pub const TABLES_INCOMPLETE: &str = "hyperbytedb_tables_incomplete";
     pub const WAL_ENTRIES_LOST: &str = "hyperbytedb_wal_entries_lost";
     pub const FILES_ORPHANED: &str = "hyperbytedb_files_orphaned";
@@ -323,6 +324,10 @@ fn update_cluster_metrics(cluster: &Cluster) {
     set_gauge(names::CLUSTER_UNCONFIRMED, u64::from(is_unconfirmed));
     let incomplete_count = cluster.engine.incomplete_tables().len();
     set_gauge(names::TABLES_INCOMPLETE, incomplete_count as u64);
+    set_gauge(
+        names::LOSS_WARNINGS,
+        cluster.engine.loss_warnings().len() as u64,
+    );
 }
 
 fn update_query_metrics(sources: &MetricSources) {

@@ -313,6 +313,10 @@ const METRICS: &[Metric] = &[
         "In a cluster: tables that cannot be read until the points of a lost file have been fetched from another node.",
     ),
     gauge(
+        names::LOSS_WARNINGS,
+        "In a cluster: tables that may lack points which only a damaged node had, until an operator accepts the loss.",
+    ),
+    gauge(
         names::WAL_ENTRIES_LOST,
         "WAL entries lost to corruption at the last startup.",
     ),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use export_formats::{MeasurementColumns, PolicyLifetime};
+use export_formats::{MeasurementColumns, PolicyLifetime, WarnedTime};
 use serde::Deserialize;
 
 use super::day::{DayFile, day_range};
@@ -27,6 +27,11 @@ pub struct NodeListing {
     /// The database has measurements, but not the selected one.
     #[serde(default)]
     pub unknown_measurement: bool,
+    /// False for nodes that run an older release.
+    #[serde(default)]
+    pub has_history: bool,
+    #[serde(default)]
+    pub warned_times: Vec<WarnedTime>,
 }
 
 #[derive(Deserialize)]
@@ -50,6 +55,16 @@ impl ListedDay {
 }
 
 impl NodeListing {
+    /// Returns true if a file must keep all its points for now, because the node may have lost some.
+    pub fn is_warned(&self, file: &DayFile) -> bool {
+        let (start, end) = file.time_range();
+        self.warned_times.iter().any(|warned| {
+            (&warned.policy, &warned.measurement) == (&file.policy, &file.measurement)
+                && warned.first_ns < end
+                && warned.last_ns >= start
+        })
+    }
+
     /// The expiry cutoff of a policy that was dropped since the last export: earlier points may have expired.
     pub fn expired_before_drop(
         &self,

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use client::output::CommandError;
 use export_formats::{ExportColumn, PolicyLifetime};
+use ownership::Writer;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::day::DayFile;
@@ -34,6 +35,9 @@ pub struct ExportState {
     /// The policies at the time of the last export, by database and name.
     #[serde(default)]
     pub policies: BTreeMap<String, BTreeMap<String, PolicyLifetime>>,
+    /// The node that last changed the files of each database, by the database's creation version.
+    #[serde(default)]
+    pub writers: BTreeMap<String, Writer>,
     #[serde(default)]
     pub columns: FileColumns,
 }

@@ -1,0 +1,245 @@
+//! Applies the rule of the crate `ownership` to the bucket, and shows that this node is alive.
+//!
+//! A claim reads the owner and, if this node may change the bucket, writes a beat with a new mark. It precedes every
+//! change. A worker of its own repeats it regularly, since one upload can take minutes.
+//!
+//! The write is not conditional, which many services would refuse. Two twins can therefore both pass one claim, but only
+//! one of them passes the next.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
+use daemon::worker::Worker;
+use ownership::{Basis, NodeHistory, Refusal, may_change};
+use s3::Bucket;
+use storage::{Engine, FileEntry};
+use storage_settings::MirrorSettings;
+
+use super::owner::{Beat, MAX_BEAT_INTERVAL, OWNER_KEY, Owner, Predecessors};
+use super::succession::{ClusterFacts, Sighting, Succession};
+use super::{MirrorError, MirrorStatus, list_data_files, run_blocking};
+
+/// The shortest time between two beats. A cluster node that waits for its bucket also looks this often.
+const MIN_BEAT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Returns the current facts.
+pub type ClusterProbe = Box<dyn Fn() -> ClusterFacts + Send + Sync>;
+
+/// This node's claim to its bucket.
+pub(super) struct BucketClaim {
+    engine: Arc<Engine>,
+    bucket: Bucket,
+    meta_dir: PathBuf,
+    beat_interval: Duration,
+    /// `None` for a standalone node.
+    cluster: Option<ClusterProbe>,
+    status: MirrorStatus,
+    /// Held during each claim, so that beats reach the bucket in order.
+    other_writer: tokio::sync::Mutex<Option<Sighting>>,
+    /// An evicted file that a bucket without an owner lacked.
+    missing_path: tokio::sync::Mutex<Option<String>>,
+    tenure: AtomicU64,
+}
+
+impl BucketClaim {
+    pub fn new(
+        engine: Arc<Engine>,
+        bucket: Bucket,
+        settings: &MirrorSettings,
+        cluster: Option<ClusterProbe>,
+        status: MirrorStatus,
+    ) -> Self {
+        Self {
+            engine,
+            bucket,
+            meta_dir: settings.meta_dir.clone(),
+            // An owner that has lost the bucket must notice before the new one deletes anything.
+            beat_interval: (settings.delete_after).clamp(MIN_BEAT_INTERVAL, MAX_BEAT_INTERVAL),
+            cluster,
+            status,
+            other_writer: tokio::sync::Mutex::default(),
+            missing_path: tokio::sync::Mutex::default(),
+            tenure: AtomicU64::new(0),
+        }
+    }
+
+    /// A number that changes whenever somebody else may have changed the bucket.
+    pub fn tenure(&self) -> u64 {
+        self.tenure.load(Ordering::Relaxed)
+    }
+
+    /// Checks that this node may change the bucket, and records that the bucket may have all that it has read so far.
+    pub async fn renew(&self) -> Result<(), MirrorError> {
+        self.claim(false).await
+    }
+
+    /// Records that this node has stopped, so that a recovery need not wait.
+    pub async fn release(&self) -> Result<(), MirrorError> {
+        self.claim(true).await
+    }
+
+    async fn claim(&self, stopped: bool) -> Result<(), MirrorError> {
+        let mut other_writer = self.other_writer.lock().await;
+        let owner = Owner::read(&self.bucket).await?;
+        let in_bucket = owner.as_ref().and_then(Owner::mark);
+        let node = run_blocking(&self.engine, move |engine| engine.peek_history(in_bucket)).await?;
+
+        let verdict = match &owner {
+            Some(owner) => self.judge(owner, &node, &mut other_writer).await,
+            None => self.check_evicted_files(&node).await,
+        };
+        if !matches!(verdict, Ok(Basis::Continues)) {
+            self.tenure.fetch_add(1, Ordering::Relaxed);
+        }
+        verdict.inspect_err(|error| self.status.record_claim(Some(error)))?;
+
+        let peer_runs = self.cluster_facts().peer_runs;
+        let renew = move |engine: &Engine| engine.renew_mirror_mark(in_bucket, &peer_runs);
+        let beat = Beat {
+            writer: run_blocking(&self.engine, renew).await?,
+            time_ns: self.engine.now_ns(),
+            interval_ms: self.beat_interval.as_millis() as u64,
+            stopped,
+        };
+        // The id comes first: the previous owner would take a beat with another id for none at all.
+        if owner.is_none_or(|owner| owner.db_id != beat.writer.db_id) {
+            let db_id = beat.writer.db_id.clone();
+            self.bucket.put(OWNER_KEY, db_id.into_bytes()).await?;
+        }
+        beat.write(&self.bucket).await?;
+
+        *other_writer = None;
+        self.status.record_claim(None);
+        Ok(Predecessors::remove(&self.meta_dir)?)
+    }
+
+    fn cluster_facts(&self) -> ClusterFacts {
+        let facts = self.cluster.as_ref().map(|probe| probe());
+        facts.unwrap_or_default()
+    }
+
+    async fn judge(
+        &self,
+        owner: &Owner,
+        node: &NodeHistory,
+        other_writer: &mut Option<Sighting>,
+    ) -> Result<Basis, MirrorError> {
+        let predecessors = Predecessors::read(&self.meta_dir)?;
+        let verdict = may_change(
+            owner.beat.as_ref().map(|beat| &beat.writer),
+            Some(node),
+            owner.db_id == node.writer.db_id,
+            predecessors.contains(owner),
+        );
+        let member = self.engine.member_facts();
+        let location = self.bucket.location("");
+
+        match (verdict, owner.beat.as_ref().zip(member)) {
+            (Ok(basis @ (Basis::Continues | Basis::Unmarked | Basis::TakesOver)), _) => Ok(basis),
+            (Err(_), _) if predecessors.contains_earlier(owner) => {
+                Err(MirrorError::OwnerReturned { location })
+            }
+            (Ok(Basis::Peer) | Err(Refusal::Diverged), Some((beat, _))) => {
+                let now_ns = self.engine.now_ns();
+                let sighting = Sighting::update(other_writer.take(), beat, Instant::now(), now_ns);
+                self.succeed(other_writer.insert(sighting), verdict.is_err())
+                    .await
+            }
+            // A wiped node does not know yet whether the owner was a member of its cluster.
+            (_, Some((_, member))) if !member.has_cluster_id => {
+                Err(MirrorError::AwaitingCluster { location })
+            }
+            (Err(refusal), _) => Err(MirrorError::refused(refusal, location)),
+            (Ok(Basis::Peer), None) => Err(MirrorError::OwnedByOther { location }),
+        }
+    }
+
+    async fn succeed(&self, sighting: &Sighting, has_same_id: bool) -> Result<Basis, MirrorError> {
+        let mut earlier_runs = None;
+        if has_same_id {
+            earlier_runs = Some(run_blocking(&self.engine, Engine::mirrored_peer_runs).await?);
+        }
+
+        let location = self.bucket.location("");
+        let cluster = self.cluster_facts();
+        match sighting.decide(sighting.silence(), &cluster, earlier_runs.as_deref()) {
+            Succession::Now => {}
+            Succession::Later => return Err(MirrorError::AwaitingCluster { location }),
+            Succession::OwnerIsAlive => return Err(MirrorError::OwnerIsAlive { location }),
+            Succession::Never(refusal) => return Err(MirrorError::refused(refusal, location)),
+        }
+
+        // The next manifest must have the points that the peers have just supplied.
+        run_blocking(&self.engine, Engine::flush).await?;
+        tracing::info!(
+            location,
+            "this node has caught up with its cluster, and takes its bucket back"
+        );
+        Ok(Basis::Peer)
+    }
+
+    /// A bucket without an owner is free, unless it lacks files that this node has nowhere else. It may then be the
+    /// wrong or an unmounted one, or have the points in other files, which a takeover would delete.
+    async fn check_evicted_files(&self, node: &NodeHistory) -> Result<Basis, MirrorError> {
+        let backup = run_blocking(&self.engine, |engine| engine.backup_without_flush(None)).await?;
+        let files = backup.manifest.files();
+        let mut missing: Vec<_> = files.filter(|file| backup.is_evicted(file)).collect();
+        if let Some(known) = self.still_missing(&missing).await? {
+            missing = vec![known];
+        } else if !missing.is_empty() {
+            let listing = list_data_files(&self.bucket, "").await?;
+            missing.retain(|file| listing.get(&file.path) != Some(&file.bytes));
+        }
+
+        *self.missing_path.lock().await = missing.first().map(|file| file.path.clone());
+        match missing.first() {
+            None => Ok(Basis::TakesOver),
+            Some(first) => Err(MirrorError::EvictedFilesMissing {
+                location: self.bucket.location(""),
+                first: first.path.clone(),
+                db_id: node.writer.db_id.clone(),
+            }),
+        }
+    }
+
+    /// Looks only for the file that was missing last time, since listing a whole bucket can take minutes.
+    async fn still_missing<'a>(
+        &self,
+        evicted: &[&'a FileEntry],
+    ) -> Result<Option<&'a FileEntry>, MirrorError> {
+        let path = self.missing_path.lock().await.clone();
+        let Some(file) = evicted
+            .iter()
+            .find(|file| Some(&file.path) == path.as_ref())
+        else {
+            return Ok(None);
+        };
+        let listing = list_data_files(&self.bucket, &file.path).await?;
+        Ok((listing.get(&file.path) != Some(&file.bytes)).then_some(file))
+    }
+}
+
+/// Renews the claim regularly.
+pub(super) struct BeatWorker(pub Arc<BucketClaim>);
+
+impl Worker for BeatWorker {
+    const NAME: &'static str = "bucket-owner";
+
+    async fn run_once(&mut self) {
+        // The status has any refusal, and an outage matters only once there is something to upload.
+        if let Err(error) = self.0.renew().await {
+            tracing::debug!(%error, "cannot renew the claim to the bucket");
+        }
+    }
+
+    async fn wait_until_due(&mut self) {
+        let claim = &self.0;
+        if claim.status.is_awaiting_cluster() {
+            tokio::time::sleep(MIN_BEAT_INTERVAL).await;
+        } else {
+            tokio::time::sleep(claim.beat_interval).await;
+        }
+    }
+}

@@ -1,0 +1,113 @@
+//! Errors of the mirror.
+
+use ownership::Refusal;
+use s3::BucketError;
+use storage::StorageError;
+
+use super::FILES_PREFIX;
+use super::owner::OWNER_KEY;
+
+/// An error in mirroring to the bucket, or in restoring from it.
+#[derive(Debug, thiserror::Error)]
+pub enum MirrorError {
+    #[error("{0}")]
+    Bucket(#[from] BucketError),
+    /// A node serves although its own bucket has become read-only.
+    #[error("{0}")]
+    BeatRejected(BucketError),
+    #[error("{0}")]
+    Storage(#[from] StorageError),
+    #[error(
+        "{location} holds the files of another database. {}",
+        remedies(location)
+    )]
+    OwnedByOther { location: String },
+    #[error(
+        "{location} {}, so this node leaves it unchanged. {}",
+        Refusal::Diverged,
+        remedies(location)
+    )]
+    Diverged { location: String },
+    #[error(
+        "{location} belongs to a node that is still running. If this one replaces it, stop that node and then start \
+         this one again. Otherwise use another storage.s3.prefix; for a trial, copy the objects to it"
+    )]
+    OwnerIsAlive { location: String },
+    #[error(
+        "the owner of {location} has run again since this node was recovered from it. If this node is to replace it, \
+         stop it and repeat `hyperbytedb recover --from s3 --force`"
+    )]
+    OwnerReturned { location: String },
+    #[error(
+        "{location} was written by an earlier state of this node, which takes it back once that has been silent for a \
+         while and all members have confirmed that this node lacks no points"
+    )]
+    AwaitingCluster { location: String },
+    #[error(
+        "{location} has no owner, and lacks files that this node has only in S3, such as \
+         {FILES_PREFIX}{first}. Check storage.s3, or copy them there. To go on without them, create the object \
+         {location}{OWNER_KEY} with the text {db_id}; the files that this node does not know are then deleted"
+    )]
+    EvictedFilesMissing {
+        location: String,
+        first: String,
+        db_id: String,
+    },
+    /// Repeats the message of an earlier refusal.
+    #[error("{0}")]
+    StillRefused(String),
+    #[error("{location} has changed hands, and is listed again")]
+    ListingOutdated { location: String },
+    #[error("{location}: there is no manifest: no node has completed an upload to this location")]
+    NoManifest { location: String },
+    #[error("{location} is corrupt: {message}")]
+    Corrupt { location: String, message: String },
+    #[error("{files} file(s) are left out, and all others are uploaded: {first_error}")]
+    FilesLeftOut { files: usize, first_error: String },
+    #[error("timed out waiting for {location}")]
+    TimedOut { location: String },
+    #[error("{0}")]
+    TaskFailed(&'static str),
+}
+
+/// The ways to end a refusal, each with its cost.
+fn remedies(location: &str) -> String {
+    format!(
+        "To keep both, set another storage.s3.prefix, after copying to it the objects under {FILES_PREFIX} that this \
+         node has only in S3. Otherwise, `hyperbytedb recover --from s3 --force` replaces this node's data with the \
+         bucket's, and discards the points that only this node has. Deleting the object {location}{OWNER_KEY} does the \
+         opposite, and deletes the points that only the bucket has; first stop every other node that uses it"
+    )
+}
+
+impl MirrorError {
+    pub(super) fn refused(refusal: Refusal, location: String) -> Self {
+        match refusal {
+            Refusal::Diverged => Self::Diverged { location },
+            Refusal::OtherOwner => Self::OwnedByOther { location },
+        }
+    }
+
+    /// Returns true if the bucket has answered, and this node must not change it.
+    pub(super) fn is_refusal(&self) -> bool {
+        matches!(
+            self,
+            Self::OwnedByOther { .. }
+                | Self::Diverged { .. }
+                | Self::OwnerIsAlive { .. }
+                | Self::OwnerReturned { .. }
+                | Self::AwaitingCluster { .. }
+                | Self::EvictedFilesMissing { .. }
+        )
+    }
+
+    /// Returns true if the node was configured with a bucket that it cannot use.
+    #[must_use]
+    pub fn is_permanent(&self) -> bool {
+        match self {
+            Self::OwnedByOther { .. } | Self::OwnerReturned { .. } => true,
+            Self::Bucket(error) => error.is_permanent(),
+            _ => false,
+        }
+    }
+}

@@ -1,0 +1,362 @@
+//! One pass of the mirror: uploads files and the manifest, deletes what is obsolete, and evicts local copies.
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::hash::{DefaultHasher, Hasher};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use metrics::{counter, gauge};
+use s3::{Bucket, MAX_SINGLE_PUT_BYTES};
+use storage::backup::{Backup, Manifest};
+use storage::{Engine, FileEntry, StorageError};
+use storage_settings::MirrorSettings;
+use tokio::task::JoinSet;
+
+use super::claim::BucketClaim;
+use super::contents::BucketContents;
+use super::uploads::UploadJournal;
+use super::{
+    CONCURRENT_UPLOADS, MANIFEST_KEY, MirrorError, MirrorStatus, encode_manifest, list_data_files,
+    object_key, read_manifest, run_blocking, unreadable,
+};
+
+/// Bytes uploaded to the bucket.
+pub const BYTES_SENT: &str = "hyperbytedb_bucket_sent_bytes_total";
+/// Files waiting to be uploaded.
+pub const FILES_WAITING: &str = "hyperbytedb_bucket_waiting_files";
+/// Bytes waiting to be uploaded.
+pub const BYTES_WAITING: &str = "hyperbytedb_bucket_waiting_bytes";
+
+/// The errors of the files that could not be uploaded, by path.
+type LeftOut = BTreeMap<String, StorageError>;
+
+/// Makes passes, and remembers the bucket's state between them. A pass may be cancelled at any point.
+pub(super) struct Uploader {
+    engine: Arc<Engine>,
+    bucket: Bucket,
+    claim: Arc<BucketClaim>,
+    status: MirrorStatus,
+    delete_after: Duration,
+    /// A file is uploaded once its last point is this many nanoseconds old.
+    upload_after: i64,
+    cache_bytes_max: u64,
+    /// The tenure of the claim in which the bucket was listed. The next three members are valid only during it.
+    listed_in: Option<u64>,
+    contents: BucketContents,
+    /// The manifest in the bucket.
+    manifest: Option<Manifest>,
+    /// The hash of the manifest that this process has uploaded.
+    manifest_hash: Option<u64>,
+    uploads: UploadJournal,
+    /// The time that the last pass needed to list the node's files.
+    pub scan_duration: Duration,
+}
+
+impl Uploader {
+    pub fn new(
+        engine: Arc<Engine>,
+        bucket: Bucket,
+        claim: Arc<BucketClaim>,
+        status: MirrorStatus,
+        settings: &MirrorSettings,
+    ) -> Self {
+        Self {
+            engine,
+            bucket,
+            claim,
+            status,
+            delete_after: settings.delete_after,
+            upload_after: i64::try_from(settings.upload_after.as_nanos()).unwrap_or(i64::MAX),
+            cache_bytes_max: settings.cache_bytes_max,
+            listed_in: None,
+            contents: BucketContents::default(),
+            manifest: None,
+            manifest_hash: None,
+            uploads: UploadJournal::open(&settings.meta_dir),
+            scan_duration: Duration::ZERO,
+        }
+    }
+
+    pub async fn run_pass(&mut self) -> Result<(), MirrorError> {
+        let left_out = self.upload().await?;
+        self.delete_obsolete_files().await?;
+        self.evict_local_files().await?;
+        check_none_left_out(&left_out)
+    }
+
+    /// A pass that only uploads, since the rest can wait for the next start.
+    pub async fn run_last_pass(&mut self) -> Result<(), MirrorError> {
+        check_none_left_out(&self.upload().await?)
+    }
+
+    /// The node's files that the bucket's manifest is not known to list.
+    pub async fn unmirrored_files(&self) -> Result<Vec<FileEntry>, MirrorError> {
+        let backup = self.list_local_files().await?;
+        let manifest = self.manifest.iter().filter(|_| self.is_listing_current());
+        let mirrored = manifest.flat_map(Manifest::files);
+        let mirrored: HashSet<&str> = mirrored.map(|file| file.path.as_str()).collect();
+        let files = backup.manifest.files();
+        let unmirrored = files.filter(|file| !mirrored.contains(file.path.as_str()));
+        Ok(unmirrored.cloned().collect())
+    }
+
+    fn is_listing_current(&self) -> bool {
+        self.listed_in == Some(self.claim.tenure())
+    }
+
+    /// Call it before each change, and after reading what the change stores.
+    async fn renew_claim(&self) -> Result<(), MirrorError> {
+        self.claim.renew().await?;
+        self.check_claim()
+    }
+
+    /// Fails if the regular beats have found another owner, or none.
+    fn check_claim(&self) -> Result<(), MirrorError> {
+        self.status.check_not_refused()?;
+        if self.is_listing_current() {
+            return Ok(());
+        }
+        Err(MirrorError::ListingOutdated {
+            location: self.bucket.location(""),
+        })
+    }
+
+    async fn list_local_files(&self) -> Result<Backup, MirrorError> {
+        run_blocking(&self.engine, |engine| engine.backup_without_flush(None)).await
+    }
+
+    async fn list_bucket(&mut self) -> Result<(), MirrorError> {
+        self.claim.renew().await?;
+        let tenure = self.claim.tenure();
+        let manifest = read_manifest(&self.bucket).await?;
+        let listing = list_data_files(&self.bucket, "").await?;
+
+        // After a reset or with a new prefix, the manifest lacks files that were complete when they were evicted.
+        let backup = self.list_local_files().await?;
+        let files = backup.manifest.files();
+        let evicted = files.filter(|file| backup.is_evicted(file));
+        self.contents = BucketContents::from_listing(
+            listing.into_iter(),
+            manifest.as_ref(),
+            evicted,
+            Instant::now(),
+        );
+        self.manifest = manifest;
+        self.manifest_hash = None;
+        self.listed_in = Some(tenure);
+        Ok(())
+    }
+
+    /// Uploads the missing files, and then the manifest.
+    async fn upload(&mut self) -> Result<LeftOut, MirrorError> {
+        self.status.check_not_refused()?;
+        if !self.is_listing_current() {
+            self.list_bucket().await?;
+        }
+
+        let started = Instant::now();
+        let backup = Arc::new(self.list_local_files().await?);
+        self.scan_duration = started.elapsed();
+        let cutoff = match self.upload_after {
+            0 => i64::MAX,
+            min_age => backup.manifest.taken_ns.saturating_sub(min_age),
+        };
+        let mut manifest = self.contents.select_for_upload(&backup.manifest, cutoff);
+
+        let missing = self.contents.missing(&manifest);
+        self.prepare_uploads(&missing).await?;
+        let left_out = upload_files(&self.bucket, &backup, &missing, &mut self.contents).await?;
+
+        let paths = left_out.keys().map(String::as_str).collect();
+        unreadable::leave_out(&mut manifest, &paths, self.manifest.as_ref());
+        self.upload_manifest(&manifest).await?;
+        self.contents.record_manifest(&manifest, Instant::now());
+        self.manifest = Some(manifest);
+        Ok(left_out)
+    }
+
+    /// Aborts the multipart uploads that are no longer needed, and records those that are about to start.
+    async fn prepare_uploads(&mut self, missing: &[FileEntry]) -> Result<(), MirrorError> {
+        let large = missing
+            .iter()
+            .filter(|file| file.bytes > MAX_SINGLE_PUT_BYTES);
+        let wanted: BTreeSet<String> = large.map(|file| object_key(&file.path)).collect();
+        let may_have_abandoned = self.uploads.may_have_abandoned(&wanted);
+        if may_have_abandoned || !missing.is_empty() {
+            self.renew_claim().await?;
+        }
+        if may_have_abandoned {
+            self.uploads.abort_abandoned(&self.bucket, &wanted).await;
+        }
+        self.uploads.record(wanted);
+        Ok(())
+    }
+
+    /// Uploads a manifest unless the bucket has it.
+    async fn upload_manifest(&mut self, manifest: &Manifest) -> Result<(), MirrorError> {
+        let hash = hash_manifest(manifest);
+        if self.manifest_hash == Some(hash) {
+            return Ok(());
+        }
+        let encoded = encode_manifest(manifest).map_err(|error| MirrorError::Corrupt {
+            location: MANIFEST_KEY.to_string(),
+            message: error.to_string(),
+        })?;
+
+        self.renew_claim().await?;
+        // A request that fails or is cancelled may still arrive.
+        self.manifest_hash = None;
+        self.bucket.put(MANIFEST_KEY, encoded).await?;
+        self.manifest_hash = Some(hash);
+        Ok(())
+    }
+
+    async fn delete_obsolete_files(&mut self) -> Result<(), MirrorError> {
+        let now = Instant::now();
+        if may_lack_points(&self.engine) {
+            self.contents.postpone_deletions(now);
+            return Ok(());
+        }
+
+        let mut due = self.contents.due_for_deletion(now, self.delete_after);
+        let lost_files = self.engine.lost_file_paths();
+        due.retain(|path| !lost_files.contains(path));
+        if !due.is_empty() {
+            self.renew_claim().await?;
+        }
+        for path in due {
+            self.check_claim()?;
+            self.bucket.delete(&object_key(&path)).await?;
+            self.contents.record_deleted(&path);
+        }
+        Ok(())
+    }
+
+    async fn evict_local_files(&mut self) -> Result<(), MirrorError> {
+        let files = self.manifest.iter().flat_map(Manifest::files);
+        let max_bytes = self.cache_bytes_max;
+        if files.map(|file| file.bytes).sum::<u64>() <= max_bytes {
+            return Ok(());
+        }
+
+        self.check_claim()?;
+        let mirrored = self.contents.paths();
+        let evict = move |engine: &Engine| {
+            engine.evict_local_files(max_bytes, &|file| mirrored.contains(&file.path))
+        };
+        run_blocking(&self.engine, evict).await.map(drop)
+    }
+}
+
+/// Returns true for a cluster node whose obsolete objects may hold points that it has yet to get back.
+fn may_lack_points(engine: &Engine) -> bool {
+    let member = engine.member_facts();
+    member.is_some_and(|member| !member.has_cluster_id || member.is_in_initial_sync)
+        || engine.check_nothing_missing().is_err()
+}
+
+fn check_none_left_out(left_out: &LeftOut) -> Result<(), MirrorError> {
+    left_out.values().next().map_or(Ok(()), |error| {
+        Err(MirrorError::FilesLeftOut {
+            files: left_out.len(),
+            first_error: error.to_string(),
+        })
+    })
+}
+
+/// Uploads the missing files, several at a time.
+async fn upload_files(
+    bucket: &Bucket,
+    backup: &Arc<Backup>,
+    missing: &[FileEntry],
+    contents: &mut BucketContents,
+) -> Result<LeftOut, MirrorError> {
+    let mut left_out = BTreeMap::new();
+    let mut waiting = (missing.len(), missing.iter().map(|file| file.bytes).sum());
+    let set_gauges = |(files, bytes): (usize, u64)| {
+        gauge!(FILES_WAITING).set(files as f64);
+        gauge!(BYTES_WAITING).set(bytes as f64);
+    };
+    set_gauges(waiting);
+    for files in missing.chunks(CONCURRENT_UPLOADS) {
+        let mut transfers = JoinSet::new();
+        for file in files {
+            contents.record_upload_started(file);
+            transfers.spawn(upload_file(bucket.clone(), backup.clone(), file.clone()));
+        }
+        while let Some(result) = transfers.join_next().await {
+            let task_failed = |_| MirrorError::TaskFailed("uploading a file failed");
+            let (file, verified) = result.map_err(task_failed)??;
+            if let Err(error) = verified {
+                left_out.insert(file.path, error);
+                continue;
+            }
+            contents.record_uploaded(&file);
+            waiting = (waiting.0 - 1, waiting.1 - file.bytes);
+            set_gauges(waiting);
+        }
+    }
+    Ok(left_out)
+}
+
+/// Uploads a file if it is intact. Returns it with the result of its verification.
+async fn upload_file(
+    bucket: Bucket,
+    backup: Arc<Backup>,
+    file: FileEntry,
+) -> Result<(FileEntry, Result<(), StorageError>), MirrorError> {
+    if backup.is_evicted(&file) {
+        backup.report_missing_object(&file);
+        let error = StorageError::CorruptFile {
+            path: backup.local_path(&file),
+            message: format!(
+                "it was only in S3, and {} is missing",
+                bucket.location(&object_key(&file.path))
+            ),
+        };
+        return Ok((file, Err(error)));
+    }
+
+    let mut verified = verify(&backup, &file).await?;
+    if verified.is_ok() {
+        let (key, local_path) = (object_key(&file.path), backup.local_path(&file));
+        bucket.put_file(&key, &local_path, file.bytes).await?;
+        counter!(BYTES_SENT).increment(file.bytes);
+        // The upload reads the file itself, and may take minutes.
+        verified = verify(&backup, &file).await?;
+    }
+    Ok((file, verified))
+}
+
+async fn verify(
+    backup: &Arc<Backup>,
+    file: &FileEntry,
+) -> Result<Result<(), StorageError>, MirrorError> {
+    let (backup, file) = (backup.clone(), file.clone());
+    let verification = tokio::task::spawn_blocking(move || backup.verify(&file));
+    let task_failed = |_| MirrorError::TaskFailed("verifying a file failed");
+    verification.await.map_err(task_failed)
+}
+
+/// Hashes the parts of a manifest that matter for a restore. This excludes the time of the manifest and the last runs
+/// of continuous queries and tasks and the progress of streams, which change constantly.
+fn hash_manifest(manifest: &Manifest) -> u64 {
+    let mut organization = manifest.organization.clone();
+    for task in organization.tasks.values_mut() {
+        (task.latest_completed_ns, task.finished) = Default::default();
+    }
+    if let Some(streams) = &mut organization.streams {
+        streams.forget_progress();
+    }
+    let hashed_parts = (
+        &manifest.databases,
+        &manifest.users,
+        &organization,
+        &manifest.tombstones,
+        &manifest.tables,
+    );
+    let mut hasher = DefaultHasher::new();
+    // These types always serialise.
+    hasher.write(&serde_json::to_vec(&hashed_parts).unwrap_or_default());
+    hasher.finish()
+}

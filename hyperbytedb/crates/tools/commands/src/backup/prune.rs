@@ -1,0 +1,62 @@
+//! `backup --keep`: removes old backups, and the files that no backup needs.
+
+use std::collections::{BTreeSet, HashSet};
+use std::time::{Duration, SystemTime};
+
+use client::output::CommandError;
+use storage::backup::Manifest;
+
+use super::{StoredBackup, list_backup_names};
+use crate::store::FileStore;
+
+/// A younger file that no manifest lists may belong to a backup that is still running.
+const LEFTOVER_AGE: Duration = Duration::from_secs(24 * 3600);
+
+/// Keeps the `keep` newest backups that cover the same node and databases as `newest`, and removes the older ones.
+/// Also removes the node's files that no remaining backup refers to.
+pub fn prune_backups(
+    store: &FileStore,
+    newest: &Manifest,
+    keep: usize,
+) -> Result<(), CommandError> {
+    // Manifests written by older releases have node ID 0 and match any node.
+    let has_same_scope = |other: &Manifest| {
+        [newest.node_id(), 0].contains(&other.node_id()) && other.database == newest.database
+    };
+    let mut expired = Vec::new();
+    let mut referenced = HashSet::new();
+    let mut directories = BTreeSet::new();
+    let mut kept_count = 0;
+    for name in list_backup_names(store)?.into_iter().rev() {
+        let backup = StoredBackup::read(store, &name)?;
+        // The directory of node ID 0 contains those of all other nodes.
+        if backup.manifest.db_id != 0 && backup.manifest.node_id() == newest.node_id() {
+            directories.extend(backup.shared_dir());
+        }
+
+        let is_in_scope = has_same_scope(&backup.manifest);
+        if is_in_scope && kept_count >= keep {
+            expired.push(backup);
+        } else {
+            kept_count += usize::from(is_in_scope);
+            referenced.extend(backup.file_keys());
+        }
+    }
+
+    let remove_unreferenced = |key: String| {
+        if referenced.contains(&key) {
+            return Ok(());
+        }
+        store.remove(&key)
+    };
+    for backup in expired {
+        store.remove(&backup.manifest_key())?;
+        backup.file_keys().try_for_each(remove_unreferenced)?;
+    }
+    for directory in directories {
+        let mut keys = store.list_written_before(&directory, SystemTime::now() - LEFTOVER_AGE)?;
+        keys.retain(|key| key.ends_with(".parquet") || key.ends_with(".parquet.part"));
+        keys.into_iter().try_for_each(remove_unreferenced)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,94 @@
+//! Applies the rule of the crate `ownership` to the files of one database.
+
+use client::connection::HttpSession;
+use client::output::CommandError;
+use ownership::{Basis, NodeHistory, Refusal, Writer, may_change};
+
+use super::get_json;
+use super::listing::NodeListing;
+use super::state::ExportState;
+use crate::export::{ExportCommand, mark_parameter};
+use crate::store::FileStore;
+
+/// The node must not change the export.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the export of this database {0}; to make it follow this node, which removes the points that this node lacks, \
+     export once with `--take-over`; otherwise export to another location"
+)]
+pub struct Refused(Refusal);
+
+/// A run's right to change the files of its database.
+pub struct Claim {
+    /// The key in [`ExportState::writers`].
+    key: String,
+    /// `None` for a node that runs an earlier release.
+    request_path: Option<String>,
+    /// The node's latest answer. The state gets it only with a change, so that an idle clone locks nobody out.
+    writer: Option<Writer>,
+}
+
+impl Claim {
+    /// Checks that the node which has sent `listing` may change the export. If it is a new owner, records it in `state`.
+    pub fn new(
+        command: &ExportCommand,
+        session: &mut HttpSession,
+        listing: &NodeListing,
+        state: &mut ExportState,
+    ) -> Result<Self, CommandError> {
+        // A database keeps its creation version when it is renamed. Those of the oldest catalogs have none.
+        let key = match listing.created {
+            0 => format!("0 {}", command.database()),
+            created => created.to_string(),
+        };
+        let path = || format!("{}&format=history", command.request_path());
+        let mut claim = Self {
+            request_path: listing.has_history.then(path),
+            writer: state.writers.get(&key).cloned(),
+            key,
+        };
+
+        if claim.ask(session, command.take_over)? != Basis::Continues {
+            claim.record(state);
+        }
+        Ok(claim)
+    }
+
+    /// Call it after reading from the node and before changing a file. Fails if the node was replaced meanwhile.
+    pub fn renew(
+        &mut self,
+        session: &mut HttpSession,
+        state: &mut ExportState,
+        store: &FileStore,
+    ) -> Result<(), CommandError> {
+        self.ask(session, false)?;
+        if state.writers.get(&self.key) == self.writer.as_ref() {
+            return Ok(());
+        }
+
+        let stored = state.writers.clone();
+        self.record(state);
+        // After a failure, the next change must try again.
+        state.write(store).inspect_err(|_| state.writers = stored)
+    }
+
+    fn ask(&mut self, session: &mut HttpSession, take_over: bool) -> Result<Basis, CommandError> {
+        let mut history: Option<NodeHistory> = None;
+        if let Some(path) = &self.request_path {
+            let mark = mark_parameter(self.writer.as_ref().map(|writer| writer.mark));
+            history = Some(get_json(session, &format!("{path}{mark}"))?);
+        }
+
+        // The caller has compared the database's creation version, which is the only id of earlier exports.
+        let verdict = may_change(self.writer.as_ref(), history.as_ref(), true, take_over);
+        let basis = verdict.map_err(Refused)?;
+        self.writer = basis.next_writer(self.writer.take(), history);
+        Ok(basis)
+    }
+
+    fn record(&self, state: &mut ExportState) {
+        if let Some(writer) = &self.writer {
+            state.writers.insert(self.key.clone(), writer.clone());
+        }
+    }
+}

@@ -1,0 +1,325 @@
+//! Runs the steps of the model, and checks its rules.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File};
+use std::time::Duration;
+
+use process_tests::mirror::refusal;
+use process_tests::node::find_files;
+use process_tests::{DiskSnapshot, Node, Sandbox, tools, wait};
+
+use super::copies::{Copies, CopyKind, Points};
+
+const TIMEOUT: Duration = Duration::from_secs(60);
+const DAY_NS: u64 = 86_400_000_000_000;
+const DAYS: u64 = 5;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Step {
+    Write,
+    /// Deletes the newest point that is not deleted yet.
+    Delete,
+    Compact,
+    /// Does nothing for the mirror, which follows every step.
+    Export(CopyKind),
+    Backup,
+    TakeOver(CopyKind),
+    Kill,
+    /// Loses a write that is not synced yet.
+    PowerLoss,
+    Snapshot,
+    Reset,
+    /// Runs a clone while the node is frozen, after which the node is like one that is resumed from a memory snapshot.
+    Clone,
+    Restore,
+    Recover,
+    /// A planted fault, while the node is down.
+    StripMarks(CopyKind),
+    /// A planted fault, while the node is down.
+    AlterMarks(CopyKind),
+}
+
+/// A node. It gets a new `life` whenever it goes back in time.
+struct Machine {
+    node: Option<Node>,
+    sandbox: Sandbox,
+    life: u32,
+}
+
+impl Machine {
+    fn node(&self) -> &Node {
+        self.node.as_ref().expect("a running node")
+    }
+
+    fn run(&self, arguments: &[&str]) -> (bool, String) {
+        let url = ["--url", self.node().url()];
+        self.sandbox.run_with_config(&[arguments, &url].concat())
+    }
+}
+
+#[derive(Default)]
+struct CopyModel {
+    points: Points,
+    /// The life that has last been allowed to change it.
+    last_writer: Option<u32>,
+}
+
+pub struct History {
+    machine: Machine,
+    copies: Copies,
+    models: BTreeMap<CopyKind, CopyModel>,
+    snapshot: Option<DiskSnapshot>,
+    last_value: u64,
+    deleted: Points,
+    lives: u32,
+    refusals: usize,
+}
+
+impl History {
+    /// Returns the number of refusals, or the first broken rule.
+    pub fn run(steps: &[Step]) -> Result<usize, String> {
+        let copies = Copies::new();
+        let sandbox = copies.machine();
+        let node = sandbox.start();
+        node.client().run("CREATE DATABASE db");
+        let mut history = Self {
+            machine: Machine {
+                node: Some(node),
+                sandbox,
+                life: 0,
+            },
+            copies,
+            models: BTreeMap::new(),
+            snapshot: None,
+            last_value: 0,
+            deleted: Points::new(),
+            lives: 0,
+            refusals: 0,
+        };
+
+        history.write();
+        for step in [Step::Backup].iter().chain(steps) {
+            eprintln!("{step:?}");
+            history
+                .apply(*step)
+                .map_err(|error| format!("{step:?}: {error}"))?;
+        }
+        Ok(history.refusals)
+    }
+
+    fn apply(&mut self, step: Step) -> Result<(), String> {
+        match step {
+            Step::Write => self.write(),
+            Step::Delete => self.delete(),
+            Step::Compact => assert!(self.machine.run(&["compact", "--wait"]).0),
+            Step::Export(CopyKind::Mirror) => {}
+            Step::Export(export) => return self.export(export, &[]),
+            Step::Backup => self.back_up()?,
+            Step::TakeOver(CopyKind::Mirror) => self.take_mirror_over(),
+            Step::TakeOver(export) => {
+                self.expect_takeover(export);
+                return self.export(export, &["--take-over"]);
+            }
+            Step::Kill => self.restart(|_| {}),
+            Step::PowerLoss => self.lose_power(),
+            Step::Snapshot => {
+                self.machine.node().freeze();
+                self.snapshot = Some(DiskSnapshot::take(&self.machine.sandbox));
+                self.machine.node().signal("CONT");
+            }
+            Step::Reset => self.reset(),
+            Step::Clone => self.run_clone()?,
+            Step::Restore => {
+                self.expect_takeover(CopyKind::Mirror);
+                self.replace_catalog(&["restore", "--force", "--from", &self.copies.backups()]);
+            }
+            Step::Recover => {
+                self.replace_catalog(&["recover", "--force", "--from", "s3"]);
+                // This downloads all files, so that a later snapshot needs none that the bucket may delete.
+                self.back_up()?;
+            }
+            Step::StripMarks(copy) => {
+                self.machine.node = None;
+                self.copies.strip_marks(copy);
+                return Ok(());
+            }
+            Step::AlterMarks(copy) => self.restart(|history| history.copies.alter_marks(copy)),
+        }
+        self.await_mirror()
+    }
+
+    fn write(&mut self) {
+        self.last_value += 1;
+        let line = format!("m v={}i {}", self.last_value, point_time(self.last_value));
+        self.machine.node().client().write("db", &line);
+    }
+
+    fn delete(&mut self) {
+        // The first point stays, so that the measurement does.
+        let mut values = (2..=self.last_value).rev();
+        if let Some(value) = values.find(|value| !self.deleted.contains(value)) {
+            let delete = format!("DELETE FROM m WHERE time = {}", point_time(value));
+            let _deleted = self.machine.node().client().query("db", &delete);
+            self.deleted.insert(value);
+        }
+    }
+
+    fn export(&mut self, export: CopyKind, options: &[&str]) -> Result<(), String> {
+        let format = format!("--{export:?}").to_lowercase();
+        let location = self.copies.location(export).display().to_string();
+        let arguments = ["export", &format, "--db", "db", "--to", &location];
+        let (is_allowed, output) = self.machine.run(&[&arguments, options].concat());
+        assert!(is_allowed || output.contains("--take-over"), "{output}");
+        self.check(export, is_allowed)
+    }
+
+    fn back_up(&self) -> Result<(), String> {
+        let backups = self.copies.backups();
+        let (is_success, output) = self
+            .machine
+            .run(&["backup", "--to", &backups, "--keep", "3"]);
+        assert!(is_success, "{output}");
+        let verify = self
+            .machine
+            .sandbox
+            .command(&["backup", "verify", &backups])
+            .output();
+        let verify = verify.expect("the command");
+        if !verify.status.success() {
+            return Err(format!("a backup is corrupt: {verify:?}"));
+        }
+        Ok(())
+    }
+
+    fn expect_takeover(&mut self, copy: CopyKind) {
+        let model = self.models.entry(copy).or_default();
+        model.points.clear();
+        model.last_writer = Some(self.machine.life);
+    }
+
+    fn take_mirror_over(&mut self) {
+        self.expect_takeover(CopyKind::Mirror);
+        fs::remove_file(self.copies.bucket.path("owner")).expect("an owner");
+        wait::until("the takeover", TIMEOUT, || {
+            refusal(self.machine.node().client())
+                .is_none()
+                .then_some(())
+        });
+    }
+
+    fn restart(&mut self, while_down: impl FnOnce(&Self)) {
+        self.machine.node = None;
+        while_down(self);
+        self.machine.node = Some(self.machine.sandbox.start());
+    }
+
+    fn lose_power(&mut self) {
+        let logs = find_files(&self.machine.sandbox.wal_dir(), ".log").into_iter();
+        let lengths = logs.filter_map(|log| Some((fs::metadata(&log).ok()?.len(), log)));
+        let lengths: Vec<_> = lengths.collect();
+        self.write();
+        self.restart(|_| {
+            for (length, log) in lengths {
+                if let Ok(file) = File::options().write(true).open(log) {
+                    file.set_len(length).expect("a shorter log");
+                }
+            }
+        });
+    }
+
+    fn next_life(&mut self) -> u32 {
+        self.lives += 1;
+        self.lives
+    }
+
+    fn reset(&mut self) {
+        if self.snapshot.is_some() {
+            self.machine.life = self.next_life();
+        }
+        self.restart(|history| {
+            if let Some(snapshot) = &history.snapshot {
+                snapshot.apply_to(&history.machine.sandbox);
+            }
+        });
+    }
+
+    fn run_clone(&mut self) -> Result<(), String> {
+        // The node must not be frozen between reading and writing the bucket's mark, which only conditional writes could
+        // make safe.
+        if refusal(self.machine.node().client()).is_none() {
+            self.copies.bucket.wait_for_beats(1);
+        }
+        self.machine.node().freeze();
+        let sandbox = self.copies.machine();
+        DiskSnapshot::take(&self.machine.sandbox).apply_to(&sandbox);
+        let clone = Machine {
+            node: Some(sandbox.start()),
+            sandbox,
+            life: self.next_life(),
+        };
+
+        let original = std::mem::replace(&mut self.machine, clone);
+        let exports = [CopyKind::Parquet, CopyKind::Iceberg].map(Step::Export);
+        for step in [Step::Write, Step::Backup].into_iter().chain(exports) {
+            self.apply(step)?;
+        }
+        self.machine = original;
+        self.machine.node().signal("CONT");
+        Ok(())
+    }
+
+    fn replace_catalog(&mut self, command: &[&str]) {
+        self.machine.node.take().expect("a running node").stop();
+        let sandbox = &self.machine.sandbox;
+        tools::run(
+            sandbox
+                .command(command)
+                .arg("--config")
+                .arg(sandbox.write_config()),
+        );
+        self.machine.node = Some(sandbox.start());
+        self.machine.life = self.next_life();
+        self.models.entry(CopyKind::Mirror).or_default().last_writer = Some(self.machine.life);
+        // A node with the earlier catalog would not even start.
+        self.snapshot = None;
+    }
+
+    /// Waits until the mirror has followed the node or has refused it.
+    fn await_mirror(&mut self) -> Result<(), String> {
+        let client = self.machine.node().client();
+        let bucket = &self.copies.bucket;
+        let previous_beat = bucket.beat();
+        client.flush();
+        let is_allowed = wait::until("the mirror's verdict", TIMEOUT, || {
+            if bucket.beat() != previous_beat && bucket.is_equal_to(&self.machine.sandbox) {
+                return Some(true);
+            }
+            refusal(client).map(|_| false)
+        });
+        self.check(CopyKind::Mirror, is_allowed)
+    }
+
+    fn check(&mut self, copy: CopyKind, is_allowed: bool) -> Result<(), String> {
+        let points = self.copies.read(copy);
+        let model = self.models.entry(copy).or_default();
+        let kept = &points | &self.deleted;
+        if !model.points.is_subset(&kept) {
+            return Err(format!("{copy:?} has lost {:?}", &model.points - &kept));
+        }
+        model.points = points;
+
+        let writer = Some(self.machine.life);
+        if is_allowed {
+            model.last_writer = writer;
+        } else if model.last_writer.is_none() || model.last_writer == writer {
+            return Err(format!("{copy:?} refuses its last writer"));
+        } else {
+            self.refusals += 1;
+        }
+        Ok(())
+    }
+}
+
+fn point_time(value: u64) -> u64 {
+    (20_000 + value % DAYS) * DAY_NS + value * 1000
+}
