@@ -1,5 +1,10 @@
 //! Scripts for the `influx` of InfluxDB 2.x.
 
+mod commands;
+mod configs;
+mod restore;
+mod write;
+
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
@@ -32,6 +37,32 @@ fn start(sandbox: &Sandbox) -> Node {
         table.trim_end(),
         "User\tOrganization\tBucket\nida\tmill\t\tflour"
     );
+    node
+}
+
+/// Runs a script that must succeed, and returns its standard output without the last line break.
+#[track_caller]
+fn run(sandbox: &Sandbox, node: &Node, text: &str) -> String {
+    let output = script(sandbox, node, text).output().unwrap();
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{text}\n{stdout}{stderr}");
+    stdout.trim_end().to_string()
+}
+
+/// The field `v` of the measurement `m`, in the order of time. The node must have no authentication.
+fn values(node: &Node, database: &str) -> Vec<i64> {
+    let rows = node.client().rows(database, "SELECT v FROM m");
+    rows.iter()
+        .map(|row| row[1].as_f64().unwrap() as i64)
+        .collect()
+}
+
+/// Starts a node without authentication that has the bucket `d`, and saves no config.
+fn start_open(sandbox: &Sandbox) -> Node {
+    link(sandbox, "influx");
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
     node
 }
 

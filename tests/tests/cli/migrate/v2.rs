@@ -4,9 +4,10 @@
 use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use process_tests::client::url_encode;
-use process_tests::{InfluxDb, Sandbox};
+use process_tests::{InfluxDb, Sandbox, tools};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 use test_support::bolt::{Tables, encode, influxdb_tables};
@@ -175,6 +176,37 @@ impl V2Files {
 
     fn save(&self) {
         fs::write(self.path().join("influxd.bolt"), encode(&self.tables)).unwrap();
+    }
+
+    /// Writes what `influx backup` would, for the buckets with these ids. The archives are empty, because the points
+    /// are still in the WAL.
+    pub(crate) fn back_up(&self, directory: &Path, buckets: &[u64]) {
+        fs::create_dir(directory).unwrap();
+        let name = |suffix: &str| format!("20240101T000000Z.{suffix}");
+        let describe = |number: u64, name: String| {
+            let size = fs::metadata(directory.join(&name)).unwrap().len();
+            json!({"id": number, "fileName": name, "size": size})
+        };
+
+        let entries = buckets.iter().map(|bucket| {
+            let data = self.path().join("engine/data");
+            let policy = format!("{}/autogen", id(*bucket));
+            let shard = fs::read_dir(data.join(&policy)).unwrap().next().unwrap();
+            let shard = shard.unwrap().file_name().into_string().unwrap();
+            let archive = name(&format!("{shard}.tar.gz"));
+            let mut tar = Command::new("tar");
+            tar.arg("-czf").arg(directory.join(&archive));
+            tools::run(tar.args(["--files-from", "/dev/null"]));
+
+            let groups = json!([{"shards": [describe(shard.parse().unwrap(), archive)]}]);
+            json!({"bucketID": id(*bucket), "retentionPolicies": [{"shardGroups": groups}]})
+        });
+        let entries: Vec<Value> = entries.collect();
+
+        fs::write(directory.join(name("bolt")), encode(&self.tables)).unwrap();
+        let manifest =
+            json!({"manifestVersion": 2, "kv": describe(0, name("bolt")), "buckets": entries});
+        fs::write(directory.join(name("manifest")), manifest.to_string()).unwrap();
     }
 
     pub(crate) fn path(&self) -> &Path {

@@ -24,9 +24,24 @@ pub struct ClientConfig {
     pub org: String,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub active: bool,
+    /// True for the entry that was active before the last switch.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub previous: bool,
+    /// `USER:PASSWORD` or `USER` in Base64, for an entry without a token.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub cookie: String,
     /// What InfluxData's program keeps besides.
     #[serde(flatten)]
     pub other: BTreeMap<String, toml::Value>,
+}
+
+/// Why the file does not determine a server.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AmbiguousConfigs {
+    #[error("several configs are active: {}", .0.join(", "))]
+    SeveralActive(Vec<String>),
+    #[error("none of the configs is active: {}", .0.join(", "))]
+    NoneActive(Vec<String>),
 }
 
 /// The entries by name.
@@ -63,15 +78,54 @@ impl ClientConfigs {
         file.sync_all()
     }
 
+    /// The first entry that is marked as active.
     #[must_use]
-    pub fn active(&self) -> Option<(&String, &ClientConfig)> {
+    pub fn first_active(&self) -> Option<(&String, &ClientConfig)> {
         self.0.iter().find(|(_, config)| config.active)
     }
 
-    /// Adds or replaces an entry. If it is active, no other is.
-    pub fn put(&mut self, name: &str, config: ClientConfig) {
-        for other in self.0.values_mut() {
-            other.active &= !config.active;
+    /// The active entry, or else the only one. `None` if there are no entries.
+    ///
+    /// # Errors
+    /// When any choice would be a guess.
+    pub fn current(&self) -> Result<Option<(&String, &ClientConfig)>, AmbiguousConfigs> {
+        if self.0.len() <= 1 {
+            return Ok(self.0.iter().next());
+        }
+
+        let active = self.0.iter().filter(|(_, config)| config.active);
+        let names: Vec<String> = active.map(|(name, _)| name.clone()).collect();
+        match names.len() {
+            0 => Err(AmbiguousConfigs::NoneActive(
+                self.0.keys().cloned().collect(),
+            )),
+            1 => Ok(self.first_active()),
+            _ => Err(AmbiguousConfigs::SeveralActive(names)),
+        }
+    }
+
+    /// The entry with a name, where `-` stands for the one that was active before.
+    #[must_use]
+    pub fn find(&self, name: &str) -> Option<(&String, &ClientConfig)> {
+        let previous: Vec<_> = self
+            .0
+            .iter()
+            .filter(|(_, config)| config.previous)
+            .collect();
+        match (self.0.get_key_value(name), previous.as_slice()) {
+            (None, [only]) if name == "-" => Some(*only),
+            (named, _) => named,
+        }
+    }
+
+    /// Adds or replaces an entry. If it is active, no other is, and the one that was becomes the previous one.
+    pub fn put(&mut self, name: &str, mut config: ClientConfig) {
+        self.0.remove(name);
+        if config.active && self.first_active().is_some() {
+            config.previous = false;
+            for other in self.0.values_mut() {
+                other.previous = std::mem::take(&mut other.active);
+            }
         }
         self.0.insert(name.to_string(), config);
     }

@@ -4,6 +4,8 @@ use std::io::{self, Read};
 
 use encoding_rs::{CoderResult, Decoder, Encoding, UTF_8, UTF_16BE, UTF_16LE};
 
+use crate::pause::WithoutPauses;
+
 const READ_BUFFER_BYTES: usize = 64 << 10;
 
 /// Finds an encoding by a common name: `cp1252`, `latin1`, `utf-16le`, `shift_jis`.
@@ -35,7 +37,7 @@ impl<R: Read> Utf8Reader<R> {
     /// When the first bytes cannot be read.
     pub fn new(mut source: R, explicit_encoding: Option<&'static Encoding>) -> io::Result<Self> {
         let mut head = Vec::new();
-        source.by_ref().take(4).read_to_end(&mut head)?;
+        WithoutPauses(&mut source).take(4).read_to_end(&mut head)?;
         let (encoding, bom_length) = match (Encoding::for_bom(&head), head.as_slice()) {
             (Some((encoding, length)), _) => (encoding, length),
             (None, [a, 0, b, 0]) if *a > 0 && *b > 0 => (UTF_16LE, 0),

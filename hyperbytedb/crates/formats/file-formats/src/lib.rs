@@ -5,6 +5,7 @@
 
 pub mod csv;
 pub mod encoding;
+pub mod pause;
 pub mod recognize;
 pub mod text;
 

@@ -93,10 +93,6 @@ fn has_export_comment(text: &str) -> bool {
 /// Returns true if the first lines include the header of a table. The rows below it say little: they may contain equals
 /// signs, and `1;GET /?q=1` is even valid line protocol.
 fn has_csv_header(text: &str, has_points: bool) -> bool {
-    let names_time = |line: &str| {
-        let mut cells = line.split(DELIMITERS);
-        line.contains(DELIMITERS) && cells.any(|cell| is_time_name(cell.trim_matches(['"', ' '])))
-    };
     // The lines after the start of a string may be part of it.
     let mut lines = first_lines(text).take_while(|line| !line.contains("=\""));
     if has_points {
@@ -106,6 +102,28 @@ fn has_csv_header(text: &str, has_points: bool) -> bool {
     }
     let mut rows = lines.filter(|line| line.contains(DELIMITERS)).peekable();
     rows.peek().is_some_and(|row| !row.contains('=')) || rows.any(names_time)
+}
+
+fn names_time(line: &str) -> bool {
+    let mut cells = line.split(DELIMITERS);
+    line.contains(DELIMITERS) && cells.any(|cell| is_time_name(cell.trim_matches(['"', ' '])))
+}
+
+/// Returns true if the complete lines that have arrived so far show the format. A comment or a broken line does not: it
+/// may be the title of a table, or the end of a line that a sensor began before anybody listened.
+pub(crate) fn is_recognizable(head: &[u8]) -> bool {
+    // A carriage return ends a line only once it is known that no line feed follows.
+    let last_carriage_return = || head.split_last()?.1.iter().rposition(|byte| *byte == b'\r');
+    let last_line_feed = head.iter().rposition(|byte| *byte == b'\n');
+    let Some(end) = last_line_feed.or_else(last_carriage_return) else {
+        return false;
+    };
+
+    let text = String::from_utf8_lossy(&head[..=end]).replace('\r', "\n");
+    decode(text.as_bytes(), &DecodeOptions::default()).points > 0
+        || CsvDialect::detect(&text) != CsvDialect::Plain
+        || first_lines(&text).any(|line| !line.contains('=') && names_time(line))
+        || first_lines(&text).count() == MAX_INSPECTED_LINES
 }
 
 /// Returns true if a file begins like an export of HyperbyteDB.

@@ -4,7 +4,8 @@ use std::io::{self, Cursor, Read};
 
 use encoding_rs::Encoding;
 
-use crate::recognize::{has_points, is_own_export};
+use crate::pause::is_pause;
+use crate::recognize::{has_points, is_own_export, is_recognizable};
 use crate::{FileFormat, Utf8Reader, recognize};
 
 /// The number of bytes to inspect.
@@ -21,14 +22,22 @@ pub struct TextReader<R> {
 }
 
 impl<R: Read> TextReader<R> {
-    /// Reads the beginning of a file. `explicit_encoding` is its encoding if it has no byte order mark.
+    /// Reads the beginning of a file. `explicit_encoding` is its encoding if it has no byte order mark. If the
+    /// source [pauses](crate::pause), it is read only until its format shows.
     ///
     /// # Errors
     /// When nothing can be read.
     pub fn new(source: R, explicit_encoding: Option<&'static Encoding>) -> io::Result<Self> {
         let mut rest = Utf8Reader::new(source, explicit_encoding)?;
         let mut head = Vec::new();
-        let read_result = rest.by_ref().take(HEAD_BYTES).read_to_end(&mut head);
+        let mut limited = rest.by_ref().take(HEAD_BYTES);
+        let read_result = loop {
+            match limited.read_to_end(&mut head) {
+                Err(error) if is_pause(&error) && !is_recognizable(&head) => {}
+                result => break result,
+            }
+        };
+
         let has_cr_line_endings = head.contains(&b'\r') && !head.contains(&b'\n');
         if has_cr_line_endings {
             replace_cr_with_lf(&mut head);
@@ -97,6 +106,44 @@ mod tests {
             assert_eq!(text.format(), FileFormat::LineProtocol);
             text.read_to_string(&mut output).unwrap();
             assert!(output == lines(expected), "{line_ending:?}");
+        }
+    }
+
+    /// Pauses before each byte.
+    struct SlowReader<'a> {
+        rest: &'a [u8],
+        has_paused: bool,
+    }
+
+    impl Read for SlowReader<'_> {
+        fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+            self.has_paused = !self.has_paused;
+            if self.has_paused {
+                return Err(io::ErrorKind::WouldBlock.into());
+            }
+            self.rest.by_ref().take(1).read(buffer)
+        }
+    }
+
+    #[test]
+    fn slow_source_is_inspected_until_its_format_shows() {
+        for (head, format) in [
+            ("cpu,host=a v=1\n", FileFormat::LineProtocol),
+            ("m v=1\r\n", FileFormat::LineProtocol),
+            ("m v=1\rm", FileFormat::LineProtocol),
+            ("3,5\nm v=1\n", FileFormat::LineProtocol),
+            ("m s=\"a\nb\"\n", FileFormat::LineProtocol),
+            ("# A title\ntime,v\n", FileFormat::Csv),
+            ("#datatype measurement,long\n", FileFormat::Csv),
+        ] {
+            let input = format!("{head}the rest\n");
+            let mut source = SlowReader {
+                rest: input.as_bytes(),
+                has_paused: false,
+            };
+            let text = TextReader::new(&mut source, None).unwrap();
+            assert_eq!(text.format(), format, "{head:?}");
+            assert_eq!(source.rest, b"the rest\n", "{head:?}");
         }
     }
 

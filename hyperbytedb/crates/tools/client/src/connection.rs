@@ -72,7 +72,7 @@ value_parser = parse_database_url
     configured_certificate: Option<PathBuf>,
     /// Headers of every request
     #[arg(skip)]
-    headers: Vec<(&'static str, &'static str)>,
+    headers: Vec<(String, String)>,
     /// A header that takes the place of the user and the password
     #[arg(skip)]
     credential_header: Option<(&'static str, String)>,
@@ -476,8 +476,8 @@ impl Connection {
 
     /// Adds a header to every request.
     #[must_use]
-    pub fn with_header(mut self, name: &'static str, value: &'static str) -> Self {
-        self.headers.push((name, value));
+    pub fn with_header(mut self, name: &str, value: &str) -> Self {
+        self.headers.push((name.to_string(), value.to_string()));
         self
     }
 
@@ -602,7 +602,7 @@ impl Connection {
             request = request.header(AUTHORIZATION, format!("Basic {credentials}"));
         }
         for (name, value) in &self.headers {
-            request = request.header(*name, *value);
+            request = request.header(name, value);
         }
         Ok(request.body(Full::new(body))?)
     }

@@ -7,13 +7,20 @@ use file_formats::csv::plausible_coarse_unit;
 use points::calendar::DAY_NS;
 use points::{Batch, DecodeOptions, Precision};
 
-use super::DetectedInput;
 use super::ordering::line_timestamp;
+use super::{DetectedInput, ImportCommand};
 
 /// The current time in nanoseconds since 1970.
 pub fn now_ns() -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     i64::try_from(now.unwrap_or_default().as_nanos()).unwrap_or(i64::MAX)
+}
+
+/// Returns true if a line has fields but no timestamp.
+pub fn lacks_time(line: &[u8]) -> bool {
+    let line = line.trim_ascii_end();
+    let last_word = memchr::memrchr(b' ', line).map(|space| &line[space..]);
+    last_word.is_some_and(|word| word.contains(&b'=') || word.ends_with(b"\""))
 }
 
 /// The precision of an import's lines, and the time of those that have none.
@@ -35,12 +42,15 @@ impl ImportClock {
     /// Adds the time to the last line of `text`, which begins at `start`, if it has fields but no timestamp. A batch
     /// may be sent again, as a whole or in parts, and the node would give the line a new time each time.
     pub fn add_missing_time(&self, text: &mut Vec<u8>, start: usize) {
-        let line = text[start..].trim_ascii_end();
-        let last_word = memchr::memrchr(b' ', line).map(|space| &line[space..]);
-        if last_word.is_some_and(|word| word.contains(&b'=') || word.ends_with(b"\"")) {
-            text.truncate(start + line.len());
-            text.extend_from_slice(self.suffix.as_bytes());
+        if lacks_time(&text[start..]) {
+            self.append_time(text);
         }
+    }
+
+    /// Adds the time to the last line of `text`, which [`lacks_time`].
+    pub fn append_time(&self, text: &mut Vec<u8>) {
+        text.truncate(text.trim_ascii_end().len());
+        text.extend_from_slice(self.suffix.as_bytes());
     }
 
     pub fn decode(&self, text: &[u8]) -> Batch {
@@ -56,15 +66,18 @@ impl ImportClock {
 pub struct PrecisionCheck {
     /// The timestamps from 0 up to this one fall into 1970. `None` if there is nothing (more) to check.
     end_of_1970: Option<i64>,
+    /// How the command's `--precision` spells microseconds.
+    microseconds: &'static str,
 }
 
 impl PrecisionCheck {
-    pub fn new(input: &DetectedInput<'_>) -> Self {
+    pub fn new(input: &DetectedInput<'_>, command: &ImportCommand) -> Self {
         // The precision of these files is known.
         let is_known = input.is_own_export || input.plan.is_some();
         let precision = Precision::parse(input.precision).ok().filter(|_| !is_known);
         Self {
             end_of_1970: precision.map(|precision| 365 * DAY_NS / precision.nanoseconds()),
+            microseconds: if command.bucket.is_some() { "us" } else { "u" },
         }
     }
 
@@ -76,7 +89,11 @@ impl PrecisionCheck {
         if (0..end).contains(&timestamp)
             && let Some(unit) = plausible_coarse_unit(&timestamp.to_string())
         {
-            let unit = if unit == "us" { "u" } else { unit };
+            let unit = if unit == "us" {
+                self.microseconds
+            } else {
+                unit
+            };
             warn(&format!(
                 "line {line_number}: the timestamp {timestamp} is read as a time in 1970; if that is wrong, use \
                  --precision {unit}"

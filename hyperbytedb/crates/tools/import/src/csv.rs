@@ -181,11 +181,24 @@ impl CsvArguments {
 pub struct CsvRecords<'a> {
     points: PointReader<'a>,
     line: u64,
+    /// Why the text ends before its source does.
+    interruption: Option<io::Error>,
+    /// True if the text of a rejected row is appended to the points.
+    appends_rejected_rows: bool,
 }
 
 impl<'a> CsvRecords<'a> {
-    pub fn new(points: PointReader<'a>) -> Self {
-        Self { points, line: 0 }
+    pub fn new(
+        points: PointReader<'a>,
+        interruption: Option<io::Error>,
+        appends_rejected_rows: bool,
+    ) -> Self {
+        Self {
+            points,
+            line: 0,
+            interruption,
+            appends_rejected_rows,
+        }
     }
 }
 
@@ -195,13 +208,18 @@ impl RecordSource for CsvRecords<'_> {
             CsvError::Read(error) => error,
             other => io::Error::other(other),
         })?;
-        Ok(next.map(|(line, result)| {
-            self.line = line;
-            match result {
-                Ok(()) => (line, Record::Point),
-                Err(reason) => (line, Record::Invalid(reason.to_string())),
-            }
-        }))
+        let Some((line, result)) = next else {
+            return self.interruption.take().map_or(Ok(None), Err);
+        };
+
+        self.line = line;
+        let Err(reason) = result else {
+            return Ok(Some((line, Record::Point)));
+        };
+        if self.appends_rejected_rows {
+            self.points.append_row(points);
+        }
+        Ok(Some((line, Record::Invalid(reason.to_string()))))
     }
 
     /// Returns only the line number, which is enough to find a row again. The offset is unused.

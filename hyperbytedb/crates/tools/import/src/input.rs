@@ -1,20 +1,29 @@
 //! Opens files as UTF-8 text: decompresses them, converts their encoding and detects their format.
 
-use std::fs::File;
+use std::fs::{self, File, Metadata};
 use std::io::{self, BufRead, BufReader, Cursor, Read, Seek, Write};
+use std::os::fd::AsFd;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
 use client::output::CommandError;
 use encoding_rs::Encoding;
 use file_formats::FileFormat;
+use file_formats::pause::WithoutPauses;
 use flate2::read::MultiGzDecoder;
+
+use super::joined::{InputPart, JoinedText};
+use super::pipe::PipeReader;
+use super::signals;
 
 const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
 const BUFFER_BYTES: usize = 1 << 20;
 
-/// A file, or standard input.
+/// A file, standard input, or several inputs that are read as one.
 pub struct InputFile {
     path: PathBuf,
+    /// Unless it is empty, these inputs take the place of `path`.
+    parts: Vec<InputPart>,
     encoding: Option<&'static Encoding>,
     /// A copy of the text, if the original cannot be read twice.
     copy: Option<File>,
@@ -36,9 +45,35 @@ impl InputFile {
     pub fn new(path: &Path, encoding: Option<&'static Encoding>) -> Self {
         Self {
             path: path.to_path_buf(),
+            parts: Vec::new(),
             encoding,
             copy: None,
         }
+    }
+
+    /// Joins inputs.
+    ///
+    /// # Errors
+    /// When a file cannot be opened, so that nothing is written of the files before it.
+    pub fn from_parts(
+        parts: Vec<InputPart>,
+        encoding: Option<&'static Encoding>,
+    ) -> Result<Self, CommandError> {
+        if let [InputPart::File { path, skipped }] = parts.as_slice()
+            && skipped.count == 0
+        {
+            return Ok(Self::new(path, encoding));
+        }
+
+        // To open a named pipe and close it again would end its writer.
+        let paths = parts.iter().filter_map(InputPart::path);
+        for path in paths.filter(|path| !is_pipe(path)) {
+            Self::new(path, encoding).open_file()?;
+        }
+        Ok(Self {
+            parts,
+            ..Self::new(Path::new(""), encoding)
+        })
     }
 
     /// Wraps an uploaded file. `name` is empty if the file name is unknown.
@@ -54,6 +89,7 @@ impl InputFile {
         copy.write_all(content)?;
         Ok(Self {
             path: name.into(),
+            parts: Vec::new(),
             encoding,
             copy: Some(copy),
         })
@@ -62,6 +98,7 @@ impl InputFile {
     /// The name to use in error messages.
     pub fn name(&self) -> String {
         match self.path.to_str() {
+            _ if !self.parts.is_empty() => "the input".to_string(),
             Some("-") => "standard input".to_string(),
             Some("") => "the file".to_string(),
             _ => self.path.display().to_string(),
@@ -76,6 +113,40 @@ impl InputFile {
             || self.path.starts_with("/proc");
         let stem = self.uncompressed_name().file_stem().filter(|_| !is_pipe)?;
         Some(stem.to_string_lossy().into_owned())
+    }
+
+    fn paths(&self) -> Vec<&Path> {
+        if self.copy.is_some() {
+            Vec::new()
+        } else if self.parts.is_empty() {
+            vec![&self.path]
+        } else {
+            self.parts.iter().filter_map(InputPart::path).collect()
+        }
+    }
+
+    /// Returns true if a read may have to wait for another program.
+    pub fn has_pipe(&self) -> bool {
+        self.paths().into_iter().any(is_pipe)
+    }
+
+    /// Returns true if the input is standard input or has a pipe, and so can be read only once.
+    pub fn is_stream(&self) -> bool {
+        self.has_pipe() || self.paths().into_iter().any(is_standard_input)
+    }
+
+    /// Returns true if `path` is a regular file that is read, under whatever name.
+    pub fn reads(&self, path: &Path) -> bool {
+        let identity = |path: &Path| {
+            let metadata = read_metadata(path).ok().filter(Metadata::is_file)?;
+            Some((metadata.dev(), metadata.ino()))
+        };
+        let wanted = identity(path);
+        wanted.is_some()
+            && self
+                .paths()
+                .into_iter()
+                .any(|input| identity(input) == wanted)
     }
 
     pub fn has_csv_extension(&self) -> bool {
@@ -107,28 +178,45 @@ impl InputFile {
         if let Some(copy) = &self.copy {
             let mut copy = copy.try_clone()?;
             copy.rewind()?;
-            return self.decode(Box::new(copy), None);
+            return self.decode(Box::new(copy), None, self.encoding);
         }
-        if self.path.to_str() == Some("-") {
-            return self.decode(Box::new(io::stdin()), None);
+        if !self.parts.is_empty() {
+            let text = JoinedText::new(self.parts.clone(), self.encoding);
+            return self.decode(Box::new(text), None, None);
         }
-        let file = File::open(&self.path).map_err(|error| self.error(error))?;
+
+        let (file, metadata) = self.open_file()?;
+        if !metadata.is_file() {
+            return self.decode(Box::new(PipeReader::new(file)?), None, self.encoding);
+        }
+        let length = Some(metadata.len()).filter(|_| !is_standard_input(&self.path));
+        self.decode(Box::new(file), length, self.encoding)
+    }
+
+    fn open_file(&self) -> Result<(File, Metadata), CommandError> {
+        let file = if is_standard_input(&self.path) {
+            standard_input()
+        } else {
+            File::open(&self.path)
+        };
+        let file = file.map_err(|error| self.error(error))?;
+
         let metadata = file.metadata()?;
         if metadata.is_dir() {
             return Err(self.error("is a directory; specify a file"));
         }
-        self.decode(Box::new(file), metadata.is_file().then_some(metadata.len()))
+        Ok((file, metadata))
     }
 
     fn decode(
         &self,
         mut source: Box<dyn Read>,
         length: Option<u64>,
+        encoding: Option<&'static Encoding>,
     ) -> Result<InputText, CommandError> {
         let with_name = |error: io::Error| self.error(error);
         let mut magic = Vec::new();
-        let read_result = source
-            .by_ref()
+        let read_result = WithoutPauses(&mut source)
             .take(GZIP_MAGIC.len() as u64)
             .read_to_end(&mut magic);
         read_result.map_err(with_name)?;
@@ -139,7 +227,7 @@ impl InputFile {
         } else {
             Box::new(source)
         };
-        let text = file_formats::TextReader::new(source, self.encoding).map_err(with_name)?;
+        let text = file_formats::TextReader::new(source, encoding).map_err(with_name)?;
         Ok(InputText {
             format: text.format(),
             has_points: text.has_points(),
@@ -149,16 +237,61 @@ impl InputFile {
         })
     }
 
-    /// Makes sure that the text can be read again, by copying it to a temporary file if it comes from a pipe.
+    /// Makes sure that the text can be read again, by copying it to a temporary file if it comes from a pipe. If a
+    /// signal ends the pipe, the copy has its complete lines, and the reason is returned.
     ///
     /// # Errors
     /// When there is no disk space for the copy.
-    pub fn make_rereadable(&mut self, mut text: InputText) -> Result<(), CommandError> {
-        if self.copy.is_none() && (self.path.to_str() == Some("-") || !self.path.is_file()) {
-            let mut copy = tempfile::tempfile()?;
-            io::copy(&mut text.reader, &mut copy).map_err(|error| self.error(error))?;
-            (self.copy, self.encoding) = (Some(copy), None);
+    pub fn make_rereadable(&mut self, text: InputText) -> Result<Option<io::Error>, CommandError> {
+        if !self.is_stream() {
+            return Ok(None);
         }
-        Ok(())
+
+        let mut copy = tempfile::tempfile()?;
+        let mut source = WithoutPauses(text.reader);
+        let mut buffer = vec![0; BUFFER_BYTES];
+        let mut complete_bytes = 0;
+        let interruption = loop {
+            let chunk = match source.read(&mut buffer) {
+                Ok(0) => break None,
+                Ok(byte_count) => &buffer[..byte_count],
+                Err(error) if error.kind() == io::ErrorKind::Interrupted => continue,
+                Err(error) if signals::has_arrived() => {
+                    copy.set_len(complete_bytes)?;
+                    break Some(error);
+                }
+                Err(error) => return Err(self.error(error)),
+            };
+            if let Some(index) = memchr::memrchr(b'\n', chunk) {
+                complete_bytes = copy.stream_position()? + index as u64 + 1;
+            }
+            copy.write_all(chunk).map_err(|error| self.error(error))?;
+        };
+
+        self.copy = Some(copy);
+        self.encoding = None;
+        Ok(interruption)
     }
+}
+
+fn is_standard_input(path: &Path) -> bool {
+    path == Path::new("-")
+}
+
+/// Standard input without the buffer of [`io::stdin`], in which bytes would hide from `poll`.
+fn standard_input() -> io::Result<File> {
+    Ok(io::stdin().as_fd().try_clone_to_owned()?.into())
+}
+
+fn read_metadata(path: &Path) -> io::Result<Metadata> {
+    if is_standard_input(path) {
+        standard_input()?.metadata()
+    } else {
+        fs::metadata(path)
+    }
+}
+
+/// Terminals and devices count as pipes.
+fn is_pipe(path: &Path) -> bool {
+    read_metadata(path).is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir())
 }

@@ -1,18 +1,25 @@
 //! `hyperbytedb import` and `hyperbytedb write`: write the points in files to a node.
 
+mod advice;
+mod bucket;
 mod clock;
 mod csv;
 mod input;
+mod joined;
 mod lines;
 mod ordering;
+mod pipe;
 mod progress;
 mod read;
 mod redirect;
 mod rejected;
 mod send;
+mod shared_time;
+mod signals;
 mod statements;
 mod summary;
 mod table;
+mod throttle;
 mod upload;
 mod uploaded_points;
 
@@ -27,22 +34,26 @@ use client::connection::Connection;
 use client::output::{CommandError, PartialFailure, format_count, print, report_outcome, warn};
 use crossbeam_channel::bounded;
 use encoding_rs::Encoding;
-use file_formats::csv::RowConflicts;
+use file_formats::csv::CsvCounts;
 use file_formats::{CsvOptions, CsvPlan, FileFormat, find_encoding};
 use points::line_protocol::EXPORT_MEDIA_TYPE;
 
+use bucket::BucketOptions;
 use clock::PrecisionCheck;
 use csv::{CsvArguments, CsvRecords};
 use input::{InputFile, InputText};
 use lines::{LineRecords, Record, RecordSource, starts_with_statement};
 use ordering::CompletionTracker;
+use pipe::WaitNotice;
 use progress::{Checkpoint, ProgressFile};
 use read::{ReadFailures, read_all};
 use rejected::RejectedLines;
 use send::{ImportState, send_all};
 use summary::CsvSummary;
 
+pub use bucket::BucketWrite;
 pub use client::retry::WriteResponse;
+pub use joined::{InputPart, SkippedLines};
 pub use statements::execute;
 pub use upload::{FileUpload, PreviewError, UPLOAD_OPTIONS, UploadResult};
 
@@ -99,9 +110,9 @@ pub struct ImportCommand {
     default_database: Option<String>,
     #[arg(skip)]
     consistency: Option<&'static str>,
-    /// The query string that names a bucket on the route of InfluxDB 2.x, if the points go there
+    /// Set if the points go to the route of InfluxDB 2.x
     #[arg(skip)]
-    bucket_query: Option<String>,
+    bucket: Option<BucketOptions>,
     #[command(flatten)]
     connection: Connection,
     #[command(flatten)]
@@ -186,37 +197,6 @@ impl From<InfluxImport> for ImportCommand {
     }
 }
 
-/// The options of `influx write`.
-#[derive(Debug)]
-pub struct BucketWrite {
-    pub connection: Connection,
-    pub path: PathBuf,
-    /// The parameters of `/api/v2/write` for the organization and the bucket.
-    pub query: String,
-    /// In the spelling of 1.x.
-    pub precision: &'static str,
-    pub is_csv: bool,
-}
-
-impl BucketWrite {
-    /// Prints nothing, and stops at the first request that the node refuses.
-    ///
-    /// # Errors
-    /// Unless all points are stored.
-    pub fn run(self) -> Result<(), CommandError> {
-        let mut command = ImportCommand {
-            file: Some(self.path),
-            precision: Some(self.precision.to_string()),
-            workers: 2,
-            directives: DirectiveMode::Ignore,
-            bucket_query: Some(self.query),
-            ..ImportCommand::with_connection(self.connection)
-        };
-        command.csv.csv = self.is_csv;
-        command.run()
-    }
-}
-
 fn parse_encoding(name: &str) -> Result<&'static Encoding, String> {
     find_encoding(name).ok_or_else(|| {
         "unknown encoding; valid names include utf-8, utf-16le, windows-1252, iso-8859-2, shift_jis".to_string()
@@ -228,6 +208,8 @@ struct DetectedInput<'a> {
     records: &'a mut dyn RecordSource,
     /// The length of the file in bytes, if known.
     length: Option<u64>,
+    /// True for standard input or a pipe.
+    is_stream: bool,
     /// The timestamp precision.
     precision: &'a str,
     /// True for an export of HyperbyteDB.
@@ -262,7 +244,7 @@ impl ImportCommand {
             directives: DirectiveMode::Apply,
             default_database: None,
             consistency: None,
-            bucket_query: None,
+            bucket: None,
             connection,
             csv: CsvArguments::default(),
         }
@@ -290,7 +272,7 @@ impl ImportCommand {
                 ..self.clone()
             };
             if self.dry_run {
-                return preview(&mut detected);
+                return preview(&mut detected, self);
             }
             let (progress, checkpoint) = self.open_progress()?;
             import
@@ -305,6 +287,18 @@ impl ImportCommand {
         input: &mut InputFile,
         consume: &mut dyn FnMut(DetectedInput<'_>) -> Result<(), CommandError>,
     ) -> Result<(), CommandError> {
+        if let Some(path) = self.rejected.as_ref().filter(|path| input.reads(path)) {
+            let path = path.display();
+            let option = self.rejected_option();
+            return Err(format!(
+                "{path} is an input, which {option} would overwrite; name another file"
+            )
+            .into());
+        }
+
+        // With CSV options, the format is known before the first line has arrived.
+        let has_pipe = input.has_pipe();
+        let early_notice = (has_pipe && !self.csv.is_empty()).then(WaitNotice::start);
         let mut text = input.open()?;
         let is_plain = self.directives == DirectiveMode::ApplyPlain;
         if is_plain && starts_with_statement(text.reader.fill_buf()?)
@@ -315,23 +309,38 @@ impl ImportCommand {
                     .with_plain_statements(is_plain),
                 is_own_export: text.is_own_export,
                 length: text.length,
+                is_stream: input.is_stream(),
                 precision: self.precision(),
                 notes: Vec::new(),
                 plan: None,
             });
         }
         let options = self.csv_options(input);
-        input.make_rereadable(text)?;
+        let notice = early_notice.or_else(|| has_pipe.then(WaitNotice::start));
+        let interruption = input.make_rereadable(text)?;
+        drop(notice);
+
         let open = || {
             input
                 .open()
                 .map(|text| text.reader)
                 .map_err(io::Error::other)
         };
-        let plan = CsvPlan::new(&open, &options).map_err(|error| input.error(error))?;
+        let plan = CsvPlan::new(&open, &options);
+        let bucket = self.bucket.as_ref();
+        if bucket.is_some_and(|bucket| bucket.prints_columns) {
+            table::print_columns(open()?, &options, plan.as_ref().ok());
+        }
+        let plan = plan.map_err(|error| match self.bucket {
+            Some(_) => input.error(advice::describe_for_bucket(&error)),
+            None => input.error(error),
+        })?;
+
+        let points = plan.points(open()?)?;
         consume(DetectedInput {
-            records: &mut CsvRecords::new(plan.points(open()?)?),
+            records: &mut CsvRecords::new(points, interruption, self.bucket.is_some()),
             length: None,
+            is_stream: false,
             precision: "ns",
             is_own_export: false,
             notes: plan.notes(),
@@ -341,7 +350,7 @@ impl ImportCommand {
 
     fn csv_options(&self, input: &InputFile) -> CsvOptions {
         CsvOptions {
-            default_measurement: input.stem().filter(|_| self.bucket_query.is_none()),
+            default_measurement: input.stem().filter(|_| self.bucket.is_none()),
             precision: self.precision.clone(),
             ..self.csv.options()
         }
@@ -361,7 +370,7 @@ impl ImportCommand {
                 self.csv.forces_csv() || input.has_csv_extension() && !text.has_points
             }
         };
-        if is_csv && self.directives == DirectiveMode::Ignore && self.bucket_query.is_none() {
+        if is_csv && self.directives == DirectiveMode::Ignore && self.bucket.is_none() {
             return Err(input.error("the input is CSV; use `hyperbytedb import`"));
         }
         if !is_csv && !self.csv.is_empty() {
@@ -388,13 +397,15 @@ impl ImportCommand {
         ProgressFile::open(self.path(), self.database.as_deref(), &options)
     }
 
-    /// Writes all points starting at a checkpoint, and prints the summary.
-    fn write(
-        &self,
-        input: &mut DetectedInput<'_>,
-        progress: Option<ProgressFile>,
-        checkpoint: Checkpoint,
-    ) -> Result<ImportOutcome, CommandError> {
+    /// The option that names the file for rejected lines.
+    fn rejected_option(&self) -> &'static str {
+        match self.bucket {
+            Some(_) => "--errors-file",
+            None => "--rejected",
+        }
+    }
+
+    fn open_rejected_lines(&self) -> Result<RejectedLines, CommandError> {
         let mut open_options = OpenOptions::new();
         // A resumed import keeps the rejected lines of the earlier one.
         open_options
@@ -406,10 +417,20 @@ impl ImportCommand {
             let opened = open_options.open(path);
             opened.map_err(|error| format!("{}: {error}", path.display()))
         };
-        let rejected_file = self.rejected.as_ref().map(open_file).transpose()?;
+        let file = self.rejected.as_ref().map(open_file).transpose()?;
+        Ok(RejectedLines::new(file))
+    }
+
+    /// Writes all points starting at a checkpoint, and prints the summary.
+    fn write(
+        &self,
+        input: &mut DetectedInput<'_>,
+        progress: Option<ProgressFile>,
+        checkpoint: Checkpoint,
+    ) -> Result<ImportOutcome, CommandError> {
         let was_incomplete = checkpoint.is_incomplete;
         let shared = ImportState::new(
-            RejectedLines::new(rejected_file),
+            self.open_rejected_lines()?,
             CompletionTracker::new(progress),
         );
         let started_at = Instant::now();
@@ -429,7 +450,7 @@ impl ImportCommand {
             read_all(self, input, checkpoint, batches, &shared)
         });
         let rejected = shared.rejected.into_inner();
-        let rejected_lines = rejected.print_reasons();
+        let rejected_lines = rejected.print_reasons(self.rejected_option());
         let error = shared.fatal_error.into_inner();
         if let Some(error) = error {
             return Err(error.into());
@@ -445,7 +466,7 @@ impl ImportCommand {
         }
         let written = shared.written.into_inner();
         let report = |text: &str| {
-            if self.bucket_query.is_none() {
+            if self.bucket.is_none() {
                 print(text);
             }
         };
@@ -464,13 +485,17 @@ impl ImportCommand {
             rejections.is_incomplete |= was_incomplete;
             let summary = CsvSummary::new(counts, &rejections);
             report(&format!("{summary}\n"));
-            summary.advice().into_iter().for_each(warn);
+            match (summary.advice(), &self.bucket) {
+                (Some(text), Some(_)) => warn(&advice::without_import_options(text)),
+                (Some(text), None) => warn(text),
+                (None, _) => {}
+            }
         }
         Ok(ImportOutcome {
             rejected_lines,
             read_failures,
             was_incomplete,
-            conflicts: counts.and_then(|counts| counts.overwrites.conflicts),
+            conflicts: counts.as_ref().and_then(ImportOutcome::describe_conflicts),
         })
     }
 }
@@ -481,10 +506,16 @@ struct ImportOutcome {
     read_failures: ReadFailures,
     /// True if this import resumed an interrupted one that already had failures.
     was_incomplete: bool,
-    conflicts: Option<RowConflicts>,
+    /// Describes the rows of CSV that replace others.
+    conflicts: Option<String>,
 }
 
 impl ImportOutcome {
+    fn describe_conflicts(counts: &CsvCounts) -> Option<String> {
+        let conflicts = counts.overwrites.conflicts.as_ref();
+        conflicts.map(ToString::to_string)
+    }
+
     /// Succeeds only if everything in the file called `name` is stored.
     fn into_result(self, name: &str) -> Result<(), CommandError> {
         let mut failures = Vec::new();
@@ -515,8 +546,10 @@ impl ImportOutcome {
             failures.push(format!(
                 "{name} ends unexpectedly after line {line}: {error}"
             ));
+        } else if signals::has_arrived() {
+            failures.push(format!("stopped by a signal at the end of {name}"));
         }
-        failures.extend(self.conflicts.map(|conflicts| conflicts.to_string()));
+        failures.extend(self.conflicts);
         if failures.is_empty() {
             Ok(())
         } else {
@@ -526,8 +559,8 @@ impl ImportOutcome {
 }
 
 /// Prints the first points.
-fn preview(input: &mut DetectedInput<'_>) -> Result<(), CommandError> {
-    let mut precision_check = PrecisionCheck::new(input);
+fn preview(input: &mut DetectedInput<'_>, command: &ImportCommand) -> Result<(), CommandError> {
+    let mut precision_check = PrecisionCheck::new(input, command);
     let records = &mut *input.records;
     let (mut points, mut point_count) = (Vec::new(), 0);
     while point_count < PREVIEW_POINTS {

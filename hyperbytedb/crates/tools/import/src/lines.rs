@@ -2,7 +2,9 @@
 
 use std::io::{self, BufRead, Cursor, Read};
 
+use client::output::warn;
 use file_formats::csv::{CsvCounts, CsvError};
+use file_formats::pause::is_pause;
 use points::line_protocol::is_complete_line;
 
 use super::progress::FilePosition;
@@ -17,6 +19,8 @@ pub enum Record {
     Comment(String),
     /// An invalid line, with the reason. Its text may have been appended to the output buffer.
     Invalid(String),
+    /// Nothing more has arrived from a pipe. It is repeated several times a second while that lasts.
+    Pause,
 }
 
 /// A source of points.
@@ -51,11 +55,26 @@ const MAX_POINT_BYTES: usize = 1 << 20;
 /// The same limit for an export of HyperbyteDB. Its quotes are always closed, and one string alone may exceed 1 MiB.
 const MAX_EXPORTED_POINT_BYTES: usize = 64 << 20;
 
+/// The number of pauses within one string after which the user is told that the later lines are held back.
+const PAUSES_BEFORE_WARNING: u32 = 20;
+
+/// A point whose first line ends within a string. Offsets count from the start of the point.
+#[derive(Clone, Copy)]
+struct OpenString {
+    first_line_end: usize,
+    last_line_end: usize,
+    extra_lines: u64,
+    pause_count: u32,
+}
+
 /// Reads records from line protocol.
 pub struct LineRecords<'a> {
     text: &'a mut dyn BufRead,
     /// Lines that were read ahead while looking for the end of a string, and must be read again.
     pushed_back: Cursor<Vec<u8>>,
+    /// The beginning of a point whose reading was interrupted by a pause.
+    unfinished: Vec<u8>,
+    open_string: Option<OpenString>,
     position: FilePosition,
     /// True within a `# DDL` section, where each line is a statement.
     is_ddl: bool,
@@ -69,6 +88,8 @@ impl<'a> LineRecords<'a> {
         Self {
             text,
             pushed_back: Cursor::default(),
+            unfinished: Vec::new(),
+            open_string: None,
             position: FilePosition::default(),
             is_ddl: false,
             may_have_statements: false,
@@ -88,12 +109,12 @@ impl<'a> LineRecords<'a> {
         }
     }
 
-    /// Appends a line. Returns its length in the file.
-    fn read_line(&mut self, out: &mut Vec<u8>) -> io::Result<usize> {
-        match self.pushed_back.read_until(b'\n', out)? {
-            0 => self.text.read_until(b'\n', out),
-            length => Ok(length),
+    /// Appends a line, or the rest of one.
+    fn read_line(&mut self, out: &mut Vec<u8>) -> io::Result<()> {
+        if self.pushed_back.read_until(b'\n', out)? == 0 {
+            self.text.read_until(b'\n', out)?;
         }
+        Ok(())
     }
 
     fn is_statement(&self, line: &[u8]) -> bool {
@@ -101,40 +122,106 @@ impl<'a> LineRecords<'a> {
     }
 
     /// Appends the lines of a point, which can be several if a string contains line breaks. Returns whether the point
-    /// is complete.
+    /// is complete. Appends nothing if it fails, because a truncated line could be read as another point.
     fn read_point(&mut self, points: &mut Vec<u8>) -> io::Result<bool> {
-        let start = points.len();
-        let length = self.read_line(points)?;
+        if self.unfinished.is_empty() {
+            let start = points.len();
+            let result = self.continue_point(points, start);
+            if result.is_err() {
+                self.unfinished = points.split_off(start);
+            }
+            return result;
+        }
+
+        // A long line stays where it is until it has ended, so that it is not copied for each pause.
+        let mut text = std::mem::take(&mut self.unfinished);
+        let result = self.continue_point(&mut text, 0);
+        match result {
+            Ok(_) => points.append(&mut text),
+            Err(_) => self.unfinished = text,
+        }
+        result
+    }
+
+    /// Reads the rest of the point that begins at `start`.
+    fn continue_point(&mut self, text: &mut Vec<u8>, start: usize) -> io::Result<bool> {
+        if let Some(string) = self.open_string.take() {
+            return self.continue_string(text, start, string);
+        }
+
+        self.read_line(text)?;
+        let length = text.len() - start;
         self.position.offset += length as u64;
         self.position.line += u64::from(length > 0);
-        if length == 0 || points[start..].starts_with(b"#") {
+        if length == 0 || text[start..].starts_with(b"#") {
             return Ok(true);
         }
-        if !points.ends_with(b"\n") {
-            points.push(b'\n');
+        if !text.ends_with(b"\n") {
+            text.push(b'\n');
         }
-        if self.is_statement(&points[start..]) || is_complete_line(&points[start..]) {
+        if self.is_statement(&text[start..]) || is_complete_line(&text[start..]) {
             return Ok(true);
         }
-        let (first_line_end, mut extra_lines) = (points.len(), 0);
-        while points.len() - start < self.max_point_bytes {
-            let line_start = points.len();
-            if self.read_line(points)? == 0 {
+
+        let string = OpenString {
+            first_line_end: text.len() - start,
+            last_line_end: text.len() - start,
+            extra_lines: 0,
+            pause_count: 0,
+        };
+        self.continue_string(text, start, string)
+    }
+
+    fn continue_string(
+        &mut self,
+        text: &mut Vec<u8>,
+        start: usize,
+        mut string: OpenString,
+    ) -> io::Result<bool> {
+        while string.last_line_end < self.max_point_bytes {
+            if let Err(error) = self.read_line(text) {
+                self.suspend_string(string);
+                return Err(error);
+            }
+            let point = &text[start..];
+            let line = &point[string.last_line_end..];
+            if line.is_empty() {
                 break;
             }
-            extra_lines += 1;
+
+            string.last_line_end = point.len();
+            string.extra_lines += 1;
             // Only a quotation mark can end a string.
-            if has_unescaped_quote(&points[line_start..]) && is_complete_line(&points[start..]) {
-                self.position.offset += (points.len() - first_line_end) as u64;
-                self.position.line += extra_lines;
+            if has_unescaped_quote(line) && is_complete_line(point) {
+                self.position.offset += (point.len() - string.first_line_end) as u64;
+                self.position.line += string.extra_lines;
                 return Ok(true);
             }
         }
+
         // The quotation mark is never closed, so the following lines are parsed separately.
-        let mut lookahead = points.split_off(first_line_end);
+        let mut lookahead = text.split_off(start + string.first_line_end);
         self.pushed_back.read_to_end(&mut lookahead)?;
         self.pushed_back = Cursor::new(lookahead);
         Ok(false)
+    }
+
+    /// A string is not given up after some time, because its own lines would then be taken for points.
+    fn suspend_string(&mut self, mut string: OpenString) {
+        string.pause_count = string.pause_count.saturating_add(1);
+        if string.pause_count == PAUSES_BEFORE_WARNING {
+            warn(&format!(
+                "line {}: a string is still open, and the later lines are held back until it ends",
+                self.position.line
+            ));
+        }
+        self.open_string = Some(string);
+    }
+
+    /// The number of the line in which the next record begins.
+    fn next_line_number(&self) -> u64 {
+        // The first line of an open string has been counted.
+        self.position.line + u64::from(self.open_string.is_none())
     }
 }
 
@@ -177,11 +264,12 @@ fn has_unescaped_quote(line: &[u8]) -> bool {
 impl RecordSource for LineRecords<'_> {
     fn next(&mut self, points: &mut Vec<u8>) -> io::Result<Option<(u64, Record)>> {
         loop {
-            let (start, line_number) = (points.len(), self.position.line + 1);
-            let is_complete = self.read_point(points).inspect_err(|_| {
-                // Drop a truncated last line, because it could be read as another point.
-                points.truncate(start);
-            })?;
+            let start = points.len();
+            let line_number = self.next_line_number();
+            let is_complete = match self.read_point(points) {
+                Err(error) if is_pause(&error) => return Ok(Some((line_number, Record::Pause))),
+                result => result?,
+            };
             let line = &points[start..];
             if line.is_empty() {
                 return Ok(None);
@@ -226,7 +314,42 @@ impl RecordSource for LineRecords<'_> {
 mod tests {
     use super::*;
 
-    fn parse_records(mut text: &[u8]) -> Vec<(u64, Record, String)> {
+    /// Pauses before each byte.
+    struct SlowReader<'a> {
+        rest: &'a [u8],
+        has_paused: bool,
+    }
+
+    impl Read for SlowReader<'_> {
+        fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+            self.has_paused = !self.has_paused;
+            if self.has_paused {
+                return Err(io::ErrorKind::WouldBlock.into());
+            }
+            Read::take(&mut self.rest, 1).read(buffer)
+        }
+    }
+
+    #[test]
+    fn pauses_at_every_byte_do_not_change_the_records() {
+        let text = b"# a\r\na v=\"x\n\ny\" 1\r\n\nb v=2\nc v=\"open\nd v=4\ne v=5";
+        let source = SlowReader {
+            rest: text,
+            has_paused: false,
+        };
+        let mut records = parse_from(io::BufReader::new(source));
+        assert!(records.contains(&(2, Record::Pause, String::new())));
+
+        records.retain(|(_, record, _)| *record != Record::Pause);
+        assert_eq!(records.len(), 6);
+        assert_eq!(records, parse_records(text));
+    }
+
+    fn parse_records(text: &[u8]) -> Vec<(u64, Record, String)> {
+        parse_from(text)
+    }
+
+    fn parse_from(mut text: impl BufRead) -> Vec<(u64, Record, String)> {
         let mut lines = LineRecords::new(&mut text, false);
         let (mut records, mut points) = (Vec::new(), Vec::new());
         while let Some((number, record)) = lines.next(&mut points).unwrap() {

@@ -61,15 +61,18 @@ impl BatchDependencies {
         }
     }
 
-    /// Adds a line to the current batch.
-    pub fn add_line(&mut self, line: &[u8]) {
+    /// The hash of a line's series, and the rest of the line from the space before its fields.
+    pub fn split_series<'a>(&mut self, line: &'a [u8]) -> (u64, &'a [u8]) {
         let line = line.trim_ascii();
         let key_end = memchr_iter(b' ', line).find(|&index| index == 0 || line[index - 1] != b'\\');
         let (key, rest) = line.split_at(key_end.unwrap_or(line.len()));
-        let series_field = (
-            self.hash_series(key),
-            self.hash_field(rest.trim_ascii_start()),
-        );
+        (self.hash_series(key), rest)
+    }
+
+    /// Adds a line to the current batch.
+    pub fn add_line(&mut self, line: &[u8]) {
+        let (series, rest) = self.split_series(line);
+        let series_field = (series, self.hash_field(rest.trim_ascii_start()));
         let time = line_timestamp(rest);
         let span = TimeSpan::new(time, time);
         match &mut self.latest {

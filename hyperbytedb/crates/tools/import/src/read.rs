@@ -7,24 +7,30 @@ use client::output::{CommandError, warn};
 use client::progress::ProgressDisplay;
 use crossbeam_channel::Sender;
 
-use super::clock::{ImportClock, PrecisionCheck, now_ns};
+use super::clock::{ImportClock, PrecisionCheck, lacks_time, now_ns};
 use super::lines::Record;
 use super::ordering::BatchDependencies;
 use super::progress::Checkpoint;
 use super::redirect::{DatabaseRedirect, RedirectError};
 use super::send::{BUCKET_PATH, BatchLine, ImportBatch, ImportState};
+use super::shared_time::SharedTimeValues;
 use super::statements::execute;
+use super::throttle::Throttle;
 use super::{DetectedInput, DirectiveMode, ImportCommand};
 
 /// The number of lines in a request.
 const BATCH_LINES: usize = 10_000;
 const BATCH_BYTES: usize = 1 << 20;
+/// How long the lines of a pipe wait for others to share their request.
+const BATCH_DELAY: Duration = Duration::from_millis(500);
 
-/// Failures other than rejected points.
+/// Failures other than points that the node rejects.
 #[derive(Default)]
 pub struct ReadFailures {
     /// The number of statements that the node rejected.
     pub failed_statements: u64,
+    /// The number of lines that were not sent, because they are no points.
+    pub invalid_lines: u64,
     /// The error that ended the file early, and the last line before it.
     pub read_error: Option<(u64, std::io::Error)>,
 }
@@ -39,6 +45,13 @@ struct BatchReader<'a> {
     clock: ImportClock,
     /// True for a pipe. It may deliver current values for days, so each batch gets a new time.
     is_stream: bool,
+    /// When the lines of a stream began to share the clock's time; `None` if the next line gets a new one.
+    clock_set_at: Option<Instant>,
+    shared_time: SharedTimeValues,
+    /// When the first line of the batch was read.
+    batch_started_at: Instant,
+    batch_bytes: usize,
+    throttle: Option<Throttle>,
     precision_check: PrecisionCheck,
     /// The position in the file and the target of its lines.
     checkpoint: Checkpoint,
@@ -65,7 +78,15 @@ pub fn read_all(
     batches: Sender<ImportBatch>,
     shared: &ImportState,
 ) -> Result<ReadFailures, CommandError> {
-    let precision_check = PrecisionCheck::new(input);
+    let precision_check = PrecisionCheck::new(input, import);
+    let rate = import
+        .bucket
+        .as_ref()
+        .and_then(|bucket| bucket.bytes_per_second);
+    let throttle = rate.map(Throttle::new);
+    let batch_bytes = throttle
+        .as_ref()
+        .map_or(BATCH_BYTES, Throttle::request_bytes);
     let default_time_ns = checkpoint.default_time_ns.unwrap_or_else(now_ns);
     let records = &mut *input.records;
     records.skip_to(checkpoint.position)?;
@@ -77,7 +98,12 @@ pub fn read_all(
         // The window must cover a full queue, one batch in flight per worker, and the batch that is being filled.
         dependencies: BatchDependencies::new(2 * import.workers.max(1) as u64 + 2),
         clock: ImportClock::new(import.precision(), default_time_ns),
-        is_stream: !import.path().is_file(),
+        is_stream: input.is_stream,
+        clock_set_at: None,
+        shared_time: SharedTimeValues::default(),
+        batch_started_at: Instant::now(),
+        batch_bytes: batch_bytes.min(BATCH_BYTES),
+        throttle,
         precision_check,
         checkpoint: Checkpoint {
             default_time_ns: Some(default_time_ns),
@@ -101,6 +127,7 @@ pub fn read_all(
                 reader.checkpoint.position = records.position();
                 reader.add_point(line_number, start)?;
             }
+            Ok(Some((_, Record::Pause))) => reader.handle_pause()?,
             Ok(Some((line_number, record))) => {
                 // Complete the current batch before a comment changes the target.
                 reader.handle_record(line_number, record, start)?;
@@ -123,23 +150,62 @@ pub fn read_all(
 impl BatchReader<'_> {
     fn add_point(&mut self, line_number: u64, start: usize) -> Result<(), CommandError> {
         self.checkpoint.used_default |= self.checkpoint.source_database.is_none();
-        if self.is_stream && self.lines.is_empty() {
-            self.clock = ImportClock::new(self.import.precision(), now_ns());
+        if self.lines.is_empty() {
+            self.batch_started_at = Instant::now();
+            self.clock_set_at = None;
         }
         self.precision_check
             .observe(line_number, &self.text[start..]);
-        self.clock.add_missing_time(&mut self.text, start);
+        if lacks_time(&self.text[start..]) {
+            if self.is_stream {
+                self.update_clock(start);
+            }
+            self.clock.append_time(&mut self.text);
+        }
         self.dependencies.add_line(&self.text[start..]);
         let end = self.text.len();
         self.lines.push(BatchLine {
             end,
             number: line_number,
         });
-        if self.lines.len() >= BATCH_LINES || end >= BATCH_BYTES {
+        if self.lines.len() >= BATCH_LINES || end >= self.batch_bytes {
             self.queue_batch()
         } else {
             Ok(())
         }
+    }
+
+    /// Takes a new time if the line at `start` must not share that of the lines before it.
+    fn update_clock(&mut self, start: usize) {
+        if self.clock_set_at.is_none() {
+            self.shared_time.clear();
+        }
+        let (series, fields) = self.dependencies.split_series(&self.text[start..]);
+        let would_replace = self.shared_time.add(series, fields.trim_ascii_start());
+
+        if would_replace || self.clock_set_at.is_none() {
+            self.clock = ImportClock::new(self.import.precision(), now_ns());
+            self.clock_set_at = Some(Instant::now());
+        }
+    }
+
+    /// Sends the lines of a pipe that have waited long enough.
+    fn handle_pause(&mut self) -> Result<(), CommandError> {
+        self.shared_time.record_pause();
+        self.clock_set_at
+            .take_if(|set_at| set_at.elapsed() >= BATCH_DELAY);
+
+        // While the reader waits for the node, readings would pile up in the pipe and get the same time.
+        let is_blocked = self.batches.is_full()
+            || self
+                .throttle
+                .as_ref()
+                .is_some_and(|throttle| !throttle.is_ready());
+        if is_blocked || self.batch_started_at.elapsed() < BATCH_DELAY {
+            return Ok(());
+        }
+        // The progress is not shown, because it would fill the log of a pipe that never ends.
+        self.queue_silently()
     }
 
     /// Handles a record other than a point and removes its text.
@@ -151,14 +217,12 @@ impl BatchReader<'_> {
     ) -> Result<(), CommandError> {
         let text = self.text.split_off(start);
         match record {
-            Record::Point => {}
-            Record::Invalid(reason) => self.shared.reject(&reason, line_number, 1, &text)?,
-            // For InfluxDB 2.x, `# DDL` is a comment like any other.
-            Record::Statement(line) if self.import.bucket_query.is_some() => {
-                self.text.extend_from_slice(format!("{line}\n").as_bytes());
-                self.add_point(line_number, start)?;
+            Record::Point | Record::Pause => {}
+            Record::Invalid(reason) => {
+                self.failures.invalid_lines += 1;
+                self.shared.reject(&reason, line_number, 1, &text)?;
             }
-            Record::Comment(_) if self.import.bucket_query.is_some() => {}
+            Record::Comment(_) if self.import.bucket.is_some() => {}
             Record::Statement(statement) if self.import.directives == DirectiveMode::Ignore => {
                 let reason = "this line is a statement; use `hyperbytedb import` to run it";
                 let text = format!("# {statement}\n");
@@ -248,7 +312,8 @@ impl BatchReader<'_> {
 
     /// The path of the next request.
     fn write_path(&self) -> Result<String, CommandError> {
-        if let Some(query) = &self.import.bucket_query {
+        if let Some(bucket) = &self.import.bucket {
+            let query = &bucket.query;
             let precision = self.import.precision().replace('u', "us");
             return Ok(format!("{BUCKET_PATH}?{query}&precision={precision}"));
         }
@@ -276,12 +341,21 @@ impl BatchReader<'_> {
     }
 
     fn queue_batch(&mut self) -> Result<(), CommandError> {
+        if !self.lines.is_empty() {
+            self.progress.add(self.text.len() as u64);
+        }
+        self.queue_silently()
+    }
+
+    fn queue_silently(&mut self) -> Result<(), CommandError> {
         if self.lines.is_empty() {
             return Ok(());
         }
         let path = self.write_path()?;
         self.queued_lines += self.lines.len() as u64;
-        self.progress.add(self.text.len() as u64);
+        if let Some(throttle) = &mut self.throttle {
+            throttle.wait(self.text.len());
+        }
         let next_buffer = Vec::with_capacity(self.text.capacity());
         let batch = ImportBatch {
             path,

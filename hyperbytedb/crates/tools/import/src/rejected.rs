@@ -94,8 +94,8 @@ impl RejectedLines {
         self.line_count
     }
 
-    /// Prints the first reasons. Returns the number of rejected lines.
-    pub fn print_reasons(&self) -> u64 {
+    /// Prints the first reasons. Returns the number of rejected lines. `option` is the one that names the file.
+    pub fn print_reasons(&self, option: &str) -> u64 {
         for (line, line_count, reason) in self.first_reasons() {
             let suffix = match line_count {
                 1 => String::new(),
@@ -107,7 +107,9 @@ impl RejectedLines {
             warn("use --encoding to set the character encoding of the file, such as windows-1252");
         }
         if self.reasons.len() > MAX_PRINTED_REASONS {
-            warn("and other reasons; use --rejected FILE to save all rejected lines");
+            warn(&format!(
+                "and other reasons; use {option} FILE to save all rejected lines"
+            ));
         }
         self.line_count
     }

@@ -1,8 +1,10 @@
-//! The `table` member of a dry run's response: the columns and first rows of a CSV file.
+//! Shows the columns and first rows of a CSV file: as the `table` member of a dry run's response, or as text.
 
 use std::collections::BTreeMap;
 
-use file_formats::csv::{ColumnRole, SuggestedOptions, TablePreview};
+use client::output::warn;
+use file_formats::csv::{ColumnRole, CsvSource, SuggestedOptions, TablePreview};
+use file_formats::{CsvOptions, CsvPlan};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -44,6 +46,25 @@ impl From<TablePreview> for TableResponse {
             columns: columns.collect(),
             rows: table.rows,
             suggested: suggested_parameters(&table.suggested),
+        }
+    }
+}
+
+/// Prints the role and the type of each column to standard error. Without a plan, only the header decides them.
+pub fn print_columns(source: CsvSource<'_>, options: &CsvOptions, plan: Option<&CsvPlan>) {
+    // A text without columns fails the import too, which reports the reason.
+    let Ok(Some(mut table)) = TablePreview::new(source, options) else {
+        return;
+    };
+    if let Some(plan) = plan {
+        table.apply_plan(plan);
+    }
+
+    for column in &table.columns {
+        let description = format!("column {:?}: {}", column.name, role_name(column.role));
+        match column.field_type {
+            Some(field_type) => warn(&format!("{description}, {field_type}")),
+            None => warn(&description),
         }
     }
 }

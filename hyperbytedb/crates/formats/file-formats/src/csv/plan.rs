@@ -108,6 +108,10 @@ impl CsvPlan {
         }
     }
 
+    pub(super) fn delimiter(&self) -> u8 {
+        self.layout.delimiter
+    }
+
     pub(super) fn reader<'a>(&'a self, source: CsvSource<'a>) -> Result<RowReader<'a>, CsvError> {
         let mut reader = RowReader::new(
             source,

@@ -115,6 +115,32 @@ impl<'a> PointReader<'a> {
         }
     }
 
+    /// Appends the row that [`PointReader::next`] has just rejected, as a line of CSV.
+    pub fn append_row(&self, out: &mut Vec<u8>) {
+        let row = &self.reader.row;
+        let delimiter = self.converter.plan.delimiter();
+        // Annotations append their cells to those of the file.
+        let has_added_cells = row.table.columns.len() > row.table.width
+            && row.record.len() == row.table.columns.len();
+        let width = if has_added_cells {
+            row.table.width
+        } else {
+            row.record.len()
+        };
+
+        for (index, cell) in row.record.cells().take(width).enumerate() {
+            if index > 0 {
+                out.push(delimiter);
+            }
+            if cell.contains([char::from(delimiter), '"', '\n', '\r']) {
+                out.extend_from_slice(format!("\"{}\"", cell.replace('"', "\"\"")).as_bytes());
+            } else {
+                out.extend_from_slice(cell.as_bytes());
+            }
+        }
+        out.push(b'\n');
+    }
+
     /// Reads the remaining rows without returning them, and returns the counts for the whole file. Call it only once.
     ///
     /// # Errors

@@ -1,129 +1,166 @@
 //! The commands of the `influx` of InfluxDB 2.x. They only call routes, and print what scripts for that program expect.
 
 mod accounts;
-mod backups;
+mod backup;
 mod buckets;
 mod call;
+mod command;
 mod configs;
+mod help;
+mod members;
 mod output;
 mod points;
+mod restore;
 mod streams;
+mod task_runs;
 mod tasks;
+mod write;
 
-use std::ffi::OsString;
 use std::process::ExitCode;
 
 use client::output::{CommandError, EXIT_MISCONFIGURED, print, warn};
 
 use self::call::Call;
-use crate::go_flags::{FlagError, FlagKind, GoFlags};
+use self::command::{Command, HELP, ORG, Word};
+use crate::go_flags::{FlagError, GoFlags};
 
 type Result<T = ()> = std::result::Result<T, CommandError>;
 
-/// A command's words, its flags, whether it takes an operand, and its code. A flag is followed by its other names after
-/// commas, and by `!` if it is a switch.
-type Command = (&'static str, &'static str, bool, fn(&Call<'_>) -> Result);
-
-const COMMON_FLAGS: &str = "host token,t org,o org-id skip-verify! configs-path active-config,c http-debug! hide-headers! json!";
-
-#[rustfmt::skip]
-const COMMANDS: &[Command] = &[
-    ("ping", "", false, call::ping),
-    ("version", "", false, call::version),
-    ("setup", "username,u password,p bucket,b retention,r name,n force,f!", false, configs::set_up),
-    ("config create", configs::FLAGS, false, |call| configs::put(call, true)),
-    ("config set", configs::FLAGS, false, |call| configs::put(call, false)),
-    ("config update", configs::FLAGS, false, |call| configs::put(call, false)),
-    ("config rm", "", true, configs::remove),
-    ("config delete", "", true, configs::remove),
-    ("config remove", "", true, configs::remove),
-    ("config list", "", false, configs::list),
-    ("config", "", true, configs::switch),
-    ("org list", "name,n id,i", false, accounts::list_organizations),
-    ("bucket create", "name,n description,d retention,r shard-group-duration", false, buckets::create),
-    ("bucket list", "name,n id,i limit offset page-size", false, buckets::list),
-    ("bucket update", "id,i name,n description,d retention,r shard-group-duration", false, buckets::update),
-    ("bucket delete", "name,n id,i", false, buckets::delete),
-    ("auth create", accounts::TOKEN_FLAGS, false, accounts::create_token),
-    ("auth list", "id,i user,u user-id", false, |call| accounts::TOKENS.list(call)),
-    ("auth delete", "id,i", false, |call| accounts::TOKENS.delete(call)),
-    ("auth active", "id,i", false, |call| accounts::TOKENS.set_status(call, "active")),
-    ("auth inactive", "id,i", false, |call| accounts::TOKENS.set_status(call, "inactive")),
-    ("user create", "name,n password,p", false, accounts::create_user),
-    ("user list", "name,n id,i", false, accounts::list_users),
-    ("user password", "name,n id,i password,p", false, accounts::set_user_password),
-    ("user delete", "id,i", false, accounts::delete_user),
-    ("v1 auth create", "username password no-password! description,d read-bucket write-bucket", false, accounts::create_login),
-    ("v1 auth list", "id username user,u user-id", false, |call| accounts::LOGINS.list(call)),
-    ("v1 auth delete", "id username", false, |call| accounts::LOGINS.delete(call)),
-    ("v1 auth set-active", "id username", false, |call| accounts::LOGINS.set_status(call, "active")),
-    ("v1 auth set-inactive", "id username", false, |call| accounts::LOGINS.set_status(call, "inactive")),
-    ("v1 auth set-password", "id username password", false, accounts::set_login_password),
-    ("v1 dbrp create", "bucket-id db rp default!", false, buckets::create_mapping),
-    ("v1 dbrp list", "id bucket-id db rp default!", false, buckets::list_mappings),
-    ("v1 dbrp update", "id rp default!", false, buckets::update_mapping),
-    ("v1 dbrp delete", "id", false, buckets::delete_mapping),
-    ("v1 shell", "", false, points::open_shell),
-    ("task create", "file,f", true, tasks::create),
-    ("task list", "id,i user-id,n limit", false, tasks::list),
-    ("task update", "id,i status file,f", true, tasks::update),
-    ("task delete", "id,i", false, tasks::delete),
-    ("remote create", streams::REMOTE_FLAGS, false, streams::create_remote),
-    ("remote list", "name,n remote-url", false, streams::list_remotes),
-    ("remote update", streams::REMOTE_FLAGS, false, streams::update_remote),
-    ("remote delete", "id,i", false, streams::delete_remote),
-    ("replication create", streams::STREAM_FLAGS, false, streams::create),
-    ("replication list", "name,n remote-id local-bucket-id", false, streams::list),
-    ("replication update", streams::STREAM_FLAGS, false, streams::update),
-    ("replication delete", "id,i", false, streams::delete),
-    ("write", "bucket,b bucket-id precision,p file,f format header skipHeader compression", true, points::write),
-    ("query", "file,f raw,r!", true, points::query),
-    ("delete", "bucket,b bucket-id start stop predicate,p", false, points::delete),
-    ("backup", "bucket,b bucket-id compression", true, backups::back_up),
-    ("restore", "bucket,b bucket-id new-bucket", true, backups::restore),
+const COMMANDS: &[&[Command]] = &[
+    call::COMMANDS,
+    configs::COMMANDS,
+    write::COMMANDS,
+    points::COMMANDS,
+    buckets::COMMANDS,
+    accounts::COMMANDS,
+    members::COMMANDS,
+    tasks::COMMANDS,
+    task_runs::COMMANDS,
+    streams::COMMANDS,
+    backup::COMMANDS,
+    restore::COMMANDS,
 ];
 
-/// Flags that cannot take effect, each with its command and the alternative.
-#[rustfmt::skip]
-const REFUSED_FLAGS: [(&str, &str, &str); 5] = [
-    ("restore", "full", "use `hyperbytedb restore` for our backups, and `hyperbytedb migrate finish` for InfluxDB's"),
-    ("restore", "new-org", "a node has one organization"),
-    ("write", "url", "pipe the output of curl into the command"),
-    ("query", "profilers", "use `hyperbytedb query --flux`, and see docs/flux.md"),
-    ("query", "p", "use `hyperbytedb query --flux`, and see docs/flux.md"),
+/// Commands of InfluxData's program that we lack.
+struct RefusedCommand {
+    words: &'static [Word],
+    /// The reason, or the alternative.
+    advice: &'static str,
+}
+
+const REFUSED_COMMANDS: &[RefusedCommand] = &[
+    RefusedCommand {
+        words: &[ORG, &["create", "update", "delete"]],
+        advice: "a node has one organization, which `influx setup` names",
+    },
+    RefusedCommand {
+        words: &[&["user"], &["update"]],
+        advice: "a user cannot be renamed; create another one",
+    },
+    RefusedCommand {
+        words: &[&[
+            "apply",
+            "dashboards",
+            "export",
+            "stacks",
+            "telegrafs",
+            "template",
+        ]],
+        advice: "use Grafana, and files for Telegraf; see docs/from-influxdb-2.md",
+    },
+    RefusedCommand {
+        words: &[&["server-config"]],
+        advice: "use `influxd config`",
+    },
+    RefusedCommand {
+        words: &[&["bucket-schema", "completion", "scripts", "secret"]],
+        advice: "the node has no such feature; see docs/from-influxdb-2.md",
+    },
 ];
 
-/// The first words of the commands that we lack, in whole or in part, each with the alternative.
-#[rustfmt::skip]
-const REFUSED_COMMANDS: [(&str, &str); 7] = [
-    ("org", "a node has one organization, which `influx setup` names"),
-    ("user", "a user cannot be renamed; create another one"),
-    ("task", "call the routes in docs/tasks.md, or InfluxData's own `influx`"),
-    ("auth bucket remote replication v1", "`influx help` lists those that it has"),
-    ("apply dashboards export stacks telegrafs template", "use Grafana, and files for Telegraf; see docs/from-influxdb-2.md"),
-    ("server-config", "use `influxd config`"),
-    ("bucket-schema completion scripts secret", "the node has no such feature; see docs/from-influxdb-2.md"),
-];
+/// What the words of a command line select.
+struct Selection {
+    /// The commands that begin with the words.
+    commands: Vec<&'static Command>,
+    word_count: usize,
+    /// The rest of the command line.
+    arguments: Vec<String>,
+    has_help_word: bool,
+}
+
+impl Selection {
+    /// Takes as many words as name a command. As in InfluxData's program, the flags of a command may stand before its
+    /// subcommand, so `write --bucket b dryrun` is a dry run.
+    fn new(arguments: &[String]) -> Self {
+        let mut selection = Self {
+            commands: COMMANDS.iter().copied().flatten().collect(),
+            word_count: 0,
+            arguments: arguments.to_vec(),
+            has_help_word: false,
+        };
+        while selection.take_word() {}
+        selection
+    }
+
+    /// The command that has no further words.
+    fn command(&self) -> Option<&'static Command> {
+        let mut commands = self.commands.iter().copied();
+        commands.find(|command| command.words.len() == self.word_count)
+    }
+
+    /// Returns false if the next operand is no word of a command.
+    fn take_word(&mut self) -> bool {
+        let mut subcommands = self.commands.clone();
+        subcommands.retain(|command| command.words.len() > self.word_count);
+        let index = match self.command() {
+            Some(command) => command.first_operand_index(&self.arguments),
+            None => 0,
+        };
+        let Some(word) = self
+            .arguments
+            .get(index)
+            .filter(|_| !subcommands.is_empty())
+        else {
+            return false;
+        };
+
+        if HELP.contains(&word.as_str()) {
+            self.has_help_word = true;
+        } else {
+            subcommands.retain(|command| command.words[self.word_count].contains(&word.as_str()));
+            if subcommands.is_empty() {
+                return false;
+            }
+            self.commands = subcommands;
+            self.word_count += 1;
+        }
+        self.arguments.remove(index);
+        true
+    }
+
+    fn print_help(&self) -> ExitCode {
+        print(&help::describe(self.command(), &self.commands));
+        ExitCode::SUCCESS
+    }
+}
 
 /// Runs the command that follows the flags of 1.x, which init scripts put first. Returns `None` if 2.x has no such command.
 pub(super) fn run(outer: &GoFlags, version: &str) -> Option<ExitCode> {
     // After `-password`, the word may be the rest of an unquoted password, which must not be printed.
-    let first = outer
-        .operands
-        .first()
-        .filter(|_| !outer.is_set("password"))?;
-    let Some(command) = COMMANDS
-        .iter()
-        .find(|command| begins_with(&outer.operands, command.0))
-    else {
-        return refuse(first, &outer.operands);
+    if outer.is_set("password") {
+        return None;
+    }
+    let selection = Selection::new(&outer.operands);
+    if selection.has_help_word {
+        return Some(selection.print_help());
+    }
+    let Some(command) = selection.command() else {
+        return refuse(&selection, &outer.operands);
     };
-    let outcome = match parse_flags(command, &outer.operands) {
-        Ok(flags) => command.3(&Call::new(flags, outer, version)),
-        Err(FlagError::Help) => {
-            print(&format!("Usage: {}{}", usage(command), common_usage()));
-            Ok(())
-        }
+
+    let outcome = match command.parse(&selection.arguments) {
+        Ok(flags) => (command.run)(&Call::new(command, flags, outer, version)),
+        Err(FlagError::Help) => return Some(selection.print_help()),
         Err(error) => Err(error.into()),
     };
     // Docker reserves the status 2 of a health check, and InfluxData's program has only 1.
@@ -136,84 +173,98 @@ pub(super) fn run(outer: &GoFlags, version: &str) -> Option<ExitCode> {
     ))
 }
 
-fn begins_with(operands: &[String], words: &str) -> bool {
-    let mut operands = operands.iter();
-    words.split(' ').all(|word| {
-        operands.next().is_some_and(|operand| {
-            operand == word || word == "list" && matches!(operand.as_str(), "ls" | "find")
-        })
-    })
-}
-
-fn refuse(first: &str, operands: &[String]) -> Option<ExitCode> {
-    let mut refused = REFUSED_COMMANDS.iter();
-    let advice = refused.find(|(words, _)| words.split(' ').any(|word| word == first));
-    let asks_for_help = operands
-        .iter()
-        .any(|word| matches!(word.as_str(), "-h" | "--help"));
-    if first == "help" || advice.is_some() && asks_for_help {
-        let usages: String = COMMANDS.iter().map(usage).collect();
-        print(&format!("{usages}{}", common_usage()));
-        return Some(ExitCode::SUCCESS);
+fn refuse(selection: &Selection, operands: &[String]) -> Option<ExitCode> {
+    let refused = REFUSED_COMMANDS.iter().find(|refused| {
+        let mut pairs = refused.words.iter().zip(operands);
+        refused.words.len() <= operands.len()
+            && pairs.all(|(word, operand)| word.contains(&operand.as_str()))
+    });
+    let advice = match refused {
+        Some(refused) => refused.advice,
+        None if selection.word_count > 0 => "`influx help` lists those that it has",
+        None => return None,
+    };
+    if operands.iter().any(|word| word == "-h" || word == "--help") {
+        return Some(selection.print_help());
     }
-    let words = operands
-        .iter()
-        .take(2)
-        .take_while(|word| !word.starts_with('-'));
+
+    let words = operands.iter().take(selection.word_count.max(1) + 1);
+    let words = words.take_while(|word| !word.starts_with('-'));
     let words: Vec<&str> = words.map(String::as_str).collect();
     warn(&format!(
-        "Error: `influx {}` is not among the commands of InfluxDB 2.x's client that this program has: {}",
+        "Error: `influx {}` is not among the commands of InfluxDB 2.x's client that this program has: {advice}",
         words.join(" "),
-        advice?.1
     ));
     Some(ExitCode::from(EXIT_MISCONFIGURED))
 }
 
-fn describe_flags(flags: &str) -> String {
-    let described = flags.split_whitespace().map(|flag| {
-        let name = flag.split([',', '!']).next().unwrap_or_default();
-        format!(" [--{name}{}]", if flag.ends_with('!') { "" } else { " …" })
-    });
-    described.collect()
-}
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
 
-fn usage(&(words, flags, has_operand, _): &Command) -> String {
-    let operand = if has_operand { " [ARGUMENT]" } else { "" };
-    format!("influx {words}{}{operand}\n", describe_flags(flags))
-}
+    use super::*;
 
-fn common_usage() -> String {
-    format!("Every command also takes{}\n", describe_flags(COMMON_FLAGS))
-}
-
-fn parse_flags(
-    &(words, flags, has_operand, _): &Command,
-    operands: &[String],
-) -> std::result::Result<GoFlags, FlagError> {
-    let mut known = Vec::new();
-    for flag in flags.split_whitespace().chain(COMMON_FLAGS.split(' ')) {
-        let mut names = flag.trim_end_matches('!').split(',');
-        let name = names.next().unwrap_or_default();
-        known.push((
-            name,
-            if flag.ends_with('!') {
-                FlagKind::Switch
-            } else {
-                FlagKind::Value
-            },
-        ));
-        known.extend(names.map(|alias| (alias, FlagKind::Alias(name))));
+    fn select(line: &str) -> (String, String) {
+        let arguments: Vec<String> = line.split(' ').map(str::to_string).collect();
+        let selection = Selection::new(&arguments);
+        let mut name = selection.command().map(Command::name).unwrap_or_default();
+        if selection.has_help_word {
+            name.push('?');
+        }
+        (name, selection.arguments.join(" "))
     }
-    let refused = REFUSED_FLAGS
-        .iter()
-        .filter(|(command, ..)| *command == words);
-    known.extend(refused.map(|&(_, name, advice)| (name, FlagKind::Unsupported(advice))));
-    let arguments = operands.iter().skip(words.split(' ').count());
-    let arguments: Vec<OsString> = arguments.map(OsString::from).collect();
-    let flags = GoFlags::parse_mixed(&known, &arguments)?;
-    if has_operand {
-        Ok(flags)
-    } else {
-        flags.without_operands()
+
+    #[test]
+    fn subcommand_after_flags_is_a_command_and_a_value_of_a_flag_is_not() {
+        for (line, name, arguments) in [
+            ("write dryrun -b b", "write dryrun", "-b b"),
+            (
+                "write -b b --skipRowOnError dryrun -f x",
+                "write dryrun",
+                "-b b --skipRowOnError -f x",
+            ),
+            ("write -b dryrun -f help", "write", "-b dryrun -f help"),
+            ("write -b b help", "write?", "-b b"),
+            ("write h", "write?", ""),
+            ("help bucket ls", "bucket list?", ""),
+            ("config --json ls", "config list", "--json"),
+            ("config rm list help", "config rm", "list help"),
+            ("config -", "config", "-"),
+            ("backup help", "backup", "help"),
+            ("v1 authorization find", "v1 auth list", ""),
+            ("organization members ls", "org members list", ""),
+        ] {
+            assert_eq!(
+                select(line),
+                (name.to_string(), arguments.to_string()),
+                "{line}"
+            );
+        }
+    }
+
+    #[test]
+    fn every_command_is_found_by_its_name_and_describes_each_flag_once() {
+        for command in COMMANDS.iter().copied().flatten() {
+            let name = command.name();
+            assert_eq!(select(&name).0, name);
+
+            let text = help::describe(Some(command), &[command]);
+            let mut names = BTreeSet::new();
+            for flag in command.all_flags() {
+                assert!(
+                    text.contains(&format!("--{}", flag.name)),
+                    "{name}: {}",
+                    flag.name
+                );
+                assert!(
+                    text.contains(flag.help) && !flag.help.is_empty(),
+                    "{name}: {}",
+                    flag.name
+                );
+                for spelling in flag.aliases.iter().chain([&flag.name]) {
+                    assert!(names.insert(spelling), "{name}: {spelling}");
+                }
+            }
+        }
     }
 }

@@ -40,7 +40,7 @@ impl RestoreRequest<'_> {
     }
 
     /// Fails unless there is something to restore, and the node has none of it.
-    pub(crate) fn check_databases(&self, databases: &[&str]) -> Result<(), CommandError> {
+    pub(super) fn check_databases(&self, databases: &[&str]) -> Result<(), CommandError> {
         if databases.is_empty() {
             let name = self.database.unwrap_or("to restore");
             let directory = self.directory.display();

@@ -70,6 +70,8 @@ pub(crate) struct NodeTarget {
     pub(crate) certificate: Option<String>,
     /// The user and the password.
     pub(crate) login: Option<(String, String)>,
+    /// How the command that was called takes other credentials.
+    pub(crate) login_advice: &'static str,
 }
 
 impl NodeTarget {
@@ -96,6 +98,7 @@ impl NodeTarget {
             },
             url: url.unwrap_or(local_url),
             login,
+            login_advice: LOGIN_ADVICE,
         })
     }
 
@@ -104,7 +107,7 @@ impl NodeTarget {
         let connection = Connection::from_url(&self.url, self.certificate.clone())?;
         Ok(connection
             .with_credentials(user, password)
-            .with_login_advice(LOGIN_ADVICE))
+            .with_login_advice(self.login_advice))
     }
 
     /// The options that make a subcommand use [`NodeTarget::connection`]. They contain the password, so they must stay

@@ -7,20 +7,192 @@ use serde_json::{Value, json};
 
 use super::Result;
 use super::call::{Call, checked_id, with_query};
+use super::command::{CREATE, Command, DELETE, Flag, LIST, ORG, V1, Word};
 use super::output::{Layout, cells, text};
 use crate::password::ask_for_password;
 
 const USERS: &str = "/api/v2/users";
 const ACTIONS: [&str; 2] = ["read", "write"];
 
-pub(super) const TOKEN_FLAGS: &str = "description,d user,u all-access! operator! read-bucket write-bucket read-annotations! write-annotations! \
-    read-authorizations! write-authorizations! read-buckets! write-buckets! read-checks! write-checks! \
-    read-dashboards! write-dashboards! read-dbrps! write-dbrps! read-documents! write-documents! read-labels! \
-    write-labels! read-notebooks! write-notebooks! read-notificationEndpoints! write-notificationEndpoints! \
-    read-notificationRules! write-notificationRules! read-orgs! write-orgs! read-remotes! write-remotes! \
-    read-replications! write-replications! read-scrapers! write-scrapers! read-secrets! write-secrets! \
-    read-sources! write-sources! read-tasks! write-tasks! read-telegrafs! write-telegrafs! read-users,read-user! \
-    write-users,write-user! read-variables! write-variables! read-views! write-views!";
+const AUTH: Word = &["auth", "authorization"];
+const USER: Word = &["user"];
+
+/// The given flags, followed by `--read-KIND` and `--write-KIND` for each kind of resource and its other spelling.
+macro_rules! with_permission_flags {
+    ([$($flag:expr),* $(,)?], $($kind:literal $(or $alias:literal)?),* $(,)?) => {
+        &[
+            $($flag,)*
+            $(
+                Flag::switch(concat!("read-", $kind), concat!("allow reading all ", $kind))
+                    $(.or(&[concat!("read-", $alias)]))?,
+                Flag::switch(concat!("write-", $kind), concat!("allow writing all ", $kind))
+                    $(.or(&[concat!("write-", $alias)]))?,
+            )*
+        ]
+    };
+}
+
+const READ_BUCKET_FLAG: Flag = Flag::value(
+    "read-bucket",
+    "ID",
+    "allow reading this bucket; may be repeated",
+);
+const WRITE_BUCKET_FLAG: Flag = Flag::value(
+    "write-bucket",
+    "ID",
+    "allow writing to this bucket; may be repeated",
+);
+const USER_FILTER_FLAG: Flag = Flag::value("user", "NAME", "only those of this user").or(&["u"]);
+const USER_ID_FILTER_FLAG: Flag =
+    Flag::value("user-id", "ID", "only those of the user with this id");
+const LOGIN_ID_FLAG: Flag = Flag::value("id", "ID", "the login, by its id");
+const LOGIN_NAME_FLAG: Flag = Flag::value("username", "NAME", "the login");
+const PASSWORD_FLAG: Flag = Flag::value(
+    "password",
+    "PASSWORD",
+    "the password (default: ask on a terminal)",
+);
+
+#[rustfmt::skip]
+const TOKEN_FLAGS: &[Flag] = with_permission_flags!(
+    [
+        Flag::description(),
+        Flag::value("user", "NAME", "the user that the token belongs to (default: you)").or(&["u"]),
+        Flag::switch("all-access", "allow everything within the organization"),
+        Flag::switch("operator", "allow everything"),
+        READ_BUCKET_FLAG,
+        WRITE_BUCKET_FLAG,
+    ],
+    "annotations", "authorizations", "buckets", "checks", "dashboards", "dbrps" or "dbrp", "documents", "labels",
+    "notebooks", "notificationEndpoints", "notificationRules", "orgs", "remotes", "replications", "scrapers", "secrets",
+    "sources", "tasks", "telegrafs", "users" or "user", "variables", "views",
+);
+
+#[rustfmt::skip]
+pub(super) const COMMANDS: &[Command] = &[
+    Command {
+        words: &[AUTH, CREATE],
+        help: "Create a token",
+        operands: None,
+        flags: TOKEN_FLAGS,
+        run: create_token,
+    },
+    Command {
+        words: &[AUTH, LIST],
+        help: "List tokens",
+        operands: None,
+        flags: &[Flag::id("only this token"), USER_FILTER_FLAG, USER_ID_FILTER_FLAG],
+        run: |call| TOKENS.list(call),
+    },
+    Command {
+        words: &[AUTH, DELETE],
+        help: "Delete a token",
+        operands: None,
+        flags: &[Flag::id("the token")],
+        run: |call| TOKENS.delete(call),
+    },
+    Command {
+        words: &[AUTH, &["active"]],
+        help: "Accept a token again",
+        operands: None,
+        flags: &[Flag::id("the token")],
+        run: |call| TOKENS.set_status(call, "active"),
+    },
+    Command {
+        words: &[AUTH, &["inactive"]],
+        help: "Refuse a token until it is made active",
+        operands: None,
+        flags: &[Flag::id("the token")],
+        run: |call| TOKENS.set_status(call, "inactive"),
+    },
+    Command {
+        words: &[V1, AUTH, CREATE],
+        help: "Create a login for clients of 1.x",
+        operands: None,
+        flags: &[
+            Flag::value("username", "NAME", "the name of the login"),
+            PASSWORD_FLAG,
+            Flag::switch("no-password", "leave it without a password for now"),
+            Flag::description(),
+            READ_BUCKET_FLAG,
+            WRITE_BUCKET_FLAG,
+        ],
+        run: create_login,
+    },
+    Command {
+        words: &[V1, AUTH, LIST],
+        help: "List logins",
+        operands: None,
+        flags: &[LOGIN_ID_FLAG, LOGIN_NAME_FLAG, USER_FILTER_FLAG, USER_ID_FILTER_FLAG],
+        run: |call| LOGINS.list(call),
+    },
+    Command {
+        words: &[V1, AUTH, DELETE],
+        help: "Delete a login",
+        operands: None,
+        flags: &[LOGIN_ID_FLAG, LOGIN_NAME_FLAG],
+        run: |call| LOGINS.delete(call),
+    },
+    Command {
+        words: &[V1, AUTH, &["set-active"]],
+        help: "Accept a login again",
+        operands: None,
+        flags: &[LOGIN_ID_FLAG, LOGIN_NAME_FLAG],
+        run: |call| LOGINS.set_status(call, "active"),
+    },
+    Command {
+        words: &[V1, AUTH, &["set-inactive"]],
+        help: "Refuse a login until it is made active",
+        operands: None,
+        flags: &[LOGIN_ID_FLAG, LOGIN_NAME_FLAG],
+        run: |call| LOGINS.set_status(call, "inactive"),
+    },
+    Command {
+        words: &[V1, AUTH, &["set-password"]],
+        help: "Set the password of a login",
+        operands: None,
+        flags: &[LOGIN_ID_FLAG, LOGIN_NAME_FLAG, PASSWORD_FLAG],
+        run: set_login_password,
+    },
+    Command {
+        words: &[USER, CREATE],
+        help: "Create a user, who is a member of the organization",
+        operands: None,
+        flags: &[
+            Flag::name("the name of the user").with_variable("INFLUX_NAME"),
+            Flag::value("password", "PASSWORD", "the password (default: none)").or(&["p"]),
+        ],
+        run: create_user,
+    },
+    Command {
+        words: &[USER, LIST],
+        help: "List users",
+        operands: None,
+        flags: &[Flag::name("only this user"), Flag::id("only the user with this id")],
+        run: list_users,
+    },
+    Command {
+        words: &[USER, &["password"]],
+        help: "Set the password of a user",
+        operands: None,
+        flags: &[Flag::name("the user"), Flag::id("the user, by its id"), PASSWORD_FLAG.or(&["p"])],
+        run: set_user_password,
+    },
+    Command {
+        words: &[USER, DELETE],
+        help: "Delete a user",
+        operands: None,
+        flags: &[Flag::id("the user")],
+        run: delete_user,
+    },
+    Command {
+        words: &[ORG, LIST],
+        help: "Show the organization",
+        operands: None,
+        flags: &[Flag::name("fail unless it has this name"), Flag::id("fail unless it has this id")],
+        run: list_organizations,
+    },
+];
 
 const NAMED: Layout = Layout {
     headers: &["ID", "Name"],
@@ -29,13 +201,13 @@ const NAMED: Layout = Layout {
 };
 
 /// Tokens, or logins for 1.x clients.
-pub(super) struct Authorizations {
+struct Authorizations {
     path: &'static str,
     id_parameter: &'static str,
     layout: Layout,
 }
 
-pub(super) const TOKENS: Authorizations = Authorizations {
+const TOKENS: Authorizations = Authorizations {
     path: "/api/v2/authorizations",
     id_parameter: "id",
     layout: Layout {
@@ -51,7 +223,7 @@ pub(super) const TOKENS: Authorizations = Authorizations {
         sorts_keys: false,
     },
 };
-pub(super) const LOGINS: Authorizations = Authorizations {
+const LOGINS: Authorizations = Authorizations {
     path: "/private/legacy/authorizations",
     id_parameter: "authID",
     layout: Layout {
@@ -183,7 +355,7 @@ fn find_user_id(call: &Call<'_>, name: Option<&str>) -> Result<String> {
     Ok(checked_id(&text(&user["id"]))?.to_string())
 }
 
-pub(super) fn create_token(call: &Call<'_>) -> Result {
+fn create_token(call: &Call<'_>) -> Result {
     let flags = &call.flags;
     flags.exclude("all-access", "operator")?;
     let (is_operator, has_all_access) = (flags.is_set("operator"), flags.is_set("all-access"));
@@ -241,7 +413,7 @@ fn password_body(call: &Call<'_>) -> Result<Value> {
     Ok(json!({ "password": password }))
 }
 
-pub(super) fn create_login(call: &Call<'_>) -> Result {
+fn create_login(call: &Call<'_>) -> Result {
     call.flags.exclude("password", "no-password")?;
     let password = (!call.flags.is_set("no-password"))
         .then(|| password_body(call))
@@ -262,12 +434,12 @@ pub(super) fn create_login(call: &Call<'_>) -> Result {
     LOGINS.layout.print(call, summarize(&login))
 }
 
-pub(super) fn set_login_password(call: &Call<'_>) -> Result {
+fn set_login_password(call: &Call<'_>) -> Result {
     let path = format!("{}/password", LOGINS.find(call)?);
     call.post(&path, &password_body(call)?).map(drop)
 }
 
-pub(super) fn list_organizations(call: &Call<'_>) -> Result {
+fn list_organizations(call: &Call<'_>) -> Result {
     let parameters = [
         ("org", call.flags.get("name")),
         ("orgID", call.flags.get("id")),
@@ -278,14 +450,14 @@ pub(super) fn list_organizations(call: &Call<'_>) -> Result {
     )
 }
 
-pub(super) fn create_user(call: &Call<'_>) -> Result {
+fn create_user(call: &Call<'_>) -> Result {
     let password = call
         .flags
         .is_set("password")
         .then(|| password_body(call))
         .transpose()?;
     let members = format!("/api/v2/orgs/{}/members", call.organization_id()?);
-    let user = call.post(USERS, &json!({ "name": call.required("name")? }))?;
+    let user = call.post(USERS, &json!({ "name": call.required_setting("name")? }))?;
     call.post(&members, &json!({ "id": user["id"] }))?;
     if let Some(password) = password {
         call.post(
@@ -296,7 +468,7 @@ pub(super) fn create_user(call: &Call<'_>) -> Result {
     NAMED.print(call, user)
 }
 
-pub(super) fn list_users(call: &Call<'_>) -> Result {
+fn list_users(call: &Call<'_>) -> Result {
     let parameters = [
         ("name", call.flags.get("name")),
         ("id", call.flags.get("id")),
@@ -304,7 +476,7 @@ pub(super) fn list_users(call: &Call<'_>) -> Result {
     NAMED.print_list(call, call.list(&with_query(USERS, &parameters), "users")?)
 }
 
-pub(super) fn set_user_password(call: &Call<'_>) -> Result {
+fn set_user_password(call: &Call<'_>) -> Result {
     let path = match call.flags.get("id") {
         Some(_) => call.item_path(USERS)?,
         None => format!(
@@ -321,7 +493,7 @@ pub(super) fn set_user_password(call: &Call<'_>) -> Result {
     Ok(())
 }
 
-pub(super) fn delete_user(call: &Call<'_>) -> Result {
+fn delete_user(call: &Call<'_>) -> Result {
     let path = call.item_path(USERS)?;
     let user = call.get(&path)?;
     call.delete(&path)?;

@@ -2,13 +2,124 @@
 
 use client::output::print;
 use serde_json::{Value, json};
+use storage::DEFAULT_POLICY;
 
 use super::Result;
 use super::call::{Call, checked_id, with_query};
+use super::command::{CREATE, Command, DELETE, Flag, LIST, UPDATE, V1, Word};
 use super::output::{Layout, cells, text};
+use crate::go_flags::FlagError;
 
 pub(super) const BUCKETS: &str = "/api/v2/buckets";
 pub(super) const MAPPINGS: &str = "/api/v2/dbrps";
+
+const BUCKET_WORD: Word = &["bucket"];
+const DBRP: Word = &["dbrp"];
+
+const RETENTION_FLAG: Flag = Flag::value(
+    "retention",
+    "DURATION",
+    "how long points are kept, such as 30d; 0 is forever",
+)
+.or(&["r"]);
+const SHARD_FLAG: Flag = Flag::value(
+    "shard-group-duration",
+    "DURATION",
+    "the duration of its shard groups",
+);
+
+#[rustfmt::skip]
+pub(super) const COMMANDS: &[Command] = &[
+    Command {
+        words: &[BUCKET_WORD, CREATE],
+        help: "Create a bucket",
+        operands: None,
+        flags: &[
+            Flag::name("the name of the bucket").with_variable("INFLUX_BUCKET_NAME"),
+            Flag::description(),
+            RETENTION_FLAG,
+            SHARD_FLAG,
+            Flag::value("schema-type", "implicit", "the schema follows from the points; explicit is refused"),
+        ],
+        run: create,
+    },
+    Command {
+        words: &[BUCKET_WORD, LIST],
+        help: "List buckets",
+        operands: None,
+        flags: &[
+            Flag::name("only this bucket"),
+            Flag::id("only the bucket with this id"),
+            Flag::value("limit", "NUMBER", "list at most so many"),
+            Flag::value("offset", "NUMBER", "leave out so many at the start"),
+            Flag::value("page-size", "NUMBER", "has no effect; all pages are read"),
+        ],
+        run: list,
+    },
+    Command {
+        words: &[BUCKET_WORD, &["update", "set"]],
+        help: "Change a bucket",
+        operands: None,
+        flags: &[
+            Flag::id("the bucket"),
+            Flag::name("its new name"),
+            Flag::description(),
+            RETENTION_FLAG,
+            SHARD_FLAG,
+        ],
+        run: update,
+    },
+    Command {
+        words: &[BUCKET_WORD, DELETE],
+        help: "Delete a bucket with its points",
+        operands: None,
+        flags: &[Flag::name("the bucket"), Flag::id("the bucket, by its id")],
+        run: delete,
+    },
+    Command {
+        words: &[V1, DBRP, CREATE],
+        help: "Create a mapping, which gives a bucket a database and a policy name",
+        operands: None,
+        flags: &[
+            Flag::value("bucket-id", "ID", "the bucket").with_variable("INFLUX_BUCKET_ID"),
+            Flag::value("db", "NAME", "the database name"),
+            Flag::value("rp", "NAME", "the policy name"),
+            Flag::switch("default", "use it for requests that name no policy"),
+        ],
+        run: create_mapping,
+    },
+    Command {
+        words: &[V1, DBRP, LIST],
+        help: "List mappings",
+        operands: None,
+        flags: &[
+            Flag::value("id", "ID", "only this mapping"),
+            Flag::value("bucket-id", "ID", "only those of this bucket"),
+            Flag::value("db", "NAME", "only those with this database name"),
+            Flag::value("rp", "NAME", "only those with this policy name"),
+            Flag::switch("default", "only the defaults"),
+        ],
+        run: list_mappings,
+    },
+    Command {
+        words: &[V1, DBRP, UPDATE],
+        help: "Change a mapping",
+        operands: None,
+        flags: &[
+            Flag::value("id", "ID", "the mapping"),
+            Flag::value("rp", "NAME", "its new policy name"),
+            Flag::switch("default", "make it the default of its database name"),
+        ],
+        run: update_mapping,
+    },
+    Command {
+        words: &[V1, DBRP, DELETE],
+        help: "Delete a mapping",
+        operands: None,
+        flags: &[Flag::value("id", "ID", "the mapping")],
+        run: delete_mapping,
+    },
+];
 
 const BUCKET: Layout = Layout {
     headers: &[
@@ -57,6 +168,11 @@ const MAPPING: Layout = Layout {
     sorts_keys: true,
 };
 
+/// The database and the policy that the name of a new bucket stands for.
+pub(super) fn place(name: &str) -> (&str, &str) {
+    name.split_once('/').unwrap_or((name, DEFAULT_POLICY))
+}
+
 fn format_seconds(seconds: &Value) -> String {
     match seconds.as_u64().unwrap_or(0) {
         0 => "infinite".to_string(),
@@ -100,7 +216,7 @@ fn bucket_body(call: &Call<'_>) -> Result<Value> {
     let seconds = |flag| call.flags.get(flag).map(parse_seconds).transpose();
     Ok(json!({
         "orgID": call.organization()?,
-        "name": call.flags.get("name"),
+        "name": call.setting("name"),
         "description": call.flags.get("description"),
         "retentionRules": [{
             "type": "expire",
@@ -110,8 +226,16 @@ fn bucket_body(call: &Call<'_>) -> Result<Value> {
     }))
 }
 
-pub(super) fn create(call: &Call<'_>) -> Result {
-    call.required("name")?;
+fn create(call: &Call<'_>) -> Result {
+    call.required_setting("name")?;
+    if call
+        .flags
+        .get("schema-type")
+        .is_some_and(|kind| kind != "implicit")
+    {
+        let expected = "implicit, because the schema of a bucket follows from its points";
+        return Err(FlagError::InvalidValue("schema-type", expected).into());
+    }
     BUCKET.print(call, call.post(BUCKETS, &bucket_body(call)?)?)
 }
 
@@ -126,19 +250,19 @@ pub(super) fn select(call: &Call<'_>, name: Option<&str>, id: Option<&str>) -> R
     }
 }
 
-pub(super) fn list(call: &Call<'_>) -> Result {
+fn list(call: &Call<'_>) -> Result {
     let buckets = select(call, call.flags.get("name"), call.flags.get("id"))?;
     BUCKET.print_list(call, call.select(buckets)?)
 }
 
-pub(super) fn update(call: &Call<'_>) -> Result {
+fn update(call: &Call<'_>) -> Result {
     BUCKET.print(
         call,
         call.patch(&call.item_path(BUCKETS)?, &bucket_body(call)?)?,
     )
 }
 
-pub(super) fn delete(call: &Call<'_>) -> Result {
+fn delete(call: &Call<'_>) -> Result {
     let (name, id) = (call.flags.get("name"), call.flags.get("id"));
     name.or(id)
         .ok_or("must specify a bucket with --name or --id")?;
@@ -147,10 +271,10 @@ pub(super) fn delete(call: &Call<'_>) -> Result {
     BUCKET.print_deleted(call, bucket)
 }
 
-pub(super) fn create_mapping(call: &Call<'_>) -> Result {
+fn create_mapping(call: &Call<'_>) -> Result {
     let body = json!({
         "orgID": call.organization()?,
-        "bucketID": call.setting("bucket-id").ok_or("Required flag \"bucket-id\" not set")?,
+        "bucketID": call.required_setting("bucket-id")?,
         "database": call.required("db")?,
         "retention_policy": call.required("rp")?,
         "default": call.flags.is_set("default"),
@@ -158,7 +282,7 @@ pub(super) fn create_mapping(call: &Call<'_>) -> Result {
     MAPPING.print(call, call.post(MAPPINGS, &body)?)
 }
 
-pub(super) fn list_mappings(call: &Call<'_>) -> Result {
+fn list_mappings(call: &Call<'_>) -> Result {
     let (flags, organization) = (&call.flags, call.organization()?);
     let parameters = [
         ("org", organization.as_deref()),
@@ -182,7 +306,7 @@ pub(super) fn list_mappings(call: &Call<'_>) -> Result {
     MAPPING.print_list(call, implicit)
 }
 
-pub(super) fn update_mapping(call: &Call<'_>) -> Result {
+fn update_mapping(call: &Call<'_>) -> Result {
     let body = json!({ "retention_policy": call.flags.get("rp"), "default": call.flags.is_set("default").then_some(true) });
     MAPPING.print(
         call,
@@ -190,7 +314,7 @@ pub(super) fn update_mapping(call: &Call<'_>) -> Result {
     )
 }
 
-pub(super) fn delete_mapping(call: &Call<'_>) -> Result {
+fn delete_mapping(call: &Call<'_>) -> Result {
     let path = call.item_path(MAPPINGS)?;
     let mapping = call.get(&path)?["content"].take();
     call.delete(&path)?;

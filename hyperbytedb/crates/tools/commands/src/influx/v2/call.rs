@@ -6,45 +6,57 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use client::connection::Connection;
-use client::output::print;
-use config::client_configs::{self, ClientConfig, ClientConfigs};
+use client::output::{CommandError, print};
+use config::client_configs::{AmbiguousConfigs, ClientConfig, ClientConfigs};
 use config::influxdb2::INIT_PREFIX;
 use hyper::Method;
+use hyper::header::{HeaderName, HeaderValue};
 use serde_json::Value;
 use url::form_urlencoded::Serializer;
 
 use super::Result;
-use crate::go_flags::{GoFlags, environment_variable};
+use super::command::Command;
+use crate::go_flags::{FlagError, GoFlags, environment_variable};
 use crate::health::local_endpoint;
 use crate::influx::connection_from_flags;
 use crate::influxd::NodeTarget;
+use crate::password::ask_for_password;
 
 const PING_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longer than a cluster takes to apply a change or a delete, or to refuse it.
 pub(super) const REQUEST_TIMEOUT: Duration = import::STATEMENT_TIMEOUT;
 const LOGIN_ADVICE: &str = "pass a token that has this right with --token, or in INFLUX_TOKEN";
-const VARIABLES: [(&str, &str); 12] = [
-    ("host", "INFLUX_HOST"),
-    ("token", "INFLUX_TOKEN"),
-    ("org", "INFLUX_ORG"),
-    ("org-id", "INFLUX_ORG_ID"),
-    ("skip-verify", "INFLUX_SKIP_VERIFY"),
-    ("configs-path", client_configs::PATH_VARIABLE),
-    ("active-config", "INFLUX_ACTIVE_CONFIG"),
-    ("hide-headers", "INFLUX_HIDE_HEADERS"),
-    ("json", "INFLUX_OUTPUT_JSON"),
-    ("bucket", "INFLUX_BUCKET_NAME"),
-    ("bucket-id", "INFLUX_BUCKET_ID"),
-    ("precision", "INFLUX_PRECISION"),
+
+#[rustfmt::skip]
+pub(super) const COMMANDS: &[Command] = &[
+    Command {
+        words: &[&["ping"]],
+        help: "Check that the node responds",
+        operands: None,
+        flags: &[],
+        run: ping,
+    },
+    Command {
+        words: &[&["version"]],
+        help: "Print the version of this program",
+        operands: None,
+        flags: &[],
+        run: version,
+    },
 ];
 
 pub(super) struct Call<'a> {
+    command: &'static Command,
     pub flags: GoFlags,
     /// The flags of 1.x before the command.
     outer: &'a GoFlags,
     version: &'a str,
     api: OnceCell<Connection>,
+    /// Kept because a password may have to be typed.
+    target: OnceCell<(Address, Login)>,
 }
 
 /// Where a node is.
@@ -60,16 +72,27 @@ enum Login {
     Password(String, String),
 }
 
-pub(super) fn ping(call: &Call<'_>) -> Result {
+fn ping(call: &Call<'_>) -> Result {
     // A health check must not fail because of a file that only another user may read.
-    let address = call.address(&call.config().unwrap_or_default())?;
+    let mut config = ClientConfig::default();
+    if let Ok(configs) = call.configs() {
+        let selected = match call.named_config(&configs)? {
+            None => configs.current().unwrap_or_else(|_| configs.first_active()),
+            named => named,
+        };
+        config = selected
+            .map(|(_, config)| config.clone())
+            .unwrap_or_default();
+    }
+
+    let address = call.address(&config)?;
     let connection = call.connect(&address)?;
     connection.request_json(Method::GET, "/ping", None, PING_TIMEOUT)?;
     print("OK\n");
     Ok(())
 }
 
-pub(super) fn version(call: &Call<'_>) -> Result {
+fn version(call: &Call<'_>) -> Result {
     print(&format!("Influx CLI {} (HyperbyteDB)\n", call.version));
     Ok(())
 }
@@ -101,22 +124,61 @@ fn init_secret(name: &str) -> Option<String> {
     text.or_else(|| environment_variable(&format!("{INIT_PREFIX}{name}")))
 }
 
+fn missing_flag(name: &str) -> CommandError {
+    format!("Required flag {name:?} not set").into()
+}
+
+fn parse_header(header: &str) -> Option<(&str, &str)> {
+    let (name, value) = header.split_once(':')?;
+    let is_valid =
+        HeaderName::try_from(name.trim()).is_ok() && HeaderValue::try_from(value).is_ok();
+    is_valid.then_some((name.trim(), value.trim()))
+}
+
+/// The user and the password in the `cookie` of a config. A missing password is asked for.
+fn login_from_cookie(cookie: &str) -> Result<Login> {
+    let text = BASE64_STANDARD
+        .decode(cookie)
+        .ok()
+        .and_then(|bytes| String::from_utf8(bytes).ok());
+    let text = text
+        .ok_or("the cookie of the config is not Base64: set it again with `influx config set`")?;
+    match text.split_once(':') {
+        Some((user, password)) => Ok(Login::Password(user.to_string(), password.to_string())),
+        None if io::stdin().is_terminal() => {
+            Ok(Login::Password(text, ask_for_password("Password: ")?))
+        }
+        None => Err("the config has a user but no password: pass a token with --token".into()),
+    }
+}
+
 impl<'a> Call<'a> {
-    pub fn new(flags: GoFlags, outer: &'a GoFlags, version: &'a str) -> Self {
+    pub fn new(
+        command: &'static Command,
+        flags: GoFlags,
+        outer: &'a GoFlags,
+        version: &'a str,
+    ) -> Self {
         Self {
+            command,
             flags,
             outer,
             version,
             api: OnceCell::new(),
+            target: OnceCell::new(),
         }
     }
 
     /// The value of a flag, or else that of its variable.
     pub fn setting(&self, name: &str) -> Option<String> {
         self.flags.get(name).map(str::to_string).or_else(|| {
-            let (_, variable) = VARIABLES.iter().find(|(flag, _)| *flag == name)?;
-            environment_variable(variable)
+            let flag = self.command.all_flags().find(|flag| flag.name == name)?;
+            environment_variable(flag.variable?)
         })
+    }
+
+    pub fn required_setting(&self, name: &str) -> Result<String> {
+        self.setting(name).ok_or_else(|| missing_flag(name))
     }
 
     pub fn is_on(&self, name: &str) -> bool {
@@ -125,10 +187,7 @@ impl<'a> Call<'a> {
     }
 
     pub fn required(&self, name: &str) -> Result<&str> {
-        Ok(self
-            .flags
-            .get(name)
-            .ok_or(format!("Required flag {name:?} not set"))?)
+        self.flags.get(name).ok_or_else(|| missing_flag(name))
     }
 
     /// The path of the resource that `--id` names.
@@ -161,11 +220,11 @@ impl<'a> Call<'a> {
     }
 
     pub fn organization_id(&self) -> Result<String> {
-        let organization = self.organization()?;
-        let list = self.get(&with_query(
-            "/api/v2/orgs",
-            &[("org", organization.as_deref())],
-        ))?;
+        self.find_organization_id(self.organization()?.as_deref())
+    }
+
+    pub fn find_organization_id(&self, name_or_id: Option<&str>) -> Result<String> {
+        let list = self.get(&with_query("/api/v2/orgs", &[("org", name_or_id)]))?;
         let id = list["orgs"][0]["id"].as_str();
         Ok(id
             .ok_or("the token may not read the organization")?
@@ -189,26 +248,53 @@ impl<'a> Call<'a> {
         Ok(ClientConfigs::load(&path).map_err(|error| format!("{}: {error}", path.display()))?)
     }
 
-    /// The selected entry of the configs file; an empty one if there is none.
-    fn config(&self) -> Result<ClientConfig> {
-        let mut configs = self.configs()?;
-        Ok(match self.setting("active-config") {
-            Some(name) => configs
-                .0
-                .remove(&name)
+    /// The entry that `--active-config` names, if it is given.
+    fn named_config<'c>(
+        &self,
+        configs: &'c ClientConfigs,
+    ) -> Result<Option<(&'c String, &'c ClientConfig)>> {
+        let Some(name) = self.setting("active-config") else {
+            return Ok(None);
+        };
+        Ok(Some(
+            configs
+                .find(&name)
                 .ok_or(format!("config {name:?} is not found"))?,
-            None => configs
-                .active()
-                .map(|(_, config)| config.clone())
-                .unwrap_or_default(),
-        })
+        ))
+    }
+
+    /// The selected entry of the configs file; an empty one if there is none, or if the file does not say which but the
+    /// command line needs none.
+    pub fn config(&self) -> Result<ClientConfig> {
+        let configs = self.configs()?;
+        if let Some((_, config)) = self.named_config(&configs)? {
+            return Ok(config.clone());
+        }
+
+        let has_token = self.setting("token").is_some();
+        match configs.current() {
+            Ok(current) => Ok(current.map(|(_, config)| config.clone()).unwrap_or_default()),
+            Err(AmbiguousConfigs::NoneActive(_)) if self.has_host() => Ok(ClientConfig::default()),
+            Err(_) if self.has_host() && has_token => Ok(ClientConfig::default()),
+            Err(error) => Err(format!(
+                "{error}; choose one with `influx config NAME` or --active-config, or pass --host and --token"
+            )
+            .into()),
+        }
+    }
+
+    fn has_outer_host(&self) -> bool {
+        let flags = ["host", "port", "ssl", "path-prefix"];
+        flags.iter().any(|flag| self.outer.is_set(flag))
+    }
+
+    /// Returns true if a flag or a variable names the node.
+    pub fn has_host(&self) -> bool {
+        self.has_outer_host() || self.setting("host").is_some()
     }
 
     pub fn address(&self, config: &ClientConfig) -> Result<Address> {
-        let has_outer = ["host", "port", "ssl", "path-prefix"]
-            .iter()
-            .any(|flag| self.outer.is_set(flag));
-        let url = if has_outer && !self.flags.is_set("host") {
+        let url = if self.has_outer_host() && !self.flags.is_set("host") {
             Some(connection_from_flags(self.outer)?.redacted_url())
         } else {
             self.setting("host")
@@ -231,42 +317,70 @@ impl<'a> Call<'a> {
         self.is_on("skip-verify") || self.outer.is_set("unsafeSsl")
     }
 
-    /// A connection without credentials.
-    pub fn connect(&self, address: &Address) -> Result<Connection> {
-        Ok(
-            Connection::from_url(&address.url, address.certificate.clone())?
-                .with_unix_socket(self.outer.get("socket").map(PathBuf::from))
-                .accepting_any_certificate(self.skips_verification())
-                .with_login_advice(LOGIN_ADVICE),
-        )
+    /// The values of `--extra-http-header`. Commas separate those of its variable.
+    fn extra_headers(&self) -> Vec<String> {
+        let values = self.flags.all("extra-http-header");
+        if !values.is_empty() {
+            return values.to_vec();
+        }
+        let list = self.setting("extra-http-header").unwrap_or_default();
+        list.split_terminator(',').map(str::to_string).collect()
     }
 
-    fn target(&self) -> Result<(Address, Login)> {
+    /// A connection without credentials.
+    pub fn connect(&self, address: &Address) -> Result<Connection> {
+        let mut connection = Connection::from_url(&address.url, address.certificate.clone())?
+            .with_unix_socket(self.outer.get("socket").map(PathBuf::from))
+            .accepting_any_certificate(self.skips_verification())
+            .with_login_advice(LOGIN_ADVICE);
+        for header in self.extra_headers() {
+            let invalid =
+                FlagError::InvalidValue("extra-http-header", "NAME:VALUE of an HTTP header");
+            let (name, value) = parse_header(&header).ok_or(invalid)?;
+            connection = connection.with_header(name, value);
+        }
+        Ok(connection)
+    }
+
+    fn target(&self) -> Result<&(Address, Login)> {
+        if let Some(target) = self.target.get() {
+            return Ok(target);
+        }
         let config = self.config()?;
         let address = self.address(&config)?;
-        let token = self
-            .setting("token")
-            .or(Some(config.token).filter(|token| !token.is_empty()));
-        // As in InfluxData's program, a config's token goes to any `--host`. The variables of the first start do not.
+        let login = self.login(config, &address)?;
+        Ok(self.target.get_or_init(|| (address, login)))
+    }
+
+    fn login(&self, config: ClientConfig, address: &Address) -> Result<Login> {
+        // As in InfluxData's program, a config's credentials go to any `--host`. The variables of the first start do not.
+        let configured_token = Some(config.token).filter(|token| !token.is_empty());
+        if let Some(token) = self.setting("token").or(configured_token) {
+            return Ok(Login::Token(token));
+        }
+        if !config.cookie.is_empty() {
+            return login_from_cookie(&config.cookie);
+        }
+
         let init = |name| init_secret(name).filter(|_| address.is_local);
-        let login = match (
-            token.or_else(|| init("ADMIN_TOKEN")),
-            init("USERNAME").zip(init("PASSWORD")),
-        ) {
-            (None, Some((user, password))) => Login::Password(user, password),
-            // Without authentication, any token gets the answers of 2.x.
-            (token, _) => Login::Token(token.unwrap_or_else(|| "none".to_string())),
-        };
-        Ok((address, login))
+        Ok(
+            match (init("ADMIN_TOKEN"), init("USERNAME").zip(init("PASSWORD"))) {
+                (None, Some((user, password))) => Login::Password(user, password),
+                // Without authentication, any token gets the answers of 2.x.
+                (token, _) => Login::Token(token.unwrap_or_else(|| "none".to_string())),
+            },
+        )
     }
 
     /// The connection for routes outside `/api/v2/`.
     pub fn connection(&self) -> Result<Connection> {
         let (address, login) = self.target()?;
-        let connection = self.connect(&address)?;
+        let connection = self.connect(address)?;
         Ok(match login {
-            Login::Token(token) => connection.with_token(&token),
-            Login::Password(user, password) => connection.with_login(user, password),
+            Login::Token(token) => connection.with_token(token),
+            Login::Password(user, password) => {
+                connection.with_login(user.clone(), password.clone())
+            }
         })
     }
 
@@ -286,13 +400,14 @@ impl<'a> Call<'a> {
     pub fn node(&self) -> Result<NodeTarget> {
         let (address, login) = self.target()?;
         let login = match login {
-            Login::Token(token) => ("token".to_string(), token),
-            Login::Password(user, password) => (user, password),
+            Login::Token(token) => ("token".to_string(), token.clone()),
+            Login::Password(user, password) => (user.clone(), password.clone()),
         };
         Ok(NodeTarget {
-            url: address.url,
-            certificate: address.certificate,
+            url: address.url.clone(),
+            certificate: address.certificate.clone(),
             login: Some(login),
+            login_advice: LOGIN_ADVICE,
         })
     }
 

@@ -3,16 +3,109 @@
 use serde_json::{Value, json};
 
 use super::Result;
-use super::call::{Call, with_query};
-use super::output::{Layout, cells};
+use super::call::{Call, checked_id, with_query};
+use super::command::{CREATE, Command, DELETE, Flag, LIST, UPDATE, Word};
+use super::output::{Layout, cells, text};
 
 const REMOTES: &str = "/api/v2/remotes";
 const STREAMS: &str = "/api/v2/replications";
 
-pub(super) const REMOTE_FLAGS: &str =
-    "id,i name,n description,d remote-url remote-api-token remote-org-id allow-insecure-tls!";
-pub(super) const STREAM_FLAGS: &str = "id,i name,n description,d remote-id local-bucket-id remote-bucket remote-bucket-id \
-    max-queue-bytes max-age drop-non-retryable-data! no-drop-non-retryable-data! send-history!";
+const REMOTE_WORD: Word = &["remote"];
+const REPLICATION: Word = &["replication"];
+
+#[rustfmt::skip]
+const REMOTE_FLAGS: &[Flag] = &[
+    Flag::id("the remote to update; the node chooses the id of a new one"),
+    Flag::name("its name"),
+    Flag::description(),
+    Flag::value("remote-url", "URL", "the address of the other server"),
+    Flag::value("remote-api-token", "TOKEN", "a token that may write there"),
+    Flag::value("remote-org-id", "ID", "the organization there"),
+    Flag::switch("allow-insecure-tls", "accept any certificate of that server"),
+];
+
+#[rustfmt::skip]
+const STREAM_FLAGS: &[Flag] = &[
+    Flag::id("the stream to update; the node chooses the id of a new one"),
+    Flag::name("its name"),
+    Flag::description(),
+    Flag::value("remote-id", "ID", "the remote that gets the points"),
+    Flag::value("local-bucket-id", "ID", "the bucket whose points are copied"),
+    Flag::value("remote-bucket", "NAME", "the bucket on the remote"),
+    Flag::value("remote-bucket-id", "ID", "the bucket on the remote, by its id"),
+    Flag::value("max-queue-bytes", "BYTES", "is stored, but has no effect"),
+    Flag::value("max-age", "SECONDS", "how long expired points are kept for sending (default: a week)"),
+    Flag::switch("drop-non-retryable-data", "give up the points that the remote rejects"),
+    Flag::switch("no-drop-non-retryable-data", "send them again after an update of the stream"),
+    Flag::switch("send-history", "also copy the points that the bucket has already"),
+];
+
+#[rustfmt::skip]
+pub(super) const COMMANDS: &[Command] = &[
+    Command {
+        words: &[REMOTE_WORD, CREATE],
+        help: "Add a remote, which is a server that replication streams write to",
+        operands: None,
+        flags: REMOTE_FLAGS,
+        run: create_remote,
+    },
+    Command {
+        words: &[REMOTE_WORD, LIST],
+        help: "List remotes",
+        operands: None,
+        flags: &[Flag::name("only this remote"), Flag::value("remote-url", "URL", "only those with this address")],
+        run: list_remotes,
+    },
+    Command {
+        words: &[REMOTE_WORD, UPDATE],
+        help: "Change a remote",
+        operands: None,
+        flags: REMOTE_FLAGS,
+        run: update_remote,
+    },
+    Command {
+        words: &[REMOTE_WORD, DELETE],
+        help: "Delete a remote",
+        operands: None,
+        flags: &[
+            Flag::id("the remote"),
+            Flag::switch("delete-replications", "first delete its replication streams"),
+        ],
+        run: delete_remote,
+    },
+    Command {
+        words: &[REPLICATION, CREATE],
+        help: "Create a replication stream, which copies a bucket to a remote",
+        operands: None,
+        flags: STREAM_FLAGS,
+        run: create,
+    },
+    Command {
+        words: &[REPLICATION, LIST],
+        help: "List replication streams",
+        operands: None,
+        flags: &[
+            Flag::name("only this stream"),
+            Flag::value("remote-id", "ID", "only those to this remote"),
+            Flag::value("local-bucket-id", "ID", "only those of this bucket"),
+        ],
+        run: list,
+    },
+    Command {
+        words: &[REPLICATION, UPDATE],
+        help: "Change a replication stream",
+        operands: None,
+        flags: STREAM_FLAGS,
+        run: update,
+    },
+    Command {
+        words: &[REPLICATION, DELETE],
+        help: "Delete a replication stream",
+        operands: None,
+        flags: &[Flag::id("the stream")],
+        run: delete,
+    },
+];
 
 const REMOTE: Layout = Layout {
     headers: &[
@@ -81,11 +174,11 @@ fn remote_body(call: &Call<'_>) -> Value {
     })
 }
 
-pub(super) fn create_remote(call: &Call<'_>) -> Result {
+fn create_remote(call: &Call<'_>) -> Result {
     REMOTE.print(call, post(call, REMOTES, remote_body(call))?)
 }
 
-pub(super) fn list_remotes(call: &Call<'_>) -> Result {
+fn list_remotes(call: &Call<'_>) -> Result {
     let organization = call.organization()?;
     let parameters = [
         ("org", organization.as_deref()),
@@ -98,14 +191,21 @@ pub(super) fn list_remotes(call: &Call<'_>) -> Result {
     )
 }
 
-pub(super) fn update_remote(call: &Call<'_>) -> Result {
+fn update_remote(call: &Call<'_>) -> Result {
     REMOTE.print(
         call,
         call.patch(&call.item_path(REMOTES)?, &remote_body(call))?,
     )
 }
 
-pub(super) fn delete_remote(call: &Call<'_>) -> Result {
+fn delete_remote(call: &Call<'_>) -> Result {
+    if call.flags.is_set("delete-replications") {
+        let remote = checked_id(call.required("id")?)?;
+        let path = with_query(STREAMS, &[("remoteID", Some(remote))]);
+        for stream in call.list(&path, "replications")? {
+            call.delete(&format!("{STREAMS}/{}", checked_id(&text(&stream["id"]))?))?;
+        }
+    }
     remove(call, REMOTES, &REMOTE)
 }
 
@@ -128,11 +228,11 @@ fn stream_body(call: &Call<'_>) -> Result<Value> {
     }))
 }
 
-pub(super) fn create(call: &Call<'_>) -> Result {
+fn create(call: &Call<'_>) -> Result {
     STREAM.print(call, post(call, STREAMS, stream_body(call)?)?)
 }
 
-pub(super) fn list(call: &Call<'_>) -> Result {
+fn list(call: &Call<'_>) -> Result {
     let (flags, organization) = (&call.flags, call.organization()?);
     let parameters = [
         ("org", organization.as_deref()),
@@ -146,13 +246,13 @@ pub(super) fn list(call: &Call<'_>) -> Result {
     )
 }
 
-pub(super) fn update(call: &Call<'_>) -> Result {
+fn update(call: &Call<'_>) -> Result {
     STREAM.print(
         call,
         call.patch(&call.item_path(STREAMS)?, &stream_body(call)?)?,
     )
 }
 
-pub(super) fn delete(call: &Call<'_>) -> Result {
+fn delete(call: &Call<'_>) -> Result {
     remove(call, STREAMS, &STREAM)
 }

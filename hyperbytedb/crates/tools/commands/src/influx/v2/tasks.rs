@@ -4,9 +4,68 @@ use serde_json::json;
 
 use super::Result;
 use super::call::{Call, with_query};
+use super::command::{CREATE, Command, DELETE, Flag, LIST, UPDATE, Word};
 use super::output::{Layout, cells};
 
-const TASKS: &str = "/api/v2/tasks";
+pub(super) const TASKS: &str = "/api/v2/tasks";
+pub(super) const TASK_WORD: Word = &["task"];
+
+const OPTION_ADVICE: &str = "set it in `option task` of the script";
+const SCRIPT_ADVICE: &str = "the node stores no scripts besides tasks; pass the Flux itself";
+
+const FILE_FLAG: Flag = Flag::value("file", "FILE", "read the script from this file").or(&["f"]);
+const SCRIPT_ID_FLAG: Flag = Flag::refused("script-id", SCRIPT_ADVICE);
+const SCRIPT_PARAMETERS_FLAG: Flag = Flag::refused("script-params", SCRIPT_ADVICE);
+
+#[rustfmt::skip]
+pub(super) const COMMANDS: &[Command] = &[
+    Command {
+        words: &[TASK_WORD, CREATE],
+        help: "Create a task from a Flux script",
+        operands: Some("[SCRIPT | @FILE | -]"),
+        flags: &[
+            FILE_FLAG,
+            Flag::refused("name", OPTION_ADVICE).or(&["n"]),
+            Flag::refused("every", OPTION_ADVICE).or(&["e"]),
+            Flag::refused("cron", OPTION_ADVICE).or(&["r"]),
+            SCRIPT_ID_FLAG,
+            SCRIPT_PARAMETERS_FLAG,
+        ],
+        run: create,
+    },
+    Command {
+        words: &[TASK_WORD, LIST],
+        help: "List tasks",
+        operands: None,
+        flags: &[
+            Flag::id("only this task"),
+            Flag::value("user-id", "ID", "only those of this user").or(&["n"]),
+            Flag::value("limit", "NUMBER", "list at most so many"),
+            SCRIPT_ID_FLAG,
+        ],
+        run: list,
+    },
+    Command {
+        words: &[TASK_WORD, UPDATE],
+        help: "Change the script or the status of a task",
+        operands: Some("[SCRIPT | @FILE | -]"),
+        flags: &[
+            Flag::id("the task"),
+            Flag::value("status", "active|inactive", "whether it runs"),
+            FILE_FLAG,
+            SCRIPT_ID_FLAG,
+            SCRIPT_PARAMETERS_FLAG,
+        ],
+        run: update,
+    },
+    Command {
+        words: &[TASK_WORD, DELETE],
+        help: "Delete a task",
+        operands: None,
+        flags: &[Flag::id("the task")],
+        run: delete,
+    },
+];
 
 const TASK: Layout = Layout {
     headers: &[
@@ -30,11 +89,11 @@ const TASK: Layout = Layout {
     sorts_keys: true,
 };
 
-pub(super) fn create(call: &Call<'_>) -> Result {
+fn create(call: &Call<'_>) -> Result {
     TASK.print(call, call.post(TASKS, &json!({ "flux": call.script()? }))?)
 }
 
-pub(super) fn list(call: &Call<'_>) -> Result {
+fn list(call: &Call<'_>) -> Result {
     let tasks = match call.flags.get("id") {
         Some(_) => vec![call.get(&call.item_path(TASKS)?)?],
         None => call.list(
@@ -45,7 +104,7 @@ pub(super) fn list(call: &Call<'_>) -> Result {
     TASK.print_list(call, call.select(tasks)?)
 }
 
-pub(super) fn update(call: &Call<'_>) -> Result {
+fn update(call: &Call<'_>) -> Result {
     let (path, status) = (call.item_path(TASKS)?, call.flags.get("status"));
     let has_script = status.is_none() || call.flags.is_set("file") || call.operand()?.is_some();
     let script = has_script.then(|| call.script()).transpose()?;
@@ -62,7 +121,7 @@ pub(super) fn update(call: &Call<'_>) -> Result {
     )
 }
 
-pub(super) fn delete(call: &Call<'_>) -> Result {
+fn delete(call: &Call<'_>) -> Result {
     let path = call.item_path(TASKS)?;
     let task = call.get(&path)?;
     call.delete(&path)?;

@@ -1,0 +1,162 @@
+//! `task log`, `task run` and `task retry-failed`.
+
+use client::output::{format_count, print};
+use serde_json::{Value, json};
+
+use super::Result;
+use super::call::{Call, checked_id, with_query};
+use super::command::{Command, Flag, LIST};
+use super::output::{Layout, cells, text};
+use super::tasks::{TASK_WORD, TASKS};
+
+const TASK_FLAG: Flag = Flag::value("task-id", "ID", "the task");
+const RUN_FLAG: Flag = Flag::value("run-id", "ID", "only this run");
+const AFTER_FLAG: Flag = Flag::value(
+    "after",
+    "TIME",
+    "only runs scheduled for a later time, in RFC 3339",
+);
+const BEFORE_FLAG: Flag = Flag::value(
+    "before",
+    "TIME",
+    "only runs scheduled for an earlier time, in RFC 3339",
+);
+
+#[rustfmt::skip]
+pub(super) const COMMANDS: &[Command] = &[
+    Command {
+        words: &[TASK_WORD, &["log"], LIST],
+        help: "List the starts, ends and errors of a task's runs",
+        operands: None,
+        flags: &[TASK_FLAG, RUN_FLAG],
+        run: list_logs,
+    },
+    Command {
+        words: &[TASK_WORD, &["run"], LIST],
+        help: "List the runs of a task, newest first",
+        operands: None,
+        flags: &[TASK_FLAG, RUN_FLAG, AFTER_FLAG, BEFORE_FLAG, Flag::value("limit", "NUMBER", "list at most so many")],
+        run: list_runs,
+    },
+    Command {
+        words: &[TASK_WORD, &["run"], &["retry"]],
+        help: "Request a run for the same time as an earlier one",
+        operands: None,
+        flags: &[TASK_FLAG.or(&["i"]), Flag::value("run-id", "ID", "the earlier run").or(&["r"])],
+        run: |call| retry(call, call.required("task-id")?, call.required("run-id")?),
+    },
+    Command {
+        words: &[TASK_WORD, &["retry-failed", "rtf"]],
+        help: "Request the failed runs of tasks again",
+        operands: None,
+        flags: &[
+            Flag::id("only this task"),
+            AFTER_FLAG,
+            BEFORE_FLAG,
+            Flag::switch("dry-run", "list the runs, and request none"),
+            Flag::value("task-limit", "NUMBER", "look at no more than so many tasks"),
+            Flag::value("run-limit", "NUMBER", "look at no more than so many of each task's newest runs"),
+        ],
+        run: retry_failed,
+    },
+];
+
+const LOG: Layout = Layout {
+    headers: &["RunID", "Time", "Message"],
+    cells: |item| cells(item, &["runID", "time", "message"]),
+    sorts_keys: true,
+};
+
+#[rustfmt::skip]
+const RUN: Layout = Layout {
+    headers: &["ID", "TaskID", "Status", "ScheduledFor", "StartedAt", "FinishedAt", "RequestedAt"],
+    cells: |item| cells(item, &["id", "taskID", "status", "scheduledFor", "startedAt", "finishedAt", "requestedAt"]),
+    sorts_keys: true,
+};
+
+/// The path of a task, or of one of its runs.
+fn path(task: &str, run: Option<&str>) -> Result<String> {
+    let task_path = format!("{TASKS}/{}", checked_id(task)?);
+    Ok(match run {
+        Some(run) => format!("{task_path}/runs/{}", checked_id(run)?),
+        None => task_path,
+    })
+}
+
+fn list_logs(call: &Call<'_>) -> Result {
+    let path = path(call.required("task-id")?, call.flags.get("run-id"))?;
+    LOG.print_list(call, call.list(&format!("{path}/logs"), "events")?)
+}
+
+/// The runs between `--after` and `--before`, at most as many as the flag `limit_flag` says.
+fn select_runs(call: &Call<'_>, task: &str, limit_flag: &str) -> Result<Vec<Value>> {
+    let parameters = [
+        ("afterTime", call.flags.get("after")),
+        ("beforeTime", call.flags.get("before")),
+        ("limit", call.flags.get(limit_flag)),
+    ];
+    let path = format!("{}/runs", path(task, None)?);
+    call.list(&with_query(&path, &parameters), "runs")
+}
+
+fn list_runs(call: &Call<'_>) -> Result {
+    let task = call.required("task-id")?;
+    let runs = match call.flags.get("run-id") {
+        Some(run) => vec![call.get(&path(task, Some(run))?)?],
+        None => select_runs(call, task, "limit")?,
+    };
+    RUN.print_list(call, runs)
+}
+
+fn retry(call: &Call<'_>, task: &str, run: &str) -> Result {
+    let requested = call.post(&format!("{}/retry", path(task, Some(run))?), &json!({}))?;
+    let new_run = text(&requested["id"]);
+    print(&format!(
+        "the run {run} of the task {task} will be repeated as {new_run}\n"
+    ));
+    Ok(())
+}
+
+fn select_tasks(call: &Call<'_>) -> Result<Vec<String>> {
+    // An unset shell variable must not widen the retry to all tasks.
+    if call.flags.is_blank("id") {
+        return Err("the id is empty: leave the flag out to retry the runs of all tasks".into());
+    }
+    if let Some(id) = call.flags.get("id") {
+        return Ok(vec![id.to_string()]);
+    }
+
+    let limit = call.flags.parsed("task-limit", "a number")?;
+    let tasks = call.list(TASKS, "tasks")?;
+    let ids = tasks.iter().map(|task| text(&task["id"]));
+    Ok(ids.take(limit.unwrap_or(usize::MAX)).collect())
+}
+
+fn retry_failed(call: &Call<'_>) -> Result {
+    let is_dry_run = call.flags.is_set("dry-run");
+    let mut failed_count = 0;
+    for task in select_tasks(call)? {
+        let mut runs = select_runs(call, &task, "run-limit")?;
+        runs.retain(|run| run["status"] == "failed");
+        failed_count += runs.len() as u64;
+
+        // A finished retry pushes the oldest run out of the node's list, so that one is requested first.
+        for run in runs.iter().rev().map(|run| text(&run["id"])) {
+            if is_dry_run {
+                print(&format!(
+                    "the run {run} of the task {task} would be repeated\n"
+                ));
+            } else {
+                retry(call, &task, &run)?;
+            }
+        }
+    }
+
+    if is_dry_run {
+        print(&format!(
+            "dry run: {}, and none was requested\n",
+            format_count(failed_count, "failed run")
+        ));
+    }
+    Ok(())
+}

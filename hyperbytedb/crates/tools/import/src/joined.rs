@@ -1,0 +1,106 @@
+//! Reads the inputs of `influx write` as one text. Each has its own compression and encoding.
+
+use std::io::{self, BufRead, Cursor, Read};
+use std::path::{Path, PathBuf};
+use std::vec;
+
+use encoding_rs::Encoding;
+
+use super::input::InputFile;
+
+/// One of several inputs.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum InputPart {
+    Text(String),
+    /// `-` is standard input.
+    File {
+        path: PathBuf,
+        skipped: SkippedLines,
+    },
+}
+
+/// The lines that are left out at the start of a file.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct SkippedLines {
+    pub count: u64,
+    /// True if nothing is left out of a file that begins with `#`.
+    pub spares_annotations: bool,
+}
+
+impl InputPart {
+    #[must_use]
+    pub fn path(&self) -> Option<&Path> {
+        match self {
+            Self::Text(_) => None,
+            Self::File { path, .. } => Some(path),
+        }
+    }
+}
+
+/// The UTF-8 text of all parts, with a line break after each. A part is opened when the one before it has ended.
+pub struct JoinedText {
+    parts: vec::IntoIter<InputPart>,
+    encoding: Option<&'static Encoding>,
+    current: Box<dyn BufRead>,
+    /// What is still to be left out of the current part.
+    skipped: SkippedLines,
+}
+
+impl JoinedText {
+    pub fn new(parts: Vec<InputPart>, encoding: Option<&'static Encoding>) -> Self {
+        Self {
+            parts: parts.into_iter(),
+            encoding,
+            current: Box::new(io::empty()),
+            skipped: SkippedLines::default(),
+        }
+    }
+
+    fn open(&mut self, part: InputPart) -> io::Result<()> {
+        let reader: Box<dyn BufRead> = match part {
+            InputPart::Text(text) => {
+                self.skipped = SkippedLines::default();
+                Box::new(Cursor::new(text))
+            }
+            InputPart::File { path, skipped } => {
+                self.skipped = skipped;
+                let text = InputFile::new(&path, self.encoding).open();
+                text.map_err(io::Error::other)?.reader
+            }
+        };
+        self.current = Box::new(reader.chain(&b"\n"[..]));
+        Ok(())
+    }
+
+    /// Can be called again after a pause.
+    fn skip_lines(&mut self) -> io::Result<()> {
+        if self.skipped.spares_annotations {
+            if self.current.fill_buf()?.starts_with(b"#") {
+                self.skipped.count = 0;
+            }
+            self.skipped.spares_annotations = false;
+        }
+
+        while self.skipped.count > 0 && self.current.skip_until(b'\n')? > 0 {
+            self.skipped.count -= 1;
+        }
+        Ok(())
+    }
+}
+
+impl Read for JoinedText {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        loop {
+            self.skip_lines()?;
+            let byte_count = self.current.read(buffer)?;
+            if byte_count > 0 || buffer.is_empty() {
+                return Ok(byte_count);
+            }
+
+            match self.parts.next() {
+                Some(part) => self.open(part)?,
+                None => return Ok(0),
+            }
+        }
+    }
+}
