@@ -18,6 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug, Clone, Copy)]
 enum Writer {
     Own,
+    Import,
     Influx,
 }
 
@@ -32,6 +33,7 @@ impl<'a> OpenPipe<'a> {
         fixture.client().run("DROP DATABASE d; CREATE DATABASE d");
         let mut command = match writer {
             Writer::Own => fixture.command(&["write", "--db", "d"]),
+            Writer::Import => fixture.command(&["import", "--db", "d", "-"]),
             Writer::Influx => fixture.sandbox.command(&[
                 "influx",
                 "write",
@@ -185,4 +187,54 @@ fn refused_request_ends_the_command_while_its_pipe_is_idle() {
     pipe.send("m v=1i\n");
     assert_eq!(pipe.wait_for_exit(), Some(1));
     pipe.wait_for_message("404");
+}
+
+#[test]
+fn readings_that_pile_up_behind_a_rate_limit_keep_their_own_times() {
+    let fixture = ImportFixture::new();
+    let long_line = format!("other s=\"{}\"\n", "x".repeat(200));
+    // The other lines fill batches, after which the reader has to sleep.
+    for (writer, option, other_lines) in [
+        (Writer::Influx, "--rate-limit=150B/s", long_line.repeat(2)),
+        (Writer::Import, "--pps=4000", "o v=1\n".repeat(10_000)),
+    ] {
+        let mut pipe = OpenPipe::start(&fixture, writer, &[option]);
+        pipe.send(format!("{other_lines}m v=1i\nm v=2i\nm v=3i\n"));
+
+        assert_eq!(pipe.close(), Some(0), "{option}");
+        assert_eq!(pipe.values(), [1, 2, 3], "{option}");
+    }
+}
+
+#[test]
+fn file_before_an_idle_pipe_is_stored_at_once() {
+    let fixture = ImportFixture::new();
+    let first = fixture.write_file("first", "m v=1i 1");
+    let mut pipe = OpenPipe::start(&fixture, Writer::Influx, &["-f", &first, "-"]);
+    pipe.wait_for_values(&[1]);
+
+    pipe.send("m v=2i 2\n");
+    assert_eq!(pipe.close(), Some(0));
+    assert_eq!(pipe.values(), [1, 2]);
+}
+
+#[test]
+fn idle_pipe_beside_a_file_is_reported_as_unread() {
+    let fixture = ImportFixture::new();
+    let first = fixture.write_file("first", "m v=1i 1");
+    let mut pipe = OpenPipe::start(&fixture, Writer::Influx, &["-f", &first]);
+
+    assert_eq!(pipe.wait_for_exit(), Some(0));
+    pipe.wait_for_message("standard input was not read");
+}
+
+#[test]
+fn pipe_with_format_lp_streams_after_a_banner_that_looks_like_csv() {
+    let fixture = ImportFixture::new();
+    let options = ["--format=lp", "--skipRowOnError"];
+    let mut pipe = OpenPipe::start(&fixture, Writer::Influx, &options);
+    pipe.send("Sensor ready, time, temp\nm v=1i\n");
+
+    pipe.wait_for_values(&[1]);
+    assert_eq!(pipe.close(), Some(0));
 }

@@ -175,3 +175,20 @@ fn failed_restore_of_a_backup_of_influxdb_can_be_repeated() {
     }
     assert_eq!(bucket_names(&sandbox, &node), format!("{before} sensors"));
 }
+
+#[test]
+fn restore_whose_migration_cannot_be_closed_names_the_buckets_to_delete() {
+    let sandbox = Sandbox::new();
+    let node = start_open(&sandbox);
+    let files = V2Files::new();
+    files.back_up(&sandbox.path().join("good"), &[0xb1]);
+    let refuse_close = |head: &str, _: &[u8]| {
+        head.starts_with("POST /api/v1/migration/close")
+            .then_some(FULL_DISK)
+    };
+    let proxy = HttpFaultProxy::with_interceptor(node.address(), 0, Box::new(refuse_close));
+
+    let text = format!("influx restore good -o home --host {}", proxy.url());
+    let message = "buckets that it has created: sensors";
+    assert_failure(&mut script(&sandbox, &node, &text), 1, message);
+}

@@ -185,3 +185,60 @@ fn rate_limit_bounds_each_request_and_extra_headers_reach_the_server() {
     assert_eq!(Vec::from_iter(requests.try_iter()), [(true, 18), (true, 9)]);
     assert_eq!(values(&node, "d"), [1, 2, 3]);
 }
+
+#[test]
+fn skip_header_without_a_file_applies_to_the_argument() {
+    let sandbox = Sandbox::new();
+    let node = start_open(&sandbox);
+    let text = r"influx write dryrun --header '#constant measurement,m' --header '#constant dateTime:number,5' \
+        --header 'h|tag,s|string' --skipHeader 1 $'host,state\na,up'";
+    assert_eq!(run(&sandbox, &node, text), "m,h=a s=\"up\" 5");
+}
+
+#[test]
+fn file_name_as_the_argument_is_refused_even_with_skip_row_on_error() {
+    let sandbox = Sandbox::new();
+    let node = start_open(&sandbox);
+    for name in ["a.lp", "b.lp", "c d.lp"] {
+        write_file(&sandbox, name, "m v=1i 1\n");
+    }
+
+    for arguments in ["-f a.lp b.lp", "a.lp", "'c d.lp'", "missing.lp"] {
+        let text = format!("influx write --host $URL -b d --skipRowOnError {arguments}");
+        assert_failure(&mut script(&sandbox, &node, &text), 1, "@FILE");
+    }
+    assert_eq!(values(&node, "d"), [0; 0]);
+}
+
+#[test]
+fn errors_file_without_skip_row_on_error_gets_the_broken_lines_and_the_command_fails() {
+    let sandbox = Sandbox::new();
+    let node = start_open(&sandbox);
+    write_file(&sandbox, "a.lp", "m v=1i 1\nm v=\n");
+    let text = "influx write --host $URL -b d -f a.lp --errors-file errors";
+    assert_failure(&mut script(&sandbox, &node, text), 1, "1 line was rejected");
+
+    let errors = fs::read_to_string(sandbox.path().join("errors")).unwrap();
+    assert_eq!(errors, "# line 2: missing field value\nm v=\n");
+    assert_eq!(values(&node, "d"), [1]);
+}
+
+#[test]
+fn standard_input_beside_a_file_is_reported_only_if_it_is_unread() {
+    let sandbox = Sandbox::new();
+    let node = start_open(&sandbox);
+    write_file(&sandbox, "a.lp", "m v=1i 1\n");
+    write_file(&sandbox, "b.lp", "m v=2i 2\n");
+
+    for (arguments, is_unread) in [
+        ("<b.lp", true),
+        ("- <b.lp", false),
+        ("-f /dev/stdin <b.lp", false),
+        ("- < <(cat b.lp)", false),
+        ("</dev/null", false),
+    ] {
+        let text = format!("influx write dryrun -f a.lp {arguments} 2>&1");
+        let output = run(&sandbox, &node, &text);
+        assert_eq!(output.contains("was not read"), is_unread, "{arguments}");
+    }
+}

@@ -18,13 +18,21 @@ use super::progress::{Checkpoint, FilePosition};
 use super::read::ReadFailures;
 use super::{DetectedInput, DirectiveMode, ImportCommand, ImportOutcome};
 
+/// How the inputs of `influx write` are read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum InputFormat {
+    Detected,
+    LineProtocol,
+    Csv,
+}
+
 /// The options of `influx write`.
 #[derive(Debug)]
 pub struct BucketWrite {
     pub inputs: Vec<InputPart>,
     /// In the spelling of 1.x.
     pub precision: &'static str,
-    pub is_csv: bool,
+    pub format: InputFormat,
     pub encoding: Option<&'static Encoding>,
     /// Receives the rejected lines.
     pub errors_file: Option<PathBuf>,
@@ -42,6 +50,7 @@ pub struct BucketWrite {
 pub struct BucketOptions {
     /// The parameters of `/api/v2/write` for the organization and the bucket.
     pub query: String,
+    pub format: InputFormat,
     pub bytes_per_second: Option<f64>,
     pub prints_columns: bool,
 }
@@ -53,18 +62,14 @@ impl BucketWrite {
     /// # Errors
     /// Unless all points are stored.
     pub fn send(&self, connection: Connection, query: String) -> Result<(), CommandError> {
-        self.run(
-            connection,
-            query,
-            self.skips_invalid_lines,
-            &|command, input| {
-                let command = ImportCommand {
-                    precision: Some(input.precision.to_string()),
-                    ..command.clone()
-                };
-                command.write(input, None, Checkpoint::default())
-            },
-        )
+        let parses_lines = self.skips_invalid_lines || self.errors_file.is_some();
+        self.run(connection, query, parses_lines, &|command, input| {
+            let command = ImportCommand {
+                precision: Some(input.precision.to_string()),
+                ..command.clone()
+            };
+            command.write(input, None, Checkpoint::default())
+        })
     }
 
     /// Prints all points as line protocol, and sends nothing.
@@ -93,12 +98,13 @@ impl BucketWrite {
             directives: DirectiveMode::Ignore,
             bucket: Some(BucketOptions {
                 query,
+                format: self.format,
                 bytes_per_second: self.bytes_per_second,
                 prints_columns: self.prints_columns,
             }),
             ..ImportCommand::with_connection(connection)
         };
-        command.csv.csv = self.is_csv;
+        command.csv.csv = self.format == InputFormat::Csv;
 
         let mut input = InputFile::from_parts(self.inputs.clone(), self.encoding)?;
         let name = input.name();
@@ -215,7 +221,7 @@ fn print_points(
                 failures.invalid_lines += 1;
                 rejected.record(&reason, line_number, 1, &line)?;
             }
-            Ok(Some((_, Record::Pause))) => output.flush()?,
+            Ok(Some((_, Record::Pause | Record::PipeStart))) => output.flush()?,
             Ok(Some((_, Record::Comment(_) | Record::Statement(_)))) => {}
             Ok(None) => break,
             Err(error) => {

@@ -292,6 +292,6 @@ fn read_metadata(path: &Path) -> io::Result<Metadata> {
 }
 
 /// Terminals and devices count as pipes.
-fn is_pipe(path: &Path) -> bool {
+pub fn is_pipe(path: &Path) -> bool {
     read_metadata(path).is_ok_and(|metadata| !metadata.is_file() && !metadata.is_dir())
 }

@@ -6,7 +6,7 @@ use std::vec;
 
 use encoding_rs::Encoding;
 
-use super::input::InputFile;
+use super::input::{InputFile, is_pipe};
 
 /// One of several inputs.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -37,6 +37,16 @@ impl InputPart {
     }
 }
 
+/// The pause before a pipe is opened. Opening waits for its first lines, and the earlier parts must not wait with it.
+#[derive(Debug, thiserror::Error)]
+#[error("the next input is a pipe")]
+struct PipeStart;
+
+/// Returns true for the pause that [`JoinedText`] reports once before each pipe.
+pub fn is_pipe_start(error: &io::Error) -> bool {
+    matches!(error.get_ref(), Some(cause) if cause.is::<PipeStart>())
+}
+
 /// The UTF-8 text of all parts, with a line break after each. A part is opened when the one before it has ended.
 pub struct JoinedText {
     parts: vec::IntoIter<InputPart>,
@@ -44,6 +54,8 @@ pub struct JoinedText {
     current: Box<dyn BufRead>,
     /// What is still to be left out of the current part.
     skipped: SkippedLines,
+    /// True if the pause before the next part has been reported.
+    has_paused: bool,
 }
 
 impl JoinedText {
@@ -53,6 +65,7 @@ impl JoinedText {
             encoding,
             current: Box::new(io::empty()),
             skipped: SkippedLines::default(),
+            has_paused: false,
         }
     }
 
@@ -97,6 +110,13 @@ impl Read for JoinedText {
                 return Ok(byte_count);
             }
 
+            let next_path = self.parts.as_slice().first().and_then(InputPart::path);
+            if !self.has_paused && next_path.is_some_and(is_pipe) {
+                self.has_paused = true;
+                return Err(io::Error::new(io::ErrorKind::WouldBlock, PipeStart));
+            }
+
+            self.has_paused = false;
             match self.parts.next() {
                 Some(part) => self.open(part)?,
                 None => return Ok(0),

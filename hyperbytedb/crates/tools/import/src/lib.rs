@@ -51,7 +51,7 @@ use rejected::RejectedLines;
 use send::{ImportState, send_all};
 use summary::CsvSummary;
 
-pub use bucket::BucketWrite;
+pub use bucket::{BucketWrite, InputFormat};
 pub use client::retry::WriteResponse;
 pub use joined::{InputPart, SkippedLines};
 pub use statements::execute;
@@ -358,6 +358,11 @@ impl ImportCommand {
 
     /// Decides between CSV and line protocol. Fails for other formats, or if the command or options do not match.
     fn is_csv(&self, input: &InputFile, text: &InputText) -> Result<bool, CommandError> {
+        let bucket = self.bucket.as_ref();
+        if bucket.is_some_and(|bucket| bucket.format == InputFormat::LineProtocol) {
+            return Ok(false);
+        }
+
         let is_csv = match text.format {
             FileFormat::Unsupported(unsupported) => {
                 return Err(input.error(format!(

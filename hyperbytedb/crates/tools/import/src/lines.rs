@@ -7,6 +7,7 @@ use file_formats::csv::{CsvCounts, CsvError};
 use file_formats::pause::is_pause;
 use points::line_protocol::is_complete_line;
 
+use super::joined::is_pipe_start;
 use super::progress::FilePosition;
 
 /// The next element of a file.
@@ -21,6 +22,8 @@ pub enum Record {
     Invalid(String),
     /// Nothing more has arrived from a pipe. It is repeated several times a second while that lasts.
     Pause,
+    /// The next input is a pipe. No pauses are reported until its first lines have arrived.
+    PipeStart,
 }
 
 /// A source of points.
@@ -267,6 +270,9 @@ impl RecordSource for LineRecords<'_> {
             let start = points.len();
             let line_number = self.next_line_number();
             let is_complete = match self.read_point(points) {
+                Err(error) if is_pipe_start(&error) => {
+                    return Ok(Some((line_number, Record::PipeStart)));
+                }
                 Err(error) if is_pause(&error) => return Ok(Some((line_number, Record::Pause))),
                 result => result?,
             };

@@ -128,6 +128,7 @@ pub fn read_all(
                 reader.add_point(line_number, start)?;
             }
             Ok(Some((_, Record::Pause))) => reader.handle_pause()?,
+            Ok(Some((_, Record::PipeStart))) => reader.queue_silently()?,
             Ok(Some((line_number, record))) => {
                 // Complete the current batch before a comment changes the target.
                 reader.handle_record(line_number, record, start)?;
@@ -196,16 +197,17 @@ impl BatchReader<'_> {
             .take_if(|set_at| set_at.elapsed() >= BATCH_DELAY);
 
         // While the reader waits for the node, readings would pile up in the pipe and get the same time.
-        let is_blocked = self.batches.is_full()
-            || self
-                .throttle
-                .as_ref()
-                .is_some_and(|throttle| !throttle.is_ready());
-        if is_blocked || self.batch_started_at.elapsed() < BATCH_DELAY {
+        if self.is_blocked() || self.batch_started_at.elapsed() < BATCH_DELAY {
             return Ok(());
         }
         // The progress is not shown, because it would fill the log of a pipe that never ends.
         self.queue_silently()
+    }
+
+    /// Returns true if a batch cannot be queued without waiting.
+    fn is_blocked(&self) -> bool {
+        let throttle = self.throttle.as_ref();
+        self.batches.is_full() || throttle.is_some_and(|throttle| !throttle.is_ready())
     }
 
     /// Handles a record other than a point and removes its text.
@@ -217,7 +219,7 @@ impl BatchReader<'_> {
     ) -> Result<(), CommandError> {
         let text = self.text.split_off(start);
         match record {
-            Record::Point | Record::Pause => {}
+            Record::Point | Record::Pause | Record::PipeStart => {}
             Record::Invalid(reason) => {
                 self.failures.invalid_lines += 1;
                 self.shared.reject(&reason, line_number, 1, &text)?;
@@ -295,6 +297,8 @@ impl BatchReader<'_> {
     }
 
     fn run_statement(&mut self, line_number: u64, text: &str) -> Result<(), CommandError> {
+        self.shared_time.record_wait();
+
         let redirected = match self.redirect() {
             Some(mut redirect) => redirect.rewrite_statements(text),
             None => Ok(text.to_string()),
@@ -352,6 +356,10 @@ impl BatchReader<'_> {
             return Ok(());
         }
         let path = self.write_path()?;
+        if self.is_blocked() {
+            self.shared_time.record_wait();
+        }
+
         self.queued_lines += self.lines.len() as u64;
         if let Some(throttle) = &mut self.throttle {
             throttle.wait(self.text.len());
@@ -372,7 +380,10 @@ impl BatchReader<'_> {
         if self.import.pps > 0 {
             let min_elapsed =
                 Duration::from_secs_f64(self.queued_lines as f64 / self.import.pps as f64);
-            std::thread::sleep(min_elapsed.saturating_sub(self.started_at.elapsed()));
+            if let Some(remaining) = min_elapsed.checked_sub(self.started_at.elapsed()) {
+                self.shared_time.record_wait();
+                std::thread::sleep(remaining);
+            }
         }
         Ok(())
     }

@@ -2,7 +2,8 @@
 //!
 //! Such lines share a time, so that the values of one reading form one point. But a value that arrives after a pause is
 //! the next reading, and must not replace the previous one. It gets a new time without starting a new request: if the
-//! reader had to wait for the node, it would miss the next pauses.
+//! reader had to wait for the node, it would miss the next pauses. Where it has to wait all the same, any value that
+//! has piled up meanwhile may be the next reading.
 
 use std::collections::HashMap;
 use std::hash::BuildHasher;
@@ -17,11 +18,19 @@ pub struct SharedTimeValues {
     /// For the hash of each series and field, the number of pauses before its value arrived.
     arrivals: HashMap<u64, u64, RandomState>,
     pause_count: u64,
+    /// The value of `pause_count` from which on the reader sees every pause again.
+    backlog_end: u64,
 }
 
 impl SharedTimeValues {
     pub fn record_pause(&mut self) {
         self.pause_count += 1;
+    }
+
+    /// Notes that the reader has not watched the pipe for a while, and may have missed pauses.
+    pub fn record_wait(&mut self) {
+        // The next pause may be an old one, which was held back with the lines that showed the format.
+        self.backlog_end = self.pause_count + 2;
     }
 
     /// Forgets the values, because the next lines get a new time.
@@ -39,12 +48,13 @@ impl SharedTimeValues {
         needs_new_time
     }
 
-    /// Returns true if one of the values replaces one from before a pause.
+    /// Returns true if one of the values replaces one from before a pause, which may have been missed.
     fn insert(&mut self, series: u64, mut fields: &[u8]) -> bool {
+        let has_backlog = self.pause_count < self.backlog_end;
         while let Some((name, rest)) = split_first_field(fields) {
             let key = self.hasher.hash_one((series, name));
             let earlier = self.arrivals.insert(key, self.pause_count);
-            if earlier.is_some_and(|earlier| earlier < self.pause_count) {
+            if earlier.is_some_and(|earlier| has_backlog || earlier < self.pause_count) {
                 return true;
             }
             fields = rest;
@@ -108,6 +118,19 @@ mod tests {
         assert_eq!(new_times(&[first, PAUSE, first, PAUSE, first]), [2, 4]);
         assert_eq!(new_times(&[first, PAUSE, second, first, first]), [3]);
         assert_eq!(new_times(&[first, second, PAUSE, first, second]), [3]);
+    }
+
+    #[test]
+    fn repeated_value_after_a_wait_gets_a_new_time_until_the_second_pause() {
+        let mut values = SharedTimeValues::default();
+        values.record_wait();
+        assert!(!values.add(1, b"v=1"));
+
+        for has_backlog in [true, true, false] {
+            assert!(values.add(1, b"v=2"));
+            assert_eq!(values.add(1, b"v=3"), has_backlog);
+            values.record_pause();
+        }
     }
 
     #[test]

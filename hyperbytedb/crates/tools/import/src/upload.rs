@@ -366,7 +366,7 @@ fn write_all(
                 Record::Statement(_) | Record::Comment(_) => {
                     warn_ignored_directives(record, warnings);
                 }
-                Record::Pause => {}
+                Record::Pause | Record::PipeStart => {}
             }
         }
         if next.is_none() || text.len() >= BATCH_BYTES {

@@ -1,13 +1,14 @@
 //! `write` and `write dryrun`.
 
-use std::fs::File;
-use std::io;
+use std::fs::{self, File};
+use std::io::{self, Seek};
 use std::os::fd::AsFd;
-use std::os::unix::fs::FileTypeExt;
+use std::os::unix::fs::{FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use client::output::warn;
-use import::{BucketWrite, InputPart, SkippedLines};
+use import::{BucketWrite, InputFormat, InputPart, SkippedLines};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use super::Result;
 use super::call::Call;
@@ -40,7 +41,7 @@ const FLAGS: &[Flag] = &[
     BUCKET_ID_FLAG,
     Flag::value("precision", "ns|us|ms|s", "the unit of numeric times (default: ns)").or(&["p"]).with_variable("INFLUX_PRECISION"),
     Flag::value("file", "FILE", "read this file; may be repeated. Add - to read standard input after the files").or(&["f"]),
-    Flag::value("format", "lp|csv", "csv reads the input as CSV even if it is not recognized as such"),
+    Flag::value("format", "lp|csv", "read the input as line protocol or as CSV, whatever it looks like"),
     Flag::value("header", "LINE", "put this line of CSV before the input; may be repeated"),
     Flag::value("skipHeader", "NUMBER", "leave out the first lines of the last file, and with --header those of every other file that does not begin with #"),
     Flag::switch("skipRowOnError", "report lines that cannot be parsed, but write the others and succeed"),
@@ -58,14 +59,14 @@ fn send(call: &Call<'_>) -> Result {
     let query = bucket_query(call)?;
     let write = parse_options(call)?;
     write.send(call.api()?.clone(), query)?;
-    warn_of_unread_pipe(&write.inputs);
+    warn_of_unread_input(&write.inputs);
     Ok(())
 }
 
 fn print(call: &Call<'_>) -> Result {
     let write = parse_options(call)?;
     write.print()?;
-    warn_of_unread_pipe(&write.inputs);
+    warn_of_unread_input(&write.inputs);
     Ok(())
 }
 
@@ -82,10 +83,10 @@ fn parse_options(call: &Call<'_>) -> Result<BucketWrite> {
     let headers = flags.all("header");
     let skipped_count = flags.parsed("skipHeader", "a number")?.unwrap_or(0);
     let inputs = list_inputs(headers, flags.all("file"), call.operand()?, skipped_count)?;
-    let is_csv = match flags.get("format") {
-        None => !headers.is_empty() || inputs.iter().any(has_csv_name),
-        Some("csv") => true,
-        Some("lp") => false,
+    let format = match flags.get("format") {
+        None if headers.is_empty() && !inputs.iter().any(has_csv_name) => InputFormat::Detected,
+        None | Some("csv") => InputFormat::Csv,
+        Some("lp") => InputFormat::LineProtocol,
         Some(_) => return Err("the format must be lp or csv".into()),
     };
 
@@ -101,7 +102,7 @@ fn parse_options(call: &Call<'_>) -> Result<BucketWrite> {
     Ok(BucketWrite {
         inputs,
         precision,
-        is_csv,
+        format,
         encoding: encoding.transpose()?,
         errors_file: flags.get("errors-file").map(PathBuf::from),
         skips_invalid_lines: flags.is_set("skipRowOnError"),
@@ -127,9 +128,14 @@ fn list_inputs(
         None if !files.is_empty() => {}
         None | Some("-") => paths.push("-"),
         Some(text) if text.starts_with('@') => paths.push(&text[1..]),
-        // Otherwise a misspelt `dryrun` would be one bad row among files that are stored.
-        Some(text) if is_single_word(text) => {
+        // Otherwise a misspelt `dryrun` or a file name would be one bad row, which `--skipRowOnError` forgives.
+        Some(text) if is_single_word(text) || Path::new(text).exists() => {
             return Err("the argument is neither a point nor a row: use `dryrun` for a dry run, or @FILE for a file".into());
+        }
+        Some(text) if files.is_empty() => {
+            let line_count = usize::try_from(skipped_count).unwrap_or(usize::MAX);
+            let rest = text.split_inclusive('\n').skip(line_count).collect();
+            literal = Some(InputPart::Text(rest));
         }
         Some(text) => literal = Some(InputPart::Text(text.to_string())),
     }
@@ -155,8 +161,7 @@ fn list_inputs(
 }
 
 fn is_single_word(text: &str) -> bool {
-    let is_letter = |character: char| character.is_alphabetic() || "-_".contains(character);
-    !text.is_empty() && text.chars().all(is_letter)
+    !text.is_empty() && !text.contains([' ', ',', '\n'])
 }
 
 fn has_csv_name(input: &InputPart) -> bool {
@@ -193,18 +198,35 @@ fn parse_rate(text: &str) -> Option<f64> {
 
 /// InfluxData's program reads standard input after the files. We do not, because the pipe of a loop or of `ssh` is not
 /// meant for this command, and may never end.
-fn warn_of_unread_pipe(inputs: &[InputPart]) {
+fn warn_of_unread_input(inputs: &[InputPart]) {
     let last_path = inputs.last().and_then(InputPart::path);
-    if last_path.is_some() && has_unread_pipe().unwrap_or(false) {
+    if last_path.is_some() && has_unread_input(inputs).unwrap_or(false) {
         warn(
-            "standard input has data that was not read; add the argument - to write it after the files",
+            "standard input was not read; if it has points, add the argument - to write them after the files",
         );
     }
 }
 
-fn has_unread_pipe() -> io::Result<bool> {
-    let input = File::from(io::stdin().as_fd().try_clone_to_owned()?);
-    Ok(input.metadata()?.file_type().is_fifo() && rustix::io::ioctl_fionread(&input)? > 0)
+/// Returns true if standard input has bytes left, or is a pipe that may still get some.
+fn has_unread_input(inputs: &[InputPart]) -> io::Result<bool> {
+    let mut input = File::from(io::stdin().as_fd().try_clone_to_owned()?);
+    let metadata = input.metadata()?;
+    if metadata.is_file() {
+        // Reading it as `/dev/stdin` does not move the position.
+        let paths = inputs.iter().filter_map(InputPart::path);
+        let mut files = paths.filter_map(|path| fs::metadata(path).ok());
+        let was_read =
+            files.any(|file| (file.dev(), file.ino()) == (metadata.dev(), metadata.ino()));
+        return Ok(!was_read && input.stream_position()? < metadata.len());
+    }
+    if !metadata.file_type().is_fifo() {
+        return Ok(false);
+    }
+
+    let mut descriptors = [PollFd::new(&input, PollFlags::IN)];
+    poll(&mut descriptors, Some(&Timespec::default()))?;
+    let has_writer = !descriptors[0].revents().contains(PollFlags::HUP);
+    Ok(has_writer || rustix::io::ioctl_fionread(&input)? > 0)
 }
 
 #[cfg(test)]

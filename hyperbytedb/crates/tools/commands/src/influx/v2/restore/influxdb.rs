@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
-use client::output::{EXIT_PARTIAL, print};
+use client::output::{CommandError, EXIT_PARTIAL, print};
 use influxdb_files::{Dataset, FindOptions, InfluxSource, v2};
 use storage::DEFAULT_POLICY;
 
@@ -58,7 +58,9 @@ pub(super) fn restore(call: &Call<'_>, request: &RestoreRequest<'_>) -> Result {
     // The verification takes long, and the migration would write into a database that has appeared meanwhile.
     check_databases(call, &names)?;
 
-    let status = copy_once(request, migration_options(&buckets, &names).into_iter())?;
+    // Nothing is deleted after such an error, since it may mean that the buckets belong to another open migration.
+    let status = copy_once(request, migration_options(&buckets, &names).into_iter())
+        .map_err(|error| leftover_error(&error, &names))?;
     if status == ExitCode::from(EXIT_PARTIAL) {
         return Err(incomplete_error("see above", &names));
     }
@@ -68,7 +70,8 @@ pub(super) fn restore(call: &Call<'_>, request: &RestoreRequest<'_>) -> Result {
         Err("the restore has failed: see above".into())
     };
     if outcome.is_err() {
-        find_created(call, &names)?.delete_all();
+        let created = find_created(call, &names).map_err(|error| leftover_error(&error, &names))?;
+        created.delete_all();
         return outcome;
     }
 
@@ -79,6 +82,12 @@ pub(super) fn restore(call: &Call<'_>, request: &RestoreRequest<'_>) -> Result {
     left_out.print();
     print(&format!("restored {}\n", names.join(", ")));
     Ok(())
+}
+
+/// Adds the buckets that may remain to an error, because they would make the node refuse the next attempt.
+fn leftover_error(error: &CommandError, names: &[&str]) -> CommandError {
+    let names = names.join(", ");
+    format!("{error}. Before you repeat the restore, delete those of these buckets that it has created: {names}").into()
 }
 
 /// Refuses what a migration cannot do.
