@@ -114,6 +114,7 @@ laws: setup ## every property test on a thousand new cases
 # Catalogs, logs, and what replicators keep, damaged in ways that a seed decides: DAMAGE_SEED=7 repeats one.
 damage: setup ## a thousand corrupt catalogs and WALs; no point may be lost silently
 	DAMAGE_SEEDS=$${DAMAGE_SEEDS:-1000} cargo test --release --workspace --exclude hyperbytedb-engine --lib --test engine -- damage corrupt
+	POWER_LOSSES=$${POWER_LOSSES:-20} cargo test --release --workspace --exclude hyperbytedb-engine --test engine -- power_loss::
 
 # Nodes whose bucket fails, and nodes that are reset, cloned or restored, for long: BUCKET_SEED=7 repeats one.
 bucket: ## nodes whose S3 service fails, or that go back in time

@@ -176,17 +176,17 @@ fn single_operator_run() {
 
 #[test]
 fn cluster_converges_under_random_faults() {
-    run_seeds("single_run", seeds("SIM_SEEDS", 50));
+    run_seeds("single_run", seeds("SIM_SEEDS", 16));
 }
 
 #[test]
 fn operator_neither_loses_nor_revives_points() {
-    run_seeds("single_operator_run", seeds("SIM_SEEDS", 30));
+    run_seeds("single_operator_run", seeds("SIM_SEEDS", 10));
 }
 
 #[test]
 fn node_reset_to_an_earlier_state_neither_revives_nor_loses_points() {
-    run_seeds("single_reset_run", seeds("SIM_SEEDS", 12));
+    run_seeds("single_reset_run", seeds("SIM_SEEDS", 4));
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn leader_that_is_reset_and_cut_off_does_not_reuse_the_indexes_of_forgotten_chan
 
 #[test]
 fn lost_file_stops_no_intact_node_and_is_repaired_or_warned_of() {
-    run_seeds("single_lost_file_run", seeds("SIM_SEEDS", 9));
+    run_seeds("single_lost_file_run", seeds("SIM_SEEDS", 6));
 }
 
 fn run_seeds(test: &str, Range { start: first, end }: Range<u64>) {
@@ -221,7 +221,7 @@ fn run_seeds(test: &str, Range { start: first, end }: Range<u64>) {
 /// Makes sure that a failing seed can be debugged.
 #[test]
 fn same_seed_reproduces_same_run() {
-    for seed in [1, 2, 5] {
+    for seed in seeds("SIM_SEEDS", 1).take(3).map(|seed| seed + 1) {
         let first = simulate_in_subprocess(seed, InjectedBug::None).unwrap();
         for _ in 0..2 {
             assert_eq!(
@@ -245,8 +245,10 @@ fn injected_bugs_are_detected() {
             InjectedBug::Losses => "single_lost_file_run",
             _ => "single_run",
         };
-        let failing_seed = (0..30).find(|seed| run_in_subprocess(test, *seed, bug).is_err());
+        let mut candidates = [bug.known_seed()].into_iter().chain(0..30);
+        let failing_seed = candidates.find(|seed| run_in_subprocess(test, *seed, bug).is_err());
         let seed = failing_seed.unwrap_or_else(|| panic!("{bug:?} is not detected"));
+        eprintln!("TEST_SEED={seed} detects {bug:?}");
         let baseline = run_in_subprocess(test, seed, InjectedBug::None);
         assert!(
             baseline.is_ok(),

@@ -51,6 +51,16 @@ impl InjectedBug {
         Self::Resets,
         Self::Losses,
     ];
+
+    /// A seed that has detected the bug. A change to the replicator may alter its run, which only costs a search.
+    pub fn known_seed(self) -> u64 {
+        match self {
+            Self::Deletes | Self::Ties => 7,
+            Self::Purges | Self::Clocks => 2,
+            Self::Identity => 3,
+            _ => 0,
+        }
+    }
 }
 
 /// One out of this many writes is lost.

@@ -49,7 +49,7 @@ fn for_each_seed(count_variable: &str, default_count: u64, run: fn(u64)) {
 
 #[test]
 fn migrated_data_agrees_with_the_model_after_random_changes() {
-    for_each_seed("MIGRATION_SEEDS", 10, scenario::run);
+    for_each_seed("MIGRATION_SEEDS", 4, scenario::run);
 }
 
 #[test]

@@ -748,8 +748,10 @@ fn no_points_are_lost_when_the_clock_jumps_at_startup() {
     }
 }
 
-fn assert_violation_detected(invariant: Invariant) {
-    let failure = (1..=200).find_map(|seed| run_history(seed, 120, Some(invariant)).err());
+/// The search goes on if a change has altered the history of `known_seed`.
+fn assert_violation_detected(invariant: Invariant, known_seed: u64) {
+    let mut seeds = [known_seed].into_iter().chain(1..=200);
+    let failure = seeds.find_map(|seed| run_history(seed, 120, Some(invariant)).err());
     let failure =
         failure.unwrap_or_else(|| panic!("no history detects a violation of {invariant:?}"));
     eprintln!("{invariant:?}: {failure}");
@@ -757,25 +759,25 @@ fn assert_violation_detected(invariant: Invariant) {
 
 #[test]
 fn model_detects_compaction_of_non_adjacent_files() {
-    assert_violation_detected(Invariant::NoInterleavedFile);
+    assert_violation_detected(Invariant::NoInterleavedFile, 143);
 }
 
 #[test]
 fn model_detects_a_compaction_that_ignores_a_later_delete() {
-    assert_violation_detected(Invariant::PurgeOnlyEarlierDeletes);
+    assert_violation_detected(Invariant::PurgeOnlyEarlierDeletes, 4);
 }
 
 #[test]
 fn model_detects_a_tombstone_that_is_dropped_before_wal_truncation() {
-    assert_violation_detected(Invariant::TombstonesOutliveWal);
+    assert_violation_detected(Invariant::TombstonesOutliveWal, 17);
 }
 
 #[test]
 fn model_detects_removal_of_files_that_are_being_read() {
-    assert_violation_detected(Invariant::ReadersKeepFiles);
+    assert_violation_detected(Invariant::ReadersKeepFiles, 5);
 }
 
 #[test]
 fn model_detects_non_atomic_file_replacement() {
-    assert_violation_detected(Invariant::OneTransaction);
+    assert_violation_detected(Invariant::OneTransaction, 5);
 }

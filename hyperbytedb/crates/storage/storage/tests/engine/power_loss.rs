@@ -153,7 +153,7 @@ fn open(directory: &Path, effects: i64) -> (Result<Engine>, Arc<SimulatedDisk>) 
 #[test]
 fn power_loss_at_any_step_loses_no_acknowledged_write() {
     let first = seed_or(1);
-    for seed in first..first + env_number("POWER_LOSSES", 2) {
+    for seed in first..first + env_number("POWER_LOSSES", 1) {
         let mut effect_count = 0;
         while !run_with_power_loss(effect_count, seed) {
             effect_count += 1;
