@@ -196,6 +196,42 @@ tests:
         exp_samples: []
   - interval: 1m
     input_series:
+      - {series: "hyperbytedb_stream_refused_points_total{instance=\"a\"}", values: "0x10 3x20"}
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count(ALERTS{alertname="StreamPointsRefused", alertstate="firing"})
+        exp_samples: [{labels: "{}", value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_stream_refused_points_total{instance=\"a\"}", values: "3x30"}
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count(ALERTS{alertname="StreamPointsRefused", alertstate="firing"})
+        exp_samples: []
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_stream_expired_points_total{instance=\"a\"}", values: "0x70 3x20"}
+    promql_expr_test:
+      - eval_time: 80m
+        expr: count(ALERTS{alertname="StreamPointsExpired", alertstate="firing"})
+        exp_samples: [{labels: "{}", value: 1}]
+  # A node that was off for long gives up points before its first scrape.
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_stream_expired_points_total{instance=\"a\"}", values: "_x10 3x20"}
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count(ALERTS{alertname="StreamPointsExpired", alertstate="firing"})
+        exp_samples: [{labels: "{}", value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_stream_expired_points_total{instance=\"a\"}", values: "3x90"}
+    promql_expr_test:
+      - eval_time: 80m
+        expr: count(ALERTS{alertname="StreamPointsExpired", alertstate="firing"})
+        exp_samples: []
+  - interval: 1m
+    input_series:
       - {series: "hyperbytedb_stream_lag_seconds{instance=\"a\"}", values: "700x30"}
     promql_expr_test:
       - eval_time: 20m

@@ -115,6 +115,22 @@ groups:
           summary: "A replication stream is behind"
           description: "A stream of {{ $labels.instance }} is {{ $value | humanizeDuration }} behind."
           runbook_url: docs/runbook.md#streambehind
+      - alert: StreamPointsRefused
+        expr: "increase(hyperbytedb_stream_refused_points_total[1h]) > 0"
+        for: 0m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The destination of a replication stream refuses points"
+          description: "{{ $value | humanize }} points of {{ $labels.instance }} were refused within an hour."
+          runbook_url: docs/runbook.md#streampointsrefused
+      - alert: StreamPointsExpired
+        expr: "increase(hyperbytedb_stream_expired_points_total[1h]) > 0 or (hyperbytedb_stream_expired_points_total > 0 unless hyperbytedb_stream_expired_points_total offset 1h)"
+        for: 0m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A replication stream has given up points"
+          description: "{{ $value | humanize }} points of {{ $labels.instance }} expired unsent within an hour."
+          runbook_url: docs/runbook.md#streampointsexpired
       - alert: NoLeader
         expr: "sum(hyperbytedb_replicator_raft_is_leader) == 0"
         for: 1m

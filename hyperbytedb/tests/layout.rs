@@ -130,7 +130,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("scheduler", &[
         "auth", "flux", "influxql", "points", "query", "replication", "services", "storage", "task-script",
     ]),
-    ("streams", &["http-common", "points", "replication", "services", "storage", "subscriber"]),
+    ("streams", &["http-common", "points", "replication", "services", "storage"]),
     ("api-v2", &[
         "auth", "flux-syntax", "query", "replication", "scheduler", "services", "storage", "streams", "task-script",
     ]),

@@ -58,7 +58,9 @@ pub fn peer_auth(config: &Config) -> PeerAuth {
 pub fn subscriptions(config: &Config) -> Option<subscriber::DeliverySettings> {
     let section = &config.subscriptions;
     let duration = |text: &str| config::parse_positive_duration(text).unwrap_or_default();
-    let StreamSettings { timeout, ca_file } = streams(config);
+    let StreamSettings {
+        timeout, ca_file, ..
+    } = streams(config);
     section.enabled.then(|| subscriber::DeliverySettings {
         max_buffer_bytes: section.buffer_max_mb << 20,
         max_buffer_age: duration(&section.buffer_max_age),
@@ -73,6 +75,7 @@ pub fn streams(config: &Config) -> StreamSettings {
     StreamSettings {
         timeout: config::parse_positive_duration(&section.timeout).unwrap_or_default(),
         ca_file: (!section.ca_path.is_empty()).then(|| section.ca_path.clone().into()),
+        memory_bytes_max: config.memory().stream_bytes_max(),
     }
 }
 

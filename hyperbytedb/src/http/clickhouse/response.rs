@@ -8,7 +8,7 @@ use hyper::header::{
 };
 use hyper::{Response, StatusCode};
 
-use crate::http::common::error::ERROR_MESSAGE_HEADER;
+use crate::http::common::error::{ERROR_MESSAGE_HEADER, ErrorMessage};
 use crate::http::service::BoxedBody;
 
 /// The header in which the layers receive and return the id of a request.
@@ -29,7 +29,7 @@ pub fn rewrite_error(response: &mut Response<BoxedBody>, compresses: bool) {
     let status = response.status();
     let exception = response.extensions_mut().remove::<Exception>();
     let exception = exception.unwrap_or_else(|| {
-        Exception::from_status(status, error_message(status, response.headers()))
+        Exception::from_status(status, error_message(status, response.extensions().get()))
     });
     let mut body = format!("{exception}\n").into_bytes();
     // ClickHouse reports these two before it sets up compression, and its Java client relies on that.
@@ -44,9 +44,9 @@ pub fn rewrite_error(response: &mut Response<BoxedBody>, compresses: bool) {
     }
 }
 
-fn error_message(status: StatusCode, headers: &HeaderMap) -> String {
-    match (headers.get(ERROR_MESSAGE_HEADER), status) {
-        (Some(message), _) => String::from_utf8_lossy(message.as_bytes()).into_owned(),
+fn error_message(status: StatusCode, message: Option<&ErrorMessage>) -> String {
+    match (message, status) {
+        (Some(message), _) => message.0.clone(),
         (None, StatusCode::NOT_FOUND) => {
             "this port serves only ClickHouse's HTTP interface, at / and /ping. \
              The InfluxDB API is on the node's main port"

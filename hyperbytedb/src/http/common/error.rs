@@ -7,6 +7,7 @@ use api_v2::{ApiError, ErrorCode};
 use auth::{AuthError, Forbidden};
 use bytes::Bytes;
 use client::failure::{CODE_HEADER, FailureCode};
+use http_common::write_response::REJECTED_COUNT_HEADER;
 use http_server::layers::{
     ForgedReplicationHeader, HeadError, OriginError, OutcomeUnknown, Overloaded, RateLimited,
     ReceiveError, names,
@@ -146,16 +147,20 @@ impl From<StatementError> for HttpError {
 
 /// The `WWW-Authenticate` challenge, as in InfluxDB.
 const REALM: &str = "Basic realm=\"InfluxDB\"";
-/// The header that holds the message of an error, whatever the format of its body is.
+/// The header that holds the beginning of an error's message, whatever the format of its body is.
 pub const ERROR_MESSAGE_HEADER: &str = "x-influxdb-error";
-/// The header that reports the total number of rejected lines or points. The count in the error message covers only
-/// one reason for rejection.
-const REJECTED_COUNT_HEADER: &str = "x-hyperbytedb-refused";
 /// The number of seconds after which a client may retry.
 const RETRY_AFTER_SECONDS: &str = "1";
 
-/// The maximum length of a message in the `X-Influxdb-Error` header. Many clients refuse headers beyond 64 KiB.
-const MAX_ERROR_HEADER_BYTES: usize = 16 << 10;
+/// The maximum length of the `X-Influxdb-Error` header, as in InfluxDB. By default, nginx turns a response with more
+/// than 4 KiB of headers into 502.
+const MAX_ERROR_HEADER_BYTES: usize = 1024;
+/// The maximum length of an [`ErrorMessage`].
+const MAX_ERROR_MESSAGE_BYTES: usize = 16 << 10;
+
+/// An extension of an error's response: its message as one line, for those who give the body another form.
+#[derive(Debug, Clone)]
+pub struct ErrorMessage(pub String);
 
 impl HttpError {
     /// The response status. Errors that a retry can fix must be 5xx, because Telegraf drops a batch on any 4xx.
@@ -334,8 +339,12 @@ impl HttpError {
         if let HttpError::V2(error) = self {
             response.extensions_mut().insert(error.code);
         }
+        let line = to_line(&message, MAX_ERROR_MESSAGE_BYTES);
+        let header = to_line(&line, MAX_ERROR_HEADER_BYTES);
+        response.extensions_mut().insert(ErrorMessage(line));
+
         let headers = response.headers_mut();
-        if let Ok(value) = HeaderValue::from_bytes(to_header_text(&message).as_bytes()) {
+        if let Ok(value) = HeaderValue::from_bytes(header.as_bytes()) {
             headers.insert(ERROR_MESSAGE_HEADER, value);
         }
         headers.insert(CODE_HEADER, HeaderValue::from_static(self.code().text()));
@@ -352,9 +361,9 @@ impl HttpError {
     }
 }
 
-/// Shortens a message to a single line that clients accept in a header. The body contains the full text.
-fn to_header_text(message: &str) -> String {
-    let end = message.floor_char_boundary(MAX_ERROR_HEADER_BYTES);
+/// Shortens a message to a single line.
+fn to_line(message: &str, max_bytes: usize) -> String {
+    let end = message.floor_char_boundary(max_bytes);
     let line = message[..end].replace(|c: char| c.is_control(), " ");
     line.trim_end().to_string()
 }
@@ -511,10 +520,11 @@ mod tests {
     #[test]
     fn long_message_is_truncated_in_header_only() {
         let message = format!("a\n{}", "é".repeat(MAX_ERROR_HEADER_BYTES));
-        let header = to_header_text(&message);
-        assert!(header.starts_with("a é"));
-        assert!(header.len() <= MAX_ERROR_HEADER_BYTES);
         let response = HttpError::Parse(message.clone()).to_response(ResponseFormat::default());
+        let header = response.headers()[ERROR_MESSAGE_HEADER].as_bytes();
+        assert!(std::str::from_utf8(header).unwrap().contains("a é"));
+        assert!(header.len() <= 1024);
+        assert!(response.extensions().get::<ErrorMessage>().unwrap().0.len() >= message.len());
         assert!(hyper::body::Body::size_hint(response.body()).lower() > message.len() as u64);
     }
 

@@ -5,7 +5,7 @@ use hyper::{StatusCode, Uri};
 use iceberg_node::CatalogError;
 use serde_json::json;
 
-use crate::http::common::error::{ERROR_MESSAGE_HEADER, HttpError};
+use crate::http::common::error::{ErrorMessage, HttpError};
 use crate::http::common::format::ResponseFormat;
 use crate::http::common::response::HttpResponse;
 
@@ -54,13 +54,13 @@ pub fn rewrite_error(uri: &Uri, response: &mut HttpResponse) {
 }
 
 fn message(path: &str, response: &HttpResponse) -> String {
-    let original = response.headers().get(ERROR_MESSAGE_HEADER);
+    let original = response.extensions().get();
     match (response.status(), original) {
         (StatusCode::UNAUTHORIZED | StatusCode::METHOD_NOT_ALLOWED, _) if path == TOKEN_PATH => {
             "this catalog issues no OAuth tokens; set the client's token to USER:PASSWORD instead"
                 .to_string()
         }
-        (_, Some(message)) => String::from_utf8_lossy(message.as_bytes()).into_owned(),
+        (_, Some(ErrorMessage(message))) => message.clone(),
         (StatusCode::METHOD_NOT_ALLOWED, None) => {
             "this catalog is read-only; to change a table, change its measurement on the node"
                 .to_string()

@@ -199,9 +199,13 @@ async fn store(
         .headers
         .get(STREAM_SENDER)
         .and_then(|sender| sender.to_str().ok());
-    let feeds = sender
-        .map(|sender| ring::admit(engine, sender, &target.database, target.policy.as_deref()))
-        .transpose()?;
+    let delivered_by = ring::add_sender(delivered_by(&request.headers), sender);
+    let feeds = ring::admit(
+        engine,
+        &delivered_by,
+        &target.database,
+        target.policy.as_deref(),
+    )?;
     let format = match body_format(&request.headers)? {
         BodyFormat::LineProtocol if request.client == ClientKind::V2 => BodyFormat::LineProtocolV2,
         format => format,
@@ -234,7 +238,7 @@ async fn store(
             identity,
             migrated,
             origin,
-            delivered_by: delivered_by(&request.headers),
+            delivered_by,
             database: target.database,
             policy: target.policy,
             old_names: parse_forward_param(&request.parameters)?,

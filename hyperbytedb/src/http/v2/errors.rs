@@ -6,7 +6,7 @@ use hyper::{Request, StatusCode};
 use serde_json::json;
 
 use crate::http::common::client::ClientKind;
-use crate::http::common::error::ERROR_MESSAGE_HEADER;
+use crate::http::common::error::ErrorMessage;
 use crate::http::common::response::HttpResponse;
 use crate::http::route_table::{self, RouteAction};
 
@@ -48,8 +48,8 @@ impl V2ErrorForm {
         }
         let code = response.extensions().get::<ErrorCode>().copied();
         let code = code.unwrap_or_else(|| ErrorCode::for_status(status)).text();
-        let message = match response.headers().get(ERROR_MESSAGE_HEADER) {
-            Some(message) => String::from_utf8_lossy(message.as_bytes()).into_owned(),
+        let message = match response.extensions().get() {
+            Some(ErrorMessage(message)) => message.clone(),
             None => format!("{path}: {code}"),
         };
         let mut body = json!({ "code": code, "message": message });

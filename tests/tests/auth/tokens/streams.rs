@@ -1,9 +1,13 @@
 //! Replication streams between real nodes.
 
+mod cluster;
+mod destinations;
+mod expiry;
+
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use process_tests::clock::FakeClock;
+use process_tests::client::url_encode;
 use process_tests::http_faults::HttpFaultProxy;
 use process_tests::random::SeededRng;
 use process_tests::{Node, Sandbox, tools, wait};
@@ -37,6 +41,11 @@ impl Destination {
         }
     }
 
+    fn wait_for_count(&self, count: u64) {
+        let wanted = json!([["1970-01-01T00:00:00Z", count]]);
+        self.wait_for("SELECT count(v) FROM m", &wanted);
+    }
+
     fn wait_for(&self, statement: &str, wanted: &Value) {
         wait::until(&format!("{statement} gives {wanted}"), TIMEOUT, || {
             (rows(&self.caller, statement) == *wanted).then_some(())
@@ -67,6 +76,25 @@ fn wait_for_stream(source: &Caller, path: &str, member: &str, holds: impl Fn(&Va
     });
 }
 
+fn wait_until_sent(source: &Caller, path: &str) {
+    wait_for_stream(source, path, "remainingBytesToBeSynced", |bytes| bytes == 0);
+}
+
+fn metric(caller: &Caller, name: &str) -> f64 {
+    let metrics = caller.send("GET", "/metrics", &[]).text();
+    let line = metrics.lines().find(|line| line.starts_with(name)).unwrap();
+    line.rsplit(' ').next().unwrap().parse().unwrap()
+}
+
+fn wait_for_lag(source: &Caller, path: &str) {
+    wait_for_stream(source, path, "lagSeconds", |seconds| {
+        seconds.as_u64() > Some(1)
+    });
+    wait::until("the metric shows the lag", TIMEOUT, || {
+        (metric(source, "hyperbytedb_stream_lag_seconds") > 1.0).then_some(())
+    });
+}
+
 fn write(caller: &Caller, lines: &str) {
     assert_eq!(caller.write("first", lines).status, 204);
 }
@@ -85,6 +113,8 @@ fn destination_ends_with_the_latest_values_despite_overwrites_compactions_outage
         "min_files_to_compact",
         "2",
     );
+    // After each kill, the cursor waits this long for the requests of the killed process.
+    let sandbox = sandbox.with("subscriptions", "timeout", "\"5s\"");
     let ((mut node, mut source), far) = (set_up(&sandbox), Destination::start());
     write(&source, "m,host=0 before=1i 0");
     let path = create_stream(&source, &far.proxy.url(), json!({}));
@@ -125,9 +155,7 @@ fn destination_ends_with_the_latest_values_despite_overwrites_compactions_outage
         }
     }
     far.proxy.set_outage(false);
-    wait_for_stream(&source, &path, "remainingBytesToBeSynced", |bytes| {
-        bytes == 0
-    });
+    wait_until_sent(&source, &path);
     for ((field, host, time), value) in model {
         let found = rows(
             &far.caller,
@@ -145,42 +173,28 @@ fn destination_ends_with_the_latest_values_despite_overwrites_compactions_outage
 }
 
 #[test]
-fn refused_point_is_counted_and_is_sent_again_after_an_update() {
+fn refused_point_is_counted_and_an_update_repeats_only_its_request() {
     let sandbox = secured();
     let ((_node, source), far) = (set_up(&sandbox), Destination::start());
     write(&far.caller, "m v=1.5 0");
-    write(&source, "m v=2i 1\nn v=3i 1");
-    let path = create_stream(&source, &far.proxy.url(), json!({ "sendHistory": true }));
+    let path = create_stream(&source, &far.proxy.url(), json!({}));
+    write(&source, "n v=3i 1");
+    wait_until_sent(&source, &path);
+    write(&source, "m v=2i 1\nm w=4i 2");
     wait_for_stream(&source, &path, "refusedPoints", |count| count == 1);
     assert!(text(&source.get(&path)["latestRefusal"]).contains("conflict"));
     assert_eq!(rows(&far.caller, "SELECT v FROM n")[0][1], 3);
-    far.caller.run("first", "DROP MEASUREMENT m");
+    assert_eq!(rows(&far.caller, "SELECT w FROM m")[0][1], 4);
+    far.caller
+        .run("first", "DROP MEASUREMENT m; DROP MEASUREMENT n");
     wait::until("the update has sent the point", TIMEOUT, || {
         source.expect(200, ("PATCH", &path), &json!({}));
         wait::within(Duration::from_secs(3), || {
             (rows(&far.caller, "SELECT v FROM m")[0][1] == 2).then_some(())
         })
     });
-}
-
-#[test]
-fn points_that_expire_unsent_are_counted() {
-    let mut sandbox = secured();
-    let clock = FakeClock::install(&mut sandbox);
-    let ((_node, source), far) = (set_up(&sandbox), Destination::start());
-    source.run(
-        "",
-        "ALTER RETENTION POLICY autogen ON first DURATION 1h SHARD DURATION 1h",
-    );
-    far.proxy.set_outage(true);
-    let path = create_stream(&source, &far.proxy.url(), json!({ "maxAgeSeconds": 60 }));
-    write(&source, "m,host=a v=1\nm,host=b v=1");
-    wait_for_stream(&source, &path, "latestErrorMessage", Value::is_string);
-    clock.set(4000);
-    wait_for_stream(&source, &path, "expiredPoints", |count| count == 2);
-    write(&source, "m,host=c v=1");
-    far.proxy.set_outage(false);
-    far.wait_for("SHOW TAG VALUES WITH KEY = host", &json!([["host", "c"]]));
+    wait_until_sent(&source, &path);
+    assert_eq!(rows(&far.caller, "SELECT v FROM n"), Value::Null);
 }
 
 #[test]
@@ -245,21 +259,46 @@ fn chain_works_but_the_stream_that_closes_a_ring_is_refused() {
     }
 }
 
-#[test]
-fn web_page_in_place_of_the_destination_delivers_nothing() {
-    let sandbox = secured();
-    let (node, source) = set_up(&sandbox);
-    let portal = HttpFaultProxy::with_interceptor(
-        node.address(),
-        1,
-        Box::new(|_, _| Some(("200 OK", "<html>Log in</html>"))),
+/// Subscribes `to` to the bucket `first` of `from`.
+fn subscribe(from: &Caller, to: &Destination) {
+    let url = format!("{}?u=root&p={}", to.proxy.url(), url_encode(OPERATOR));
+    from.run(
+        "",
+        &format!("CREATE SUBSCRIPTION s ON first.autogen DESTINATIONS ALL '{url}'"),
     );
-    portal.enable_faults(false);
-    let path = create_stream(&source, &portal.url(), json!({}));
-    write(&source, "m v=1i 0");
-    source.expect(400, ("POST", &format!("{path}/validate")), &Value::Null);
-    wait_for_stream(&source, &path, "latestErrorMessage", Value::is_string);
-    assert_ne!(source.get(&path)["remainingBytesToBeSynced"], 0);
+}
+
+fn wait_for_subscription(caller: &Caller, delivered: f64, lost: f64) {
+    let counts = wait::until("the subscription has handled all points", TIMEOUT, || {
+        let names = ["points_total", "points_lost_total"];
+        let counts = names.map(|name| metric(caller, &format!("hyperbytedb_subscription_{name}")));
+        (counts[0] + counts[1] >= delivered + lost).then_some(counts)
+    });
+    assert_eq!(counts, [delivered, lost]);
+}
+
+#[test]
+fn subscription_back_to_the_source_of_a_stream_is_refused_only_the_streams_points() {
+    let [source, far] = [(); 2].map(|()| Destination::start());
+    create_stream(&source.caller, &far.proxy.url(), json!({}));
+    subscribe(&far.caller, &source);
+
+    write(&source.caller, "m v=1i 0");
+    wait_for_subscription(&far.caller, 0.0, 1.0);
+
+    // This one goes to the source, and comes back once.
+    write(&far.caller, "m v=1i 1");
+    wait_for_subscription(&far.caller, 1.0, 2.0);
+}
+
+#[test]
+fn subscription_with_a_token_loses_only_the_rejected_points() {
+    let [source, far] = [(); 2].map(|()| Destination::start());
+    write(&far.caller, "conflict v=1i 0");
+    subscribe(&source.caller, &far);
+
+    write(&source.caller, "conflict v=1.5 1\nm v=1 1\nm v=1 2");
+    wait_for_subscription(&source.caller, 2.0, 1.0);
 }
 
 #[test]

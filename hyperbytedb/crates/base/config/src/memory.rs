@@ -42,6 +42,9 @@ const MB_PER_SQL_PROCESS: usize = 1792;
 const MB_PER_PASSWORD_CHECK: usize = 192;
 /// The WAL may have eight buffers, which then take a sixteenth of the memory.
 const MB_PER_WAL_BUFFER_MB: usize = 128;
+/// Replication streams share a sixteenth of the memory, up to [`STREAMS_MAX_MB`].
+const MB_PER_STREAMS_MB: usize = 16;
+const STREAMS_MAX_MB: usize = 256;
 const CONNECTIONS_PER_MB: usize = 8;
 
 /// The limits that depend on the machine, for the log.
@@ -103,6 +106,12 @@ impl MachineMemory {
         (self.mebibytes() / MB_PER_WAL_BUFFER_MB)
             .max(2)
             .saturating_mul(1 << 20)
+    }
+
+    /// The memory that all replication streams share.
+    #[must_use]
+    pub fn stream_bytes_max(self) -> usize {
+        (self.mebibytes() / MB_PER_STREAMS_MB).min(STREAMS_MAX_MB) << 20
     }
 
     /// The number of passwords that may be checked concurrently.

@@ -11,6 +11,7 @@ use rustls::ClientConfig;
 use rustls::pki_types::{InvalidDnsNameError, ServerName};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use tokio::task::AbortHandle;
 use tokio_rustls::TlsConnector;
 use url::Url;
 
@@ -54,25 +55,53 @@ pub async fn connect(
     url: &Url,
     tls: Option<Arc<ClientConfig>>,
 ) -> Result<SendRequest<Full<Bytes>>, HttpClientError> {
+    let (sender, _task) = connect_with_task(url, tls).await?;
+    Ok(sender)
+}
+
+/// A connection, and the task that owns its socket.
+type SenderAndTask = (SendRequest<Full<Bytes>>, AbortHandle);
+
+async fn connect_with_task(
+    url: &Url,
+    tls: Option<Arc<ClientConfig>>,
+) -> Result<SenderAndTask, HttpClientError> {
     let connecting = async {
         let (host, port) = host_and_port(url)?;
         let host = host.trim_matches(['[', ']']);
         let stream = TcpStream::connect((host, port)).await?;
+        // Otherwise the kernel keeps sending an abandoned request after the socket is closed or the process has ended.
+        // When a dead link returns, that request would land after newer ones.
+        stream.set_zero_linger()?;
+
         let Some(tls) = tls else {
-            return handshake(stream).await;
+            return handshake_with_task(stream).await;
         };
         let name = ServerName::try_from(host.to_string())?;
         let tls_stream = TlsConnector::from(tls).connect(name, stream).await?;
-        handshake(tls_stream).await
+        handshake_with_task(tls_stream).await
     };
     tokio::time::timeout(CONNECT_TIMEOUT, connecting)
         .await
         .map_err(|_| HttpClientError::ConnectTimeout)?
 }
 
-/// A connection to one server that is kept from request to request, and opened again when it has failed.
+/// A connection to one server that is kept from request to request, and opened again when it has failed. Dropping it
+/// discards what has not been sent yet.
 #[derive(Default)]
-pub struct KeptConnection(Option<SendRequest<Full<Bytes>>>);
+pub struct KeptConnection(Option<OpenConnection>);
+
+struct OpenConnection {
+    sender: SendRequest<Full<Bytes>>,
+    task: AbortHandle,
+}
+
+impl Drop for OpenConnection {
+    /// Left alone, the task would close the connection in order, and so wait for a dead link to return.
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
 
 impl KeptConnection {
     /// Connects, unless the connection is still open.
@@ -85,13 +114,15 @@ impl KeptConnection {
         tls: Option<Arc<ClientConfig>>,
     ) -> Result<&mut SendRequest<Full<Bytes>>, HttpClientError> {
         if let Some(mut kept) = self.0.take()
-            && kept.ready().await.is_ok()
+            && kept.sender.ready().await.is_ok()
         {
-            return Ok(self.0.insert(kept));
+            return Ok(&mut self.0.insert(kept).sender);
         }
-        let mut new = connect(url, tls).await?;
-        new.ready().await?;
-        Ok(self.0.insert(new))
+
+        let (sender, task) = connect_with_task(url, tls).await?;
+        let mut new = OpenConnection { sender, task };
+        new.sender.ready().await?;
+        Ok(&mut self.0.insert(new).sender)
     }
 }
 
@@ -103,8 +134,48 @@ pub async fn handshake<S>(stream: S) -> Result<SendRequest<Full<Bytes>>, HttpCli
 where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
 {
+    let (sender, _task) = handshake_with_task(stream).await?;
+    Ok(sender)
+}
+
+async fn handshake_with_task<S>(stream: S) -> Result<SenderAndTask, HttpClientError>
+where
+    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+{
     let (sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
     // The task ends when the connection is no longer used.
-    tokio::spawn(connection);
-    Ok(sender)
+    Ok((sender, tokio::spawn(connection).abort_handle()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::{ErrorKind, Read};
+    use std::net::TcpListener;
+
+    use hyper::Request;
+
+    use super::*;
+
+    /// An orderly end would mean that the kernel delivers the rest whenever it can.
+    #[tokio::test]
+    async fn abandoned_request_is_discarded_with_a_reset() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let url = format!("http://{}", listener.local_addr().unwrap());
+        let mut connection = KeptConnection::default();
+        let sender = connection.open(&url.parse().unwrap(), None).await.unwrap();
+        let request = Request::post("/write").body(Full::from("m v=1")).unwrap();
+        let response = sender.send_request(request);
+
+        let (mut server, _) = listener.accept().unwrap();
+        let arrival = tokio::task::spawn_blocking(move || {
+            server.read_exact(&mut [0]).unwrap();
+            server
+        });
+        let mut server = arrival.await.unwrap();
+        drop((response, connection));
+
+        let rest = tokio::task::spawn_blocking(move || server.read_to_end(&mut Vec::new()));
+        let error = rest.await.unwrap().unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::ConnectionReset);
+    }
 }

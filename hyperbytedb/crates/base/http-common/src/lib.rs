@@ -1,5 +1,8 @@
-//! The parts of HTTP that need no server: [`client`] connects to other servers, and [`origins`] has the rules for web
-//! origins that the configuration and the server share.
+//! The parts of HTTP that need no server: [`client`] connects to other servers, [`write_response`] and [`size_limit`]
+//! serve all who write line protocol to them, and [`origins`] has the rules for web origins that the configuration and
+//! the server share.
 
 pub mod client;
 pub mod origins;
+pub mod size_limit;
+pub mod write_response;

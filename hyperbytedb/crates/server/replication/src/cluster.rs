@@ -72,6 +72,8 @@ pub struct Cluster {
     status: tokio::sync::Mutex<Option<(Instant, StatusResponse)>>,
     recently_dropped: Mutex<VecDeque<(Instant, String)>>,
     started: Instant,
+    /// See [`Engine::time_until_version_ceiling`].
+    writes_wait_until: Instant,
 }
 
 /// Adds the cluster secret to each call, which the replicator requires over TCP.
@@ -136,6 +138,7 @@ impl Cluster {
             .max_encoding_message_size(MAX_MESSAGE_BYTES);
         Self {
             started: Instant::now(),
+            writes_wait_until: Instant::now() + engine.time_until_version_ceiling(),
             engine,
             config,
             replicator,
@@ -200,6 +203,12 @@ impl Cluster {
             && self.member_state().allows(Duty::WritePoints)
     }
 
+    /// Returns true if this node knows of another one that leads the cluster.
+    pub async fn has_other_leader(&self) -> bool {
+        let status = self.status().await;
+        status.is_ok_and(|status| ![0, status.raft_id].contains(&status.leader_raft_id))
+    }
+
     /// The number of nodes in the cluster, including this one. Before the replicator's first report, the configured
     /// peers are counted.
     #[must_use]
@@ -213,6 +222,9 @@ impl Cluster {
     /// Shortly after startup, waits until the replicator has reported the cluster time. This must happen before any
     /// change gets a version: a version from a clock that is ahead would win over all later changes.
     pub async fn wait_for_cluster_time(&self) {
+        if Instant::now() < self.writes_wait_until {
+            tokio::time::sleep_until(self.writes_wait_until.into()).await;
+        }
         if self.progress.borrow().has_cluster_time || self.started.elapsed() >= CLUSTER_TIME_WAIT {
             return;
         }

@@ -57,7 +57,7 @@ impl DatabaseService {
         let has_cluster_time = self.cluster.progress.borrow().has_cluster_time;
         // Read this before the WAL position, so that any concurrent write has both a higher position and a higher
         // version than those reported.
-        let write_position = has_cluster_time.then(|| engine.write_position());
+        let write_position = has_cluster_time.then(|| engine.promise_write_position());
         let wal_state = engine.replication_position();
         let (visible, version) =
             write_position.unwrap_or((wal_state.positions.visible, Version::ZERO));
@@ -141,7 +141,9 @@ impl Database for DatabaseService {
         &self,
         _request: Request<StateRequest>,
     ) -> Result<Response<StateResponse>, Status> {
-        self.state_response().map(Response::new)
+        let service = Self::new(self.cluster.clone());
+        let state = run_blocking(move || service.state_response()).await?;
+        Ok(Response::new(state))
     }
 
     async fn follow(

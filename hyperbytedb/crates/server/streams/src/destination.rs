@@ -1,4 +1,4 @@
-//! Sends lines to a bucket of another server, and reads its answer.
+//! Sends lines to a bucket of another server, and reads its response.
 
 use std::io::Write;
 use std::sync::Arc;
@@ -10,19 +10,18 @@ use bytes::Bytes;
 use certificates::{ClientTlsFiles, PemContents, TlsError};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::Full;
 use http_common::client::{self as http_client, HttpClientError, KeptConnection};
-use hyper::body::Incoming;
-use hyper::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE, HOST, RETRY_AFTER};
-use hyper::{Request, Response, StatusCode};
+use http_common::write_response::{WriteOutcome, WriteResponse};
+use hyper::header::{AUTHORIZATION, CONTENT_ENCODING, CONTENT_TYPE, HOST};
+use hyper::{Request, StatusCode};
 use rustls::ClientConfig;
 use storage::{Remote, RemoteBucket, StreamDefinition};
 use url::Url;
 
 use crate::{StreamService, ring};
 
-/// The longest body that is read, and the longest message that is kept of it.
-const MAX_BODY_BYTES: usize = 64 << 10;
+/// The longest message that is kept of a response.
 const MAX_MESSAGE_CHARS: usize = 500;
 /// InfluxDB 2.x demands an organization, but 1.x and HyperbyteDB have no id for it.
 const ANY_ORGANIZATION: &str = "-";
@@ -42,32 +41,30 @@ pub enum SendError {
     #[error("the destination did not answer: {0}")]
     Unanswered(HttpClientError),
     #[error("the destination answered {}: {}", .0.status, .0.message)]
-    Status(Box<Answer>),
-    #[error("the destination answered {0} with a page, not as a database: check remoteURL")]
-    Page(StatusCode),
+    Status(Box<WriteResponse>),
+    #[error(
+        "the destination answered {0}, but not as a database does: check remoteURL and any proxy"
+    )]
+    NotDatabase(StatusCode),
     #[error("the stream was stopped")]
     Stopped,
 }
 
-/// What a destination has said.
-#[derive(Debug, Default)]
-pub struct Answer {
-    pub status: StatusCode,
-    pub message: String,
-    /// Set if it has stored some lines and refused this many.
-    pub refused_lines: Option<u64>,
-    pub retry_after: Option<Duration>,
-    /// See [`ring`].
-    pub feeds: Vec<String>,
+impl From<WriteResponse> for SendError {
+    fn from(response: WriteResponse) -> Self {
+        match response.outcome {
+            WriteOutcome::NotDatabase => Self::NotDatabase(response.status),
+            _ => Self::Status(Box::new(response)),
+        }
+    }
 }
 
-impl Answer {
-    pub(crate) fn into_success(self) -> Result<Self, SendError> {
-        if self.status.is_success() {
-            Ok(self)
-        } else {
-            Err(SendError::Status(Box::new(self)))
-        }
+/// Checks the response to a write without points.
+pub(crate) fn check_probe(response: WriteResponse) -> Result<(), SendError> {
+    if response.accepts_probe() {
+        Ok(())
+    } else {
+        Err(response.into())
     }
 }
 
@@ -94,6 +91,10 @@ pub(crate) struct Destination {
     /// Set once it has turned out to be an InfluxDB before 1.8, which has only `/write`.
     is_old: bool,
     connection: KeptConnection,
+    /// From the last success; see [`ring`].
+    pub downstream_buckets: Option<Vec<String>>,
+    /// Set when lines were sent that the destination may yet store.
+    pub has_unconfirmed: bool,
 }
 
 impl Destination {
@@ -125,63 +126,77 @@ impl Destination {
             sender: ring::bucket_name(&service.engine, definition.bucket),
             is_old: false,
             connection: KeptConnection::default(),
+            downstream_buckets: None,
+            has_unconfirmed: false,
         })
     }
 
-    /// Fails only without the answer of a database.
-    pub async fn send(&mut self, lines: &[u8]) -> Result<Answer, SendError> {
+    /// Fails only without a response.
+    pub async fn send(&mut self, lines: &[u8]) -> Result<WriteResponse, SendError> {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
         let body = encoder.write_all(lines).and_then(|()| encoder.finish());
         let body = Bytes::from(body.map_err(|error| SendError::Unreachable(error.into()))?);
-        let (answer, is_json) = self.exchange(body.clone()).await?;
-        if answer.status != StatusCode::NOT_FOUND || is_json {
-            return Ok(answer);
+        let has_lines = !lines.is_empty();
+
+        let response = self.exchange(body.clone(), has_lines).await?;
+        if response.status != StatusCode::NOT_FOUND || response.is_json {
+            return Ok(response);
         }
+
         // The route is missing, not the bucket. That may also be a proxy's doing, so the other route is only tried.
         self.is_old = !self.is_old;
-        match self.exchange(body).await {
-            Ok((other, _))
-                if other.status.is_success() || other.message.contains("partial write") =>
-            {
-                Ok(other)
-            }
-            other => {
-                self.is_old = !self.is_old;
-                let (other, _) = other?;
-                let message = format!(
-                    "{}; the other route for writes answered {}: {}",
-                    answer.message, other.status, other.message
-                );
-                Ok(Answer { message, ..answer })
-            }
+        let other = self.exchange(body, has_lines).await;
+        if other.as_ref().is_ok_and(shows_write_route) {
+            return other;
         }
+        self.is_old = !self.is_old;
+
+        let other = other?;
+        let message = format!(
+            "{}; the other route for writes answered {}: {}",
+            response.message, other.status, other.message
+        );
+        Ok(WriteResponse {
+            message,
+            ..response
+        })
     }
 
-    /// Also tells whether the body of the answer was JSON.
-    async fn exchange(&mut self, body: Bytes) -> Result<(Answer, bool), SendError> {
+    async fn exchange(&mut self, body: Bytes, has_lines: bool) -> Result<WriteResponse, SendError> {
         let request = self.request(body).map_err(SendError::Unreachable)?;
-        // Taken out of `self`, so that a failed connection is not reused.
+        // Taken out of `self`, so that a connection that fails or is abandoned is closed at once.
         let mut connection = std::mem::take(&mut self.connection);
         let sender = connection
             .open(&self.url, self.tls.clone())
             .await
             .map_err(SendError::Unreachable)?;
+
+        // Set first, since the caller may stop waiting.
+        let had_unconfirmed = self.has_unconfirmed;
+        self.has_unconfirmed |= has_lines;
         let exchange = async {
-            Ok(read_answer(sender.send_request(request).await?, &self.remote.token.0).await)
+            let response = sender.send_request(request).await?;
+            let header = response.headers().get(ring::FEEDS_HEADER);
+            let header = header.and_then(|value| value.to_str().ok());
+            let buckets = ring::parse_downstream_buckets(header.unwrap_or_default());
+            Ok((WriteResponse::read(response).await, buckets))
         };
         let outcome = tokio::time::timeout(self.timeout, exchange)
             .await
             .unwrap_or(Err(HttpClientError::RequestTimeout));
-        let (answer, is_json) = outcome.map_err(SendError::Unanswered)?;
-        // A page from a portal or from a wrong path has stored nothing.
-        if answer.status.is_success() && !answer.message.is_empty() {
-            return Err(SendError::Page(answer.status));
+        let (mut response, buckets) = outcome.map_err(SendError::Unanswered)?;
+        if !may_land_later(response.status) {
+            self.has_unconfirmed = had_unconfirmed;
         }
+
         // After an error, the destination may never read the rest of the body.
-        if answer.status.is_success() {
+        if response.outcome == WriteOutcome::Stored {
             self.connection = connection;
+            self.downstream_buckets = Some(buckets);
         }
-        Ok((answer, is_json))
+        let message = without_token(&response.message, &self.remote.token.0);
+        response.message = message.trim().chars().take(MAX_MESSAGE_CHARS).collect();
+        Ok(response)
     }
 
     fn request(&self, body: Bytes) -> Result<Request<Full<Bytes>>, HttpClientError> {
@@ -216,33 +231,21 @@ impl Destination {
     }
 }
 
-async fn read_answer(response: Response<Incoming>, token: &str) -> (Answer, bool) {
-    let (head, body) = response.into_parts();
-    let header = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok());
-    let body = Limited::new(body, MAX_BODY_BYTES)
-        .collect()
-        .await
-        .map(|body| body.to_bytes())
-        .unwrap_or_default();
-    let json = serde_json::from_slice::<serde_json::Value>(&body).ok();
-    let message = json
-        .as_ref()
-        .and_then(|json| json["message"].as_str().or(json["error"].as_str()));
-    let message = message.map_or_else(|| String::from_utf8_lossy(&body), Into::into);
-    let answer = Answer {
-        status: head.status,
-        refused_lines: refused_lines(head.status, &message, header("x-hyperbytedb-refused")),
-        message: without_token(&message, token)
-            .trim()
-            .chars()
-            .take(MAX_MESSAGE_CHARS)
-            .collect(),
-        retry_after: header(RETRY_AFTER.as_str())
-            .and_then(|seconds| seconds.parse().ok())
-            .map(Duration::from_secs),
-        feeds: ring::parse_feeds(header(ring::FEEDS_HEADER).unwrap_or_default()),
-    };
-    (answer, json.is_some())
+fn shows_write_route(response: &WriteResponse) -> bool {
+    let has_read_lines = matches!(
+        response.outcome,
+        WriteOutcome::Partial { .. } | WriteOutcome::InvalidLines
+    );
+    has_read_lines || response.accepts_probe()
+}
+
+/// Returns true if a proxy may have given up or queued the request, while the database has yet to store it.
+fn may_land_later(status: StatusCode) -> bool {
+    match status.as_u16() {
+        503 | 508 => false,
+        202 | 500.. => true,
+        _ => false,
+    }
 }
 
 /// A destination may repeat the credentials in its error.
@@ -255,57 +258,9 @@ fn without_token(message: &str, token: &str) -> String {
     })
 }
 
-/// The number of refused lines if the others were stored. InfluxDB 1.x reports lines that it cannot parse as `dropped=0`.
-fn refused_lines(status: StatusCode, message: &str, counted: Option<&str>) -> Option<u64> {
-    let dropped = message
-        .rsplit_once(" dropped=")
-        .filter(|_| message.contains("partial write"));
-    let dropped = dropped
-        .and_then(|(_, count)| count.trim().parse().ok())
-        .filter(|count| *count > 0);
-    match status {
-        StatusCode::BAD_REQUEST => dropped,
-        StatusCode::UNPROCESSABLE_ENTITY => Some(
-            counted
-                .and_then(|count| count.parse().ok())
-                .or(dropped)
-                .unwrap_or(1),
-        ),
-        _ => None,
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn only_a_partial_write_counts_as_stored() {
-        for (status, message, counted, wanted) in [
-            (
-                400,
-                "partial write: field type conflict dropped=3",
-                None,
-                Some(3),
-            ),
-            (
-                400,
-                "partial write: unable to parse 'x' dropped=0",
-                None,
-                None,
-            ),
-            (400, "unable to parse 'm s=\" dropped=5", Some("1"), None),
-            (422, "points beyond retention policy", Some("7"), Some(7)),
-            (422, "points beyond retention policy", None, Some(1)),
-            (500, "partial write: dropped=3", None, None),
-        ] {
-            assert_eq!(
-                refused_lines(StatusCode::from_u16(status).unwrap(), message, counted),
-                wanted,
-                "{message}"
-            );
-        }
-    }
 
     #[test]
     fn message_loses_every_form_of_the_token() {

@@ -1,29 +1,44 @@
 //! The lines of a stream that have been read but not delivered. It halves a request that is refused as a whole, so that a
 //! refused line costs only itself.
 
-use hyper::StatusCode;
+use std::ops::Range;
+
+use http_common::size_limit::RequestSizeLimit;
+use http_common::write_response::{WriteOutcome, WriteResponse};
 use points::line_protocol::PrintError;
+use storage::{RefusedSpan, RefusedSpans, TimeSpan};
 
-use crate::destination::{Answer, SendError};
+use crate::destination::{SendError, check_probe};
 
-/// The size from which the lines are sent.
-const FULL_BYTES: usize = 2 << 20;
-/// A destination that refuses a larger request without reading it resets the connection, and its 413 can get lost.
-const BUFFERED_BYTES: usize = 64 << 10;
-/// After a request that the size limit has cut short, the limit grows by this fraction of itself.
-const GROWTH_DIVISOR: usize = 8;
+#[cfg(test)]
+mod tests;
+
+/// The size from which the lines are sent, however much memory there is.
+const MAX_FULL_BYTES: usize = 2 << 20;
+
+/// Makes a request with the given lines.
+type SendFn<'a> = &'a mut dyn FnMut(&[u8]) -> Result<WriteResponse, SendError>;
 
 pub(crate) struct Outbox {
     text: Vec<u8>,
-    /// Where each line ends.
-    ends: Vec<usize>,
+    lines: Vec<Line>,
+    /// The stored name of each measurement, with the indexes of its lines.
+    measurements: Vec<(String, Range<usize>)>,
     /// The number of lines that have been delivered or refused.
     done: usize,
+    /// The size from which the lines are sent.
+    full_bytes: usize,
     /// The limits of the next request.
     max_lines: usize,
-    max_bytes: usize,
+    size_limit: RequestSizeLimit,
     /// What has happened since [`Outbox::take_counts`].
     counts: Counts,
+}
+
+struct Line {
+    /// The offset in the text.
+    end: usize,
+    time: i64,
 }
 
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -32,16 +47,20 @@ pub(crate) struct Counts {
     pub refused: u64,
     /// The reason for the last refusal.
     pub reason: String,
+    /// Where the refused lines lie.
+    pub spans: RefusedSpans,
 }
 
 impl Default for Outbox {
     fn default() -> Self {
         Self {
             text: Vec::new(),
-            ends: Vec::new(),
+            lines: Vec::new(),
+            measurements: Vec::new(),
             done: 0,
+            full_bytes: MAX_FULL_BYTES,
             max_lines: usize::MAX,
-            max_bytes: usize::MAX,
+            size_limit: RequestSizeLimit::default(),
             counts: Counts::default(),
         }
     }
@@ -49,143 +68,147 @@ impl Default for Outbox {
 
 impl Outbox {
     pub fn is_empty(&self) -> bool {
-        self.ends.is_empty()
+        self.lines.is_empty()
     }
 
     pub fn is_full(&self) -> bool {
-        self.text.len() >= FULL_BYTES
+        self.text.len() >= self.full_bytes
     }
 
-    pub fn push(&mut self, points: &points::Table, row: usize) {
+    /// Sets the size from which the lines are sent, and frees the memory that earlier ones have taken.
+    pub fn set_capacity(&mut self, bytes: usize) {
+        self.full_bytes = bytes.min(MAX_FULL_BYTES);
+        self.text.shrink_to_fit();
+        self.lines.shrink_to_fit();
+    }
+
+    /// Adds a point of the measurement with a stored name.
+    pub fn push(&mut self, measurement: &str, points: &points::Table, row: usize) {
+        let time = points.times[row];
         let length = self.text.len();
-        match points.write_row(row, &mut self.text) {
-            Ok(()) => {
-                self.text.push(b'\n');
-                self.ends.push(self.text.len());
-            }
-            Err(error) => {
-                self.text.truncate(length);
-                // A new type of its field may have hidden the only value of a point.
-                if !matches!(error, PrintError::NoFields) {
-                    self.refuse(1, error.to_string());
-                }
-            }
+        let Err(error) = points.write_row(row, &mut self.text) else {
+            return self.end_line(measurement, time);
+        };
+
+        self.text.truncate(length);
+        // A new type of its field may have hidden the only value of a point.
+        if !matches!(error, PrintError::NoFields) {
+            self.counts.refused += 1;
+            self.counts.reason = error.to_string();
+            self.counts.spans.add(RefusedSpan {
+                measurement: Some(measurement.to_string()),
+                times: TimeSpan::new(time, time),
+            });
         }
+    }
+
+    fn end_line(&mut self, measurement: &str, time: i64) {
+        let index = self.lines.len();
+        match self.measurements.last_mut() {
+            Some((name, lines)) if name == measurement => lines.end += 1,
+            _ => self
+                .measurements
+                .push((measurement.to_string(), index..index + 1)),
+        }
+
+        self.text.push(b'\n');
+        let end = self.text.len();
+        self.lines.push(Line { end, time });
     }
 
     pub fn take_counts(&mut self) -> Counts {
         std::mem::take(&mut self.counts)
     }
 
-    fn refuse(&mut self, lines: u64, reason: String) {
-        self.counts.refused += lines;
-        self.counts.reason = reason;
-    }
-
     /// Sends all lines. After an error, the next call continues with those that are left.
-    pub fn flush(
-        &mut self,
-        send: &mut dyn FnMut(&[u8]) -> Result<Answer, SendError>,
-    ) -> Result<(), SendError> {
-        while self.done < self.ends.len() {
-            let start = self.done.checked_sub(1).map_or(0, |last| self.ends[last]);
-            let waiting = &self.ends[self.done..];
-            let fitting = waiting
-                .partition_point(|end| end - start <= self.max_bytes)
-                .max(1);
-            let (lines, is_cut_short) = (fitting.min(self.max_lines), fitting < waiting.len());
-            let request = &self.text[start..waiting[lines - 1]];
-            let half_bytes = request.len() / 2;
-            let answer = send(request).inspect_err(|error| {
-                if matches!(error, SendError::Unanswered(_)) {
-                    self.max_bytes = self.max_bytes.min(half_bytes.max(BUFFERED_BYTES));
-                }
-            })?;
-            let refused = match (answer.refused_lines, answer.status) {
-                (Some(refused), _) => refused.min(lines as u64),
-                (None, StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE) if lines == 1 => 1,
-                (None, StatusCode::BAD_REQUEST) => {
-                    self.max_lines = lines / 2;
-                    continue;
-                }
-                (None, StatusCode::PAYLOAD_TOO_LARGE) => {
-                    self.max_bytes = half_bytes;
-                    continue;
-                }
-                (None, status) if status.is_success() => {
-                    self.max_lines = self.max_lines.saturating_mul(2);
-                    let growth = if is_cut_short {
-                        self.max_bytes / GROWTH_DIVISOR + 1
-                    } else {
-                        0
-                    };
-                    self.max_bytes = self.max_bytes.saturating_add(growth);
-                    0
-                }
-                (None, _) => return Err(SendError::Status(Box::new(answer))),
-            };
-            if refused > 0 {
-                self.refuse(refused, answer.message);
-            }
-            self.counts.sent += lines as u64 - refused;
-            self.done += lines;
+    pub fn flush(&mut self, send: SendFn<'_>) -> Result<(), SendError> {
+        while self.done < self.lines.len() {
+            self.send_next(send)?;
         }
+
         self.text.clear();
-        self.ends.clear();
+        self.lines.clear();
+        self.measurements.clear();
         self.done = 0;
         Ok(())
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+    /// Sends as many lines as the limits allow. Then either moves past them, or lowers a limit.
+    fn send_next(&mut self, send: SendFn<'_>) -> Result<(), SendError> {
+        let start = self
+            .done
+            .checked_sub(1)
+            .map_or(0, |last| self.lines[last].end);
+        let waiting = &self.lines[self.done..];
+        let fitting = waiting
+            .partition_point(|line| line.end - start <= self.size_limit.bytes())
+            .max(1);
+        let is_cut_short = fitting < waiting.len();
+        let count = fitting.min(self.max_lines);
+        let request = &self.text[start..waiting[count - 1].end];
 
-    fn outbox(lines: &[String]) -> Outbox {
-        let mut outbox = Outbox::default();
-        for line in lines {
-            outbox.text.extend(line.bytes());
-            outbox.ends.push(outbox.text.len());
+        let mut response = send(request).inspect_err(|error| {
+            if matches!(error, SendError::Unanswered(_)) {
+                self.size_limit.record_unanswered(request.len());
+            }
+        })?;
+        if count == 1
+            && matches!(
+                response.outcome,
+                WriteOutcome::BadRequest | WriteOutcome::TooLarge
+            )
+        {
+            // A proxy may refuse everything for a while. The line is at fault only if a write without it succeeds between
+            // two refusals.
+            check_probe(send(&[])?)?;
+            response = send(request)?;
         }
-        outbox
+
+        let refused = match response.outcome {
+            WriteOutcome::NotDatabase | WriteOutcome::Failed => return Err(response.into()),
+            WriteOutcome::Stored => {
+                self.max_lines = self.max_lines.saturating_mul(2);
+                if is_cut_short {
+                    self.size_limit.grow();
+                }
+                0
+            }
+            WriteOutcome::Partial { rejected } => rejected.min(count as u64),
+            _ if count == 1 => 1,
+            WriteOutcome::InvalidLines | WriteOutcome::BadRequest => {
+                self.max_lines = count / 2;
+                return Ok(());
+            }
+            WriteOutcome::TooLarge => {
+                self.size_limit.record_too_large(request.len());
+                return Ok(());
+            }
+        };
+
+        if refused > 0 {
+            self.counts.refused += refused;
+            self.counts.reason = response.message;
+            self.add_spans(self.done..self.done + count);
+        }
+        self.counts.sent += count as u64 - refused;
+        self.done += count;
+        Ok(())
     }
 
-    #[test]
-    fn every_line_but_the_refused_ones_arrives_once_despite_failures_and_a_size_limit() {
-        let line = |number| match number % 97 {
-            5 | 6 => format!("bad {number}\n"),
-            50 => format!("{}\n", "long".repeat(200)),
-            _ => format!("good {number}\n"),
-        };
-        let lines: Vec<_> = (0..1000).map(line).collect();
-        let (mut outbox, mut stored, mut requests) = (outbox(&lines), String::new(), 0);
-        let mut send = |request: &[u8]| {
-            let text = std::str::from_utf8(request).unwrap();
-            requests += 1;
-            let status = match () {
-                () if requests % 7 == 0 => 503,
-                () if text.len() > 500 => 413,
-                () if text.contains("bad") => 400,
-                () => 204,
-            };
-            stored += if status == 204 { text } else { "" };
-            Ok(Answer {
-                status: StatusCode::from_u16(status).unwrap(),
-                ..Answer::default()
-            })
-        };
-        while outbox.flush(&mut send).is_err() {}
-        let good: Vec<_> = lines
-            .iter()
-            .filter(|line| line.starts_with("good"))
-            .cloned()
-            .collect();
-        assert_eq!(stored, good.concat());
-        let counts = outbox.take_counts();
-        assert_eq!(
-            [counts.sent, counts.refused],
-            [good.len() as u64, 1000 - good.len() as u64]
-        );
-        assert!(outbox.is_empty() && requests < 700, "{requests}");
+    /// Records the lines of a request, of which any may have been refused.
+    fn add_spans(&mut self, request: Range<usize>) {
+        for (measurement, lines) in &self.measurements {
+            let common = lines.start.max(request.start)..lines.end.min(request.end);
+            let times = common.map(|index| self.lines[index].time);
+            if let Some(times) = times
+                .map(|time| TimeSpan::new(time, time))
+                .reduce(TimeSpan::hull)
+            {
+                self.counts.spans.add(RefusedSpan {
+                    measurement: Some(measurement.clone()),
+                    times,
+                });
+            }
+        }
     }
 }

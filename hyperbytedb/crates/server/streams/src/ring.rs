@@ -2,9 +2,10 @@
 //!
 //! A stream names its bucket in each request. The receiving bucket answers with its own name and with all that its streams
 //! feed, and refuses a sender that is on that list. A stream stores the answer before it sends points.
+//!
+//! Subscriptions pass the name on, so that a ring through one of them is refused too.
 
 use storage::{Engine, ResourceId};
-use subscriber::server_identity;
 
 /// Names the bucket that a stream copies.
 pub const SENDER_HEADER: &str = "x-hyperbytedb-stream";
@@ -15,19 +16,19 @@ pub const FEEDS_HEADER: &str = "x-hyperbytedb-feeds";
 const MAX_FEEDS: usize = 64;
 const MAX_NAME_BYTES: usize = 64;
 
-/// A stream sends to a bucket that feeds its own.
+/// The points of a stream have reached a bucket that feeds the stream's own.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the replications form a ring, in which old values could replace new ones: delete one of them, or use a cluster"
+    "replications and subscriptions form a ring, in which old values could replace new ones: delete one of them, or use a cluster"
 )]
 pub struct Ring;
 
 /// A bucket's name among all servers.
 pub(crate) fn bucket_name(engine: &Engine, bucket: ResourceId) -> String {
-    format!("{}/{bucket}", server_identity(engine))
+    format!("{}/{bucket}", engine.server_identity())
 }
 
-pub(crate) fn parse_feeds(header: &str) -> Vec<String> {
+pub(crate) fn parse_downstream_buckets(header: &str) -> Vec<String> {
     let names = header
         .split(',')
         .map(str::trim)
@@ -35,37 +36,51 @@ pub(crate) fn parse_feeds(header: &str) -> Vec<String> {
     names.take(MAX_FEEDS).map(str::to_string).collect()
 }
 
-/// Returns the [`FEEDS_HEADER`] for a write of the stream `sender`.
+/// Adds the value of a write's [`SENDER_HEADER`] to the list of those who have delivered it.
+#[must_use]
+pub fn add_sender(delivered_by: String, sender: Option<&str>) -> String {
+    match sender {
+        None => delivered_by,
+        Some(sender) if delivered_by.is_empty() => sender.to_string(),
+        Some(sender) => format!("{delivered_by},{sender}"),
+    }
+}
+
+/// Returns the [`FEEDS_HEADER`] for a write, if `delivered_by` names a stream's bucket.
 ///
 /// # Errors
-/// When the written bucket feeds the sender's.
+/// When the written bucket is that one, or feeds it.
 pub fn admit(
     engine: &Engine,
-    sender: &str,
+    delivered_by: &str,
     database: &str,
     policy: Option<&str>,
-) -> Result<String, Ring> {
+) -> Result<Option<String>, Ring> {
+    // The identities of servers have no slash.
+    if !delivered_by.contains('/') {
+        return Ok(None);
+    }
+
     let found = engine.with_schema(|schema| {
         let bucket = schema.databases.get(database)?.bucket(policy)?.id();
         let streams = schema
             .streams()
             .filter(|(stream, _)| stream.definition.bucket == bucket);
-        Some((
-            bucket,
-            streams
-                .flat_map(|(stream, _)| stream.progress.feeds.clone())
-                .collect::<Vec<_>>(),
-        ))
+        let downstream = streams.flat_map(|(stream, _)| stream.progress.downstream_buckets.clone());
+        Some((bucket, downstream.collect::<Vec<_>>()))
     });
-    let Some((bucket, mut feeds)) = found else {
-        return Ok(String::new());
+    let Some((bucket, mut names)) = found else {
+        return Ok(None);
     };
-    feeds.sort_unstable();
-    feeds.dedup();
-    feeds.insert(0, bucket_name(engine, bucket));
-    if feeds.iter().any(|name| name == sender) {
+
+    names.sort_unstable();
+    names.dedup();
+    names.insert(0, bucket_name(engine, bucket));
+    let mut senders = delivered_by.split(',').map(str::trim);
+    if senders.any(|sender| names.iter().any(|name| name == sender)) {
         return Err(Ring);
     }
-    feeds.truncate(MAX_FEEDS);
-    Ok(feeds.join(","))
+
+    names.truncate(MAX_FEEDS);
+    Ok(Some(names.join(",")))
 }

@@ -1,20 +1,20 @@
-//! Runs one stream on a thread that may block.
-//!
-//! Each second, a *pass* notes a version as its end, sends the bucket's values from the cursor on, and moves the cursor to
-//! that end. Values above the end are sent too, or a point that is rewritten every second would never be.
+//! Runs one stream on a thread that may block. It reads, sends and stores the progress as the [`Cursor`] allows.
 
 use std::time::{Duration, Instant};
 
+use http_common::write_response::WriteOutcome;
 use storage::{
-    Engine, Refusals, Remote, SchemaChange, StorageError, Stream, StreamChange, StreamPass,
-    StreamProgress, StreamReader, TimeSpan, Unsent, Version,
+    Engine, Refusals, RefusedSpans, Remote, SchemaChange, StorageError, Stream, StreamChange,
+    StreamPass, StreamPosition, StreamProgress, StreamReader, TimeSpan, Unsent, Version,
 };
-use tokio::runtime::Handle;
 use tokio::sync::watch;
 
-use crate::StreamService;
-use crate::destination::{Answer, Destination, SendError};
+use crate::cursor::{Cursor, PassStart};
+use crate::destination::{SendError, check_probe};
+use crate::expiry::{self, ExpiryReasons};
+use crate::link::Link;
 use crate::outbox::Outbox;
+use crate::{StreamService, repeated_values};
 
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(5);
@@ -24,9 +24,7 @@ const STORE_INTERVAL: Duration = Duration::from_secs(10);
 const IDLE_STORE_INTERVAL: Duration = Duration::from_secs(300);
 /// An idle stream asks this often what its destination feeds, or it would take a later chain for a ring.
 const IDLE_PROBE_INTERVAL: Duration = Duration::from_secs(60);
-/// Counting expired points reads them, so it is done in steps of at least this many nanoseconds.
-const EXPIRY_STEP_NS: i64 = 10_000_000_000;
-/// A larger backlog waits for a [`Doubt`] to end, instead of being sent twice.
+/// A larger backlog waits for unconfirmed requests, instead of being sent twice.
 const MAX_REPEATED_BYTES: u64 = 16 << 20;
 
 #[derive(Debug, thiserror::Error)]
@@ -39,61 +37,46 @@ enum Failure {
     Store(#[from] replication::ReplicationError),
 }
 
-/// A request without an answer, or one of an earlier sender, can land after a newer one and bring back old values. So the
-/// values that may be newer are sent again once that request can no longer take effect.
-#[derive(Clone, Copy)]
-struct Doubt {
-    /// The cursor stays at or below this until then.
-    newer_from: Version,
-    until: Instant,
+/// One reading of some values, in several steps.
+#[derive(Default)]
+struct Reading {
+    reader: StreamReader,
+    /// The last values are in the outbox, or delivered.
+    has_read_all: bool,
 }
 
-/// The way to the destination.
-struct Link {
-    service: StreamService,
-    destination: Option<Destination>,
-    /// Closed when the sender must stop.
-    stop: watch::Receiver<()>,
-    /// The status of the last answer.
-    status: Option<u16>,
-    /// What the last successful answer said that the destination feeds, and when.
-    feeds: Option<(Vec<String>, Instant)>,
+impl Reading {
+    fn at(position: Option<StreamPosition>) -> Self {
+        let mut reading = Self::default();
+        reading.reader.position = position;
+        reading
+    }
 }
 
-impl Link {
-    /// Waits for `work`, unless the sender must stop.
-    fn wait<T>(
-        stop: &mut watch::Receiver<()>,
-        work: impl Future<Output = T>,
-    ) -> Result<T, SendError> {
-        Handle::current().block_on(async {
-            tokio::select! {
-                biased;
-                _closed = stop.changed() => Err(SendError::Stopped),
-                result = work => Ok(result),
-            }
-        })
-    }
+/// When the values from the cursor on began to wait.
+struct WaitStart {
+    /// According to the cursor, which stays ahead of a clock that was corrected.
+    claimed_ns: i64,
+    /// At the latest.
+    noticed: Instant,
+}
 
-    fn is_unheard_for(&self, duration: Duration) -> bool {
-        self.feeds
-            .as_ref()
-            .is_none_or(|(_, answered)| answered.elapsed() >= duration)
-    }
-
-    fn send(&mut self, lines: &[u8]) -> Result<Answer, SendError> {
-        let destination = self
-            .destination
-            .as_mut()
-            .filter(|_| self.service.is_leader())
-            .ok_or(SendError::Stopped)?;
-        let answer = Self::wait(&mut self.stop, destination.send(lines))?;
-        self.status = answer.as_ref().ok().map(|answer| answer.status.as_u16());
-        let answer = answer?;
-        if answer.status.is_success() {
-            self.feeds = Some((answer.feeds.clone(), Instant::now()));
+impl WaitStart {
+    fn new(progress: &StreamProgress) -> Self {
+        Self {
+            claimed_ns: progress.waiting_since_ns,
+            noticed: Instant::now(),
         }
-        Ok(answer)
+    }
+
+    fn time_ns(&self, now_ns: i64) -> i64 {
+        let waited_ns = self
+            .noticed
+            .elapsed()
+            .as_nanos()
+            .try_into()
+            .unwrap_or(i64::MAX);
+        self.claimed_ns.min(now_ns.saturating_sub(waited_ns))
     }
 }
 
@@ -101,194 +84,265 @@ pub(crate) struct Sender {
     service: StreamService,
     /// With the progress as it is stored.
     stream: Stream,
-    remote: Remote,
     stored_at: Instant,
-    /// Its position is only moved while the outbox is empty.
+    /// Its positions are only moved while the outbox is empty.
     progress: StreamProgress,
-    reader: StreamReader,
-    /// Whether the reader has reached the end of the pass.
-    has_read_all: bool,
+    cursor: Cursor,
+    wait_start: WaitStart,
+    pass: Reading,
+    /// Reads the first span of the progress' `repeat`.
+    repeat: Reading,
     outbox: Outbox,
     link: Link,
-    doubt: Option<Doubt>,
-    /// See [`whole_round`], at the last step.
-    whole_round: Option<u64>,
+    /// The pause after the next failure.
+    backoff: Duration,
+    /// After a long downtime, the points get one chance: their age counts from the first failure or finished pass on.
+    expiry_reasons: ExpiryReasons,
 }
 
-/// `None` while this node lacks points. If it is the same number at two moments, the node lacked none in between.
-fn whole_round(engine: &Engine) -> Option<u64> {
+/// See [`Cursor::observe_round`].
+fn complete_since_round(engine: &Engine) -> Option<u64> {
     let round = engine.syncing_round();
     (!engine.is_syncing()).then_some(round)
 }
 
 impl Sender {
-    /// Requests of an earlier sender may take effect for the time `doubt`.
+    /// Requests of earlier senders may take effect until `unconfirmed_until`.
     pub fn new(
         service: StreamService,
-        (stream, remote): (Stream, Remote),
-        doubt: Duration,
+        stream: Stream,
+        remote: Remote,
+        unconfirmed_until: Instant,
         stop: watch::Receiver<()>,
     ) -> Self {
-        let progress = stream.progress.clone();
-        let mut reader = StreamReader::default();
-        reader.position = progress
-            .pass
-            .as_ref()
-            .and_then(|pass| pass.position.clone());
-        // A stream stores its first answer before it sends points.
-        let may_have_sent = progress.status.is_some() || progress.error.is_some();
-        let newer_from = progress
-            .pass
-            .as_ref()
-            .map_or(progress.cursor, |pass| pass.end);
+        let engine = &service.engine;
+        let progress = engine.local_stream_progress(&stream);
+        engine.set_local_expiry(stream.id, None);
+
+        let pass = progress.pass.clone();
+        let pass_end = pass.as_ref().map(|pass| pass.end);
+        let mut cursor = Cursor::resume(progress.cursor, pass_end, complete_since_round(engine));
+        // A stream stores its first response before it sends points.
+        if progress.status.is_some() || progress.error.is_some() {
+            cursor.record_unconfirmed(unconfirmed_until);
+        }
+
         Self {
-            link: Link {
-                service: service.clone(),
-                destination: None,
-                stop,
-                status: progress.status,
-                feeds: None,
-            },
-            doubt: may_have_sent.then(|| Doubt {
-                newer_from,
-                until: Instant::now() + doubt,
-            }),
-            whole_round: whole_round(&service.engine),
+            link: Link::new(service.clone(), &stream, remote, stop),
+            pass: Reading::at(pass.and_then(|pass| pass.position)),
+            repeat: Reading::at(progress.repeat.clone().and_then(|repeat| repeat.position)),
+            wait_start: WaitStart::new(&progress),
             service,
             stream,
-            remote,
-            progress,
-            reader,
             stored_at: Instant::now(),
-            has_read_all: false,
+            progress,
+            cursor,
             outbox: Outbox::default(),
+            backoff: PASS_INTERVAL,
+            expiry_reasons: ExpiryReasons::LowDiskOnly,
         }
     }
 
-    pub fn run(mut self) {
-        let mut backoff = PASS_INTERVAL;
+    /// Runs until it is stopped. Returns the time until which its requests may take effect.
+    pub fn run(mut self) -> Instant {
+        let mut next_attempt = Instant::now();
         loop {
-            let outcome = self.count_expired().and_then(|()| self.step());
-            let pause = match &outcome {
-                Ok(has_more) => {
-                    backoff = PASS_INTERVAL;
-                    if *has_more {
-                        Duration::ZERO
-                    } else {
-                        PASS_INTERVAL
-                    }
-                }
-                Err(Failure::Send(SendError::Status(answer))) if answer.retry_after.is_some() => {
-                    answer
-                        .retry_after
-                        .unwrap_or_default()
-                        .clamp(PASS_INTERVAL, MAX_RETRY_AFTER)
-                }
-                Err(_) => {
-                    let pause = backoff;
-                    backoff = (backoff * 2).min(MAX_BACKOFF);
-                    pause
-                }
-            };
-            self.record(outcome.err());
-            if Link::wait(&mut self.link.stop, async {
-                tokio::time::sleep(pause).await
-            })
-            .is_err()
-            {
-                return;
+            if self.stream.is_paused {
+                self.expiry_reasons = ExpiryReasons::LowDiskOrAge;
+                next_attempt = Instant::now() + MAX_BACKOFF;
+            } else if Instant::now() >= next_attempt {
+                let pause = self.attempt();
+                next_attempt = Instant::now() + pause;
+            }
+
+            self.progress.waiting_since_ns = self.wait_start.time_ns(self.service.engine.now_ns());
+            self.expire();
+            self.publish();
+
+            // Points also expire during a long `Retry-After`.
+            let pause = next_attempt.saturating_duration_since(Instant::now());
+            if self.link.pause(pause.min(MAX_BACKOFF)).is_err() {
+                return self.cursor.unconfirmed_until().unwrap_or_else(Instant::now);
             }
         }
     }
 
-    fn unsent(&self, times: TimeSpan) -> Unsent {
-        Unsent {
-            bucket: self.stream.definition.bucket,
-            cursor: self.progress.cursor,
-            times,
+    /// Takes a step and records its outcome. Returns the pause before the next one.
+    fn attempt(&mut self) -> Duration {
+        let outcome = self.step();
+        if self.link.take_unconfirmed() {
+            self.cursor
+                .record_unconfirmed(Instant::now() + self.service.settings.timeout);
         }
+        if matches!(outcome, Err(Failure::Send(SendError::Stopped))) {
+            return PASS_INTERVAL;
+        }
+
+        self.record_error(outcome.as_ref().err());
+
+        let failure = match outcome {
+            Ok(has_more) => {
+                self.backoff = PASS_INTERVAL;
+                return if has_more {
+                    Duration::ZERO
+                } else {
+                    PASS_INTERVAL
+                };
+            }
+            Err(failure) => failure,
+        };
+        self.link.last_success = None;
+        self.expiry_reasons = ExpiryReasons::LowDiskOrAge;
+        if let Failure::Send(SendError::Status(response)) = failure
+            && let Some(pause) = response.retry_after
+        {
+            return pause.clamp(PASS_INTERVAL, MAX_RETRY_AFTER);
+        }
+
+        let pause = self.backoff;
+        self.backoff = (pause * 2).min(MAX_BACKOFF);
+        pause
     }
 
-    fn has_unsent(&self, cursor: Version, bytes: u64) -> bool {
-        self.service
-            .engine
-            .unsent_bytes(self.stream.definition.bucket, cursor)
-            > bytes
+    fn unsent_bytes(&self, cursor: Version) -> u64 {
+        let unsent = Unsent::new(self.stream.definition.bucket, cursor);
+        self.service.engine.unsent_bytes(unsent)
+    }
+
+    fn is_idle(&self) -> bool {
+        self.outbox.is_empty()
+            && self.progress.repeat.is_none()
+            && self.unsent_bytes(self.progress.cursor) == 0
     }
 
     /// Works on the pass for a while. Returns true if it has not ended.
     fn step(&mut self) -> Result<bool, Failure> {
-        if self.link.is_unheard_for(IDLE_PROBE_INTERVAL) {
-            self.prepare()?;
+        if !self.link.last_success_older_than(IDLE_PROBE_INTERVAL) {
+            return self.continue_pass();
         }
-        let Some(end) = self
-            .progress
-            .pass
-            .as_ref()
-            .map(|pass| pass.end)
-            .or_else(|| self.begin_pass())
-        else {
+        if !self.is_idle() {
+            self.prepare()?;
+            return self.continue_pass();
+        }
+
+        // The cursor moves first, or an outage in which nothing is written would count as lag.
+        let has_more = self.continue_pass()?;
+        check_probe(self.link.send(&[])?)?;
+        self.store_destination()?;
+        Ok(has_more)
+    }
+
+    fn continue_pass(&mut self) -> Result<bool, Failure> {
+        if !self.cursor.is_in_pass() && !self.begin_pass() {
             return Ok(false);
+        }
+        // Only now, since the values below the pass' end may follow a change of the policy.
+        self.follow_policy();
+
+        let has_ended = if self.progress.repeat.is_some() {
+            self.continue_repeat()?;
+            false
+        } else {
+            let unsent = Unsent {
+                times: TimeSpan::new(self.progress.first_time_ns, i64::MAX),
+                ..Unsent::new(self.stream.definition.bucket, self.progress.cursor)
+            };
+            self.send_values(|sender| &mut sender.pass, unsent)?
         };
+
+        self.cursor
+            .observe_round(complete_since_round(&self.service.engine));
+        if has_ended {
+            self.end_pass();
+        } else {
+            self.progress.pass = Some(StreamPass {
+                end: self.cursor.safe_cursor(),
+                position: self.pass.reader.position.clone(),
+            });
+        }
+        Ok(!has_ended)
+    }
+
+    /// Returns false if the pass must wait.
+    fn begin_pass(&mut self) -> bool {
+        let engine = &self.service.engine;
+        self.cursor.observe_round(complete_since_round(engine));
+
+        // Everything below the end must have arrived before the reader looks.
+        let (_, mut arrived_below) = engine.write_position();
+        if let Some(cluster) = &self.service.cluster {
+            arrived_below = arrived_below.min(cluster.replicated_below().unwrap_or_default());
+        }
+
+        let unsent = Unsent::new(self.stream.definition.bucket, self.progress.cursor);
+        let is_large = || engine.unsent_bytes(unsent) > MAX_REPEATED_BYTES;
+        let start = self
+            .cursor
+            .begin_pass(Instant::now(), arrived_below, is_large);
+        if start == PassStart::AllValues {
+            self.pass = Reading::default();
+        }
+        start != PassStart::Wait
+    }
+
+    fn end_pass(&mut self) {
+        self.expiry_reasons = ExpiryReasons::LowDiskOrAge;
+
+        let first_time_ns = self.progress.first_time_ns;
+        let cursor = self.progress.cursor;
+        self.progress.advance(self.cursor.end_pass());
+        if self.progress.cursor > cursor {
+            self.wait_start = WaitStart::new(&self.progress);
+        }
+        if self.progress.first_time_ns < first_time_ns {
+            // The reader takes what it has left out for read.
+            self.pass = Reading::default();
+        }
+    }
+
+    fn continue_repeat(&mut self) -> Result<(), Failure> {
+        let Some(mut repeat) = self.progress.repeat.clone() else {
+            return Ok(());
+        };
+        let Some(unsent) = repeated_values(self.stream.definition.bucket, &repeat).next() else {
+            self.progress.repeat = None;
+            return Ok(());
+        };
+
+        if self.send_values(|sender| &mut sender.repeat, unsent)? {
+            self.repeat = Reading::default();
+            repeat.spans.remove_first();
+        }
+        repeat.position.clone_from(&self.repeat.reader.position);
+        self.progress.repeat = Some(repeat);
+        Ok(())
+    }
+
+    /// Continues a reading until its end, for which it returns true, or until it is time to store the progress.
+    fn send_values(
+        &mut self,
+        reading: fn(&mut Self) -> &mut Reading,
+        unsent: Unsent<'_>,
+    ) -> Result<bool, Failure> {
         self.flush()?;
-        if !self.has_read_all {
-            self.read()?;
+        if !reading(self).has_read_all {
+            let mut taken = std::mem::take(reading(self));
+            let outcome = self.read(&mut taken, unsent);
+            *reading(self) = taken;
+            outcome?;
             self.flush()?;
         }
-        let end = self.certain_end(end);
-        if std::mem::take(&mut self.has_read_all) {
-            self.progress.advance(end);
-            return Ok(false);
-        }
-        self.progress.pass = Some(StreamPass {
-            end,
-            position: self.reader.position.clone(),
-        });
-        Ok(true)
+        Ok(std::mem::take(&mut reading(self).has_read_all))
     }
 
-    /// The version below which a pass that began with `end` can vouch for what it has sent.
-    fn certain_end(&mut self, end: Version) -> Version {
-        let before = std::mem::replace(&mut self.whole_round, whole_round(&self.service.engine));
-        if before.is_none() || before != self.whole_round {
-            return self.progress.cursor;
-        }
-        self.doubt
-            .map_or(end, |doubt| doubt.newer_from.min(end))
-            .max(self.progress.cursor)
-    }
+    fn read(&mut self, reading: &mut Reading, unsent: Unsent<'_>) -> Result<(), Failure> {
+        let engine = self.service.engine.clone();
+        let buffer_bytes = self.service.buffer_bytes();
+        let deadline = Instant::now() + STORE_INTERVAL;
+        self.outbox.set_capacity(buffer_bytes);
 
-    /// Returns its end, or `None` if it must wait.
-    fn begin_pass(&mut self) -> Option<Version> {
-        match self.doubt {
-            Some(doubt) if Instant::now() >= doubt.until => {
-                (self.doubt, self.reader) = (None, StreamReader::default())
-            }
-            Some(_) if self.has_unsent(self.progress.cursor, MAX_REPEATED_BYTES) => return None,
-            _ => {}
-        }
-        // Everything below the end must have arrived before the reader looks.
-        let replicated = self
-            .service
-            .cluster
-            .as_ref()
-            .map(|cluster| cluster.replicated_below().unwrap_or_default());
-        let (_, written) = self.service.engine.write_position();
-        let end = replicated.map_or(written, |replicated| replicated.min(written));
-        let end = self.certain_end(end);
-        self.progress.pass = Some(StreamPass {
-            end,
-            position: None,
-        });
-        Some(end)
-    }
-
-    /// Reads and sends until the end of the pass, or until it is time to store the progress.
-    fn read(&mut self) -> Result<(), Failure> {
-        let unsent = self.unsent(TimeSpan::new(self.progress.first_time_ns, i64::MAX));
-        let (engine, deadline) = (self.service.engine.clone(), Instant::now() + STORE_INTERVAL);
-        let (mut reader, mut outcome) = (std::mem::take(&mut self.reader), Ok(()));
-        let has_read_all = reader.read(&engine, unsent, &mut |points| {
+        let mut outcome = Ok(());
+        let mut visit = |measurement: &str, points: &points::Table| {
             for row in 0..points.times.len() {
                 if self.outbox.is_full() {
                     outcome = self.flush();
@@ -296,42 +350,57 @@ impl Sender {
                         return row;
                     }
                 }
-                self.outbox.push(points, row);
+                self.outbox.push(measurement, points, row);
             }
             points.times.len()
-        });
-        self.reader = reader;
-        self.has_read_all = has_read_all?;
+        };
+        reading.has_read_all =
+            reading
+                .reader
+                .read(&engine, unsent, buffer_bytes as u64, &mut visit)?;
         outcome
     }
 
     fn flush(&mut self) -> Result<(), Failure> {
-        if self.outbox.is_empty() {
-            return Ok(());
+        let mut outcome = Ok(());
+        if !self.outbox.is_empty() {
+            self.prepare()?;
+            outcome = self.outbox.flush(&mut |lines| self.link.send(lines));
         }
-        self.prepare()?;
-        Ok(self.outbox.flush(&mut |lines| self.link.send(lines))?)
+
+        let counts = self.outbox.take_counts();
+        let statistics = &self.service.statistics.streams;
+        statistics.sent.add(counts.sent);
+        statistics.refused.add(counts.refused);
+        if counts.sent > 0 {
+            self.backoff = PASS_INTERVAL;
+        }
+        if counts.refused > 0 {
+            self.add_refusals(counts.refused, counts.reason, counts.spans);
+        }
+        Ok(outcome?)
     }
 
-    /// Makes sure that the destination takes writes, and that what it feeds is stored. After a write without points has
-    /// succeeded, a refusal can only be the fault of the lines.
+    /// Makes sure that the destination answers before lines are sent, and that what it feeds is stored.
     fn prepare(&mut self) -> Result<(), Failure> {
-        if self.link.destination.is_none() {
-            self.link.destination = Some(Destination::new(
-                &self.service,
-                &self.remote,
-                &self.stream.definition,
-            )?);
+        if self.link.last_success_older_than(STORE_INTERVAL) {
+            let response = self.link.send(&[])?;
+            // A destination may refuse empty writes in any words. Its response to the lines will tell.
+            if response.outcome != WriteOutcome::BadRequest {
+                check_probe(response)?;
+            }
         }
-        if self.link.is_unheard_for(STORE_INTERVAL) {
-            self.link.send(&[])?.into_success()?;
-        }
-        if let Some((feeds, _)) = &self.link.feeds {
-            self.progress.feeds.clone_from(feeds);
+        self.store_destination()
+    }
+
+    fn store_destination(&mut self) -> Result<(), Failure> {
+        if let Some(buckets) = self.link.downstream_buckets() {
+            self.progress.downstream_buckets.clone_from(buckets);
         }
         self.progress.status = self.link.status;
-        if self.progress.feeds != self.stream.progress.feeds
-            || self.stream.progress.status.is_none()
+
+        let stored = &self.stream.progress;
+        if self.progress.downstream_buckets != stored.downstream_buckets || stored.status.is_none()
         {
             self.progress.error = None;
             self.store()?;
@@ -339,91 +408,28 @@ impl Sender {
         Ok(())
     }
 
-    /// Gives up the points that have waited too long after their expiry, which the storage engine is about to remove.
-    fn count_expired(&mut self) -> Result<(), Failure> {
-        let (engine, definition) = (&self.service.engine, &self.stream.definition);
-        let (now_ns, waiting_since_ns) = (engine.now_ns(), self.progress.waiting_since_ns);
-        // A stream that keeps up loses nothing, even if the disk is filling up.
-        let is_behind = now_ns.saturating_sub(waiting_since_ns) > EXPIRY_STEP_NS;
-        let give_up_ns = now_ns.saturating_sub(if is_behind && engine.is_low_on_space() {
-            0
-        } else {
-            definition.age_ns_max
-        });
-        let first_time_ns = engine.with_schema(|schema| {
-            Some(
-                schema
-                    .bucket_by_id(definition.bucket)?
-                    .policy
-                    .cutoff(give_up_ns),
-            )
-        });
-        let is_due = |time_ns: &i64| {
-            give_up_ns > waiting_since_ns
-                && *time_ns > self.progress.first_time_ns.saturating_add(EXPIRY_STEP_NS)
-        };
-        let Some(first_time_ns) = first_time_ns.filter(is_due) else {
-            return Ok(());
-        };
-        let mut expired = 0;
-        StreamReader::default().read(
-            engine,
-            self.unsent(TimeSpan::new(
-                self.progress.first_time_ns,
-                first_time_ns - 1,
-            )),
-            &mut |points| {
-                expired += points.times.len() as u64;
-                points.times.len()
-            },
-        )?;
-        self.progress.first_time_ns = first_time_ns;
-        self.progress.expired_points += expired;
-        self.service.statistics.streams.expired.add(expired);
-        if expired > 0 {
-            tracing::warn!(
-                stream = definition.name,
-                expired,
-                "points expired before a replication stream could send them"
-            );
+    fn follow_policy(&mut self) {
+        if expiry::follow_policy(&self.service.engine, &self.stream, &mut self.progress) {
+            self.pass = Reading::default();
+            if let Some(pass) = &mut self.progress.pass {
+                pass.position = None;
+            }
         }
-        Ok(())
     }
 
-    /// Updates, shows and perhaps stores the progress after a step.
-    fn record(&mut self, failure: Option<Failure>) {
-        let (counts, statistics) = (self.outbox.take_counts(), &self.service.statistics.streams);
-        statistics.sent.add(counts.sent);
-        statistics.refused.add(counts.refused);
-        self.add_refusals(counts.refused, counts.reason);
-        let may_land = match &failure {
-            Some(Failure::Send(SendError::Unanswered(_))) => true,
-            // A proxy may have given up while the server still holds the request.
-            Some(Failure::Send(SendError::Status(answer))) => {
-                matches!(answer.status.as_u16(), 500 | 502 | 504)
-            }
-            _ => false,
-        };
-        if may_land && !self.outbox.is_empty() {
-            let end = self
-                .progress
-                .pass
-                .as_ref()
-                .map_or(Version(u64::MAX), |pass| pass.end);
-            let newer_from = self.doubt.map_or(end, |doubt| doubt.newer_from.min(end));
-            self.doubt = Some(Doubt {
-                newer_from,
-                until: Instant::now() + self.service.settings.timeout,
-            });
-        }
-        if failure.is_some() {
-            self.link.feeds = None;
-        }
-        if matches!(failure, Some(Failure::Send(SendError::Stopped))) {
-            return;
-        }
+    fn expire(&mut self) {
+        self.follow_policy();
+        expiry::give_up_expired(
+            &self.service,
+            &self.stream,
+            &mut self.progress,
+            self.expiry_reasons,
+        );
+    }
+
+    fn record_error(&mut self, failure: Option<&Failure>) {
         let name = &self.stream.definition.name;
-        let error = failure.map(|failure| failure.to_string());
+        let error = failure.map(Failure::to_string);
         match (&self.progress.error, &error) {
             (None, Some(error)) => tracing::warn!(
                 stream = name,
@@ -433,71 +439,87 @@ impl Sender {
             (Some(_), None) => tracing::info!(stream = name, "a replication stream sends again"),
             _ => {}
         }
-        (self.progress.error, self.progress.status) = (error, self.link.status);
-        self.service.running.0.lock().insert(
-            (self.stream.id, self.stream.revision),
-            self.progress.clone(),
-        );
-        if self.is_store_due()
-            && let Err(error) = self.store()
-        {
-            tracing::debug!(%error, "cannot store the progress of a replication stream");
-        }
+
+        self.progress.error = error;
+        self.progress.status = self.link.status;
     }
 
-    fn add_refusals(&mut self, lines: u64, reason: String) {
-        if lines == 0 {
-            return;
-        }
+    fn add_refusals(&mut self, lines: u64, reason: String, spans: RefusedSpans) {
         tracing::warn!(
             stream = self.stream.definition.name,
             lines,
             reason,
             "the destination of a replication stream refused points"
         );
-        // The cursor in memory may have passed them already.
-        let first = Refusals {
-            lines: 0,
-            cursor: self.stream.progress.cursor,
-            reason: String::new(),
+
+        let cursor = match &self.progress.repeat {
+            Some(repeat) => repeat.cursor,
+            None => self.progress.cursor,
         };
-        let refusals = self.progress.refusals.get_or_insert(first);
+        let refusals = self.progress.refusals.get_or_insert(Refusals {
+            lines: 0,
+            cursor,
+            reason: String::new(),
+            spans: Some(RefusedSpans::default()),
+        });
         refusals.lines += lines;
+        refusals.cursor = refusals.cursor.min(cursor);
         refusals.reason = reason;
+        if let Some(earlier) = &mut refusals.spans {
+            earlier.append(spans);
+        }
+    }
+
+    /// Shows and perhaps stores the progress.
+    fn publish(&mut self) {
+        let key = (self.stream.id, self.stream.revision);
+        self.service
+            .running
+            .progress
+            .lock()
+            .insert(key, self.progress.clone());
+
+        if self.service.is_leader()
+            && self.is_store_due()
+            && let Err(error) = self.store()
+        {
+            tracing::debug!(%error, "cannot store the progress of a replication stream");
+        }
     }
 
     fn is_store_due(&self) -> bool {
-        let (now, stored, elapsed) = (
-            &self.progress,
-            &self.stream.progress,
-            self.stored_at.elapsed(),
-        );
-        let is_news = || {
-            (&now.pass, &now.error, now.expired_points)
-                != (&stored.pass, &stored.error, stored.expired_points)
-                || self.has_unsent(stored.cursor, 0)
-        };
+        let current = &self.progress;
+        let stored = &self.stream.progress;
+        if current == stored {
+            return false;
+        }
+
         // An update that follows the first refusal must find it.
-        now != stored
-            && (now.refusals.is_some() != stored.refusals.is_some()
-                || elapsed >= IDLE_STORE_INTERVAL
-                || elapsed >= STORE_INTERVAL && is_news())
+        let is_first_refusal = current.refusals.is_some() && stored.refusals.is_none();
+        // Retention waits for the count.
+        let has_given_up = current.expired_points != stored.expired_points;
+        let has_changed = || {
+            current.pass != stored.pass
+                || current.error != stored.error
+                || current.refusals != stored.refusals
+                || current.repeat != stored.repeat
+                || self.unsent_bytes(stored.cursor) > 0
+        };
+        let elapsed = self.stored_at.elapsed();
+        is_first_refusal
+            || has_given_up
+            || elapsed >= IDLE_STORE_INTERVAL
+            || elapsed >= STORE_INTERVAL && has_changed()
     }
 
     fn store(&mut self) -> Result<(), Failure> {
         self.stored_at = Instant::now();
-        let (id, revision, progress) = (
-            self.stream.id,
-            self.stream.revision,
-            Box::new(self.progress.clone()),
-        );
-        self.service
-            .changes
-            .apply(&SchemaChange::Stream(StreamChange::Progress {
-                id,
-                revision,
-                progress,
-            }))?;
+        let change = StreamChange::Progress {
+            id: self.stream.id,
+            revision: self.stream.revision,
+            progress: Box::new(self.progress.clone()),
+        };
+        self.service.changes.apply(&SchemaChange::Stream(change))?;
         self.stream.progress.clone_from(&self.progress);
         Ok(())
     }

@@ -1,31 +1,53 @@
-//! Keeps one sender running for each stream, while this node is the leader.
+//! Keeps one sender running for each stream while this node is the leader, and watches the streams that have none.
 
 use std::collections::HashMap;
-use std::time::Duration;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 use daemon::worker::Worker;
 use storage::{Remote, ResourceId, Stream};
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
+use tokio::task::{JoinError, JoinHandle};
 
 use crate::StreamService;
+use crate::expiry::{self, ExpiryReasons};
 use crate::sender::Sender;
 
 /// How soon a sender starts, or stops after a change or the end of the lease.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// How long a request of a process that has ended can still take effect. Its connections are closed.
-const RESTART_DOUBT: Duration = Duration::from_secs(5);
+const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
 pub struct StreamWorker {
     service: StreamService,
     senders: HashMap<ResourceId, RunningSender>,
+    /// For each stream whose sender has ended: until when its requests may take effect.
+    unconfirmed_until: HashMap<ResourceId, Instant>,
+    next_watch: Instant,
 }
 
 struct RunningSender {
     revision: u64,
     /// Dropping it stops the sender.
     stop: Option<watch::Sender<()>>,
-    thread: JoinHandle<()>,
+    thread: JoinHandle<Instant>,
+}
+
+/// Passes on the panic of a thread, so that `/health` reports it.
+fn joined<T>(result: Result<T, JoinError>) -> Option<T> {
+    match result.map_err(JoinError::try_into_panic) {
+        Ok(value) => Some(value),
+        Err(Ok(panic)) => std::panic::resume_unwind(panic),
+        Err(Err(_cancelled)) => None,
+    }
+}
+
+/// Frees this node's disk of the expired points of a stream that another node sends, or none.
+fn expire_locally(service: &StreamService, stream: &Stream) {
+    let engine = &service.engine;
+    let mut progress = engine.local_stream_progress(stream);
+    expiry::follow_policy(engine, stream, &mut progress);
+    expiry::give_up_expired(service, stream, &mut progress, ExpiryReasons::LowDiskOnly);
+    engine.set_local_expiry(stream.id, Some(progress));
 }
 
 impl StreamWorker {
@@ -34,13 +56,12 @@ impl StreamWorker {
         Self {
             service,
             senders: HashMap::new(),
+            unconfirmed_until: HashMap::new(),
+            next_watch: Instant::now(),
         }
     }
 
     fn streams(&self) -> Vec<(Stream, Remote)> {
-        if !self.service.is_leader() {
-            return Vec::new();
-        }
         self.service.engine.with_schema(|schema| {
             let with_remote = |stream: &Stream| {
                 let remote = schema
@@ -56,14 +77,21 @@ impl StreamWorker {
     }
 
     fn start(&self, stream: Stream, remote: Remote) -> RunningSender {
-        let timeout = self.service.settings.timeout;
-        let doubt = if self.service.cluster.is_some() {
-            timeout
-        } else {
-            timeout.min(RESTART_DOUBT)
+        // Nothing is known of the requests of another node or an earlier process, which a proxy may still hold.
+        let unconfirmed_until = match self.unconfirmed_until.get(&stream.id) {
+            Some(until) if self.service.cluster.is_none() => *until,
+            _ => Instant::now() + self.service.settings.timeout,
         };
-        let (revision, (stop, stopped)) = (stream.revision, watch::channel(()));
-        let sender = Sender::new(self.service.clone(), (stream, remote), doubt, stopped);
+
+        let revision = stream.revision;
+        let (stop, stopped) = watch::channel(());
+        let sender = Sender::new(
+            self.service.clone(),
+            stream,
+            remote,
+            unconfirmed_until,
+            stopped,
+        );
         RunningSender {
             revision,
             stop: Some(stop),
@@ -71,22 +99,77 @@ impl StreamWorker {
         }
     }
 
-    fn report_lag(&self, streams: &[(Stream, Remote)]) {
-        let running = self.service.running.0.lock();
-        let progress = streams.iter().map(|(stream, _)| {
-            running
-                .get(&(stream.id, stream.revision))
-                .unwrap_or(&stream.progress)
-        });
-        let since_ns = progress.map(|progress| progress.waiting_since_ns).min();
-        let lag_ns = since_ns.map_or(0, |since_ns| {
-            self.service.engine.now_ns().saturating_sub(since_ns)
-        });
-        self.service
-            .statistics
-            .streams
-            .lag_ns
-            .set(lag_ns.try_into().unwrap_or(0));
+    /// Makes the senders those of `streams`.
+    async fn update_senders(&mut self, streams: &[(Stream, Remote)]) {
+        for (id, sender) in &mut self.senders {
+            let is_current = streams
+                .iter()
+                .any(|(stream, _)| stream.id == *id && stream.revision == sender.revision);
+            if !is_current {
+                sender.stop = None;
+            }
+        }
+
+        let ended: Vec<_> = self
+            .senders
+            .extract_if(|_, sender| sender.thread.is_finished())
+            .collect();
+        for (id, sender) in ended {
+            self.service
+                .running
+                .progress
+                .lock()
+                .remove(&(id, sender.revision));
+            if let Some(until) = joined(sender.thread.await) {
+                self.unconfirmed_until.insert(id, until);
+            }
+        }
+
+        // A sender that is still stopping keeps its place, so that two never overlap.
+        for (stream, remote) in streams {
+            if !self.senders.contains_key(&stream.id) {
+                let sender = self.start(stream.clone(), remote.clone());
+                self.senders.insert(stream.id, sender);
+            }
+        }
+        self.unconfirmed_until
+            .retain(|id, _| self.senders.contains_key(id));
+    }
+
+    /// Reports the lag and a missing leader, and keeps streams without a sender from filling the disk.
+    async fn watch(&self, mut streams: Vec<Stream>) {
+        let service = self.service.clone();
+        let has_other_leader = match &service.cluster {
+            Some(cluster) if !streams.is_empty() && !cluster.is_leader() => {
+                cluster.has_other_leader().await
+            }
+            _ => false,
+        };
+        let has_no_leader = !streams.is_empty() && !has_other_leader && !service.is_leader();
+        service
+            .running
+            .has_no_leader
+            .store(has_no_leader, Ordering::Relaxed);
+
+        let lag = |stream: &Stream| match (has_other_leader, has_no_leader) {
+            (true, _) => Duration::ZERO,
+            // The stored cursor of an idle stream is old.
+            (_, true) => service.status(stream).lag,
+            _ => service.waiting_time(&service.progress(stream)),
+        };
+        let lag = streams.iter().map(lag).max().unwrap_or_default();
+        let lag_ns = lag.as_nanos().try_into().unwrap_or(u64::MAX);
+        service.statistics.streams.lag_ns.set(lag_ns);
+
+        streams.retain(|stream| !self.senders.contains_key(&stream.id));
+        if !streams.is_empty() && service.engine.is_low_on_space() {
+            let expire = move || {
+                streams
+                    .iter()
+                    .for_each(|stream| expire_locally(&service, stream))
+            };
+            joined(tokio::task::spawn_blocking(expire).await);
+        }
     }
 }
 
@@ -94,34 +177,17 @@ impl Worker for StreamWorker {
     const NAME: &'static str = "streams";
 
     async fn run_once(&mut self) {
-        let mut streams = self.streams();
-        self.report_lag(&streams);
-        streams.retain(|(stream, _)| self.service.pause_reason(stream).is_none());
-        for (id, sender) in &mut self.senders {
-            if !streams
-                .iter()
-                .any(|(stream, _)| (stream.id, stream.revision) == (*id, sender.revision))
-            {
-                sender.stop = None;
-            }
+        let streams = self.streams();
+        if self.service.is_leader() && !self.service.runs_alone() {
+            self.update_senders(&streams).await;
+        } else {
+            self.update_senders(&[]).await;
         }
-        let ended: Vec<_> = self
-            .senders
-            .extract_if(|_, sender| sender.thread.is_finished())
-            .collect();
-        for (id, sender) in ended {
-            self.service.running.0.lock().remove(&(id, sender.revision));
-            if let Err(error) = sender.thread.await
-                && let Ok(panic) = error.try_into_panic()
-            {
-                std::panic::resume_unwind(panic);
-            }
-        }
-        // A sender that is still stopping keeps its place, so that two never overlap.
-        for (stream, remote) in streams {
-            if !self.senders.contains_key(&stream.id) {
-                self.senders.insert(stream.id, self.start(stream, remote));
-            }
+
+        if Instant::now() >= self.next_watch {
+            let streams = streams.into_iter().map(|(stream, _)| stream);
+            self.watch(streams.collect()).await;
+            self.next_watch = Instant::now() + WATCH_INTERVAL;
         }
     }
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use http_common::client::HttpClientError;
+use http_common::size_limit::RequestSizeLimit;
 use parking_lot::Mutex;
 
 use super::backlog::{BacklogChunk, BacklogCursor};
@@ -17,11 +18,6 @@ const MAX_BACKOFF: Duration = Duration::from_secs(5);
 /// After a drop or at shutdown, a task gives up after this many failures in a row. A destination that is down must not
 /// hold up a shutdown for the whole grace period.
 const FINAL_ATTEMPTS: u32 = 3;
-/// A request above this size may not fit into the sockets' buffers. A destination that refuses it without reading it
-/// then resets the connection, and its 413 can get lost.
-const BUFFERED_REQUEST_BYTES: usize = 64 << 10;
-/// After a request that the size limit has cut short succeeds, the limit grows by this fraction of itself.
-const LIMIT_GROWTH_DIVISOR: usize = 8;
 
 /// Delivers the points after its cursor, in order. Points that are left when it is dropped are counted as lost.
 pub struct DeliveryTask {
@@ -40,13 +36,13 @@ impl DeliveryTask {
     /// Runs until the cursor is closed and its points are delivered or given up.
     pub async fn run(mut self) {
         let (mut backoff, mut final_failures) = (MIN_BACKOFF, 0);
-        let mut max_request_bytes = usize::MAX;
+        let mut size_limit = RequestSizeLimit::default();
         while self.cursor.wait().await {
             let chunk = self.cursor.peek();
             self.record_skipped("the backlog exceeds subscriptions.buffer_max_mb");
             let Some(chunk) = chunk else { continue };
             let is_final = self.cursor.is_closed();
-            let Err(error) = self.deliver(chunk, &mut max_request_bytes).await else {
+            let Err(error) = self.deliver(chunk, &mut size_limit).await else {
                 (backoff, final_failures) = (MIN_BACKOFF, 0);
                 continue;
             };
@@ -68,15 +64,15 @@ impl DeliveryTask {
         }
     }
 
-    /// Sends the points of a chunk that fit into `max_bytes`, and moves past them. If the destination finds them too
-    /// many, only lowers `max_bytes`. Returns an error if they must be sent again after a pause.
+    /// Sends the points of a chunk that fit into the limit, and moves past them. If the destination finds them too
+    /// many, only lowers the limit. Returns an error if they must be sent again after a pause.
     async fn deliver(
         &mut self,
         mut chunk: BacklogChunk,
-        max_bytes: &mut usize,
+        size_limit: &mut RequestSizeLimit,
     ) -> Result<(), DeliveryError> {
-        let is_truncated = chunk.truncate(*max_bytes);
-        let half_bytes = chunk.lines.len() / 2;
+        let is_truncated = chunk.truncate(size_limit.bytes());
+        let request_bytes = chunk.lines.len();
         let database = self.database_name.lock().clone();
         let request = DeliveryRequest {
             database: &database,
@@ -86,20 +82,18 @@ impl DeliveryTask {
         };
         let counters = &self.statistics;
         let result = self.destinations.send(&request, &self.statistics).await;
-        if matches!(result, Err(DeliveryError::TooLarge(_))) && chunk.truncate(half_bytes) {
-            *max_bytes = half_bytes;
+        if matches!(result, Err(DeliveryError::TooLarge(_))) && chunk.truncate(request_bytes / 2) {
+            size_limit.record_too_large(request_bytes);
             return Ok(());
         }
         if result.is_ok() && is_truncated {
-            *max_bytes += *max_bytes / LIMIT_GROWTH_DIVISOR + 1;
+            size_limit.grow();
         }
         let (lost, reason) = match result {
             Ok(oversized) => (oversized, Cow::from("they are too long for a UDP datagram")),
             Err(DeliveryError::Temporary(cause)) => {
-                let is_cut_off =
-                    matches!(cause, DeliveryCause::Transport(HttpClientError::Http(_)));
-                if is_cut_off && chunk.lines.len() > BUFFERED_REQUEST_BYTES {
-                    *max_bytes = half_bytes.min(*max_bytes);
+                if matches!(cause, DeliveryCause::Transport(HttpClientError::Http(_))) {
+                    size_limit.record_unanswered(request_bytes);
                 }
                 return Err(DeliveryError::Temporary(cause));
             }

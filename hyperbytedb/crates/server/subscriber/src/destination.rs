@@ -6,12 +6,11 @@ use std::time::Duration;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::Full;
 use http_common::client::{self as http_client, HttpClientError, KeptConnection};
-use hyper::body::Incoming;
-
+use http_common::write_response::{WriteOutcome, WriteResponse};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::{Method, Request, StatusCode};
 use percent_encoding::percent_decode_str;
 use points::line_protocol::split_lines;
 use rustls::ClientConfig;
@@ -24,8 +23,6 @@ use super::DELIVERED_BY_HEADER;
 const MAX_DATAGRAM_BYTES: usize = 1_400;
 /// The most bytes that UDP can carry in one datagram over IPv4.
 const MAX_UDP_PAYLOAD_BYTES: usize = 65_507;
-/// The longest error body that is searched for the number of rejected points.
-const MAX_ERROR_BODY_BYTES: usize = 64 << 10;
 
 /// The reason why points were not delivered.
 #[derive(Debug, thiserror::Error)]
@@ -112,16 +109,15 @@ impl SubscriptionDestination {
         let request = self
             .build_request(request)
             .map_err(|error| DeliveryError::Refused(error.into()))?;
-        let (status, rejected) = with_timeout(timeout, self.send_request(request)).await?;
-        check_status(status, rejected)?;
+        let response = with_timeout(timeout, self.send_request(request)).await?;
+        check_response(&response)?;
         Ok(0)
     }
 
-    /// Returns the status, and the number of rejected points if the response has one.
     async fn send_request(
         &mut self,
         request: Request<Full<Bytes>>,
-    ) -> Result<(StatusCode, Option<u64>), HttpClientError> {
+    ) -> Result<WriteResponse, HttpClientError> {
         // Taken out of `self`, so that a failed connection is not reused.
         let mut connection = std::mem::take(&mut self.connection);
         let response = connection
@@ -129,12 +125,12 @@ impl SubscriptionDestination {
             .await?
             .send_request(request)
             .await?;
-        let outcome = (response.status(), rejected_points(response).await);
+        let response = WriteResponse::read(response).await;
         // After 413, the destination may never read the rest of the body.
-        if outcome.0 != StatusCode::PAYLOAD_TOO_LARGE {
+        if response.outcome != WriteOutcome::TooLarge {
             self.connection = connection;
         }
-        Ok(outcome)
+        Ok(response)
     }
 
     fn build_request(
@@ -209,31 +205,25 @@ async fn with_timeout<T>(
         .map_err(|error| DeliveryError::Temporary(error.into()))
 }
 
-/// The number of points that a partial write did not store, from HyperbyteDB's header or else InfluxDB's message.
-async fn rejected_points(response: Response<Incoming>) -> Option<u64> {
-    if response.status() != StatusCode::BAD_REQUEST {
-        return None;
-    }
-    let count = if let Some(count) = response.headers().get("x-hyperbytedb-refused") {
-        count.to_str().ok()?.parse().ok()?
-    } else {
-        let body = Limited::new(response.into_body(), MAX_ERROR_BODY_BYTES);
-        let body = body.collect().await.ok()?.to_bytes();
-        let body: serde_json::Value = serde_json::from_slice(&body).ok()?;
-        let message = body["error"].as_str()?.strip_prefix("partial write: ")?;
-        message.rsplit_once(" dropped=")?.1.parse().ok()?
-    };
-    // InfluxDB reports lines that it cannot parse as `dropped=0`.
-    (count > 0).then_some(count)
-}
-
-fn check_status(status: StatusCode, rejected: Option<u64>) -> Result<(), DeliveryError> {
-    let cause = DeliveryCause::Status(status);
-    match status.as_u16() {
-        200..=299 => Ok(()),
-        408 | 429 | 500..=599 => Err(DeliveryError::Temporary(cause)),
-        413 => Err(DeliveryError::TooLarge(cause)),
-        400 | 422 => Err(DeliveryError::InvalidPoints { cause, rejected }),
+fn check_response(response: &WriteResponse) -> Result<(), DeliveryError> {
+    let cause = DeliveryCause::Status(response.status);
+    match (response.status.as_u16(), response.outcome) {
+        // As in InfluxDB, a destination need not be a database.
+        (200..=299, _) => Ok(()),
+        (_, WriteOutcome::TooLarge) => Err(DeliveryError::TooLarge(cause)),
+        (_, WriteOutcome::Partial { rejected }) => Err(DeliveryError::InvalidPoints {
+            cause,
+            rejected: Some(rejected),
+        }),
+        (_, WriteOutcome::InvalidLines | WriteOutcome::BadRequest) => {
+            Err(DeliveryError::InvalidPoints {
+                cause,
+                rejected: None,
+            })
+        }
+        // The points have come back to a stream's source, which will never take them.
+        (508, _) => Err(DeliveryError::Refused(cause)),
+        (408 | 429 | 500..=599, _) => Err(DeliveryError::Temporary(cause)),
         _ => Err(DeliveryError::Refused(cause)),
     }
 }

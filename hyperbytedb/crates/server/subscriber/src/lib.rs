@@ -33,7 +33,7 @@ pub use certificates::TlsError;
 pub use statistics::SubscriptionStatistics;
 pub use worker::{DeliverySettings, DeliveryWorker};
 
-/// Lists the identities of the servers that have already delivered a write.
+/// Lists the identities of the servers that have already delivered a write, and the bucket of a stream that sent it.
 pub const DELIVERED_BY_HEADER: &str = "x-hyperbytedb-passed";
 
 /// A retention policy that has subscriptions.
@@ -172,13 +172,6 @@ impl Subscriber {
     }
 
     fn identity(&self) -> String {
-        server_identity(&self.0.engine)
+        self.0.engine.server_identity()
     }
-}
-
-/// The identity of the cluster, or of this server if it is standalone.
-#[must_use]
-pub fn server_identity(engine: &Engine) -> String {
-    let cluster = engine.last_applied().cluster_id.filter(|id| !id.is_empty());
-    cluster.unwrap_or_else(|| format!("{:016x}", engine.identity().db_id))
 }

@@ -39,6 +39,11 @@ impl Version {
         self.millis().cast_signed() * 1_000_000
     }
 
+    /// The lowest version of the millisecond that contains a time in nanoseconds since 1970.
+    pub(crate) fn first_at(time_ns: i64) -> Self {
+        Self(millis(time_ns) << (NODE_BITS + COUNTER_BITS))
+    }
+
     /// Combines (lowest, highest) pairs into the overall lowest and highest version.
     pub(crate) fn bounds(pairs: impl Iterator<Item = (Version, Version)>) -> (Version, Version) {
         let widest = pairs.reduce(|a, b| (a.0.min(b.0), a.1.max(b.1)));

@@ -16,6 +16,7 @@ mod settlement;
 mod status;
 mod streams;
 mod usage;
+mod version_ceiling;
 mod wal_stream;
 mod write;
 

@@ -75,10 +75,11 @@ pub use catalog::record::{
     DeclaredType, LastRun, MeasurementScope, Privilege, SeriesPredicate, Subscription, TableName,
     Tombstone, User, V1Login,
 };
+pub use catalog::refused_spans::{RefusedSpan, RefusedSpans};
 pub use catalog::snapshot::SchemaSnapshot;
 pub use catalog::stream::{
-    Refusals, Remote, RemoteBucket, Secret, Stream, StreamChange, StreamDefinition, StreamPass,
-    StreamPosition, StreamProgress, Streams,
+    Refusals, Remote, RemoteBucket, Secret, SeenRetention, Stream, StreamChange, StreamDefinition,
+    StreamPass, StreamPosition, StreamProgress, StreamRepeat, Streams,
 };
 pub use catalog::task::{
     FinishedRun, MAX_FINISHED_RUNS, MAX_REQUESTED_RUNS, MAX_TASKS, RequestedRun, Task, TaskChange,

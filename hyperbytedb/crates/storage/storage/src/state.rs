@@ -5,7 +5,8 @@
 //! A thread that holds a lock may only take locks of a later rank. Names are fields of `EngineState` unless a type is
 //! given.
 //!
-//! 0. `ReplicationState::setting_aside`, held while untrusted files are set aside, or `FirstWrite::is_confirmed`.
+//! 0. `ReplicationState::setting_aside`, held while untrusted files are set aside. `version_ceiling`, `checking_suspects`
+//!    and `FirstWrite::is_confirmed` have the same rank.
 //! 1. `FlushState::running`, `RetentionState::running`, `SummaryStore::writing`, or a `CompactionClaim` on a table. Each
 //!    is held for one whole flush, retention pass, summary or compaction.
 //! 2. `positions`, the WAL positions. It is held for each group commit, schema change, delete and freeze, and for each
@@ -48,6 +49,7 @@ use crate::catalog::applied::AppliedState;
 use crate::catalog::database::Policy;
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::TableName;
+use crate::catalog::stream::{Stream, StreamProgress};
 use crate::catalog::{Catalog, CatalogIdentity, FlushPosition};
 use crate::clock::{HybridClock, MonotonicClock, Version};
 use crate::config::EngineConfig;
@@ -218,28 +220,36 @@ impl EngineState {
     }
 
     /// The time before which points of a table are removed from disk, in nanoseconds since 1970; `None` if its policy
-    /// keeps them forever, or while the clock is not trusted. Streams delay it, unless a disk is filling up.
+    /// keeps them forever, or while the clock is not trusted. Streams delay it until they have sent or counted the points.
     pub fn removal_cutoff(&self, table: &TableName, policy: &Policy) -> Option<i64> {
-        if policy.duration_ns > 0 && self.disks.is_low_on_space() {
-            return Some(self.retained_since(policy, self.expiry_time_ns()?));
-        }
-        self.unneeded_before(table, policy)
+        self.cutoff_under(table, policy, |stream| {
+            self.retention.local_progress(stream)
+        })
     }
 
-    /// Like [`Self::removal_cutoff`], whatever the state of this node's disks.
-    pub fn unneeded_before(&self, table: &TableName, policy: &Policy) -> Option<i64> {
+    /// Like [`Self::removal_cutoff`], but without what only this node has given up, so that it holds for all members.
+    pub fn shared_removal_cutoff(&self, table: &TableName, policy: &Policy) -> Option<i64> {
+        self.cutoff_under(table, policy, |stream| stream.progress.clone())
+    }
+
+    fn cutoff_under(
+        &self,
+        table: &TableName,
+        policy: &Policy,
+        progress: impl Fn(&Stream) -> StreamProgress,
+    ) -> Option<i64> {
         if policy.duration_ns == 0 {
             return None;
         }
         let now_ns = self.expiry_time_ns()?;
-        // Points expire as of the oldest time from which a stream still needs them.
-        let needed_since_ns = self
-            .schema
-            .read()
-            .streams_for_table(table)
-            .map(|stream| stream.needs_points_since_ns(now_ns))
-            .fold(now_ns, i64::min);
-        Some(self.retained_since(policy, needed_since_ns))
+        let retained_since = self.retained_since(policy, now_ns);
+        let Some(unsent_ns) = self.oldest_unsent_ns(table, policy, progress) else {
+            return Some(retained_since);
+        };
+
+        let partition_ns = policy.partition_ns(self.config.layout.partition_ns).max(1);
+        let partition_start = unsent_ns.saturating_sub(unsent_ns.rem_euclid(partition_ns));
+        Some(retained_since.min(partition_start))
     }
 
     /// Returns true if a file of a table must store a version for each value. Without them, a stream would send again

@@ -26,6 +26,7 @@ mod columns;
 pub mod overlaps;
 pub mod schema;
 pub mod series_bounds;
+pub mod sources;
 pub mod tombstone;
 pub mod watch;
 

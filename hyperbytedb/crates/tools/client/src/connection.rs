@@ -15,7 +15,7 @@ use http_common::client::{self as http_client, HttpClientError};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::SendRequest;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, RETRY_AFTER, SET_COOKIE};
-use hyper::{Method, Request, Response};
+use hyper::{HeaderMap, Method, Request, Response};
 use observability::secrets::redact_url;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
@@ -130,8 +130,7 @@ pub struct HttpResponse {
     pub status: u16,
     /// The number of seconds after which to retry, if the response contains it.
     pub retry_after: Option<u64>,
-    /// The number of lines in a write that were not stored, if the node has counted them.
-    pub rejected_lines: Option<u64>,
+    pub headers: HeaderMap,
     /// Why a write or a statement has failed, if the node has said so.
     pub code: Option<FailureCode>,
     pub body: Incoming,
@@ -178,7 +177,7 @@ impl HttpSession {
         Ok(HttpResponse {
             status: response.status().as_u16(),
             retry_after: numeric_header(RETRY_AFTER.as_str()),
-            rejected_lines: numeric_header("x-hyperbytedb-refused"),
+            headers: response.headers().clone(),
             code: code.map(|code| FailureCode::parse(code.as_bytes())),
             body: response.into_body(),
         })

@@ -3,6 +3,8 @@
 //! A node sends the code in a header, since InfluxDB's clients read the body and the status. Older nodes and InfluxDB
 //! send none. Their messages are matched here, and nowhere else.
 
+use http_common::write_response::dropped_count;
+
 /// The response header that holds the code.
 pub const CODE_HEADER: &str = "x-hyperbytedb-code";
 
@@ -90,12 +92,7 @@ impl FailureCode {
 /// The number of rejected lines in the message of a server that does not count them in a header.
 #[must_use]
 pub fn parse_rejected_count(message: &str) -> u64 {
-    let dropped = message.rsplit_once("dropped=").map(|(_, rest)| rest);
-    let dropped = dropped.and_then(|rest| {
-        let digits = rest.split(|c: char| !c.is_ascii_digit()).next()?;
-        digits.parse::<u64>().ok()
-    });
-    dropped.unwrap_or(0) + message.matches(PARSE_ERROR).count() as u64
+    dropped_count(message).unwrap_or(0) + message.matches(PARSE_ERROR).count() as u64
 }
 
 #[cfg(test)]

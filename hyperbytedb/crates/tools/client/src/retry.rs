@@ -4,8 +4,8 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hyper::Method;
-use serde_json::Value;
+use http_common::write_response;
+use hyper::{Method, StatusCode};
 
 use super::connection::{ConnectionError, HttpSession, is_access_denied};
 use super::failure::FailureCode;
@@ -55,22 +55,22 @@ pub fn write_with_retry(
                 sleep(delay);
             }
             Ok(response) => {
-                let (status, rejected_lines) = (response.status, response.rejected_lines);
-                let sent_code = response.code;
+                let status = response.status;
                 let response_body = session.read_to_end(response.body)?;
-                let document: Value = serde_json::from_slice(&response_body).unwrap_or_default();
-                let message = match document["error"].as_str() {
-                    Some(error) => error.to_string(),
-                    None => String::from_utf8_lossy(&response_body).trim().to_string(),
-                };
+                let classified = write_response::WriteResponse::classify(
+                    StatusCode::from_u16(status).unwrap_or(StatusCode::BAD_GATEWAY),
+                    &response.headers,
+                    &response_body,
+                );
+                let message = classified.message;
                 if is_access_denied(status) {
                     return Err(session.rejection_error(status, &message));
                 }
                 return Ok(WriteResponse {
                     status,
-                    code: FailureCode::for_write(sent_code, &message),
+                    code: FailureCode::for_write(response.code, &message),
                     message,
-                    rejected_lines,
+                    rejected_lines: classified.counted_lines,
                 });
             }
             Err(error @ ConnectionError::Untrusted(_)) => return Err(error),

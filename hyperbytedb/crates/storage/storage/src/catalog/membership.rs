@@ -2,7 +2,9 @@
 //! ignore those that they do not know, so the catalog's format stays the same.
 
 use super::transaction::encode;
-use super::{Catalog, CatalogTransaction, FENCE, FIRST_WRITE, RUNS_SETTLED, decode};
+use super::{
+    Catalog, CatalogTransaction, FENCE, FIRST_WRITE, RUNS_SETTLED, VERSION_CEILING, decode,
+};
 use crate::clock::Version;
 use crate::error::Result;
 
@@ -35,6 +37,17 @@ impl Catalog {
         let record = self.kv.get(&[RUNS_SETTLED])?;
         record.map_or(Ok(0), |value| decode("the settled runs", &value))
     }
+
+    /// The version above all that this node has promised its peers not to write below; zero if none is recorded.
+    ///
+    /// # Errors
+    /// When the record cannot be read.
+    pub fn version_ceiling(&self) -> Result<Version> {
+        let record = self.kv.get(&[VERSION_CEILING])?;
+        record.map_or(Ok(Version::ZERO), |value| {
+            decode("the version ceiling", &value)
+        })
+    }
 }
 
 impl CatalogTransaction {
@@ -50,6 +63,10 @@ impl CatalogTransaction {
             Some(version) => self.batch.put([FIRST_WRITE], encode(&version)),
             None => self.batch.delete([FIRST_WRITE]),
         }
+    }
+
+    pub fn put_version_ceiling(&mut self, ceiling: Version) {
+        self.batch.put([VERSION_CEILING], encode(&ceiling));
     }
 
     pub fn put_runs_settled(&mut self, time_ns: i64) {

@@ -3,22 +3,23 @@
 //!
 //! A stream has no queue. Its *cursor* is a version below which every value has been delivered, so any node that has the
 //! points and the record can continue it.
+//!
+//! Retention follows the record, not the clock: an expired point stays on disk until the cursor has passed it, or until
+//! the stream has counted it and moved its `first_time_ns` past it.
 
 use std::collections::BTreeMap;
 use std::fmt;
 
 use points::TimeSpan;
-use points::calendar::HOUR_NS;
 use serde::{Deserialize, Serialize};
 
+use super::database::Policy;
 use super::permission::ResourceId;
+use super::refused_spans::RefusedSpans;
 use crate::clock::Version;
 
 /// The maximum number of streams, and also that of remotes. Each stream has a thread.
 pub const MAX_STREAMS: usize = 100;
-
-/// How much longer than its maximum age a stream retains points, so that it can count them before they are removed.
-const COUNTING_GRACE_NS: i64 = HOUR_NS;
 
 /// A text that is stored in clear, but never printed.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -90,7 +91,8 @@ pub struct StreamProgress {
     /// A pass that has not finished.
     pub pass: Option<StreamPass>,
     /// The destination's bucket and all that it feeds. None of them may write to this stream's bucket.
-    pub feeds: Vec<String>,
+    #[serde(rename = "feeds")]
+    pub downstream_buckets: Vec<String>,
     /// The status of the last response.
     pub status: Option<u16>,
     /// Why the last attempt failed.
@@ -98,6 +100,30 @@ pub struct StreamProgress {
     pub refusals: Option<Refusals>,
     /// The points that expired before they were sent.
     pub expired_points: u64,
+    /// The policy for which `first_time_ns` holds. Earlier versions did not record it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub retention: Option<SeenRetention>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub repeat: Option<StreamRepeat>,
+}
+
+/// The retention of a stream's bucket when the stream last looked.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct SeenRetention {
+    duration_ns: i64,
+    expired_before_ns: Option<i64>,
+    /// When the stream noticed the last change.
+    pub changed_ns: i64,
+}
+
+/// Values below the cursor that are sent again, because refused lines were among them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StreamRepeat {
+    /// Lower versions are not sent.
+    pub cursor: Version,
+    pub spans: RefusedSpans,
+    /// Within the first span; `None` at its beginning.
+    pub position: Option<StreamPosition>,
 }
 
 /// The lines that the destination has refused.
@@ -108,6 +134,9 @@ pub struct Refusals {
     pub cursor: Version,
     /// The reason for the last of them.
     pub reason: String,
+    /// Where they lie. `None` if an earlier version has recorded some, which may lie anywhere.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spans: Option<RefusedSpans>,
 }
 
 /// One walk through a bucket. Before `position`, it has delivered all values below `end`.
@@ -171,11 +200,22 @@ impl StreamProgress {
             waiting_since_ns: cursor.time_ns(),
             first_time_ns: i64::MIN,
             pass: None,
-            feeds: Vec::new(),
+            downstream_buckets: Vec::new(),
             status: None,
             error: None,
             refusals: None,
             expired_points: 0,
+            retention: None,
+            repeat: None,
+        }
+    }
+
+    /// The time before which points are not sent. A policy that was lengthened has let earlier ones in again.
+    #[must_use]
+    pub fn first_time_under(&self, policy: &Policy) -> i64 {
+        match self.retention {
+            Some(seen) if seen.was_lengthened(policy) => i64::MIN,
+            _ => self.first_time_ns,
         }
     }
 
@@ -190,13 +230,21 @@ impl StreamProgress {
     }
 }
 
-impl Stream {
-    /// The time as of which retention is applied for this stream: points that had not expired by then stay on disk.
-    pub(crate) fn needs_points_since_ns(&self, now_ns: i64) -> i64 {
-        let longest_ns = self.definition.age_ns_max.saturating_add(COUNTING_GRACE_NS);
-        self.progress
-            .waiting_since_ns
-            .max(now_ns.saturating_sub(longest_ns))
+impl SeenRetention {
+    #[must_use]
+    pub fn new(policy: &Policy, changed_ns: i64) -> Self {
+        Self {
+            duration_ns: policy.duration_ns,
+            expired_before_ns: policy.expired_before_ns,
+            changed_ns,
+        }
+    }
+
+    /// Returns true if the policy keeps points for longer now, or has done so in between.
+    fn was_lengthened(&self, policy: &Policy) -> bool {
+        let is_longer = self.duration_ns != 0
+            && (policy.duration_ns == 0 || policy.duration_ns > self.duration_ns);
+        is_longer || self.expired_before_ns != policy.expired_before_ns
     }
 }
 

@@ -2,7 +2,8 @@
 
 use crate::catalog::permission::ResourceId;
 use crate::catalog::stream::{
-    MAX_STREAMS, Remote, Stream, StreamChange, StreamDefinition, StreamProgress, Streams,
+    MAX_STREAMS, Refusals, Remote, SeenRetention, Stream, StreamChange, StreamDefinition,
+    StreamProgress, StreamRepeat, Streams,
 };
 use crate::clock::Version;
 use crate::error::OrganizationError;
@@ -112,13 +113,12 @@ fn put_remote(all: &mut Streams, remote: &Remote) -> Result {
 fn updated(old: Stream, definition: &StreamDefinition) -> Stream {
     let mut progress = old.progress;
     if let Some(refusals) = progress.refusals.take_if(|_| !definition.drops_refused) {
-        progress.cursor = progress.cursor.min(refusals.cursor);
-        progress.pass = None;
+        repeat_refused(&mut progress, refusals);
     }
     if (definition.remote, &definition.remote_bucket)
         != (old.definition.remote, &old.definition.remote_bucket)
     {
-        progress.feeds.clear();
+        progress.downstream_buckets.clear();
     }
     Stream {
         definition: definition.clone(),
@@ -127,6 +127,25 @@ fn updated(old: Stream, definition: &StreamDefinition) -> Stream {
         progress,
         ..old
     }
+}
+
+fn repeat_refused(progress: &mut StreamProgress, refusals: Refusals) {
+    let Some(mut spans) = refusals.spans else {
+        progress.cursor = progress.cursor.min(refusals.cursor);
+        progress.pass = None;
+        return;
+    };
+
+    let mut cursor = refusals.cursor;
+    if let Some(unfinished) = progress.repeat.take() {
+        cursor = cursor.min(unfinished.cursor);
+        spans.append(unfinished.spans);
+    }
+    progress.repeat = Some(StreamRepeat {
+        cursor,
+        spans,
+        position: None,
+    });
 }
 
 fn put_stream(
@@ -147,9 +166,15 @@ fn put_stream(
     if !all.remotes.contains_key(&definition.remote) {
         return Err(OrganizationError::RemoteNotFound);
     }
+
+    let progress = &mut stream.progress;
+    progress
+        .retention
+        .get_or_insert(SeenRetention::new(bucket.policy, i64::MIN));
     if sends_history {
-        let progress = &mut stream.progress;
-        (progress.cursor, progress.pass) = (Version::ZERO, None);
+        progress.cursor = Version::ZERO;
+        progress.pass = None;
+        progress.repeat = None;
         // Points that had expired may still be on disk, but are no part of the history.
         progress.first_time_ns = progress
             .first_time_ns

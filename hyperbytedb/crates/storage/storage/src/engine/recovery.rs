@@ -129,6 +129,9 @@ fn load_catalog(state: &EngineState, position: FlushPosition) -> Result<Cataloge
     replication
         .runs_settled_ns
         .store(state.catalog.runs_settled_ns()?, Ordering::Relaxed);
+    let version_ceiling = state.catalog.version_ceiling()?;
+    *replication.version_ceiling.lock() = version_ceiling;
+    state.clock.observe(version_ceiling);
     state.clock.observe(position.version);
     state
         .inventory

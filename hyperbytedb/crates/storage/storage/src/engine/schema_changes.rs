@@ -4,7 +4,7 @@ use crate::catalog::applied::{ChangeRejection, LastApplied};
 use crate::catalog::change::SchemaChange;
 use crate::catalog::organization::OrganizationChange;
 use crate::catalog::pin::DatabasePin;
-use crate::catalog::record::{LastRun, MeasurementScope, SeriesPredicate, TableName};
+use crate::catalog::record::{LastRun, MeasurementScope, SeriesPredicate};
 use crate::catalog::snapshot::SchemaSnapshot;
 use crate::clock::Version;
 use crate::ddl::apply::RaftEntry;
@@ -43,19 +43,20 @@ impl Engine {
             return None;
         }
 
-        // The cutoff is the same for all tables of a policy.
-        let table = TableName {
-            database: altered.stored_name().to_string(),
-            policy: name.clone(),
-            measurement: String::new(),
-        };
+        let mut cutoff_ns = state.retained_since(&old, state.expiry_time_ns()?);
+        for table in state.tables() {
+            let stored = &table.stored_name;
+            if stored.database == altered.stored_name() && stored.policy == *name {
+                cutoff_ns = cutoff_ns.min(state.shared_removal_cutoff(stored, &old)?);
+            }
+        }
         Some(SchemaChange::Delete {
             database: database.clone(),
             policy: Some(name.clone()),
             measurements: MeasurementScope::All,
             series: SeriesPredicate::All,
             min_time: i64::MIN,
-            max_time: state.unneeded_before(&table, &old)?.checked_sub(1)?,
+            max_time: cutoff_ns.checked_sub(1)?,
         })
     }
 

@@ -12,7 +12,7 @@ use points::{Table as PointTable, TimeSpan};
 
 use crate::anti_entropy::{CHUNK_LIMITS, chunk_to_batch};
 use crate::catalog::permission::ResourceId;
-use crate::catalog::stream::{StreamChange, StreamPosition};
+use crate::catalog::stream::{Stream, StreamChange, StreamPosition, StreamProgress};
 use crate::clock::Version;
 use crate::ddl;
 use crate::engine::Engine;
@@ -22,19 +22,35 @@ use crate::rows::ColumnId;
 use crate::rows::merge::{MergeOptions, TombstoneFilter, merge};
 use crate::series::SeriesId;
 use crate::table::Table;
+use crate::table::sources::SourceExtent;
 
 /// The files and runs that may begin in a window after its first day. It bounds the memory of a merge.
 const MAX_LATER_SOURCES: usize = 16;
 
-/// Takes points and returns how many. If that is not all, the reading stops.
-type Visit<'a> = &'a mut dyn FnMut(&PointTable) -> usize;
+/// Takes points of the measurement with a stored name, and returns how many. If that is not all, the reading stops.
+type Visit<'a> = &'a mut dyn FnMut(&str, &PointTable) -> usize;
 
 /// The values of a bucket from some version on, within a range of times.
 #[derive(Debug, Clone, Copy)]
-pub struct Unsent {
+pub struct Unsent<'a> {
     pub bucket: ResourceId,
     pub cursor: Version,
     pub times: TimeSpan,
+    /// A stored name, or `None` for all measurements.
+    pub measurement: Option<&'a str>,
+}
+
+impl Unsent<'_> {
+    /// All measurements and times.
+    #[must_use]
+    pub fn new(bucket: ResourceId, cursor: Version) -> Self {
+        Self {
+            bucket,
+            cursor,
+            times: TimeSpan::ALL,
+            measurement: None,
+        }
+    }
 }
 
 /// Reads a bucket pass after pass. It remembers what has arrived since it last read each table, so that a cursor which
@@ -82,12 +98,19 @@ impl Mark {
 }
 
 impl StreamReader {
-    /// Continues the pass. Returns true at its end, and false if `visit` has stopped it. No file is held afterwards.
+    /// Continues the pass in batches of about `batch_bytes`. Returns true at its end, and false if `visit` has stopped
+    /// it. No file is held afterwards.
     ///
     /// # Errors
     /// When a file is missing or corrupt. The next call tries it again.
-    pub fn read(&mut self, engine: &Engine, unsent: Unsent, visit: Visit<'_>) -> Result<bool> {
-        for table in engine.bucket_tables(unsent.bucket) {
+    pub fn read(
+        &mut self,
+        engine: &Engine,
+        unsent: Unsent<'_>,
+        batch_bytes: u64,
+        visit: Visit<'_>,
+    ) -> Result<bool> {
+        for table in engine.unsent_tables(unsent) {
             let name = &table.stored_name.measurement;
             if self
                 .position
@@ -116,6 +139,7 @@ impl StreamReader {
                     engine,
                     &table,
                     Unsent { cursor, ..unsent },
+                    batch_bytes,
                     &mut position,
                     visit,
                 );
@@ -148,27 +172,12 @@ fn next_window(first: i64, mut sources: Vec<TimeSpan>) -> Option<TimeSpan> {
     ))
 }
 
-/// The times and the size in bytes of each file and run that has a version from `cursor` on.
-fn sources(table: &Table, cursor: Version) -> Vec<(TimeSpan, u64)> {
-    let inner = table.read();
-    let files = inner.files.iter().filter(|file| file.max_version >= cursor);
-    let runs = inner
-        .memtable
-        .runs()
-        .iter()
-        .chain(&inner.frozen)
-        .filter(|run| run.max_version >= cursor);
-    let files = files.map(|file| (file.time_span(), file.bytes));
-    files
-        .chain(runs.map(|run| (run.time_span(), run.bytes as u64)))
-        .collect()
-}
-
 /// Reads from `position` on, and keeps it at the first point that was not taken.
 fn read_table(
     engine: &Engine,
     table: &Table,
-    unsent: Unsent,
+    unsent: Unsent<'_>,
+    batch_bytes: u64,
     position: &mut Option<StreamPosition>,
     visit: Visit<'_>,
 ) -> Result<bool> {
@@ -176,7 +185,7 @@ fn read_table(
     let mut first = Some(unsent.times.first);
     loop {
         if let Some(position) = position {
-            if !read_window(engine, table, unsent, position, visit)? {
+            if !read_window(engine, table, unsent, batch_bytes, position, visit)? {
                 return Ok(false);
             }
             first = position
@@ -185,9 +194,10 @@ fn read_table(
                 .checked_add(1)
                 .map(|next| next.max(unsent.times.first));
         }
-        let times = sources(table, unsent.cursor)
+        let times = table
+            .sources_from(unsent.cursor)
             .into_iter()
-            .map(|(times, _)| times)
+            .map(|source| source.times)
             .collect();
         let Some(window) = first
             .and_then(|first| next_window(first, times))
@@ -214,7 +224,8 @@ fn read_table(
 fn read_window(
     engine: &Engine,
     table: &Table,
-    unsent: Unsent,
+    unsent: Unsent<'_>,
+    batch_bytes: u64,
     position: &mut StreamPosition,
     visit: Visit<'_>,
 ) -> Result<bool> {
@@ -260,7 +271,7 @@ fn read_window(
         tombstones: &tombstones,
         time,
         max_rows: CHUNK_LIMITS.0,
-        max_bytes: CHUNK_LIMITS.1,
+        max_bytes: CHUNK_LIMITS.1.min(batch_bytes),
     })?;
     while let Some(MergedBatch { keys, rows }) = merger.next_batch()? {
         let resumed = (keys.first() == Some(&position.series)).then_some(position.time);
@@ -284,7 +295,7 @@ fn read_window(
             &columns,
         );
         for points in &batch.tables {
-            let taken = visit(points);
+            let taken = visit(&table.stored_name.measurement, points);
             // After a whole batch, a corrupt file would cause the last point to be repeated, which is harmless.
             if let Some(row) = points
                 .times
@@ -327,13 +338,16 @@ impl TombstoneFilter for Sent {
 
 impl Engine {
     /// In the order of their stored names, which is the same on all nodes.
-    fn bucket_tables(&self, bucket: ResourceId) -> Vec<Arc<Table>> {
+    fn unsent_tables(&self, unsent: Unsent<'_>) -> Vec<Arc<Table>> {
         let schema = self.state.schema.read();
-        let Some(bucket) = schema.bucket_by_id(bucket) else {
+        let Some(bucket) = schema.bucket_by_id(unsent.bucket) else {
             return Vec::new();
         };
         let mut tables = schema.tables(Some(&bucket.database.name));
         tables.retain(|table| table.policy() == bucket.policy.name);
+        if let Some(name) = unsent.measurement {
+            tables.retain(|table| table.stored_name.measurement == name);
+        }
         tables.sort_by(|one, other| {
             one.stored_name
                 .measurement
@@ -342,18 +356,50 @@ impl Engine {
         tables
     }
 
-    /// The size of the files and runs of a bucket that have a version from `cursor` on. It is 0 only if there is none.
-    #[must_use]
-    pub fn unsent_bytes(&self, bucket: ResourceId, cursor: Version) -> u64 {
-        let tables = self.bucket_tables(bucket);
+    fn unsent_sources(&self, unsent: Unsent<'_>) -> impl Iterator<Item = SourceExtent> {
+        let tables = self.unsent_tables(unsent).into_iter();
         tables
-            .iter()
-            .flat_map(|table| sources(table, cursor))
-            .map(|(_, bytes)| bytes)
+            .flat_map(move |table| table.sources_from(unsent.cursor))
+            .filter(move |source| source.times.overlaps(unsent.times))
+    }
+
+    /// The size of the files and runs that may hold unsent values. It is 0 only if there is none.
+    #[must_use]
+    pub fn unsent_bytes(&self, unsent: Unsent<'_>) -> u64 {
+        self.unsent_sources(unsent).map(|source| source.bytes).sum()
+    }
+
+    /// Estimates the number of unsent points without reading them. Each file or run counts at the time of its last point.
+    #[must_use]
+    pub fn estimate_unsent_points(&self, unsent: Unsent<'_>) -> u64 {
+        self.unsent_sources(unsent)
+            .filter(|source| unsent.times.contains(source.times.last))
+            .map(|source| source.rows)
             .sum()
     }
 
-    /// Returns true if streams no longer keep expired points on disk.
+    /// The stored progress of a stream, with the points that only this node has given up.
+    #[must_use]
+    pub fn local_stream_progress(&self, stream: &Stream) -> StreamProgress {
+        self.state.retention.local_progress(stream)
+    }
+
+    /// Lets this node remove the points that `progress` has given up, although it is not stored. `None` ends that.
+    pub fn set_local_expiry(&self, stream: ResourceId, progress: Option<StreamProgress>) {
+        let mut local_expiries = self.state.retention.local_expiries.lock();
+        match progress {
+            Some(progress) => local_expiries.insert(stream, progress),
+            None => local_expiries.remove(&stream),
+        };
+    }
+
+    /// The time by which points expire, in nanoseconds since 1970; `None` while the clock is suspect.
+    #[must_use]
+    pub fn expiry_time_ns(&self) -> Option<i64> {
+        self.state.expiry_time_ns()
+    }
+
+    /// Returns true if streams should give up their expired points.
     #[must_use]
     pub fn is_low_on_space(&self) -> bool {
         self.state.disks.is_low_on_space()

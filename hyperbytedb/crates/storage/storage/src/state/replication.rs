@@ -11,6 +11,7 @@ use super::first_write::FirstWrite;
 use crate::catalog::missing::MissingPoints;
 use crate::catalog::record::TableName;
 use crate::catalog::{Catalog, CatalogTransaction};
+use crate::clock::Version;
 use crate::config::ReplicationConfig;
 use crate::error::Result;
 use crate::wal::{EntryRing, Watermarks};
@@ -53,6 +54,8 @@ pub(crate) struct ReplicationState {
     /// By the current name of the table.
     pub arrivals: Mutex<HashMap<Arc<TableName>, Arrival>>,
     pub runs_settled_ns: AtomicI64,
+    /// As stored in the catalog. Held while it is raised.
+    pub version_ceiling: Mutex<Version>,
 }
 
 /// The points of one table that have arrived from other nodes.
@@ -77,6 +80,7 @@ impl ReplicationState {
             first_write: FirstWrite::default(),
             arrivals: Mutex::default(),
             runs_settled_ns: AtomicI64::new(0),
+            version_ceiling: Mutex::default(),
         }
     }
 

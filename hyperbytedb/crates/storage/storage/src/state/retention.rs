@@ -1,11 +1,16 @@
 //! The state of retention enforcement. It is the only source of the time used to expire data.
 
+use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 
 use super::EngineState;
 use crate::catalog::CatalogTransaction;
+use crate::catalog::database::Policy;
+use crate::catalog::permission::ResourceId;
+use crate::catalog::record::TableName;
+use crate::catalog::stream::{Stream, StreamProgress};
 use crate::clock::trust::{ClockReading, ClockRecord, ClockTrust};
 use crate::error::Result;
 use crate::worker::WorkerSignal;
@@ -17,6 +22,9 @@ pub(crate) struct RetentionState {
     pub running: Mutex<()>,
     clock: Mutex<ClockMonitor>,
     is_suspended: AtomicBool,
+    /// By the id of a stream that this node does not send: its progress after a low disk has made the node give up
+    /// points. It lapses when the cursor moves, since another node has then sent them.
+    pub local_expiries: Mutex<HashMap<ResourceId, StreamProgress>>,
 }
 
 #[derive(Default)]
@@ -30,6 +38,24 @@ impl RetentionState {
     /// Returns true while a suspect clock keeps data from expiring.
     pub fn is_suspended(&self) -> bool {
         self.is_suspended.load(Ordering::Relaxed)
+    }
+
+    /// The stored progress of a stream, with what only this node has given up.
+    pub fn local_progress(&self, stream: &Stream) -> StreamProgress {
+        let mut progress = stream.progress.clone();
+        let recency = |progress: &StreamProgress| {
+            let changed_ns = progress.retention.map(|seen| seen.changed_ns);
+            (changed_ns, progress.first_time_ns)
+        };
+        if let Some(local) = self.local_expiries.lock().get(&stream.id)
+            && local.cursor == progress.cursor
+            && recency(local) > recency(&progress)
+        {
+            progress.first_time_ns = local.first_time_ns;
+            progress.retention = local.retention;
+            progress.expired_points = progress.expired_points.max(local.expired_points);
+        }
+        progress
     }
 }
 
@@ -86,6 +112,26 @@ impl EngineState {
             );
         }
         trusted_ns
+    }
+
+    /// A time at or before all points of a table that a stream has neither sent nor given up; `None` if there are none.
+    pub(super) fn oldest_unsent_ns(
+        &self,
+        name: &TableName,
+        policy: &Policy,
+        progress: impl Fn(&Stream) -> StreamProgress,
+    ) -> Option<i64> {
+        let schema = self.schema.read();
+        let table = schema.stored_table(name)?;
+        let oldest_ns = |stream: &Stream| {
+            let first_ns = progress(stream).first_time_under(policy);
+            let sources = table.sources_from(stream.progress.cursor).into_iter();
+            sources
+                .filter(|source| source.times.last >= first_ns)
+                .map(|source| source.times.first.max(first_ns))
+                .min()
+        };
+        schema.streams_for_table(name).filter_map(oldest_ns).min()
     }
 
     fn read_clocks(&self) -> ClockReading {

@@ -5,7 +5,8 @@ use std::path::Path;
 
 use storage::{
     Engine, EngineConfig, PolicyChange, Remote, RemoteBucket, ResourceId, SchemaChange, Secret,
-    Stream, StreamChange, StreamDefinition, StreamReader, TimeSpan, Unsent, Version,
+    Stream, StreamChange, StreamDefinition, StreamProgress, StreamReader, TimeSpan, Unsent,
+    Version,
 };
 use test_support::random::SeededRng;
 
@@ -73,11 +74,10 @@ fn read(
 ) -> bool {
     let stream = stream(engine);
     let unsent = Unsent {
-        bucket: stream.definition.bucket,
-        cursor,
         times: TimeSpan::new(stream.progress.first_time_ns, i64::MAX),
+        ..Unsent::new(stream.definition.bucket, cursor)
     };
-    let mut visit = |points: &points::Table| {
+    let mut visit = |_: &str, points: &points::Table| {
         let taken = points.times.len().min(limit);
         limit -= taken;
         for row in 0..taken {
@@ -97,7 +97,7 @@ fn read(
         }
         taken
     };
-    reader.read(engine, unsent, &mut visit).unwrap()
+    reader.read(engine, unsent, u64::MAX, &mut visit).unwrap()
 }
 
 fn read_all(engine: &Engine, reader: &mut StreamReader, cursor: Version) -> Values {
@@ -186,49 +186,157 @@ fn interrupted_passes_deliver_the_latest_values_and_none_from_before_the_stream(
     }
 }
 
-#[test]
-fn expired_points_stay_for_a_stream_until_its_maximum_age_and_are_no_part_of_a_later_history() {
-    let (directory, clocks) = (
-        tempfile::tempdir().unwrap(),
-        ManualClocks::new(20_000 * DAY),
+fn store_progress(engine: &Engine, progress: StreamProgress) {
+    let progress = Box::new(progress);
+    change(
+        engine,
+        StreamChange::Progress {
+            id: ID,
+            revision: 0,
+            progress,
+        },
     );
-    let engine = Engine::open_with(
-        EngineConfig::in_directory(directory.path()),
-        clocks.environment(),
-    )
-    .unwrap();
+}
+
+fn set_duration(engine: &Engine, duration_ns: i64) {
     let policy = PolicyChange {
-        duration_ns: Some(HOUR),
+        duration_ns: Some(duration_ns),
         shard_duration_ns: Some(HOUR),
         ..PolicyChange::default()
     };
-    engine.create_database("db", None).unwrap();
     engine.alter_policy("db", "autogen", &policy).unwrap();
-    let write_now = |host| {
-        write(
-            &engine,
-            batch("m", &[(host, clocks.now(), &[("v", float(1.0))])]),
-        )
-    };
-    write_now("expired");
-    clocks.advance(2 * HOUR);
-    write_now("history");
-    create_stream(&engine, true);
-    write_now("new");
+}
+
+fn open_with_clocks(directory: &Path, clocks: &ManualClocks) -> Engine {
+    Engine::open_with(EngineConfig::in_directory(directory), clocks.environment()).unwrap()
+}
+
+fn write_at(engine: &Engine, host: &str, time: i64) {
+    write(engine, batch("m", &[(host, time, &[("v", float(1.0))])]));
+}
+
+/// The series that a stream from version zero would read after retention has run.
+fn series_after_expiry(engine: &Engine) -> Vec<String> {
     engine.flush().unwrap();
-    let unsent_after = |ns| {
-        clocks.advance(ns);
+    engine.compact(None).unwrap();
+    engine.expire().unwrap();
+    let values = read_all(engine, &mut StreamReader::default(), Version::ZERO);
+    values.into_keys().map(|(series, ..)| series).collect()
+}
+
+fn bytes_on_disk(engine: &Engine) -> u64 {
+    engine.unsent_bytes(Unsent::new(stream(engine).definition.bucket, Version::ZERO))
+}
+
+#[test]
+fn expired_points_stay_until_the_stream_has_sent_or_counted_them_and_are_no_part_of_a_later_history()
+ {
+    type Release = fn(&Engine, StreamProgress);
+    let releases: [Release; 3] = [
+        |engine, mut progress| {
+            progress.advance(engine.write_position().1);
+            store_progress(engine, progress);
+        },
+        |engine, mut progress| {
+            progress.first_time_ns = engine.now_ns() - HOUR;
+            store_progress(engine, progress);
+        },
+        |engine, mut progress| {
+            progress.first_time_ns = engine.now_ns() - HOUR;
+            engine.set_local_expiry(ID, Some(progress));
+        },
+    ];
+    for release in releases {
+        let directory = tempfile::tempdir().unwrap();
+        let clocks = ManualClocks::new(20_000 * DAY);
+        let engine = open_with_clocks(directory.path(), &clocks);
+        engine.create_database("db", None).unwrap();
+        set_duration(&engine, HOUR);
+        write_at(&engine, "expired", clocks.now());
+        clocks.advance(2 * HOUR);
+        write_at(&engine, "history", clocks.now());
+        create_stream(&engine, true);
+        write_at(&engine, "new", clocks.now());
+
+        clocks.advance(30 * DAY);
+        assert_eq!(
+            series_after_expiry(&engine),
+            ["m,host=history", "m,host=new"]
+        );
+        assert!(visible_values(&engine, "m").is_empty());
+
+        release(&engine, stream(&engine).progress);
         engine.expire().unwrap();
-        let values = read_all(&engine, &mut StreamReader::default(), Version::ZERO);
-        values
-            .into_keys()
-            .map(|(series, ..)| series)
-            .collect::<Vec<_>>()
+        assert_eq!(bytes_on_disk(&engine), 0);
+    }
+}
+
+#[test]
+fn shorter_policy_removes_no_unsent_point_but_those_from_before_the_stream() {
+    let directory = tempfile::tempdir().unwrap();
+    let clocks = ManualClocks::new(20_000 * DAY);
+    let engine = open_with_clocks(directory.path(), &clocks);
+    engine.create_database("db", None).unwrap();
+    set_duration(&engine, 30 * DAY);
+    write_at(&engine, "before", clocks.now() - 25 * DAY);
+    engine.flush().unwrap();
+    create_stream(&engine, false);
+    write_at(&engine, "unsent", clocks.now() - 10 * DAY);
+    engine.flush().unwrap();
+
+    set_duration(&engine, DAY);
+    engine.expire().unwrap();
+    assert_eq!(series_after_expiry(&engine), ["m,host=unsent"]);
+}
+
+#[test]
+fn reader_keeps_its_batches_within_the_given_size() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open(directory.path(), |_| {});
+    let hosts: Vec<_> = (0..2000).map(|number| format!("h{number}")).collect();
+    let fields = [("v", float(1.0))];
+    let rows: Vec<_> = hosts
+        .iter()
+        .map(|host| (host.as_str(), 0, &fields[..]))
+        .collect();
+    write(&engine, batch("m", &rows));
+    create_stream(&engine, true);
+
+    let mut sizes = Vec::new();
+    let mut visit = |_: &str, points: &points::Table| {
+        sizes.push(points.times.len());
+        points.times.len()
     };
-    assert_eq!(unsent_after(0), ["m,host=history", "m,host=new"]);
-    assert_eq!(unsent_after(2 * DAY), ["m,host=history", "m,host=new"]);
-    assert!(visible_values(&engine, "m").is_empty());
-    assert_eq!(unsent_after(DAY), [""; 0]);
+    let unsent = Unsent::new(stream(&engine).definition.bucket, Version::ZERO);
+    StreamReader::default()
+        .read(&engine, unsent, 8 << 10, &mut visit)
+        .unwrap();
+
+    assert_eq!(sizes.iter().sum::<usize>(), 2000);
+    assert!(sizes.iter().all(|size| *size <= 1024), "{sizes:?}");
+}
+
+#[test]
+fn version_after_a_restart_with_a_slow_clock_exceeds_the_last_promise_only_if_there_is_a_stream() {
+    for has_stream in [true, false] {
+        let directory = tempfile::tempdir().unwrap();
+        let clocks = ManualClocks::new(20_000 * DAY);
+        let engine = open_with_clocks(directory.path(), &clocks);
+        engine.create_database("db", None).unwrap();
+        if has_stream {
+            create_stream(&engine, false);
+        }
+        clocks.advance(HOUR);
+        let (_, earlier) = engine.promise_write_position();
+        clocks.advance(1_000_000_000);
+        let (_, promised) = engine.promise_write_position();
+        assert!(promised > earlier);
+        drop(engine);
+
+        let engine = open_with_clocks(directory.path(), &ManualClocks::new(20_000 * DAY));
+        assert_eq!(engine.next_version() > promised, has_stream);
+        assert_eq!(engine.time_until_version_ceiling().is_zero(), !has_stream);
+    }
 }
 
 /// The fixture was left by killing the last build without streams. It has a token and a task, and one of its two points

@@ -545,7 +545,7 @@ const METRICS: &[Metric] = &[
     ),
     gauge(
         names::STREAM_LAG,
-        "Seconds by which the slowest replication stream is behind. 0 on a node that runs no streams.",
+        "Seconds by which the slowest replication stream is behind. 0 while another node leads the cluster.",
     ),
     counter(
         names::SUBSCRIPTION_POINTS,

@@ -1,0 +1,97 @@
+//! Streams whose source is a cluster.
+
+use process_tests::clock::FakeClock;
+use process_tests::{Cluster, wait};
+use serde_json::json;
+
+use super::expiry::{DAY_SECONDS, make_disk_low, set_duration};
+use super::{
+    Destination, TIMEOUT, create_stream, wait_for_lag, wait_for_stream, wait_until_sent, write,
+};
+use crate::tokens::Caller;
+
+/// Starts the nodes without authentication, and creates the bucket `first`.
+fn start(cluster: Cluster) -> Cluster {
+    let cluster = cluster.start_all();
+    cluster.wait_for_voters();
+    caller(&cluster, 0).create_bucket("first");
+    cluster
+}
+
+fn caller(cluster: &Cluster, index: usize) -> Caller {
+    Caller::new(cluster.client(index), "any")
+}
+
+#[test]
+fn point_of_a_member_that_restarts_with_a_slow_clock_and_without_its_replicator_is_sent() {
+    let mut cluster = Cluster::new(3);
+    let nodes = cluster.nodes.iter_mut();
+    let clocks: Vec<_> = nodes
+        .map(|node| FakeClock::install(&mut node.sandbox))
+        .collect();
+    let mut cluster = start(cluster);
+    let leader = &caller(&cluster, cluster.leader());
+    let member = (cluster.leader() + 1) % 3;
+
+    let far = Destination::start();
+    let path = create_stream(leader, &far.proxy.url(), json!({}));
+    write(leader, "m v=1i 0");
+    far.wait_for_count(1);
+    wait_until_sent(leader, &path);
+
+    cluster.nodes[member].kill();
+    clocks[member].set(-3600);
+    cluster.nodes[member].start_database();
+    write(&caller(&cluster, member), "m v=1i 1");
+    cluster.nodes[member].start_replicator();
+    far.wait_for_count(2);
+}
+
+#[test]
+fn stream_without_a_leader_shows_the_reason_and_its_lag_until_there_is_one() {
+    let mut cluster = start(Cluster::new(2));
+    let source = &caller(&cluster, 0);
+    let far = Destination::start();
+    let path = create_stream(source, &far.proxy.url(), json!({}));
+
+    cluster.nodes[1].kill();
+    wait_for_stream(source, &path, "latestErrorMessage", |error| {
+        error
+            .as_str()
+            .is_some_and(|error| error.contains("no leader"))
+    });
+    write(source, "m v=1i 0");
+    wait_for_lag(source, &path);
+
+    cluster.nodes[1].start();
+    far.wait_for_count(1);
+    wait_for_stream(source, &path, "latestErrorMessage", |error| error.is_null());
+}
+
+#[test]
+fn member_with_a_low_disk_and_no_leader_counts_expired_points_and_removes_them() {
+    let mut cluster = Cluster::new(2);
+    cluster.set("flush", "interval_secs", "1");
+    let clock = FakeClock::install(&mut cluster.nodes[0].sandbox);
+    make_disk_low(&mut cluster.nodes[0].sandbox);
+    let mut cluster = start(cluster);
+    let wait_for_files = |cluster: &Cluster, count: usize| {
+        wait::until(&format!("{count} data files"), TIMEOUT, || {
+            (cluster.nodes[0].sandbox.data_files(".parquet").len() == count).then_some(())
+        });
+    };
+
+    let far = Destination::start();
+    far.proxy.set_outage(true);
+    let source = caller(&cluster, 0);
+    set_duration(&source, "1h");
+    let path = create_stream(&source, &far.proxy.url(), json!({}));
+    write(&source, "m,host=a v=1\nm,host=b v=1");
+    wait_for_files(&cluster, 1);
+
+    cluster.nodes.iter_mut().for_each(|node| node.kill());
+    clock.set(DAY_SECONDS);
+    cluster.nodes[0].start_database();
+    wait_for_files(&cluster, 0);
+    assert_eq!(caller(&cluster, 0).get(&path)["expiredPoints"], 2);
+}

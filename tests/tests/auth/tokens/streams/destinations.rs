@@ -1,0 +1,159 @@
+//! Streams to other products, and through proxies that answer in the destination's place.
+
+use std::io::Read;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+
+use flate2::read::GzDecoder;
+use process_tests::http_faults::HttpFaultProxy;
+use process_tests::influxdb::InfluxDb;
+use process_tests::tools;
+use serde_json::{Value, json};
+
+use super::{Destination, create_stream, wait_for_stream, wait_until_sent, write};
+use crate::tokens::{secured, set_up, text};
+
+/// A status and a body.
+type Interception = Option<(&'static str, &'static str)>;
+
+/// A proxy that shows the lines of each request to `intercept`.
+fn proxy(
+    far: &Destination,
+    intercept: impl Fn(&str) -> Interception + Send + Sync + 'static,
+) -> HttpFaultProxy {
+    let interceptor = move |_: &str, body: &[u8]| {
+        let mut lines = String::new();
+        GzDecoder::new(body).read_to_string(&mut lines).unwrap();
+        intercept(&lines)
+    };
+    let address = far.proxy.url().replace("http://", "");
+    HttpFaultProxy::with_interceptor(&address, 1, Box::new(interceptor))
+}
+
+#[test]
+fn answer_of_a_proxy_neither_delivers_nor_refuses_points() {
+    let sandbox = secured();
+    let (_node, source) = set_up(&sandbox);
+    let far = Destination::start();
+    let answer: Arc<Mutex<Interception>> = Arc::default();
+    let current_answer = answer.clone();
+    let proxy = proxy(&far, move |_| *current_answer.lock().unwrap());
+    let path = create_stream(&source, &proxy.url(), json!({}));
+    write(&source, "m v=1i 0");
+    far.wait_for_count(1);
+
+    let answers = [
+        ("200 OK", "<html>Log in</html>"),
+        ("200 OK", &*"<p>Log in".repeat(10_000).leak()),
+        ("200 OK", ""),
+        (
+            "400 Bad Request",
+            "<html>Plain HTTP was sent to an HTTPS port",
+        ),
+        (
+            "400 Bad Request",
+            "Client sent an HTTP request to an HTTPS server.",
+        ),
+    ];
+    for (time, (status, body)) in (1..).zip(answers) {
+        *answer.lock().unwrap() = Some((status, body));
+        write(&source, &format!("m v=1i {time}"));
+        source.expect(400, ("POST", &format!("{path}/validate")), &Value::Null);
+        wait_for_stream(&source, &path, "latestErrorMessage", Value::is_string);
+        assert_ne!(source.get(&path)["remainingBytesToBeSynced"], 0);
+
+        *answer.lock().unwrap() = None;
+        far.wait_for_count(time + 1);
+        wait_for_stream(&source, &path, "latestErrorMessage", Value::is_null);
+    }
+    assert_eq!(source.get(&path)["refusedPoints"], 0);
+}
+
+#[test]
+fn destination_that_refuses_empty_writes_gets_the_points() {
+    let sandbox = secured();
+    let (_node, source) = set_up(&sandbox);
+    let far = Destination::start();
+    for (time, message, validation) in [(0, "incoming write was empty", 204), (1, "no data", 400)] {
+        let refusal = ("400 Bad Request", message);
+        let proxy = proxy(&far, move |lines| lines.is_empty().then_some(refusal));
+        let path = create_stream(&source, &proxy.url(), json!({}));
+        source.expect(
+            validation,
+            ("POST", &format!("{path}/validate")),
+            &Value::Null,
+        );
+
+        write(&source, &format!("m v=1i {time}"));
+        far.wait_for_count(time + 1);
+        source.delete(&path);
+    }
+}
+
+#[test]
+fn influxdb_gets_all_points_but_those_that_it_refuses() {
+    let influxdb = match InfluxDb::start() {
+        Ok(influxdb) => influxdb,
+        Err(reason) => return tools::cannot_run("streams", &reason),
+    };
+    let far = influxdb.client();
+    far.run("CREATE DATABASE first");
+    far.write("first", "conflict v=1i 0");
+
+    let sandbox = secured().with("write", "unsigned_integers", "true");
+    let (_node, source) = set_up(&sandbox);
+    let lines: Vec<_> = (0..100)
+        .map(|time| format!("m v=1,s=\"a b\" {time}"))
+        .collect();
+    write(&source, &lines.join("\n"));
+    write(&source, "conflict v=1.5 1");
+    let path = create_stream(&source, far.url(), json!({ "sendHistory": true }));
+    source.expect(204, ("POST", &format!("{path}/validate")), &Value::Null);
+    wait_for_stream(&source, &path, "refusedPoints", |count| count == 1);
+
+    write(&source, "m v=2 100\nunsigned v=1u 1");
+    wait_until_sent(&source, &path);
+    assert_eq!(source.get(&path)["refusedPoints"], 2);
+    assert_eq!(far.rows("first", "SELECT sum(v) FROM m")[0][1], 102);
+}
+
+#[test]
+fn long_error_fits_the_header_buffer_of_a_proxy_and_stays_whole_in_the_body() {
+    let sandbox = secured();
+    let (_node, source) = set_up(&sandbox);
+    let lines: Vec<_> = (0..100)
+        .map(|number| format!("broken{number} v="))
+        .collect();
+
+    let reply = source.write("first", &lines.join("\n"));
+    assert_eq!(reply.status, 400);
+    assert!(reply.header("X-Influxdb-Error").len() <= 1024);
+    assert!(text(&reply.json()["message"]).contains("broken99"));
+}
+
+#[test]
+fn requests_shrink_with_each_streams_share_of_the_memory() {
+    let sandbox = secured().with("server", "memory_mb", "256");
+    let (_node, source) = set_up(&sandbox);
+    let far = Destination::start();
+    let largest = Arc::new(AtomicUsize::new(0));
+    let recorded = largest.clone();
+    let proxy = proxy(&far, move |lines| {
+        recorded.fetch_max(lines.len(), Ordering::Relaxed);
+        Some(("204 No Content", ""))
+    });
+    let paths: Vec<_> = (0..10)
+        .map(|number| create_stream(&source, &format!("{}/{number}", proxy.url()), json!({})))
+        .collect();
+
+    let value = "x".repeat(1000);
+    let lines: Vec<_> = (0..1000)
+        .map(|time| format!("m s=\"{value}\" {time}"))
+        .collect();
+    write(&source, &lines.join("\n"));
+    paths.iter().for_each(|path| wait_until_sent(&source, path));
+
+    // Ten streams share 16 MiB.
+    let largest = largest.load(Ordering::Relaxed);
+    assert!((100_000..250_000).contains(&largest), "{largest}");
+}
