@@ -209,6 +209,14 @@ impl Cluster {
         status.is_ok_and(|status| ![0, status.raft_id].contains(&status.leader_raft_id))
     }
 
+    /// Returns true if this node and the peers that respond to it are most of the members. A known leader would not show
+    /// that, since Raft remembers the last one across a restart.
+    pub(super) fn reaches_majority(&self) -> bool {
+        let progress = self.progress.borrow();
+        let live_peers = progress.peers.iter().filter(|peer| peer.alive).count();
+        live_peers + 1 > progress.members / 2
+    }
+
     /// The number of nodes in the cluster, including this one. Before the replicator's first report, the configured
     /// peers are counted.
     #[must_use]

@@ -55,9 +55,13 @@ impl DatabaseService {
         // Every later write gets a higher version than the one taken here, so take one only after the clock has been
         // synchronized.
         let has_cluster_time = self.cluster.progress.borrow().has_cluster_time;
+        // With streams, a promise outlasts restarts. Without a majority, the cluster time may be just this node's wrong
+        // clock, and no cursor could move anyway. The earlier promises still hold.
+        let has_streams = engine.with_schema(|schema| schema.streams().next().is_some());
+        let may_promise = has_cluster_time && (!has_streams || self.cluster.reaches_majority());
         // Read this before the WAL position, so that any concurrent write has both a higher position and a higher
         // version than those reported.
-        let write_position = has_cluster_time.then(|| engine.promise_write_position());
+        let write_position = may_promise.then(|| engine.promise_write_position());
         let wal_state = engine.replication_position();
         let (visible, version) =
             write_position.unwrap_or((wal_state.positions.visible, Version::ZERO));

@@ -5,7 +5,7 @@ use storage::{
     Unsent,
 };
 
-use crate::StreamService;
+use crate::{StreamService, repeated_values};
 
 const SECOND_NS: i64 = 1_000_000_000;
 /// Counting expired points reads them, so it is done in steps of at least this many nanoseconds.
@@ -94,9 +94,8 @@ pub(crate) fn give_up_expired(
     reasons: ExpiryReasons,
 ) {
     let engine = &service.engine;
-    let is_low_on_space = engine.is_low_on_space();
     let max_age_ns = match reasons {
-        _ if is_low_on_space => None,
+        _ if engine.is_low_on_space() => None,
         ExpiryReasons::LowDiskOrAge => Some(stream.definition.age_ns_max),
         ExpiryReasons::LowDiskOnly => return,
     };
@@ -107,18 +106,8 @@ pub(crate) fn give_up_expired(
         return;
     };
 
-    let unsent = Unsent {
-        times: TimeSpan::new(progress.first_time_ns, first_time_ns - 1),
-        ..Unsent::new(stream.definition.bucket, progress.cursor)
-    };
-    let expired = match count_points(service, unsent) {
-        Ok(expired) => expired,
-        Err(_) if is_low_on_space => engine.estimate_unsent_points(unsent),
-        Err(error) => {
-            tracing::debug!(%error, "cannot count the expired points of a replication stream; they stay");
-            return;
-        }
-    };
+    let times = TimeSpan::new(progress.first_time_ns, first_time_ns - 1);
+    let expired = count_unsent(service, stream, progress, times);
 
     progress.first_time_ns = first_time_ns;
     progress.expired_points += expired;
@@ -130,6 +119,43 @@ pub(crate) fn give_up_expired(
             "points expired before a replication stream could send them"
         );
     }
+}
+
+/// The number of points within `times` that wait for a pass or for their repeat.
+fn count_unsent(
+    service: &StreamService,
+    stream: &Stream,
+    progress: &StreamProgress,
+    times: TimeSpan,
+) -> u64 {
+    let count = |unsent: Unsent<'_>| {
+        // Waiting for a file that may never be readable again would stop retention for the whole bucket.
+        count_points(service, unsent).unwrap_or_else(|error| {
+            tracing::warn!(
+                stream = stream.definition.name,
+                %error,
+                "cannot read the expired points of a replication stream; their number is estimated"
+            );
+            service.engine.estimate_unsent_points(unsent)
+        })
+    };
+
+    let bucket = stream.definition.bucket;
+    let cursor = progress.cursor;
+    let mut total = count(Unsent {
+        times,
+        ..Unsent::new(bucket, cursor)
+    });
+
+    let repeats = progress.repeat.iter();
+    for mut repeated in repeats.flat_map(|repeat| repeated_values(bucket, repeat)) {
+        repeated.times = repeated.times.intersect(times);
+        if !repeated.times.is_empty() {
+            // Those from the cursor on are part of the total already.
+            total += count(repeated).saturating_sub(count(Unsent { cursor, ..repeated }));
+        }
+    }
+    total
 }
 
 fn count_points(service: &StreamService, unsent: Unsent<'_>) -> Result<u64, StorageError> {

@@ -8,7 +8,7 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 
 use crate::StreamService;
-use crate::destination::{Destination, SendError};
+use crate::destination::{Destination, SendError, check_probe};
 
 pub(crate) struct Link {
     service: StreamService,
@@ -22,6 +22,7 @@ pub(crate) struct Link {
     pub status: Option<u16>,
     /// When a request has last succeeded. `None` after a failure.
     pub last_success: Option<Instant>,
+    has_stored_lines: bool,
 }
 
 /// Waits for `work`, unless the sender must stop.
@@ -50,6 +51,7 @@ impl Link {
             stop,
             status: stream.progress.status,
             last_success: None,
+            has_stored_lines: false,
         }
     }
 
@@ -73,6 +75,17 @@ impl Link {
         destination.is_some_and(|destination| std::mem::take(&mut destination.has_unconfirmed))
     }
 
+    /// Checks the destination with a write without points.
+    pub fn probe(&mut self) -> Result<(), SendError> {
+        let response = self.send(&[])?;
+        // A destination may refuse empty writes in any words, and yet take lines.
+        if self.has_stored_lines && response.outcome == WriteOutcome::BadRequest {
+            self.last_success = Some(Instant::now());
+            return Ok(());
+        }
+        check_probe(response)
+    }
+
     pub fn send(&mut self, lines: &[u8]) -> Result<WriteResponse, SendError> {
         if !self.service.is_leader() {
             return Err(SendError::Stopped);
@@ -93,6 +106,7 @@ impl Link {
             .map(|response| response.status.as_u16());
 
         let response = result?;
+        self.has_stored_lines |= response.outcome == WriteOutcome::Stored && !lines.is_empty();
         if response.outcome == WriteOutcome::Stored || lines.is_empty() && response.accepts_probe()
         {
             self.last_success = Some(Instant::now());

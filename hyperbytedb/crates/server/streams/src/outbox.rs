@@ -26,6 +26,8 @@ pub(crate) struct Outbox {
     measurements: Vec<(String, Range<usize>)>,
     /// The number of lines that have been delivered or refused.
     done: usize,
+    /// The line that the destination has stored last, so that sending it again replaces no newer value. May be empty.
+    last_stored: Vec<u8>,
     /// The size from which the lines are sent.
     full_bytes: usize,
     /// The limits of the next request.
@@ -58,6 +60,7 @@ impl Default for Outbox {
             lines: Vec::new(),
             measurements: Vec::new(),
             done: 0,
+            last_stored: Vec::new(),
             full_bytes: MAX_FULL_BYTES,
             max_lines: usize::MAX,
             size_limit: RequestSizeLimit::default(),
@@ -135,19 +138,16 @@ impl Outbox {
 
     /// Sends as many lines as the limits allow. Then either moves past them, or lowers a limit.
     fn send_next(&mut self, send: SendFn<'_>) -> Result<(), SendError> {
-        let start = self
-            .done
-            .checked_sub(1)
-            .map_or(0, |last| self.lines[last].end);
+        let start = self.line_range(self.done).start;
         let waiting = &self.lines[self.done..];
         let fitting = waiting
             .partition_point(|line| line.end - start <= self.size_limit.bytes())
             .max(1);
         let is_cut_short = fitting < waiting.len();
         let count = fitting.min(self.max_lines);
-        let request = &self.text[start..waiting[count - 1].end];
+        let request = start..waiting[count - 1].end;
 
-        let mut response = send(request).inspect_err(|error| {
+        let mut response = send(&self.text[request.clone()]).inspect_err(|error| {
             if matches!(error, SendError::Unanswered(_)) {
                 self.size_limit.record_unanswered(request.len());
             }
@@ -160,8 +160,10 @@ impl Outbox {
         {
             // A proxy may refuse everything for a while. The line is at fault only if a write without it succeeds between
             // two refusals.
-            check_probe(send(&[])?)?;
-            response = send(request)?;
+            if !self.accepts_other_write(send)? {
+                return Err(response.into());
+            }
+            response = send(&self.text[request.clone()])?;
         }
 
         let refused = match response.outcome {
@@ -185,7 +187,16 @@ impl Outbox {
             }
         };
 
-        if refused > 0 {
+        if refused == 0 {
+            self.last_stored = self.text[self.line_range(self.done + count - 1)].to_vec();
+        } else {
+            if matches!(
+                response.outcome,
+                WriteOutcome::Partial { .. } | WriteOutcome::InvalidLines
+            ) {
+                // The part that was stored may hold a newer value of that line.
+                self.last_stored.clear();
+            }
             self.counts.refused += refused;
             self.counts.reason = response.message;
             self.add_spans(self.done..self.done + count);
@@ -193,6 +204,44 @@ impl Outbox {
         self.counts.sent += count as u64 - refused;
         self.done += count;
         Ok(())
+    }
+
+    /// The offsets of a line in the text.
+    fn line_range(&self, index: usize) -> Range<usize> {
+        let start = index.checked_sub(1).map_or(0, |last| self.lines[last].end);
+        start..self.lines[index].end
+    }
+
+    /// Returns true if the destination accepts some write without the next line.
+    fn accepts_other_write(&mut self, send: SendFn<'_>) -> Result<bool, SendError> {
+        let probe = send(&[])?;
+        if probe.accepts_probe() || probe.outcome != WriteOutcome::BadRequest {
+            return check_probe(probe).map(|()| true);
+        }
+
+        // A destination may refuse empty writes in any words, so only another line can tell.
+        let mut stores = |line: &[u8]| {
+            let response = send(line)?;
+            match response.outcome {
+                WriteOutcome::NotDatabase | WriteOutcome::Failed => Err(SendError::from(response)),
+                outcome => Ok(outcome == WriteOutcome::Stored),
+            }
+        };
+        if !self.last_stored.is_empty() && stores(&self.last_stored)? {
+            return Ok(true);
+        }
+
+        // Bad lines come in runs, so the search begins far away. The line that it finds is sent again in its turn.
+        let mut distance = self.lines.len() - 1 - self.done;
+        while distance > 0 {
+            let line = &self.text[self.line_range(self.done + distance)];
+            if stores(line)? {
+                self.last_stored = line.to_vec();
+                return Ok(true);
+            }
+            distance /= 2;
+        }
+        Ok(false)
     }
 
     /// Records the lines of a request, of which any may have been refused.

@@ -227,7 +227,7 @@ impl Sender {
 
         // The cursor moves first, or an outage in which nothing is written would count as lag.
         let has_more = self.continue_pass()?;
-        check_probe(self.link.send(&[])?)?;
+        self.link.probe()?;
         self.store_destination()?;
         Ok(has_more)
     }

@@ -42,11 +42,11 @@ fn joined<T>(result: Result<T, JoinError>) -> Option<T> {
 }
 
 /// Frees this node's disk of the expired points of a stream that another node sends, or none.
-fn expire_locally(service: &StreamService, stream: &Stream) {
+fn expire_locally(service: &StreamService, stream: &Stream, reasons: ExpiryReasons) {
     let engine = &service.engine;
     let mut progress = engine.local_stream_progress(stream);
     expiry::follow_policy(engine, stream, &mut progress);
-    expiry::give_up_expired(service, stream, &mut progress, ExpiryReasons::LowDiskOnly);
+    expiry::give_up_expired(service, stream, &mut progress, reasons);
     engine.set_local_expiry(stream.id, Some(progress));
 }
 
@@ -161,12 +161,21 @@ impl StreamWorker {
         let lag_ns = lag.as_nanos().try_into().unwrap_or(u64::MAX);
         service.statistics.streams.lag_ns.set(lag_ns);
 
+        let reasons = if service.runs_alone() {
+            // No other node will send this one's points or count them.
+            ExpiryReasons::LowDiskOrAge
+        } else if service.engine.is_low_on_space() {
+            ExpiryReasons::LowDiskOnly
+        } else {
+            return;
+        };
+
         streams.retain(|stream| !self.senders.contains_key(&stream.id));
-        if !streams.is_empty() && service.engine.is_low_on_space() {
+        if !streams.is_empty() {
             let expire = move || {
                 streams
                     .iter()
-                    .for_each(|stream| expire_locally(&service, stream))
+                    .for_each(|stream| expire_locally(&service, stream, reasons))
             };
             joined(tokio::task::spawn_blocking(expire).await);
         }

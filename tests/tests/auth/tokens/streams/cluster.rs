@@ -1,12 +1,15 @@
 //! Streams whose source is a cluster.
 
+use std::time::Duration;
+
 use process_tests::clock::FakeClock;
 use process_tests::{Cluster, wait};
 use serde_json::json;
 
 use super::expiry::{DAY_SECONDS, make_disk_low, set_duration};
 use super::{
-    Destination, TIMEOUT, create_stream, wait_for_lag, wait_for_stream, wait_until_sent, write,
+    Destination, TIMEOUT, create_stream, rows, wait_for_lag, wait_for_stream, wait_until_sent,
+    write,
 };
 use crate::tokens::Caller;
 
@@ -94,4 +97,66 @@ fn member_with_a_low_disk_and_no_leader_counts_expired_points_and_removes_them()
     cluster.nodes[0].start_database();
     wait_for_files(&cluster, 0);
     assert_eq!(caller(&cluster, 0).get(&path)["expiredPoints"], 2);
+}
+
+#[test]
+fn former_member_that_runs_alone_gives_up_expired_points_after_their_maximum_age() {
+    let mut cluster = Cluster::new(2);
+    cluster.set("flush", "interval_secs", "1");
+    let clock = FakeClock::install(&mut cluster.nodes[0].sandbox);
+    let mut cluster = start(cluster);
+
+    let far = Destination::start();
+    far.proxy.set_outage(true);
+    let source = caller(&cluster, 0);
+    set_duration(&source, "1h");
+    let path = create_stream(&source, &far.proxy.url(), json!({ "maxAgeSeconds": 60 }));
+    write(&source, "m,host=a v=1\nm,host=b v=1");
+    wait::until("the points are in a file", TIMEOUT, || {
+        cluster.nodes[0].sandbox.data_files(".parquet").pop()
+    });
+
+    cluster.nodes.iter_mut().for_each(|node| node.kill());
+    clock.set(DAY_SECONDS);
+    cluster.nodes[0].run_standalone(|node| {
+        let source = Caller::new(node.client(), "any");
+        wait_for_stream(&source, &path, "expiredPoints", |count| count == 2);
+        wait::until("the files are removed", TIMEOUT, || {
+            node.sandbox.data_files(".parquet").is_empty().then_some(())
+        });
+    });
+}
+
+#[test]
+fn member_that_once_ran_a_year_ahead_without_a_majority_does_not_win_over_later_writes() {
+    let mut cluster = Cluster::new(2);
+    let clock = FakeClock::install(&mut cluster.nodes[0].sandbox);
+    let mut cluster = start(cluster);
+    let far = Destination::start();
+    create_stream(&caller(&cluster, 0), &far.proxy.url(), json!({}));
+
+    cluster.nodes.iter_mut().for_each(|node| node.kill());
+    clock.set(365 * DAY_SECONDS);
+    cluster.nodes[0].start();
+    // The fault lasts until the replicator has given up on its peer, and has asked for the database's state.
+    std::thread::sleep(Duration::from_secs(8));
+    cluster.nodes[0].kill();
+    clock.set(0);
+
+    // Without replicators, neither member learns of the other's version.
+    for index in 0..2 {
+        cluster.nodes[index].start_database();
+        write(&caller(&cluster, index), &format!("m v={index}i 0"));
+    }
+    cluster
+        .nodes
+        .iter_mut()
+        .for_each(|node| node.start_replicator());
+    cluster.wait_for_leader();
+
+    let later = json!([["1970-01-01T00:00:00Z", 1]]);
+    wait::until("the later value has won", TIMEOUT, || {
+        (rows(&caller(&cluster, 0), "SELECT v FROM m") == later).then_some(())
+    });
+    far.wait_for("SELECT v FROM m", &later);
 }

@@ -3,14 +3,15 @@
 use std::io::Read;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use flate2::read::GzDecoder;
 use process_tests::http_faults::HttpFaultProxy;
 use process_tests::influxdb::InfluxDb;
-use process_tests::tools;
+use process_tests::{tools, wait};
 use serde_json::{Value, json};
 
-use super::{Destination, create_stream, wait_for_stream, wait_until_sent, write};
+use super::{Destination, TIMEOUT, create_stream, wait_for_stream, wait_until_sent, write};
 use crate::tokens::{secured, set_up, text};
 
 /// A status and a body.
@@ -88,6 +89,37 @@ fn destination_that_refuses_empty_writes_gets_the_points() {
         far.wait_for_count(time + 1);
         source.delete(&path);
     }
+}
+
+#[test]
+fn destination_that_refuses_empty_writes_in_unknown_words_shows_no_error_once_it_has_stored_lines()
+{
+    let sandbox = secured();
+    let (_node, source) = set_up(&sandbox);
+    let far = Destination::start();
+    let probes = Arc::new(AtomicUsize::new(0));
+    let counted = probes.clone();
+    let proxy = proxy(&far, move |lines| {
+        counted.fetch_add(usize::from(lines.is_empty()), Ordering::Relaxed);
+        let is_refused = lines.is_empty() || lines.contains("bad");
+        is_refused.then_some(("400 Bad Request", "no"))
+    });
+    let path = create_stream(&source, &proxy.url(), json!({}));
+    write(&source, "m v=1i 0");
+    far.wait_for_count(1);
+
+    write(&source, "bad v=1i 0");
+    wait_for_stream(&source, &path, "refusedPoints", |count| count == 1);
+    wait_until_sent(&source, &path);
+
+    // An idle stream probes once a minute.
+    let earlier_probes = probes.load(Ordering::Relaxed);
+    wait::until("the idle stream has probed", 2 * TIMEOUT, || {
+        (probes.load(Ordering::Relaxed) > earlier_probes).then_some(())
+    });
+    let has_error = || source.get(&path)["latestErrorMessage"].is_string();
+    let failed = wait::within(Duration::from_secs(2), || has_error().then_some(()));
+    assert!(failed.is_none());
 }
 
 #[test]

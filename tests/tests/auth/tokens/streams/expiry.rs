@@ -81,6 +81,12 @@ impl Outage {
             count == wanted
         });
     }
+
+    fn wait_until_files_are_removed(&self) {
+        wait::until("the files are removed", TIMEOUT, || {
+            self.sandbox.data_files(".parquet").is_empty().then_some(())
+        });
+    }
 }
 
 /// Writes go on, but less than twice the required space is free.
@@ -109,19 +115,52 @@ fn compact(source: &Caller) {
 fn points_that_expire_while_the_node_is_off_are_counted_and_then_removed() {
     let outage = Outage::start(secured(), json!({ "maxAgeSeconds": 60 })).restart_at(DAY_SECONDS);
     outage.wait_for_expired(2);
-    wait::until("the files are removed", TIMEOUT, || {
-        outage
-            .sandbox
-            .data_files(".parquet")
-            .is_empty()
-            .then_some(())
-    });
+    outage.wait_until_files_are_removed();
 
     write(&outage.source, "m,host=c v=1");
     outage.far.proxy.set_outage(false);
     outage
         .far
         .wait_for("SHOW TAG VALUES WITH KEY = host", &json!([["host", "c"]]));
+}
+
+#[test]
+fn points_of_a_corrupt_file_are_estimated_and_removed_after_their_maximum_age() {
+    let mut outage = Outage::start(secured(), json!({ "maxAgeSeconds": 60 }));
+    compact(&outage.source);
+    outage.node.stop();
+    for path in outage.sandbox.data_files(".parquet") {
+        let length = std::fs::read(&path).unwrap().len();
+        std::fs::write(&path, vec![0; length]).unwrap();
+    }
+
+    outage.clock.set(DAY_SECONDS);
+    outage.node = outage.sandbox.start();
+    outage.source = Caller::new(outage.node.client(), OPERATOR);
+    outage.wait_for_expired(2);
+    outage.wait_until_files_are_removed();
+    assert!(outage.sandbox.log().contains("their number is estimated"));
+}
+
+#[test]
+fn refused_points_that_expire_before_their_repeat_are_counted_once_and_removed() {
+    let outage = Outage::start(secured(), json!({ "maxAgeSeconds": 60 }));
+    let time_ns = first_time_ns(&outage.source);
+    write(&outage.far.caller, &format!("m v=1i {time_ns}"));
+    outage.far.proxy.set_outage(false);
+    wait_until_sent(&outage.source, &outage.path);
+    assert_eq!(outage.source.get(&outage.path)["refusedPoints"], 2);
+
+    // This one waits both for the pass and for the repeat.
+    outage.far.proxy.set_outage(true);
+    write(&outage.source, &format!("m,host=c v=1 {time_ns}"));
+    outage
+        .source
+        .expect(200, ("PATCH", &outage.path), &json!({}));
+
+    let outage = outage.restart_at(DAY_SECONDS);
+    outage.wait_for_expired(3);
+    outage.wait_until_files_are_removed();
 }
 
 #[test]

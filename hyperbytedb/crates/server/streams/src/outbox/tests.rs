@@ -5,11 +5,15 @@ use super::*;
 /// The time of each line is its index.
 fn outbox(lines: &[String]) -> Outbox {
     let mut outbox = Outbox::default();
+    fill(&mut outbox, lines);
+    outbox
+}
+
+fn fill(outbox: &mut Outbox, lines: &[impl AsRef<str>]) {
     for (time, line) in (0..).zip(lines) {
-        outbox.text.extend(line.trim_end().bytes());
+        outbox.text.extend(line.as_ref().trim_end().bytes());
         outbox.end_line("m", time);
     }
-    outbox
 }
 
 fn response(status: u16, body: &str) -> Result<WriteResponse, SendError> {
@@ -92,9 +96,9 @@ fn proxy_that_refuses_everything_for_any_number_of_requests_costs_no_line() {
             };
             while outbox.flush(&mut send).is_err() {}
 
-            assert_eq!(
-                stored,
-                lines.concat().as_bytes(),
+            // A later line may have served as the probe.
+            assert!(
+                stored.ends_with(lines.concat().as_bytes()),
                 "{status} {outage_requests}"
             );
             assert_eq!(outbox.take_counts().refused, 0);
@@ -119,4 +123,70 @@ fn destination_that_refuses_empty_writes_and_one_line_costs_only_that_line() {
         times: TimeSpan::new(13, 13),
     };
     assert_eq!(counts.spans.as_slice(), [wanted]);
+}
+
+/// A destination that refuses empty writes in words of its own.
+fn refuse_empty_and_bad(request: &[u8]) -> Result<WriteResponse, SendError> {
+    match std::str::from_utf8(request).unwrap() {
+        "" => response(400, "no lines in body"),
+        text if text.contains("bad") => response(400, "invalid column type"),
+        text if text.contains("mixed") => {
+            response(400, r#"{"error":"partial write: conflict dropped=1"}"#)
+        }
+        _ => response(204, ""),
+    }
+}
+
+#[test]
+fn bad_lines_at_any_place_cost_only_themselves_if_the_probe_is_refused_in_unknown_words() {
+    for bad in [0..1, 0..19, 5..12, 19..20] {
+        let mut lines = good_lines(20);
+        lines[bad.clone()].fill("bad".to_string());
+        let mut outbox = outbox(&lines);
+        outbox.flush(&mut refuse_empty_and_bad).unwrap();
+
+        let counts = outbox.take_counts();
+        let refused = bad.len() as u64;
+        assert_eq!([counts.sent, counts.refused], [20 - refused, refused]);
+        assert_eq!(counts.reason, "invalid column type");
+    }
+}
+
+#[test]
+fn lone_bad_line_is_refused_if_the_last_stored_line_is_stored_again() {
+    let mut outbox = outbox(&good_lines(1));
+    outbox.flush(&mut refuse_empty_and_bad).unwrap();
+
+    fill(&mut outbox, &["bad"]);
+    outbox.flush(&mut refuse_empty_and_bad).unwrap();
+    assert_eq!(outbox.take_counts().refused, 1);
+}
+
+#[test]
+fn lone_bad_line_stays_with_its_own_error_if_a_partial_write_may_have_replaced_the_last_stored_line()
+ {
+    let mut outbox = outbox(&good_lines(1));
+    outbox.flush(&mut refuse_empty_and_bad).unwrap();
+    fill(&mut outbox, &["good 0", "mixed"]);
+    outbox.flush(&mut refuse_empty_and_bad).unwrap();
+
+    fill(&mut outbox, &["bad"]);
+    let error = outbox.flush(&mut refuse_empty_and_bad).unwrap_err();
+    assert!(error.to_string().contains("invalid column type"), "{error}");
+    assert!(!outbox.is_empty());
+}
+
+#[test]
+fn proxy_that_refuses_everything_after_lines_were_stored_costs_no_line() {
+    let mut outbox = outbox(&good_lines(1));
+    outbox.flush(&mut refuse_empty_and_bad).unwrap();
+
+    fill(&mut outbox, &good_lines(20));
+    for _ in 0..30 {
+        outbox.flush(&mut |_| response(400, "blocked")).unwrap_err();
+    }
+    outbox.flush(&mut refuse_empty_and_bad).unwrap();
+
+    let counts = outbox.take_counts();
+    assert_eq!([counts.sent, counts.refused], [21, 0]);
 }

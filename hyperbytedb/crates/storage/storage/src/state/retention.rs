@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
+use points::TimeSpan;
 
 use super::EngineState;
 use crate::catalog::CatalogTransaction;
@@ -124,11 +125,31 @@ impl EngineState {
         let schema = self.schema.read();
         let table = schema.stored_table(name)?;
         let oldest_ns = |stream: &Stream| {
-            let first_ns = progress(stream).first_time_under(policy);
-            let sources = table.sources_from(stream.progress.cursor).into_iter();
-            sources
-                .filter(|source| source.times.last >= first_ns)
-                .map(|source| source.times.first.max(first_ns))
+            let progress = progress(stream);
+            let kept = TimeSpan::new(progress.first_time_under(policy), i64::MAX);
+            let oldest_within = |cursor, times: TimeSpan| {
+                let sources = table.sources_from(cursor).into_iter();
+                sources
+                    .map(|source| source.times.intersect(times).intersect(kept))
+                    .filter(|times| !times.is_empty())
+                    .map(|times| times.first)
+                    .min()
+            };
+
+            // Refused points that wait for their repeat lie below the cursor.
+            let measurement = &table.stored_name.measurement;
+            let repeated = progress.repeat.iter().flat_map(|repeat| {
+                let spans = repeat.spans.as_slice().iter();
+                spans
+                    .filter(|span| {
+                        span.measurement
+                            .as_ref()
+                            .is_none_or(|name| name == measurement)
+                    })
+                    .filter_map(|span| oldest_within(repeat.cursor, span.times))
+            });
+            repeated
+                .chain(oldest_within(progress.cursor, TimeSpan::ALL))
                 .min()
         };
         schema.streams_for_table(name).filter_map(oldest_ns).min()

@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use storage::{
-    Engine, EngineConfig, PolicyChange, Remote, RemoteBucket, ResourceId, SchemaChange, Secret,
-    Stream, StreamChange, StreamDefinition, StreamProgress, StreamReader, TimeSpan, Unsent,
-    Version,
+    Engine, EngineConfig, PolicyChange, RefusedSpan, RefusedSpans, Remote, RemoteBucket,
+    ResourceId, SchemaChange, Secret, Stream, StreamChange, StreamDefinition, StreamProgress,
+    StreamReader, StreamRepeat, TimeSpan, Unsent, Version,
 };
 use test_support::random::SeededRng;
 
@@ -287,6 +287,49 @@ fn shorter_policy_removes_no_unsent_point_but_those_from_before_the_stream() {
     set_duration(&engine, DAY);
     engine.expire().unwrap();
     assert_eq!(series_after_expiry(&engine), ["m,host=unsent"]);
+}
+
+#[test]
+fn expired_point_below_the_cursor_stays_only_while_a_repeat_covers_it_and_has_not_given_it_up() {
+    const TIME_NS: i64 = 19_990 * DAY;
+    for (measurement, span_ns, first_time_ns, stays) in [
+        (Some("m"), TIME_NS, i64::MIN, true),
+        (None, TIME_NS, i64::MIN, true),
+        (Some("other"), TIME_NS, i64::MIN, false),
+        (Some("m"), TIME_NS - DAY, i64::MIN, false),
+        (Some("m"), TIME_NS, TIME_NS + 1, false),
+    ] {
+        let directory = tempfile::tempdir().unwrap();
+        let engine = open_with_clocks(directory.path(), &ManualClocks::new(20_000 * DAY));
+        engine.create_database("db", None).unwrap();
+        set_duration(&engine, 30 * DAY);
+        create_stream(&engine, false);
+        write_at(&engine, "refused", TIME_NS);
+        engine.flush().unwrap();
+
+        let mut spans = RefusedSpans::default();
+        spans.add(RefusedSpan {
+            measurement: measurement.map(str::to_string),
+            times: TimeSpan::new(span_ns, span_ns),
+        });
+        let mut progress = stream(&engine).progress;
+        progress.repeat = Some(StreamRepeat {
+            cursor: progress.cursor,
+            spans,
+            position: None,
+        });
+        progress.advance(engine.write_position().1);
+        progress.first_time_ns = first_time_ns;
+        store_progress(&engine, progress);
+
+        set_duration(&engine, DAY);
+        engine.expire().unwrap();
+        assert_eq!(
+            bytes_on_disk(&engine) > 0,
+            stays,
+            "{measurement:?} {span_ns}"
+        );
+    }
 }
 
 #[test]
