@@ -37,7 +37,8 @@ pub enum IcebergError {
     ForeignDatabase,
     #[error(
         "the table {0}; to make it follow this node, which removes the points that this node lacks, export once with \
-         `--take-over` or with POST /api/v1/iceberg?take_over=true; otherwise export to another location"
+         `--take-over` or with POST /api/v1/iceberg?take_over=true; otherwise export to another location. A cluster \
+         member that was just reset needs neither once it has caught up"
     )]
     Refused(Refusal),
     #[error(

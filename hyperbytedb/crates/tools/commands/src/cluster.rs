@@ -302,7 +302,11 @@ fn format_differences(comparison: &Value) -> String {
     let mut text = String::new();
     for addr in comparison["syncing"].as_array().into_iter().flatten() {
         // Writing to a string cannot fail.
-        let _written = writeln!(text, "{}: initial sync in progress", format_value(addr));
+        let _written = writeln!(
+            text,
+            "{}: initial sync in progress, or fetching a lost file",
+            format_value(addr)
+        );
     }
     for node in comparison["not_members"].as_array().into_iter().flatten() {
         let _written = writeln!(text, "{}, so not a member", format_value(node));

@@ -14,7 +14,8 @@ use crate::store::FileStore;
 #[derive(Debug, thiserror::Error)]
 #[error(
     "the export of this database {0}; to make it follow this node, which removes the points that this node lacks, \
-     export once with `--take-over`; otherwise export to another location"
+     export once with `--take-over`; otherwise export to another location. A cluster member that was just reset \
+     needs neither once it has caught up"
 )]
 pub struct Refused(Refusal);
 
