@@ -255,8 +255,8 @@ fn summaries_from_another_node_are_rebuilt() {
     let (node, model) = start_summarized(&sandbox, &mut rng);
     node.stop();
     start_summarized(&other, &mut rng).0.stop();
+    assert_eq!(summary_files(&other).len(), summary_files(&sandbox).len());
     for (from, to) in summary_files(&other).iter().zip(summary_files(&sandbox)) {
-        assert_eq!(from.file_name(), to.file_name());
         fs::copy(from, to).unwrap();
     }
     wait_until_summarized(&sandbox.start(), &model);
