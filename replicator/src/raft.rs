@@ -1,6 +1,7 @@
 //! The Raft building blocks that do not depend on the `Node` state: the types, the log on disk, and the adapter that
 //! makes the database Raft's state machine.
 
+pub mod append;
 pub mod disk;
 pub mod error;
 pub mod identity;

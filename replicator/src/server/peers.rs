@@ -23,6 +23,7 @@ use crate::heartbeat::admission::check_peer;
 use crate::heartbeat::introduction::local_introduction;
 use crate::lifecycle::fetch;
 use crate::node::Node;
+use crate::raft::append::check_consecutive;
 use crate::raft::types::{Raft, decode, encode};
 use crate::schema::{propose, read_index};
 
@@ -148,7 +149,9 @@ impl Peer for PeerService {
     async fn append(&self, request: Request<RaftMessage>) -> Result<Response<RaftAnswer>, Status> {
         let message = request.into_inner();
         let raft = self.raft_for_target(message.sender.as_ref(), message.to_raft_id)?;
-        let response = raft.append_entries(decode(&message.payload)?).await;
+        let append = decode(&message.payload)?;
+        check_consecutive(&append)?;
+        let response = raft.append_entries(append).await;
         respond(&response.map_err(|error| not_ready_error(&error))?)
     }
 
