@@ -24,6 +24,9 @@ use super::{MirrorError, MirrorStatus, list_data_files, run_blocking};
 /// The shortest time between two beats. A cluster node that waits for its bucket also looks this often.
 const MIN_BEAT_INTERVAL: Duration = Duration::from_secs(1);
 
+/// If a claim takes longer than this, it reads the owner again before it writes.
+const MAX_READ_AGE: Duration = Duration::from_millis(500);
+
 /// Returns the current facts.
 pub type ClusterProbe = Box<dyn Fn() -> ClusterFacts + Send + Sync>;
 
@@ -82,6 +85,7 @@ impl BucketClaim {
 
     async fn claim(&self, stopped: bool) -> Result<(), MirrorError> {
         let mut other_writer = self.other_writer.lock().await;
+        let read_at = Instant::now();
         let owner = Owner::read(&self.bucket).await?;
         let in_bucket = owner.as_ref().and_then(Owner::mark);
         let node = run_blocking(&self.engine, move |engine| engine.peek_history(in_bucket)).await?;
@@ -103,6 +107,12 @@ impl BucketClaim {
             interval_ms: self.beat_interval.as_millis() as u64,
             stopped,
         };
+        // A machine that was paused since the read would overwrite the beat of a node that has taken over meanwhile.
+        if read_at.elapsed() > MAX_READ_AGE && Owner::read(&self.bucket).await? != owner {
+            let location = self.bucket.location("");
+            return Err(MirrorError::ListingOutdated { location });
+        }
+
         // The id comes first: the previous owner would take a beat with another id for none at all.
         if owner.is_none_or(|owner| owner.db_id != beat.writer.db_id) {
             let db_id = beat.writer.db_id.clone();
