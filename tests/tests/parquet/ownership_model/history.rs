@@ -199,11 +199,11 @@ impl History {
 
     fn take_mirror_over(&mut self) {
         self.expect_takeover(CopyKind::Mirror);
-        fs::remove_file(self.copies.bucket.path("owner")).expect("an owner");
+        let owner = self.copies.bucket.path("owner");
+        fs::remove_file(&owner).expect("an owner");
         wait::until("the takeover", TIMEOUT, || {
-            refusal(self.machine.node().client())
-                .is_none()
-                .then_some(())
+            let is_allowed = refusal(self.machine.node().client()).is_none();
+            (owner.exists() && is_allowed).then_some(())
         });
     }
 
