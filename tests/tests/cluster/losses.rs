@@ -174,8 +174,10 @@ fn write_after_a_reset_survives_the_clock_of_the_snapshot() {
     cluster.nodes.iter_mut().for_each(ClusterNode::kill);
     clocks.iter().for_each(|clock| clock.set(0));
     let mut cluster = cluster.start_all();
-    cluster.nodes[0].run("compact --wait");
     wait::until("the delete is purged", RECOVERY_TIMEOUT * 2, || {
+        // A tombstone stays for as long as the WAL or a file has older points.
+        cluster.client(0).write("d", "n v=1");
+        cluster.nodes[0].run("compact --wait");
         let metrics = cluster.client(0).get("/metrics").text();
         metrics
             .contains("\nhyperbytedb_tombstones 0\n")
