@@ -121,41 +121,37 @@ fn init_logging() {
     observability::tracing::init(&settings).unwrap();
 }
 
+/// Runs the seed that [`run_in_subprocess`] has chosen.
+fn run_and_print_summary(run: fn(u64) -> String) {
+    let seed = seed_or(0);
+    init_logging();
+    let summary = run_seeded(seed, move || run(seed));
+    eprintln!("\n{SUMMARY_PREFIX}{}", summary.unwrap());
+}
+
 /// The test that [`simulate_in_subprocess`] starts.
 #[test]
 #[ignore = "run as a subprocess by the other tests"]
 fn single_run() {
-    let seed = seed_or(0);
-    init_logging();
-    let summary = run_seeded(seed, move || simulate(seed, injected_bug()));
-    println!("\n{SUMMARY_PREFIX}{}", summary.unwrap());
+    run_and_print_summary(|seed| simulate(seed, injected_bug()));
 }
 
 #[test]
 #[ignore = "run as a subprocess by the other tests"]
 fn single_reset_run() {
-    let seed = seed_or(0);
-    init_logging();
-    let summary = run_seeded(seed, move || reset::run(seed, injected_bug()));
-    println!("\n{SUMMARY_PREFIX}{}", summary.unwrap());
+    run_and_print_summary(|seed| reset::run(seed, injected_bug()));
 }
 
 #[test]
 #[ignore = "run as a subprocess by the other tests"]
 fn single_leader_reset_run() {
-    let seed = seed_or(0);
-    init_logging();
-    let summary = run_seeded(seed, move || reset::run_with_leader_cut_off(seed));
-    println!("\n{SUMMARY_PREFIX}{}", summary.unwrap());
+    run_and_print_summary(reset::run_with_leader_cut_off);
 }
 
 #[test]
 #[ignore = "run as a subprocess by the other tests"]
 fn single_lost_file_run() {
-    let seed = seed_or(0);
-    init_logging();
-    let summary = run_seeded(seed, move || lost_file::run(seed, injected_bug()));
-    println!("\n{SUMMARY_PREFIX}{}", summary.unwrap());
+    run_and_print_summary(|seed| lost_file::run(seed, injected_bug()));
 }
 
 fn injected_bug() -> InjectedBug {
@@ -168,10 +164,7 @@ fn injected_bug() -> InjectedBug {
 #[test]
 #[ignore = "run as a subprocess by the other tests"]
 fn single_operator_run() {
-    let seed = seed_or(0);
-    init_logging();
-    let summary = run_seeded(seed, move || Operator::run(seed));
-    println!("\n{SUMMARY_PREFIX}{}", summary.unwrap());
+    run_and_print_summary(Operator::run);
 }
 
 #[test]
@@ -195,7 +188,7 @@ fn leader_that_is_reset_and_cut_off_does_not_reuse_the_indexes_of_forgotten_chan
 }
 
 #[test]
-fn lost_file_stops_no_intact_node_and_is_repaired_or_warned_of() {
+fn lost_file_stops_no_intact_node_and_is_repaired_or_causes_a_warning() {
     run_seeds("single_lost_file_run", seeds("SIM_SEEDS", 6));
 }
 

@@ -21,7 +21,7 @@ fn decode(report: &Bytes) -> Completeness {
 }
 
 impl Losses {
-    pub fn warns_of(&self, key: PointKey, value: VersionedValue) -> bool {
+    pub fn has_warning_for(&self, key: PointKey, value: VersionedValue) -> bool {
         self.warnings
             .iter()
             .any(|warning| warning.overlaps(&describe(&[(key, value)])))

@@ -88,7 +88,7 @@ fn check_warnings(cluster: &SimulatedCluster) -> usize {
         let node_id = machine.model.node_id;
         for write in &gone {
             assert!(
-                losses.warns_of(write.key, write.value),
+                losses.has_warning_for(write.key, write.value),
                 "node {node_id} has no warning for {write:?}"
             );
         }

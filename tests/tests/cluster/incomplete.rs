@@ -6,10 +6,7 @@ use std::path::PathBuf;
 use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
 use process_tests::{Cluster, DiskSnapshot, WriterPool, wait};
 
-use crate::{COUNT, assert_mentions, points, start_with_points};
-
-/// Has to read the values, which a plain count does not.
-const READ_ALL: &str = "SELECT count(v) FROM m WHERE v >= 0";
+use crate::{COUNT, READ_ALL, assert_mentions, is_healthy, points, start_with_points};
 
 /// Without routine comparisons, only what a node knows of can be repaired.
 fn cluster_without_routine(count: usize) -> Cluster {
@@ -17,10 +14,6 @@ fn cluster_without_routine(count: usize) -> Cluster {
     cluster.set("cluster", "heartbeat_interval_secs", "1");
     cluster.set("cluster", "anti_entropy_enabled", "false");
     cluster
-}
-
-fn is_healthy(node: &ClusterNode) -> bool {
-    node.client().get("/health").status == 200
 }
 
 fn wait_for_health(cluster: &Cluster) {

@@ -9,10 +9,8 @@ use process_tests::http_faults::HttpFaultProxy;
 use process_tests::mirror::MirrorObjects;
 use process_tests::{Cluster, DiskSnapshot, S3Service, wait};
 
-use crate::{COUNT, assert_mentions, points, start_with_points};
+use crate::{COUNT, READ_ALL, assert_mentions, is_healthy, points, start_with_points};
 
-/// Has to read the values, which a plain count does not.
-const READ_ALL: &str = "SELECT count(v) FROM m WHERE v >= 0";
 const WARNING: &str = "may lack points from";
 
 fn quick_cluster() -> Cluster {
@@ -50,7 +48,6 @@ fn intact_nodes_keep_serving_when_a_node_loses_a_recent_file_and_its_wal() {
         for intact in &cluster.nodes[..2] {
             assert_eq!(read_all(intact), Some(110));
         }
-        let is_healthy = |node: &ClusterNode| node.client().get("/health").status == 200;
         let has_healed = read_all(&cluster.nodes[2]) == Some(110);
         (has_healed && cluster.nodes.iter().all(is_healthy)).then_some(())
     });

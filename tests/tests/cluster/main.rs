@@ -30,8 +30,11 @@ mod two_clusters;
 use std::ops::Range;
 
 use process_tests::Cluster;
+use process_tests::cluster::ClusterNode;
 
 const COUNT: &str = "SELECT count(v) FROM m";
+/// Has to read the values, which a plain count does not.
+const READ_ALL: &str = "SELECT count(v) FROM m WHERE v >= 0";
 
 /// One point of the measurement `m` for each number, which is also its time.
 fn points(numbers: Range<u64>) -> String {
@@ -47,6 +50,10 @@ fn start_with_points(cluster: Cluster) -> Cluster {
     cluster.wait_for_count(COUNT, 100);
     cluster.wait_for_voters();
     cluster
+}
+
+fn is_healthy(node: &ClusterNode) -> bool {
+    node.client().get("/health").status == 200
 }
 
 #[track_caller]

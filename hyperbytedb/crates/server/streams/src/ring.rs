@@ -25,7 +25,7 @@ pub struct Ring;
 
 /// A bucket's name among all servers.
 pub(crate) fn bucket_name(engine: &Engine, bucket: ResourceId) -> String {
-    format!("{}/{bucket}", engine.server_identity())
+    format!("{}/{bucket}", engine.origin())
 }
 
 pub(crate) fn parse_downstream_buckets(header: &str) -> Vec<String> {

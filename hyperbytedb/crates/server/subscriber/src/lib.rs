@@ -172,6 +172,6 @@ impl Subscriber {
     }
 
     fn identity(&self) -> String {
-        self.0.engine.server_identity()
+        self.0.engine.origin()
     }
 }

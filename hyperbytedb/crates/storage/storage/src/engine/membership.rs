@@ -37,13 +37,6 @@ impl Engine {
         })
     }
 
-    /// The identity of the cluster, or of this server if it is standalone.
-    #[must_use]
-    pub fn server_identity(&self) -> String {
-        let cluster = self.last_applied().cluster_id.filter(|id| !id.is_empty());
-        cluster.unwrap_or_else(|| format!("{:016x}", self.identity().db_id))
-    }
-
     /// Durably stores or lifts the fence.
     ///
     /// # Errors

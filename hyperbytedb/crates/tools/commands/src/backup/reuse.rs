@@ -39,7 +39,7 @@ pub fn files_to_copy<'a>(
         let key = backup.file_key(file);
         let listed = listings.get(&key);
         if lengths.get(&key) == Some(&file.bytes)
-            && (matches!(listed, Some(Listed::Same)) || has_checksums_of(store, &key, file)?)
+            && (matches!(listed, Some(Listed::Same)) || matches_checksums(store, &key, file)?)
         {
             continue;
         }
@@ -93,7 +93,7 @@ fn find_listings(
     Ok(listings)
 }
 
-fn has_checksums_of(store: &FileStore, key: &str, file: &FileEntry) -> Result<bool, CommandError> {
+fn matches_checksums(store: &FileStore, key: &str, file: &FileEntry) -> Result<bool, CommandError> {
     Ok(!file.crc32c.is_empty() && find_corruption_in_store(store, key, file)?.is_none())
 }
 
