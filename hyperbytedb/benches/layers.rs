@@ -229,7 +229,7 @@ async fn main() {
     // would become the earliest timer, and registering it would wake a thread.
     let mut workers = Workers::default();
     workers.start(MemoryPurger::default());
-    let services = NodeServices::open(&config, None).unwrap();
+    let services = NodeServices::open(&config, storage::Environment::default()).unwrap();
     let routes = services
         .routes(&config, &mut workers, MirrorStatus::default())
         .unwrap();

@@ -11,10 +11,10 @@ mod ingest;
 mod listeners;
 mod node_services;
 pub mod preflight;
+mod recovery;
 pub mod settings;
 mod stack;
 
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,12 +23,12 @@ use bootstrap::FirstStartError;
 use config::Config;
 use daemon::worker::Workers;
 use http_server::layers::InFlightRequests;
-use http_server::server::ServerError;
+use http_server::server::{DrainingServer, ServerError};
 use mirror::{BucketFiles, ClusterFacts, ClusterProbe, Mirror, MirrorError};
 use replication::{Cluster, Duty, ReplicationServer, ReplicationServerError};
 use services::memory::{MemoryPurger, MemoryWatchdog};
 use services::statements::EngineReaper;
-use storage::{Engine, RemoteStore, StorageError};
+use storage::{Engine, Environment, RemoteStore, StorageError};
 use storage_settings::mirror_settings;
 use subscriber::{DeliveryWorker, Subscriber};
 use tokio::task::JoinHandle;
@@ -37,14 +37,17 @@ use tokio::time::Instant;
 use self::listeners::HttpServers;
 use crate::http::{ClickHouseBackends, HttpService};
 pub use node_services::NodeServices;
+pub use recovery::{Recovery, Restart};
 pub use stack::stack;
 
 /// The maximum number of unfinished requests that a shutdown logs.
 const MAX_LOGGED_REQUESTS: usize = 20;
 
+/// The longest time that requests get to finish before a restart. New connections wait for that long.
+const MAX_RESTART_GRACE: Duration = Duration::from_secs(3);
+
 /// A node, ready to serve requests.
-pub struct App {
-    servers: HttpServers,
+struct App {
     engine: Arc<Engine>,
     http: HttpService,
     clickhouse: ClickHouseBackends,
@@ -95,40 +98,119 @@ pub enum AppError {
     },
 }
 
-impl App {
-    /// Opens the storage engine and binds the port.
-    ///
-    /// # Errors
-    /// When one of them cannot be used; the message contains the cause.
-    pub async fn start(config: Config) -> Result<Self, AppError> {
-        // As in InfluxDB's image, the first start creates users only if authentication is on.
-        let with_users = config.auth.enabled;
-        Self::open(config, with_users).await
-    }
-
-    /// Runs the first start of a standalone node, if it is new, and stops. Users are created even if authentication is
-    /// off: the node may be started with other settings, and anybody could then create the first admin.
-    ///
-    /// # Errors
-    /// Like [`App::start`], and on a cluster node.
-    pub async fn initialize(config: Config) -> Result<(), AppError> {
-        if config.cluster.enabled {
-            return Err(AppError::InitializeInCluster);
+impl AppError {
+    /// Returns false if only an operator can make the next start succeed.
+    fn may_pass(&self) -> bool {
+        match self {
+            Self::Storage(error) => error.may_pass(),
+            _ => true,
         }
-        let app = Self::open(config, true).await?;
-        app.run_until(Box::pin(async {})).await;
-        tracing::info!("the node is set up");
-        Ok(())
+    }
+}
+
+/// Starts a node and serves requests until a shutdown signal arrives, or until the node must restart to recover.
+///
+/// # Errors
+/// When the node cannot start; the message contains the cause.
+pub async fn serve(config: &Config, mut recovery: Recovery) -> Result<Option<Restart>, AppError> {
+    let mut servers = match start_servers(config, &recovery) {
+        Ok(servers) => servers,
+        Err(error) => return after_failed_start(error, recovery, None).await,
+    };
+    // From now on, closing the servers must close the port.
+    drop(recovery.take_inherited_port());
+
+    // As in InfluxDB's image, the first start creates users only if authentication is on.
+    let with_users = config.auth.enabled;
+    match App::open(config, with_users, &mut servers).await {
+        Ok(app) => Ok(app.run(servers, &recovery).await),
+        Err(error) => after_failed_start(error, recovery, Some(servers)).await,
+    }
+}
+
+/// Runs the first start of a standalone node, if it is new, and stops. Users are created even if authentication is
+/// off: the node may be started with other settings, and anybody could then create the first admin.
+///
+/// # Errors
+/// Like [`serve`], and on a cluster node.
+pub async fn initialize(config: &Config, recovery: &Recovery) -> Result<(), AppError> {
+    if config.cluster.enabled {
+        return Err(AppError::InitializeInCluster);
     }
 
-    async fn open(config: Config, with_users: bool) -> Result<Self, AppError> {
-        preflight::check_iceberg_location(&config)?;
-        let servers = HttpServers::bind(&config)?;
-        let remote = match mirror_settings(&config) {
+    let mut servers = start_servers(config, recovery)?;
+    let app = App::open(config, true, &mut servers).await?;
+    app.stop(servers.close().await, StopReason::Shutdown).await;
+    tracing::info!("the node is set up");
+    Ok(())
+}
+
+fn start_servers(config: &Config, recovery: &Recovery) -> Result<HttpServers, AppError> {
+    preflight::check_iceberg_location(config)?;
+    if config.metrics.enabled {
+        // The servers count their connections from the first one on.
+        services::monitor::metrics::install().map_err(AppError::Metrics)?;
+    }
+    HttpServers::start(config, recovery.inherited_port())
+}
+
+/// A node that has restarted itself tries again, since nobody may be watching it. Any other reports the error.
+async fn after_failed_start(
+    error: AppError,
+    mut recovery: Recovery,
+    servers: Option<HttpServers>,
+) -> Result<Option<Restart>, AppError> {
+    if !recovery.is_restart() || !error.may_pass() {
+        return Err(error);
+    }
+    tracing::error!(%error, "the node cannot start after its restart, and will try again");
+
+    let restarts = tokio::select! {
+        () = daemon::shutdown::wait_for_signal() => return Ok(None),
+        restarts = recovery.wait_after_failed_start() => restarts,
+    };
+
+    let mut main_port = recovery.take_inherited_port();
+    if let Some(mut servers) = servers {
+        main_port = servers.keep_main_port();
+        let refused = finish_requests(servers.close().await);
+        let _timed_out = tokio::time::timeout(MAX_RESTART_GRACE, refused).await;
+    }
+    Ok(Some(Restart {
+        restarts,
+        main_port,
+    }))
+}
+
+async fn finish_requests(draining: Vec<DrainingServer>) {
+    for server in draining {
+        server.finished().await;
+    }
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum StopReason {
+    Shutdown,
+    Restart,
+}
+
+impl App {
+    async fn open(
+        config: &Config,
+        with_users: bool,
+        servers: &mut HttpServers,
+    ) -> Result<Self, AppError> {
+        let remote = match mirror_settings(config) {
             Some(settings) => Some(BucketFiles::open(&settings).await? as Arc<dyn RemoteStore>),
             None => None,
         };
-        let services = NodeServices::open(&config, remote)?;
+        let environment = Environment {
+            remote,
+            progress: servers.progress.clone(),
+            ..Environment::default()
+        };
+        // This blocks the main thread, while the runtime's threads answer for the servers.
+        let services = NodeServices::open(config, environment)?;
         let NodeServices {
             components,
             write,
@@ -140,19 +222,19 @@ impl App {
         let (engine, statistics) = (&components.engine, &components.statistics);
         let in_flight = InFlightRequests::default();
         let mut workers = Workers::default();
-        let mirror = start_mirror(&config, &services, &mut workers).await?;
+        let mirror = start_mirror(config, &services, &mut workers).await?;
         let mirror_status = mirror.as_ref().map(Mirror::status).unwrap_or_default();
-        let routes = services.routes(&config, &mut workers, mirror_status)?;
-        let gate = services.gate(&config);
-        let http = HttpService::new(stack(&config, in_flight.clone(), gate, routes));
+        let routes = services.routes(config, &mut workers, mirror_status)?;
+        let gate = services.gate(config);
+        let http = HttpService::new(stack(config, in_flight.clone(), gate, routes));
         // Before anything writes, so that every point is delivered.
-        if let Some(settings) = settings::subscriptions(&config) {
+        if let Some(settings) = settings::subscriptions(config) {
             workers.start(DeliveryWorker::new(
                 components.subscriber.clone(),
                 settings,
             )?);
         }
-        start_scheduler(&config, &services, &mut workers);
+        start_scheduler(config, &services, &mut workers);
         workers.start(streams::StreamWorker::new(services.streams.clone()));
         if let Some(pool) = engines.clone() {
             let storage = engine.clone();
@@ -167,15 +249,14 @@ impl App {
             ));
         }
         // Clients must not reach a node that is not set up yet, so the other listeners open after this.
-        let servers = first_start::run(&config, &services, &http, servers, with_users).await?;
-        let listeners = ingest::bind_listeners(&config, engine, statistics).await?;
+        first_start::run(config, &services, &http, servers, with_users).await?;
+        let listeners = ingest::bind_listeners(config, engine, statistics).await?;
         let backend = WriteBackend {
             engine: engine.clone(),
             schema_changer: components.schema_changer(),
             write: write.clone(),
         };
         Ok(Self {
-            servers,
             engine: engine.clone(),
             http,
             clickhouse: ClickHouseBackends {
@@ -195,35 +276,60 @@ impl App {
         })
     }
 
-    /// Serves requests until a shutdown signal arrives, then finishes the running requests and flushes.
-    pub async fn run(self) {
+    /// Serves requests until a shutdown signal arrives or a restart is due, and then stops.
+    async fn run(self, mut servers: HttpServers, recovery: &Recovery) -> Option<Restart> {
         // Whoever learns that the node is up may stop it at once.
-        let stop = daemon::shutdown::wait_for_signal();
-        self.servers.log_addresses();
+        let signal = daemon::shutdown::wait_for_signal();
+        servers.open(self.http.clone(), self.clickhouse.clone());
+        servers.log_addresses();
         daemon::supervisor::notify_ready();
-        self.run_until(Box::pin(stop)).await;
+
+        let restarts = tokio::select! {
+            biased;
+            () = signal => None,
+            restarts = recovery.wait_for_need(&self.engine) => Some(restarts),
+        };
+        let Some(restarts) = restarts else {
+            self.stop(servers.close().await, StopReason::Shutdown).await;
+            return None;
+        };
+
+        tracing::warn!(
+            "the disks take writes again: restarting to recover the WAL and the catalog"
+        );
+        let main_port = servers.keep_main_port();
+        self.stop(servers.close().await, StopReason::Restart).await;
+        Some(Restart {
+            restarts,
+            main_port,
+        })
     }
 
-    /// `stop` is boxed, so that the large code of the servers is compiled only once.
-    async fn run_until(self, stop: Pin<Box<dyn Future<Output = ()>>>) {
-        let draining = self.servers.run(self.http, self.clickhouse, stop).await;
+    /// Finishes the running requests. A shutdown then flushes.
+    async fn stop(self, draining: Vec<DrainingServer>, reason: StopReason) {
         self.workers.stop().await;
+
         tracing::info!("stopping: finishing requests");
-        let deadline = Instant::now() + self.shutdown_grace;
-        let requests = tokio::time::timeout_at(deadline, async {
-            for server in draining {
-                server.finished().await;
-            }
-        });
+        let grace = match reason {
+            StopReason::Shutdown => self.shutdown_grace,
+            StopReason::Restart => self.shutdown_grace.min(MAX_RESTART_GRACE),
+        };
+        let deadline = Instant::now() + grace;
+        let requests = tokio::time::timeout_at(deadline, finish_requests(draining));
         let (requests, ()) = tokio::join!(requests, self.listeners.stop(deadline));
         if requests.is_err() {
-            log_unfinished_requests(&self.in_flight, self.shutdown_grace);
+            log_unfinished_requests(&self.in_flight, grace);
         }
         self.subscriber.shut_down(deadline.into_std()).await;
+
         // Stop the replication server only now, so that the replicator could still fetch the last writes.
         if let Some(server) = &self.replication_server {
             server.abort();
         }
+        if reason == StopReason::Restart {
+            return;
+        }
+
         if self.flush_on_shutdown {
             flush_before_exit(self.engine).await;
         }

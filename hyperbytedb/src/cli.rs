@@ -3,10 +3,10 @@
 
 mod aliases;
 mod defaults;
+mod serve;
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
-use std::time::Duration;
 
 use clap::error::{ContextKind, ContextValue};
 use clap::parser::ValueSource;
@@ -20,16 +20,14 @@ use commands::{
     backup, check, cluster, compact, convert, demo, doctor, export, files, health, influx, influxd,
     inspect, manual, password, query, restore,
 };
-use config::{ConfigError, LoadedConfig};
-use daemon::private_files::{make_private, set_private_umask};
+use config::ConfigError;
+use daemon::private_files::set_private_umask;
 use http_server::layers::VERSION;
 use observability::secrets::redact_url;
 
 use self::aliases::InfluxProgram;
-use crate::app::{App, AppError, influxdb_volume, preflight};
-
-/// The time to wait for the threads of abandoned requests before the process exits.
-const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+use self::serve::{serve, serve_from_environment};
+use crate::app::{influxdb_volume, preflight};
 
 const INFLUX_HELP: &str = "`hyperbytedb influx` and `hyperbytedb influxd` accept the command lines of InfluxDB's programs.";
 
@@ -260,75 +258,8 @@ fn run_subcommand() -> ExitCode {
         Some(Command::ResetPassword(command)) => {
             password::run_reset(&command, config, auth::hash_password)
         }
-        _ => serve(loaded, RunMode::Serve),
+        _ => serve(loaded, arguments.config.as_deref(), RunMode::Serve),
     }
-}
-
-fn serve_from_environment(mode: RunMode) -> ExitCode {
-    match config::load_with_warnings(None) {
-        Ok(loaded) => serve(loaded, mode),
-        Err(error) => report_outcome(Err::<(), _>(error)),
-    }
-}
-
-fn serve(loaded: LoadedConfig, mode: RunMode) -> ExitCode {
-    let directories = commands::node_directories::describe_directories(&loaded.config);
-    let summary = loaded.summary(&directories);
-    let LoadedConfig {
-        config,
-        warnings,
-        limits,
-        ..
-    } = loaded;
-    let is_small = config.memory().is_small();
-    let restart = is_small.then(services::memory::restart_with_low_memory_allocator);
-    if let Err(error) = observability::tracing::init(&config.tracing()) {
-        return fail(&error);
-    }
-    tracing::info!("{summary}");
-    tracing::info!("{limits}");
-    if let Some(Err(error)) = restart {
-        tracing::warn!(%error, "cannot apply the allocator settings for small machines");
-    }
-    for warning in warnings {
-        tracing::warn!("{warning}");
-    }
-    let influxdb_conf = std::env::var_os("INFLUXDB_CONFIG_PATH").map(PathBuf::from);
-    if let Err(error) = influxdb_volume::check(&config, influxdb_conf.as_deref()) {
-        return fail(&error);
-    }
-    if let Err(reason) = check::check_write_access(&config) {
-        return fail(&reason);
-    }
-    let storage = &config.storage;
-    for directory in [&storage.data_dir, &storage.wal_dir, &storage.meta_dir] {
-        make_private(Path::new(directory));
-    }
-    let recovered = [&storage.wal_dir, &storage.meta_dir].map(Path::new);
-    services::huge_pages::resume_huge_pages_for_recovery(&recovered);
-    let mut runtime = tokio::runtime::Builder::new_multi_thread();
-    runtime.on_thread_park(services::memory::release_thread_memory_if_requested);
-    if is_small {
-        runtime.thread_keep_alive(services::memory::LOW_MEMORY_THREAD_KEEP_ALIVE);
-    }
-    let runtime = runtime.enable_all().build();
-    let runtime = match runtime {
-        Ok(runtime) => runtime,
-        Err(error) => return fail(&error),
-    };
-    let result: Result<(), AppError> = runtime.block_on(async {
-        match mode {
-            RunMode::Serve => App::start(config).await?.run().await,
-            RunMode::Initialize => App::initialize(config).await?,
-        }
-        Ok(())
-    });
-    // Abandoned requests have had their grace period, and acknowledged writes are in the WAL.
-    runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
-    if let Err(error) = result {
-        return fail(&error);
-    }
-    ExitCode::SUCCESS
 }
 
 fn print_version(json: bool) {

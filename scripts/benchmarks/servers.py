@@ -121,7 +121,7 @@ class Server:
         """Of all its files, without what is only reserved: neither holes that InfluxDB leaves
         in files nor blocks that RocksDB asks for ahead of its writes."""
         sizes = self.files().items()
-        return sum(min(size, path.stat().st_blocks * 512) for path, size in sizes if path.name != "log")
+        return sum(min(size, path.stat().st_blocks * 512) for path, size in sizes if path.name not in ("log", "BALLAST"))
 
     def await_idle(self):
         """Waits until it uses next to no CPU for a second: a neighbour may be measured."""

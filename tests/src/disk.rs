@@ -9,6 +9,9 @@ use std::process::Command;
 use crate::node::find_files;
 use crate::{privileges, tools};
 
+/// Few enough to use them up quickly.
+const INODES: u32 = 20_000;
+
 /// A mounted tmpfs, unmounted on drop.
 #[derive(Debug)]
 pub struct SmallDisk {
@@ -22,7 +25,13 @@ impl SmallDisk {
         privileges::require_root();
         std::fs::create_dir_all(mount_point).expect("a mount point");
         let mut mount = Command::new("mount");
-        mount.args(["-t", "tmpfs", "-o", &format!("size={mib}m"), "tmpfs"]);
+        mount.args([
+            "-t",
+            "tmpfs",
+            "-o",
+            &format!("size={mib}m,nr_inodes={INODES}"),
+            "tmpfs",
+        ]);
         tools::run(mount.arg(mount_point));
         Self {
             mount_point: mount_point.to_path_buf(),
@@ -39,6 +48,25 @@ impl SmallDisk {
     /// Frees the space used by [`SmallDisk::fill`].
     pub fn free_space(&self) {
         std::fs::remove_file(self.filler_path()).expect("the filler removed");
+    }
+
+    /// Uses up the remaining inodes, so that no file can be created.
+    pub fn fill_inodes(&self) {
+        let directory = self.inode_filler_path();
+        std::fs::create_dir(&directory).expect("a directory on the small disk");
+        let mut count = 0;
+        while File::create(directory.join(count.to_string())).is_ok() {
+            count += 1;
+        }
+    }
+
+    /// Frees the inodes used by [`SmallDisk::fill_inodes`].
+    pub fn free_inodes(&self) {
+        std::fs::remove_dir_all(self.inode_filler_path()).expect("the empty files removed");
+    }
+
+    fn inode_filler_path(&self) -> PathBuf {
+        self.mount_point.join("empty-files")
     }
 
     fn filler_path(&self) -> PathBuf {

@@ -101,6 +101,13 @@ impl Sandbox {
         self
     }
 
+    /// Makes a limit on the size of files an I/O error for the node, and not a signal that ends it.
+    pub fn ignore_file_size_signal(&mut self) {
+        self.launcher = ["sh", "-c", r#"trap "" XFSZ; exec "$@""#, "sh"]
+            .map(String::from)
+            .into();
+    }
+
     /// The URL scheme for clients: `http` or `https`.
     #[must_use]
     pub fn scheme(&self) -> &'static str {
@@ -155,9 +162,9 @@ impl Sandbox {
         self.path().join("node.log")
     }
 
-    /// Starts the node and waits until it is ready.
+    /// Starts the node and waits until it serves requests, whether or not it can store points.
     #[must_use]
-    pub fn start(&self) -> Node {
+    pub fn start_unready(&self) -> Node {
         let offset = fs::metadata(self.log_path()).map_or(0, |metadata| metadata.len());
         let mut child = self.spawn();
         let url = wait::within(START_TIMEOUT, || {
@@ -170,12 +177,18 @@ impl Sandbox {
             kill_and_reap(&mut child);
             panic!("the node did not log its listen address:\n{}", self.log());
         };
-        let node = Node {
+        Node {
             child,
             client: Client::new(&url),
             startup_log: read_log(&self.log_path(), offset).unwrap_or_default(),
-        };
-        if url.starts_with("https:") {
+        }
+    }
+
+    /// Starts the node and waits until it is ready.
+    #[must_use]
+    pub fn start(&self) -> Node {
+        let node = self.start_unready();
+        if node.url().starts_with("https:") {
             // Some nodes require a client certificate.
             return node;
         }
@@ -368,6 +381,13 @@ impl Node {
 
     pub fn signal(&self, name: &str) {
         signal(&self.child, name);
+    }
+
+    /// Sets a soft limit of the running process, such as `nofile` or `fsize`.
+    pub fn set_limit(&self, resource: &str, value: &str) {
+        let mut command = Command::new("prlimit");
+        command.arg(format!("--pid={}", self.pid()));
+        crate::tools::run(command.arg(format!("--{resource}={value}:")));
     }
 
     /// Suspends all threads of the node, until it gets the signal `CONT`.

@@ -2,6 +2,7 @@
 //! shutdown signals.
 
 pub mod private_files;
+pub mod program;
 pub mod shutdown;
 pub mod supervisor;
 pub mod throttle;

@@ -5,12 +5,19 @@ use std::sync::OnceLock;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 
+static RECEIVED: OnceLock<watch::Sender<bool>> = OnceLock::new();
+
+/// Returns true if a signal has arrived since the first call of [`wait_for_signal`].
+#[must_use]
+pub fn has_received_signal() -> bool {
+    RECEIVED.get().is_some_and(|received| *received.borrow())
+}
+
 /// Returns a future that waits for SIGTERM or SIGINT.
 ///
 /// From the first call on, these signals no longer end the process, and Tokio cannot undo that. So a signal is
 /// remembered: one that arrives while nobody waits ends the next wait.
 pub fn wait_for_signal() -> impl Future<Output = ()> {
-    static RECEIVED: OnceLock<watch::Sender<bool>> = OnceLock::new();
     let mut received = RECEIVED.get_or_init(install_handlers).subscribe();
     async move {
         // The sender is never dropped, so this cannot fail.

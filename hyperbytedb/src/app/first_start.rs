@@ -19,25 +19,25 @@ use tokio::task::JoinSet;
 
 use super::listeners::HttpServers;
 use super::{AppError, NodeServices, settings};
-use crate::http::HttpService;
+use crate::http::{HttpService, StartGate};
 
 /// The port on which scripts reach the node.
 const DEFAULT_SCRIPT_PORT: u16 = 8086;
 /// The variable that names another port; 0 picks a free one.
 const SCRIPT_PORT_VARIABLE: &str = "HYPERBYTEDB_INIT_PORT";
 
-/// Sets up a new node, and does nothing on any other. No listener but `servers` may be open yet. Returns the servers,
-/// which are bound again if they had to make way for scripts.
+/// Sets up a new node, and does nothing on any other. No listener but `servers` may be open yet. They are started
+/// anew if they had to make way for scripts.
 pub(super) async fn run(
     config: &Config,
     services: &NodeServices,
     http: &HttpService,
-    servers: HttpServers,
+    servers: &mut HttpServers,
     with_users: bool,
-) -> Result<HttpServers, AppError> {
+) -> Result<(), AppError> {
     let engine = &services.components.engine;
     if !engine.is_new()? {
-        return Ok(servers);
+        return Ok(());
     }
     let meta_dir = Path::new(&config.storage.meta_dir);
     if config.influxdb2.is_replaced {
@@ -49,26 +49,29 @@ pub(super) async fn run(
     if let Some(cluster) = cluster {
         let authenticator = services.authenticator.clone();
         first_start.spawn_in_cluster(services.query.clone(), authenticator, cluster)?;
-        return Ok(servers);
+        return Ok(());
     }
     if !first_start.has_scripts() {
         first_start
             .run_standalone(engine, &services.query, meta_dir, 0)
             .await?;
-        return Ok(servers);
+        return Ok(());
     }
-    drop(servers);
+
+    servers.close().await;
     let (listener, address) = listen_on_loopback(script_port()?)?;
     let (server, server_address) = bind_plain_server(config)?;
     let result = tokio::select! {
         // The signal handler must be in place before a script starts.
         biased;
         () = daemon::shutdown::wait_for_signal() => Err(FirstStartError::Interrupted),
-        _ = server.run(http.clone(), forward_children(listener, server_address)) => Err(FirstStartError::Interrupted),
+        _ = server.run(StartGate::Open(http.clone()), forward_children(listener, server_address)) => Err(FirstStartError::Interrupted),
         result = first_start.run_standalone(engine, &services.query, meta_dir, address.port()) => result,
     };
     result?;
-    HttpServers::bind(config)
+
+    *servers = HttpServers::start(config, None)?;
+    Ok(())
 }
 
 fn script_port() -> Result<u16, AppError> {

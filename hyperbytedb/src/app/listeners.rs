@@ -2,28 +2,49 @@
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
 
 use config::Config;
+use http_server::layers::DrainLayer;
 use http_server::server::{
     CONNECTIONS_MAX, DrainingServer, Listeners, Server, ServerError, ServerSettings, SocketAccess,
     UnixSocket, listen, raise_open_file_limit,
 };
-use tokio::sync::watch;
+use storage::StartupProgress;
+use tokio::net::TcpListener;
+use tokio::sync::oneshot;
+use tokio::task::JoinHandle;
 
 use super::{AppError, settings};
-use crate::http::{AccessLog, ClickHouseBackends, ClickHouseService, HttpService, ResponseHeaders};
+use crate::http::{
+    AccessLog, ClickHouseBackends, ClickHouseService, GateOpener, HandleErrorLayer, HttpService,
+    ResponseHeaders, StartGate, starting_refusal,
+};
 
 /// The ClickHouse port gets this fraction of `server.max_connections`, and the main port the rest. Together they stay
 /// within the open file limit, and SQL clients cannot take the connections of writers.
 const CLICKHOUSE_CONNECTIONS_DIVISOR: usize = 8;
 
-/// The bound listeners.
+/// The servers. They accept connections from the beginning, but serve the node only after [`HttpServers::open`].
 pub struct HttpServers {
-    main: Server,
-    clickhouse: Option<Server>,
+    /// `None` once the servers are closed.
+    main: Option<Port>,
+    clickhouse: Option<Port>,
+    /// A second handle of the main port, which keeps it open while the node restarts.
+    main_socket: Option<OwnedFd>,
     connections_max: usize,
     outer_layers: OuterLayers,
+    pub progress: Arc<StartupProgress>,
+}
+
+/// One running server.
+struct Port {
+    url: String,
+    opener: GateOpener,
+    /// The server stops when this is dropped.
+    running: oneshot::Sender<()>,
+    task: JoinHandle<DrainingServer>,
 }
 
 /// The optional layers around the service of each port. One that is off is not in the request's path at all.
@@ -48,19 +69,42 @@ impl OuterLayers {
         })
     }
 
-    fn wrap(&self, server: &mut Server, service: HttpService) -> HttpService {
+    fn wrap(&self, service: HttpService) -> HttpService {
         let service = self.response_headers.wrap(service);
-        let Some(access_log) = &self.access_log else {
-            return service;
-        };
-        server.attach_client_addresses();
-        access_log.wrap(service)
+        match &self.access_log {
+            Some(access_log) => access_log.wrap(service),
+            None => service,
+        }
+    }
+}
+
+impl Port {
+    fn start(mut server: Server, layers: &OuterLayers, refusal: &HttpService) -> Self {
+        if layers.access_log.is_some() {
+            server.attach_client_addresses();
+        }
+
+        let (gate, opener) = StartGate::closed(layers.wrap(refusal.clone()));
+        let (running, stopped) = oneshot::channel();
+        Self {
+            url: server.url(),
+            opener,
+            running,
+            task: tokio::spawn(server.run(gate, async { drop(stopped.await) })),
+        }
+    }
+
+    async fn close(self) -> Option<DrainingServer> {
+        drop(self.running);
+        // A panic of the task has been printed.
+        self.task.await.ok()
     }
 }
 
 impl HttpServers {
-    /// Binds the listeners, loads the certificates and opens the access log.
-    pub fn bind(config: &Config) -> Result<Self, AppError> {
+    /// Binds the listeners, loads the certificates, opens the access log and begins to accept connections. `inherited`
+    /// is the main port from before a restart.
+    pub fn start(config: &Config, inherited: Option<BorrowedFd<'_>>) -> Result<Self, AppError> {
         let mut settings = settings::connections(&config.server, raise_open_file_limit());
         let connections_max = settings.connections_max;
         if connections_max < config.server.max_connections {
@@ -69,74 +113,107 @@ impl HttpServers {
                 "server.max_connections: reduced because of the open file limit"
             );
         }
+
         let mut clickhouse = None;
         if let Some(address) = config.sql.clickhouse_address() {
             settings.connections_max = connections_max.div_ceil(CLICKHOUSE_CONNECTIONS_DIVISOR);
             clickhouse = Some(bind_clickhouse(address, &settings)?);
             settings.connections_max = (connections_max - settings.connections_max).max(1);
         }
+        let outer_layers = OuterLayers::new(config)?;
+        let (main, main_socket) = bind_main(&config.server, &settings, inherited)?;
+
+        let progress = Arc::new(StartupProgress::default());
+        let body_limits = settings::body_limits(&config.server, config.cluster.body_limit_bytes());
+        let errors = HandleErrorLayer {
+            replaces_v2: config.influxdb2.is_replaced,
+        };
+        let refusal = starting_refusal(progress.clone(), DrainLayer::new(body_limits), errors);
         Ok(Self {
-            outer_layers: OuterLayers::new(config)?,
-            main: bind_main(&config.server, &settings)?,
-            clickhouse,
+            main: Some(Port::start(main, &outer_layers, &refusal)),
+            clickhouse: clickhouse.map(|server| Port::start(server, &outer_layers, &refusal)),
+            main_socket: Some(main_socket),
             connections_max,
+            outer_layers,
+            progress,
         })
+    }
+
+    /// Passes requests to the node from now on, including those that are being held.
+    pub fn open(&self, stack: HttpService, backends: ClickHouseBackends) {
+        metrics::gauge!(CONNECTIONS_MAX).set(self.connections_max as f64);
+        if let Some(port) = &self.clickhouse {
+            let service = HttpService::new(ClickHouseService::new(stack.clone(), backends));
+            port.opener.open(self.outer_layers.wrap(service));
+        }
+        if let Some(port) = &self.main {
+            port.opener.open(self.outer_layers.wrap(stack));
+        }
     }
 
     /// Logs the addresses. Scripts wait for the line with `listening on http`, so it is the last and the only such line.
     pub fn log_addresses(&self) {
-        if let Some(server) = &self.clickhouse {
-            tracing::info!(
-                "ClickHouse HTTP interface listening on URL {}",
-                server.url()
-            );
+        if let Some(port) = &self.clickhouse {
+            tracing::info!("ClickHouse HTTP interface listening on URL {}", port.url);
         }
-        tracing::info!("listening on {}", self.main.url());
+        if let Some(port) = &self.main {
+            tracing::info!("listening on {}", port.url);
+        }
     }
 
-    /// Accepts connections until `stop` completes. Open connections then finish their running requests.
-    pub async fn run(
-        mut self,
-        stack: HttpService,
-        backends: ClickHouseBackends,
-        stop: impl Future<Output = ()>,
-    ) -> Vec<DrainingServer> {
-        let (running, mut stopped) = watch::channel(());
-        // With one service type for both servers, the large connection code is compiled only once.
-        let clickhouse_service = HttpService::new(ClickHouseService::new(stack.clone(), backends));
-        let clickhouse = async {
-            // The value never changes, so this returns when the sender is dropped.
-            let stop = async { drop(stopped.changed().await) };
-            let mut server = self.clickhouse?;
-            let service = self.outer_layers.wrap(&mut server, clickhouse_service);
-            Some(server.run(service, stop).await)
-        };
-        let stack = self.outer_layers.wrap(&mut self.main, stack);
-        let main = self.main.run(stack, async {
-            stop.await;
-            drop(running);
-        });
-        // Each server reports only its own share when it starts.
-        let report_limit =
-            async { metrics::gauge!(CONNECTIONS_MAX).set(self.connections_max as f64) };
-        let (main, clickhouse, ()) = tokio::join!(biased; main, clickhouse, report_limit);
-        std::iter::once(main).chain(clickhouse).collect()
+    /// Returns a handle that keeps the main port open after [`HttpServers::close`]. New connections then wait.
+    pub fn keep_main_port(&mut self) -> Option<OwnedFd> {
+        self.main_socket.take()
+    }
+
+    /// Stops accepting connections. Open connections finish their running requests, and held requests are refused.
+    pub async fn close(&mut self) -> Vec<DrainingServer> {
+        self.main_socket = None;
+        let mut draining = Vec::new();
+        for port in [self.main.take(), self.clickhouse.take()]
+            .into_iter()
+            .flatten()
+        {
+            draining.extend(port.close().await);
+        }
+        draining
     }
 }
 
-fn bind_main(keys: &config::Server, settings: &ServerSettings) -> Result<Server, AppError> {
-    let address = format!("{}:{}", keys.bind_address, keys.port);
-    let listener = match keys.bind_address.parse::<IpAddr>() {
-        Ok(ip) => listen(SocketAddr::new(ip, keys.port)),
-        Err(_) => Err(io::ErrorKind::InvalidInput.into()),
-    };
-    let tcp = listener.map_err(|error| AppError::Listen { address, error })?;
+fn bind_main(
+    keys: &config::Server,
+    settings: &ServerSettings,
+    inherited: Option<BorrowedFd<'_>>,
+) -> Result<(Server, OwnedFd), AppError> {
+    let (tcp, socket) = listen_on_main_port(keys, inherited).map_err(|error| AppError::Listen {
+        address: format!("{}:{}", keys.bind_address, keys.port),
+        error,
+    })?;
     let unix = if keys.unix_socket_enabled {
         Some(bind_unix_socket(keys)?)
     } else {
         None
     };
-    Ok(Server::new(Listeners { tcp, unix }, settings)?)
+    Ok((Server::new(Listeners { tcp, unix }, settings)?, socket))
+}
+
+/// Returns the listener, and a second handle of it.
+fn listen_on_main_port(
+    keys: &config::Server,
+    inherited: Option<BorrowedFd<'_>>,
+) -> io::Result<(TcpListener, OwnedFd)> {
+    let listener = match inherited {
+        Some(socket) => TcpListener::from_std(socket.try_clone_to_owned()?.into())?,
+        None => {
+            let ip: IpAddr = keys
+                .bind_address
+                .parse()
+                .or(Err(io::ErrorKind::InvalidInput))?;
+            listen(SocketAddr::new(ip, keys.port))?
+        }
+    };
+    let socket = listener.as_fd().try_clone_to_owned()?;
+    Ok((listener, socket))
 }
 
 fn bind_unix_socket(keys: &config::Server) -> Result<UnixSocket, AppError> {

@@ -21,7 +21,7 @@ use services::statement_summary::StatementRecorder;
 use services::statements::{QueryLimits, QueryService, QueryServiceParts, ReadService};
 use services::write::WriteService;
 use sql::EnginePool;
-use storage::{Engine, Environment, RemoteStore, SchemaChange};
+use storage::{Engine, Environment, SchemaChange};
 use storage_settings::engine_config;
 use streams::StreamService;
 use subscriber::Subscriber;
@@ -84,12 +84,8 @@ pub struct NodeServices {
 
 impl NodeServices {
     /// Opens the storage engine.
-    pub fn open(config: &Config, remote: Option<Arc<dyn RemoteStore>>) -> Result<Self, AppError> {
+    pub fn open(config: &Config, environment: Environment) -> Result<Self, AppError> {
         let meta_dir = Path::new(&config.storage.meta_dir);
-        let environment = Environment {
-            remote,
-            ..Environment::default()
-        };
         let engine = Arc::new(Engine::open_with(engine_config(config), environment)?);
         // The engine has locked `meta_dir`, so no other process can use a scratch directory inside it.
         remove_old_scratch_dir(&meta_dir.join("chdb"));

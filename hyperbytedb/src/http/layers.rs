@@ -5,3 +5,4 @@ pub mod access_log;
 pub mod error_response;
 pub mod origin;
 pub mod response_headers;
+pub mod start_gate;

@@ -190,3 +190,31 @@ fn database_and_replicator_work_together_over_tcp() {
     let cluster = crate::start_with_points(cluster);
     assert_eq!(cluster.client(0).rows("d", crate::COUNT)[0][1], 100);
 }
+
+#[test]
+fn member_whose_wal_and_catalog_fail_for_a_moment_catches_up_by_itself() {
+    let mut cluster = Cluster::new(3);
+    cluster.nodes[2].sandbox.ignore_file_size_signal();
+    let cluster = crate::start_with_points(cluster);
+    let failing = cluster.nodes[2].database.as_ref().unwrap();
+
+    failing.set_limit("fsize", "0");
+    cluster.client(0).write("d", &crate::points(100..200));
+    cluster.change_schema(0, "d", "DELETE FROM m WHERE time < 50");
+    wait::until("the member fails its probe", RECOVERY_TIMEOUT, || {
+        (!cluster.nodes[2].is_ready()).then_some(())
+    });
+
+    failing.set_limit("fsize", "unlimited");
+    wait::until("the member takes a write", RECOVERY_TIMEOUT, || {
+        let reply = failing
+            .client()
+            .try_write("d", &crate::points(200..300))
+            .ok()?;
+        (reply.status == 204).then_some(())
+    });
+    cluster.wait_for_count(crate::COUNT, 250);
+    for healthy in &cluster.nodes[..2] {
+        assert!(!healthy.sandbox.log().contains("restarting to recover"));
+    }
+}

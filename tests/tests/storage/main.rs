@@ -14,6 +14,8 @@ mod idle_memory;
 mod memory_limit;
 mod multipart;
 mod overload;
+mod passing_faults;
 mod shutdown;
+mod slow_start;
 mod summaries;
 mod wal_disk_space;

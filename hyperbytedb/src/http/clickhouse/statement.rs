@@ -32,6 +32,7 @@ use crate::http::common::retry::RetryAfterMiss;
 use crate::http::dispatch::{Dispatcher, count_request, count_response};
 
 /// The services and limits behind ClickHouse's HTTP interface.
+#[derive(Clone)]
 pub struct ClickHouseBackends {
     pub reads: ReadService,
     /// `None` for a standalone node.

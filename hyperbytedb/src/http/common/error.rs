@@ -22,7 +22,7 @@ use services::prometheus::PrometheusError;
 use services::statements::{FluxError, StatementError};
 use services::write::{PartialKind, WriteError};
 use sql::SqlError;
-use storage::StorageError;
+use storage::{StartupStep, StorageError};
 
 use super::format::ResponseFormat;
 use super::response::{HttpResponse, respond};
@@ -109,6 +109,8 @@ pub enum HttpError {
     RateLimited(#[from] RateLimited),
     #[error("{0}")]
     OutcomeUnknown(#[from] OutcomeUnknown),
+    #[error("{0}")]
+    Starting(Starting),
     /// An error returned to a peer.
     #[error("{0}")]
     Cluster(ClusterError),
@@ -134,6 +136,11 @@ pub enum HttpError {
     IcebergCatalog(#[from] CatalogError),
 }
 
+/// The refusal of a node that has not loaded its data yet.
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+#[error("the node is starting ({0}): try again")]
+pub struct Starting(pub StartupStep);
+
 impl From<StatementError> for HttpError {
     fn from(error: StatementError) -> Self {
         match error {
@@ -150,7 +157,7 @@ const REALM: &str = "Basic realm=\"InfluxDB\"";
 /// The header that holds the beginning of an error's message, whatever the format of its body is.
 pub const ERROR_MESSAGE_HEADER: &str = "x-influxdb-error";
 /// The number of seconds after which a client may retry.
-const RETRY_AFTER_SECONDS: &str = "1";
+pub const RETRY_AFTER_SECONDS: &str = "1";
 
 /// The maximum length of the `X-Influxdb-Error` header, as in InfluxDB. By default, nginx turns a response with more
 /// than 4 KiB of headers into 502.
@@ -223,6 +230,7 @@ impl HttpError {
             | HttpError::RateLimited(_)
             | HttpError::TooManyCompactions(_)
             | HttpError::TooManyBackups(_)
+            | HttpError::Starting(_)
             | HttpError::IcebergExport(_)
             | HttpError::OutcomeUnknown(_) => StatusCode::SERVICE_UNAVAILABLE,
             HttpError::Cluster(error) => {
@@ -415,6 +423,7 @@ fn write_status(error: &WriteError) -> StatusCode {
             StorageError::DatabaseNotFound(_) => StatusCode::NOT_FOUND,
             StorageError::WriteBufferFull { .. }
             | StorageError::DiskFull(_)
+            | StorageError::StoreFailed { .. }
             | StorageError::SchemaBehind { .. }
             | StorageError::TableIncomplete(_)
             | StorageError::WritesMissing { .. }
@@ -482,6 +491,9 @@ fn catalog_status(error: &CatalogError) -> StatusCode {
 fn replication_status(error: &ReplicationError) -> StatusCode {
     match error {
         ReplicationError::Storage(StorageError::Migration(_)) => StatusCode::CONFLICT,
+        ReplicationError::Storage(StorageError::StoreFailed { .. }) => {
+            StatusCode::SERVICE_UNAVAILABLE
+        }
         ReplicationError::Storage(_) => StatusCode::INTERNAL_SERVER_ERROR,
         ReplicationError::Rejected(_) | ReplicationError::Conflict(..) => StatusCode::BAD_REQUEST,
         ReplicationError::ReplicatorDown { .. }

@@ -11,7 +11,7 @@ use hyper::{Request, Uri, Version};
 use tower::{BoxError, Layer, Service};
 
 use crate::http::common::cors;
-use crate::http::common::error::HttpError;
+use crate::http::common::error::{HttpError, Starting};
 use crate::http::common::format::ResponseFormat;
 use crate::http::common::response::HttpResponse;
 use crate::http::iceberg_catalog;
@@ -152,6 +152,9 @@ impl HttpError {
         }
         if let Some(error) = error.downcast_ref::<OutcomeUnknown>() {
             return HttpError::OutcomeUnknown(*error);
+        }
+        if let Some(error) = error.downcast_ref::<Starting>() {
+            return HttpError::Starting(*error);
         }
         tracing::error!(%error, "request failed with an unexpected error");
         HttpError::Internal

@@ -47,14 +47,13 @@ impl HealthProbe<'_> {
     }
 
     fn verdict(&self, problem: Option<String>) -> HttpResponse {
-        let (status, verdict) = match problem {
-            None => (StatusCode::OK, "pass"),
-            Some(_) => (StatusCode::SERVICE_UNAVAILABLE, "fail"),
+        let (status, mut body) = match problem {
+            None => (StatusCode::OK, health_body("pass", &ready_message(self))),
+            Some(problem) => (
+                StatusCode::SERVICE_UNAVAILABLE,
+                health_body("fail", &problem),
+            ),
         };
-        let message = problem.unwrap_or_else(|| ready_message(self));
-        let mut body = serde_json::json!({
-            "checks": [], "message": message, "name": "influxdb", "status": verdict, "version": VERSION,
-        });
         if let Some(cluster) = self.cluster {
             body["member_state"] = cluster.member_state().name().into();
         }
@@ -95,6 +94,13 @@ impl HealthProbe<'_> {
         write_failure_reason(self.engine, self.panicked_workers)
             .or_else(|| self.cluster?.unready_reason())
     }
+}
+
+/// The body of `/health`, as in InfluxDB.
+pub fn health_body(verdict: &str, message: &str) -> serde_json::Value {
+    serde_json::json!({
+        "checks": [], "message": message, "name": "influxdb", "status": verdict, "version": VERSION,
+    })
 }
 
 fn parse_max_lag(text: &str) -> Result<Duration, HttpError> {
@@ -156,6 +162,11 @@ fn data_loss_message(engine: &Engine) -> Option<String> {
 fn write_failure_reason(engine: &Engine, panicked_workers: &PanickedWorkers) -> Option<String> {
     if let Some(reason) = engine.disk_full() {
         return Some(format!("read-only: {reason}"));
+    }
+    if let Some(error) = engine.store_failure() {
+        return Some(format!(
+            "read-only: {error}; the node recovers by itself once the disk takes writes again"
+        ));
     }
     if let [name, ..] = engine.panicked_workers().as_slice() {
         return Some(format!(

@@ -87,6 +87,7 @@ impl From<StorageError> for QueryError {
             StorageError::ConcurrentRename(_)
             | StorageError::DatabaseReplaced(_)
             | StorageError::WritesMissing { .. }
+            | StorageError::StoreFailed { .. }
             | StorageError::TableIncomplete(_) => QueryError::Unavailable(error.to_string()),
             other => match other.code().map(ConflictKind::from_code) {
                 Some(Some(kind)) => QueryError::Conflict(kind, other.to_string()),

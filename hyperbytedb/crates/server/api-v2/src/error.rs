@@ -140,6 +140,7 @@ impl From<StorageError> for ApiError {
             StorageError::InvalidPolicy(_) => ErrorCode::Invalid,
             StorageError::DatabaseReplaced(_)
             | StorageError::DiskFull(_)
+            | StorageError::StoreFailed { .. }
             | StorageError::Stopped(_) => ErrorCode::Unavailable,
             error if error.code().is_some() => ErrorCode::Conflict,
             _ => ErrorCode::Internal,

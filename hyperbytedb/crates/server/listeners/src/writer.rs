@@ -55,7 +55,9 @@ impl Recovery {
         match error {
             WriteError::Storage(error)
             | WriteError::Replication(ReplicationError::Storage(error)) => match error {
-                StorageError::WriteBufferFull { .. } | StorageError::DiskFull(_) => Self::Wait,
+                StorageError::WriteBufferFull { .. }
+                | StorageError::DiskFull(_)
+                | StorageError::StoreFailed { .. } => Self::Wait,
                 StorageError::DatabaseNotFound(_)
                 | StorageError::DatabaseReplaced(_)
                 | StorageError::PolicyConflict

@@ -13,6 +13,7 @@ use std::path::Path;
 
 use nix::sys::prctl::{get_thp_disable, set_thp_disable};
 use parking_lot::Mutex;
+use storage::BALLAST_FILE;
 
 /// A start that reads more than this from the WAL and the catalog counts as heavy work.
 const HEAVY_START_BYTES: u64 = 4 << 20;
@@ -41,7 +42,10 @@ pub fn resume_huge_pages() {
 pub fn resume_huge_pages_for_recovery(directories: &[&Path]) {
     // Opening the engine reports what cannot be read.
     let entries = directories.iter().flat_map(fs::read_dir).flatten();
-    let files = entries.flat_map(|entry| entry?.metadata());
+    let loaded = entries
+        .flatten()
+        .filter(|entry| entry.file_name() != BALLAST_FILE);
+    let files = loaded.flat_map(|entry| entry.metadata());
     if files.map(|file| file.len()).sum::<u64>() > HEAVY_START_BYTES {
         resume_huge_pages();
     }

@@ -31,6 +31,9 @@ pub struct MirrorSettings {
 /// and the remaining series are removed in the background.
 const DELETE_TIMEOUT: Duration = Duration::from_millis(30);
 
+/// Enough to open the catalog with a full write buffer, and then to drop a large database.
+const BALLAST_BYTES: u64 = 16 << 20;
+
 /// The timeout for one attempt of an S3 request: enough for 16 MiB over a slow link.
 const S3_REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -63,6 +66,7 @@ pub fn engine_config(config: &Config) -> EngineConfig {
     engine.widen_integers = config.write.widen_integers;
     engine.series_max = config.cardinality.max_series_per_database;
     engine.disk_free_bytes_min = config.storage.disk_min_free_mb << 20;
+    engine.ballast_bytes = BALLAST_BYTES;
     engine.footer_cache_bytes = config.query.footer_cache_mb << 20;
     engine.summary_cache_bytes = config.query.summary_cache_bytes();
     engine.page_cache_bytes = config.query.page_cache_mb << 20;

@@ -300,6 +300,13 @@ impl Catalog {
         }
     }
 
+    /// # Errors
+    /// When a write has failed since the catalog was opened. The catalog may or may not contain that change, so no file
+    /// may be added or removed until the next start has read it.
+    pub fn check_writable(&self) -> Result<()> {
+        self.kv.check_writable()
+    }
+
     /// Applies changes atomically, without an fsync. They become durable with the next commit at the latest.
     ///
     /// # Errors

@@ -182,6 +182,8 @@ pub struct EngineConfig {
     /// Bytes that must be free on the disks of the WAL and of the data files; with less, writes are rejected. 0 = no
     /// limit.
     pub disk_free_bytes_min: u64,
+    /// The size of the file that reserves space for a start on a full disk, in bytes; 0 = no such file.
+    pub ballast_bytes: u64,
     /// The size of the cache of parsed file footers, in bytes.
     pub footer_cache_bytes: usize,
     /// The size of the cache of the summaries' indexes, in bytes.
@@ -219,6 +221,7 @@ impl EngineConfig {
             string_bytes_max: 0,
             widen_integers: false,
             disk_free_bytes_min: 0,
+            ballast_bytes: 0,
             footer_cache_bytes: 256 << 20,
             summary_cache_bytes: 64 << 20,
             page_cache_bytes: 64 << 20,

@@ -23,6 +23,12 @@ pub struct DiskFull {
     pub min_free_bytes: u64,
 }
 
+/// The space that is left on the disk of a directory.
+pub(crate) fn free_bytes(directory: &Path) -> std::io::Result<u64> {
+    let stats = rustix::fs::statvfs(directory)?;
+    Ok(stats.f_bavail.saturating_mul(stats.f_frsize))
+}
+
 /// Measures the free disk space of the given directories, at most once per interval.
 pub(crate) struct DiskMonitor {
     directories: Vec<PathBuf>,
@@ -86,10 +92,8 @@ impl DiskMonitor {
     /// Returns true if the directory's disk would still have the required free space after writing `bytes` bytes. Also
     /// returns true if the free space is unknown.
     pub fn has_space_for(&self, directory: &Path, bytes: u64) -> bool {
-        rustix::fs::statvfs(directory).map_or(true, |stats| {
-            let free = stats.f_bavail.saturating_mul(stats.f_frsize);
-            free >= bytes.saturating_add(self.min_free_bytes)
-        })
+        let needed = bytes.saturating_add(self.min_free_bytes);
+        free_bytes(directory).map_or(true, |free| free >= needed)
     }
 
     /// Like [`Self::full_disk`], but ignores the cached measurement.
@@ -99,8 +103,8 @@ impl DiskMonitor {
 
     fn first_disk_below(&self, min_free_bytes: u64) -> Option<DiskFull> {
         for directory in &self.directories {
-            let free_bytes = match rustix::fs::statvfs(directory) {
-                Ok(stats) => stats.f_bavail.saturating_mul(stats.f_frsize),
+            let free_bytes = match free_bytes(directory) {
+                Ok(free_bytes) => free_bytes,
                 Err(error) => {
                     // If the directory cannot be used, the write itself will fail.
                     tracing::warn!(%error, directory = %directory.display(), "cannot determine free disk space");

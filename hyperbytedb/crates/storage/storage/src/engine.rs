@@ -9,11 +9,13 @@ mod loss_warnings;
 mod membership;
 mod migration;
 mod missing;
+mod progress;
 mod recovery;
 mod replicate;
 mod schema_changes;
 mod settlement;
 mod status;
+mod store_failure;
 mod streams;
 mod usage;
 mod version_ceiling;
@@ -23,6 +25,7 @@ mod write;
 pub use anti_entropy::AntiEntropyTable;
 pub use listing::{DayFingerprint, FileList};
 pub use membership::MemberFacts;
+pub use progress::{StartupProgress, StartupStep};
 pub use replicate::{ReplicateRequest, ReplicateResult};
 pub use settlement::{Completeness, FinishedFetch, Settlement};
 pub use status::{ContentStats, EngineStatus};
@@ -39,6 +42,7 @@ use parking_lot::{Mutex, RwLock};
 use points::TimeSpan;
 use tokio::sync::watch;
 
+use crate::ballast::Ballast;
 use crate::catalog::applied::AppliedState;
 use crate::catalog::database::Policy;
 use crate::catalog::record::TableName;
@@ -99,6 +103,8 @@ pub struct Environment {
     pub faults: Arc<dyn FaultInjector>,
     /// The store of files that are no longer on this disk; `None` if the disk keeps all files.
     pub remote: Option<Arc<dyn RemoteStore>>,
+    /// Learns how far the engine has come while it opens.
+    pub progress: Arc<StartupProgress>,
 }
 
 impl Default for Environment {
@@ -108,6 +114,7 @@ impl Default for Environment {
             monotonic: Arc::new(SystemClock),
             faults: Arc::new(NoFaults),
             remote: None,
+            progress: Arc::default(),
         }
     }
 }
@@ -131,8 +138,11 @@ impl Engine {
         let (purge, purge_queue) = unbounded();
         let (deletes, delete_queue) = unbounded();
         let deletes = DeleteQueue::new(deletes);
+        let progress = environment.progress.clone();
         let state = Arc::new(build_state(config, environment, (merges, purge, deletes))?);
-        let sweep = recovery::recover(&state)?;
+        let sweep = recovery::recover(&state, &progress)?;
+        progress.set(StartupStep::Opened);
+
         let panicked = PanickedWorkers::default();
         let mut engine = Self {
             state,
@@ -161,6 +171,9 @@ impl Engine {
         engine.start_worker("scrub", scrub_loop)?;
         engine.start_worker("summaries", summary_loop)?;
         engine.start_worker("file-purger", move |state| purge_loop(state, &purge_queue))?;
+        if engine.state.config.ballast_bytes > 0 {
+            engine.start_worker("ballast", |state| state.ballast.create_when_possible())?;
+        }
         Ok(engine)
     }
 
@@ -363,6 +376,9 @@ fn build_state(
     environment: Environment,
     (merge_queue, purge, deletes): (Sender<Option<Arc<Table>>>, PurgeQueue, DeleteQueue),
 ) -> Result<EngineState> {
+    let ballast = Ballast::new(&config);
+    ballast.release_on_full_disks();
+
     let faults = environment.faults;
     let store = LocalStore::open(&config.data_dir, faults.clone())?;
     let data = DataFiles::new(store, config.footer_cache_bytes, config.page_cache_bytes);
@@ -418,6 +434,7 @@ fn build_state(
             config.disk_free_bytes_min,
             environment.monotonic.clone(),
         ),
+        ballast,
         monotonic: environment.monotonic,
         series_bounds: SeriesBounds::default(),
         merge_queue,
@@ -433,6 +450,7 @@ impl Drop for Engine {
         self.state.compaction.signal.stop();
         self.state.retention.signal.stop();
         self.state.scrub.stop();
+        self.state.ballast.signal.stop();
         self.state.summaries.signal.stop();
         self.state.deletes.stop();
         let _ended = self.state.merge_queue.send(None);

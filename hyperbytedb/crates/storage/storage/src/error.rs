@@ -84,6 +84,10 @@ pub enum StorageError {
         path: PathBuf,
         message: String,
     },
+    /// A write to the WAL or the catalog has failed. It may still have reached the disk, so that store takes no other
+    /// until the engine is opened again.
+    #[error("cannot write to {path}: {message}")]
+    StoreFailed { path: PathBuf, message: String },
     #[error(
         "file {path} is corrupt: {message}; restore it from a backup, or remove it and lose its points"
     )]
@@ -275,6 +279,7 @@ impl StorageError {
             StorageError::WriteBufferFull { .. }
             | StorageError::DiskFull(_)
             | StorageError::Io { .. }
+            | StorageError::StoreFailed { .. }
             | StorageError::CorruptFile { .. }
             | StorageError::CorruptWalEntry { .. }
             | StorageError::UnreadableWal { .. }
@@ -294,6 +299,15 @@ impl StorageError {
             | StorageError::WritesMissing { .. }
             | StorageError::PointTooLarge { .. } => None,
         }
+    }
+
+    /// Returns true if the operating system has refused an operation, which may succeed later.
+    #[must_use]
+    pub fn may_pass(&self) -> bool {
+        matches!(
+            self,
+            StorageError::Io { .. } | StorageError::StoreFailed { .. } | StorageError::Stopped(_)
+        )
     }
 
     /// The file or directory that the error concerns.

@@ -13,6 +13,14 @@ pub trait FaultInjector: Send + Sync {
     /// An error prevents the operation, which simulates a crash just before it.
     fn before(&self, effect: &'static str) -> io::Result<()>;
 
+    /// Called after each successful write to a RocksDB database.
+    ///
+    /// # Errors
+    /// An error makes the write fail although it has taken effect, as when the disk reports an error too late.
+    fn after(&self, _effect: &'static str) -> io::Result<()> {
+        Ok(())
+    }
+
     /// Called after each sync with the data that now survives a power loss.
     fn synced(&self, _target: SyncTarget<'_>) {}
 

@@ -5,7 +5,8 @@
 //! position. Only after that transaction may the WAL be truncated.
 //!
 //! If a file cannot be written, the flush removes the files that it has written so far. The points stay in memory and
-//! in the WAL, the health check reports the error, and the flush is retried.
+//! in the WAL, the health check reports the error, and the flush is retried. If the transaction fails, the files
+//! stay, since it may have reached the disk. No further flush begins until the next start has read the catalog.
 
 mod commit;
 mod freeze;
@@ -22,13 +23,17 @@ use parking_lot::Mutex;
 
 use crate::catalog::file::FileEntry;
 use crate::config::SyncPolicy;
-use crate::error::Result;
+use crate::disk::free_bytes;
+use crate::error::{Result, StorageError};
 use crate::flush::freeze::FrozenTable;
 use crate::state::EngineState;
 
 /// A flush of at least this many tables writes them in parallel, with `FLUSH_THREADS` threads.
 const MIN_TABLES_FOR_PARALLEL_FLUSH: usize = 8;
 const FLUSH_THREADS: usize = 4;
+
+/// The disk space that must be left after the files are written, because the catalog often shares their disk.
+const COMMIT_SPACE_BYTES: u64 = 1 << 20;
 
 /// Flushes everything that is in memory now and truncates the WAL.
 ///
@@ -55,20 +60,35 @@ pub(crate) fn flush_all(state: &EngineState) -> Result<()> {
 }
 
 fn flush_locked(state: &EngineState) -> Result<()> {
+    state.catalog.check_writable()?;
     let (wal_state, frozen) = freeze::freeze(state);
-    let written = write_all(state, frozen)?;
-    let files = || written.iter().flat_map(|(_, files)| files);
-    let names = files().map(|file| file.path.as_str());
-    if let Err(error) = state.data_files.store().sync_directories(names) {
-        remove_files(state, files());
-        return Err(error);
-    }
     if state.replication.source.is_some() && state.config.sync != SyncPolicy::Always {
         // Other nodes must still be able to get the flushed points from the WAL, so its entries become durable first.
         state.sync_wal()?;
     }
+
+    let written = write_all(state, frozen)?;
+    let files: Vec<&FileEntry> = written.iter().flat_map(|(_, files)| files).collect();
+    if let Err(error) = prepare_commit(state, &files) {
+        remove_files(state, files.into_iter());
+        return Err(error);
+    }
+
     commit::commit(state, &wal_state, &written)?;
     truncate::truncate(state)
+}
+
+/// Makes the names of new files durable, and fails if their commit would. Until it is tried, they can still be removed.
+fn prepare_commit(state: &EngineState, files: &[&FileEntry]) -> Result<()> {
+    let data_dir = &state.config.data_dir;
+    if !files.is_empty() && free_bytes(data_dir).is_ok_and(|free| free < COMMIT_SPACE_BYTES) {
+        let cause = "the new files leave no space to record them";
+        return Err(StorageError::io("cannot flush to", data_dir, cause));
+    }
+
+    let names = files.iter().map(|file| file.path.as_str());
+    state.data_files.store().sync_directories(names)?;
+    state.catalog.check_writable()
 }
 
 /// Writes the files of all tables.

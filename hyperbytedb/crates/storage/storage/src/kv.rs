@@ -1,17 +1,26 @@
 //! The only module that uses RocksDB.
+//!
+//! A write that fails may still be on disk, and would then reappear at the next start, beside later writes that know
+//! nothing of it. So a store refuses every write after its first failure, which leaves the disk as after a crash. It is
+//! never reopened alone: only the engine's recovery can bring the memory in line with the disk again.
 
+mod tuning;
+
+use std::io::Error;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use rocksdb::{
-    BlockBasedOptions, BoundColumnFamily, ColumnFamilyDescriptor, DBCompressionType,
-    DBRecoveryMode, DBWithThreadMode, Direction, FlushOptions, IteratorMode, MultiThreaded,
-    Options, ReadOptions, WriteBatch, WriteOptions,
+    BoundColumnFamily, ColumnFamilyDescriptor, DBWithThreadMode, Direction, FlushOptions,
+    IteratorMode, MultiThreaded, ReadOptions, WriteBatch, WriteOptions,
 };
 
-use crate::config::WAL_BUFFER_BYTES;
+use self::tuning::{options, save_space};
+use crate::disk::free_bytes;
 use crate::error::{Result, StorageError};
 use crate::faults::{FaultInjector, NoFaults, SyncTarget};
+
+pub use self::tuning::KvPurpose;
 
 type Database = DBWithThreadMode<MultiThreaded>;
 
@@ -26,52 +35,8 @@ pub struct KvStore {
     /// The column families at the time of opening.
     families: Vec<String>,
     faults: Arc<dyn FaultInjector>,
-}
-
-/// The purpose of a database, which decides its tuning.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum KvPurpose {
-    /// Keys are appended in order, to one column family after another. A family is rarely read, and is dropped as a
-    /// whole.
-    Wal,
-    /// Small records that are all read at startup.
-    Metadata,
-}
-
-fn options(purpose: KvPurpose) -> Options {
-    let mut options = Options::default();
-    options.create_if_missing(true);
-    options.set_max_manifest_file_size(1 << 20);
-    options.set_max_open_files(256);
-    // By default, opening starts 15 threads for each column family, which takes longer than opening its few files.
-    options.set_max_file_opening_threads(1);
-    // The default of 4 MiB is far more than a manifest with a few files needs.
-    options.set_manifest_preallocation_size(64 << 10);
-    match purpose {
-        KvPurpose::Wal => {
-            // Entries are truncated soon after they are written: compaction would only write everything once more.
-            options.set_disable_auto_compactions(true);
-            options.set_write_buffer_size(WAL_BUFFER_BYTES);
-            options.set_max_write_buffer_number(8);
-            options.set_level_zero_slowdown_writes_trigger(10_000);
-            options.set_level_zero_stop_writes_trigger(20_000);
-            options.set_compression_type(DBCompressionType::Lz4);
-            options.set_max_total_wal_size(64 << 20);
-            // With the default mode, one bad sector loses everything written after it.
-            options.set_wal_recovery_mode(DBRecoveryMode::SkipAnyCorruptedRecord);
-            // If a column family is dropped while its memory is being flushed, it leaves a file behind that only a scan
-            // of the whole directory finds. By default that scan runs every six hours.
-            options.set_delete_obsolete_files_period_micros(0);
-            let mut blocks = BlockBasedOptions::default();
-            blocks.disable_cache();
-            options.set_block_based_table_factory(&blocks);
-        }
-        KvPurpose::Metadata => {
-            options.set_write_buffer_size(8 << 20);
-            options.set_compression_type(DBCompressionType::Lz4);
-        }
-    }
-    options
+    /// The error of the first write that has failed.
+    failure: OnceLock<StorageError>,
 }
 
 /// An error of RocksDB.
@@ -167,9 +132,22 @@ impl KvStore {
             check_files(path, purpose)?;
             families = Database::list_cf(&options(purpose), path).map_err(to_error)?;
         }
-        let descriptor = |name| ColumnFamilyDescriptor::new(name, options(purpose));
+
+        let is_tight = free_bytes(path).is_ok_and(|free| free < purpose.tight_disk_bytes());
+        let descriptor = |name: &String| {
+            let mut options = options(purpose);
+            if is_tight && name != DEFAULT_FAMILY {
+                // A full buffer would be flushed. This one does not grow, since old segments get no more entries.
+                options.set_write_buffer_size(usize::MAX);
+            }
+            ColumnFamilyDescriptor::new(name, options)
+        };
         let descriptors = families.iter().map(descriptor);
+
         let mut options = options(purpose);
+        if is_tight {
+            options = save_space(options, purpose).map_err(to_error)?;
+        }
         options.set_info_logger(rocksdb_files::logger(path));
         let db = Database::open_cf_descriptors(&options, path, descriptors).map_err(to_error)?;
         families.retain(|name| name != DEFAULT_FAMILY);
@@ -179,6 +157,7 @@ impl KvStore {
             families,
             path: path.to_path_buf(),
             faults,
+            failure: OnceLock::new(),
         })
     }
 
@@ -203,6 +182,7 @@ impl KvStore {
             families: Vec::new(),
             path: path.to_path_buf(),
             faults: Arc::new(NoFaults),
+            failure: OnceLock::new(),
         }))
     }
 
@@ -258,10 +238,29 @@ impl KvStore {
                         families,
                         path: path.to_path_buf(),
                         faults: Arc::new(NoFaults),
+                        failure: OnceLock::new(),
                     });
                 }
             }
         }
+    }
+
+    /// # Errors
+    /// When a write has failed since the database was opened.
+    pub fn check_writable(&self) -> Result<()> {
+        self.failure.get().cloned().map_or(Ok(()), Err)
+    }
+
+    /// Runs an operation that changes the disk, unless an earlier one has failed.
+    fn modify(&self, operation: impl FnOnce() -> std::io::Result<()>) -> Result<()> {
+        self.check_writable()?;
+        operation().map_err(|error| {
+            let failure = self.failure.get_or_init(|| StorageError::StoreFailed {
+                path: self.path.clone(),
+                message: error.to_string(),
+            });
+            failure.clone()
+        })
     }
 
     fn read_error(&self, error: &rocksdb::Error) -> StorageError {
@@ -291,16 +290,12 @@ impl KvStore {
     /// # Errors
     /// When RocksDB cannot write.
     pub fn create_family(&self, name: &str, buffer_bytes: usize) -> Result<()> {
-        self.faults
-            .before("kv family create")
-            .and_then(|()| {
-                let mut options = options(self.purpose);
-                options.set_write_buffer_size(buffer_bytes);
-                self.db
-                    .create_cf(name, &options)
-                    .map_err(std::io::Error::other)
-            })
-            .map_err(|error| StorageError::io("cannot write to", &self.path, error))
+        self.modify(|| {
+            self.faults.before("kv family create")?;
+            let mut options = options(self.purpose);
+            options.set_write_buffer_size(buffer_bytes);
+            self.db.create_cf(name, &options).map_err(Error::other)
+        })
     }
 
     /// Removes a column family with all its files. It is not an error if the family does not exist.
@@ -311,10 +306,10 @@ impl KvStore {
         if self.db.cf_handle(name).is_none() {
             return Ok(());
         }
-        self.faults
-            .before("kv family drop")
-            .and_then(|()| self.db.drop_cf(name).map_err(std::io::Error::other))
-            .map_err(|error| StorageError::io("cannot write to", &self.path, error))
+        self.modify(|| {
+            self.faults.before("kv family drop")?;
+            self.db.drop_cf(name).map_err(Error::other)
+        })
     }
 
     /// The approximate size of a column family on disk and in memory, in bytes.
@@ -361,9 +356,12 @@ impl KvStore {
     pub fn flush_family(&self, name: &str) -> Result<()> {
         let mut options = FlushOptions::default();
         options.set_wait(false);
-        self.db
-            .flush_cf_opt(&self.family(name)?, &options)
-            .map_err(|error| StorageError::io("cannot write to", &self.path, error))
+        let family = self.family(name)?;
+        self.modify(|| {
+            self.db
+                .flush_cf_opt(&family, &options)
+                .map_err(Error::other)
+        })
     }
 
     /// Applies all of `batch` or nothing; with `sync` it is durable afterwards.
@@ -371,21 +369,17 @@ impl KvStore {
     /// # Errors
     /// When RocksDB cannot write (disk full, for instance).
     pub fn write(&self, batch: WriteBatch, sync: bool) -> Result<()> {
-        self.faults
-            .before("kv write")
-            .and_then(|()| {
-                let mut options = WriteOptions::default();
-                options.set_sync(sync);
-                self.db
-                    .write_opt(batch, &options)
-                    .map_err(std::io::Error::other)
-            })
-            .inspect(|()| {
-                if sync {
-                    self.faults.synced(SyncTarget::Database(&self.path));
-                }
-            })
-            .map_err(|error| StorageError::io("cannot write to", &self.path, error))
+        self.modify(|| {
+            self.faults.before("kv write")?;
+            let mut options = WriteOptions::default();
+            options.set_sync(sync);
+            self.db.write_opt(batch, &options).map_err(Error::other)?;
+
+            if sync {
+                self.faults.synced(SyncTarget::Database(&self.path));
+            }
+            self.faults.after("kv write")
+        })
     }
 
     /// Flushes RocksDB's write buffer. Otherwise a large batch stays in memory until later writes fill the buffer.
@@ -393,9 +387,7 @@ impl KvStore {
     /// # Errors
     /// When RocksDB cannot write.
     pub fn release_memory(&self) -> Result<()> {
-        self.db.flush().map_err(|error| {
-            StorageError::io("cannot write to", &self.path, std::io::Error::other(error))
-        })
+        self.modify(|| self.db.flush().map_err(Error::other))
     }
 
     /// Makes everything written so far durable.
@@ -403,11 +395,12 @@ impl KvStore {
     /// # Errors
     /// When the sync fails.
     pub fn sync(&self) -> Result<()> {
-        self.faults
-            .before("kv sync")
-            .and_then(|()| self.db.flush_wal(true).map_err(std::io::Error::other))
-            .inspect(|()| self.faults.synced(SyncTarget::Database(&self.path)))
-            .map_err(|error| StorageError::io("cannot sync", &self.path, error))
+        self.modify(|| {
+            self.faults.before("kv sync")?;
+            self.db.flush_wal(true).map_err(Error::other)?;
+            self.faults.synced(SyncTarget::Database(&self.path));
+            Ok(())
+        })
     }
 
     /// # Errors

@@ -13,6 +13,7 @@
 
 mod anti_entropy;
 pub mod backup;
+mod ballast;
 mod catalog;
 mod clock;
 mod compaction;
@@ -52,6 +53,7 @@ mod worker;
 mod write;
 
 pub use anti_entropy::{DigestCell, DigestQuery};
+pub use ballast::BALLAST_FILE;
 pub use catalog::CatalogIdentity;
 pub use catalog::applied::{AppliedResult, ChangeRejection, LastApplied};
 pub use catalog::bucket::{Bucket, BucketLabel, NewBucket};
@@ -95,8 +97,8 @@ pub use disk::DiskFull;
 pub use engine::{
     AntiEntropyTable, Completeness, ContentStats, DayFingerprint, Engine, EngineStatus,
     Environment, FileList, FinishedFetch, LocalEntries, MemberFacts, ReplicateRequest,
-    ReplicateResult, ReplicationPosition, Settlement, StreamReader, Unsent, WriteOptions,
-    WriteRequest,
+    ReplicateResult, ReplicationPosition, Settlement, StartupProgress, StartupStep, StreamReader,
+    Unsent, WriteOptions, WriteRequest,
 };
 pub use error::{Loss, MigrationError, OrganizationError, Result, StorageError, TaskRefusal};
 pub use files::{FileHandle, PendingBytes, RemoteStore};

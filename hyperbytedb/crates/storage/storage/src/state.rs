@@ -45,6 +45,7 @@ use ownership::{Mark, Writer};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::watch;
 
+use crate::ballast::Ballast;
 use crate::catalog::applied::AppliedState;
 use crate::catalog::database::Policy;
 use crate::catalog::file::FileEntry;
@@ -133,6 +134,7 @@ pub(crate) struct EngineState {
     /// Stops the scrubber.
     pub scrub: WorkerSignal,
     pub disks: DiskMonitor,
+    pub ballast: Ballast,
     pub series_bounds: SeriesBounds,
     /// Tables with runs to merge.
     pub merge_queue: Sender<Option<Arc<Table>>>,
@@ -271,9 +273,12 @@ impl EngineState {
         policy.retained_since(planned_ns, self.config.layout.partition_ns)
     }
 
-    /// Returns true if a write may still arrive after a newer delete. Other nodes and migrations send such writes.
+    /// Returns true if a write may still arrive after a newer delete. Other nodes and migrations send such writes,
+    /// and one that has failed in the WAL may reappear at the next start.
     pub fn expects_late_writes(&self) -> bool {
-        self.config.layout.keep_versions || self.schema.read().open_migration().is_ok()
+        self.config.layout.keep_versions
+            || self.wal.check_writable().is_err()
+            || self.schema.read().open_migration().is_ok()
     }
 
     /// The version of a change: the one assigned by another node, otherwise a new one.
@@ -300,6 +305,13 @@ impl EngineState {
         } else if !self.clock.observe_within_bound(version) {
             crate::metrics::record_future_version();
         }
+    }
+
+    /// # Errors
+    /// When the WAL or the catalog takes no more writes.
+    pub fn check_stores(&self) -> Result<()> {
+        self.wal.check_writable()?;
+        self.catalog.check_writable()
     }
 
     /// Makes all appended entries durable.

@@ -11,6 +11,7 @@
 //!   cluster it quarantines corrupt files, and takes back lost ones.
 //! - `orphan-sweep`: removes orphaned files after the start, if there are many files.
 //! - `summaries`: summarizes settled files, on a temporary `summarize` thread.
+//! - `ballast`: reserves disk space, and ends once it has.
 //! - `file-purger`: removes replaced files after their last reader is done.
 
 use std::sync::Arc;

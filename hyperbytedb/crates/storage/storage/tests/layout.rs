@@ -25,7 +25,7 @@ const LEVELS: &[&[&str]] = &[
         "series",
     ],
     &["kv", "lock", "rows", "worker"],
-    &["catalog", "files", "memtable", "wal"],
+    &["ballast", "catalog", "files", "memtable", "wal"],
     &["digest", "parquet", "table"],
     &["summary"],
     &["read", "state"],

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use client::output::CommandError;
 use config::Config;
 use storage::inspect::inspect_file;
-use storage::{EngineConfig, LOCK_FILE};
+use storage::{BALLAST_FILE, EngineConfig, LOCK_FILE};
 use storage_settings::engine_config;
 
 /// The subdirectory of the data directory that holds the files of a backup until all have arrived.
@@ -23,7 +23,8 @@ const DATA_ID_DIGITS: usize = 12;
 const STORE_ID_DIGITS: usize = 6;
 /// What a node keeps next to its WAL and its catalog, in the notation of [`name_pattern`]. Directories for temporary
 /// files are left out, since the node clears them when it starts.
-const STORE_ENTRIES: [&str; 14] = [
+const STORE_ENTRIES: [&str; 15] = [
+    BALLAST_FILE,
     "CURRENT",
     "IDENTITY",
     "MANIFEST-000000",

@@ -5,7 +5,6 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use ::metrics::gauge;
 use bytes::Bytes;
 use certificates::{ServerTlsFiles, TlsError};
 use daemon::throttle::SOCKET_ERROR_PAUSE;
@@ -20,7 +19,6 @@ use tower::{BoxError, Service, ServiceBuilder, ServiceExt};
 use super::activity::ConnectionTimeouts;
 use super::connection::{Connection, ConnectionHandler, ConnectionService};
 use super::connection_limit::{ConnectionLimit, ConnectionPermit};
-use super::metrics;
 use super::request_head::{HeadLimits, MAX_TARGET_BYTES};
 use super::tls::{self, SharedTls, TlsLayer};
 use super::unix::UnixSocket;
@@ -157,7 +155,6 @@ impl Server {
         B: Body<Data = Bytes> + Unpin + Send + 'static,
         B::Error: Into<BoxError>,
     {
-        gauge!(metrics::CONNECTIONS_MAX).set(self.limit.connections_max() as f64);
         let reload_task = tokio::spawn(tls::watch(self.tls.clone()));
         let plain = ConnectionService {
             handler: self.handler.clone(),

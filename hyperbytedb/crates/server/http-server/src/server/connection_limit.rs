@@ -73,12 +73,6 @@ impl ConnectionLimit {
         }
     }
 
-    /// The maximum number of connections.
-    #[must_use]
-    pub fn connections_max(&self) -> usize {
-        self.connections_max
-    }
-
     /// Asks the longest-idle connections to close.
     pub fn close_idle(&self) {
         let (open, now) = (self.open.lock(), Instant::now());

@@ -3,8 +3,9 @@
 use std::env;
 use std::io;
 use std::os::unix::process::CommandExt;
-use std::process::Command;
 use std::time::Duration;
+
+use daemon::program::command_for_restart;
 
 use crate::huge_pages::resume_huge_pages;
 
@@ -36,14 +37,9 @@ pub fn restart_with_low_memory_allocator() -> io::Result<()> {
     if env::var_os(PURGE_DELAY_VARIABLE).is_some() {
         return Ok(());
     }
-    let mut command = Command::new(env::current_exe()?);
-    let mut arguments = env::args_os();
-    if let Some(name) = arguments.next() {
-        command.arg0(name);
-    }
     let variables = LOW_MEMORY_VARIABLES.into_iter();
     let unset = variables.filter(|(name, _)| env::var_os(name).is_none());
     // The new program would mistake the inherited pause for the user's choice.
     resume_huge_pages();
-    Err(command.args(arguments).envs(unset).exec())
+    Err(command_for_restart().envs(unset).exec())
 }

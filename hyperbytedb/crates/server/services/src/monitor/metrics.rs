@@ -9,6 +9,7 @@ mod iceberg;
 mod scrape;
 pub mod table;
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use daemon::worker::Worker;
@@ -25,11 +26,17 @@ const WRITE_SECONDS: &str = "hyperbytedb_write_duration_seconds";
 /// The size of a write's body in bytes, after decompression.
 const WRITE_BYTES: &str = "hyperbytedb_write_payload_bytes";
 
-/// Installs the recorder of the process and describes every metric. Metrics without labels start at zero.
+/// Installs the recorder of the process and describes every metric. Metrics without labels start at zero. Later calls
+/// return the same recorder.
 ///
 /// # Errors
-/// When the process already has a recorder.
+/// When the process already has another recorder.
 pub fn install() -> Result<PrometheusHandle, String> {
+    static INSTALLED: OnceLock<Result<PrometheusHandle, String>> = OnceLock::new();
+    INSTALLED.get_or_init(install_recorder).clone()
+}
+
+fn install_recorder() -> Result<PrometheusHandle, String> {
     let mut builder = PrometheusBuilder::new();
     for metric in all_metrics() {
         if let MetricKind::Histogram(buckets) = metric.kind {

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::{Manifest, restore};
+use crate::ballast::BALLAST_FILE;
 use crate::catalog::database::{Database, Policy};
 use crate::catalog::file::FileEntry;
 use crate::catalog::migration::Migration;
@@ -113,7 +114,7 @@ fn move_catalog(meta_dir: &Path) -> Result<PathBuf> {
     for entry in std::fs::read_dir(meta_dir).map_err(io_error)? {
         let path = entry.map_err(io_error)?.path();
         let name = path.file_name().unwrap_or_default();
-        if path.is_file() && name != LOCK_FILE {
+        if path.is_file() && name != LOCK_FILE && name != BALLAST_FILE {
             std::fs::rename(&path, target.join(name)).map_err(io_error)?;
         }
     }

@@ -42,11 +42,8 @@ pub(crate) enum CompactionError {
         files: Vec<String>,
         error: StorageError,
     },
-    /// A file cannot be written; nothing has changed.
+    /// A file or the catalog cannot be written; readers still see the inputs.
     Failed(StorageError),
-    /// The catalog could not be written, and may or may not contain the change. No file may be removed or compacted
-    /// again before the next start has read the catalog.
-    OutcomeUnknown(StorageError),
 }
 
 impl From<StorageError> for CompactionError {
@@ -384,25 +381,22 @@ fn replace_inputs(
     if table.is_dropped() || !inputs_exist || retained_since(state, table) < inputs.retained_since {
         return Err(CompactionError::InputsChanged);
     }
+    state.catalog.check_writable()?;
+
+    // A commit that fails may still have reached the disk. Both sets of files then stay until the next start.
     let output_files = pending.keep();
     let mut transaction = CatalogTransaction::default();
     let removed = inputs.files.iter().map(|file| &***file);
     if Invariant::OneTransaction.is_broken_by(&*state.faults) {
         transaction.replace_files(&table.stored_name, removed, std::iter::empty());
         let removal = std::mem::take(&mut transaction);
-        state
-            .catalog
-            .commit(removal)
-            .map_err(CompactionError::OutcomeUnknown)?;
+        state.catalog.commit(removal)?;
         transaction.replace_files(&table.stored_name, std::iter::empty(), output_files.iter());
     } else {
         transaction.replace_files(&table.stored_name, removed, output_files.iter());
     }
     transaction.put_flush_position(&state.flush_position(positions.flushed));
-    state
-        .catalog
-        .commit(transaction)
-        .map_err(CompactionError::OutcomeUnknown)?;
+    state.catalog.commit(transaction)?;
     let handles = output_files
         .iter()
         .map(|file| state.new_file_handle(file.clone()));

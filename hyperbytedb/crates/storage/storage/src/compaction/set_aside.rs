@@ -44,10 +44,6 @@ pub(crate) fn set_aside(state: &EngineState, table: &Arc<Table>, below: Version)
             Err(CompactionError::CorruptInput { error, .. } | CompactionError::Failed(error)) => {
                 return Err(error);
             }
-            Err(CompactionError::OutcomeUnknown(error)) => {
-                state.compaction.halt();
-                return Err(error);
-            }
             Err(CompactionError::Cancelled | CompactionError::InputsChanged) => {
                 let message = "setting untrusted files aside was interrupted, and will be repeated";
                 return Err(StorageError::Stopped(message.into()));

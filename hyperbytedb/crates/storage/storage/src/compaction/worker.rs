@@ -37,7 +37,7 @@ pub(crate) fn run_due_compactions(state: &EngineState) -> bool {
     let (mut compacted, mut excess_files) = (false, 0);
     let tables = state.tables();
     for table in &tables {
-        if state.compaction.signal.is_stopped() || state.compaction.is_halted() {
+        if state.compaction.signal.is_stopped() || state.catalog.check_writable().is_err() {
             return false;
         }
         excess_files += count_excess_files(state, table);
@@ -78,23 +78,15 @@ fn handle_error(state: &EngineState, table: &Table, failure: &CompactionError) -
         CompactionError::CorruptInput { files, error } => {
             for file in files {
                 tracing::error!(%error, file, measurement,
-                    "cannot compact file; compactions skip it for an hour");
-                compaction.record_corrupt_file(file, now);
+                    "cannot compact file; compactions skip it for a while");
+                compaction.record_unreadable_file(file, error, now);
             }
             true
         }
         CompactionError::Failed(error) => {
             tracing::error!(%error, measurement,
-                "compaction failed; the files are unchanged, will retry");
+                "compaction failed; no point is lost, will retry");
             compaction.back_off(&table.stored_name, now);
-            false
-        }
-        CompactionError::OutcomeUnknown(error) => {
-            tracing::error!(%error, measurement,
-                "outcome of a compaction is unknown; no compactions until the next restart");
-            // The catalog may contain the new files, unlike the in-memory state. Compacting the same inputs again would
-            // leave both sets of output files.
-            compaction.halt();
             false
         }
     }
@@ -108,6 +100,8 @@ pub(crate) fn compact_fully(
     state: &EngineState,
     is_selected: impl Fn(&Table) -> bool,
 ) -> Result<()> {
+    state.compaction.forget_read_errors();
+
     let tables = state.tables();
     let mut outcome = Ok(());
     for table in tables.iter().filter(|table| is_selected(table)) {
@@ -116,11 +110,7 @@ pub(crate) fn compact_fully(
             .compaction
             .claim_blocking(&table.stored_name, max_concurrent);
         loop {
-            if state.compaction.is_halted() {
-                let message =
-                    "compaction is disabled until restart: the catalog could not be written";
-                return Err(StorageError::Stopped(message.into()));
-            }
+            state.catalog.check_writable()?;
             let failure = match compact_once(state, table, true) {
                 Ok(true) => continue,
                 Ok(false) => break,
@@ -130,9 +120,7 @@ pub(crate) fn compact_fully(
             match failure {
                 CompactionError::InputsChanged => {}
                 CompactionError::CorruptInput { error, .. } => outcome = outcome.and(Err(error)),
-                CompactionError::Failed(error) | CompactionError::OutcomeUnknown(error) => {
-                    return Err(error);
-                }
+                CompactionError::Failed(error) => return Err(error),
                 CompactionError::Cancelled => {
                     return Err(StorageError::Stopped("compaction was cancelled".into()));
                 }

@@ -21,6 +21,7 @@ use crate::clock::Version;
 use crate::ddl::field::free_all_field_types;
 use crate::ddl::index_cleanup::remove_deleted_series;
 use crate::engine::corrupt_wal::{self, EntryPosition, MissingEntries};
+use crate::engine::progress::{StartupProgress, StartupStep};
 use crate::error::{Result, StorageError};
 use crate::files::{DirectoryListing, EVICTED_SUFFIX, FileHandle, PurgeMessage, PurgeQueue};
 use crate::flush::merger::merge_table;
@@ -43,7 +44,10 @@ const MIN_FILES_TO_DEFER_SWEEP: usize = 500;
 
 /// Reads the catalog, replays the WAL entries that are not in files yet, and removes orphaned files. If it returns a
 /// sweep, the caller must run it to remove them.
-pub(crate) fn recover(state: &EngineState) -> Result<Option<DeferredSweep>> {
+pub(crate) fn recover(
+    state: &EngineState,
+    progress: &StartupProgress,
+) -> Result<Option<DeferredSweep>> {
     let position = state.catalog.flush_position()?;
     check_catalog_not_lost(state)?;
     let early_listing = if state.catalog.is_complete() {
@@ -55,7 +59,7 @@ pub(crate) fn recover(state: &EngineState) -> Result<Option<DeferredSweep>> {
         Some(listing)
     };
     let is_matching_wal = load_or_create_identity(state)?;
-    let mut cataloged = load_catalog(state, position)?;
+    let mut cataloged = load_catalog(state, position, progress)?;
     // A lost file that was put back is no orphan.
     cataloged.extend(quarantine::load_missing_points(state)?);
     let mut files = Vec::new();
@@ -71,7 +75,8 @@ pub(crate) fn recover(state: &EngineState) -> Result<Option<DeferredSweep>> {
         let thread = thread.map_err(|error| {
             StorageError::io("cannot list directory", &state.config.data_dir, error)
         })?;
-        replay(state, position.flushed, is_matching_wal)?;
+        replay(state, position.flushed, is_matching_wal, progress)?;
+        progress.set(StartupStep::CheckingFiles);
         cataloged.extend(files.iter().map(|file| file.path.clone()));
         thread.join().unwrap_or_else(|panic| resume_unwind(panic))
     })?;
@@ -114,7 +119,11 @@ fn list_if_needed(
 }
 
 /// Loads the catalog into the state. Returns the paths of the files that it lists as garbage.
-fn load_catalog(state: &EngineState, position: FlushPosition) -> Result<CatalogedPaths> {
+fn load_catalog(
+    state: &EngineState,
+    position: FlushPosition,
+    progress: &StartupProgress,
+) -> Result<CatalogedPaths> {
     let (applied, results) = state.catalog.applied()?;
     state.clock.observe(applied.version);
     state.applied.set(applied, results);
@@ -146,6 +155,8 @@ fn load_catalog(state: &EngineState, position: FlushPosition) -> Result<Cataloge
         garbage: CatalogedPaths::default(),
         purge: state.inventory.purge.clone(),
         meta_dir: state.config.meta_dir.clone(),
+        series_count: 0,
+        progress,
     };
     for database in state.catalog.databases()? {
         let policies = database.policies.iter().map(|policy| policy.created);
@@ -251,7 +262,7 @@ fn clean_up_deletes(state: &EngineState) {
     }
 }
 
-struct CatalogLoader {
+struct CatalogLoader<'a> {
     schema: Schema,
     max_version: Version,
     /// Tracked separately, because a file's version may come from another node's clock.
@@ -262,9 +273,11 @@ struct CatalogLoader {
     garbage: CatalogedPaths,
     purge: PurgeQueue,
     meta_dir: PathBuf,
+    series_count: usize,
+    progress: &'a StartupProgress,
 }
 
-impl CatalogVisitor for CatalogLoader {
+impl CatalogVisitor for CatalogLoader<'_> {
     fn visit_table(&mut self, table: TableName, record: TableRecord) -> Result<()> {
         let table = self.schema.get_or_create_table(&table);
         let mut inner = table.write();
@@ -280,6 +293,11 @@ impl CatalogVisitor for CatalogLoader {
         keys: &mut dyn Iterator<Item = KeyBatch>,
     ) -> Result<()> {
         let table = self.schema.get_or_create_table(&table);
+        let keys = keys.inspect(|batch| {
+            self.series_count += batch.count();
+            let loaded = self.series_count;
+            self.progress.set(StartupStep::LoadingSeries { loaded });
+        });
         table.write().series = SeriesIndex::load(keys).map_err(|error| {
             StorageError::io("cannot load the series in", &self.meta_dir, error)
         })?;
@@ -362,7 +380,12 @@ pub(super) fn random_id() -> u64 {
 }
 
 /// Replays the WAL after the flushed position.
-fn replay(state: &EngineState, flushed: u64, is_matching_wal: bool) -> Result<()> {
+fn replay(
+    state: &EngineState,
+    flushed: u64,
+    is_matching_wal: bool,
+    progress: &StartupProgress,
+) -> Result<()> {
     let mut last = flushed;
     let mut last_local = 0;
     let mut entries = 0_u64;
@@ -376,7 +399,12 @@ fn replay(state: &EngineState, flushed: u64, is_matching_wal: bool) -> Result<()
         sequence: flushed,
         millis: 0,
     });
+    let unflushed = state.wal.last().unwrap_or(0).saturating_sub(flushed);
     state.wal.replay(flushed + 1, |sequence, entry| {
+        progress.set(StartupStep::ReplayingWal {
+            replayed: entries,
+            entries: unflushed,
+        });
         last = sequence;
         entries += 1;
         let header = entry.header;

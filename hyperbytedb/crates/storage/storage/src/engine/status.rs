@@ -30,6 +30,8 @@ pub struct EngineStatus {
     /// Whether a flush is running.
     pub flushing: bool,
     pub flush_failed: bool,
+    /// Whether the WAL or the catalog takes no writes.
+    pub store_failed: bool,
     /// Whether the wall clock is so far ahead of the expected time that the removal of expired points is suspended.
     pub clock_suspect: bool,
     pub background: BackgroundStats,
@@ -108,6 +110,7 @@ impl Engine {
             commits_waiting_max: COMMIT_QUEUE_CAPACITY,
             flushing: state.flush.running.try_lock().is_none(),
             flush_failed: state.flush.has_failed.load(Ordering::Relaxed),
+            store_failed: state.check_stores().is_err(),
             background: state.background_counters.snapshot(),
             running_compactions: state.compaction.running_count(),
             corrupt_files: state.compaction.excluded_files(state.monotonic.now()).len(),

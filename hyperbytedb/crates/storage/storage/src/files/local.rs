@@ -56,8 +56,12 @@ impl LocalStore {
             |error: io::Error| StorageError::io("cannot use data directory", root, error);
         fs::create_dir_all(root).map_err(io_error)?;
         let probe = root.join(".writable");
-        File::create(&probe).map_err(io_error)?;
-        fs::remove_file(&probe).map_err(io_error)?;
+        match File::create(&probe) {
+            Ok(_) => fs::remove_file(&probe).map_err(io_error)?,
+            // A node must start on a full disk, so that its data can be dropped.
+            Err(error) if error.kind() == io::ErrorKind::StorageFull => {}
+            Err(error) => return Err(io_error(error)),
+        }
         let root = root.canonicalize().map_err(io_error)?;
         Ok(Self {
             root,

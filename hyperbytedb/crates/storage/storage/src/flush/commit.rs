@@ -123,6 +123,11 @@ fn remove_obsolete_tombstones(
     position: u64,
     purged_below: Version,
 ) -> Result<()> {
+    if state.wal.check_writable().is_err() {
+        // The write that has failed may reappear at the next start.
+        return Ok(());
+    }
+
     let removes_early = Invariant::TombstonesOutliveWal.is_broken_by(&*state.faults);
     let mut obsolete: BTreeMap<String, Vec<u64>> = BTreeMap::new();
     let mut changes = CatalogTransaction::default();

@@ -10,9 +10,9 @@ use crate::state::EngineState;
 /// The interval at which the flush thread checks age and size.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The wait after a failed flush.
-const RETRY_DELAY: Duration = Duration::from_secs(1);
+const RETRY_DELAY: Duration = Duration::from_secs(2);
 
-/// Runs flushes when memory is full, points are old, or a flush is requested.
+/// Runs flushes when memory is full, points are old, a flush is requested, or the last one has failed.
 pub(crate) fn flush_loop(state: &EngineState) {
     loop {
         {
@@ -38,8 +38,15 @@ pub(crate) fn flush_loop(state: &EngineState) {
 }
 
 fn is_due(state: &EngineState) -> bool {
-    let bytes = state.flush.unflushed_bytes.load(Ordering::Relaxed);
     let oldest = *state.flush.oldest_unflushed.lock();
-    bytes >= state.config.flush_bytes
-        || oldest.is_some_and(|since| state.elapsed_since(since) >= state.config.flush_age)
+    let has_old_points =
+        oldest.is_some_and(|since| state.elapsed_since(since) >= state.config.flush_age);
+    if state.flush.has_failed.load(Ordering::Relaxed) {
+        // Each attempt on a full disk takes its last space for a moment, which a statement that frees space may need.
+        let may_succeed = state.check_stores().is_ok() && state.disks.full_disk().is_none();
+        return may_succeed || has_old_points;
+    }
+
+    has_old_points
+        || state.flush.unflushed_bytes.load(Ordering::Relaxed) >= state.config.flush_bytes
 }

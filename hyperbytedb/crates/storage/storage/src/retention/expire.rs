@@ -8,7 +8,7 @@ use crate::catalog::CatalogTransaction;
 use crate::clock::Version;
 use crate::ddl::delete::watch_tables;
 use crate::ddl::index_cleanup::remove_empty_series;
-use crate::error::{Result, StorageError};
+use crate::error::Result;
 use crate::files::FileHandle;
 use crate::rows::merge::TombstoneFilter;
 use crate::state::{EngineState, PLANNING_GRACE_NS};
@@ -37,9 +37,7 @@ pub(crate) struct ExpiryOutcome {
 /// in other tables.
 pub(crate) fn expire(state: &EngineState, scope: RemovalScope) -> (ExpiryOutcome, Result<()>) {
     let _running = state.retention.running.lock();
-    if state.compaction.is_halted() {
-        let message = "file removal is suspended until restart: the catalog could not be written";
-        let error = StorageError::Stopped(message.into());
+    if let Err(error) = state.catalog.check_writable() {
         return (ExpiryOutcome::default(), Err(error));
     }
     let tables = state.tables();
@@ -96,9 +94,7 @@ fn remove_files(
         changes.replace_files(&table.stored_name, entries, std::iter::empty());
         removed.push((table, files));
     }
-    // After an error, the catalog may or may not contain the change. File removal halts until a restart reloads it.
-    let committed = state.catalog.commit(changes);
-    committed.inspect_err(|_| state.compaction.halt())?;
+    state.catalog.commit(changes)?;
     for (table, files) in &removed {
         let ids: Vec<u64> = files.iter().map(|file| file.id).collect();
         table.write().replace_files(&ids, Vec::new());

@@ -8,6 +8,8 @@ use crate::state::EngineState;
 
 /// The minimum interval between two unrequested checks.
 const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// The maximum wait after an error that may pass.
+const RETRY_DELAY: Duration = Duration::from_secs(60);
 
 /// Removes files until it is stopped. It runs when a file expires, when a policy changes, when a delete hides all the
 /// points of a file, and at regular intervals.
@@ -20,13 +22,16 @@ pub(crate) fn retention_loop(state: &EngineState) {
     };
     while !signal.is_stopped() {
         let generation = signal.generation();
-        let interval = state.config.retention.interval;
+        let mut interval = state.config.retention.interval;
         // Runs even if nothing can expire, because the next start needs a recent clock reading to compare with.
         state.check_clock();
         let (expired, result) = expire(state, scope);
         if let Err(error) = result {
             tracing::error!(%error,
                 "cannot remove all expired or deleted data; will retry");
+            if error.may_pass() {
+                interval = interval.min(RETRY_DELAY);
+            }
         }
         if let Err(error) = orphans::expire(state) {
             tracing::error!(%error, "cannot remove a file that is not in the catalog; will retry");

@@ -1,16 +1,18 @@
 //! The state that the compaction threads share.
 
 use std::collections::{HashMap, HashSet};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 
 use crate::catalog::record::TableName;
+use crate::error::StorageError;
 use crate::worker::WorkerSignal;
 
-/// How long an unreadable file is excluded from compaction.
+/// How long a corrupt file is excluded from compaction.
 const CORRUPT_FILE_BACKOFF: Duration = Duration::from_secs(3600);
+/// The same after an error of the operating system, such as a lack of file descriptors.
+const READ_ERROR_BACKOFF: Duration = Duration::from_secs(60);
 /// The minimum and maximum time for which a table is skipped after a failed compaction. It doubles with each failure.
 const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_secs(60), Duration::from_secs(3600));
 
@@ -18,12 +20,10 @@ const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_secs(60), Duration::
 #[derive(Default)]
 pub(crate) struct CompactionState {
     pub signal: WorkerSignal,
-    /// If set, no compaction runs until the next restart.
-    halted: AtomicBool,
     active: Mutex<ActiveCompactions>,
     released: Condvar,
-    /// Files that could not be read, by path, with the time of the failure.
-    corrupt_files: Mutex<HashMap<String, Instant>>,
+    /// Files that could not be read, by path, with the start and the length of the backoff.
+    corrupt_files: Mutex<HashMap<String, (Instant, Duration)>>,
     /// Skipped tables, with the start and the length of the backoff.
     backoffs: Mutex<HashMap<TableName, (Instant, Duration)>>,
     throttle: Mutex<Option<Instant>>,
@@ -49,14 +49,6 @@ impl Drop for CompactionClaim<'_> {
 }
 
 impl CompactionState {
-    pub fn halt(&self) {
-        self.halted.store(true, Ordering::Release);
-    }
-
-    pub fn is_halted(&self) -> bool {
-        self.halted.load(Ordering::Acquire)
-    }
-
     /// Waits until fewer than `max_running` compactions run, and claims a table; `None` if it is already claimed.
     pub fn try_claim(&self, table: &TableName, max_running: usize) -> Option<CompactionClaim<'_>> {
         let mut active = self.active.lock();
@@ -91,14 +83,26 @@ impl CompactionState {
     }
 
     /// Excludes a file from compaction for a while.
-    pub fn record_corrupt_file(&self, path: &str, now: Instant) {
-        self.corrupt_files.lock().insert(path.to_owned(), now);
+    pub fn record_unreadable_file(&self, path: &str, error: &StorageError, now: Instant) {
+        let delay = match error {
+            StorageError::Io { .. } => READ_ERROR_BACKOFF,
+            _ => CORRUPT_FILE_BACKOFF,
+        };
+        self.corrupt_files
+            .lock()
+            .insert(path.to_owned(), (now, delay));
+    }
+
+    /// Lets compactions try the files again that may well be intact.
+    pub fn forget_read_errors(&self) {
+        let mut files = self.corrupt_files.lock();
+        files.retain(|_, (_, delay)| *delay != READ_ERROR_BACKOFF);
     }
 
     /// The files that are excluded from compaction.
     pub fn excluded_files(&self, now: Instant) -> HashSet<String> {
         let mut files = self.corrupt_files.lock();
-        files.retain(|_, since| now.saturating_duration_since(*since) < CORRUPT_FILE_BACKOFF);
+        files.retain(|_, (since, delay)| now.saturating_duration_since(*since) < *delay);
         files.keys().cloned().collect()
     }
 

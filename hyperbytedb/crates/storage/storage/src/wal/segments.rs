@@ -144,6 +144,12 @@ impl Wal {
         })
     }
 
+    /// # Errors
+    /// When a write has failed since the WAL was opened.
+    pub fn check_writable(&self) -> Result<()> {
+        self.kv.check_writable()
+    }
+
     /// The highest sequence number that was appended, if the WAL still has that entry.
     #[must_use]
     pub fn last(&self) -> Option<u64> {
@@ -153,7 +159,7 @@ impl Wal {
     /// Appends entries with consecutive sequence numbers, all or none; with `sync` they are durable afterwards.
     ///
     /// # Errors
-    /// When the entries cannot be written; then none of them is appended.
+    /// When the entries cannot be written. The next start then finds either all of them or none.
     pub fn append<'a>(
         &self,
         first: u64,

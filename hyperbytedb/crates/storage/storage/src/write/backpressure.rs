@@ -17,11 +17,13 @@ pub(crate) enum Waiter {
 /// Waits until the memtables and the disks can take another write.
 ///
 /// # Errors
-/// When a disk is nearly full, or the memtables are still full after `write_timeout`.
+/// When a disk is nearly full, the WAL or the catalog has failed, or the memtables are still full after `write_timeout`.
 pub(crate) async fn wait_for_capacity(state: &EngineState, waiter: Waiter) -> Result<()> {
     if let Some(full_disk) = state.disks.full_disk() {
         return Err(full_disk.into());
     }
+    state.check_stores()?;
+
     // The wait is rare. It is boxed, so that it does not enlarge the future of every write.
     if has_memory(state) || Box::pin(wait_for_memory(state)).await {
         return Ok(());

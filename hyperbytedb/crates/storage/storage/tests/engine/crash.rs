@@ -212,7 +212,7 @@ fn crash_at_any_step_loses_no_acknowledged_write() {
 }
 
 /// Checks that the files on disk are exactly those in the catalog.
-fn check_disk_matches_catalog(engine: &Engine, directory: &Path) {
+pub fn check_disk_matches_catalog(engine: &Engine, directory: &Path) {
     let catalog_files = || -> BTreeSet<PathBuf> {
         let tables = engine.with_schema(|schema| schema.tables(None));
         let files = tables.iter().flat_map(|table| table.files());
@@ -374,11 +374,9 @@ fn failed_write_leaves_no_series() {
     write("b").unwrap_err();
     write("a").unwrap_err();
     assert_eq!(hosts(), ["a"]);
-    effects.0.store(i64::MAX, Ordering::SeqCst);
-    write("b").unwrap();
-    engine.flush().unwrap();
-    assert_eq!(hosts(), ["a", "b"]);
-    assert_eq!(visible_values(&engine, "m").len(), 2);
+
+    engine.flush().unwrap_err();
+    assert_eq!(visible_values(&engine, "m").len(), 1);
 }
 
 /// With this many series, the flush writes them to the catalog in several parts.

@@ -37,6 +37,7 @@ mod retention;
 mod schema_simulation;
 mod startup;
 mod steady_state;
+mod store_failures;
 mod streams;
 mod wal_corruption;
 mod write;

@@ -256,7 +256,10 @@ fn update_listener_metrics(listeners: &[Arc<ListenerStatistics>]) {
 }
 
 fn update_engine_metrics(status: &EngineStatus) {
-    set_gauge(names::HEALTHY, u64::from(!status.flush_failed));
+    set_gauge(
+        names::HEALTHY,
+        u64::from(!status.flush_failed && !status.store_failed),
+    );
     set_gauge(names::MEMTABLE_BYTES, status.unflushed_bytes as u64);
     set_gauge(names::MEMTABLE_BYTES_MAX, status.unflushed_bytes_max as u64);
     set_gauge(names::COMMITS_WAITING, status.commits_waiting as u64);

@@ -86,7 +86,7 @@ const METRICS: &[Metric] = &[
     ),
     gauge(
         names::HEALTHY,
-        "1 if the node is healthy, 0 if its most recent flush failed.",
+        "1 if the node is healthy, 0 if its most recent flush failed, or its WAL or catalog takes no writes.",
     ),
     metric(
         names::DISK_FREE,

@@ -1,0 +1,211 @@
+//! Restarts the node in its own process after its WAL or its catalog has failed.
+//!
+//! Only a whole recovery can tell what a failed write has left on disk, and no service manager may be there to start one.
+//! So the node waits until its disks take writes again, and then executes its program anew. The process id stays, and so
+//! does the main port, which is passed on as standard input: a connection that arrives meanwhile waits for the new start.
+
+use std::convert::Infallible;
+use std::fs::{self, File};
+use std::net::{IpAddr, TcpListener};
+use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+use std::{env, io};
+
+use config::Config;
+use rustix::process::{Pid, WaitOptions, waitpid};
+use storage::Engine;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::preflight;
+
+/// Tells the new program how many restarts have followed each other closely.
+const RESTARTS_VARIABLE: &str = "HYPERBYTEDB_RESTARTS";
+
+/// How often the node looks for a failure, and then tests its disks.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// A node that has served for so long has recovered, and its next failure is a new one.
+const STABLE_TIME: Duration = Duration::from_secs(300);
+
+/// What a process knows about the restarts that led to it.
+pub struct Recovery {
+    /// 0 if an operator or a service manager has started the node.
+    restarts: u32,
+    started: Instant,
+    /// The main port of the previous program.
+    inherited_port: Option<OwnedFd>,
+    config_file: Option<PathBuf>,
+}
+
+/// The decision to execute the program anew.
+#[must_use]
+pub struct Restart {
+    pub(super) restarts: u32,
+    pub(super) main_port: Option<OwnedFd>,
+}
+
+impl Recovery {
+    /// Takes over what the previous program has left. Call it before any child process starts.
+    #[must_use]
+    pub fn from_environment(config: &Config, config_file: Option<&Path>) -> Self {
+        let restarts = env::var(RESTARTS_VARIABLE).ok();
+        let restarts = restarts.and_then(|text| text.parse().ok()).unwrap_or(0);
+
+        let mut inherited_port = None;
+        if restarts > 0 {
+            reap_children();
+            inherited_port = take_main_port(&config.server).ok().flatten();
+        }
+        Self {
+            restarts,
+            started: Instant::now(),
+            inherited_port,
+            config_file: config_file.map(Path::to_path_buf),
+        }
+    }
+
+    pub(super) fn is_restart(&self) -> bool {
+        self.restarts > 0
+    }
+
+    pub(super) fn inherited_port(&self) -> Option<BorrowedFd<'_>> {
+        self.inherited_port.as_ref().map(AsFd::as_fd)
+    }
+
+    pub(super) fn take_inherited_port(&mut self) -> Option<OwnedFd> {
+        self.inherited_port.take()
+    }
+
+    /// Waits until the engine has failed and a restart is likely to succeed. Call it when the node begins to serve.
+    /// Returns the count for the [`Restart`].
+    pub(super) async fn wait_for_need(&self, engine: &Arc<Engine>) -> u32 {
+        let serving_since = Instant::now();
+        let failure = loop {
+            match engine.store_failure() {
+                Some(failure) => break failure,
+                None => sleep(POLL_INTERVAL).await,
+            }
+        };
+        tracing::error!(
+            error = %failure,
+            "the node refuses writes, and restarts itself once its disks take writes again"
+        );
+
+        let is_new_failure = serving_since.elapsed() >= STABLE_TIME;
+        let restarts = if is_new_failure { 0 } else { self.restarts };
+        sleep_until(serving_since + pause(restarts, serving_since - self.started)).await;
+        self.wait_until_possible(Some(engine)).await;
+        restarts.saturating_add(1)
+    }
+
+    /// Waits until a start that has failed may be tried again. Returns the count for the [`Restart`].
+    pub(super) async fn wait_after_failed_start(&self) -> u32 {
+        sleep(pause(self.restarts, Duration::ZERO)).await;
+        self.wait_until_possible(None).await;
+        self.restarts.saturating_add(1)
+    }
+
+    async fn wait_until_possible(&self, engine: Option<&Arc<Engine>>) {
+        let mut logged = None;
+        loop {
+            let engine = engine.cloned();
+            let config_file = self.config_file.clone();
+            let check = move || find_obstacle(engine.as_deref(), config_file.as_deref());
+            let obstacle = match tokio::task::spawn_blocking(check).await {
+                Ok(None) => return,
+                Ok(Some(obstacle)) => obstacle,
+                Err(error) => error.to_string(),
+            };
+
+            // The message may end with the random name of a test file.
+            let kind = obstacle.split(" at path ").next().map(str::to_string);
+            if logged != kind {
+                tracing::error!(reason = obstacle, "the node cannot restart yet");
+                logged = kind;
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+/// Returns why a restart would fail now. A node that still answers queries is better than none.
+fn find_obstacle(engine: Option<&Engine>, config_file: Option<&Path>) -> Option<String> {
+    if let Some(Err(error)) = engine.map(Engine::test_write) {
+        return Some(error.to_string());
+    }
+
+    // The file may have been edited since the start.
+    match config::load_with_warnings(config_file) {
+        Ok(loaded) => preflight::find_problems(&loaded.config).into_iter().next(),
+        Err(error) => Some(error.to_string()),
+    }
+}
+
+/// The least time between the end of a start and the next restart. If a fault escapes the test write, the node thus still
+/// answers queries most of the time.
+fn pause(restarts: u32, start_duration: Duration) -> Duration {
+    if restarts == 0 {
+        return Duration::ZERO;
+    }
+    let backoff = Duration::from_secs(1 << (restarts - 1).min(4));
+    backoff.max(start_duration * 2)
+}
+
+/// Takes the listener from standard input, where child processes would inherit it. Returns `None` if the configuration
+/// now names another address.
+fn take_main_port(keys: &config::Server) -> io::Result<Option<OwnedFd>> {
+    let listener = TcpListener::from(io::stdin().as_fd().try_clone_to_owned()?);
+    rustix::stdio::dup2_stdin(File::open("/dev/null")?)?;
+
+    let address = listener.local_addr()?;
+    let has_same_ip = keys.bind_address.parse::<IpAddr>() == Ok(address.ip());
+    let has_same_port = keys.port == 0 || keys.port == address.port();
+    Ok((has_same_ip && has_same_port).then(|| listener.into()))
+}
+
+/// Waits in the background for the SQL engines of the previous program, which would otherwise stay as zombies.
+fn reap_children() {
+    let list = fs::read_to_string("/proc/thread-self/children").unwrap_or_default();
+    let ids = list.split_whitespace().filter_map(|id| id.parse().ok());
+    for child in ids.filter_map(Pid::from_raw) {
+        let reap = move || waitpid(Some(child), WaitOptions::empty());
+        // A zombie is no reason to fail a start.
+        let _detached = std::thread::Builder::new().spawn(reap);
+    }
+}
+
+impl Restart {
+    /// Replaces the program of this process. Acknowledged writes are in the WAL, so nothing needs to be closed first.
+    ///
+    /// # Errors
+    /// When the program cannot be executed.
+    pub fn execute(self) -> io::Result<Infallible> {
+        let mut command = daemon::program::command_for_restart();
+        command.env(RESTARTS_VARIABLE, self.restarts.to_string());
+        if let Some(port) = self.main_port {
+            command.stdin(port);
+        }
+
+        // The new program would mistake the inherited pause for the user's choice.
+        services::huge_pages::resume_huge_pages();
+        Err(command.exec())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pause_grows_with_restarts_and_with_the_length_of_a_start() {
+        let seconds = |restarts, start| pause(restarts, Duration::from_secs(start)).as_secs();
+        assert_eq!(seconds(0, 60), 0);
+        assert_eq!(
+            [1, 2, 3, 5, 6, u32::MAX].map(|it| seconds(it, 0)),
+            [1, 2, 4, 16, 16, 16]
+        );
+        assert_eq!(seconds(1, 60), 120);
+    }
+}

@@ -1,0 +1,89 @@
+//! `hyperbytedb serve`: prepares the process and runs the node in it.
+
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use client::output::{fail, report_outcome};
+use commands::check;
+use commands::influxd::RunMode;
+use config::LoadedConfig;
+use daemon::private_files::make_private;
+
+use crate::app::{self, Recovery, influxdb_volume};
+
+/// The time to wait for the threads of abandoned requests before the process exits.
+const RUNTIME_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+
+pub(super) fn serve_from_environment(mode: RunMode) -> ExitCode {
+    match config::load_with_warnings(None) {
+        Ok(loaded) => serve(loaded, None, mode),
+        Err(error) => report_outcome(Err::<(), _>(error)),
+    }
+}
+
+pub(super) fn serve(loaded: LoadedConfig, config_file: Option<&Path>, mode: RunMode) -> ExitCode {
+    let directories = commands::node_directories::describe_directories(&loaded.config);
+    let summary = loaded.summary(&directories);
+    let LoadedConfig {
+        config,
+        warnings,
+        limits,
+        ..
+    } = loaded;
+    let is_small = config.memory().is_small();
+    let restart = is_small.then(services::memory::restart_with_low_memory_allocator);
+    if let Err(error) = observability::tracing::init(&config.tracing()) {
+        return fail(&error);
+    }
+    tracing::info!("{summary}");
+    tracing::info!("{limits}");
+    if let Some(Err(error)) = restart {
+        tracing::warn!(%error, "cannot apply the allocator settings for small machines");
+    }
+    for warning in warnings {
+        tracing::warn!("{warning}");
+    }
+    let influxdb_conf = std::env::var_os("INFLUXDB_CONFIG_PATH").map(PathBuf::from);
+    if let Err(error) = influxdb_volume::check(&config, influxdb_conf.as_deref()) {
+        return fail(&error);
+    }
+    if let Err(reason) = check::check_write_access(&config) {
+        return fail(&reason);
+    }
+    let storage = &config.storage;
+    for directory in [&storage.data_dir, &storage.wal_dir, &storage.meta_dir] {
+        make_private(Path::new(directory));
+    }
+    let recovered = [&storage.wal_dir, &storage.meta_dir].map(Path::new);
+    services::huge_pages::resume_huge_pages_for_recovery(&recovered);
+    let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    runtime.on_thread_park(services::memory::release_thread_memory_if_requested);
+    if is_small {
+        runtime.thread_keep_alive(services::memory::LOW_MEMORY_THREAD_KEEP_ALIVE);
+    }
+    let runtime = runtime.enable_all().build();
+    let runtime = match runtime {
+        Ok(runtime) => runtime,
+        Err(error) => return fail(&error),
+    };
+
+    let recovery = Recovery::from_environment(&config, config_file);
+    let result = runtime.block_on(async {
+        match mode {
+            RunMode::Serve => app::serve(&config, recovery).await,
+            RunMode::Initialize => app::initialize(&config, &recovery).await.map(|()| None),
+        }
+    });
+    // Abandoned requests have had their grace period, and acknowledged writes are in the WAL.
+    runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
+
+    match result {
+        Ok(Some(restart)) if !daemon::shutdown::has_received_signal() => {
+            let Err(error) = restart.execute();
+            fail(&format!("cannot restart the node: {error}; start it again"))
+        }
+        Ok(_) => ExitCode::SUCCESS,
+        Err(error) => fail(&error),
+    }
+}
