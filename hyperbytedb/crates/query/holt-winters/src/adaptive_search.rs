@@ -1,12 +1,10 @@
 //! The Nelder-Mead search of Flux. Its coefficients depend on the number of dimensions (Gao and Han, 2012).
 
-use crate::EPSILON;
+use crate::{EPSILON, Objective};
 
 const FIRST_SIZE: f64 = 0.05;
 /// The search ends after so many iterations without an improvement.
 const PATIENCE: usize = 100;
-
-type Objective<'a> = &'a mut dyn FnMut(&[f64]) -> f64;
 
 /// The value of the objective, and the point.
 type Vertex = (f64, Vec<f64>);
@@ -18,16 +16,21 @@ struct Simplex {
     centroid: Vec<f64>,
 }
 
-pub(crate) fn minimise(objective: Objective<'_>, start: &[f64]) -> Vertex {
+/// This search keeps its points as they were before the objective has seen them.
+fn evaluate<E>(objective: Objective<'_, E>, point: Vec<f64>) -> Result<Vertex, E> {
+    Ok((objective(&mut point.clone())?, point))
+}
+
+pub(crate) fn minimise<E>(objective: Objective<'_, E>, start: &[f64]) -> Result<Vertex, E> {
     let corner = |axis: usize| {
         let point: Vec<_> = start
             .iter()
             .enumerate()
             .map(|(other, x)| if other == axis { x + FIRST_SIZE } else { *x })
             .collect();
-        (objective(&point), point)
+        evaluate(objective, point)
     };
-    let vertices: Vec<_> = (0..=start.len()).map(corner).collect();
+    let vertices: Vec<_> = (0..=start.len()).map(corner).collect::<Result<_, E>>()?;
     let (mut best, mut idle) = (vertices[start.len()].0, 0);
     let mut simplex = Simplex::new(vertices);
     loop {
@@ -38,9 +41,9 @@ pub(crate) fn minimise(objective: Objective<'_>, start: &[f64]) -> Vertex {
             (best, idle + 1)
         };
         if idle == PATIENCE {
-            return simplex.vertices.swap_remove(0);
+            return Ok(simplex.vertices.swap_remove(0));
         }
-        simplex.step(objective);
+        simplex.step(objective)?;
     }
 }
 
@@ -61,7 +64,7 @@ impl Simplex {
         }
     }
 
-    fn step(&mut self, objective: Objective<'_>) {
+    fn step<E>(&mut self, objective: Objective<'_, E>) -> Result<(), E> {
         let size = self.centroid.len();
         let (expansion, contraction) = (1.0 + 2.0 / size as f64, 0.75 - 1.0 / (2.0 * size as f64));
         let (worst, from) = &self.vertices[size];
@@ -72,24 +75,25 @@ impl Simplex {
                 .zip(from)
                 .map(|(centre, x)| (centre - x) * factor + centre)
                 .collect();
-            (objective(&point), point)
+            evaluate(objective, point)
         };
-        let reflected = beyond(1.0);
+        let reflected = beyond(1.0)?;
         let better = if reflected.0 < self.vertices[0].0 {
-            Some(beyond(expansion))
+            Some(beyond(expansion)?)
                 .filter(|expanded| expanded.0 < reflected.0)
                 .or(Some(reflected))
         } else if reflected.0 < self.vertices[size - 1].0 {
             Some(reflected)
         } else if reflected.0 < *worst {
-            Some(beyond(contraction)).filter(|outside| outside.0 <= reflected.0)
+            Some(beyond(contraction)?).filter(|outside| outside.0 <= reflected.0)
         } else {
-            Some(beyond(-contraction)).filter(|inside| inside.0 < *worst)
+            Some(beyond(-contraction)?).filter(|inside| inside.0 < *worst)
         };
         match better {
             Some(vertex) => self.replace_worst(vertex),
-            None => self.shrink(objective),
+            None => self.shrink(objective)?,
         }
+        Ok(())
     }
 
     fn replace_worst(&mut self, vertex: Vertex) {
@@ -107,7 +111,7 @@ impl Simplex {
         }
     }
 
-    fn shrink(&mut self, objective: Objective<'_>) {
+    fn shrink<E>(&mut self, objective: Objective<'_, E>) -> Result<(), E> {
         let (factor, best) = (
             1.0 - 1.0 / self.centroid.len() as f64,
             self.vertices[0].1.clone(),
@@ -117,8 +121,9 @@ impl Simplex {
                 .iter_mut()
                 .zip(&best)
                 .for_each(|(x, centre)| *x = (*x - centre) * factor + centre);
-            *value = objective(point);
+            *value = objective(&mut point.clone())?;
         }
         *self = Self::new(std::mem::take(&mut self.vertices));
+        Ok(())
     }
 }

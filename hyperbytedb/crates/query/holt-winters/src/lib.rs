@@ -11,6 +11,7 @@ const INITIAL_FACTORS: [f64; 2] = [0.3, 0.7];
 pub const MAX_VALUES: i64 = 1 << 20;
 /// The parameters of a model beside its seasonal components.
 const SETTINGS: usize = 6;
+const STEPS_BETWEEN_CHECKS: usize = 1 << 16;
 
 /// The two languages fit the model by different searches, which can end in different minima.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -47,7 +48,41 @@ impl Request {
             .saturating_pow(2)
             .saturating_mul(size_of::<f64>())
     }
+
+    /// The memory of a whole forecast from points that are in the order of time, including its result.
+    #[must_use]
+    pub fn memory_bytes(self, points: &[(i64, f64)]) -> usize {
+        /// A value of the model, and a point of the result before and after the caller has converted it.
+        const BYTES_PER_STEP: usize = size_of::<f64>() + 2 * size_of::<(i64, f64)>();
+
+        let Some(steps) = self.observed_steps(points) else {
+            return 0;
+        };
+        let series_bytes = self
+            .horizon
+            .saturating_add(steps)
+            .saturating_mul(BYTES_PER_STEP);
+        series_bytes.saturating_add(self.search_bytes(points.len()))
+    }
+
+    /// The steps from the first to the last point; `None` if there is nothing to forecast.
+    fn observed_steps(self, points: &[(i64, f64)]) -> Option<usize> {
+        if points.len() < self.season.max(2) || self.horizon == 0 || self.every <= 0 {
+            return None;
+        }
+
+        let first = round_to(points.first()?.0, self.every);
+        let last = round_to(points.last()?.0, self.every);
+        let steps = last.saturating_sub(first) / self.every;
+        if steps <= 0 || steps > MAX_VALUES {
+            return None;
+        }
+        usize::try_from(steps).ok()
+    }
 }
+
+/// What a search minimises. It may modify the point, and its error ends the search.
+type Objective<'a, E> = &'a mut dyn FnMut(&mut [f64]) -> Result<f64, E>;
 
 /// Empty if the points are too few or span too many steps.
 #[derive(Debug, Default)]
@@ -76,8 +111,8 @@ fn round_to(time: i64, every: i64) -> i64 {
 /// Forecasts from points that are in the order of time.
 ///
 /// # Errors
-/// When `check` fails. `check` is called before each pass over the values, and fitting can take tens of thousands of
-/// passes.
+/// When `check` fails. `check` is called before each pass over the values and during long ones. Fitting can take tens of
+/// thousands of passes.
 pub fn forecast<E>(
     points: &[(i64, f64)],
     request: Request,
@@ -94,20 +129,17 @@ pub fn forecast<E>(
     let (Some(first), Some(last)) = (points.first(), points.last()) else {
         return Ok(Forecast::default());
     };
-    if points.len() < 2 || (seasonal && points.len() < season) || horizon == 0 || every <= 0 {
+    if request.observed_steps(points).is_none() {
         return Ok(Forecast::default());
     }
-    let steps = round_to(last.0, every).saturating_sub(round_to(first.0, every)) / every;
-    if steps <= 0 || steps > MAX_VALUES {
-        return Ok(Forecast::default());
-    }
+
     let model = HoltWintersModel {
         language,
         observed: resample(points, every),
         season: if seasonal { season } else { 0 },
     };
     let (squared_error, parameters) = model.fit(check)?;
-    let values = model.run(horizon, &mut parameters.clone());
+    let values = model.run(horizon, &mut parameters.clone(), check)?;
     let (skip, base) = if with_fit {
         (0, first.0)
     } else {
@@ -188,16 +220,9 @@ impl HoltWintersModel {
     fn fit<E>(&self, check: &dyn Fn() -> Result<(), E>) -> Result<(f64, Vec<f64>), E> {
         let mut start = self.initial_parameters();
         let mut best: Option<(f64, Vec<f64>)> = None;
-        let mut check_result = Ok(());
-        // Once `check` has failed, the objective always returns infinity, so that the search ends quickly.
         let mut objective = |parameters: &mut [f64]| {
-            if check_result.is_ok() {
-                check_result = check();
-            }
-            match check_result {
-                Ok(()) => self.squared_error(parameters),
-                Err(_) => f64::INFINITY,
-            }
+            check()?;
+            self.squared_error(parameters, check)
         };
         for alpha in INITIAL_FACTORS {
             for beta in INITIAL_FACTORS {
@@ -205,11 +230,8 @@ impl HoltWintersModel {
                     for phi in INITIAL_FACTORS {
                         start[..4].copy_from_slice(&[alpha, beta, gamma, phi]);
                         let (error, parameters) = match self.language {
-                            Language::InfluxQl => wide_search::minimise(&mut objective, &start),
-                            Language::Flux => adaptive_search::minimise(
-                                &mut |point| objective(&mut point.to_vec()),
-                                &start,
-                            ),
+                            Language::InfluxQl => wide_search::minimise(&mut objective, &start)?,
+                            Language::Flux => adaptive_search::minimise(&mut objective, &start)?,
                         };
                         if best
                             .as_ref()
@@ -221,13 +243,17 @@ impl HoltWintersModel {
                 }
             }
         }
-        check_result?;
         Ok(best.unwrap_or((f64::INFINITY, start)))
     }
 
     /// Runs the model over the observed steps and `horizon` more, and returns its values. Modifies `parameters`: clamps
     /// the smoothing factors to between 0 and 1, and updates the seasonal components.
-    fn run(&self, horizon: usize, parameters: &mut [f64]) -> Vec<f64> {
+    fn run<E>(
+        &self,
+        horizon: usize,
+        parameters: &mut [f64],
+        check: &dyn Fn() -> Result<(), E>,
+    ) -> Result<Vec<f64>, E> {
         for factor in &mut parameters[..4] {
             *factor = factor.clamp(0.0, 1.0);
         }
@@ -237,11 +263,16 @@ impl HoltWintersModel {
         let mut value = self.observed[0];
         let mut damping = phi;
         let m = seasons.len();
-        let steps = self.observed.len() + horizon;
-        let mut out = Vec::with_capacity(steps);
+        let steps = self.observed.len().saturating_add(horizon);
+        // The horizon gets its memory step by step, so that `check` can end a huge one.
+        let mut out = Vec::with_capacity(self.observed.len());
         out.push(value);
         let mut season_offset = m.saturating_sub(1);
         for step in 1..steps {
+            if step % STEPS_BETWEEN_CHECKS == 0 {
+                check()?;
+            }
+
             let (mut season, mut season_ahead) = (1.0, 1.0);
             if m > 0 {
                 season = seasons[(step + season_offset - m) % m];
@@ -264,21 +295,66 @@ impl HoltWintersModel {
             }
             out.push(value);
         }
-        out
+        Ok(out)
     }
 
     /// The sum of the squared errors over the observed values.
-    fn squared_error(&self, parameters: &mut [f64]) -> f64 {
+    fn squared_error<E>(
+        &self,
+        parameters: &mut [f64],
+        check: &dyn Fn() -> Result<(), E>,
+    ) -> Result<f64, E> {
         let mut sum = 0.0;
-        for (value, observed) in self.run(0, parameters).iter().zip(&self.observed) {
+        for (value, observed) in self.run(0, parameters, check)?.iter().zip(&self.observed) {
             if observed.is_nan() {
                 continue;
             }
             if value.is_nan() {
-                return f64::INFINITY;
+                return Ok(f64::INFINITY);
             }
             sum += (value - observed).powi(2);
         }
-        sum
+        Ok(sum)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    #[test]
+    fn forecast_ends_at_the_first_failed_check_in_the_search_and_in_the_horizon() {
+        let points: Vec<(i64, f64)> = (0..8).map(|step| (step, 1.0 + step as f64)).collect();
+        for language in [Language::InfluxQl, Language::Flux] {
+            let count_checks = |horizon, allowed| {
+                let request = Request {
+                    language,
+                    horizon,
+                    season: 2,
+                    with_fit: false,
+                    every: 1,
+                };
+                let checks = Cell::new(0);
+                let check = || {
+                    if checks.replace(checks.get() + 1) < allowed {
+                        Ok(())
+                    } else {
+                        Err(())
+                    }
+                };
+                let is_finished = forecast(&points, request, &check).is_ok();
+                (is_finished, checks.get())
+            };
+
+            let (is_finished, search_checks) = count_checks(1, usize::MAX);
+            assert!(is_finished);
+            assert_eq!(count_checks(1, 20), (false, 21));
+            assert_eq!(
+                count_checks(usize::MAX, search_checks + 1),
+                (false, search_checks + 2)
+            );
+        }
     }
 }

@@ -1,12 +1,12 @@
 //! The Nelder-Mead search of InfluxQL. It begins with a simplex of size 1.
 
-use crate::EPSILON;
+use crate::{EPSILON, Objective};
 
 /// The maximum number of iterations of one search.
 const MAX_ITERATIONS: usize = 1000;
 
 /// Finds the minimum of a function by a Nelder-Mead search. The function may modify the point passed to it.
-pub(crate) fn minimise(f: &mut dyn FnMut(&mut [f64]) -> f64, start: &[f64]) -> (f64, Vec<f64>) {
+pub(crate) fn minimise<E>(f: Objective<'_, E>, start: &[f64]) -> Result<(f64, Vec<f64>), E> {
     let n = start.len();
     let size = n as f64;
     let root = (size + 1.0).sqrt();
@@ -23,9 +23,12 @@ pub(crate) fn minimise(f: &mut dyn FnMut(&mut [f64]) -> f64, start: &[f64]) -> (
         });
         vertices.push(vertex.collect());
     }
-    let mut values: Vec<f64> = vertices.iter_mut().map(|vertex| f(vertex)).collect();
+    let mut values: Vec<f64> = vertices
+        .iter_mut()
+        .map(|vertex| f(vertex))
+        .collect::<Result<_, E>>()?;
     for _ in 0..MAX_ITERATIONS {
-        simplex_step(f, &mut vertices, &mut values);
+        simplex_step(f, &mut vertices, &mut values)?;
         let mean = values.iter().sum::<f64>() / (size + 1.0);
         let spread: f64 = values.iter().map(|v| (v - mean).powi(2) / size).sum();
         if spread.sqrt() < EPSILON {
@@ -35,7 +38,7 @@ pub(crate) fn minimise(f: &mut dyn FnMut(&mut [f64]) -> f64, start: &[f64]) -> (
     let best = best_index(&values, |a, b| a < b);
     // Evaluating `f` modifies the seasonal components of the point, so copy the point first.
     let point = vertices[best].clone();
-    (f(&mut vertices[best]), point)
+    Ok((f(&mut vertices[best])?, point))
 }
 
 /// The index of the best value; the first one in a tie.
@@ -52,11 +55,11 @@ fn best_index(values: &[f64], is_better: impl Fn(f64, f64) -> bool) -> usize {
 /// Runs one iteration. Reflects the worst vertex through the centroid of the others. Expands if the reflected point is
 /// the new best, and contracts if it would still be the worst. If contracting does not help, shrinks all vertices
 /// towards the best.
-fn simplex_step(
-    f: &mut dyn FnMut(&mut [f64]) -> f64,
+fn simplex_step<E>(
+    f: Objective<'_, E>,
     vertices: &mut [Vec<f64>],
     values: &mut [f64],
-) {
+) -> Result<(), E> {
     let worst = best_index(values, |a, b| a > b);
     let best = best_index(values, |a, b| a < b);
     let mut second_worst = best;
@@ -87,14 +90,14 @@ fn simplex_step(
         .zip(&vertices[worst])
         .map(|(m, v)| m + (m - v))
         .collect();
-    let reflected_value = f(&mut reflected);
+    let reflected_value = f(&mut reflected)?;
     if reflected_value < values[second_worst] && reflected_value >= values[best] {
         vertices[worst].clone_from(&reflected);
         values[worst] = reflected_value;
     }
     if reflected_value < values[best] {
         let mut expanded = step_towards(&reflected, 2.0);
-        let expanded_value = f(&mut expanded);
+        let expanded_value = f(&mut expanded)?;
         if expanded_value < reflected_value {
             vertices[worst] = expanded;
             values[worst] = expanded_value;
@@ -109,7 +112,7 @@ fn simplex_step(
         } else {
             step_towards(&vertices[worst], 0.5)
         };
-        let contracted_value = f(&mut contracted);
+        let contracted_value = f(&mut contracted)?;
         if contracted_value < values[worst] {
             vertices[worst] = contracted;
             values[worst] = contracted_value;
@@ -122,8 +125,9 @@ fn simplex_step(
                     }
                 }
             }
-            values[worst] = f(&mut vertices[worst]);
-            values[second_worst] = f(&mut vertices[second_worst]);
+            values[worst] = f(&mut vertices[worst])?;
+            values[second_worst] = f(&mut vertices[second_worst])?;
         }
     }
+    Ok(())
 }

@@ -125,6 +125,8 @@ impl Transform {
                     with_fit: *fit,
                     every: *every,
                 };
+                let mut memory = budget.reservation();
+                memory.grow(request.memory_bytes(&points))?;
                 float_series(holt_winters::forecast(&points, request, &|| budget.check())?.points)
             }
         })
@@ -141,7 +143,7 @@ fn float_series(points: Vec<(i64, f64)>) -> GroupSeries {
 }
 
 /// The values as floats, with their times.
-fn float_points(series: &GroupSeries) -> impl Iterator<Item = (i64, f64)> + '_ {
+fn float_points(series: &GroupSeries) -> impl ExactSizeIterator<Item = (i64, f64)> + '_ {
     let values = match series.values.cast(DataType::Float) {
         Column::Float(array) => array,
         other => arrow_array::Float64Array::new_null(other.len()),

@@ -6,7 +6,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -156,6 +156,22 @@ pub struct Catalog {
     kv: KvStore,
     commits: Mutex<CommitCounter>,
     marks: Mutex<RecentMarks>,
+}
+
+/// See [`Catalog::reserve_next_write`].
+pub struct ReservedWrite<'a> {
+    catalog: &'a Catalog,
+    _commits: MutexGuard<'a, CommitCounter>,
+}
+
+impl ReservedWrite<'_> {
+    /// See [`Catalog::prepare`].
+    ///
+    /// # Errors
+    /// When the changes cannot be written.
+    pub fn prepare(self, transaction: CatalogTransaction) -> Result<()> {
+        self.catalog.prepare(transaction)
+    }
 }
 
 /// Reads a name and returns the bytes after it.
@@ -313,6 +329,14 @@ impl Catalog {
     /// When they cannot be written.
     pub fn prepare(&self, transaction: CatalogTransaction) -> Result<()> {
         self.kv.write(transaction.batch, false)
+    }
+
+    /// Puts a write before all later commits and reserved writes, which wait for it.
+    pub fn reserve_next_write(&self) -> ReservedWrite<'_> {
+        ReservedWrite {
+            catalog: self,
+            _commits: self.commits.lock(),
+        }
     }
 
     /// Applies changes atomically and durably.

@@ -12,6 +12,7 @@ mod commit;
 mod freeze;
 mod helper_thread;
 pub(crate) mod merger;
+mod new_series;
 mod split;
 pub(crate) mod truncate;
 pub(crate) mod worker;

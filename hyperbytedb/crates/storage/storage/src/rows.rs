@@ -10,10 +10,13 @@ use arrow_select::take::take;
 use points::{FieldType, TimeSpan};
 
 use crate::clock::Version;
+use crate::rows::concat::{MIN_AVERAGE_PIECE_ROWS, Piece, concat_pieces};
 use crate::series::SeriesId;
 
 pub mod cast;
+mod concat;
 pub mod convert;
+pub mod hidden;
 pub mod merge;
 pub mod retyped;
 
@@ -215,13 +218,47 @@ impl Rows {
         })
     }
 
+    /// Splits the rows into the longest ranges that each have one series and rising times.
+    pub fn sorted_ranges(&self) -> impl Iterator<Item = Range<usize>> + '_ {
+        let mut start = 0;
+        std::iter::from_fn(move || {
+            let series = *self.series.get(start)?;
+            let steps = self.times[start..]
+                .windows(2)
+                .zip(&self.series[start + 1..]);
+            let steps = steps.take_while(|(times, next)| **next == series && times[0] < times[1]);
+            let range = start..start + 1 + steps.count();
+            start = range.end;
+            Some(range)
+        })
+    }
+
+    /// The part of one of the [`Rows::sorted_ranges`] that lies in a time range.
+    #[must_use]
+    pub fn clip_to_time(&self, rows: Range<usize>, time: TimeSpan) -> Range<usize> {
+        let times = &self.times[rows.clone()];
+        let start = times.partition_point(|it| *it < time.first);
+        let length = times[start..].partition_point(|it| *it <= time.last);
+        rows.start + start..rows.start + start + length
+    }
+
     /// Returns the rows in the given sorted, disjoint ranges. Only the projected columns are kept (all if `projection`
     /// is `None`), and all-null columns are left out. If there is a single range, its values are not copied.
     #[must_use]
     pub fn take_ranges(&self, ranges: &[Range<usize>], projection: Option<&[ColumnId]>) -> Rows {
+        let row_count: usize = ranges.iter().map(ExactSizeIterator::len).sum();
         match ranges {
             [] => self.slice(0..0, projection),
             [range] => self.slice(range.clone(), projection),
+            ranges if row_count >= ranges.len() * MIN_AVERAGE_PIECE_ROWS => {
+                let pieces = ranges
+                    .iter()
+                    .cloned()
+                    .map(|rows| Piece { source: self, rows });
+                let columns: Vec<ColumnId> =
+                    self.select_columns(projection).map(|it| it.id).collect();
+                concat_pieces(&pieces.collect::<Vec<_>>(), &columns)
+            }
             ranges => {
                 let rows = ranges.iter().cloned().flatten();
                 let indices: Vec<u32> = rows.map(|row| row as u32).collect();

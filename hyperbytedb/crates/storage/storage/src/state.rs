@@ -21,7 +21,7 @@
 //! Locks of rank 6 are never held while taking a lock of ranks 1 to 5. They nest with each other in only three orders:
 //!
 //! - `Catalog::commits`, then `Catalog::marks`, then `Wal::segments`.
-//! - `FlushState::last_delete_request`, then `FlushState::request`, then `FlushState::oldest_unflushed`.
+//! - `FlushState::request`, then `FlushState::oldest_unflushed`.
 //! - The open-file cache or a remote file's `blocks`, then the read-ahead queue `PREFETCHES` or `DataFiles::evicted`.
 //!
 //! Three more rules apply:

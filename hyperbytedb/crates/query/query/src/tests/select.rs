@@ -243,6 +243,40 @@ fn transformations_match_influxdb() {
 }
 
 #[test]
+fn huge_numbers_in_calls_allocate_nothing_of_their_size() {
+    let database = super::sample_database();
+    let run = |call: &str| {
+        let range = "WHERE time >= 0 AND time < 60s GROUP BY time(10s)";
+        super::run(&database, &format!("SELECT {call} FROM cpu {range}"))
+    };
+    for huge in [10_000_000_000, i64::MAX] {
+        let refusal = run(&format!("holt_winters(mean(v), {huge}, 0)"));
+        assert!(refusal.contains("memory"), "{refusal}");
+
+        for name in [
+            "kaufmans_efficiency_ratio",
+            "kaufmans_adaptive_moving_average",
+            "chande_momentum_oscillator",
+        ] {
+            let expected = run(&format!("{name}(mean(v), 5, 0)"));
+            assert!(expected.contains("values"), "{expected}");
+            assert_eq!(run(&format!("{name}(mean(v), {huge}, 0)")), expected);
+        }
+        for call in [
+            "triple_exponential_derivative(mean(v), N, -1, 'simple')",
+            "relative_strength_index(mean(v), N)",
+            "moving_average(mean(v), N)",
+            "holt_winters(mean(v), 1, N)",
+            "sample(v, N)",
+            "top(v, N)",
+        ] {
+            let result = run(&call.replace('N', &huge.to_string()));
+            assert!(!result.contains("error"), "{call}: {result}");
+        }
+    }
+}
+
+#[test]
 fn subqueries_match_influxdb() {
     check(&[
         (

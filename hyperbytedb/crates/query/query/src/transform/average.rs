@@ -68,11 +68,12 @@ impl AverageFunction {
     fn warmup_len(self) -> usize {
         let single_warmup = self.period.saturating_sub(1);
         let is_simple = self.warmup == Warmup::Simple;
+        let chained = |count| single_warmup.saturating_mul(if is_simple { count } else { 1 });
         match self.kind {
             AverageKind::Exponential => single_warmup,
-            AverageKind::DoubleExponential => single_warmup * if is_simple { 2 } else { 1 },
-            AverageKind::TripleExponential => single_warmup * if is_simple { 3 } else { 1 },
-            AverageKind::TripleDerivative => single_warmup * if is_simple { 3 } else { 1 } + 1,
+            AverageKind::DoubleExponential => chained(2),
+            AverageKind::TripleExponential => chained(3),
+            AverageKind::TripleDerivative => chained(3).saturating_add(1),
             AverageKind::RelativeStrength
             | AverageKind::KaufmansEfficiency
             | AverageKind::KaufmansAverage => self.period,
@@ -81,7 +82,10 @@ impl AverageFunction {
         }
     }
 
-    pub(super) fn apply(self, points: impl Iterator<Item = (i64, f64)>) -> Vec<(i64, f64)> {
+    pub(super) fn apply(
+        self,
+        points: impl ExactSizeIterator<Item = (i64, f64)>,
+    ) -> Vec<(i64, f64)> {
         let hold_period = self.hold_period.unwrap_or_else(|| self.warmup_len());
         let finite_only = matches!(
             self.kind,
@@ -89,7 +93,7 @@ impl AverageFunction {
                 | AverageKind::KaufmansEfficiency
                 | AverageKind::KaufmansAverage
         );
-        let mut state = AverageState::new(self);
+        let mut state = AverageState::new(self, points.len());
         points
             .map(|(time, value)| (time, state.next(value)))
             .skip(hold_period)
@@ -235,15 +239,17 @@ enum AverageState {
 }
 
 impl AverageState {
-    fn new(average: AverageFunction) -> AverageState {
+    fn new(average: AverageFunction, point_count: usize) -> AverageState {
         let period = average.period;
+        // The period comes from the query. A window that the points cannot fill behaves like any longer one.
+        let window = period.min(point_count + 2);
         let chain = |count: usize| {
             let alpha = 2.0 / (period as f64 + 1.0);
             let ema = ExponentialAverage::new(period, alpha, average.warmup);
             AverageState::Chain(average.kind, vec![ema; count], 0.0)
         };
         let efficiency = EfficiencyRatio {
-            points: vec![(0.0, 0.0); period.max(1)],
+            points: vec![(0.0, 0.0); window.max(1)],
             noise: 0.0,
             count: 0,
             newest_index: 0,
@@ -256,7 +262,7 @@ impl AverageState {
             AverageKind::KaufmansAverage => AverageState::Adaptive(efficiency, 0.0),
             AverageKind::ChandeMomentum if average.warmup == Warmup::None => {
                 AverageState::Momentum(MomentumWindow {
-                    points: vec![(0.0, 0.0); period.saturating_sub(1)],
+                    points: vec![(0.0, 0.0); window.saturating_sub(1)],
                     gains: 0.0,
                     losses: 0.0,
                     started: false,

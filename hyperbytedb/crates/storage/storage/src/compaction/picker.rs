@@ -19,11 +19,14 @@
 //!    job. It combines files of one size class, where the classes are powers of four in rows. A row is thus rewritten
 //!    about once each time its file grows fourfold, not after every flush.
 //! 3. `pick_final` does the final compaction of a slot that has been idle for `idle_ms`. It leaves files that do not
-//!    overlap: one, or several consecutive ones if they would not fit into the target size.
+//!    overlap: one, or several consecutive ones if they would not fit into the target size. A file that is much larger
+//!    than the late rows which overlap it is rewritten for them at most once a day.
 //! 4. `pick_late_rows` merges late rows into the files of a wide slot. The fewer late rows there are, the longer they
 //!    wait, so that one late row a day does not rewrite a large file every day.
 //! 5. `pick_widening` combines small, idle slots into a wider one, at least a day after that slot has ended. Without
 //!    it, a sparse measurement would keep a tiny file for every partition. The retention policy limits the width.
+//! 6. `pick_crowded` combines small files of one size class in a slot that has many, wherever they are in the order of
+//!    versions. It bounds the number of files while the rules above are blocked, as by a steady stream of backlogs.
 //!
 //! # Version order
 //!
@@ -31,7 +34,8 @@
 //! file's highest version. Compaction then raises the version of the older rows. Suppose that files A, B and C were
 //! written in this order, and B overwrites a point of A. Compacting only A and C would give A's old value the version
 //! of C, and it would win over B's. The picker therefore rejects a job if another file overlaps its inputs both in time
-//! and in version (`find_interleaved`). Splitting a file changes no version and is always safe.
+//! and in version (`find_interleaved`). Only `pick_crowded` goes ahead, and has the result store each row's version.
+//! Splitting a file changes no version and is always safe.
 //!
 //! # Bounds
 //!
@@ -39,6 +43,7 @@
 //! oldest files are compacted first. A job may exceed them for two reasons: it needs at least one pair of overlapping
 //! files to make progress, and files that were written together must stay together. A corrupt file is never an input.
 
+mod crowded;
 mod files;
 mod job;
 
@@ -65,6 +70,8 @@ const WIDEN_AFTER_MS: u64 = 24 * 3_600_000;
 const LATE_ROW_RATIO: u64 = 16;
 /// With fewer late rows, the wait is this many milliseconds multiplied by (required rows / actual rows).
 const LATE_ROW_DELAY_MS: u64 = 24 * 3_600_000;
+/// A file is rewritten for a few late rows at most once in so many idle times, which is a day by default.
+const IDLE_TIMES_BETWEEN_REWRITES: u64 = 24;
 /// The maximum wait of late rows, in milliseconds.
 const MAX_LATE_ROW_DELAY_MS: u64 = 30 * 24 * 3_600_000;
 
@@ -89,6 +96,7 @@ pub(crate) fn plan(
         .or_else(|| picker.pick_final(&slots))
         .or_else(|| picker.pick_late_rows(&slots))
         .or_else(|| picker.pick_widening(&slots))
+        .or_else(|| picker.pick_crowded(&slots))
 }
 
 /// Counts how many more files the slots have than their data requires.
@@ -240,12 +248,29 @@ impl CompactionPicker<'_> {
         };
         let is_possible = count > 1
             && !inputs.iter().any(|file| file.is_corrupt)
-            && self.find_interleaved(inputs).is_none();
+            && self.find_interleaved(inputs).is_none()
+            && !(kind == CompactionKind::Final && self.is_rewritten_too_soon(inputs));
         is_possible.then(|| CompactionJob {
             kind,
             inputs: inputs.iter().map(|file| file.id).collect(),
             layout,
+            keeps_versions: false,
         })
+    }
+
+    /// Returns true if the inputs are a large file that got its last rows recently, and a few rows that arrived after
+    /// it had become idle.
+    fn is_rewritten_too_soon(&self, inputs: &[FileInfo]) -> bool {
+        let Some(large) = inputs.iter().max_by_key(|file| file.rows) else {
+            return false;
+        };
+        let idle_ms = self.limits.idle_ms;
+        let is_late = |file: &FileInfo| file.arrived_ms >= large.arrived_ms.saturating_add(idle_ms);
+        let other_rows = total_rows(inputs) - large.rows;
+
+        inputs.iter().any(is_late)
+            && other_rows < large.rows / LATE_ROW_RATIO
+            && self.age_ms(&[*large]) < idle_ms.saturating_mul(IDLE_TIMES_BETWEEN_REWRITES)
     }
 
     /// Splits one file into several, which changes no row's version.
@@ -254,6 +279,7 @@ impl CompactionPicker<'_> {
             kind: CompactionKind::Split,
             inputs: vec![file.id],
             layout,
+            keeps_versions: file.has_versions,
         })
     }
 
@@ -276,7 +302,6 @@ impl CompactionPicker<'_> {
     /// Finds the smallest size class that has enough consecutive files in a slot, and compacts them together with any
     /// smaller files between them.
     fn pick_tiered(&self, slots: &[SlotFiles]) -> Option<CompactionJob> {
-        let size_class_for = |file: &FileInfo| file.rows.max(1).ilog(4);
         let min_files = self.limits.min_files.max(2);
         let mut candidates: Vec<&SlotFiles> = slots
             .iter()
@@ -288,12 +313,12 @@ impl CompactionPicker<'_> {
                 // `pick_final` compacts all of them at once.
                 continue;
             }
-            let mut classes: Vec<u32> = group.files.iter().map(size_class_for).collect();
+            let mut classes: Vec<u32> = group.files.iter().map(FileInfo::size_class).collect();
             classes.sort_unstable();
             classes.dedup();
             for size_class in classes {
                 let is_eligible = |file: &FileInfo| {
-                    size_class_for(file) <= size_class && file.bytes < self.target_bytes()
+                    file.size_class() <= size_class && file.bytes < self.target_bytes()
                 };
                 for run in group
                     .files
@@ -315,7 +340,7 @@ impl CompactionPicker<'_> {
                     let inputs = &run[..fitting_count];
                     let count_in_class = inputs
                         .iter()
-                        .filter(|file| size_class_for(file) == size_class)
+                        .filter(|file| file.size_class() == size_class)
                         .count();
                     if count_in_class < min_files {
                         continue;

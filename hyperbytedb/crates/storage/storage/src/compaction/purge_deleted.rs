@@ -85,6 +85,7 @@ pub(crate) fn rewrite_job(state: &EngineState, table: &Table, file: &FileHandle)
         kind: CompactionKind::Purge,
         inputs: vec![file.id],
         layout: OutputLayout::single_file(slot, partition_ns),
+        keeps_versions: file.has_versions,
     }
 }
 

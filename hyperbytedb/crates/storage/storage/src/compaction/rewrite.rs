@@ -234,6 +234,7 @@ struct OutputWriters<'a> {
     /// The memory for the unwritten rows of each file, in bytes.
     row_group_bytes: usize,
     layout: OutputLayout,
+    keeps_versions: bool,
     /// The length of a partition in nanoseconds.
     partition_ns: i64,
     writers: Vec<Option<FileWriter>>,
@@ -255,6 +256,7 @@ impl<'a> OutputWriters<'a> {
                 / 2
                 / file_count as usize,
             layout: job.layout,
+            keeps_versions: job.keeps_versions,
             partition_ns: state.partition_ns(&table.stored_name),
             writers: (0..file_count).map(|_| None).collect(),
         }
@@ -318,7 +320,8 @@ impl<'a> OutputWriters<'a> {
     fn spec(&self, index: usize) -> FileSpec {
         let files = &self.inputs.files;
         let versions = Version::bounds(files.iter().map(|file| file.versions()));
-        let keep_versions = self.state.needs_versions(&self.table.stored_name, versions);
+        let keep_versions =
+            self.keeps_versions || self.state.needs_versions(&self.table.stored_name, versions);
         let lookup_count = self.inputs.columns.len();
         let lookups: Vec<_> = files
             .iter()

@@ -26,8 +26,7 @@ use crate::state::{EngineState, PendingDelete, WatchedTable};
 use crate::table::Table;
 use crate::table::tombstone::{DatabaseTombstone, MatchedSeries};
 
-/// The minimum interval between flushes requested by deletes. A delete requests a flush because reads must otherwise
-/// keep merging the points in memory.
+/// The minimum interval between flushes requested by deletes.
 const MIN_FLUSH_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A request to delete points.
@@ -113,7 +112,7 @@ pub(crate) fn delete(
         let tables = watch_tables(&tombstone, tables);
         (tombstone, tables)
     };
-    request_flush(state);
+    request_flush(state, request.database);
     state
         .deletes
         .schedule_cleanup(tombstone, tables, state.config.delete_timeout)
@@ -187,10 +186,20 @@ pub(crate) fn add_tombstone(
     covered
 }
 
-fn request_flush(state: &EngineState) {
-    let mut last_request = state.flush.last_delete_request.lock();
-    if last_request.is_none_or(|time| state.elapsed_since(time) >= MIN_FLUSH_INTERVAL) {
-        *last_request = Some(state.monotonic.now());
+/// Asks for a flush, which frees the deleted points in memory and lets the tombstone go. A flush writes all databases,
+/// since the WAL has a single flushed position. So if others have points in memory, the delete waits for their flush.
+fn request_flush(state: &EngineState, database: &str) {
+    let is_recent = |time| state.elapsed_since(time) < MIN_FLUSH_INTERVAL;
+    let last_request = *state.flush.last_delete_request.lock();
+    if last_request.is_some_and(is_recent) {
+        return;
+    }
+
+    let is_unrelated_work = |table: &Arc<Table>| {
+        table.name().database != database && table.read().unflushed_bytes() > 0
+    };
+    if !state.tables().iter().any(is_unrelated_work) {
+        *state.flush.last_delete_request.lock() = Some(state.monotonic.now());
         state.request_flush();
     }
 }

@@ -29,7 +29,7 @@ use crate::memtable::run::SortedRun;
 use crate::orphans::{self, CatalogedPaths, DeferredSweep};
 use crate::quarantine;
 use crate::rows::Versions;
-use crate::rows::merge::TombstoneFilter;
+use crate::rows::hidden::TombstoneFilter;
 use crate::series::SeriesIndex;
 use crate::series::load::KeyBatch;
 use crate::state::EngineState;

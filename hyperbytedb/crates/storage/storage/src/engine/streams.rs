@@ -18,8 +18,9 @@ use crate::ddl;
 use crate::engine::Engine;
 use crate::error::Result;
 use crate::read::series_merge::{MergedBatch, SeriesKeyFn, SeriesMergeSpec, SeriesMerger};
-use crate::rows::ColumnId;
-use crate::rows::merge::{MergeOptions, TombstoneFilter, merge};
+use crate::rows::Rows;
+use crate::rows::hidden::{Hidden, TombstoneFilter};
+use crate::rows::merge::{MergeOptions, merge};
 use crate::series::SeriesId;
 use crate::table::Table;
 use crate::table::sources::SourceExtent;
@@ -323,12 +324,10 @@ struct Sent {
 }
 
 impl TombstoneFilter for Sent {
-    fn hides(&self, series: SeriesId, time: i64, version: Version) -> bool {
-        version < self.cursor || series == 0 && time < self.first_series_before
-    }
-
-    fn hides_value(&self, _: ColumnId, series: SeriesId, time: i64, version: Version) -> bool {
-        self.hides(series, time, version)
+    fn find_hidden(&self, rows: &Rows) -> Hidden {
+        Hidden::test_each(rows, |_, series, time, version| {
+            version < self.cursor || series == 0 && time < self.first_series_before
+        })
     }
 
     fn may_hide(&self) -> bool {

@@ -8,7 +8,7 @@ use crate::clock::Version;
 use crate::error::Result;
 use crate::faults::Invariant;
 use crate::flush::freeze::{FrozenTable, WalState};
-use crate::series::SeriesId;
+use crate::flush::new_series;
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::schema::Schema;
@@ -17,56 +17,26 @@ use crate::table::tombstone::DatabaseTombstone;
 /// If a flush adds at least this many series, the catalog's memory is released afterwards.
 const RELEASE_MEMORY_SERIES_THRESHOLD: usize = 32_768;
 
-/// The maximum size of the new series in the flush transaction, in bytes. Any excess is written beforehand in batches,
-/// because RocksDB holds two copies of a batch in memory and does not release that memory afterwards.
-const SERIES_BATCH_BYTES: usize = 1 << 20;
-
-/// Adds the series that the catalog lacks, and returns the number of series ids that the catalog then covers. Large
-/// batches are written ahead of the transaction. This is safe, since WAL replay would recreate those series anyway.
-fn add_series(
-    state: &EngineState,
-    changes: &mut CatalogTransaction,
-    table: &Table,
-) -> Result<usize> {
-    let inner = table.read();
-    for id in inner.series.first_unpersisted..inner.series.issued_ids() {
-        let id = id as SeriesId;
-        if inner.series.is_live(id) {
-            changes.put_series(&table.stored_name, inner.series.key(id));
-        }
-        if changes.bytes() >= SERIES_BATCH_BYTES {
-            state.catalog.prepare(std::mem::take(changes))?;
-        }
-    }
-    Ok(inner.series.issued_ids())
-}
-
 /// Commits the files, their series and columns, and the position in one transaction.
 pub(crate) fn commit(
     state: &EngineState,
     wal_state: &WalState,
     written: &[(FrozenTable, Vec<FileEntry>)],
 ) -> Result<()> {
+    let tables: Vec<&FrozenTable> = written.iter().map(|(frozen, _)| frozen).collect();
+    let new_series: usize = tables.iter().map(|frozen| new_series::count(frozen)).sum();
+    new_series::write_ahead(state, &tables)?;
+
     // Under this lock no table can be dropped between the check and the commit.
     let position = wal_state.position;
     let mut positions = state.positions.lock();
     let mut changes = CatalogTransaction::default();
-    let mut persisted_counts: Vec<usize> = Vec::with_capacity(written.len());
-    let mut new_series = 0;
-    for (frozen, _) in written {
-        let mut id_count = 0;
-        if !frozen.table.is_dropped() {
-            let persisted_count = frozen.table.read().series.first_unpersisted;
-            id_count = add_series(state, &mut changes, &frozen.table)?;
-            new_series += id_count - persisted_count;
-        }
-        persisted_counts.push(id_count);
-    }
     for (frozen, files) in written {
         let table = &frozen.table;
         if table.is_dropped() {
             continue;
         }
+        new_series::add(&mut changes, frozen, usize::MAX);
         let columns = table.read().recorded_columns();
         changes.put_table(&table.stored_name, &TableRecord { columns });
         changes.replace_files(&table.stored_name, std::iter::empty(), files.iter());
@@ -76,15 +46,16 @@ pub(crate) fn commit(
         changes.put_watermarks(&wal_state.watermarks);
     }
     state.catalog.commit(changes)?;
+
     positions.flushed = position;
-    for ((frozen, files), persisted_count) in written.iter().zip(persisted_counts) {
+    for (frozen, files) in written {
         if frozen.table.is_dropped() {
             for file in files {
                 state.new_file_handle(file.clone()).mark_obsolete();
             }
             continue;
         }
-        publish(state, &frozen.table, files, persisted_count);
+        publish(state, &frozen.table, files, frozen.issued_ids);
     }
     remove_obsolete_tombstones(state, position, wal_state.purged_below)?;
     drop(positions);

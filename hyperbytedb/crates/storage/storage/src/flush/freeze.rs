@@ -12,6 +12,8 @@ use crate::wal::Watermarks;
 pub(crate) struct FrozenTable {
     pub table: Arc<Table>,
     pub runs: Vec<SortedRun>,
+    /// All series of the runs have lower ids.
+    pub issued_ids: usize,
 }
 
 /// The state of the WAL at the moment of a freeze.
@@ -37,8 +39,13 @@ pub(crate) fn freeze(state: &EngineState) -> (WalState, Vec<FrozenTable>) {
             inner.schema_changed || inner.series.first_unpersisted < inner.series.issued_ids();
         if !inner.frozen.is_empty() || has_schema_changes {
             let runs = inner.frozen.clone();
+            let issued_ids = inner.series.issued_ids();
             drop(inner);
-            frozen.push(FrozenTable { table, runs });
+            frozen.push(FrozenTable {
+                table,
+                runs,
+                issued_ids,
+            });
         }
     }
     let wal_state = WalState {

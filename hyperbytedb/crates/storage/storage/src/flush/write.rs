@@ -53,7 +53,7 @@ struct TableFlush<'a> {
 /// # Errors
 /// When a file cannot be written. Files written earlier become orphans, which the caller or the next start removes.
 pub(crate) fn write_frozen(state: &EngineState, frozen: &FrozenTable) -> Result<Vec<FileEntry>> {
-    let FrozenTable { table, runs } = frozen;
+    let FrozenTable { table, runs, .. } = frozen;
     let series: SeriesSet = runs
         .iter()
         .flat_map(|run| run.rows.series.chunk_by(|a, b| a == b).map(|part| part[0]))

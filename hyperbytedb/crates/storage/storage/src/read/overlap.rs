@@ -88,16 +88,19 @@ fn join(mut windows: Vec<TimeSpan>) -> Vec<TimeSpan> {
             _ => joined.push(window),
         }
     }
-    while joined.len() > MAX_WINDOWS {
-        let gap =
-            |index: usize| i128::from(joined[index + 1].first) - i128::from(joined[index].last);
-        let nearest = (0..joined.len() - 1)
-            .min_by_key(|index| gap(*index))
-            .unwrap_or(0);
-        joined[nearest].last = joined[nearest + 1].last;
-        joined.remove(nearest + 1);
+    if joined.len() <= MAX_WINDOWS {
+        return joined;
     }
-    joined
+
+    // The windows after the widest gaps begin the results. Of equal gaps, the later ones stay.
+    let mut starts: Vec<usize> = (1..joined.len()).collect();
+    starts.sort_by_key(|index| joined[*index].first.abs_diff(joined[index - 1].last));
+    let mut starts = starts.split_off(joined.len() - MAX_WINDOWS);
+    starts.extend([0, joined.len()]);
+    starts.sort_unstable();
+
+    let cover = |pair: &[usize]| TimeSpan::new(joined[pair[0]].first, joined[pair[1] - 1].last);
+    starts.windows(2).map(cover).collect()
 }
 
 /// Splits a range of time into slices of equal length; the last one may be shorter.

@@ -8,7 +8,6 @@ use points::TimeSpan;
 
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::ColumnDef;
-use crate::clock::Version;
 use crate::error::Result;
 use crate::files::FileHandle;
 use crate::parquet::PAGE_ROWS;
@@ -16,11 +15,13 @@ use crate::parquet::access::DataFiles;
 use crate::parquet::footer::Footer;
 use crate::parquet::read::{ReadMode, RowRange, select_series_rows};
 use crate::parquet::series_ranges::{SeriesReader, SeriesSpan};
-use crate::rows::merge::{MergeOptions, TombstoneFilter, merge};
+use crate::rows::hidden::{Hidden, TombstoneFilter};
+use crate::rows::merge::{MergeOptions, merge};
 use crate::rows::{ColumnId, Rows};
 use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
 use crate::table::tombstone::DatabaseTombstone;
+use crate::table::tombstone::search::{self, Match};
 
 #[cfg(test)]
 mod tests;
@@ -419,11 +420,8 @@ fn row_range(span: SeriesSpan) -> Range<usize> {
     span.first_row as usize..(span.first_row + span.rows) as usize
 }
 
-/// The tombstones that hide points of a batch, with the series that they match.
-struct BatchTombstones<'a> {
-    tombstones: Vec<(&'a DatabaseTombstone, SeriesSet)>,
-    columns: &'a [ColumnDef],
-}
+/// The tombstones that hide points of a batch, with the series that they match and the columns that they drop.
+struct BatchTombstones<'a>(Vec<(&'a DatabaseTombstone, SeriesSet, Vec<ColumnId>)>);
 
 impl<'a> BatchTombstones<'a> {
     fn new(spec: &SeriesMergeSpec<'a>, keys: &[Vec<u8>]) -> Self {
@@ -432,37 +430,36 @@ impl<'a> BatchTombstones<'a> {
                 .zip(keys)
                 .filter(|(_, key)| tombstone.filter().matches_key(key));
             let matched: SeriesSet = matched.map(|(id, _)| id).collect();
-            (tombstone.as_ref(), matched)
+
+            let fields = tombstone.fields().unwrap_or_default();
+            let dropped = (0..)
+                .zip(spec.columns)
+                .filter(|(_, column)| fields.contains(&column.name));
+            (
+                tombstone.as_ref(),
+                matched,
+                dropped.map(|(id, _)| id).collect(),
+            )
         });
-        Self {
-            tombstones: resolved
-                .filter(|(_, matched)| !matched.is_empty())
+        Self(
+            resolved
+                .filter(|(_, matched, _)| !matched.is_empty())
                 .collect(),
-            columns: spec.columns,
-        }
+        )
     }
 }
 
 impl TombstoneFilter for BatchTombstones<'_> {
-    fn hides(&self, series: SeriesId, time: i64, version: Version) -> bool {
-        let mut tombstones = self.tombstones.iter();
-        tombstones.any(|(tombstone, matched)| {
-            tombstone.fields().is_none()
-                && tombstone.hides_at(time, version)
-                && matched.contains(series)
-        })
-    }
-
-    fn hides_value(&self, column: ColumnId, series: SeriesId, time: i64, version: Version) -> bool {
-        let mut tombstones = self.tombstones.iter();
-        tombstones.any(|(tombstone, matched)| {
-            tombstone.hides_at(time, version)
-                && tombstone.applies_to_field(&self.columns[column as usize].name)
-                && matched.contains(series)
-        })
+    fn find_hidden(&self, rows: &Rows) -> Hidden {
+        let matches = self.0.iter().map(|(tombstone, series, columns)| Match {
+            tombstone,
+            series,
+            columns,
+        });
+        search::find_hidden(rows, matches)
     }
 
     fn may_hide(&self) -> bool {
-        !self.tombstones.is_empty()
+        !self.0.is_empty()
     }
 }

@@ -17,7 +17,7 @@ use crate::read::file_part::has_no_nulls;
 use crate::read::series_merge::{SeriesMergeSpec, SeriesMerger};
 use crate::read::view::ReadView;
 use crate::rows::Rows;
-use crate::rows::merge::TombstoneFilter;
+use crate::rows::hidden::TombstoneFilter;
 use crate::series::SeriesId;
 use crate::series::budget::{IndexBudget, set_steps};
 use crate::series::tag_index::{SeriesSet, collect_series};

@@ -18,7 +18,7 @@ use crate::parquet::read::{ReadMode, RowRange, select_rows};
 use crate::read::overlap::{even_slices, merge_windows, source_overlaps};
 use crate::read::run_part::{self, RunPart};
 use crate::read::series_with_points::PointSources;
-use crate::rows::merge::TombstoneFilter;
+use crate::rows::hidden::TombstoneFilter;
 use crate::rows::merge::{MergeOptions, merge};
 use crate::rows::retyped::MultiTypeFields;
 use crate::rows::{ColumnId, Rows, push_range};

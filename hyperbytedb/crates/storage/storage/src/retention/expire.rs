@@ -10,7 +10,7 @@ use crate::ddl::delete::watch_tables;
 use crate::ddl::index_cleanup::remove_empty_series;
 use crate::error::Result;
 use crate::files::FileHandle;
-use crate::rows::merge::TombstoneFilter;
+use crate::rows::hidden::TombstoneFilter;
 use crate::state::{EngineState, PLANNING_GRACE_NS};
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;

@@ -19,33 +19,10 @@ use points::TimeSpan;
 
 use crate::clock::Version;
 use crate::long_work;
+use crate::rows::concat::{MIN_AVERAGE_PIECE_ROWS, Piece, concat_pieces};
+use crate::rows::hidden::{Hidden, NoTombstones, TombstoneFilter};
 use crate::rows::{Column, ColumnId, Rows, Versions};
 use crate::series::SeriesId;
-
-/// The tombstones of one measurement, resolved against its series.
-pub trait TombstoneFilter {
-    /// Returns true if a point with this version was deleted with all its fields.
-    fn hides(&self, series: SeriesId, time: i64, version: Version) -> bool;
-    /// Returns true if a value with this version was deleted, either because its point was or because its field was.
-    fn hides_value(&self, column: ColumnId, series: SeriesId, time: i64, version: Version) -> bool;
-    /// Returns false if nothing can be hidden, which saves checking every row.
-    fn may_hide(&self) -> bool;
-}
-
-/// Hides nothing.
-pub struct NoTombstones;
-
-impl TombstoneFilter for NoTombstones {
-    fn hides(&self, _series: SeriesId, _time: i64, _version: Version) -> bool {
-        false
-    }
-    fn hides_value(&self, _: ColumnId, _: SeriesId, _time: i64, _version: Version) -> bool {
-        false
-    }
-    fn may_hide(&self) -> bool {
-        false
-    }
-}
 
 /// The options of a merge.
 pub struct MergeOptions<'a> {
@@ -87,7 +64,26 @@ struct RowRef {
 /// value in the result.
 #[must_use]
 pub fn merge(sources: &[&Rows], options: &MergeOptions<'_>) -> Rows {
-    let row_refs = sorted_row_refs(sources, options);
+    let ids = column_ids(sources, options.columns);
+    let hidden = sources
+        .iter()
+        .map(|rows| options.tombstones.find_hidden(rows));
+    let hidden: Vec<Hidden> = hidden.collect();
+    let affects_only_whole_rows = hidden.iter().all(Hidden::affects_only_whole_rows);
+
+    // A few deletes can put all rows of a table into a merge, although its sources do not overlap.
+    if options.tombstones.may_hide()
+        && affects_only_whole_rows
+        && let Some(pieces) = disjoint_pieces(sources, &hidden, options)
+    {
+        let mut rows = concat_pieces(&pieces, &ids);
+        if let Versions::PerRow(versions) = rows.versions {
+            rows.versions = collapse_versions(versions);
+        }
+        return rows;
+    }
+
+    let row_refs = sorted_row_refs(sources, &hidden, options);
     // row_refs[starts[i]..starts[i + 1]] are the source rows that merge into row i of the result.
     let mut starts = Vec::with_capacity(row_refs.len() + 1);
     for (index, row_ref) in row_refs.iter().enumerate() {
@@ -100,35 +96,71 @@ pub fn merge(sources: &[&Rows], options: &MergeOptions<'_>) -> Rows {
         }
     }
     starts.push(row_refs.len());
-    let ids = column_ids(sources, options.columns);
+
     let has_no_duplicates = starts.len() == row_refs.len() + 1;
-    if has_no_duplicates && !options.tombstones.may_hide() {
+    if has_no_duplicates && affects_only_whole_rows {
         return gather(sources, &row_refs, &ids);
     }
-    resolve(sources, &row_refs, &starts, &ids, options)
+    resolve(sources, &hidden, &row_refs, &starts, &ids, options)
 }
 
-fn sorted_row_refs(sources: &[&Rows], options: &MergeOptions<'_>) -> Vec<RowRef> {
-    let mut row_refs = Vec::with_capacity(sources.iter().map(|rows| rows.len()).sum());
-    for (source, rows) in sources.iter().enumerate() {
-        for row in 0..rows.len() {
-            let (series, time) = (rows.series[row], rows.times[row]);
-            if !options.time.contains(time) {
-                continue;
+impl MergeOptions<'_> {
+    fn rank(&self, series: SeriesId) -> u32 {
+        self.ranks.map_or(series, |ranks| ranks[series as usize])
+    }
+}
+
+/// The visible rows in the order of the result. `None` if the sources overlap, or the pieces would be short.
+fn disjoint_pieces<'a>(
+    sources: &[&'a Rows],
+    hidden: &[Hidden],
+    options: &MergeOptions<'_>,
+) -> Option<Vec<Piece<'a>>> {
+    let row_count: usize = sources.iter().map(|rows| rows.len()).sum();
+    let mut pieces = Vec::new();
+    for (source, hidden) in sources.iter().zip(hidden) {
+        for range in source.sorted_ranges() {
+            let range = source.clip_to_time(range, options.time);
+            hidden.visit_visible(range, |rows| pieces.push(Piece { source, rows }));
+            if pieces.len() > row_count / MIN_AVERAGE_PIECE_ROWS {
+                return None;
             }
-            let version = rows.version(row);
-            if options.tombstones.may_hide() && options.tombstones.hides(series, time, version) {
-                continue;
-            }
-            row_refs.push(RowRef {
-                rank: options.ranks.map_or(series, |ranks| ranks[series as usize]),
-                time,
-                version,
-                source: source as u32,
-                row: row as u32,
-            });
         }
     }
+
+    let key = |rows: &Rows, row: usize| (options.rank(rows.series[row]), rows.times[row]);
+    let first_key = |piece: &Piece<'_>| key(piece.source, piece.rows.start);
+    let last_key = |piece: &Piece<'_>| key(piece.source, piece.rows.end - 1);
+    pieces.sort_by_key(first_key);
+    let are_disjoint = pieces
+        .windows(2)
+        .all(|pair| last_key(&pair[0]) < first_key(&pair[1]));
+    are_disjoint.then_some(pieces)
+}
+
+fn sorted_row_refs(
+    sources: &[&Rows],
+    hidden: &[Hidden],
+    options: &MergeOptions<'_>,
+) -> Vec<RowRef> {
+    let mut row_refs = Vec::with_capacity(sources.iter().map(|rows| rows.len()).sum());
+    for (source, rows) in sources.iter().enumerate() {
+        hidden[source].visit_visible(0..rows.len(), |visible| {
+            for row in visible {
+                let time = rows.times[row];
+                if options.time.contains(time) {
+                    row_refs.push(RowRef {
+                        rank: options.rank(rows.series[row]),
+                        time,
+                        version: rows.version(row),
+                        source: source as u32,
+                        row: row as u32,
+                    });
+                }
+            }
+        });
+    }
+
     let key = |row_ref: &RowRef| {
         (
             row_ref.rank,
@@ -177,7 +209,7 @@ fn interleave_arrays(arrays: &[ArrayRef], indices: &[(usize, usize)]) -> ArrayRe
         .unwrap_or_else(|_| new_null_array(arrays[0].data_type(), indices.len()))
 }
 
-/// The fast path, which only copies rows. It applies if every point occurs once and no tombstone can hide any.
+/// The fast path, which only copies rows. It applies if every point occurs once and has no hidden value.
 fn gather(sources: &[&Rows], row_refs: &[RowRef], ids: &[ColumnId]) -> Rows {
     let indices: Vec<(usize, usize)> = row_refs
         .iter()
@@ -236,6 +268,7 @@ fn collapse_versions(versions: Vec<Version>) -> Versions {
 /// The general path, which picks the winning value for each point and column.
 fn resolve(
     sources: &[&Rows],
+    hidden: &[Hidden],
     row_refs: &[RowRef],
     starts: &[usize],
     ids: &[ColumnId],
@@ -249,10 +282,11 @@ fn resolve(
         long_work::yield_if_due();
         let source_columns: Vec<Option<&Column>> =
             sources.iter().map(|rows| rows.column(*id)).collect();
+        let hidden_values: Vec<Option<&[bool]>> = hidden.iter().map(|it| it.values(*id)).collect();
         winners[index] = (0..row_count)
             .map(|row| {
                 let group = &row_refs[starts[row]..starts[row + 1]];
-                let winner = find_winner(sources, &source_columns, group, options.tombstones);
+                let winner = find_winner(sources, &source_columns, group, &hidden_values);
                 if let Some((_, _, version)) = winner {
                     row_versions[row] = row_versions[row].max(version);
                 }
@@ -287,7 +321,7 @@ fn find_winner(
     sources: &[&Rows],
     columns: &[Option<&Column>],
     group: &[RowRef],
-    tombstones: &dyn TombstoneFilter,
+    hidden_values: &[Option<&[bool]>],
 ) -> Option<(usize, usize, Version)> {
     let mut best: Option<(usize, usize, Version)> = None;
     for row_ref in group {
@@ -295,15 +329,10 @@ fn find_winner(
         let Some(column) = columns[source] else {
             continue;
         };
-        if column.values.is_null(row) {
+        if column.values.is_null(row) || hidden_values[source].is_some_and(|hidden| hidden[row]) {
             continue;
         }
         let version = sources[source].value_version(column, row);
-        let series = sources[source].series[row];
-        if tombstones.may_hide() && tombstones.hides_value(column.id, series, row_ref.time, version)
-        {
-            continue;
-        }
         let wins = match best {
             None => true,
             Some((_, _, best_version)) if version != best_version || version == Version::ZERO => {

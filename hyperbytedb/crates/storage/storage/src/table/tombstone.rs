@@ -8,7 +8,7 @@
 //! A tombstone belongs to a database (`DatabaseTombstone`) and describes its series by a predicate. It must also hide
 //! late points from other nodes, whose series or table may not exist here yet. Each table resolves the predicate into a
 //! set of series ids (`ResolvedTombstone`) when the tombstone arrives or the table is created or loaded, and extends
-//! the set as series are added. Testing a row then takes a set lookup instead of a comparison of tags.
+//! the set as series are added. `search` then finds the hidden rows of a source without comparing any tags.
 //!
 //! # Life cycle
 //!
@@ -26,12 +26,15 @@
 //! Raft leader has announced that no older write can arrive (`purged_below`). An open migration keeps tombstones too,
 //! because it writes points with versions below those of all clients.
 
+pub mod search;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use points::TimeSpan;
 use regex::Regex;
 
+use self::search::Match;
 use crate::catalog::file::FileEntry;
 use crate::catalog::names::MeasurementNames;
 use crate::catalog::record::{ColumnDef, MeasurementScope, SeriesPredicate, TableName, Tombstone};
@@ -39,8 +42,8 @@ use crate::clock::Version;
 use crate::error::{Result, StorageError};
 use crate::files::FileHandle;
 use crate::memtable::run::SortedRun;
-use crate::rows::ColumnId;
-use crate::rows::merge::TombstoneFilter;
+use crate::rows::hidden::{Hidden, TombstoneFilter};
+use crate::rows::{ColumnId, Rows};
 use crate::series::filter::SeriesFilter;
 use crate::series::select::SeriesSource;
 use crate::series::tag_index::SeriesSet;
@@ -414,10 +417,10 @@ impl Tombstones {
     pub fn iter(&self) -> impl Iterator<Item = &ResolvedTombstone> {
         self.0.iter().map(AsRef::as_ref)
     }
-}
 
-impl TombstoneFilter for Tombstones {
-    fn hides(&self, series: SeriesId, time: i64, version: Version) -> bool {
+    /// Returns true if a point with this version was deleted with all its fields. Tests every tombstone.
+    #[must_use]
+    pub fn hides(&self, series: SeriesId, time: i64, version: Version) -> bool {
         let mut tombstones = self
             .0
             .iter()
@@ -427,13 +430,34 @@ impl TombstoneFilter for Tombstones {
                 && resolved.matched_series().contains(series)
         })
     }
-    fn hides_value(&self, column: ColumnId, series: SeriesId, time: i64, version: Version) -> bool {
+
+    /// Like [`Tombstones::hides`], for one value, whose field may have been dropped too.
+    #[must_use]
+    pub fn hides_value(
+        &self,
+        column: ColumnId,
+        series: SeriesId,
+        time: i64,
+        version: Version,
+    ) -> bool {
         self.0.iter().any(|resolved| {
             resolved.definition.hides_at(time, version)
                 && resolved.applies_to_column(column)
                 && resolved.matched_series().contains(series)
         })
     }
+}
+
+impl TombstoneFilter for Tombstones {
+    fn find_hidden(&self, rows: &Rows) -> Hidden {
+        let matches = self.iter().map(|resolved| Match {
+            tombstone: &resolved.definition,
+            series: resolved.matched_series(),
+            columns: &resolved.columns,
+        });
+        search::find_hidden(rows, matches)
+    }
+
     fn may_hide(&self) -> bool {
         !self.0.is_empty()
     }

@@ -419,7 +419,7 @@ fn crash_while_persisting_many_series_loses_none() {
 }
 
 /// One point for each of `count` series with long names.
-fn many_series(count: i64) -> Batch {
+pub fn many_series(count: i64) -> Batch {
     let name = |n: i64| format!("{n:0400}");
     let mut result = batch("m", &[("a", 1, &[("v", Value::Int(1))])]);
     let table = &mut result.tables[0];

@@ -4,11 +4,13 @@
 use std::fs;
 use std::time::Duration;
 
-use storage::{Engine, EngineConfig, SeriesPredicate, TimeSpan};
+use storage::{Engine, EngineConfig, SeriesPredicate, TimeSpan, WriteOrigin, WriteRequest};
+use test_support::random::{SeededRng, seeds};
 
 use crate::change_helpers::ApplyChanges;
 use crate::common::{
-    ManualClocks, batch, delete, float, list_files_recursively, open, wait_until, write,
+    ManualClocks, Value, VisibleValues, batch, block_on, delete, float, host_predicate,
+    list_files_recursively, open, visible_values, wait_until, write,
 };
 
 const MINUTE: i64 = 60_000_000_000;
@@ -71,4 +73,85 @@ fn deleted_points_are_purged_within_an_hour_despite_repeated_deletes() {
         clocks.advance(5 * MINUTE);
     }
     assert_eq!(earliest(), Some(14 * HOUR));
+}
+
+/// The series are long and the deletes short, so that merges copy the rows between them in one piece.
+#[test]
+fn many_random_deletes_hide_exactly_their_points() {
+    for seed in seeds("DELETE_SEEDS", 2) {
+        let mut rng = SeededRng::new(seed);
+        let directory = tempfile::tempdir().unwrap();
+        let engine = open(directory.path(), |config| {
+            config.flush_rows = 5_000;
+            config.layout.keep_versions = seed % 2 == 1;
+        });
+        let hosts: Vec<String> = (0..20)
+            .map(|index| format!("h{}", (index * 7) % 20))
+            .collect();
+        let mut expected = VisibleValues::new();
+
+        for round in 0..3 {
+            // The last round writes another field into the points of the first.
+            let field = if round == 2 { "w" } else { "v" };
+            let fields = [(field, Value::Int(round))];
+            let times = (0..400).map(|step| round % 2 * DAY + step * MINUTE);
+            let points = hosts
+                .iter()
+                .flat_map(|host| times.clone().map(|time| (host.as_str(), time, &fields[..])));
+            let points: Vec<_> = points.collect();
+            write(&engine, batch("m", &points));
+            for (host, time, _) in points {
+                expected.insert(
+                    (host.into(), time, format!("{field}:integer")),
+                    Value::Int(round),
+                );
+            }
+            if round < 2 {
+                engine.flush().unwrap();
+            }
+
+            for _ in 0..15 {
+                let first = rng.below(2) as i64 * DAY + rng.below(400) as i64 * MINUTE;
+                let time = TimeSpan::new(first, first + rng.below(3).pow(4) as i64 * MINUTE);
+                let host = hosts.get(rng.below(hosts.len() + 1));
+                let series = host.map_or(SeriesPredicate::All, |host| host_predicate(host));
+                delete(&engine, "m", &series, time).unwrap();
+                expected.retain(|key, _| {
+                    !time.contains(key.1) || host.is_some_and(|host| *host != key.0)
+                });
+            }
+            assert!(
+                visible_values(&engine, "m") == expected,
+                "seed {seed}, round {round}"
+            );
+        }
+
+        engine.flush().unwrap();
+        engine.compact(None).unwrap();
+        assert!(visible_values(&engine, "m") == expected, "seed {seed}");
+    }
+}
+
+#[test]
+fn delete_does_not_flush_the_points_of_another_database() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open(directory.path(), |_| {});
+    write_hours(&engine, 3);
+    engine.create_database("other", None).unwrap();
+    let request = WriteRequest {
+        database: "other".into(),
+        policy: None,
+        batch: batch("m", &[("a", 1, &[("v", float(1.0))])]),
+        origin: WriteOrigin::Local,
+        return_stored: false,
+        options: Default::default(),
+    };
+    block_on(engine.write(request)).unwrap();
+
+    delete(&engine, "m", &SeriesPredicate::All, TimeSpan::new(0, 0)).unwrap();
+    engine.await_deletes();
+    assert_eq!(visible_values(&engine, "m").len(), 2);
+    // This waits for a flush that has begun.
+    drop(engine);
+    assert!(!directory.path().join("data/other").exists());
 }

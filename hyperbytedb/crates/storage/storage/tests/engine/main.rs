@@ -5,6 +5,7 @@
 
 mod anti_entropy;
 mod backfills;
+mod backlogs;
 mod backup;
 mod catalog_corruption;
 mod catalog_records;
@@ -25,6 +26,7 @@ mod migration;
 mod missing_points;
 mod model;
 mod monitoring;
+mod new_series;
 mod organization;
 mod overlaps;
 mod page_cache;

@@ -16,6 +16,7 @@ pub(crate) struct FileInfo {
     pub max_time: i64,
     pub min_version: Version,
     pub max_version: Version,
+    pub has_versions: bool,
     /// When its latest row arrived, in milliseconds since 1970.
     pub arrived_ms: u64,
     /// The file cannot be read, so it stays as it is.
@@ -33,6 +34,7 @@ impl FileInfo {
             max_time: file.max_time,
             min_version: file.min_version,
             max_version: file.max_version,
+            has_versions: file.has_versions,
             arrived_ms: file.arrived_ms(),
             is_corrupt,
         }
@@ -40,6 +42,11 @@ impl FileInfo {
 
     pub(super) fn sort_key(&self) -> (Version, u64) {
         (self.max_version, self.id)
+    }
+
+    /// Files of one class differ in their rows by less than a factor of four.
+    pub(super) fn size_class(&self) -> u32 {
+        self.rows.max(1).ilog(4)
     }
 
     pub(super) fn time_span(&self) -> TimeSpan {

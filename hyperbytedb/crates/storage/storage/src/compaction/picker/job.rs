@@ -8,7 +8,7 @@ use crate::metrics::COMPACTION_KINDS;
 /// The reason for a compaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum CompactionKind {
-    /// Compacts files of similar size while their slot receives writes.
+    /// Compacts files of similar size while their slot receives writes, or cannot be compacted as a whole.
     Tier,
     /// Compacts all files of an idle slot.
     Final,
@@ -36,6 +36,8 @@ pub(crate) struct CompactionJob {
     /// Ids of files.
     pub inputs: Vec<u64>,
     pub layout: OutputLayout,
+    /// Whether the outputs must store the version of each row, because other files are ordered between their rows.
+    pub keeps_versions: bool,
 }
 
 /// Consecutive time spans, one per output file. The first file also gets all earlier rows, the last all later ones.

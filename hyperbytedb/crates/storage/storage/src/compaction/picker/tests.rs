@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 
 use proptest::prelude::*;
 
+use test_support::random::{SeededRng, seeds};
+
 use super::*;
 use crate::clock::Version;
 
@@ -29,10 +31,25 @@ fn version(now_ms: u64, counter: u64) -> Version {
     Version(now_ms << 22 | counter << 10)
 }
 
-/// A model of a table. Each file maps the times of its rows to the versions of their writes.
+type ModelRows = BTreeMap<i64, (Version, Version)>;
+
+/// Keeps the row with the highest version at each time.
+fn merge_rows<'a>(files: impl Iterator<Item = &'a (FileInfo, ModelRows)>) -> ModelRows {
+    let mut merged = ModelRows::new();
+    for (time, row) in files.flat_map(|(_, rows)| rows) {
+        let winner = merged.entry(*time).or_insert(*row);
+        if row.0 > winner.0 {
+            *winner = *row;
+        }
+    }
+    merged
+}
+
+/// A model of a table. Each file maps the times of its rows to the versions that count in a merge, and to those of their
+/// writes.
 #[derive(Default)]
 struct TableModel {
-    files: Vec<(FileInfo, BTreeMap<i64, Version>)>,
+    files: Vec<(FileInfo, ModelRows)>,
     next_id: u64,
     rows_written: u64,
     rows_rewritten: u64,
@@ -41,21 +58,27 @@ struct TableModel {
 }
 
 impl TableModel {
-    fn add(&mut self, rows: BTreeMap<i64, Version>) {
-        let (Some(min), Some(max)) = (rows.keys().min(), rows.keys().max()) else {
+    fn add(&mut self, mut rows: ModelRows, has_versions: bool) {
+        let (Some(&min), Some(&max)) = (rows.keys().min(), rows.keys().max()) else {
             return;
         };
-        let max_version = rows.values().copied().max().unwrap_or_default();
+        let max_version = rows.values().map(|row| row.0).max().unwrap_or_default();
+        if !has_versions {
+            // Every row counts as having its file's highest version.
+            rows.values_mut().for_each(|row| row.0 = max_version);
+        }
+
         self.next_id += 1;
         let info = FileInfo {
             id: self.next_id,
             rows: rows.len() as u64,
             bytes: rows.len() as u64 * 10,
             series: 1 + self.next_id % 30,
-            min_time: *min,
-            max_time: *max,
-            min_version: max_version,
+            min_time: min,
+            max_time: max,
+            min_version: rows.values().map(|row| row.0).min().unwrap_or_default(),
             max_version,
+            has_versions,
             arrived_ms: max_version.millis(),
             is_corrupt: false,
         };
@@ -64,15 +87,15 @@ impl TableModel {
 
     /// Writes points with their versions into files, one for each span of time.
     fn flush(&mut self, points: &[(i64, Version)], span: i64) {
-        let mut partitions: BTreeMap<i64, BTreeMap<i64, Version>> = BTreeMap::new();
+        let mut partitions: BTreeMap<i64, ModelRows> = BTreeMap::new();
         for (time, version) in points {
             let partition = partitions.entry(time.div_euclid(span)).or_default();
-            partition.insert(*time, *version);
+            partition.insert(*time, (*version, *version));
             self.expected.insert(*time, *version);
             self.rows_written += 1;
         }
         for rows in partitions.into_values() {
-            self.add(rows);
+            self.add(rows, false);
         }
     }
 
@@ -84,23 +107,12 @@ impl TableModel {
         let Some(job) = plan(&self.file_infos(), now_ms, false, limits) else {
             return false;
         };
-        let (inputs, others) = std::mem::take(&mut self.files)
+        let (inputs, others): (Vec<_>, Vec<_>) = std::mem::take(&mut self.files)
             .into_iter()
             .partition(|(info, _)| job.inputs.contains(&info.id));
         self.files = others;
         assert_eq!(inputs.len(), job.inputs.len());
-        // Every row counts as having its file's highest version.
-        let mut merged: BTreeMap<i64, (Version, Version)> = BTreeMap::new();
-        for (info, rows) in inputs {
-            for (time, write_version) in rows {
-                let winner = merged
-                    .entry(time)
-                    .or_insert((info.max_version, write_version));
-                if info.max_version > winner.0 {
-                    *winner = (info.max_version, write_version);
-                }
-            }
-        }
+        let merged = merge_rows(inputs.iter());
         self.rows_rewritten += merged.len() as u64;
         let layout = job.layout;
         let mut outputs: BTreeMap<u64, BTreeMap<i64, (Version, Version)>> = BTreeMap::new();
@@ -111,27 +123,13 @@ impl TableModel {
                 .insert(time, row);
         }
         for rows in outputs.into_values() {
-            let file_version = rows.values().map(|row| row.0).max().unwrap_or_default();
-            self.add(rows.into_iter().map(|(time, row)| (time, row.1)).collect());
-            let (info, _) = self.files.last_mut().unwrap();
-            (info.min_version, info.max_version) = (file_version, file_version);
+            self.add(rows, job.keeps_versions);
         }
         true
     }
 
     fn visible_rows(&self) -> BTreeMap<i64, Version> {
-        let mut visible: BTreeMap<i64, (Version, Version)> = BTreeMap::new();
-        for (info, rows) in &self.files {
-            for (time, write_version) in rows {
-                let winner = visible
-                    .entry(*time)
-                    .or_insert((info.max_version, *write_version));
-                if info.max_version > winner.0 {
-                    *winner = (info.max_version, *write_version);
-                }
-            }
-        }
-        visible
+        merge_rows(self.files.iter())
             .into_iter()
             .map(|(time, row)| (time, row.1))
             .collect()
@@ -203,7 +201,7 @@ proptest! {
     fn any_history_converges_to_disjoint_correct_files(
         writes in writes(),
         // From files of a few rows to one file for everything.
-        target_bytes in prop_oneof![Just(30_u64), Just(200), Just(4_000)],
+        target_bytes in prop_oneof![Just(30_u64), Just(200), Just(4_000), Just(40_000)],
     ) {
         let (model, is_correct) = run_history(&writes, target_bytes);
         prop_assert!(is_correct && model.is_correct());
@@ -232,6 +230,7 @@ fn files_with_versions(versions: &[(u64, u64)], times: &[(i64, i64)]) -> Vec<Fil
         max_time: time.1,
         min_version: Version(versions.0),
         max_version: Version(versions.1),
+        has_versions: false,
         arrived_ms: 0,
         is_corrupt: false,
     });
@@ -427,4 +426,56 @@ fn corrupt_file_is_skipped_and_others_are_compacted() {
     assert_eq!(next(&files).unwrap().inputs, [1, 2]);
     assert_eq!(next(&files[1..]).unwrap().inputs, [4, 5]);
     assert_eq!(next(&files[1..4]), None);
+}
+
+/// Devices deliver backlogs of random lengths into three weeks of dense data. Some of their points overwrite others.
+#[test]
+fn random_backlogs_keep_few_files_and_rewrite_little() {
+    const DAYS: i64 = 21;
+    let limits = CompactionLimits {
+        partition_ns: 10_000,
+        max_series: 1_000,
+        ..limits(false, 10_000_000)
+    };
+    let end = DAYS * limits.partition_ns;
+
+    // With a backlog every minute, no slot is ever idle. With one every 70 minutes, all slots are in between.
+    for (seed, pause_minutes) in seeds("PICKER_SEEDS", 1).flat_map(|seed| [(seed, 1), (seed, 70)]) {
+        let mut rng = SeededRng::new(seed);
+        let mut model = TableModel::default();
+        let mut now_ms = 30_000_000 * MINUTE_MS;
+        let old: Vec<(i64, Version)> = (0..end)
+            .step_by(10)
+            .map(|time| (time, version(now_ms, 1)))
+            .collect();
+        model.flush(&old, limits.partition_ns);
+
+        let mut most_files = 0;
+        for _ in 0..240 {
+            now_ms += pause_minutes * MINUTE_MS;
+            let days = rng.between(1, DAYS as u64) as i64;
+            let start = end - days * limits.partition_ns + rng.between(0, 499) as i64 * 5;
+            let times = (start..end).step_by(5_000);
+            let backlog: Vec<(i64, Version)> =
+                times.map(|time| (time, version(now_ms, 1))).collect();
+            // As a flush does, which gives at most 16 sparse partitions a file each.
+            let partitions_per_file = if days > 16 { 8 } else { 1 };
+            model.flush(&backlog, partitions_per_file * limits.partition_ns);
+
+            while model.compact_once(now_ms + (pause_minutes - 1) * MINUTE_MS, &limits) {}
+            most_files = most_files.max(model.files.len());
+        }
+        assert!(model.is_correct());
+
+        // There are 24 slots, and the backlogs have written about 2,000 files.
+        assert!(most_files <= 24 * 12, "{most_files} files, seed {seed}");
+        let days_passed = 240 * pause_minutes / (24 * 60);
+        let late_rows = model.rows_written - old.len() as u64;
+        let allowed = 8 * late_rows + (2 + 2 * days_passed) * old.len() as u64;
+        assert!(
+            model.rows_rewritten <= allowed,
+            "{} rows rewritten, seed {seed}",
+            model.rows_rewritten
+        );
+    }
 }

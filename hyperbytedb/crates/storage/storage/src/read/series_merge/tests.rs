@@ -10,6 +10,7 @@ use test_support::random::SeededRng;
 
 use super::*;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate, Tombstone};
+use crate::clock::Version;
 use crate::faults::NoFaults;
 use crate::files::LocalStore;
 use crate::parquet::read::ReadMode;
@@ -145,21 +146,21 @@ fn is_hidden(tombstone: &DatabaseTombstone, series: SeriesId, time: i64, version
 }
 
 impl TombstoneFilter for ModelTombstones<'_> {
-    fn hides(&self, series: SeriesId, time: i64, version: Version) -> bool {
-        let mut tombstones = self
-            .0
-            .iter()
-            .filter(|tombstone| tombstone.fields().is_none());
-        tombstones.any(|tombstone| is_hidden(tombstone, series, time, version))
+    fn find_hidden(&self, rows: &Rows) -> Hidden {
+        let columns = columns();
+        let applies = |tombstone: &DatabaseTombstone, column: Option<ColumnId>| match column {
+            None => tombstone.fields().is_none(),
+            Some(column) => tombstone.applies_to_field(&columns[column as usize].name),
+        };
+        let mut hidden = Hidden::test_each(rows, |column, series, time, version| {
+            let mut tombstones = self.0.iter();
+            tombstones.any(|it| applies(it, column) && is_hidden(it, series, time, version))
+        });
+        // The reference takes the general path of the merge.
+        hidden.has_dropped_fields = true;
+        hidden
     }
-    fn hides_value(&self, column: ColumnId, series: SeriesId, time: i64, version: Version) -> bool {
-        let field = &columns()[column as usize].name;
-        let mut tombstones = self
-            .0
-            .iter()
-            .filter(|tombstone| tombstone.applies_to_field(field));
-        tombstones.any(|tombstone| is_hidden(tombstone, series, time, version))
-    }
+
     fn may_hide(&self) -> bool {
         true
     }
