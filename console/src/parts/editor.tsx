@@ -24,6 +24,7 @@ interface Props {
 
 /** How long typing has to rest before choices are looked up, in milliseconds. */
 const REST_MS = 150
+const CURSOR_KEYS = ['ArrowLeft', 'ArrowRight', 'Home', 'End', 'PageUp', 'PageDown']
 
 /** Where a character stands inside of an element. */
 function placeOf(element: HTMLElement, at: number): { left: number; top: number } {
@@ -47,7 +48,8 @@ export function Editor({ text, language, label, placeholder, error, onChange, on
   const copy = useRef<HTMLPreElement>(null)
   const asking = useRef<AbortController | undefined>(undefined)
   const [open, setOpen] = useState<Choices & { left: number; top: number }>()
-  const [chosen, setChosen] = useState(0)
+  // Until an arrow key selects a choice, this is -1 and Enter begins a new line.
+  const [chosen, setChosen] = useState(-1)
 
   const close = () => {
     asking.current?.abort()
@@ -65,8 +67,7 @@ export function Editor({ text, language, label, placeholder, error, onChange, on
     if (own.signal.aborted || !found?.choices.length) return
     const { left, top } = placeOf(copy.current!, found.from)
     setOpen({ ...found, left: Math.max(0, Math.min(left, copy.current!.clientWidth - 240)), top })
-    // Where nothing is typed yet, Enter still begins a new line.
-    setChosen(found.from === selectionStart ? -1 : 0)
+    setChosen(-1)
   }
   const take = (choice: string) => {
     field.current!.focus()
@@ -78,6 +79,9 @@ export function Editor({ text, language, label, placeholder, error, onChange, on
     close()
   }
   const press = (event: KeyboardEvent) => {
+    if (event.isComposing) return
+    // The choices replace the text at which the cursor stood.
+    if (CURSOR_KEYS.includes(event.key)) return close()
     const choices = open?.choices
     if (event.key === 'Enter' && (event.ctrlKey || event.metaKey)) {
       close()
@@ -85,8 +89,10 @@ export function Editor({ text, language, label, placeholder, error, onChange, on
     } else if (event.key === ' ' && event.ctrlKey) void look(0)
     else if (choices && event.key === 'ArrowDown') setChosen((chosen + 1) % choices.length)
     else if (choices && event.key === 'ArrowUp') setChosen((Math.max(chosen, 0) + choices.length - 1) % choices.length)
+    else if (event.key === 'ArrowDown' || event.key === 'ArrowUp') return close()
     else if (choices && event.key === 'Escape') close()
-    else if (choices?.[chosen] && (event.key === 'Enter' || event.key === 'Tab')) take(choices[chosen])
+    else if (choices && event.key === 'Tab' && !event.shiftKey) take(choices[Math.max(chosen, 0)]!)
+    else if (choices?.[chosen] && event.key === 'Enter') take(choices[chosen])
     else return
     event.preventDefault()
   }
