@@ -1,7 +1,6 @@
 import { deepEqual, equal, ok } from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorToken } from '../src/explorer/error-marker'
-import { fluxChoicesAt } from '../src/flux/completion'
 import { FluxReader } from '../src/flux/csv'
 import { fluxString } from '../src/flux/syntax'
 import { usesRange, withRange } from '../src/influxql/range'
@@ -100,17 +99,4 @@ test('an error is marked where it stands in the editor', () => {
 
 test('a name stays text in a string literal', () => {
   equal(fluxString('a"\\\n$ $'.concat('{b}')), '"a\\"\\\\\\n$ \\$'.concat('{b}"'))
-})
-
-test('completion offers the functions that begin with what is typed, and the members of imported packages', () => {
-  const choices = (text: string) => fluxChoicesAt(text, text.length).choices
-  deepEqual(fluxChoicesAt('data |> aggr', 12), { from: 8, to: 12, choices: ['aggregateWindow()'] })
-  deepEqual(choices('data |> highestm'), ['highestMax()'])
-  deepEqual(choices('data |> aggregateWindow(every: 1m, fn: med'), ['median'])
-  deepEqual(choices('import "types"\ntypes.'), ['isNumeric()', 'isType()'])
-  deepEqual(choices('import j "experimental/json"\nx = j.p'), ['parse()'])
-  deepEqual(choices('import "influxdata/influxdb/tasks"\nx = tas'), ['tasks'])
-  ok(choices('data |> ').includes('count()'))
-  for (const text of ['types.is', 'x = r.me', 'x = "me', '// me', 'filter(fn: (r', 'range(sta', 'x = ', 'f(fn: mean'])
-    deepEqual(choices(text), [], text)
 })

@@ -6,7 +6,7 @@ import { query } from '../server/query'
 import { type Field, fields, NAMES_MAX, tags, tagValues } from '../server/schema'
 import { MINUTE_MS, zone, zoneName } from '../time/zone'
 import { type QuerySpec, timeRange } from './query-spec'
-import { freeName, isNumeric, type Selection, withSelection } from './selection'
+import { isNumeric, type Selection, tagColumns, withSelection } from './selection'
 
 /** A measurement in one retention policy. An empty policy stands for the default one. */
 export interface Source {
@@ -117,7 +117,6 @@ async function firstSelection(from: Source, preferred: string[], signal: AbortSi
   const candidates = columns.fields.filter(({ name }) => preferred.includes(name))
   const numeric = candidates.find(isNumeric)
   const fieldNames = columns.fields.map(({ name }) => name)
-  const taken = [...fieldNames, ...columns.tags]
   return {
     measurement: from.measurement,
     // One field, because different fields rarely have the same unit.
@@ -127,7 +126,7 @@ async function firstSelection(from: Source, preferred: string[], signal: AbortSi
     function: numeric ? 'mean' : 'none',
     interval: 'auto',
     timeZone: zoneName(zone.value),
-    tagColumns: columns.tags.map((tag) => [tag, fieldNames.includes(tag) ? freeName(`tag_${tag}`, taken) : tag]),
+    tagColumns: tagColumns(fieldNames, columns.tags),
   }
 }
 

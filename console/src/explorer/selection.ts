@@ -60,6 +60,10 @@ export function freeName(name: string, taken: string[]): string {
   return taken.includes(name) ? freeName(`${name}_`, taken) : name
 }
 
+/** Each tag with the name of its column in SQL, which differs if a field has the same name. */
+export const tagColumns = (fields: string[], tags: string[]): [string, string][] =>
+  tags.map((tag) => [tag, fields.includes(tag) ? freeName(`tag_${tag}`, [...fields, ...tags]) : tag])
+
 function influxqlStatement(selection: Selection, policy: string | undefined): string {
   const { fields, filters, groupBy, function: wanted, interval } = selection
   const shadowed = new Set(selection.tagColumns.flatMap(([tag, column]) => (tag === column ? [] : [tag])))
@@ -87,8 +91,8 @@ function influxqlStatement(selection: Selection, policy: string | undefined): st
 
 function sqlStatement(selection: Selection, database: string, policy: string | undefined): string {
   const { fields, filters, groupBy, function: wanted, interval } = selection
-  const tagColumns = new Map(selection.tagColumns)
-  const column = (tag: string): string => tagColumns.get(tag) ?? tag
+  const columnsByTag = new Map(selection.tagColumns)
+  const column = (tag: string): string => columnsByTag.get(tag) ?? tag
   const conditions = filters.map(
     ({ tag, values }) => `${identifier(column(tag))} IN (${values.map(literal).join(', ')})`,
   )
@@ -97,7 +101,7 @@ function sqlStatement(selection: Selection, database: string, policy: string | u
   const tags = groupBy.map(column).map(identifier)
   const names = fields.map(({ name }) => name)
   if (wanted === 'none') {
-    const shownTags = tags.length ? tags : [...tagColumns.values()].map(identifier)
+    const shownTags = tags.length ? tags : [...columnsByTag.values()].map(identifier)
     return `SELECT ${['time', ...shownTags, ...names.map(identifier)].join(', ')}\n${from}\nORDER BY time DESC`
   }
   // An alias would replace a column of the same name in the whole statement.

@@ -1,3 +1,4 @@
+import { type Typed, tokenAt, typedAt } from '../completion'
 import { isSignificant, type Token, tokens } from './tokens'
 import { FUNCTIONS, SHOWN, STATEMENTS } from './words'
 
@@ -5,12 +6,7 @@ import { FUNCTIONS, SHOWN, STATEMENTS } from './words'
 export type Names = 'databases' | 'measurements' | 'tags' | 'fields' | 'values'
 
 /** What may stand at a place of a text. */
-export interface Completion {
-  /** The part of the text that a choice replaces. */
-  from: number
-  to: number
-  /** What is typed of a word, name or value, without quotes. */
-  typed: string
+export interface Completion extends Typed {
   words: string[]
   names: Names[]
   /** What the statement reads from, as it stands there. */
@@ -93,29 +89,21 @@ function comparedTag(before: Token[]): string {
 
 const unquoted = (text: string) => text.replace(/^["']|["']$/g, '').replace(/\\(.)/g, '$1')
 
-/** Whether the end of a quoted token is its closing quote. */
-const isClosed = (token: Token) => /^(["']).*\1$/.test(token.text) && token.text.length > 1
-
 /** What may stand at a place; `undefined` inside of a comment, number or regular expression. */
 export function completionAt(text: string, at: number): Completion | undefined {
   const all = tokens(text)
-  const typed = all.find(
-    (token) => token.from < at && at <= token.to && token.kind !== 'space' && token.kind !== 'symbol',
-  )
-  if (typed && ['comment', 'number', 'regex'].includes(typed.kind)) return undefined
-  if (typed && isClosed(typed) && at === typed.to) return undefined
-  const from = typed?.from ?? at
+  const typed = typedAt(all, at)
+  if (!typed) return undefined
+  const { from } = typed
   const begin = all.findLast((token) => token.text === ';' && token.to <= from)?.to ?? 0
   const end = all.find((token) => token.text === ';' && token.from >= from)?.from ?? text.length
   const statement = all.filter((token) => token.from >= begin && token.to <= end && isSignificant(token))
   const before = statement.filter((token) => token.to <= from)
   const place = placeAfter(before)
-  if (typed?.kind === 'string' && !place.names.includes('values')) return undefined
+  if (tokenAt(all, at)?.kind === 'string' && !place.names.includes('values')) return undefined
   return {
     ...place,
-    from,
-    to: typed && isClosed(typed) ? typed.to : at,
-    typed: unquoted(text.slice(from, at)),
+    ...typed,
     source: sourceOf(statement),
     tag: place.names.includes('values') ? comparedTag(before) : '',
   }

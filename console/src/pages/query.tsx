@@ -9,7 +9,6 @@ import { activeSelection } from '../explorer/selection'
 import { QuerySession, type QueryState } from '../explorer/session'
 import { RangeSelect, RefreshSelect, ZoneSelect } from '../explorer/time-controls'
 import { SchemaTree } from '../explorer/tree'
-import { fluxChoicesAt } from '../flux/completion'
 import { rangeText, usesRange } from '../influxql/range'
 import { explained, hasPassword } from '../influxql/statements'
 import { type Language, languageOf, rememberLanguage } from '../language'
@@ -21,6 +20,8 @@ import { DatabaseSelect, PolicySelect, useDatabase } from '../parts/target'
 import type { Progress } from '../result/run'
 import { link } from '../route'
 import { choicesAt } from '../server/choices'
+import { fluxChoicesAt } from '../server/flux-choices'
+import { sqlChoicesAt } from '../server/sql-choices'
 import { Shared, useShared } from '../shared'
 import { setZone, type Zone, zoneName } from '../time/zone'
 
@@ -29,6 +30,8 @@ const EXAMPLES: Record<Language, string> = {
   sql: 'SELECT toStartOfInterval(time, $interval) AS t, host, avg(usage) FROM cpu WHERE $time GROUP BY t, host ORDER BY t',
   flux: 'from(bucket: "db") |> range(start: v.timeRangeStart, stop: v.timeRangeStop) |> aggregateWindow(every: v.windowPeriod, fn: mean)',
 }
+
+const COMPLETIONS = { influxql: choicesAt, sql: sqlChoicesAt, flux: fluxChoicesAt }
 
 const NO_PROGRESS = new Shared<Progress | undefined>(undefined)
 
@@ -165,12 +168,8 @@ function Statements({ session, state, database }: PartProps): JSX.Element {
   const language = languageOf(draft)
   const explain = explanation(text, language)
   const run = (): void => void session.run(database)
-  const complete = async (text: string, index: number): Promise<Choices | undefined> =>
-    language === 'flux'
-      ? fluxChoicesAt(text, index)
-      : language === 'influxql'
-        ? choicesAt(text, index, database, draft.rp)
-        : undefined
+  const complete = (text: string, index: number): Promise<Choices | undefined> =>
+    COMPLETIONS[language](text, index, database, draft.rp)
   return (
     <div class="ask">
       <Editor

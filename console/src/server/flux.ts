@@ -1,8 +1,12 @@
 import { FluxReader } from '../flux/csv'
+import { TIME_LIMIT_MS } from '../influxql/range'
 import type { Part, Statements } from './query'
 import { request } from './request'
 import { INCOMPLETE } from './sql'
 import { texts } from './stream'
+
+/** The arguments of a range that holds all times. */
+export const UNBOUNDED = `start: ${new Date(-TIME_LIMIT_MS).toISOString()}, stop: ${new Date(TIME_LIMIT_MS).toISOString()}`
 
 /** Sends a Flux script. Unless it is confirmed, the node refuses one that writes. */
 function requestFlux({ text, isConfirmed }: Statements, signal?: AbortSignal): Promise<Response> {
@@ -25,6 +29,17 @@ async function* partsOf({ body }: Response): AsyncGenerator<Part> {
 
 export async function* streamFlux(script: Statements, signal: AbortSignal): AsyncGenerator<Part> {
   yield* partsOf(await requestFlux(script, signal))
+}
+
+/** The values of one column, over all results of a script that only reads. */
+export async function fluxColumn(text: string, column: string, signal?: AbortSignal): Promise<string[]> {
+  const found: string[] = []
+  for await (const { series = [] } of partsOf(await requestFlux({ text, target: {} }, signal))) {
+    for (const { columns, values = [] } of series) {
+      for (const row of values) found.push(String(row[columns.indexOf(column)]))
+    }
+  }
+  return found
 }
 
 /** The annotated CSV of a script's results, once it is known to be complete. */
