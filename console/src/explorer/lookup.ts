@@ -93,7 +93,7 @@ export async function loadExtent(from: Source, range: Range, signal: AbortSignal
 }
 
 /** A range that holds both points, with round ends if they are far apart. */
-export function spanAround({ first, last }: Extent): TimeSpan {
+export function spanAround({ first, last }: Pick<Extent, 'first' | 'last'>): TimeSpan {
   const margin = first === last ? SINGLE_POINT_MARGIN_MS : 0
   const unit = [MINUTE_MS, 1000].find((size) => last - first + 2 * margin >= 60 * size) ?? 1
   const start = (time: number): number => Math.floor(time / unit) * unit

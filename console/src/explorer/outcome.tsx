@@ -10,7 +10,6 @@ import { hasStatus } from '../server/request'
 import { useShared } from '../shared'
 import { zone } from '../time/zone'
 import { EmptyResultHint } from './empty-result'
-import { timeRange } from './query-spec'
 import type { Execution, QuerySession } from './session'
 import { REFRESH_INTERVALS } from './time-controls'
 
@@ -60,11 +59,11 @@ function useAutoRefresh(seconds: number | undefined, session: QuerySession): boo
   return isSlow
 }
 
-function timeAxis({ spec, startedAt }: Execution, session: QuerySession): TimeAxis {
+function timeAxis({ spec, range, startedAt }: Execution, session: QuerySession): TimeAxis {
   const uses = (variable: '$time' | '$interval'): boolean => usesVariable(spec.q ?? '', variable, languageOf(spec))
   if (!uses('$time')) return {}
   return {
-    span: uses('$interval') ? rangeBounds(timeRange(spec), startedAt) : undefined,
+    span: uses('$interval') ? rangeBounds(range, startedAt) : undefined,
     onRange: (from, to): void => void session.zoomIn(rangeText({ from, to })),
     onReset: (): void => void session.zoomOut(),
   }

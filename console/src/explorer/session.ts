@@ -5,7 +5,7 @@
  * page's address, and following a link does the reverse. Nothing that is not confirmed can change data, because the
  * node rejects it; only Run and Explain ask for that confirmation.
  */
-import { rangeOf, withRange } from '../influxql/range'
+import { type Range, rangeOf, usesRange, withRange } from '../influxql/range'
 import { hasPassword } from '../influxql/statements'
 import { languageOf } from '../language'
 import { askToRun } from '../parts/change'
@@ -14,6 +14,7 @@ import { link, setRoute } from '../route'
 import { needsConfirmation } from '../server/query'
 import { credentials } from '../server/session'
 import { Shared } from '../shared'
+import { allTimeRange } from './all-time'
 import { addToHistory } from './library'
 import { firstQuery, type Source, withAllPoints } from './lookup'
 import { DEFAULT_RANGE, linkParameters, type QuerySpec, timeRange, toQuerySpec } from './query-spec'
@@ -24,6 +25,8 @@ export interface Execution {
   /** What the editor held. It differs from the query's text for Explain. */
   editorText: string
   run: Run
+  /** What the variables stand for. For all time in Flux, the run replaces it when it has looked up the points. */
+  range: Range
   /** When it started, in milliseconds since 1970. */
   startedAt: number
 }
@@ -269,9 +272,18 @@ export class QuerySession {
 
 function prepare(spec: QuerySpec, editorText: string): Execution {
   const language = languageOf(spec)
-  const text = withRange(spec.q ?? '', timeRange(spec), language)
-  const run = new Run(text, { database: spec.db, policy: spec.rp, language }, false)
-  return { spec, editorText, run, startedAt: Date.now() }
+  const text = spec.q ?? ''
+  const range = timeRange(spec)
+  const fitToPoints = async (signal: AbortSignal): Promise<string> => {
+    execution.range = await allTimeRange(text, signal)
+    return withRange(text, execution.range, language)
+  }
+  const needsFitting = language === 'flux' && spec.range === 'all' && usesRange(text, language)
+
+  const target = { database: spec.db, policy: spec.rp, language }
+  const run = new Run(withRange(text, range, language), target, false, needsFitting ? fitToPoints : undefined)
+  const execution: Execution = { spec, editorText, run, range, startedAt: Date.now() }
+  return execution
 }
 
 /** Applies a change of settings, also to the statement if the tree has built it. */

@@ -158,7 +158,7 @@ function useErrorMarker({ draft, execution }: QueryState): { message: string; fr
   const progress = useShared<Progress | undefined>((execution?.run.progress as typeof NO_PROGRESS) ?? NO_PROGRESS)
   const message = progress && failureMessage(progress)
   if (!message || !draft.q || execution?.spec.q !== draft.q) return undefined
-  const token = errorToken(message, draft.q, timeRange(execution.spec), languageOf(draft))
+  const token = errorToken(message, draft.q, execution.range, languageOf(draft))
   return token && { message, from: token.from }
 }
 

@@ -36,10 +36,12 @@ export class Run {
   private rows = 0
   private isCut = false
 
+  /** `lookUpText` gives the text that is sent, if that depends on the node's data. */
   constructor(
-    readonly text: string,
+    public text: string,
     readonly target: Target,
     readonly isConfirmed: boolean,
+    private readonly lookUpText?: (signal: AbortSignal) => Promise<string>,
   ) {
     this.progress = new Shared(this.now('running'))
   }
@@ -50,6 +52,7 @@ export class Run {
 
   async go() {
     try {
+      if (this.lookUpText) this.text = await this.lookUpText(this.leaving.signal)
       await this.read()
       this.progress.value = this.now('done')
     } catch (error) {
