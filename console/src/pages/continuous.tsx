@@ -24,7 +24,7 @@ import {
 const REFRESH_MS = 5000
 
 const example = (database: string): string =>
-  `CREATE CONTINUOUS QUERY "hourly" ON ${identifier(database)} BEGIN SELECT mean(*) INTO "hourly" FROM "measurement" GROUP BY time(1h), * END`
+  `CREATE CONTINUOUS QUERY "hourly" ON ${identifier(database)} BACKFILL BEGIN SELECT mean(*) INTO "hourly" FROM "measurement" GROUP BY time(1h), * END`
 
 export function ContinuousQueries(): JSX.Element {
   const { canWrite } = useAccess()

@@ -1,7 +1,7 @@
 // The Continuous queries page: outcomes of real backfills, and what each user is offered.
 import { doesNotMatch, equal, match } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
-import { button } from '../admin.mjs'
+import { button, submit } from '../admin.mjs'
 import { go } from '../browser.mjs'
 import { withConsole } from '../session.mjs'
 
@@ -36,6 +36,24 @@ async function backfillOutcome(page, name) {
   await cell.filter({ hasNotText: /^(none|waiting|running)/ }).waitFor({ timeout: 60_000 })
   return cell.innerText()
 }
+
+export const the_template_of_a_continuous_query_computes_old_points = (browser, node) =>
+  withDatabase(node, () =>
+    withConsole(browser, node, async (page) => {
+      await go(page, 'query', { db: DB })
+      await page.getByRole('region', { name: 'Measurements' }).waitFor()
+      await go(page, 'continuous')
+      await page.getByRole('link', { name: 'New continuous query' }).click()
+      await page.getByText('Click Run to review and confirm it').waitFor()
+      const editor = page.getByLabel('Statements')
+      await editor.fill((await editor.inputValue()).replace('"measurement"', 'm'))
+      await button(page, 'Run').click()
+      await submit(page, 'Run')
+      await page.getByRole('status').filter({ hasText: 'Done' }).waitFor()
+      await go(page, 'continuous')
+      match(await backfillOutcome(page, 'hourly'), /3 points/)
+    }),
+  )
 
 export const backfills_show_whether_their_points_were_written = (browser, node) =>
   withDatabase(node, async () => {
