@@ -12,6 +12,7 @@ import { zone } from '../time/zone'
 import { EmptyResultHint } from './empty-result'
 import type { Execution, QuerySession } from './session'
 import { REFRESH_INTERVALS } from './time-controls'
+import { likelyLanguage } from './wrong-language'
 
 interface Props {
   session: QuerySession
@@ -69,6 +70,24 @@ function timeAxis({ spec, range, startedAt }: Execution, session: QuerySession):
   }
 }
 
+function LanguageHint({ session, execution, editorText }: Props): JSX.Element | null {
+  const { spec, run } = execution
+  const message = useShared(run.progress).error?.message
+  const isCurrent = languageOf(spec) === 'influxql' && editorText === spec.q
+  const lang = isCurrent && message && likelyLanguage(editorText, message)
+  if (!lang) return null
+
+  const name = lang === 'flux' ? 'Flux' : 'SQL'
+  return (
+    <p class="tools hint">
+      This looks like {name}, but the language is set to InfluxQL.
+      <button type="button" onClick={(): void => void session.choose({ lang })}>
+        Run as {name}
+      </button>
+    </p>
+  )
+}
+
 /** The results of an execution, refreshed if the user has asked for it. */
 export function Outcome({ session, execution, refresh = '', editorText }: Props): JSX.Element {
   const { run, startedAt } = execution
@@ -91,6 +110,7 @@ export function Outcome({ session, execution, refresh = '', editorText }: Props)
   return (
     <>
       <Results run={run} axis={timeAxis(execution, session)} remark={remarks.filter(Boolean).join('; ')} />
+      <LanguageHint session={session} execution={execution} editorText={editorText} />
       {isEmpty && <EmptyResultHint spec={execution.spec} onChoose={(change): void => void session.choose(change)} />}
     </>
   )
