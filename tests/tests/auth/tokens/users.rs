@@ -42,6 +42,19 @@ fn create_login(caller: &Caller, body: &Value, password: &str) -> String {
     path
 }
 
+/// Returns the id of a new user with a role, which is `members` or `owners`.
+fn create_user_with_role(operator: &Caller, name: &str, role: &str) -> String {
+    let id = create_user(operator, name);
+    let organization = text(&operator.get("orgs")["orgs"][0]["id"]);
+    let path = format!("orgs/{organization}/{role}");
+    operator.expect(201, ("POST", &path), &json!({ "id": id }));
+    id
+}
+
+fn first_bucket(operator: &Caller) -> String {
+    text(&operator.get("buckets?name=first")["buckets"][0]["id"])
+}
+
 fn create_user(operator: &Caller, name: &str) -> String {
     let id = text(&operator.expect(201, ("POST", "users"), &json!({ "name": name }))["id"]);
     operator.expect(
@@ -188,4 +201,49 @@ fn login_and_its_status_reach_every_node() {
         );
         assert_eq!(rights(there, &login), [false, false]);
     }
+}
+
+#[test]
+fn revoke_fails_exactly_if_a_role_or_a_bucket_permission_still_gives_the_right() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    operator.create_bucket("other");
+    let otto = create_user_with_role(&operator, "otto", "members");
+    let body =
+        json!({ "token": "scale", "permissions": [on_bucket("write", &first_bucket(&operator))] });
+    let login = create_login(&operator, &body, "weighs-sacks");
+    let remove_role = format!("influx org members remove --member {otto}");
+    let delete_login = format!("influx v1 auth delete --id {}", &login[1..]);
+    let result = |statement: &str| operator.query("", statement).json()["results"][0].take();
+
+    operator.run("", "GRANT ALL ON first TO otto");
+    for (statement, remedy) in [
+        ("REVOKE ALL ON first FROM otto", Some(&remove_role)),
+        ("REVOKE READ ON other FROM otto", Some(&remove_role)),
+        ("REVOKE WRITE ON other FROM otto", None),
+        ("REVOKE ALL PRIVILEGES FROM otto", None),
+        ("REVOKE WRITE ON first FROM scale", Some(&delete_login)),
+        ("REVOKE READ ON first FROM scale", None),
+        ("REVOKE ALL ON other FROM scale", None),
+        ("REVOKE ALL ON first FROM root", None),
+    ] {
+        let error = result(statement)["error"].take();
+        match remedy {
+            Some(remedy) => assert!(text(&error).contains(remedy), "{statement}: {error}"),
+            None => assert_eq!(error, Value::Null, "{statement}"),
+        }
+    }
+    // The statement that failed has still removed the privilege.
+    assert_eq!(rights(&operator, "otto:long-enough"), [true, false]);
+
+    for (user, remedy) in [("otto", &remove_role), ("scale", &delete_login)] {
+        let grants = result(&format!("SHOW GRANTS FOR {user}"));
+        let rows = json!([["first", "NO PRIVILEGES"], ["other", "NO PRIVILEGES"]]);
+        assert_eq!(grants["series"][0]["values"], rows);
+        assert!(
+            text(&grants["messages"][0]["text"]).contains(remedy),
+            "{grants}"
+        );
+    }
+    assert_eq!(result("SHOW GRANTS FOR root")["messages"], Value::Null);
 }

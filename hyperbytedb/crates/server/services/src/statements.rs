@@ -14,6 +14,7 @@ mod influxql_read;
 mod into;
 mod measurements;
 mod names;
+mod permissions;
 mod query_thread;
 mod renames;
 mod request;

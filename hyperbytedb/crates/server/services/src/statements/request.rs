@@ -493,9 +493,15 @@ impl<'a> RequestExecution<'a> {
                 "deprecated use of '{statement}' in a read only context, please use a POST request instead"
             ));
         }
-        if let Statement::DropUser { name } = statement {
-            warnings.extend(users::drop_warning(name, &self.service.engine));
-        }
+        let engine = &self.service.engine;
+        warnings.extend(match statement {
+            Statement::DropUser { name } => users::drop_warning(name, engine),
+            Statement::ShowGrants { user } => users::permissions_warning(user, engine),
+            Statement::Revoke(revoke) if revoke.database.is_none() => {
+                users::permissions_warning(&revoke.user, engine)
+            }
+            _ => None,
+        });
         let messages = warnings.into_iter().map(|text| ResultMessage {
             level: "warning".to_string(),
             text,

@@ -89,7 +89,7 @@ pub fn apply(
             users::set_password(user, password, engine, changes)?;
         }
         Statement::Grant(grant) => users::grant(grant, changes)?,
-        Statement::Revoke(revoke) => users::revoke(revoke, identity, changes)?,
+        Statement::Revoke(revoke) => users::revoke(revoke, identity, engine, changes)?,
         Statement::DropShard { id } => schema_context.shards.drop_shard(*id, engine, changes)?,
         other => apply_schema_change(other, schema_context, context)?,
     }

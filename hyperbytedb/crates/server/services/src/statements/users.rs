@@ -8,7 +8,11 @@ use query::expression::value::Value;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, text_cell};
 use replication::SchemaChanger;
-use storage::{Engine, Privilege, SchemaChange, StorageError};
+use storage::{Action, Engine, Privilege, SchemaChange, StorageError};
+
+use super::permissions;
+
+const ALL_ACTIONS: &[Action] = &[Action::Read, Action::Write];
 
 /// Creates a user. Creating the same user again succeeds.
 ///
@@ -85,20 +89,50 @@ pub fn grant(grant: &Grant, changes: &SchemaChanger) -> Result<(), QueryError> {
 /// Revokes a privilege on a database, or all privileges.
 ///
 /// # Errors
-/// When the user or database does not exist, or the last admin would be demoted.
+/// When the user or database does not exist, or the last admin would be demoted. Also when the privilege is revoked, but
+/// a role or a permission on a bucket still gives the right.
 pub fn revoke(
     revoke: &Grant,
     identity: &Identity,
+    engine: &Engine,
     changes: &SchemaChanger,
 ) -> Result<(), QueryError> {
     let keeps_admin =
         revoke.database.is_none() && must_keep_admin(&revoke.user, identity, changes)?;
-    Ok(changes.apply(&SchemaChange::Revoke {
+    changes.apply(&SchemaChange::Revoke {
         user: revoke.user.clone(),
         database: revoke.database.clone(),
         privilege: to_storage_privilege(revoke.privilege),
         keeps_admin,
-    })?)
+    })?;
+
+    let Some(database) = &revoke.database else {
+        return Ok(());
+    };
+    let actions = match revoke.privilege {
+        AstPrivilege::Read => &[Action::Read],
+        AstPrivilege::Write => &[Action::Write],
+        AstPrivilege::All => ALL_ACTIONS,
+    };
+    let remaining = engine.with_schema(|schema| {
+        let user = schema.user(&revoke.user).ok()?;
+        permissions::describe(user, actions, Some(database), schema)
+    });
+    match remaining {
+        None => Ok(()),
+        Some(rights) => Err(QueryError::Invalid(format!(
+            "the privilege is revoked, but user {:?} may still {rights}",
+            revoke.user
+        ))),
+    }
+}
+
+/// Returns a warning if `user` has rights on points that are not privileges.
+pub fn permissions_warning(user: &str, engine: &Engine) -> Option<String> {
+    let rights = engine.with_schema(|schema| {
+        permissions::describe(schema.user(user).ok()?, ALL_ACTIONS, None, schema)
+    })?;
+    Some(format!("apart from privileges, user {user:?} may {rights}"))
 }
 
 /// # Errors
