@@ -232,12 +232,19 @@ fn migrate(target: &TargetNode, step: &str, from: &str, options: &[&str]) -> Com
 }
 
 fn api(target: &TargetNode, method: &str, path: &str, token: &str, body: &str) -> (u16, String) {
+    send(target, method, &format!("/api/v2/{path}"), token, body)
+}
+
+/// Calls a route of the logins for 1.x clients with the operator token.
+fn logins(target: &TargetNode, method: &str, path: &str, body: &Value) -> (u16, String) {
+    let path = format!("/private/legacy/authorizations{path}");
+    send(target, method, &path, "operator", &body.to_string())
+}
+
+fn send(target: &TargetNode, method: &str, path: &str, token: &str, body: &str) -> (u16, String) {
     let login = format!("Token {token}");
     let headers = [("authorization", login.as_str())];
-    let reply = target
-        .node
-        .client()
-        .send(method, &format!("/api/v2/{path}"), &headers, body);
+    let reply = target.node.client().send(method, path, &headers, body);
     reply.map(|reply| (reply.status, reply.text())).unwrap()
 }
 
@@ -359,6 +366,82 @@ fn later_run_follows_influxdb_but_revives_no_token_and_tasks_wait_for_the_finish
         ["orphan", "inactive", false]
     ]);
     assert_eq!(tasks(), expected);
+}
+
+#[test]
+fn migrated_login_is_a_login_and_later_runs_undo_no_revocation() {
+    let files = V2Files::new();
+    let target = start_target();
+    let from = path_str(files.path());
+    // The login must belong to this user, although it has another id than InfluxDB's.
+    let create = "/query?u=mover&p=x&q=CREATE+USER+ada+WITH+PASSWORD+'x'+WITH+ALL+PRIVILEGES";
+    assert_eq!(send(&target, "POST", create, "", "").0, 200);
+    migrate(&target, "run", from, &[RENAME]).assert(0, "equal");
+    let reads = |user, password| rights(&target, user, password)[0].clone();
+    let list: Value = serde_json::from_str(&logins(&target, "GET", "", &json!({})).1).unwrap();
+    let listed = &list["authorizations"][0];
+    assert_eq!([&listed["token"], &listed["user"]], ["grafana", "ada"]);
+    assert_eq!(reads("grafana", "secret"), [0xb2]);
+
+    // With two organizations, `bert` has rights on single buckets, but also one on the organization.
+    let revoke = "/query?u=mover&p=x&q=REVOKE+READ+ON+sensors+FROM+bert";
+    let (_, refusal) = send(&target, "POST", revoke, "", "");
+    assert!(refusal.contains("DROP USER bert"), "{refusal}");
+
+    let path = format!("/{}", id(0xc4));
+    let set_status = |status| logins(&target, "PATCH", &path, &json!({ "status": status })).0;
+    let password = json!({ "password": "another-one" });
+    assert_eq!(
+        logins(&target, "POST", &format!("{path}/password"), &password).0,
+        204
+    );
+    assert_eq!(set_status("inactive"), 200);
+    migrate(&target, "run", from, &[]).assert(0, "keeps the role or the status");
+    assert!(reads("grafana", "another-one").is_empty());
+    assert_eq!(set_status("active"), 200);
+    assert!(reads("grafana", "secret").is_empty());
+    assert_eq!(reads("grafana", "another-one"), [0xb2]);
+
+    assert_eq!(logins(&target, "DELETE", &path, &json!({})).0, 204);
+    migrate(&target, "finish", from, &[]).assert(0, "was dropped here");
+    for password in ["secret", "another-one"] {
+        assert!(reads("grafana", password).is_empty());
+    }
+}
+
+#[test]
+fn removed_role_stays_removed_and_a_user_that_may_be_a_login_gets_no_twin() {
+    let mut files = V2Files::new();
+    files.remove("bucketsv1", 0xb4);
+    files.remove("authorizationsv1", 0xd3);
+    // This user is stored just as earlier builds stored a login.
+    files.put_record(
+        "usersv1",
+        0xc5,
+        json!({"name": "panel", "status": "active"}),
+    );
+    files.put("userspasswordv1", &id(0xc5), HASH.as_bytes());
+    let role = json!({"userID": id(0xc5), "userType": "member", "resourceType": "buckets", "resourceID": id(0xb1)});
+    files.put_record("userresourcemappingsv1", 0xc5, role);
+    files.save();
+    let target = start_target();
+    let from = path_str(files.path());
+    migrate(&target, "run", from, &[]).assert(0, "equal");
+
+    for (name, status) in [("panel", 422), ("bert", 201)] {
+        let body = json!({"token": name, "permissions": [permission("read", "id", 0xb1)]});
+        assert_eq!(logins(&target, "POST", "", &body).0, status, "{name}");
+    }
+    let role = format!("orgs/{}/members/{}", id(HOME), id(BERT));
+    assert_eq!(api(&target, "DELETE", &role, "operator", "").0, 204);
+    migrate(&target, "finish", from, &[]).assert(0, "migration finished");
+    for (user, reads) in [
+        ("bert", vec![]),
+        ("panel", vec![0xb1]),
+        ("grafana", vec![0xb2]),
+    ] {
+        assert_eq!(rights(&target, user, "secret")[0], reads, "{user}");
+    }
 }
 
 #[test]

@@ -8,13 +8,13 @@ use auth::Identity;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use storage::{
-    Action, OrganizationChange, OrganizationError, Permission, PermissionScope, ResourceId,
-    ResourceType, Schema, StorageError, User, V1Login,
+    Action, OrganizationChange, OrganizationError, Permission, ResourceId, ResourceType, Schema,
+    StorageError, User, V1Login,
 };
 
 use crate::authorizations::{MAX_PERMISSIONS, TokenUpdate, parse_status};
 use crate::organization::{check_organization_parameters, requesting_user};
-use crate::permissions::{PermissionBody, permission_json};
+use crate::permissions::{PermissionBody, is_for_one_bucket, permission_json};
 use crate::request::{check_length, non_empty, unauthorized};
 use crate::users::{self, require_all_user_rights};
 use crate::{
@@ -169,10 +169,6 @@ impl NewLogin {
         let permissions = self.permissions.iter().flatten().take(MAX_PERMISSIONS + 1);
         let permissions = permissions.map(|permission| permission.grant(creator, schema));
         let permissions: Vec<Permission> = permissions.collect::<Result<_>>()?;
-        let is_for_one_bucket = |permission: &Permission| {
-            permission.resource == ResourceType::Buckets
-                && matches!(permission.scope, PermissionScope::One(_))
-        };
         if !(1..=MAX_PERMISSIONS).contains(&permissions.len())
             || !permissions.iter().all(is_for_one_bucket)
         {
@@ -184,6 +180,14 @@ impl NewLogin {
         let name = users::valid_name("token", self.token.as_ref())?;
         if schema.user_by_login_name(name).is_some() {
             let message = format!("authorization with username {name:?} already exists");
+            return Err(ApiError::new(ErrorCode::Conflict, message));
+        }
+        // Deleting such a twin, or changing its password, would leave the old password working.
+        if schema.user(name).is_ok_and(users::may_be_migrated_login) {
+            let message = format!(
+                "the user {name:?} has rights only on single buckets, so it may be a migrated login: manage it with \
+                 `influx user`, or remove it with DROP USER before you create the login"
+            );
             return Err(ApiError::new(ErrorCode::Conflict, message));
         }
         Ok(V1Login {

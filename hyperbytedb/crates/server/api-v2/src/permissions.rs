@@ -76,6 +76,11 @@ impl PermissionBody {
     }
 }
 
+pub(crate) fn is_for_one_bucket(permission: &Permission) -> bool {
+    permission.resource == ResourceType::Buckets
+        && matches!(permission.scope, PermissionScope::One(_))
+}
+
 /// Checks that nobody passes on more than they have.
 pub(crate) fn require_right_to_grant(
     grantor: &Identity,

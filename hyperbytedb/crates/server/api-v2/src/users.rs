@@ -12,7 +12,7 @@ use storage::{
 };
 
 use crate::organization::{check_organization_id, require_organization_access, user_json};
-use crate::permissions::require_right_to_grant;
+use crate::permissions::{is_for_one_bucket, require_right_to_grant};
 use crate::request::{check_length, non_empty, unauthorized};
 use crate::{ApiError, ApiRequest, ApiResponse, ErrorCode, Management, Page, parse_id};
 
@@ -65,6 +65,15 @@ fn regular_users(schema: &Schema) -> Vec<&User> {
 fn find(id: ResourceId, schema: &Schema) -> Result<&User> {
     let user = schema.user_by_id(id).filter(|user| user.login.is_none());
     Ok(user.ok_or(StorageError::UserNotFound)?)
+}
+
+/// Returns true if a regular user may in fact be a login. Earlier builds migrated logins as users with permissions on
+/// single buckets only, and stored nothing that tells them from others.
+pub(crate) fn may_be_migrated_login(user: &User) -> bool {
+    user.login.is_none()
+        && !user.admin
+        && !user.permissions.is_empty()
+        && user.permissions.iter().all(is_for_one_bucket)
 }
 
 /// Users may see themselves, but a token needs a permission even for its user.

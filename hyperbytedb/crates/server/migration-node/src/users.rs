@@ -5,7 +5,7 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 
 use migration_protocol::{COPY_USER, SourceUser, is_older};
 use storage::migration::{MigratedUser, Migration, Ownership, PrivilegeEdit};
-use storage::{OrganizationChange, Privilege, Schema, SchemaChange, StorageError, User};
+use storage::{OrganizationChange, Privilege, Schema, SchemaChange, StorageError, User, V1Login};
 
 use super::SchemaPlan;
 
@@ -37,6 +37,7 @@ pub fn plan(
     };
     // Demotions come last, after all new admins exist.
     let mut demotions = Vec::new();
+    let mut logins = Vec::new();
     for source in source.iter().filter(|user| user.name != COPY_USER) {
         let (name, record) = (
             &source.name,
@@ -55,7 +56,11 @@ pub fn plan(
             }
             (Some(user), Ownership::Migration) => {
                 sync_password(source, &record, plan);
-                sync_permissions(source, user, plan);
+                if source.login.is_some() {
+                    logins.push((source, *user));
+                } else {
+                    sync_permissions(schema, migration, (source, user), plan);
+                }
                 sync_privileges(schema, migration, (source, &record, user), plan);
                 let (user_name, privilege) = (name.clone(), Privilege::All);
                 match (user.admin, record.admin.unwrap_or(source.is_admin)) {
@@ -82,6 +87,12 @@ pub fn plan(
             (None, _) => plan.notes.push(format!(
                 "user {name:?} was dropped here and is not recreated"
             )),
+        }
+    }
+    // A login names its owner by id, which is final only after the changes above.
+    if plan.changes.is_empty() {
+        for login in logins {
+            sync_permissions(schema, migration, login, plan);
         }
     }
     let names: HashSet<&str> = source
@@ -146,16 +157,70 @@ fn sync_password(source: &SourceUser, record: &MigratedUser, plan: &mut SchemaPl
     }
 }
 
-fn sync_permissions(source: &SourceUser, user: &User, plan: &mut SchemaPlan) {
-    if (source.id, &source.permissions) != (user.given_id, &user.permissions) {
+/// Syncs the id, the permissions, and what makes the user a login.
+fn sync_permissions(
+    schema: &Schema,
+    migration: &Migration,
+    (source, user): (&SourceUser, &User),
+    plan: &mut SchemaPlan,
+) {
+    let is_same_user = source.id == user.given_id;
+    let is_edited = |id| migration.resource_ownership(id) == Ownership::Client;
+    if is_same_user && source.id.is_some_and(is_edited) {
+        return plan.notes.push(format!(
+            "user {:?} keeps the role or the status that was set on this server",
+            user.name
+        ));
+    }
+
+    let login = match &user.login {
+        // It keeps its status and its owner, so that a run revives no login that has been stopped here.
+        Some(login) if is_same_user => Some(V1Login {
+            permissions: source.permissions.clone(),
+            ..V1Login::clone(login)
+        }),
+        _ => new_login(schema, source, plan),
+    };
+    let permissions = match &login {
+        Some(login) if !login.is_active => Vec::new(),
+        _ => source.permissions.clone(),
+    };
+    let login = login.map(Box::new);
+    if !is_same_user || permissions != user.permissions || login != user.login {
         let change = OrganizationChange::SetUserPermissions {
             user: user.name.clone(),
             id: source.id,
-            permissions: source.permissions.clone(),
-            login: None,
+            permissions,
+            login,
         };
         plan.changes.push(SchemaChange::Organization(change));
     }
+}
+
+/// Returns `None` for a regular user, and for a login that could not log in as one.
+fn new_login(schema: &Schema, source: &SourceUser, plan: &mut SchemaPlan) -> Option<V1Login> {
+    let login = source.login.as_ref()?;
+    let namesake = schema.user_by_login_name(&source.name);
+    let obstacle = match schema.user(&login.owner) {
+        _ if namesake.is_some_and(|other| other.name != source.name) => {
+            "another login has its name here"
+        }
+        Ok(owner) if owner.login.is_none() => {
+            return Some(V1Login {
+                name: source.name.clone(),
+                owner: owner.id(),
+                description: login.description.clone(),
+                is_active: true,
+                permissions: source.permissions.clone(),
+            });
+        }
+        _ => "its owner is no user here",
+    };
+    plan.notes.push(format!(
+        "the login {:?} is an ordinary user, because {obstacle}",
+        source.name
+    ));
+    None
 }
 
 /// Syncs the privileges on the migrated databases, and on the databases where clients have changed them.

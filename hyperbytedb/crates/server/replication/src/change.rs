@@ -302,8 +302,10 @@ impl Cluster {
             SchemaChange::Stream(change) => {
                 !matches!(change, storage::StreamChange::Progress { .. })
             }
-            // The user's tokens end with it.
-            SchemaChange::DropUser { .. } => self.uses_organization(),
+            // The user's tokens end with it, and a login's old password must end as promptly as a token.
+            SchemaChange::DropUser { .. } | SchemaChange::SetPassword { .. } => {
+                self.uses_organization()
+            }
             SchemaChange::CreateDatabase { name, .. } | SchemaChange::CreatePolicy { name, .. } => {
                 self.was_dropped(name)
             }

@@ -120,6 +120,16 @@ pub struct SourceUser {
     pub id: Option<ResourceId>,
     #[serde(default)]
     pub permissions: Vec<Permission>,
+    /// Set for one of InfluxDB 2.x's logins for 1.x clients.
+    #[serde(default)]
+    pub login: Option<SourceLogin>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct SourceLogin {
+    /// The owner's name on the target node.
+    pub owner: String,
+    pub description: String,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

@@ -49,8 +49,8 @@ pub struct Migration {
     pub users_as_of_ns: i64,
     /// The databases of all finished migrations. Copying into one again would resurrect points deleted since.
     pub finished_databases: BTreeSet<String>,
-    /// The buckets, tokens, mappings and tasks of InfluxDB 2.x that a migration has brought. Here, `Client` means that a
-    /// client has changed one since. Like the users, they outlast the migration.
+    /// The buckets, tokens, mappings, tasks and users' permissions of InfluxDB 2.x that a migration has brought. Here,
+    /// `Client` means that a client has changed one since. Like the users, they outlast the migration.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub resources: BTreeMap<ResourceId, Ownership>,
 }

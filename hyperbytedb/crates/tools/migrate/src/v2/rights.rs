@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use influxdb_files::v2::{self, Authorization, Id, Installation};
-use migration_protocol::SourceUser;
+use migration_protocol::{SourceLogin, SourceUser};
 use storage::{Action, Permission, PermissionScope, ResourceId, ResourceType, Token, User};
 
 /// The kind of resource that stands for the whole server.
@@ -145,6 +145,10 @@ impl<'a> Accounts<'a> {
                 hash: Some((*hash).clone()),
                 id: Some(ResourceId(user.id.0)),
                 permissions: self.points_only(&self.translate_all(user)),
+                login: self.user(user.user).map(|(owner, _)| SourceLogin {
+                    owner: owner.clone(),
+                    description: user.description.clone(),
+                }),
                 ..SourceUser::default()
             });
         }

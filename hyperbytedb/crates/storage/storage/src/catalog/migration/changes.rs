@@ -86,7 +86,12 @@ impl Migration {
         if next == *self {
             return Ok(None);
         }
-        next.revision += u64::from(author == ChangeAuthor::Client);
+        // Earlier builds do not record a user's permissions, and all nodes must arrive at the same revision.
+        let is_counted = !matches!(
+            change,
+            SchemaChange::Organization(OrganizationChange::SetUserPermissions { .. })
+        );
+        next.revision += u64::from(author == ChangeAuthor::Client && is_counted);
         Ok(Some(next))
     }
 
@@ -338,13 +343,14 @@ impl Migration {
     }
 }
 
-/// The bucket label, token, mapping or task that a change defines or drops, and whether it drops it.
+/// The bucket label, token, mapping, task or user's permissions that a change defines or drops, and whether it drops it.
 fn changed_resource(change: &SchemaChange) -> Option<(ResourceId, bool)> {
     match change {
         SchemaChange::Organization(change) => match change {
             OrganizationChange::LabelBucket { label, .. } => Some((label.id, false)),
             OrganizationChange::PutToken(token) => Some((token.id, false)),
             OrganizationChange::UpdateToken { id, .. } => Some((*id, false)),
+            OrganizationChange::SetUserPermissions { id, .. } => Some(((*id)?, false)),
             OrganizationChange::PutMapping(mapping) => Some((mapping.id, false)),
             OrganizationChange::DropToken(id) | OrganizationChange::DropMapping(id) => {
                 Some((*id, true))
