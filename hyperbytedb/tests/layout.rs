@@ -55,7 +55,12 @@ const MODULES: &[(&str, Levels)] = &[
     (
         "crates/server/services/src",
         &[
-            &["cardinality", "huge_pages", "statement_summary"],
+            &[
+                "cardinality",
+                "huge_pages",
+                "login_names",
+                "statement_summary",
+            ],
             &["monitor"],
             &["write"],
             &["statements"],

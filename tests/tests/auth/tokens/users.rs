@@ -193,6 +193,10 @@ fn login_and_its_status_reach_every_node() {
         wait::until("the login works", RECOVERY_TIMEOUT, || {
             rights(there, &login)[1].then_some(())
         });
+        if name == "scale" {
+            create_user(there, name);
+            assert_eq!(rights(here, &login), [false, true]);
+        }
         call_logins(
             here,
             200,
@@ -246,4 +250,84 @@ fn revoke_fails_exactly_if_a_role_or_a_bucket_permission_still_gives_the_right()
         );
     }
     assert_eq!(result("SHOW GRANTS FOR root")["messages"], Value::Null);
+}
+
+#[test]
+fn pair_of_a_user_and_a_login_has_the_rights_of_exactly_those_that_it_matches() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    let otto = create_user_with_role(&operator, "otto", "members");
+    let body =
+        json!({ "token": "otto", "permissions": [on_bucket("write", &first_bucket(&operator))] });
+    let login = create_login(&operator, &body, "weighs-sacks");
+    let check = |expected: [[bool; 2]; 2]| {
+        // The second round finds the checks cached.
+        for _ in 0..2 {
+            let pairs = ["otto:long-enough", "otto:weighs-sacks"];
+            assert_eq!(pairs.map(|pair| rights(&operator, pair)), expected);
+        }
+    };
+    let set_login_password = |password: &str| {
+        let body = json!({ "password": password });
+        call_logins(
+            &operator,
+            204,
+            ("POST", &format!("{login}/password")),
+            &body,
+        );
+    };
+    check([[true, false], [false, true]]);
+
+    set_login_password("long-enough");
+    check([[true, true], [false, false]]);
+    for (status, writes) in [("inactive", false), ("active", true)] {
+        call_logins(
+            &operator,
+            200,
+            ("PATCH", &login),
+            &json!({ "status": status }),
+        );
+        check([[true, writes], [false, false]]);
+    }
+    set_login_password("weighs-sacks");
+    check([[true, false], [false, true]]);
+
+    operator.run("", "SET PASSWORD FOR otto = 'weighs-sacks'");
+    check([[false, false], [true, true]]);
+    operator.delete(&format!("users/{otto}"));
+    check([[false, false], [false, true]]);
+}
+
+#[test]
+fn user_can_take_the_name_of_a_login_which_keeps_its_id_and_its_rights() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    let permissions = [on_bucket("write", &first_bucket(&operator))];
+    let names = ["by_route", "by_statement"];
+    let logins = names.map(|name| {
+        let body = json!({ "token": name, "permissions": permissions });
+        create_login(&operator, &body, "weighs-sacks")
+    });
+
+    create_user_with_role(&operator, "by_route", "members");
+    let grant = "GRANT READ ON first TO by_statement";
+    let create = "CREATE USER by_statement WITH PASSWORD 'long-enough'";
+    let refusal = operator.query("", &format!("{grant}; {create}")).text();
+    assert!(refusal.contains("revoke them first"), "{refusal}");
+    operator.run(
+        "",
+        &format!("REVOKE READ ON first FROM by_statement; {create}; {grant}"),
+    );
+
+    let list = call_logins(&operator, 200, ("GET", ""), &json!({}));
+    assert_eq!(list["authorizations"].as_array().unwrap().len(), 2);
+    for (name, login) in names.into_iter().zip(logins) {
+        let both = || {
+            ["long-enough", "weighs-sacks"]
+                .map(|password| rights(&operator, &format!("{name}:{password}")))
+        };
+        assert_eq!(both(), [[true, false], [false, true]], "{name}");
+        call_logins(&operator, 204, ("DELETE", &login), &json!({}));
+        assert_eq!(both(), [[true, false], [false, false]], "{name}");
+    }
 }

@@ -7,6 +7,7 @@
 use auth::Identity;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use services::login_names;
 use storage::{
     Action, OrganizationChange, OrganizationError, Permission, ResourceId, ResourceType, Schema,
     StorageError, User, V1Login,
@@ -25,8 +26,6 @@ use crate::{
 type Result<T> = std::result::Result<T, ApiError>;
 
 const PATH: &str = "/private/legacy/authorizations";
-/// Appended to the name of a login's user while another user has that name.
-const NAME_SUFFIX: &str = "@1";
 
 #[derive(Deserialize)]
 struct NewLogin {
@@ -219,10 +218,7 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
     let body: NewLogin = request.json()?;
     let (name, login) = node.read(request, |schema, identity| {
         let login = body.resolve(identity, schema)?;
-        let mut name = login.name.clone();
-        while schema.user(&name).is_ok() {
-            name.push_str(NAME_SUFFIX);
-        }
+        let name = login_names::unused_name(&login.name, schema);
         Ok::<_, ApiError>((name, login))
     })?;
     let user = users::add(node, &name)?;
@@ -242,10 +238,12 @@ fn find_for_update(
     request: &ApiRequest,
     id: ResourceId,
 ) -> Result<(User, V1Login)> {
-    node.read(request, |schema, identity| {
+    let (user, login) = node.read(request, |schema, identity| {
         let LoginUser { user, login } = find(id, Action::Write, identity, schema)?;
-        Ok((user.clone(), login.clone()))
-    })
+        Ok::<_, ApiError>((user.clone(), login.clone()))
+    })?;
+    login_names::drop_copies(&user, &node.engine, &node.changes)?;
+    Ok((user, login))
 }
 
 pub(crate) fn update(

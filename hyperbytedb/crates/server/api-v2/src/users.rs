@@ -6,6 +6,7 @@
 use auth::Identity;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use services::login_names;
 use storage::{
     Action, OrganizationChange, Permission, PermissionScope, Privilege, ResourceId, ResourceType,
     Schema, SchemaChange, StorageError, User,
@@ -125,6 +126,8 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
     if non_empty(body.status.as_ref()).is_some_and(|status| status != "active") {
         return Err(ApiError::invalid("a user is always active"));
     }
+
+    login_names::free_name(name, &node.engine, &node.changes)?;
     if node.engine.with_schema(|schema| schema.user(name).is_ok()) {
         let message = format!("user with name {name} already exists");
         return Err(ApiError::new(ErrorCode::Conflict, message));

@@ -17,6 +17,9 @@ pub enum Login {
     /// By a password or a JSON Web Token, or by the server on the user's behalf.
     #[default]
     Password,
+    /// By a name and a password that are both the user's and those of this login for 1.x clients. The rights of both
+    /// apply.
+    SharedPassword { login_id: ResourceId },
     /// By the cookie of a session.
     Session,
     /// By a token, whose rights apply instead of the user's.
@@ -51,13 +54,33 @@ impl AuthenticatedUser {
     }
 
     pub(crate) fn for_user(user: &User, login: Login, schema: &Schema) -> Self {
-        Self {
+        let mut authenticated = Self {
             name: user.name.clone(),
             admin: user.admin,
             privileges: user.privileges.clone(),
             created: user.created,
             login,
             rights: Rights::for_user(user, schema),
+        };
+        if let Login::SharedPassword { login_id } = authenticated.login
+            && let Some(namesake) = schema.user_by_id(login_id)
+            && schema.may_log_in(namesake)
+        {
+            authenticated.add_rights(namesake, schema);
+        }
+        authenticated
+    }
+
+    fn add_rights(&mut self, other: &User, schema: &Schema) {
+        self.admin |= other.admin;
+        self.rights.add_user(other, schema);
+        for (database, added) in &other.privileges {
+            let privilege = self.privileges.entry(database.clone()).or_insert(*added);
+            *privilege = match (*privilege, *added) {
+                (Privilege::None, only) | (only, Privilege::None) => only,
+                (first, second) if first == second => first,
+                _ => Privilege::All,
+            };
         }
     }
 
@@ -91,7 +114,7 @@ impl AuthenticatedUser {
 
     /// A shortcut for the usual case, which copies nothing.
     fn is_unchanged_user(&self, schema: &Schema) -> bool {
-        !matches!(self.login, Login::Token { .. })
+        matches!(self.login, Login::Password | Login::Session)
             && self.rights.is_empty()
             && schema.user(&self.name).is_ok_and(|user| {
                 (user.created, user.admin, &user.privileges)
@@ -250,14 +273,14 @@ impl Identity {
     pub fn token_id(&self) -> Option<ResourceId> {
         match self.login()? {
             Login::Token { id, .. } => Some(*id),
-            Login::Password | Login::Session => None,
+            Login::Password | Login::SharedPassword { .. } | Login::Session => None,
         }
     }
 
     /// Returns true if the credential was one of InfluxDB 2.x: a token or a session.
     #[must_use]
     pub fn has_v2_login(&self) -> bool {
-        self.login().is_some_and(|login| *login != Login::Password)
+        matches!(self.login(), Some(Login::Session | Login::Token { .. }))
     }
 
     /// What a task stores to run with the rights of this identity; `None` for an anonymous client.

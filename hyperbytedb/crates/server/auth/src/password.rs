@@ -104,6 +104,8 @@ struct CachedCheck {
     mac: Blake2sMac256,
     /// A caller has already started to replace the hash with a stronger one.
     rehash_started: bool,
+    /// The hash of a namesake, which the password does not match.
+    mismatch: Option<String>,
 }
 
 impl PasswordChecker {
@@ -178,6 +180,31 @@ impl PasswordChecker {
         self.is_cached(user, hash, &self.mac(user, password))
     }
 
+    /// Returns true if `password`, which has just matched `hash` of `user`, also matches the hash of a namesake. Unlike
+    /// other failed checks, a failure is cached, since each request of the user would repeat it.
+    pub(crate) async fn check_namesake(
+        &self,
+        (user, hash): (&str, &str),
+        password: &str,
+        (namesake, namesake_hash): (&str, &str),
+    ) -> Result<bool, AuthError> {
+        let is_known_mismatch = self.cache.lock().get(user).is_some_and(|entry| {
+            entry.hash == hash && entry.mismatch.as_deref() == Some(namesake_hash)
+        });
+        if is_known_mismatch {
+            return Ok(false);
+        }
+        if self.check(namesake, password, Some(namesake_hash)).await? {
+            return Ok(true);
+        }
+
+        let mut cache = self.cache.lock();
+        if let Some(entry) = cache.get_mut(user).filter(|entry| entry.hash == hash) {
+            entry.mismatch = Some(namesake_hash.to_string());
+        }
+        Ok(false)
+    }
+
     /// The number of users with a cached check.
     #[must_use]
     pub fn cached_count(&self) -> usize {
@@ -216,6 +243,7 @@ impl PasswordChecker {
             hash,
             mac,
             rehash_started,
+            mismatch: None,
         };
         cache.insert(user.to_string(), new_entry);
     }

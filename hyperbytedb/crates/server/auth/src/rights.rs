@@ -56,15 +56,19 @@ impl Rights {
     /// it, just as a privilege on a database does not.
     pub(crate) fn for_user(user: &User, schema: &Schema) -> Self {
         let mut rights = Self::none(user, schema);
+        rights.add_user(user, schema);
+        rights
+    }
+
+    pub(crate) fn add_user(&mut self, user: &User, schema: &Schema) {
         for permission in &user.permissions {
-            rights.add_points(permission, schema);
+            self.add_points(permission, schema);
             let is_one_bucket = permission.resource == ResourceType::Buckets
                 && matches!(permission.scope, PermissionScope::One(_));
             if !is_one_bucket {
-                rights.permissions.push(*permission);
+                self.permissions.push(*permission);
             }
         }
-        rights
     }
 
     /// The rights of an active token of `user`.

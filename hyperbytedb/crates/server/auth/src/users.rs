@@ -105,7 +105,7 @@ impl Authenticator {
         match credentials {
             // Boxed, because this future is part of every request, even if authentication is off.
             Credentials::Password { user, password } => {
-                let (_, user) = Box::pin(self.log_in_user_or_login(&user, &password)).await?;
+                let user = Box::pin(self.log_in_user_or_login(&user, &password)).await?;
                 Ok(Identity::User(Arc::new(user)))
             }
             Credentials::Bearer(token) => self.log_in_with_jwt(&token),
@@ -181,29 +181,57 @@ impl Authenticator {
         Ok(Identity::User(Arc::new(user?)))
     }
 
-    /// A login for 1.x clients may have the name of a user. The password tells which of them is meant.
+    /// A login for 1.x clients may have the name of a user. The password tells which of them is meant, or that both are.
     async fn log_in_user_or_login(
         &self,
         name: &str,
         password: &str,
-    ) -> Result<(String, AuthenticatedUser), AuthError> {
-        let namesake = self.engine.with_schema(|schema| {
-            let user = schema
-                .user_by_login_name(name)
-                .filter(|user| user.name != name)?;
-            Some((user.name.clone(), user.hash.clone()))
+    ) -> Result<AuthenticatedUser, AuthError> {
+        let login = self.engine.with_schema(|schema| {
+            let login = schema.user_by_login_name(name);
+            let login = login.filter(|login| login.name != name && schema.may_log_in(login))?;
+            Some((login.name.clone(), login.hash.clone(), login.id()))
         });
-        let Some((stored_name, hash)) = namesake else {
-            return self.log_in(name, password).await;
+        let Some((stored_name, login_hash, login_id)) = login else {
+            return Ok(self.log_in(name, password).await?.1);
         };
-        // Otherwise each request of the login would pay for a failed check.
-        if self.passwords.is_known(&stored_name, password, &hash) {
-            return self.log_in(&stored_name, password).await;
+
+        // In a fixed order, each request of the second would pay for a failed check.
+        let [first, second] = if self.passwords.is_known(&stored_name, password, &login_hash) {
+            [stored_name.as_str(), name]
+        } else {
+            [name, stored_name.as_str()]
+        };
+        let (hash, authenticated) = match self.log_in(first, password).await {
+            Err(AuthError::Failed) => return Ok(self.log_in(second, password).await?.1),
+            outcome => outcome?,
+        };
+        let Some((other_hash, other)) = self.find_user(second) else {
+            return Ok(authenticated);
+        };
+        let is_shared = self
+            .passwords
+            .check_namesake((first, &hash), password, (second, &other_hash))
+            .await?;
+        if !is_shared {
+            return Ok(authenticated);
         }
-        match self.log_in(name, password).await {
-            Err(AuthError::Failed) => self.log_in(&stored_name, password).await,
-            outcome => outcome,
-        }
+
+        let created = if first == name {
+            authenticated.created
+        } else {
+            other.created
+        };
+        self.engine.with_schema(|schema| {
+            let user = schema.user(name).ok();
+            let user = user.filter(|user| user.created == created);
+            let login = Login::SharedPassword { login_id };
+            Ok(AuthenticatedUser::for_user(
+                user.ok_or(AuthError::Failed)?,
+                login,
+                schema,
+            ))
+        })
     }
 
     /// Returns the hash that the password matched, and the user.

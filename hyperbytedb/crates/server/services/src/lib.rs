@@ -4,6 +4,7 @@
 
 pub mod cardinality;
 pub mod huge_pages;
+pub mod login_names;
 pub mod memory;
 pub mod monitor;
 pub mod organization;

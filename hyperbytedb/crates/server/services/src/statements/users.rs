@@ -11,6 +11,7 @@ use replication::SchemaChanger;
 use storage::{Action, Engine, Privilege, SchemaChange, StorageError};
 
 use super::permissions;
+use crate::login_names;
 
 const ALL_ACTIONS: &[Action] = &[Action::Read, Action::Write];
 
@@ -30,6 +31,8 @@ pub fn create(
         let message = "a password hash must be bcrypt ($2a$10$…) or Argon2id ($argon2id$…)";
         return Err(QueryError::Invalid(message.to_string()));
     }
+
+    login_names::free_name(&create.name, engine, changes)?;
     let existing = engine.with_schema(|schema| schema.user(&create.name).cloned());
     if let Ok(user) = existing {
         let same_password = if create.is_hash {
