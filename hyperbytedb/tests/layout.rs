@@ -137,7 +137,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ]),
     ("streams", &["http-common", "points", "replication", "services", "storage"]),
     ("api-v2", &[
-        "auth", "flux-syntax", "query", "replication", "scheduler", "services", "storage", "streams", "task-script",
+        "auth", "flux-syntax", "migration-protocol", "query", "replication", "scheduler", "services", "storage",
+        "streams", "task-script",
     ]),
     ("iceberg-node", &[
         "auth", "config", "export-formats", "file-store", "iceberg", "ownership", "points", "query", "replication",

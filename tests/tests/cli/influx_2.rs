@@ -71,6 +71,23 @@ fn secured() -> Sandbox {
 }
 
 #[test]
+fn flags_for_users_cover_all_users_but_all_access_covers_only_its_own() {
+    let sandbox = secured();
+    let node = start(&sandbox);
+    let text = r#"
+        influx user create -n otto >/dev/null
+        reader=$(influx auth create --read-users --hide-headers | awk '{print $2}')
+        writer=$(influx auth create --write-users --read-users --hide-headers | awk '{print $2}')
+        all=$(influx auth create --all-access --hide-headers | awk '{print $2}')
+        for token in $reader $all; do influx user list -t $token --hide-headers | wc -l; done
+        for token in $reader $all $writer; do
+            curl -s -o /dev/null -w '%{http_code} ' -H "Authorization: Token $token" $URL/api/v2/users -d '{"name":"eve"}'
+        done
+    "#;
+    assert_eq!(run(&sandbox, &node, text), "2\n1\n401 401 201");
+}
+
+#[test]
 fn provisioning_script_cuts_ids_and_tokens_out_of_tables() {
     let sandbox = secured();
     let node = start(&sandbox);

@@ -205,6 +205,11 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::management("/api/v2/me", "GET, OPTIONS")
     },
     Route {
+        description: "Gives the sender the new `password`. The header `Authorization: Basic` must have the user's name \
+        and current password. Tokens and [logins](tokens.md#users-and-logins) are refused.",
+        ..Route::management("/api/v2/me/password", "PUT, OPTIONS")
+    },
+    Route {
         description: "`GET` lists the [tokens](tokens.md) without their text; `user` and `userID` filter the list. \
         `POST` creates one with `permissions`, and optionally `description`, `status` and `userID`. Only this \
         response contains the text.",

@@ -31,6 +31,7 @@ pub async fn handle(
             .collect(),
         body,
         identity: request.identity.clone(),
+        credentials: Credentials::from_headers(&request.headers),
     };
     // It takes no query slot, so that a token can be revoked while its queries hold them all.
     let management = management.clone();

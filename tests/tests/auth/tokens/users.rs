@@ -331,3 +331,132 @@ fn user_can_take_the_name_of_a_login_which_keeps_its_id_and_its_rights() {
         assert_eq!(both(), [[true, false], [false, false]], "{name}");
     }
 }
+
+#[test]
+fn owner_manages_only_its_own_tokens_which_end_with_its_role() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    let organization = text(&operator.get("orgs")["orgs"][0]["id"]);
+    let otto = create_user_with_role(&operator, "otto", "owners");
+    create_user_with_role(&operator, "mia", "members");
+    let owner = operator.with("otto:long-enough");
+    let writing = [on_bucket("write", &first_bucket(&operator))];
+    let manages_tokens = json!({ "action": "write", "resource": { "type": "authorizations", "orgID": organization } });
+    let (token, path) = owner.create_token(&[writing[0].clone(), manages_tokens]);
+    assert_eq!(token.write("first", "m v=1").status, 204);
+    let listed = owner.get("authorizations")["authorizations"].take();
+    assert_eq!(listed.as_array().unwrap().len(), 1);
+    assert_eq!(listed[0]["user"], "otto");
+
+    let own_user = json!({ "action": "write", "resource": { "type": "users", "id": otto } });
+    for (caller, status, body) in [
+        (&owner, 403, json!({ "permissions": [own_user] })),
+        (
+            &owner,
+            403,
+            json!({ "permissions": [on_all("read", "users")] }),
+        ),
+        (
+            &owner,
+            401,
+            json!({ "permissions": writing, "user": "root" }),
+        ),
+        (&token, 401, json!({ "permissions": writing })),
+        (
+            &operator.with("mia:long-enough"),
+            401,
+            json!({ "permissions": writing }),
+        ),
+    ] {
+        caller.expect(status, ("POST", "authorizations"), &body);
+    }
+    let (_, foreign) = operator.create_token(&writing);
+    for method in ["GET", "PATCH", "DELETE"] {
+        owner.expect(401, (method, &foreign), &json!({}));
+    }
+
+    // A token that an admin has given would outlast the role, so the owner may end it but not revive it.
+    let given = json!({ "permissions": writing, "user": "otto", "status": "inactive" });
+    let given = operator.expect(201, ("POST", "authorizations"), &given);
+    let given = format!("authorizations/{}", text(&given["id"]));
+    owner.expect(401, ("PATCH", &given), &json!({ "status": "active" }));
+    owner.delete(&given);
+    for status in ["inactive", "active"] {
+        owner.expect(200, ("PATCH", &path), &json!({ "status": status }));
+    }
+    operator.delete(&format!("orgs/{organization}/owners/{otto}"));
+    assert_eq!(token.write("first", "m v=1").status, 403);
+}
+
+#[test]
+fn only_a_user_who_gives_the_current_password_can_change_it() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    create_user_with_role(&operator, "otto", "members");
+    let permissions = [on_bucket("write", &first_bucket(&operator))];
+    for name in ["otto", "scale"] {
+        let body = json!({ "token": name, "permissions": permissions });
+        create_login(&operator, &body, "weighs-sacks");
+    }
+    let body = json!({ "user": "otto", "permissions": [on_all("write", "users")] });
+    let token = text(&operator.expect(201, ("POST", "authorizations"), &body)["token"]);
+    let body = json!({ "password": "taken-over" });
+
+    // The parameters decide who the sender is, so that the header reaches the handler unchecked.
+    for (credentials, parameters) in [
+        (super::OPERATOR, ""),
+        (&token, ""),
+        (&format!("otto:{token}"), ""),
+        ("otto:weighs-sacks", ""),
+        ("otto@1:weighs-sacks", ""),
+        ("scale:weighs-sacks", ""),
+        ("otto:a-wrong-guess", "?u=otto&p=long-enough"),
+        ("root:long-enough", "?u=otto&p=long-enough"),
+        ("root:password", "?u=otto&p=long-enough"),
+    ] {
+        let path = format!("me/password{parameters}");
+        operator
+            .with(credentials)
+            .expect(401, ("PUT", &path), &body);
+    }
+    let otto = operator.with("otto:long-enough");
+    let cookie = otto
+        .api("POST", "signin", &Value::Null)
+        .header("Set-Cookie")
+        .to_string();
+    let session = |method, path, body: &str| {
+        let headers = [("Cookie", cookie.split(';').next().unwrap())];
+        operator
+            .client
+            .send(method, path, &headers, body)
+            .unwrap()
+            .status
+    };
+    assert_eq!(
+        session("PUT", "/api/v2/me/password", &body.to_string()),
+        401
+    );
+    assert_eq!(session("GET", "/api/v2/me", ""), 200);
+    assert_eq!(
+        otto.query("", "SET PASSWORD FOR otto = 'taken-over'")
+            .status,
+        403
+    );
+
+    otto.expect(400, ("PUT", "me/password"), &json!({ "password": "short" }));
+    otto.expect(
+        204,
+        ("PUT", "me/password"),
+        &json!({ "password": "my-own-choice" }),
+    );
+    assert_eq!(session("GET", "/api/v2/me", ""), 401);
+    for (pair, expected) in [
+        ("otto:long-enough", [false, false]),
+        ("otto:my-own-choice", [true, false]),
+        ("otto:weighs-sacks", [false, true]),
+        ("scale:weighs-sacks", [false, true]),
+        ("root:password", [true, true]),
+    ] {
+        assert_eq!(rights(&operator, pair), expected, "{pair}");
+    }
+}

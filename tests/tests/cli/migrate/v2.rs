@@ -432,14 +432,21 @@ fn removed_role_stays_removed_and_a_user_that_may_be_a_login_gets_no_twin() {
         let body = json!({"token": name, "permissions": [permission("read", "id", 0xb1)]});
         assert_eq!(logins(&target, "POST", "", &body).0, status, "{name}");
     }
+    // The first request of `bert` also replaces its bcrypt hash.
+    for (pair, status) in [("panel:secret", 401), ("bert:secret", 204)] {
+        let body = r#"{"password": "my-own-choice"}"#;
+        assert_eq!(
+            api(&target, "PUT", "me/password", pair, body).0,
+            status,
+            "{pair}"
+        );
+    }
     let role = format!("orgs/{}/members/{}", id(HOME), id(BERT));
     assert_eq!(api(&target, "DELETE", &role, "operator", "").0, 204);
     migrate(&target, "finish", from, &[]).assert(0, "migration finished");
-    for (user, reads) in [
-        ("bert", vec![]),
-        ("panel", vec![0xb1]),
-        ("grafana", vec![0xb2]),
-    ] {
+    assert_eq!(api(&target, "GET", "me", "bert:my-own-choice", "").0, 200);
+    assert!(rights(&target, "bert", "my-own-choice")[0].is_empty());
+    for (user, reads) in [("panel", [0xb1]), ("grafana", [0xb2])] {
         assert_eq!(rights(&target, user, "secret")[0], reads, "{user}");
     }
 }

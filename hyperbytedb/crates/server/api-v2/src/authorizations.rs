@@ -75,24 +75,34 @@ fn user_id(token: &Token, schema: &Schema) -> Option<ResourceId> {
     schema.user(&token.user).ok().map(User::id)
 }
 
-/// Checks the permission for the token and the one for its user.
+/// Checks the permission for the token and the one for its user. Users need none for themselves, but their tokens do.
 fn require_token_access(
     identity: &Identity,
     action: Action,
     token: &Token,
     schema: &Schema,
 ) -> Result<(), ApiError> {
-    let needed = [
-        (ResourceType::Authorizations, Some(token.id)),
-        (ResourceType::Users, user_id(token, schema)),
-    ];
-    match needed
-        .into_iter()
-        .find(|(resource, id)| !identity.can_manage(action, *resource, *id))
-    {
-        Some((resource, id)) => Err(unauthorized(action, resource, id)),
-        None => Ok(()),
+    let resource = ResourceType::Authorizations;
+    if !identity.can_manage(action, resource, Some(token.id)) {
+        return Err(unauthorized(action, resource, Some(token.id)));
     }
+    if identity.is_user(&token.user) {
+        return Ok(());
+    }
+    require_user_access(identity, action, token, schema)
+}
+
+fn require_user_access(
+    identity: &Identity,
+    action: Action,
+    token: &Token,
+    schema: &Schema,
+) -> Result<(), ApiError> {
+    let id = user_id(token, schema);
+    if identity.can_manage(action, ResourceType::Users, id) {
+        return Ok(());
+    }
+    Err(unauthorized(action, ResourceType::Users, id))
 }
 
 /// Finds a token on which `identity` may perform `action`.
@@ -228,11 +238,15 @@ pub(crate) fn update(
     let is_active = parse_status(body.status.as_ref())?;
     node.read(request, |schema, identity| {
         let token = find(id, Action::Write, identity, schema)?;
+        if is_active != Some(true) || token.is_active {
+            return Ok(());
+        }
+        // Such a token would keep its rights when its user loses them, so users cannot revive it for themselves.
+        if !token.is_limited_by_user {
+            require_user_access(identity, Action::Write, token, schema)?;
+        }
         // To activate a token is to grant its permissions again.
-        let mut granted = token
-            .permissions
-            .iter()
-            .filter(|_| is_active == Some(true) && !token.is_active);
+        let mut granted = token.permissions.iter();
         granted.try_for_each(|permission| require_right_to_grant(identity, permission))
     })?;
     node.apply(OrganizationChange::UpdateToken {

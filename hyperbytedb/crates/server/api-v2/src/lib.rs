@@ -16,6 +16,7 @@ mod logins;
 mod mappings;
 mod organization;
 mod page;
+mod passwords;
 mod permissions;
 mod remotes;
 mod replications;

@@ -1,6 +1,6 @@
 //! Requests and responses, without their transport.
 
-use auth::Identity;
+use auth::{Credentials, Identity};
 use chrono::{DateTime, SecondsFormat};
 use hyper::body::Bytes;
 use hyper::{Method, StatusCode};
@@ -33,6 +33,8 @@ pub struct ApiRequest {
     pub parameters: Vec<(String, String)>,
     pub body: Bytes,
     pub identity: Identity,
+    /// Those in the header `Authorization`, which need not be the ones that gave the identity.
+    pub credentials: Option<Credentials>,
 }
 
 impl ApiRequest {

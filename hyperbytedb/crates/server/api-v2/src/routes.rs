@@ -5,11 +5,11 @@
 
 use storage::{Action, ResourceId, ResourceType};
 
-use self::RequiredRight::{Admin, Create, Nothing, Read, Write};
+use self::RequiredRight::{Admin, Create, Nothing, Password, Read, Write};
 use crate::users::Role;
 use crate::{
     ApiError, ApiRequest, ApiResponse, ErrorCode, Management, authorizations, buckets, logins,
-    mappings, organization, parse_id, remotes, replications, tasks, users,
+    mappings, organization, parse_id, passwords, remotes, replications, tasks, users,
 };
 
 /// What the sender must be allowed to do.
@@ -18,6 +18,8 @@ enum RequiredRight {
     /// No right. Except for the set-up, the route changes nothing, and its response leaves out what the sender may not
     /// read.
     Nothing,
+    /// Know the current password of one's own user, which the handler checks.
+    Password,
     /// Read the resource with the first id in the path.
     Read(ResourceType),
     /// Change the resource with the first id in the path.
@@ -40,6 +42,7 @@ const ROUTES: &[(&str, &str, RequiredRight, Handler)] = {
         // The one change that needs no right. It is refused once there is an admin.
         ("POST", "setup", Nothing, |node, request, _| organization::set_up(node, request)),
         ("GET", "me", Nothing, |node, request, _| organization::me(node, request)),
+        ("PUT", "me/password", Password, |node, request, _| passwords::change_own(node, request)),
         ("GET", "resources", Nothing, |_, _, _| Ok(organization::resource_types())),
         ("GET", "orgs", Nothing, |node, request, _| organization::list(node, request)),
         ("GET", "orgs/*", Nothing, |node, request, ids| organization::get(node, request, ids[0])),
@@ -127,7 +130,7 @@ pub(crate) fn serve(node: &Management, request: &ApiRequest) -> Result<ApiRespon
         }
         let ids: Vec<ResourceId> = ids.into_iter().map(parse_id).collect::<Result<_, _>>()?;
         match right {
-            Nothing => {}
+            Nothing | Password => {}
             Admin if request.identity.is_admin() => {}
             Admin => {
                 return Err(ApiError::new(
@@ -149,9 +152,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_change_but_the_setup_needs_the_right_to_write() {
+    fn every_change_but_the_setup_and_the_own_password_needs_the_right_to_write() {
         for &(method, pattern, right, _) in ROUTES.iter().filter(|route| !matches!(route.2, Admin))
         {
+            if matches!(right, Password) {
+                assert_eq!((method, pattern), ("PUT", "me/password"));
+                continue;
+            }
             let needs_write = matches!(right, Write(_) | Create(_));
             assert_eq!(
                 needs_write,

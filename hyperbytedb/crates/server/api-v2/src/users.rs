@@ -13,14 +13,12 @@ use storage::{
 };
 
 use crate::organization::{check_organization_id, require_organization_access, user_json};
+use crate::passwords::hash_new_password;
 use crate::permissions::{is_for_one_bucket, require_right_to_grant};
 use crate::request::{check_length, non_empty, unauthorized};
 use crate::{ApiError, ApiRequest, ApiResponse, ErrorCode, Management, Page, parse_id};
 
 type Result<T> = std::result::Result<T, ApiError>;
-
-/// The limits of InfluxDB.
-const PASSWORD_BYTES: std::ops::RangeInclusive<usize> = 8..=72;
 
 /// A user's role in the organization.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -49,7 +47,6 @@ struct UserBody {
     id: Option<String>,
     name: Option<String>,
     status: Option<String>,
-    password: Option<String>,
 }
 
 /// The users without the logins for 1.x clients, oldest first.
@@ -80,7 +77,7 @@ pub(crate) fn may_be_migrated_login(user: &User) -> bool {
 /// Users may see themselves, but a token needs a permission even for its user.
 fn is_visible(user: &User, identity: &Identity) -> bool {
     identity.can_manage(Action::Read, ResourceType::Users, Some(user.id()))
-        || identity.token_id().is_none() && identity.name() == Some(&user.name)
+        || identity.is_user(&user.name)
 }
 
 pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiResponse> {
@@ -226,18 +223,7 @@ pub(crate) fn store_password(
     request: &ApiRequest,
     name: String,
 ) -> Result<ApiResponse> {
-    let password = request.json::<UserBody>()?.password.unwrap_or_default();
-    if !PASSWORD_BYTES.contains(&password.len()) {
-        return Err(ApiError::invalid(
-            "passwords must be between 8 and 72 characters long",
-        ));
-    }
-    let hash = auth::hash_password(&password).map_err(|error| {
-        ApiError::new(
-            ErrorCode::Internal,
-            format!("cannot hash the password: {error}"),
-        )
-    })?;
+    let hash = hash_new_password(request)?;
     node.changes.apply(&SchemaChange::SetPassword {
         name,
         hash,

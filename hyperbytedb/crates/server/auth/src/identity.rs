@@ -164,6 +164,12 @@ impl Identity {
                 if a.name == b.name && a.created == b.created)
     }
 
+    /// Returns true for the user with this name, but not for that user's tokens.
+    #[must_use]
+    pub fn is_user(&self, name: &str) -> bool {
+        self.token_id().is_none() && self.name() == Some(name)
+    }
+
     #[must_use]
     pub fn is_admin(&self) -> bool {
         match self {

@@ -372,9 +372,14 @@ fn create_token(call: &Call<'_>) -> Result {
         .filter_map(Value::as_str);
     for kind in kinds.filter(|kind| *kind != "instance") {
         let in_organization = json!({ "type": kind, "orgID": organization });
+        // Users belong to no organization, so a permission within one would cover none of them.
+        let flagged = match kind {
+            "users" => json!({ "type": kind }),
+            _ => in_organization.clone(),
+        };
         for action in ACTIONS {
             if flags.is_set(&format!("{action}-{}", kind.replace("dbrp", "dbrps"))) {
-                permissions.push(permission(action, &in_organization));
+                permissions.push(permission(action, &flagged));
             }
             let resource = match kind {
                 _ if is_operator => json!({ "type": kind }),
