@@ -69,3 +69,30 @@ export const flux_writes_only_after_confirmation = (browser, node) =>
     await isAnswered(page)
     equal(await count(), 4)
   })
+
+export function all_time_in_flux_is_the_time_of_the_points_in_the_buckets_that_are_read(browser, node) {
+  // The last point is at a round time, where a stop at that time would leave it out.
+  const fillYears = async () => {
+    await write(node, [`m v=1 ${nanoseconds(Date.UTC(2001, 0, 1))}`, `m v=2 ${nanoseconds(Date.UTC(2001, 0, 2))}`])
+    await write(node, [`m v=4 ${nanoseconds(Date.UTC(2101, 0, 1))}`], 'rollup')
+  }
+  return withExplorer(browser, node, fillYears, async (page) => {
+    const open = (q) => go(page, 'query', { db: DB, lang: 'flux', range: 'all', q })
+    await setting(page, 'Time zone').selectOption('utc')
+    await open(`${ALL} |> aggregateWindow(every: v.windowPeriod, fn: mean)`)
+    await page.getByRole('status').getByText('289 rows').waitFor()
+    await page.getByRole('img', { name: 'over time' }).waitFor()
+    equal(await setting(page, 'Time range').inputValue(), 'all')
+
+    const rollup = ALL.replace(BUCKET, JSON.stringify(`${DB}/rollup`))
+    await open(`union(tables: [${ALL}, ${rollup}]) |> group() |> sum()`)
+    await eventually(() => column(page, '_value'), ['7'])
+    await open(`${ALL.replace(BUCKET, `${BUCKET} + "/rollup"`)} |> sum()`)
+    await eventually(() => column(page, '_value'), ['4'])
+
+    await open(`${ALL} |> aggregateWindow(every: v.windowPeriod, fn: x)`)
+    await eventually(() => page.locator('.error-marker').allTextContents(), ['x'])
+    await open(ALL.replace(BUCKET, '"missing"'))
+    await page.getByRole('alert').getByText('missing').waitFor()
+  })
+}
