@@ -11,12 +11,18 @@ credentials.listen(() => {
   author = user
 })
 
-/** Like `useState`, but the value survives a visit to another page. It is kept in memory until its author signs out. */
-export function useDraft<T>(key: string, initial: T): [T, (value: T) => void] {
+/** A draft for use outside of a component. */
+export function draftOf<T>(key: string): Shared<T | undefined> {
   const draft = drafts.get(key) ?? new Shared<unknown>(undefined)
   drafts.set(key, draft)
+  return draft as Shared<T | undefined>
+}
+
+/** Like `useState`, but the value survives a visit to another page. It is kept in memory until its author signs out. */
+export function useDraft<T>(key: string, initial: T): [T, (value: T) => void] {
+  const draft = draftOf<T>(key)
   const setDraft = (value: T): void => {
     draft.value = value
   }
-  return [(useShared(draft) as T | undefined) ?? initial, setDraft]
+  return [useShared(draft) ?? initial, setDraft]
 }

@@ -30,10 +30,15 @@ function textIndex(text: string, line: number, column: number): number {
   return lineStart + [...(lines[line - 1] ?? '')].slice(0, column - 1).join('').length
 }
 
-function tokenAtPosition(all: Token[], message: string, range: Range, language: Language): Token | undefined {
+function tokenAtPosition(
+  all: Token[],
+  message: string,
+  range: Range | undefined,
+  language: Language,
+): Token | undefined {
   const [, line, column] = POSITIONS[language].exec(message) ?? []
   if (!line) return undefined
-  const sent = all.map(({ kind, text }) => (kind === 'variable' ? withRange(text, range, language) : text))
+  const sent = all.map(({ kind, text }) => (range && kind === 'variable' ? withRange(text, range, language) : text))
   let index = textIndex(sent.join(''), Number(line), Number(column))
   // InfluxQL reports a string at the character before its quote.
   const isEarly = (token: Token | undefined): boolean =>
@@ -50,7 +55,13 @@ function tokenAtPosition(all: Token[], message: string, range: Range, language: 
   return all.findLast(isSignificant)
 }
 
-export function errorToken(message: string, text: string, range: Range, language: Language): Token | undefined {
+/** Without a range, the node has received the text as it is. */
+export function errorToken(
+  message: string,
+  text: string,
+  range: Range | undefined,
+  language: Language,
+): Token | undefined {
   const all = tokens(text, language)
   const names = NAMES[language].flatMap((pattern) => pattern.exec(message)?.[1] ?? [])
   const isNamed = (token: Token): boolean => token.kind !== 'string' && names.includes(unquote(token))

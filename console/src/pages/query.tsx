@@ -9,6 +9,7 @@ import { activeSelection } from '../explorer/selection'
 import { QuerySession, type QueryState } from '../explorer/session'
 import { RangeSelect, RefreshSelect, ZoneSelect } from '../explorer/time-controls'
 import { SchemaTree } from '../explorer/tree'
+import { definesTask } from '../flux/script'
 import { rangeText, usesRange } from '../influxql/range'
 import { explained, hasPassword } from '../influxql/statements'
 import { type Language, languageOf, rememberLanguage } from '../language'
@@ -19,6 +20,7 @@ import { Results } from '../parts/results'
 import { DatabaseSelect, PolicySelect, useDatabase } from '../parts/target'
 import type { Progress } from '../result/run'
 import { link } from '../route'
+import { useAccess } from '../server/access'
 import { choicesAt } from '../server/choices'
 import { fluxChoicesAt } from '../server/flux-choices'
 import { sqlChoicesAt } from '../server/sql-choices'
@@ -75,6 +77,7 @@ export function Query({ parameters }: { parameters: Record<string, string> }): J
         {database && <SchemaTree {...props} />}
         <div>
           <Statements {...props} />
+          {languageOf(draft) === 'flux' && <TaskOffer script={draft.q ?? ''} />}
           <Problem error={state.error} />
           <EarlierChanges {...props} />
           {state.notice && <p class="note hint">{state.notice}</p>}
@@ -100,6 +103,24 @@ function EarlierChanges({ session, state }: PartProps): JSX.Element {
         </div>
       ))}
     </>
+  )
+}
+
+/** A script with `option task` looks as if Run would schedule it. */
+function TaskOffer({ script }: { script: string }): JSX.Element | null {
+  const { isAdmin } = useAccess()
+  if (!definesTask(script)) return null
+  return (
+    <p class="tools hint">
+      Run executes this script only once.
+      {isAdmin ? (
+        <a class="button" href={link('tasks', { new: 'script', q: script })}>
+          Save as task…
+        </a>
+      ) : (
+        ' An administrator can save it as a task.'
+      )}
+    </p>
   )
 }
 

@@ -44,7 +44,7 @@ export function askToRun(statement: string, target: Target): Promise<boolean> {
   return ask({ action: 'Run', statement, run: async () => {}, lead: `These statements make changes.${scope}${reach}` })
 }
 
-function ask(request: Omit<Change, 'end'>): Promise<boolean> {
+export function ask(request: Omit<Change, 'end'>): Promise<boolean> {
   return new Promise((resolve) => {
     const end = (isDone: boolean) => {
       change.value = undefined
@@ -83,7 +83,7 @@ function Confirmation({ statement, action, lead, run, end }: Change) {
         </button>
         <button
           type="button"
-          class={/^(Drop|Delete|Kill|Run)/.test(action) ? 'danger' : 'primary'}
+          class={/^(Drop|Delete|Kill|Overwrite|Run)/.test(action) ? 'danger' : 'primary'}
           disabled={isRunning}
           onClick={confirm}
         >

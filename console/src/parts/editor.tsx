@@ -15,6 +15,7 @@ interface Props {
   language: Language
   label: string
   placeholder: string
+  hasLineNumbers?: boolean
   /** The error of the last run, and the index in the text of the token that it refers to. */
   error?: { message: string; from: number }
   onChange(text: string): void
@@ -42,8 +43,24 @@ function placeOf(element: HTMLElement, at: number): { left: number; top: number 
   return { left: own.left - outer.left, top: own.bottom - outer.top }
 }
 
+/** The style sheet draws the number, so that the copy's text stays that of the field. */
+const lineNumber = () => <span class="line-number" />
+
+const withLineNumbers = (text: string) =>
+  text.split('\n').flatMap((line, index) => (index ? ['\n', lineNumber(), line] : [line]))
+
 /** A text field over its own coloured copy. */
-export function Editor({ text, language, label, placeholder, error, onChange, onRun, choicesAt }: Props) {
+export function Editor({
+  text,
+  language,
+  label,
+  placeholder,
+  hasLineNumbers,
+  error,
+  onChange,
+  onRun,
+  choicesAt,
+}: Props) {
   const field = useRef<HTMLTextAreaElement>(null)
   const copy = useRef<HTMLPreElement>(null)
   const asking = useRef<AbortController | undefined>(undefined)
@@ -102,11 +119,12 @@ export function Editor({ text, language, label, placeholder, error, onChange, on
     if (event.inputType.startsWith('insertText') || event.inputType.startsWith('deleteContent')) void look(REST_MS)
   }
   return (
-    <div class="editor">
+    <div class={hasLineNumbers ? 'editor numbered' : 'editor'}>
       <pre ref={copy} aria-hidden="true">
+        {hasLineNumbers && lineNumber()}
         {tokens(text, language).map((token) => (
           <span key={token.from} class={token.from === error?.from ? `${token.kind} error-marker` : token.kind}>
-            {token.text}
+            {hasLineNumbers ? withLineNumbers(token.text) : token.text}
           </span>
         ))}
         {'\n'}

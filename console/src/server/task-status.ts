@@ -1,8 +1,8 @@
 /** What the Tasks page says about a task. */
-import { distance } from '../format'
+import { distance, duration } from '../format'
 import type { Status } from '../status'
 import { OVERDUE_MS } from './continuous-status'
-import type { Task } from './tasks'
+import type { Task, TaskRun } from './tasks'
 
 export const schedule = ({ every, cron, offset }: Task): string =>
   (every ? `every ${every}` : `cron ${cron}`) + (offset ? `, offset ${offset}` : '')
@@ -17,3 +17,22 @@ export function stateStatus({ status, lastRunStatus, lastRunError, nextRunAt }: 
 /** A time relative to now, or `absent` if there is none. */
 export const timeStatus = (time: string | undefined, absent: string, now: number): Status =>
   time ? { text: distance(Date.parse(time), now) } : { text: absent, tone: 'faint' }
+
+/** The error of the last run, unless the task has changed since, so that its position may be wrong. */
+export function currentRunError({ lastRunError, lastRunAt, updatedAt }: Task): string | undefined {
+  const isOutdated = lastRunAt && updatedAt && Date.parse(lastRunAt) < Date.parse(updatedAt)
+  return isOutdated ? undefined : lastRunError
+}
+
+export function runStatus({ status, log }: TaskRun): Status {
+  if (status === 'scheduled') return { text: 'waiting or running' }
+  if (status === 'success') return { text: 'succeeded', tone: 'good' }
+  if (status === 'canceled') return { text: 'canceled', tone: 'faint' }
+  // As in InfluxDB, a run's error is only in its log, before the line that ends it.
+  return { text: 'failed', tone: 'bad', details: [log.at(-2)?.message] }
+}
+
+export const runDuration = ({ status, startedAt, finishedAt }: TaskRun): string | undefined =>
+  startedAt && finishedAt && status !== 'canceled'
+    ? duration(Date.parse(finishedAt) - Date.parse(startedAt))
+    : undefined

@@ -1,5 +1,7 @@
 /** The node's Flux tasks. */
-import { json } from './request'
+import { json, request } from './request'
+
+const PATH = 'api/v2/tasks'
 
 export interface Task {
   id: string
@@ -8,10 +10,31 @@ export interface Task {
   every?: string
   cron?: string
   offset?: string
-  lastRunStatus?: 'success' | 'failed'
+  lastRunStatus?: 'success' | 'failed' | 'canceled'
   lastRunError?: string
   lastRunAt?: string
   nextRunAt?: string
+  updatedAt?: string
+}
+
+/** What a user can set. The name and the schedule are part of the script. */
+export interface TaskFields {
+  flux: string
+  description?: string
+  status: Task['status']
+}
+
+export type TaskWithScript = Task & TaskFields
+
+export interface TaskRun {
+  id: string
+  /** A requested run is `scheduled` until it has ended. */
+  status: 'scheduled' | 'success' | 'failed' | 'canceled'
+  scheduledFor: string
+  requestedAt?: string
+  startedAt?: string
+  finishedAt?: string
+  log: { time: string; message: string }[]
 }
 
 interface TaskPage {
@@ -23,8 +46,39 @@ interface TaskPage {
 export async function tasks(signal: AbortSignal): Promise<Task[]> {
   const all: Task[] = []
   for (;;) {
-    const page = await json<TaskPage>('api/v2/tasks', { signal, parameters: { type: 'basic', after: all.at(-1)?.id } })
+    const page = await json<TaskPage>(PATH, { signal, parameters: { type: 'basic', after: all.at(-1)?.id } })
     all.push(...page.tasks)
     if (!page.links.next) return all.sort((a, b) => a.name.localeCompare(b.name))
   }
 }
+
+/** The id may come from a link, which must not lead a request to another route. */
+export function taskPath(id: string): string {
+  if (!/^[\da-f]{16}$/i.test(id)) throw new Error(`“${id}” is not the id of a task.`)
+  return `${PATH}/${id}`
+}
+
+export const loadTask = (id: string, signal?: AbortSignal): Promise<TaskWithScript> => json(taskPath(id), { signal })
+
+export const createTask = (fields: TaskFields): Promise<TaskWithScript> =>
+  json(PATH, { method: 'POST', body: JSON.stringify(fields) })
+
+export const updateTask = (id: string, changes: Partial<TaskFields>): Promise<TaskWithScript> =>
+  json(taskPath(id), { method: 'PATCH', body: JSON.stringify(changes) })
+
+export const takeOverTask = (id: string): Promise<TaskWithScript> => updateTask(id, {})
+
+export const deleteTask = (id: string): Promise<Response> => request(taskPath(id), { method: 'DELETE' })
+
+/** The runs that are waiting and the latest that have ended, newest first. */
+export async function loadRuns(id: string, signal: AbortSignal): Promise<TaskRun[]> {
+  return (await json<{ runs: TaskRun[] }>(`${taskPath(id)}/runs`, { signal })).runs
+}
+
+export const requestRun = (id: string): Promise<Response> => request(`${taskPath(id)}/runs`, { method: 'POST' })
+
+export const retryRun = (id: string, runId: string): Promise<Response> =>
+  request(`${taskPath(id)}/runs/${runId}/retry`, { method: 'POST' })
+
+export const cancelRun = (id: string, runId: string): Promise<Response> =>
+  request(`${taskPath(id)}/runs/${runId}`, { method: 'DELETE' })

@@ -1,0 +1,44 @@
+import { deepEqual, equal } from 'node:assert/strict'
+import { test } from 'node:test'
+import { errorToken } from '../src/explorer/error-marker'
+import { currentRunError } from '../src/server/task-status'
+import type { Task, TaskFields } from '../src/server/tasks'
+import { changedFields, editedFields, overwritesScript, withScript } from '../src/tasks/edits'
+
+const STORED: TaskFields = { flux: 'a\r\nb', description: 'old', status: 'active' }
+
+test('only changed members are sent, and never none', () => {
+  deepEqual(changedFields(STORED, { description: '', status: 'active' }), { description: '' })
+  deepEqual(changedFields(STORED, { flux: 'c', status: 'inactive' }), { flux: 'c', status: 'inactive' })
+  equal(changedFields(STORED, {}), undefined)
+  equal(changedFields(STORED, { flux: 'a\nb\n', description: 'old' }), undefined)
+  equal(changedFields({ flux: 'a', status: 'active' }, { description: '' }), undefined)
+})
+
+test("somebody else's change stays, unless the user has edited the same member", () => {
+  const other: TaskFields = { flux: 'theirs', description: 'old', status: 'inactive' }
+  deepEqual(changedFields(other, { description: 'mine' }), { description: 'mine' })
+  equal(overwritesScript(other, { description: 'mine' }), false)
+
+  const edits = withScript({}, STORED, 'mine')
+  equal(overwritesScript(STORED, edits), false)
+  equal(overwritesScript(other, edits), true)
+  equal(overwritesScript(other, withScript(edits, other, 'mine, typed after a refresh')), true)
+})
+
+test('after an undo, the editor follows the stored script again', () => {
+  const edits = withScript(withScript({}, STORED, 'mine'), STORED, STORED.flux)
+  equal(editedFields({ ...STORED, flux: 'theirs' }, edits).flux, 'theirs')
+})
+
+test('the error of a run is marked only until the task is changed', () => {
+  const task: Task = { id: '1', name: 'a', status: 'active', lastRunError: 'e', lastRunAt: '2026-01-01T12:00:00.5Z' }
+  equal(currentRunError(task), 'e')
+  equal(currentRunError({ ...task, updatedAt: '2026-01-01T12:00:00Z' }), 'e')
+  equal(currentRunError({ ...task, updatedAt: '2026-01-01T12:00:01Z' }), undefined)
+})
+
+test("an error in a task is marked without replacing the time range's variables", () => {
+  const script = 'f(a: v.timeRangeStart, b: nope)'
+  equal(errorToken('invalid options: line 1, column 27: x', script, undefined, 'flux')?.text, 'nope')
+})
