@@ -146,3 +146,25 @@ fn flux_prompt_runs_a_script_at_an_empty_line_and_survives_errors() {
     terminal.press("exit\r", &[]);
     assert_eq!(terminal.exit_code(), Some(0));
 }
+
+#[test]
+fn query_in_another_language_names_the_command_that_runs_it() {
+    let sandbox = Sandbox::new();
+    let node = start(&sandbox, "m v=1 1");
+    let fails = |arguments: &[&str], message: &str| {
+        let arguments = [&["query", "--url", node.url()], arguments].concat();
+        assert_failure(&mut sandbox.command(&arguments), 1, message)
+    };
+
+    fails(&[ALL], "hyperbytedb query --flux");
+    fails(&["--rp", "autogen", ALL], "hyperbytedb query --flux");
+    fails(&["SELECT * FROM m JOIN n USING (time)"], "hyperbytedb sql");
+    let typo = fails(&["SELEC v FROM m"], "error parsing query");
+    assert!(!typo.contains("looks like"), "{typo}");
+
+    let mut terminal = Terminal::open(&sandbox, &["query", "--url", node.url()]);
+    terminal.expect(&["> "]);
+    terminal.press("buckets()\r", &["looks like Flux", "> "]);
+    terminal.press("exit\r", &[]);
+    assert_eq!(terminal.exit_code(), Some(0));
+}

@@ -29,3 +29,4 @@ pub mod sql;
 pub mod store;
 mod synced_file;
 pub mod token;
+mod wrong_language;

@@ -19,6 +19,7 @@ use serde_json::Value;
 use super::chart::{ChartLine, MAX_CHART_LINES, draw};
 use super::flux::{FluxClient, FluxFormat};
 use super::shell::{Shell, ShellFormat, ShellSettings, TimePrecision, run_prompt};
+use super::wrong_language::language_hint;
 
 /// The timeout is long because the node sends nothing until the query has produced its first result.
 pub(crate) const QUERY_TIMEOUT: Duration = Duration::from_secs(3600);
@@ -148,7 +149,8 @@ fn execute(command: &QueryCommand) -> Result<Option<String>, ConnectionError> {
         }
     };
     if command.policy.is_some() {
-        check_policy_applies(&text).map_err(ConnectionError::Rejected)?;
+        check_policy_applies(&text)
+            .map_err(|message| with_language_hint(ConnectionError::Rejected(message), &text))?;
     }
     let mut form = format!("q={}", encode_parameter(&text));
     let epoch = match command.output {
@@ -164,7 +166,8 @@ fn execute(command: &QueryCommand) -> Result<Option<String>, ConnectionError> {
             form.push_str(&format!("&{name}={}", encode_parameter(value)));
         }
     }
-    let response = command.connection.session()?.query(form, QUERY_TIMEOUT)?;
+    let response = command.connection.session()?.query(form, QUERY_TIMEOUT);
+    let response = response.map_err(|error| with_language_hint(error, &text))?;
     let document: Value = serde_json::from_slice(&response).unwrap_or_default();
     let output = output_format(command);
     match output {
@@ -185,6 +188,16 @@ fn execute(command: &QueryCommand) -> Result<Option<String>, ConnectionError> {
     }
     let error = results.filter_map(|result| result["error"].as_str()).next();
     Ok(error.map(str::to_string))
+}
+
+/// Adds the command that runs `text`, if it was rejected because it is not InfluxQL.
+fn with_language_hint(error: ConnectionError, text: &str) -> ConnectionError {
+    if let ConnectionError::Rejected(message) = &error
+        && let Some(hint) = language_hint(text, message)
+    {
+        return ConnectionError::Rejected(format!("{message}\n{hint}"));
+    }
+    error
 }
 
 pub(crate) fn print_chart(lines: &[ChartLine]) {

@@ -33,6 +33,7 @@ pub(crate) use self::prompt::run_prompt;
 use self::response::{QueryResponse, ResponseReader};
 pub(crate) use self::settings::{ShellFormat, ShellSettings, TimePrecision};
 use crate::query::QUERY_TIMEOUT;
+use crate::wrong_language::language_hint;
 
 const PING_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -188,6 +189,12 @@ impl Shell {
         let written = write_stdout(&rest);
         outcome?;
         written?;
+        if self.is_interactive
+            && let Some(message) = &first_error
+            && let Some(hint) = language_hint(text, message)
+        {
+            warn(hint);
+        }
         first_error.map_or(Ok(()), |message| Err(ShellError::Query(message)))
     }
 
