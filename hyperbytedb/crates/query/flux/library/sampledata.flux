@@ -3,6 +3,7 @@
 import "array"
 import "date"
 import "internal/debug"
+import "timezone"
 import "universe"
 
 // The time of the first rows.
@@ -19,7 +20,7 @@ _tables = (values, convert, includeNull) =>
                 |> array.map(
                     fn: (x) =>
                         ({
-                            _time: date.add(d: date.scale(d: 10s, n: x % 6), to: start),
+                            _time: date.add(d: date.scale(d: 10s, n: x % 6), to: start, location: timezone.utc),
                             tag: if x < 6 then "t1" else "t2",
                             _value:
                                 convert(v: if includeNull and contains(value: x, set: [1, 3, 4, 6, 10]) then debug.null() else values[x]),

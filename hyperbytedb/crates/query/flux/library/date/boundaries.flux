@@ -1,10 +1,13 @@
 import "date"
 
-_days = (offset, length) => {
-    start = date.add(d: date.scale(d: 1d, n: offset), to: today())
+// Where the clocks skip midnight, a day begins later, and adding to it gives no midnight.
+_startOf = (unit, offset) => {
+    current = date.truncate(t: now(), unit: unit)
 
-    return {start: start, stop: date.add(d: date.scale(d: 1d, n: length), to: start)}
+    return date.truncate(t: date.add(d: date.scale(d: unit, n: offset), to: current), unit: unit)
 }
+
+_days = (offset, length) => ({start: _startOf(unit: 1d, offset: offset), stop: _startOf(unit: 1d, offset: offset + length)})
 
 // From 0 to 6.
 _daysSince = (weekDay) => (date.weekDay(t: now()) + 7 - weekDay) % 7
@@ -40,8 +43,4 @@ week = (week_offset=0, start_sunday=false) =>
     _days(offset: 7 * week_offset - _daysSince(weekDay: if start_sunday then date.Sunday else date.Monday), length: 7)
 
 // The `start` and `stop` of this month, or of one that is some months away.
-month = (month_offset=0) => {
-    start = date.add(d: date.scale(d: 1mo, n: month_offset), to: date.truncate(t: now(), unit: 1mo))
-
-    return {start: start, stop: date.add(d: 1mo, to: start)}
-}
+month = (month_offset=0) => ({start: _startOf(unit: 1mo, offset: month_offset), stop: _startOf(unit: 1mo, offset: month_offset + 1)})

@@ -1,5 +1,6 @@
 //! The functions that the recorded cases do not cover, and how those that are written in Flux meet a script.
 
+mod locations;
 mod scalar_functions;
 mod table_functions;
 
@@ -58,6 +59,21 @@ fn cells_in(storage: &MemoryStorage, body: &str, names: &str) -> String {
 
 fn cells(body: &str, names: &str) -> String {
     cells_in(&MemoryStorage::default(), body, names)
+}
+
+/// Each line of `cases` has a pipeline, some columns, and their cells.
+fn assert_cases(storage: &MemoryStorage, prelude: &str, cases: &str) {
+    let mut failures = Vec::new();
+    for case in cases.trim().lines() {
+        let [pipeline, names, wanted] = case.split(" ; ").collect::<Vec<_>>()[..] else {
+            panic!("{case}")
+        };
+        let found = cells_in(storage, &format!("{prelude}{pipeline}"), names);
+        if found != wanted {
+            failures.push(format!("{case}\n  gives {found}"));
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
 
 fn error(body: &str) -> flux::Error {

@@ -1,6 +1,6 @@
 //! The functions that take or return tables. The expected rows were worked out by hand.
 
-use super::{cells, cells_in, error};
+use super::{assert_cases, cells, cells_in, error};
 use crate::memory::MemoryStorage;
 use crate::random::Random;
 
@@ -93,15 +93,7 @@ tickscript.join(tables: {a: of(v: [1]), b: of(v: [2])}, measurement: "j") ; _mea
 
 #[test]
 fn table_function_gives_the_documented_rows() {
-    let mut failures = Vec::new();
-    for case in CASES.trim().lines() {
-        let [pipeline, names, wanted] = case.split(" ; ").collect::<Vec<_>>()[..] else {
-            panic!("{case}")
-        };
-        let found = cells(&format!("{PRELUDE}{pipeline}"), names);
-        failures.extend((found != wanted).then(|| format!("{case}\n  gives {found}")));
-    }
-    assert!(failures.is_empty(), "{}", failures.join("\n"));
+    assert_cases(&MemoryStorage::default(), PRELUDE, CASES);
 }
 
 #[test]
