@@ -8,17 +8,14 @@ computeAPQ = (productionEvents, partEvents, runningState, plannedTime, idealCycl
             |> events.duration(unit: 1ns, columnName: "runTime")
             |> filter(fn: (r) => r.state == runningState)
             |> sum(column: "runTime")
+    stamped = (tables) => tables |> duplicate(column: "_stop", as: "_time")
+    growth = (column) => stamped(tables: partEvents |> difference(columns: [column], nonNegative: true) |> sum(column))
     parts =
-        partEvents
-            |> difference(columns: ["partCount", "badCount"], nonNegative: true)
-            |> reduce(
-                identity: {made: 0.0, bad: 0.0},
-                fn: (r, accumulator) =>
-                    ({
-                        made: accumulator.made + (if exists r.partCount then float(v: r.partCount) else 0.0),
-                        bad: accumulator.bad + (if exists r.badCount then float(v: r.badCount) else 0.0),
-                    }),
-            )
+        experimental.join(
+            left: growth(column: "partCount"),
+            right: growth(column: "badCount"),
+            fn: (left, right) => ({left with made: float(v: left.partCount), bad: float(v: right.badCount)}),
+        )
     figures = (left, right) => {
         availability = float(v: left.runTime) / float(v: int(v: plannedTime))
         performance = right.made * float(v: int(v: idealCycleTime)) / float(v: left.runTime)
@@ -31,9 +28,8 @@ computeAPQ = (productionEvents, partEvents, runningState, plannedTime, idealCycl
             oee: availability * performance * quality,
         }
     }
-    stamped = (tables) => tables |> duplicate(column: "_stop", as: "_time")
 
-    return experimental.join(left: stamped(tables: running), right: stamped(tables: parts), fn: figures)
+    return experimental.join(left: stamped(tables: running), right: parts, fn: figures)
 }
 
 // `computeAPQ` for one stream that has the state and the counters.

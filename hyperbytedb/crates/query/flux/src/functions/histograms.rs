@@ -64,8 +64,8 @@ fn bounds(
     )
 }
 
-/// The cumulative count for each of the ascending `bounds`. With `normalizes`, it is divided by the number of rows,
-/// including null ones.
+/// The cumulative count for each of the ascending `bounds`. With `normalizes`, it is divided by the number of values,
+/// which leaves out nulls.
 fn counts(table: &Table, column: &str, bounds: &[f64], normalizes: bool) -> Result<Vec<f64>> {
     let column = table.typed_column(column, Type::Float)?;
     let mut counts = vec![0.0; bounds.len()];
@@ -82,7 +82,9 @@ fn counts(table: &Table, column: &str, bounds: &[f64], normalizes: bool) -> Resu
             ))
         })? += 1.0;
     }
-    let (mut sum, whole) = (0.0, if normalizes { table.rows as f64 } else { 1.0 });
+
+    let whole = if normalizes { counts.iter().sum() } else { 1.0 };
+    let mut sum = 0.0;
     for count in &mut counts {
         sum += *count;
         *count = sum / whole;

@@ -126,7 +126,7 @@ fn relative_strength(values: &[Option<f64>], length: usize) -> Values {
         .into_iter()
         .zip(average(-1.0))
         .map(index)
-        .skip(usize::from(values.len() >= length))
+        .skip(usize::from(values.len() > length))
         .collect()
 }
 

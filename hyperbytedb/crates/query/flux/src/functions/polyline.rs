@@ -5,7 +5,7 @@
 
 use super::Function;
 use super::declare::declare;
-use super::sequences::points;
+use super::sequences::timed_values;
 use crate::error::{Error, Result};
 use crate::stream::{RunContext, Stream, each_table};
 use crate::table::Column;
@@ -25,7 +25,8 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
             _ => return Err(Error::script("give either an epsilon above 0.0, or a retention above 0.0 and up to 100.0")),
         };
         call.then(tables, each_table(move |table, run| {
-            let (times, values): (Vec<_>, Vec<_>) = rule.apply(&points(&table, &timeColumn, &valColumn)?, run)?.into_iter().unzip();
+            let points: Vec<_> = timed_values(&table, &timeColumn, &valColumn)?.into_iter().filter_map(|(time, value)| Some((time, value?))).collect();
+            let (times, values): (Vec<_>, Vec<_>) = rule.apply(&points, run)?.into_iter().unzip();
             let rows = times.len();
             let times = Column::new(timeColumn.clone(), Vector::new(Type::Time, times, None)?);
             Ok(table.into_aggregate(vec![times, Column::new(valColumn.clone(), Vector::new(Type::Float, values, None)?)], rows))

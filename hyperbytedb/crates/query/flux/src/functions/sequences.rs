@@ -58,20 +58,26 @@ pub(super) fn numeric_columns<'a>(table: &'a Table, names: &[Name]) -> Result<Ve
     }
 }
 
-/// The time and the value of each row that has both. Fails unless they are in the order of time.
-pub(super) fn points(table: &Table, times: &Name, values: &Name) -> Result<Vec<(i64, f64)>> {
+/// The time and the value of each row that has a time. Fails unless they are in the order of time.
+pub(super) fn timed_values(
+    table: &Table,
+    times: &Name,
+    values: &Name,
+) -> Result<Vec<(i64, Option<f64>)>> {
     table.column(values)?;
-    let (clock, values) = (
-        table.typed_column(times, Type::Time)?,
-        &numeric_columns(table, std::slice::from_ref(values))?[0].values,
-    );
-    let (instants, floats) = (clock.ints(table.rows), values.floats(table.rows));
-    let rows = (0..table.rows).filter(|&row| clock.is_valid(row) && values.is_valid(row));
-    let points: Vec<_> = rows.map(|row| (instants[row], floats[row])).collect();
-    if !points.is_sorted_by_key(|(time, _)| *time) {
+    let clock = table.typed_column(times, Type::Time)?;
+    let values = &numeric_columns(table, std::slice::from_ref(values))?[0].values;
+    let instants = clock.ints(table.rows);
+    let floats = values.floats(table.rows);
+
+    let rows: Vec<_> = (0..table.rows)
+        .filter(|&row| clock.is_valid(row))
+        .map(|row| (instants[row], values.is_valid(row).then(|| floats[row])))
+        .collect();
+    if !rows.is_sorted_by_key(|(time, _)| *time) {
         return Err(crate::table::out_of_order(times));
     }
-    Ok(points)
+    Ok(rows)
 }
 
 /// For each of `rows`: the row, and the last one before it that has a value. `None` if it has none itself.

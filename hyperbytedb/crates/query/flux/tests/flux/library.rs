@@ -1,5 +1,6 @@
 //! The functions that the recorded cases do not cover, and how those that are written in Flux meet a script.
 
+mod empty_windows;
 mod locations;
 mod scalar_functions;
 mod table_functions;

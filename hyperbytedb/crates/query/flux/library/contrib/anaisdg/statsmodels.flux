@@ -1,15 +1,16 @@
 import "join"
 
-// Fits a line to the values `y` over their numbers `x`, and adds its `slope`, its value `y_hat` and the squared `errors`.
+// Fits a line to the values `y` over their numbers `x`, and adds its `slope`, its value `y_hat` and the squared `errors`. Nulls do not count.
 linearRegression = (tables=<-) => {
     points = tables |> rename(columns: {_value: "y"}) |> map(fn: (r) => ({r with x: 1.0, __all: 0})) |> cumulativeSum(columns: ["x"])
     sums =
         points
+            |> filter(fn: (r) => exists r.y)
             |> reduce(
                 identity: {__all: 0, N: 0.0, sx: 0.0, sy: 0.0, sxx: 0.0, sxy: 0.0},
                 fn: (r, accumulator) =>
                     ({accumulator with
-                        N: r.x,
+                        N: accumulator.N + 1.0,
                         sx: accumulator.sx + r.x,
                         sy: accumulator.sy + r.y,
                         sxx: accumulator.sxx + r.x * r.x,
