@@ -1,80 +1,33 @@
 //! The functions that round a time down to a bucket.
 //!
 //! ClickHouse counts buckets of hours from each midnight, so all have their length only if it divides a day. It also
-//! knows `date_bin` and `time_bucket`, but only as other names of `toStartOfInterval`, with the time first.
-
-use std::fmt;
+//! knows `date_bin` and `time_bucket`, but only as other names of `toStartOfInterval`, with the time first. Buckets of
+//! minutes and shorter units ignore their time zone there.
 
 use sql_protocol::EngineError;
-use sql_syntax::TokenKind;
+use sql_syntax::{TokenKind, quote_string};
 
+use super::interval::{DAY, Decimal, HOUR, Interval, Unit};
 use super::outline::Span;
 use super::times::{Times, is_interval};
 use super::{Rewriter, refusal};
 
-const SECOND: i64 = 1_000_000_000;
 /// Weeks are counted from this time, in nanoseconds since 1970.
-const FIRST_MONDAY: i64 = 4 * 86_400 * SECOND;
+const FIRST_MONDAY: i64 = 4 * DAY;
+/// Since 1980, every time zone has been a multiple of this away from UTC.
+const ZONE_STEP: i64 = HOUR / 4;
 
-/// Each unit with its abbreviations in a string, and its length in nanoseconds if that is fixed.
-const UNITS: [(&str, &[&str], Option<i64>); 11] = [
-    ("nanosecond", &["ns"], Some(1)),
-    ("microsecond", &["us"], Some(1_000)),
-    ("millisecond", &["ms"], Some(1_000_000)),
-    ("second", &["s", "sec", "secs"], Some(SECOND)),
-    ("minute", &["m", "min", "mins"], Some(60 * SECOND)),
-    ("hour", &["h", "hr", "hrs"], Some(3600 * SECOND)),
-    ("day", &["d"], Some(86_400 * SECOND)),
-    ("week", &["w"], Some(604_800 * SECOND)),
-    ("month", &["mon", "mons"], None),
-    ("quarter", &[], None),
-    ("year", &["y"], None),
-];
+/// The text before and after a time that makes it its bucket.
+type Rounding = (String, String);
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Interval {
-    count: i64,
-    unit: &'static str,
-}
-
-impl Interval {
-    fn new(count: &str, unit: &str) -> Option<Self> {
-        let unit = unit.to_ascii_lowercase();
-        let singular = unit.strip_suffix('s').unwrap_or(&unit);
-        Some(Self {
-            count: count.trim().parse().ok()?,
-            unit: UNITS.iter().find(|(name, ..)| *name == singular)?.0,
-        })
-    }
-
-    /// Reads text such as `5 minutes` or `5m`.
-    fn parse(text: &str) -> Option<Self> {
-        let (count, unit) = text.split_at(text.find(char::is_alphabetic)?);
-        let unit = unit.trim();
-        let abbreviated = UNITS.iter().find(|(_, short, _)| short.contains(&unit));
-        Self::new(count, abbreviated.map_or(unit, |(name, ..)| *name))
-    }
-
-    fn nanoseconds(self) -> Option<i64> {
-        let (.., length) = UNITS.iter().find(|(name, ..)| *name == self.unit)?;
-        self.count.checked_mul((*length)?)
-    }
-
-    /// The same length in a unit whose buckets are counted from 1970.
-    fn evenly_counted(self) -> Self {
-        let (count, unit) = match self.count {
-            hours if self.unit != "hour" || hours <= 0 || 24 % hours == 0 => return self,
-            hours if hours % 24 == 0 => (hours / 24, "day"),
-            hours => (hours.saturating_mul(60), "minute"),
-        };
-        Self { count, unit }
-    }
-}
-
-impl fmt::Display for Interval {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "INTERVAL {} {}", self.count, self.unit)
-    }
+/// The same length in a unit whose buckets are counted from 1970.
+fn evenly_counted(length: Interval) -> Interval {
+    let (count, unit) = match length.count {
+        hours if length.unit != Unit::HOUR || hours <= 0 || 24 % hours == 0 => return length,
+        hours if hours % 24 == 0 => (hours / 24, Unit::DAY),
+        hours => (hours.saturating_mul(60), Unit::MINUTE),
+    };
+    Interval { count, unit }
 }
 
 pub(super) fn rewrite(rewriter: &mut Rewriter<'_>) -> Result<(), EngineError> {
@@ -98,14 +51,22 @@ pub(super) fn rewrite(rewriter: &mut Rewriter<'_>) -> Result<(), EngineError> {
             if is_interval(outline, first.start) || outline.is_kind(first.start, TokenKind::String)
             {
                 return Err(refusal(
-                    "the length of a bucket must be one whole number and one unit, such as INTERVAL 90 MINUTE",
+                    "the length of a bucket must be one number and one unit, such as INTERVAL 90 MINUTE, and a fraction \
+                     must be a whole number of a smaller unit",
                 ));
             }
         }
-        if let Some(length) = read_interval(rewriter, second.clone())?
-            && length.evenly_counted() != length
+
+        let Some(length) = read_interval(rewriter, second.clone())? else {
+            continue;
+        };
+        if may_start_with_length
+            && let [third] = rest
+            && let Some(Alignment::Zone(_)) = read_alignment(rewriter, third.clone())?
         {
-            let length = length.evenly_counted().to_string();
+            put_time_first(rewriter, index, length, first.clone(), rest)?;
+        } else if evenly_counted(length) != length {
+            let length = evenly_counted(length).to_string();
             rewriter.edits.replace_all(second.clone(), &length);
         }
     }
@@ -129,10 +90,10 @@ fn evaluate(
 }
 
 fn read_interval(rewriter: &mut Rewriter<'_>, span: Span) -> Result<Option<Interval>, EngineError> {
+    let exact =
+        |count: &str, unit: &str| Interval::exact(&Decimal::parse(count)?, Unit::from_name(unit)?);
     let written = match &rewriter.outline.tokens[span.clone()] {
-        [keyword, count, unit] if keyword.is_keyword("interval") => {
-            Interval::new(count.text, unit.text)
-        }
+        [keyword, count, unit] if keyword.is_keyword("interval") => exact(count.text, unit.text),
         [text] if text.kind == TokenKind::String => return Ok(Interval::parse(&text.value())),
         // PostgreSQL's `'5 minutes'::interval`.
         [text, colon, _, keyword] if colon.is_symbol(':') && keyword.is_keyword("interval") => {
@@ -146,13 +107,14 @@ fn read_interval(rewriter: &mut Rewriter<'_>, span: Span) -> Result<Option<Inter
     let value = evaluate(rewriter, span)?;
     Ok(value.and_then(
         |(data_type, text)| match data_type.strip_prefix("Interval") {
-            Some(unit) => Interval::new(&text, unit),
+            Some(unit) => exact(&text, unit),
             None => Interval::parse(&text).filter(|_| data_type == "String"),
         },
     ))
 }
 
-/// Turns `function(length, time, rest)`, whose name is at `index`, into a call of `toStartOfInterval`.
+/// Turns `function(length, time, rest)` or `function(time, length, rest)`, whose name is at `index`, into a call of
+/// `toStartOfInterval`.
 fn put_time_first(
     rewriter: &mut Rewriter<'_>,
     index: usize,
@@ -166,40 +128,37 @@ fn put_time_first(
              or an offset if the length is fixed",
         )
     };
-    let plain = |arguments: &str| {
-        let length = length.evenly_counted();
-        ("toStartOfInterval(", format!(", {length}{arguments})"))
-    };
     let (before, after) = match rest {
         _ if length.count <= 0 => return Err(unsupported()),
-        [] => plain(""),
+        [] => plain(length, ""),
         [third] => match (
             read_alignment(rewriter, third.clone())?,
             length.nanoseconds(),
         ) {
-            (Some(Alignment::Zone), _) => plain(&format!(", {}", rewriter.text(third.clone()))),
-            (Some(Alignment::Offset(offset)), Some(nanoseconds)) if length.unit == "week" => {
+            (Some(Alignment::Zone(zone)), _) => in_zone(length, &zone),
+            (Some(Alignment::Offset(offset)), Some(nanoseconds)) if length.unit == Unit::WEEK => {
                 shifted(nanoseconds, offset.saturating_add(FIRST_MONDAY))
             }
             (Some(Alignment::Origin(shift) | Alignment::Offset(shift)), Some(nanoseconds)) => {
                 shifted(nanoseconds, shift)
             }
-            (Some(Alignment::Origin(origin)), None) => plain(&format!(
-                ", fromUnixTimestamp64Nano(toInt64({origin}), 'UTC')"
-            )),
+            (Some(Alignment::Origin(origin)), None) => plain(
+                length,
+                &format!(", fromUnixTimestamp64Nano(toInt64({origin}), 'UTC')"),
+            ),
             _ => return Err(unsupported()),
         },
         _ => return Err(unsupported()),
     };
     let end = rewriter.outline.partner(index + 1) + 1;
-    rewriter.edits.replace_all(index..time.start, before);
+    rewriter.edits.replace_all(index..time.start, &before);
     rewriter.edits.replace_all(time.end..end, &after);
     Ok(())
 }
 
 /// Where buckets start. The numbers are nanoseconds.
 enum Alignment {
-    Zone,
+    Zone(String),
     Origin(i64),
     Offset(i64),
 }
@@ -215,7 +174,7 @@ fn read_alignment(
         Some((data_type, text))
             if data_type == "String" && text.starts_with(char::is_alphabetic) =>
         {
-            return Ok(Some(Alignment::Zone));
+            return Ok(Some(Alignment::Zone(text)));
         }
         Some((data_type, _)) if data_type == "String" || data_type.starts_with("Date") => {}
         _ => return Ok(None),
@@ -226,18 +185,54 @@ fn read_alignment(
     Ok(answer.and_then(|row| row.trim().parse().ok().map(Alignment::Origin)))
 }
 
-/// The text around a time for buckets of `length` nanoseconds, of which one starts `shift` after 1970. ClickHouse's own
-/// argument for an origin refuses the times before it.
-fn shifted(length: i64, shift: i64) -> (&'static str, String) {
-    let (count, unit) = match length % SECOND {
-        0 => (length / SECOND, "second"),
-        _ => (length, "nanosecond"),
+/// `arguments` follow the length in the call of `toStartOfInterval`.
+fn plain(length: Interval, arguments: &str) -> Rounding {
+    let after = format!(", {}{arguments})", evenly_counted(length));
+    ("toStartOfInterval(".to_owned(), after)
+}
+
+/// Buckets that start at the zone's midnight if they divide a day or are whole days, whatever their unit.
+fn in_zone(length: Interval, zone: &str) -> Rounding {
+    let zone_argument = format!(", {}", quote_string(zone));
+    let is_calendar = length.unit == Unit::DAY || length.unit == Unit::WEEK;
+    let nanoseconds = match length.nanoseconds() {
+        Some(nanoseconds) if !is_calendar && zone != "UTC" => nanoseconds,
+        _ => return plain(length, &zone_argument),
     };
-    let interval = Interval { count, unit };
+    let hours = |count| Interval {
+        count,
+        unit: Unit::HOUR,
+    };
+    if nanoseconds % HOUR == 0 {
+        return plain(hours(nanoseconds / HOUR), &zone_argument);
+    }
+    if DAY % nanoseconds != 0 || ZONE_STEP % nanoseconds == 0 {
+        return plain(length, &zone_argument);
+    }
+
+    // These subdivide the shortest buckets of hours that they fit into, which follow the zone's clocks.
+    let outer = (1..24).find(|count| count * HOUR % nanoseconds == 0);
+    let outer = hours(outer.unwrap_or(24));
+    let Interval { count, unit } = Interval::from_nanoseconds(nanoseconds);
+    let unit = unit.name;
+    let start = format!("toStartOfInterval(t, {outer}{zone_argument})");
+    // Below seconds, `dateDiff` counts the difference of two zones.
+    let since_1970 = |time: &str| format!("toUnixTimestamp64Nano(toDateTime64({time}, 9))");
+    let elapsed = format!("{} - {}", since_1970("t"), since_1970(&start));
+    // The time may define an alias, and so cannot be repeated.
+    let before =
+        format!("arrayMap(t -> add{unit}s({start}, intDiv({elapsed}, {nanoseconds}) * {count}), [");
+    (before, "])[1]".to_owned())
+}
+
+/// Buckets of `length` nanoseconds, of which one starts `shift` after 1970. ClickHouse's own argument for an origin
+/// refuses the times before it.
+fn shifted(length: i64, shift: i64) -> Rounding {
+    let interval = Interval::from_nanoseconds(length);
     match shift.rem_euclid(length) {
-        0 => ("toStartOfInterval(", format!(", {interval})")),
+        0 => plain(interval, ""),
         shift => (
-            "addNanoseconds(toStartOfInterval(subtractNanoseconds(",
+            "addNanoseconds(toStartOfInterval(subtractNanoseconds(".to_owned(),
             format!(", {shift}), {interval}), {shift})"),
         ),
     }

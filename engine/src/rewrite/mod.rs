@@ -7,6 +7,8 @@ mod buckets;
 mod comparisons;
 mod edits;
 mod fill;
+mod fractions;
+mod interval;
 mod means;
 mod names;
 mod outline;
@@ -110,6 +112,7 @@ pub fn rewrite(
         rewriter.merge_prewhere(select);
     }
     rewriter.make_neighbours_nullable();
+    fractions::rewrite(&mut rewriter)?;
     buckets::rewrite(&mut rewriter)?;
     // A user who sets this has chosen how aliases resolve.
     if !(statement.setting_names()).any(|name| name == "prefer_column_name_to_alias") {

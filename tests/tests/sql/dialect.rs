@@ -16,7 +16,7 @@ const NEW_YEAR: i64 = 1_767_225_600 * SECOND;
 const NIGHT: &str = "time >= '2026-01-01 18:00:00' AND time < '2026-01-02 06:00:00'";
 
 /// `m` has a point each hour for ten days, whose `v` counts the hours. `p` has three points, one of them without a tag.
-fn start_with_points(sandbox: &Sandbox) -> (Node, SqlClient) {
+pub fn start_with_points(sandbox: &Sandbox) -> (Node, SqlClient) {
     let (node, sql) = start_with_database(sandbox);
     let hourly = (0..240).map(|hour| format!("m,host=a v={hour}i {}\n", NEW_YEAR + hour * HOUR));
     sql.write(&hourly.collect::<String>());
@@ -30,7 +30,7 @@ fn start_with_points(sandbox: &Sandbox) -> (Node, SqlClient) {
 
 /// Runs each statement, and reports all whose lines of CSV, joined by spaces and without quotes, are other ones.
 #[track_caller]
-fn assert_answers(sql: &SqlClient, cases: &[(&str, &str)]) {
+pub fn assert_answers(sql: &SqlClient, cases: &[(&str, &str)]) {
     let csv = sql.with("format", "csv");
     let mut wrong = Vec::new();
     for (statement, expected) in cases {

@@ -12,6 +12,7 @@ mod faults;
 mod formats;
 mod input;
 mod installation;
+mod intervals;
 mod means;
 mod model;
 mod names;
