@@ -122,8 +122,6 @@ impl<'a> Statement<'a> {
     /// The query whose plan tells which rows the statement needs, if it has one.
     #[must_use]
     pub fn query(&self) -> Option<&'a str> {
-        let starts_query =
-            |t: &Token<'_>| t.is_symbol('(') || is_any_keyword(t, &["select", "with", "from"]);
         let mut tokens = tokenize(self.body);
         let first = tokens.next()?;
         let start = if first.is_keyword("explain") && !self.has_explain_kind(&["ast"]) {
@@ -132,6 +130,12 @@ impl<'a> Statement<'a> {
             Some(first).filter(starts_query)
         };
         start.map(|token| &self.body[token.offset..])
+    }
+
+    /// Returns true if the statement can be a subquery.
+    #[must_use]
+    pub fn is_query(&self) -> bool {
+        (tokenize(self.body).next()).is_some_and(|token| starts_query(&token))
     }
 
     /// Returns true for an `EXPLAIN` that shows how the query would run, without running it.
@@ -182,6 +186,10 @@ pub(crate) fn is_any_keyword(token: &Token<'_>, keywords: &[&str]) -> bool {
 
 pub(crate) fn is_name(token: &Token<'_>) -> bool {
     matches!(token.kind, TokenKind::Word | TokenKind::QuotedIdentifier)
+}
+
+fn starts_query(token: &Token<'_>) -> bool {
+    token.is_symbol('(') || is_any_keyword(token, &["select", "with", "from"])
 }
 
 fn flag(setting: &Assignment) -> Result<bool, EngineError> {

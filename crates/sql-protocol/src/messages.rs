@@ -83,6 +83,9 @@ pub struct Run {
     /// Scans every row, whatever the statement's conditions are.
     #[prost(bool, tag = "7")]
     pub skip_pushdown: bool,
+    /// Gives `DateTime` columns the type `DateTime64(0)`, which Arrow gets as a timestamp instead of an integer.
+    #[prost(bool, tag = "8")]
+    pub cast_to_timestamps: bool,
 }
 
 /// Changes to the engine's databases and views, applied in the order of the fields.

@@ -15,6 +15,7 @@ mod outline;
 mod partials;
 mod time_alias;
 mod times;
+mod timestamps;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,6 +25,7 @@ use self::edits::Edits;
 pub use self::means::widen_means;
 use self::outline::{Clause, Outline, Select, Span};
 pub use self::partials::merge_partials;
+pub use self::timestamps::cast_to_timestamps;
 use crate::error::{code, engine_error};
 use crate::settings::{CLICKHOUSE_DEFAULTS, NULL_FOR_EMPTY, STANDARD_SQL};
 use crate::statement::{Assignment, Statement};

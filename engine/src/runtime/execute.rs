@@ -126,6 +126,11 @@ impl Executor {
             body: widened.as_deref().unwrap_or(statement.body),
             ..statement
         };
+        let cast = self.cast_to_timestamps(&connection, &statement, run)?;
+        let statement = Statement {
+            body: cast.as_deref().unwrap_or(statement.body),
+            ..statement
+        };
         connection.set(settings(true))?;
 
         let planned_tables: Vec<u32> = plan.tables.keys().copied().collect();
@@ -184,6 +189,19 @@ impl Executor {
         }
         let widened = rewrite::widen_means(statement.body, &self.runner(connection));
         self.checked(connection, statement, widened)
+    }
+
+    fn cast_to_timestamps(
+        &self,
+        connection: &Connection,
+        statement: &Statement<'_>,
+        run: &Run,
+    ) -> Result<Option<String>, EngineError> {
+        if !run.cast_to_timestamps || !statement.is_query() {
+            return Ok(None);
+        }
+        let cast = rewrite::cast_to_timestamps(statement.body, &self.runner(connection));
+        self.checked(connection, statement, cast)
     }
 
     /// The text that runs must be a text that was checked.

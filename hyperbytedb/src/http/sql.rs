@@ -130,6 +130,7 @@ fn parse_statement(
             .map(|(name, value)| (name.to_string(), value.to_string()))
             .into(),
         skip_pushdown: parameters.get("pushdown").is_some() && !parameters.flag("pushdown")?,
+        cast_to_timestamps: format.name == "arrow",
     };
     Ok((statement, format))
 }

@@ -23,3 +23,4 @@ mod random;
 mod reads;
 mod request;
 mod scans;
+mod timestamps;

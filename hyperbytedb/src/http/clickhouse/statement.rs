@@ -197,6 +197,7 @@ async fn execute(
             parameters: statement.parameters,
             settings: statement.settings,
             skip_pushdown: false,
+            cast_to_timestamps: false,
         },
         scan_stats: Some(scan_stats),
     };

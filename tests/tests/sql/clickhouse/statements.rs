@@ -10,6 +10,7 @@ use process_tests::wait;
 use serde_json::Value;
 
 use super::{ClickHouseNode, READER, assert_exception, assert_result, sandbox};
+use crate::timestamps::read_columns;
 
 const LOGIN: &str = "user=reader&password=reader-secret";
 /// Fails after several MiB of output.
@@ -174,4 +175,14 @@ fn shutdown_closes_the_port_but_finishes_its_running_statement() {
     connection.send(b"SELECT 7").unwrap();
     assert_eq!(connection.read_reply().unwrap().body, "7\n");
     node.node.wait_stopped();
+}
+
+#[test]
+fn arrow_has_the_types_of_clickhouse() {
+    let node = ClickHouseNode::start(sandbox());
+    let reply = node.post("/", &[], "SELECT toDateTime(7) AS t FORMAT ArrowStream");
+    assert_eq!(
+        read_columns(&node.sandbox, "arrow", &reply.body),
+        serde_json::json!([["t", "uint32", [7]]])
+    );
 }

@@ -49,6 +49,8 @@ pub struct SqlStatement {
     pub settings: BTreeMap<String, String>,
     /// Scans every row, whatever the statement's conditions are.
     pub skip_pushdown: bool,
+    /// Gives `DateTime` columns the type `DateTime64(0)`, which Arrow gets as a timestamp instead of an integer.
+    pub cast_to_timestamps: bool,
 }
 
 /// Receives the formatted result in pieces.
@@ -82,6 +84,7 @@ pub fn execute(
         parameters: statement.parameters.clone(),
         settings: statement.settings.clone(),
         skip_pushdown: statement.skip_pushdown,
+        cast_to_timestamps: statement.cast_to_timestamps,
     };
     let source = ScanSource::new(
         storage,
