@@ -115,6 +115,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("storage-settings", &["config", "s3", "storage"]),
     ("export-protocol", &["points"]),
     ("export-formats", &["export-protocol", "influxql", "points", "storage"]),
+    ("api-types", &["storage"]),
     ("migration-protocol", &["influxql", "points", "storage"]),
     ("iceberg", &["export-protocol", "file-store", "ownership"]),
     ("mirror", &["ownership", "s3", "storage", "storage-settings"]),
@@ -137,8 +138,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ]),
     ("streams", &["http-common", "points", "replication", "services", "storage"]),
     ("api-v2", &[
-        "auth", "flux-syntax", "migration-protocol", "query", "replication", "scheduler", "services", "storage",
-        "streams", "task-script",
+        "api-types", "auth", "flux-syntax", "migration-protocol", "query", "replication", "scheduler", "services",
+        "storage", "streams", "task-script",
     ]),
     ("iceberg-node", &[
         "auth", "config", "export-formats", "file-store", "iceberg", "ownership", "points", "query", "replication",
@@ -150,7 +151,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         "client", "flux-syntax", "influxdb-files", "influxql", "migration-protocol", "points", "storage", "task-script",
     ]),
     ("commands", &[
-        "client", "config", "doctor", "export-formats", "file-formats", "file-store", "iceberg", "import",
+        "api-types", "client", "config", "doctor", "export-formats", "file-formats", "file-store", "iceberg", "import",
         "influxdb-files", "influxql", "migrate", "migration-protocol", "mirror", "ownership", "points", "s3",
         "storage", "storage-settings",
     ]),
@@ -275,6 +276,7 @@ fn edit_in_storage_rebuilds_only_the_crates_that_need_it() {
         .filter(|name| transitive_dependencies(name).contains("storage"))
         .collect();
     let expected = BTreeSet::from([
+        "api-types",
         "api-v2",
         "auth",
         "bootstrap",

@@ -168,10 +168,11 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::management("/api/v2/orgs", "GET, OPTIONS")
     },
     Route {
-        description: "Returns the organization. On `ID/members` and `ID/owners`, `GET` lists the users with that \
+        description: "`GET` returns the organization, and `PATCH` succeeds if it changes nothing. \
+        On `ID/members` and `ID/owners`, `GET` lists the users with that \
         [role](tokens.md#users-and-logins), and `POST` gives it to the user `id`. `DELETE` on `ID/members/USER` or \
         `ID/owners/USER` takes it away.",
-        ..Route::management("/api/v2/orgs/{id}", "GET, POST, DELETE, OPTIONS")
+        ..Route::management("/api/v2/orgs/{id}", "GET, POST, PATCH, DELETE, OPTIONS")
     },
     Route {
         description: "`GET` lists the [users](tokens.md#users-and-logins); `name` and `id` select one. `POST` creates \
@@ -182,6 +183,10 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     Route {
         description: "`GET` returns a user, and `DELETE` drops it. `POST` on `ID/password` sets its `password`.",
         ..Route::management("/api/v2/users/{id}", "GET, POST, DELETE, OPTIONS")
+    },
+    Route {
+        description: "Returns an empty list, since the node has no labels.",
+        ..Route::management("/api/v2/labels", "GET, OPTIONS")
     },
     Route {
         description: "Lists the types of resources that a permission can name.",

@@ -1,7 +1,7 @@
 //! `/api/v2/buckets` as InfluxDB 1.x answers it, for clients without a token. Each retention policy is presented as a
 //! bucket whose name and id are `database/policy`.
 
-use api_v2::{RetentionRule, max_body_bytes};
+use api_v2::{RetentionRule, max_body_bytes, rule_options};
 use auth::{Identity, authorize, may_use_policy};
 use hyper::{Method, StatusCode};
 use influxql::ast::{
@@ -47,9 +47,7 @@ impl BucketRequest {
         let Some(rule) = self.retention_rules.first() else {
             return Ok(PolicyOptions::default());
         };
-        let durations = rule
-            .to_options()
-            .map_err(|error| bucket_error(error.message))?;
+        let durations = rule_options(rule).map_err(|error| bucket_error(error.message))?;
         Ok(PolicyOptions {
             duration: durations.duration_ns.or(Some(0)),
             shard_duration: durations.shard_duration_ns,

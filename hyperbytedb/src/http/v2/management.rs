@@ -1,6 +1,6 @@
 //! Connects the management routes of InfluxDB 2.x to HTTP, and signs users in and out.
 
-use api_v2::{ApiError, ApiRequest, ErrorCode, Management, max_body_bytes};
+use api_v2::{ApiError, ApiRequest, ErrorCode, Management, format_body, max_body_bytes};
 use auth::{
     AuthError, Authenticator, Credentials, Identity, SESSION_COOKIE, generate_token, session_key,
 };
@@ -8,7 +8,7 @@ use hyper::header::{HeaderValue, SET_COOKIE};
 
 use crate::http::common::error::HttpError;
 use crate::http::common::request::HttpRequest;
-use crate::http::common::response::{HttpResponse, json, no_content};
+use crate::http::common::response::{HttpResponse, no_content, respond};
 use crate::http::route_table::{v2_path, without_final_slash};
 
 /// Serves a management route.
@@ -25,7 +25,7 @@ pub async fn handle(
     let parameters = request.parameters.iter();
     let request = ApiRequest {
         method: request.method.clone(),
-        path,
+        path: path.clone(),
         parameters: parameters
             .map(|(name, value)| (name.to_string(), value.to_string()))
             .collect(),
@@ -37,9 +37,13 @@ pub async fn handle(
     let management = management.clone();
     let task = tokio::task::spawn_blocking(move || management.handle(request));
     let response = task.await.map_err(|_| HttpError::Internal)??;
-    Ok(response
-        .body
-        .map_or_else(no_content, |body| json(response.status, &body)))
+    Ok(response.body.map_or_else(no_content, |body| {
+        respond(
+            response.status,
+            "application/json",
+            format_body(&path, &body),
+        )
+    }))
 }
 
 /// Rejects a client of a node that has no admin yet.

@@ -121,3 +121,44 @@ fn bodies_are_limited_by_their_purpose() {
         );
     }
 }
+
+#[test]
+fn answers_have_both_times_and_are_indented_where_influxdb_indents_them() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    let description = "  two spaces\n  and a line";
+    let body = json!({ "name": "second", "description": description });
+    assert_eq!(
+        operator.expect(201, ("POST", "buckets"), &body)["description"],
+        description
+    );
+
+    for list in ["buckets", "orgs", "authorizations"] {
+        let reply = operator.api("GET", list, &Value::Null);
+        let item = &reply.json()[list][0];
+        let line = format!("\n\t\t\t\"id\": {},\n", item["id"]);
+        assert!(reply.text().contains(&line), "{}", reply.text());
+        for member in ["createdAt", "updatedAt"] {
+            assert!(text(&item[member]).starts_with("20"), "{list}: {item}");
+        }
+    }
+    for list in ["tasks", "resources"] {
+        let reply = operator.api("GET", list, &Value::Null);
+        assert_eq!(reply.text().lines().count(), 1, "{list}");
+    }
+    assert_eq!(operator.get("labels")["labels"], json!([]));
+}
+
+#[test]
+fn patch_of_the_organization_succeeds_only_if_it_changes_nothing() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    let organization = operator.get("orgs")["orgs"][0].take();
+    let path = format!("orgs/{}", text(&organization["id"]));
+    for body in [&organization, &json!({})] {
+        assert_eq!(operator.expect(200, ("PATCH", &path), body), organization);
+    }
+    for body in [json!({ "name": "other" }), json!({ "description": "ours" })] {
+        operator.expect(422, ("PATCH", &path), &body);
+    }
+}

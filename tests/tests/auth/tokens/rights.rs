@@ -392,7 +392,8 @@ fn each_change_needs_the_permission_of_its_route() {
         ),
         (
             "orgs",
-            "POST orgs/ORG/members, DELETE orgs/ORG/members/ID, POST orgs/ORG/owners, DELETE orgs/ORG/owners/ID",
+            "PATCH orgs/ID, POST orgs/ORG/members, DELETE orgs/ORG/members/ID, \
+             POST orgs/ORG/owners, DELETE orgs/ORG/owners/ID",
         ),
         (
             "buckets",

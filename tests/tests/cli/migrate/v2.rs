@@ -321,7 +321,10 @@ fn every_credential_keeps_exactly_its_rights_when_two_organizations_are_merged()
             "operator",
             "",
         );
-        assert!(bucket.contains(&format!("\"name\":\"{name}\"")), "{bucket}");
+        assert!(
+            bucket.contains(&format!("\"name\": \"{name}\"")),
+            "{bucket}"
+        );
     }
 }
 

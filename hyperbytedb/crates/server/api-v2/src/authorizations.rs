@@ -3,43 +3,27 @@
 //! Only the hash of a token is stored. Its text appears once, in the response that creates it, and is empty in all
 //! others.
 
+use api_types::{
+    Authorization, AuthorizationBody, AuthorizationList, AuthorizationUpdateBody, Links, Status,
+};
 use auth::{Identity, generate_id, generate_token, hash_token};
-use serde::Deserialize;
-use serde_json::{Value, json};
 use storage::{
     Action, OrganizationChange, OrganizationError, ResourceId, ResourceType, Schema, StorageError,
     Token, User,
 };
 
-use crate::organization::{check_organization_parameters, requesting_user};
-use crate::permissions::{PermissionBody, permission_json, require_right_to_grant};
+use crate::organization::{check_organization_parameters, requesting_user, user_path};
+use crate::permissions::{grant, permission_json, require_right_to_grant};
 use crate::request::{check_length, non_empty, unauthorized};
 use crate::{
     ApiError, ApiRequest, ApiResponse, ErrorCode, Management, check_organization, format_time,
     parse_id,
 };
 
+const PATH: &str = "/api/v2/authorizations";
+
 /// The maximum number of permissions of a token. Each request with the token resolves them.
 pub(crate) const MAX_PERMISSIONS: usize = 2000;
-
-/// The members that a `PATCH` can change.
-#[derive(Deserialize)]
-pub(crate) struct TokenUpdate {
-    pub status: Option<String>,
-    pub description: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct NewToken {
-    #[serde(rename = "orgID")]
-    org_id: Option<String>,
-    #[serde(rename = "userID")]
-    user_id: Option<String>,
-    user: Option<String>,
-    permissions: Option<Vec<PermissionBody>>,
-    status: Option<String>,
-    description: Option<String>,
-}
 
 /// Returns whether the member `status` makes a token active; `None` if it is missing or empty.
 pub(crate) fn parse_status(status: Option<&String>) -> Result<Option<bool>, ApiError> {
@@ -52,23 +36,27 @@ pub(crate) fn parse_status(status: Option<&String>) -> Result<Option<bool>, ApiE
 }
 
 /// A token without its text. `reader` decides which names of buckets are shown.
-pub(crate) fn token_json(token: &Token, schema: &Schema, reader: &Identity) -> Value {
+pub(crate) fn token_json(token: &Token, schema: &Schema, reader: &Identity) -> Authorization {
     let permissions = token.permissions.iter();
     let permissions = permissions.map(|permission| permission_json(permission, schema, reader));
-    json!({
-        "id": token.id,
-        "token": "",
-        "status": if token.is_active { "active" } else { "inactive" },
-        "description": token.description,
-        "orgID": schema.organization.id(),
-        "org": schema.organization.name(),
-        "userID": user_id(token, schema),
-        "user": token.user,
-        "permissions": permissions.collect::<Vec<_>>(),
-        "links": { "self": format!("/api/v2/authorizations/{}", token.id) },
-        "createdAt": format_time(token.created_ns),
-        "updatedAt": format_time(token.updated_ns),
-    })
+    let user_id = user_id(token, schema);
+    Authorization {
+        id: token.id.to_string(),
+        token: String::new(),
+        status: Status::new(token.is_active),
+        description: token.description.clone(),
+        org_id: schema.organization.id().to_string(),
+        org: schema.organization.name().to_string(),
+        user_id: user_id.map(|id| id.to_string()),
+        user: token.user.clone(),
+        permissions: permissions.collect(),
+        links: Links {
+            user: user_id.map(user_path),
+            ..Links::new(format!("{PATH}/{}", token.id))
+        },
+        created_at: format_time(token.created_ns),
+        updated_at: format_time(token.updated_ns),
+    }
 }
 
 fn user_id(token: &Token, schema: &Schema) -> Option<ResourceId> {
@@ -141,10 +129,10 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
         let tokens = tokens
             .into_iter()
             .map(|token| token_json(token, schema, identity));
-        Ok(ApiResponse::ok(json!({
-            "links": { "self": "/api/v2/authorizations" },
-            "authorizations": tokens.collect::<Vec<_>>(),
-        })))
+        Ok(ApiResponse::ok(AuthorizationList {
+            links: Links::new(PATH),
+            authorizations: tokens.collect(),
+        }))
     })
 }
 
@@ -160,7 +148,7 @@ pub(crate) fn get(
 }
 
 pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
-    let body: NewToken = request.json()?;
+    let body: AuthorizationBody = request.json()?;
     check_length("description", body.description.as_ref())?;
     let is_active = parse_status(body.status.as_ref())?.unwrap_or(true);
     let permissions = body.permissions.as_deref().unwrap_or_default();
@@ -174,7 +162,7 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
         let (user, is_limited_by_user) = choose_user(&body, identity, schema)?;
         let permissions = permissions
             .iter()
-            .map(|permission| permission.grant(identity, schema));
+            .map(|permission| grant(permission, identity, schema));
         let token = Token {
             id: generate_id(),
             hash: hash_token(&text),
@@ -191,14 +179,14 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
         Ok::<_, ApiError>((token, json))
     })?;
     node.apply(OrganizationChange::PutToken(token))?;
-    json["token"] = text.into();
+    json.token = text;
     Ok(ApiResponse::created(json))
 }
 
 /// Returns the user of a new token, and whether that user's rights limit it. They do if the token's rights come from
 /// that user, so that whoever loses a right cannot keep it in a token. Only an admin can give a token to another user.
 fn choose_user<'a>(
-    body: &NewToken,
+    body: &AuthorizationBody,
     creator: &Identity,
     schema: &'a Schema,
 ) -> Result<(&'a User, bool), ApiError> {
@@ -233,7 +221,7 @@ pub(crate) fn update(
     request: &ApiRequest,
     id: ResourceId,
 ) -> Result<ApiResponse, ApiError> {
-    let body: TokenUpdate = request.json()?;
+    let body: AuthorizationUpdateBody = request.json()?;
     check_length("description", body.description.as_ref())?;
     let is_active = parse_status(body.status.as_ref())?;
     node.read(request, |schema, identity| {

@@ -6,9 +6,8 @@
 //! Changes are pinned to the database that was checked, so that they fail if a concurrent rename gives its name to
 //! another.
 
+use api_types::{BucketBody, BucketList, Links, RetentionRule, RuleType};
 use auth::Identity;
-use serde::Deserialize;
-use serde_json::{Value, json};
 use services::organization::{new_bucket, split_bucket_name};
 use services::statements::rename_database;
 use storage::{
@@ -25,94 +24,73 @@ use crate::{
 
 const NS_PER_SECOND: i64 = 1_000_000_000;
 
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct BucketBody {
-    #[serde(rename = "orgID")]
-    org_id: Option<String>,
-    name: Option<String>,
-    description: Option<String>,
-    retention_rules: Option<Vec<RetentionRule>>,
-}
-
-/// How long a bucket keeps its points.
-#[derive(Debug, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct RetentionRule {
-    /// 0 keeps them forever.
-    pub every_seconds: Option<i64>,
-    pub shard_group_duration_seconds: Option<i64>,
-}
-
-impl RetentionRule {
-    /// The durations that the rule sets.
-    ///
-    /// # Errors
-    /// When one is negative or too long.
-    pub fn to_options(&self) -> Result<PolicyChange, ApiError> {
-        let nanoseconds = |member: &str, seconds: Option<i64>| {
-            let convert = |seconds: i64| {
-                let duration = seconds.checked_mul(NS_PER_SECOND).filter(|ns| *ns >= 0);
-                duration.ok_or_else(|| {
-                    ApiError::invalid(format!("{member} is out of range: {seconds}"))
-                })
-            };
-            seconds.map(convert).transpose()
+/// The durations that a rule sets.
+///
+/// # Errors
+/// When one is negative or too long.
+pub fn rule_options(rule: &RetentionRule) -> Result<PolicyChange, ApiError> {
+    let nanoseconds = |member: &str, seconds: Option<i64>| {
+        let convert = |seconds: i64| {
+            let duration = seconds.checked_mul(NS_PER_SECOND).filter(|ns| *ns >= 0);
+            duration
+                .ok_or_else(|| ApiError::invalid(format!("{member} is out of range: {seconds}")))
         };
-        // 0 lets the server choose.
-        let shard_seconds = self
-            .shard_group_duration_seconds
-            .filter(|seconds| *seconds != 0);
-        Ok(PolicyChange {
-            duration_ns: nanoseconds("everySeconds", self.every_seconds)?,
-            shard_duration_ns: nanoseconds("shardGroupDurationSeconds", shard_seconds)?,
-            ..PolicyChange::default()
-        })
-    }
-}
-
-impl BucketBody {
-    fn parse(request: &ApiRequest) -> Result<Self, ApiError> {
-        let body: Self = request.json()?;
-        check_length("name", body.name.as_ref())?;
-        check_length("description", body.description.as_ref())?;
-        Ok(body)
-    }
-
-    fn options(&self) -> Result<PolicyChange, ApiError> {
-        match self.retention_rules.as_deref().unwrap_or_default() {
-            [] => Ok(PolicyChange::default()),
-            [rule] => rule.to_options(),
-            _ => Err(ApiError::new(
-                ErrorCode::Unprocessable,
-                "buckets cannot have more than one retention rule",
-            )),
-        }
-    }
-}
-
-pub(crate) fn bucket_json(bucket: &Bucket<'_>, schema: &Schema) -> Value {
-    let (id, organization) = (bucket.id(), schema.organization.id());
-    let created = format_time(bucket.policy.created.time_ns());
-    json!({
-        "id": id,
-        "orgID": organization,
-        "type": "user",
-        "name": bucket.name(),
-        "description": bucket.description(),
-        "retentionRules": [{
-            "type": "expire",
-            "everySeconds": bucket.policy.duration_ns / NS_PER_SECOND,
-            "shardGroupDurationSeconds": bucket.policy.shard_duration_ns / NS_PER_SECOND,
-        }],
-        "createdAt": created,
-        "links": {
-            "self": format!("/api/v2/buckets/{id}"),
-            "org": format!("/api/v2/orgs/{organization}"),
-            "write": format!("/api/v2/write?org={organization}&bucket={id}"),
-        },
-        "labels": [],
+        seconds.map(convert).transpose()
+    };
+    // 0 lets the server choose.
+    let shard_seconds = rule
+        .shard_group_duration_seconds
+        .filter(|seconds| *seconds != 0);
+    Ok(PolicyChange {
+        duration_ns: nanoseconds("everySeconds", rule.every_seconds)?,
+        shard_duration_ns: nanoseconds("shardGroupDurationSeconds", shard_seconds)?,
+        ..PolicyChange::default()
     })
+}
+
+fn parse_body(request: &ApiRequest) -> Result<BucketBody, ApiError> {
+    let body: BucketBody = request.json()?;
+    check_length("name", body.name.as_ref())?;
+    check_length("description", body.description.as_ref())?;
+    Ok(body)
+}
+
+fn body_options(body: &BucketBody) -> Result<PolicyChange, ApiError> {
+    match body.retention_rules.as_deref().unwrap_or_default() {
+        [] => Ok(PolicyChange::default()),
+        [rule] => rule_options(rule),
+        _ => Err(ApiError::new(
+            ErrorCode::Unprocessable,
+            "buckets cannot have more than one retention rule",
+        )),
+    }
+}
+
+pub(crate) fn bucket_json(bucket: &Bucket<'_>, schema: &Schema) -> api_types::Bucket {
+    let id = bucket.id();
+    let organization = schema.organization.id();
+    let created_at = Some(format_time(bucket.policy.created.time_ns()));
+    api_types::Bucket {
+        id: id.to_string(),
+        org_id: organization.to_string(),
+        kind: "user".to_string(),
+        name: bucket.name(),
+        description: bucket.description().to_string(),
+        retention_rules: vec![RetentionRule {
+            kind: RuleType::Expire,
+            every_seconds: Some(bucket.policy.duration_ns / NS_PER_SECOND),
+            shard_group_duration_seconds: Some(bucket.policy.shard_duration_ns / NS_PER_SECOND),
+        }],
+        // The time of a change is not stored, but clients fail without this member.
+        updated_at: created_at.clone(),
+        created_at,
+        links: Links {
+            org: Some(format!("/api/v2/orgs/{organization}")),
+            write: Some(format!("/api/v2/write?org={organization}&bucket={id}")),
+            ..Links::new(format!("/api/v2/buckets/{id}"))
+        },
+        ..api_types::Bucket::default()
+    }
 }
 
 /// Finds a bucket as applications do before they create it: a plain name is free unless a bucket occupies it.
@@ -145,20 +123,21 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
             let mut json = bucket_json(bucket, schema);
             // A default policy has two names, and applications search the list for the one that they asked for.
             if let Some(name) = name {
-                json["name"] = name.into();
+                json.name = name.to_string();
             }
             json
         });
-        let buckets: Vec<Value> = buckets.collect();
-        Ok(ApiResponse::ok(
-            json!({ "links": links, "buckets": buckets }),
-        ))
+        let buckets = buckets.collect();
+        Ok(ApiResponse::ok(BucketList { links, buckets }))
     })
 }
 
 pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
-    let body = BucketBody::parse(request)?;
-    let mut bucket = new_bucket(body.name.as_deref().unwrap_or_default(), body.options()?)?;
+    let body = parse_body(request)?;
+    let mut bucket = new_bucket(
+        body.name.as_deref().unwrap_or_default(),
+        body_options(&body)?,
+    )?;
     node.engine.with_schema(|schema| {
         check_organization(&schema.organization, non_empty(body.org_id.as_ref()))
     })?;
@@ -169,7 +148,7 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
 }
 
 /// The bucket as it is after a change. Reporting the result of a change needs no right to read.
-fn current_json(node: &Management, id: ResourceId) -> Result<Value, ApiError> {
+fn current_json(node: &Management, id: ResourceId) -> Result<api_types::Bucket, ApiError> {
     node.engine
         .with_schema(|schema| Ok(bucket_json(&find(id, schema)?, schema)))
 }
@@ -221,7 +200,7 @@ pub(crate) fn update(
     request: &ApiRequest,
     id: ResourceId,
 ) -> Result<ApiResponse, ApiError> {
-    let (body, now_ns) = (BucketBody::parse(request)?, node.engine.now_ns());
+    let (body, now_ns) = (parse_body(request)?, node.engine.now_ns());
     let plan = node.engine.with_schema(|schema| {
         let bucket = find(id, schema)?;
         let plan = plan_update(&bucket, &body, schema, now_ns)?;
@@ -250,7 +229,7 @@ fn plan_update(
 ) -> Result<UpdatePlan, ApiError> {
     let (database, policy) = (&bucket.database.name, &bucket.policy.name);
     let mut changes = Vec::new();
-    let mut options = body.options()?;
+    let mut options = body_options(body)?;
     if !bucket.policy.matches(&options) {
         // A shard group must not outlast the retention period. With 0, the server chooses a new duration.
         let is_shorter_than_shard = |ns: i64| ns != 0 && ns < bucket.policy.shard_duration_ns;

@@ -2,6 +2,7 @@
 //!
 //! The HTTP layers authenticate a request before it gets here. `routes` then checks the right that its route needs, and
 //! calls a handler in the module of the resource. `request`, `page`, `json` and `error` are what the handlers share.
+//! The bodies are the types of the crate `api-types`.
 //!
 //! The crate stores nothing itself. It presents the schema in InfluxDB's terms: a bucket is a retention policy, a user
 //! is a user of InfluxQL, and there is exactly one organization. A handler reads the schema of this node, and makes its
@@ -34,11 +35,12 @@ use scheduler::TaskService;
 use storage::{Engine, OrganizationChange, Schema, SchemaChange, StreamChange};
 use streams::StreamService;
 
-pub use buckets::RetentionRule;
+pub use api_types::RetentionRule;
+pub use buckets::rule_options;
 pub use error::{ApiError, ErrorCode};
 pub use organization::check_organization;
 pub use page::Page;
-pub use request::{ApiRequest, ApiResponse, format_time, max_body_bytes, parse_id};
+pub use request::{ApiRequest, ApiResponse, format_body, format_time, max_body_bytes, parse_id};
 
 /// Serves the management routes.
 #[derive(Clone)]

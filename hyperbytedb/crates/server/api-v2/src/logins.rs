@@ -4,18 +4,19 @@
 //! InfluxDB presents a login as a token whose text is the login's name. Here it is stored as a [`User`] with a
 //! [`V1Login`]. Its *owner* is the regular user to whom it belongs, and with whom it is deleted.
 
+use api_types::{
+    Authorization, AuthorizationBody, AuthorizationList, AuthorizationUpdateBody, Links, Status,
+};
 use auth::Identity;
-use serde::Deserialize;
-use serde_json::{Value, json};
 use services::login_names;
 use storage::{
     Action, OrganizationChange, OrganizationError, Permission, ResourceId, ResourceType, Schema,
     StorageError, User, V1Login,
 };
 
-use crate::authorizations::{MAX_PERMISSIONS, TokenUpdate, parse_status};
-use crate::organization::{check_organization_parameters, requesting_user};
-use crate::permissions::{PermissionBody, is_for_one_bucket, permission_json};
+use crate::authorizations::{MAX_PERMISSIONS, parse_status};
+use crate::organization::{check_organization_parameters, requesting_user, user_path};
+use crate::permissions::{grant, is_for_one_bucket, permission_json};
 use crate::request::{check_length, non_empty, unauthorized};
 use crate::users::{self, require_all_user_rights};
 use crate::{
@@ -26,19 +27,6 @@ use crate::{
 type Result<T> = std::result::Result<T, ApiError>;
 
 const PATH: &str = "/private/legacy/authorizations";
-
-#[derive(Deserialize)]
-struct NewLogin {
-    /// The name with which a client logs in.
-    token: Option<String>,
-    #[serde(rename = "orgID")]
-    org_id: Option<String>,
-    #[serde(rename = "userID")]
-    user_id: Option<String>,
-    permissions: Option<Vec<PermissionBody>>,
-    status: Option<String>,
-    description: Option<String>,
-}
 
 /// A login with the user that stands for it.
 #[derive(Clone, Copy)]
@@ -59,22 +47,28 @@ fn login_json(
     LoginUser { user, login }: LoginUser<'_>,
     schema: &Schema,
     reader: &Identity,
-) -> Value {
+) -> Authorization {
     let permissions = login.permissions.iter();
     let permissions = permissions.map(|permission| permission_json(permission, schema, reader));
-    json!({
-        "id": user.id(),
-        "token": login.name,
-        "status": if schema.may_log_in(user) { "active" } else { "inactive" },
-        "description": login.description,
-        "orgID": schema.organization.id(),
-        "org": schema.organization.name(),
-        "userID": login.owner,
-        "user": schema.user_by_id(login.owner).map_or("", |owner| &owner.name),
-        "permissions": permissions.collect::<Vec<_>>(),
-        "links": { "self": format!("{PATH}/{}", user.id()) },
-        "createdAt": format_time(user.created.time_ns()),
-    })
+    let owner = schema.user_by_id(login.owner);
+    let created_at = format_time(user.created.time_ns());
+    Authorization {
+        id: user.id().to_string(),
+        token: login.name.clone(),
+        status: Status::new(schema.may_log_in(user)),
+        description: login.description.clone(),
+        org_id: schema.organization.id().to_string(),
+        org: schema.organization.name().to_string(),
+        user_id: Some(login.owner.to_string()),
+        user: owner.map(|owner| owner.name.clone()).unwrap_or_default(),
+        permissions: permissions.collect(),
+        links: Links {
+            user: Some(user_path(login.owner)),
+            ..Links::new(format!("{PATH}/{}", user.id()))
+        },
+        updated_at: created_at.clone(),
+        created_at,
+    }
 }
 
 fn require_owner(identity: &Identity, action: Action, owner: ResourceId) -> Result<()> {
@@ -126,10 +120,10 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
         let logins = logins
             .into_iter()
             .map(|login| login_json(login, schema, identity));
-        let logins: Vec<Value> = logins.collect();
-        Ok(ApiResponse::ok(
-            json!({ "links": { "self": PATH }, "authorizations": logins }),
-        ))
+        Ok(ApiResponse::ok(AuthorizationList {
+            links: Links::new(PATH),
+            authorizations: logins.collect(),
+        }))
     })
 }
 
@@ -141,7 +135,7 @@ pub(crate) fn get(node: &Management, request: &ApiRequest, id: ResourceId) -> Re
 }
 
 /// The login as it is after a change. Reporting the result of a change needs no right to read.
-fn current_json(node: &Management, request: &ApiRequest, id: ResourceId) -> Result<Value> {
+fn current_json(node: &Management, request: &ApiRequest, id: ResourceId) -> Result<Authorization> {
     node.read(request, |schema, identity| {
         Ok(login_json(
             find(id, Action::Write, identity, schema)?,
@@ -151,52 +145,49 @@ fn current_json(node: &Management, request: &ApiRequest, id: ResourceId) -> Resu
     })
 }
 
-impl NewLogin {
-    /// Validates the body, and checks that `creator` may grant its permissions.
-    fn resolve(&self, creator: &Identity, schema: &Schema) -> Result<V1Login> {
-        // A login keeps its rights whatever becomes of its creator's, just like any user that an admin creates.
-        let requester = requesting_user(creator, schema)?;
-        if !requester.admin {
-            let message = "only an admin, or an admin's token, may create a login for 1.x clients";
-            return Err(ApiError::new(ErrorCode::Unauthorized, message));
-        }
-        check_organization(&schema.organization, non_empty(self.org_id.as_ref()))?;
-        check_length("description", self.description.as_ref())?;
-        let owner = non_empty(self.user_id.as_ref()).map_or(Ok(requester.id()), parse_id)?;
-        require_owner(creator, Action::Write, owner)?;
-        schema.user_by_id(owner).ok_or(StorageError::UserNotFound)?;
-        let permissions = self.permissions.iter().flatten().take(MAX_PERMISSIONS + 1);
-        let permissions = permissions.map(|permission| permission.grant(creator, schema));
-        let permissions: Vec<Permission> = permissions.collect::<Result<_>>()?;
-        if !(1..=MAX_PERMISSIONS).contains(&permissions.len())
-            || !permissions.iter().all(is_for_one_bucket)
-        {
-            let message = format!(
-                "a login needs permissions, at most {MAX_PERMISSIONS}, each for one bucket"
-            );
-            return Err(ApiError::invalid(message));
-        }
-        let name = users::valid_name("token", self.token.as_ref())?;
-        if schema.user_by_login_name(name).is_some() {
-            let message = format!("authorization with username {name:?} already exists");
-            return Err(ApiError::new(ErrorCode::Conflict, message));
-        }
-        // Deleting such a twin, or changing its password, would leave the old password working.
-        if schema.user(name).is_ok_and(users::may_be_migrated_login) {
-            let message = format!(
-                "the user {name:?} has rights only on single buckets, so it may be a migrated login: manage it with \
-                 `influx user`, or remove it with DROP USER before you create the login"
-            );
-            return Err(ApiError::new(ErrorCode::Conflict, message));
-        }
-        Ok(V1Login {
-            name: name.to_string(),
-            owner,
-            description: self.description.clone().unwrap_or_default(),
-            is_active: parse_status(self.status.as_ref())?.unwrap_or(true),
-            permissions,
-        })
+/// Validates the body, and checks that `creator` may grant its permissions.
+fn resolve(body: &AuthorizationBody, creator: &Identity, schema: &Schema) -> Result<V1Login> {
+    // A login keeps its rights whatever becomes of its creator's, just like any user that an admin creates.
+    let requester = requesting_user(creator, schema)?;
+    if !requester.admin {
+        let message = "only an admin, or an admin's token, may create a login for 1.x clients";
+        return Err(ApiError::new(ErrorCode::Unauthorized, message));
     }
+    check_organization(&schema.organization, non_empty(body.org_id.as_ref()))?;
+    check_length("description", body.description.as_ref())?;
+    let owner = non_empty(body.user_id.as_ref()).map_or(Ok(requester.id()), parse_id)?;
+    require_owner(creator, Action::Write, owner)?;
+    schema.user_by_id(owner).ok_or(StorageError::UserNotFound)?;
+    let permissions = body.permissions.iter().flatten().take(MAX_PERMISSIONS + 1);
+    let permissions = permissions.map(|permission| grant(permission, creator, schema));
+    let permissions: Vec<Permission> = permissions.collect::<Result<_>>()?;
+    if !(1..=MAX_PERMISSIONS).contains(&permissions.len())
+        || !permissions.iter().all(is_for_one_bucket)
+    {
+        let message =
+            format!("a login needs permissions, at most {MAX_PERMISSIONS}, each for one bucket");
+        return Err(ApiError::invalid(message));
+    }
+    let name = users::valid_name("token", body.token.as_ref())?;
+    if schema.user_by_login_name(name).is_some() {
+        let message = format!("authorization with username {name:?} already exists");
+        return Err(ApiError::new(ErrorCode::Conflict, message));
+    }
+    // Deleting such a twin, or changing its password, would leave the old password working.
+    if schema.user(name).is_ok_and(users::may_be_migrated_login) {
+        let message = format!(
+            "the user {name:?} has rights only on single buckets, so it may be a migrated login: manage it with \
+             `influx user`, or remove it with DROP USER before you create the login"
+        );
+        return Err(ApiError::new(ErrorCode::Conflict, message));
+    }
+    Ok(V1Login {
+        name: name.to_string(),
+        owner,
+        description: body.description.clone().unwrap_or_default(),
+        is_active: parse_status(body.status.as_ref())?.unwrap_or(true),
+        permissions,
+    })
 }
 
 /// Stores a login. While it is inactive, its user has no permissions; the login keeps them for its activation.
@@ -215,9 +206,9 @@ fn store(node: &Management, user: &User, login: V1Login) -> Result<()> {
 
 /// Creates the user and then its login, in two schema changes. The password is set by a later request.
 pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiResponse> {
-    let body: NewLogin = request.json()?;
+    let body: AuthorizationBody = request.json()?;
     let (name, login) = node.read(request, |schema, identity| {
-        let login = body.resolve(identity, schema)?;
+        let login = resolve(&body, identity, schema)?;
         let name = login_names::unused_name(&login.name, schema);
         Ok::<_, ApiError>((name, login))
     })?;
@@ -252,7 +243,7 @@ pub(crate) fn update(
     id: ResourceId,
 ) -> Result<ApiResponse> {
     let (user, mut login) = find_for_update(node, request, id)?;
-    let body: TokenUpdate = request.json()?;
+    let body: AuthorizationUpdateBody = request.json()?;
     check_length("description", body.description.as_ref())?;
     login.is_active = parse_status(body.status.as_ref())?.unwrap_or(login.is_active);
     login.description = body.description.unwrap_or(login.description);

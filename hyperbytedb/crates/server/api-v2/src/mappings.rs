@@ -4,9 +4,8 @@
 //! A mapping decides where the points go that others write under a name, so changing one needs more than the right on
 //! mappings: see [`require_mapping_rights`] and [`require_right_to_unused_name`].
 
+use api_types::{MappingBody, MappingList, MappingResponse};
 use auth::{Identity, generate_id};
-use serde::Deserialize;
-use serde_json::{Value, json};
 use services::statements::check_name;
 use storage::{
     Action, Bucket, Database, Mapping, OrganizationChange, OrganizationError, ResourceId,
@@ -19,18 +18,6 @@ use crate::request::{check_length, non_empty};
 use crate::{
     ApiError, ApiRequest, ApiResponse, ErrorCode, Management, check_organization, parse_id,
 };
-
-#[derive(Deserialize)]
-struct MappingBody {
-    #[serde(rename = "orgID")]
-    org_id: Option<String>,
-    org: Option<String>,
-    #[serde(rename = "bucketID")]
-    bucket_id: Option<String>,
-    database: Option<String>,
-    retention_policy: Option<String>,
-    default: Option<bool>,
-}
 
 /// A stored or a virtual mapping. `is_default` says whether it is the default in effect.
 struct MappingEntry<'a> {
@@ -76,16 +63,16 @@ fn find(id: ResourceId, schema: &Schema) -> Result<MappingEntry<'_>, ApiError> {
 }
 
 impl MappingEntry<'_> {
-    fn to_json(&self, schema: &Schema) -> Value {
-        json!({
-            "id": self.mapping.id,
-            "database": self.mapping.database,
-            "retention_policy": self.mapping.policy,
-            "default": self.mapping.is_default,
-            "virtual": self.is_virtual,
-            "orgID": schema.organization.id(),
-            "bucketID": self.mapping.bucket,
-        })
+    fn to_json(&self, schema: &Schema) -> api_types::Mapping {
+        api_types::Mapping {
+            id: self.mapping.id.to_string(),
+            database: self.mapping.database.clone(),
+            retention_policy: self.mapping.policy.clone(),
+            is_default: self.mapping.is_default,
+            is_virtual: self.is_virtual,
+            org_id: schema.organization.id().to_string(),
+            bucket_id: self.mapping.bucket.to_string(),
+        }
     }
 }
 
@@ -107,8 +94,8 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
                 && policy.is_none_or(|name| name == mapping.policy)
                 && is_default.is_none_or(|is_default| is_default == mapping.is_default)
         });
-        let content: Vec<Value> = selected.map(|entry| entry.to_json(schema)).collect();
-        Ok(ApiResponse::ok(json!({ "content": content })))
+        let content = selected.map(|entry| entry.to_json(schema)).collect();
+        Ok(ApiResponse::ok(MappingList { content }))
     })
 }
 
@@ -120,7 +107,9 @@ pub(crate) fn get(
     node.read(request, |schema, identity| {
         let entry = find(id, schema)?;
         require_bucket_access(identity, Action::Read, &entry.bucket)?;
-        Ok(ApiResponse::ok(json!({ "content": entry.to_json(schema) })))
+        Ok(ApiResponse::ok(MappingResponse {
+            content: entry.to_json(schema),
+        }))
     })
 }
 
@@ -130,7 +119,7 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
         id: generate_id(),
         database: valid_name("database", body.database.as_ref())?,
         policy: valid_name("retention_policy", body.retention_policy.as_ref())?,
-        is_default: body.default.unwrap_or(false),
+        is_default: body.is_default.unwrap_or(false),
         bucket: parse_id(body.bucket_id.as_deref().unwrap_or_default())?,
     };
     let organization = non_empty(body.org_id.as_ref()).or(non_empty(body.org.as_ref()));
@@ -159,10 +148,10 @@ pub(crate) fn update(
     if body.retention_policy.is_some() {
         mapping.policy = valid_name("retention_policy", body.retention_policy.as_ref())?;
     }
-    mapping.is_default = body.default.unwrap_or(mapping.is_default);
-    Ok(ApiResponse::ok(
-        json!({ "content": put(node, request, mapping)? }),
-    ))
+    mapping.is_default = body.is_default.unwrap_or(mapping.is_default);
+    Ok(ApiResponse::ok(MappingResponse {
+        content: put(node, request, mapping)?,
+    }))
 }
 
 pub(crate) fn delete(
@@ -202,7 +191,11 @@ fn find_for_update(
 }
 
 /// Checks the sender's rights, stores a new or changed mapping, and returns its JSON.
-fn put(node: &Management, request: &ApiRequest, mut mapping: Mapping) -> Result<Value, ApiError> {
+fn put(
+    node: &Management,
+    request: &ApiRequest,
+    mut mapping: Mapping,
+) -> Result<api_types::Mapping, ApiError> {
     let (id, now_ns) = (mapping.id, node.engine.now_ns());
     node.read(request, |schema, identity| {
         // The default is stored, so that it stays when other mappings are added.

@@ -1,36 +1,28 @@
-//! `setup`, `orgs`, `me` and `resources`.
+//! `setup`, `orgs`, `me`, `labels` and `resources`.
 //!
 //! There is exactly one organization, so the one that a request names selects nothing and is only checked.
 
+use api_types::{
+    LabelList, Links, OrganizationBody, OrganizationList, RetentionRule, SetupBody, SetupResponse,
+    SetupStatus, Status,
+};
 use auth::Identity;
-use serde::Deserialize;
-use serde_json::{Value, json};
 use services::organization::{self, Setup, new_bucket};
 use storage::{
     Action, Organization, OrganizationError, ResourceId, ResourceType, Schema, StorageError, User,
+    Version,
 };
 
 use crate::authorizations::token_json;
-use crate::buckets::{RetentionRule, bucket_json};
+use crate::buckets::{bucket_json, rule_options};
 use crate::request::{check_length, non_empty, unauthorized};
-use crate::{ApiError, ApiRequest, ApiResponse, ErrorCode, Management, Page};
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct SetupBody {
-    username: Option<String>,
-    password: Option<String>,
-    org: Option<String>,
-    bucket: Option<String>,
-    token: Option<String>,
-    retention_period_seconds: Option<i64>,
-    /// Despite its name, InfluxDB reads it as nanoseconds, and its clients send those.
-    retention_period_hrs: Option<i64>,
-}
+use crate::{ApiError, ApiRequest, ApiResponse, ErrorCode, Management, Page, format_time};
 
 /// The set-up is allowed for as long as there is no admin.
 pub(crate) fn setup_status(node: &Management) -> ApiResponse {
-    ApiResponse::ok(json!({ "allowed": !node.engine.with_schema(Schema::has_admin) }))
+    ApiResponse::ok(SetupStatus {
+        is_allowed: !node.engine.with_schema(Schema::has_admin),
+    })
 }
 
 /// Creates the first admin with a bucket and a token, and names the organization.
@@ -50,13 +42,13 @@ pub(crate) fn set_up(node: &Management, request: &ApiRequest) -> Result<ApiRespo
             schema,
             &Identity::Server,
         );
-        token["token"] = outcome.token.into();
-        Ok(ApiResponse::created(json!({
-            "user": user_json(schema.user(&name)?),
-            "org": organization_json(&schema.organization),
-            "bucket": bucket_json(&bucket.ok_or(OrganizationError::BucketNotFound)?, schema),
-            "auth": token,
-        })))
+        token.token = outcome.token;
+        Ok(ApiResponse::created(SetupResponse {
+            user: user_json(schema.user(&name)?),
+            org: organization_json(schema, None),
+            bucket: bucket_json(&bucket.ok_or(OrganizationError::BucketNotFound)?, schema),
+            auth: token,
+        }))
     })
 }
 
@@ -81,7 +73,7 @@ fn parse_setup(body: &SetupBody) -> Result<Setup, ApiError> {
     let from_nanoseconds = |ns: i64| ns / 1_000_000_000 + (ns % 1_000_000_000).signum();
     let rule = RetentionRule {
         every_seconds: seconds.or(body.retention_period_hrs.map(from_nanoseconds)),
-        shard_group_duration_seconds: None,
+        ..RetentionRule::default()
     };
     Ok(Setup {
         user: required("username", body.username.as_ref())?,
@@ -89,7 +81,7 @@ fn parse_setup(body: &SetupBody) -> Result<Setup, ApiError> {
         organization: required("org", body.org.as_ref())?,
         bucket: new_bucket(
             &required("bucket", body.bucket.as_ref())?,
-            rule.to_options()?,
+            rule_options(&rule)?,
         )?,
         token: token.map(str::to_string),
     })
@@ -138,19 +130,10 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
     node.read(request, |schema, identity| {
         check_organization_parameters(request, schema)?;
         let organization = &schema.organization;
-        let visible = may_read(identity, ResourceType::Orgs, organization.id()).then(|| {
-            let mut json = organization_json(organization);
-            // Clients search the list for the name that they asked for.
-            if let Some(name) = request
-                .parameter("org")
-                .filter(|name| organization.accepts_name(name))
-            {
-                json["name"] = name.into();
-            }
-            json
-        });
+        let visible = may_read(identity, ResourceType::Orgs, organization.id())
+            .then(|| organization_json(schema, request.parameter("org")));
         let (orgs, links) = page.select(visible, |_| organization.id());
-        Ok(ApiResponse::ok(json!({ "links": links, "orgs": orgs })))
+        Ok(ApiResponse::ok(OrganizationList { links, orgs }))
     })
 }
 
@@ -162,8 +145,44 @@ pub(crate) fn get(
     node.read(request, |schema, identity| {
         check_organization_id(id, schema)?;
         require_organization_access(identity, id)?;
-        Ok(ApiResponse::ok(organization_json(&schema.organization)))
+        Ok(ApiResponse::ok(organization_json(schema, None)))
     })
+}
+
+/// Nothing can be changed, but tools that keep a declared state send the present values back.
+pub(crate) fn update(
+    node: &Management,
+    request: &ApiRequest,
+    id: ResourceId,
+) -> Result<ApiResponse, ApiError> {
+    let body: OrganizationBody = request.json()?;
+    check_length("name", body.name.as_ref())?;
+    let name = non_empty(body.name.as_ref());
+
+    node.engine.with_schema(|schema| {
+        check_organization_id(id, schema)?;
+        let refusal = if name.is_some_and(|name| !schema.organization.accepts_name(name)) {
+            "the organization cannot be renamed"
+        } else if non_empty(body.description.as_ref()).is_some() {
+            "the organization cannot have a description"
+        } else {
+            return Ok(ApiResponse::ok(organization_json(schema, name)));
+        };
+        Err(ApiError::new(ErrorCode::Unprocessable, refusal))
+    })
+}
+
+/// There are no labels, but tools list them before they do anything else.
+pub(crate) fn list_labels(
+    node: &Management,
+    request: &ApiRequest,
+) -> Result<ApiResponse, ApiError> {
+    node.engine
+        .with_schema(|schema| check_organization_parameters(request, schema))?;
+    Ok(ApiResponse::ok(LabelList {
+        links: Links::new("/api/v2/labels"),
+        labels: Vec::new(),
+    }))
 }
 
 pub(crate) fn check_organization_id(id: ResourceId, schema: &Schema) -> Result<(), ApiError> {
@@ -188,7 +207,7 @@ pub(crate) fn resource_types() -> ApiResponse {
     let types = ResourceType::EFFECTIVE
         .into_iter()
         .chain(ResourceType::INEFFECTIVE);
-    ApiResponse::ok(json!(types.collect::<Vec<_>>()))
+    ApiResponse::ok(types.collect::<Vec<_>>())
 }
 
 pub(crate) fn me(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
@@ -220,24 +239,45 @@ pub(crate) fn requesting_user<'a>(
         .ok_or_else(|| ApiError::new(ErrorCode::NotFound, "user not found: create an admin first"))
 }
 
-pub(crate) fn user_json(user: &User) -> Value {
-    json!({
-        "links": { "self": format!("/api/v2/users/{}", user.id()) },
-        "id": user.id(),
-        "name": user.name,
-        "status": "active",
-    })
+pub(crate) fn user_path(id: ResourceId) -> String {
+    format!("/api/v2/users/{id}")
 }
 
-fn organization_json(organization: &Organization) -> Value {
+pub(crate) fn user_json(user: &User) -> api_types::User {
+    api_types::User {
+        links: Links::new(user_path(user.id())),
+        id: user.id().to_string(),
+        name: user.name.clone(),
+        status: Status::Active,
+        role: None,
+    }
+}
+
+/// An organization without a name takes `requested_name`, since clients search for the name that they asked for.
+fn organization_json(schema: &Schema, requested_name: Option<&str>) -> api_types::Organization {
+    let organization = &schema.organization;
     let id = organization.id();
-    json!({
-        "links": {
-            "self": format!("/api/v2/orgs/{id}"),
-            "buckets": format!("/api/v2/buckets?orgID={id}"),
+    let path = format!("/api/v2/orgs/{id}");
+    let name = requested_name.filter(|name| organization.accepts_name(name));
+
+    // No time is stored, so the organization is as old as its oldest user or database.
+    let users = schema.users.iter().map(|user| user.created);
+    let databases = schema.databases.values().map(|database| database.created);
+    let created = users.chain(databases).min().unwrap_or(Version::ZERO);
+    let created_at = Some(format_time(created.time_ns()));
+
+    api_types::Organization {
+        links: Links {
+            buckets: Some(format!("/api/v2/buckets?orgID={id}")),
+            members: Some(format!("{path}/members")),
+            owners: Some(format!("{path}/owners")),
+            tasks: Some(format!("/api/v2/tasks?orgID={id}")),
+            ..Links::new(path)
         },
-        "id": id,
-        "name": organization.name(),
-        "description": "",
-    })
+        id: id.to_string(),
+        name: name.unwrap_or(organization.name()).to_string(),
+        description: String::new(),
+        updated_at: created_at.clone(),
+        created_at,
+    }
 }

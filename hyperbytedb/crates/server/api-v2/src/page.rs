@@ -3,7 +3,7 @@
 //! Items are ordered by id, and the link to the next page names the last id instead of an offset. Items that are
 //! created or deleted between two requests therefore do not shift the others.
 
-use serde_json::{Value, json};
+use api_types::Links;
 use storage::ResourceId;
 use url::form_urlencoded::Serializer;
 
@@ -54,7 +54,7 @@ impl Page {
         &self,
         items: impl IntoIterator<Item = T>,
         id: impl Fn(&T) -> ResourceId,
-    ) -> (Vec<T>, Value) {
+    ) -> (Vec<T>, Links) {
         let position = |id: ResourceId| if self.is_descending { !id.0 } else { id.0 };
         let mut items: Vec<T> = items.into_iter().collect();
         items.retain(|item| {
@@ -69,9 +69,9 @@ impl Page {
             Some(after) => format!("{}offset={}&after={after}", self.link, self.offset),
             None => format!("{}offset={}", self.link, self.offset),
         };
-        let mut links = json!({ "self": self_link });
+        let mut links = Links::new(self_link);
         if let Some(last) = items.last().filter(|_| has_next) {
-            links["next"] = format!("{}after={}", self.link, id(last)).into();
+            links.next = Some(format!("{}after={}", self.link, id(last)));
         }
         (items, links)
     }

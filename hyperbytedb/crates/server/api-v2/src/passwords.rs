@@ -1,8 +1,8 @@
 //! New passwords, and `me/password`, with which users change their own.
 
+use api_types::PasswordBody;
 use auth::{Credentials, Identity};
 use migration_protocol::COPY_USER;
-use serde::Deserialize;
 use storage::{Schema, SchemaChange, User};
 use tokio::sync::Semaphore;
 
@@ -16,11 +16,6 @@ const PASSWORD_BYTES: std::ops::RangeInclusive<usize> = 8..=72;
 
 /// Any user may change their password, and each change takes a core and 19 MiB.
 static RUNNING_CHANGES: Semaphore = Semaphore::const_new(4);
-
-#[derive(Deserialize)]
-struct PasswordBody {
-    password: Option<String>,
-}
 
 /// Validates and hashes the password in the body of a request.
 pub(crate) fn hash_new_password(request: &ApiRequest) -> Result<String> {

@@ -1,78 +1,55 @@
 //! Converts permissions from and to InfluxDB's JSON, and checks who may grant them.
-//!
-//! A resource with an id means that one resource. Without an id it means all of its type: within the organization if it
-//! names that, and otherwise everywhere.
 
+use api_types::Resource;
 use auth::Identity;
-use serde::Deserialize;
-use serde_json::{Value, json};
 use storage::{Action, Permission, PermissionScope, ResourceType, Schema};
 
 use crate::request::{describe_right, non_empty};
 use crate::{ApiError, ErrorCode, check_organization, parse_id};
 
-#[derive(Deserialize)]
-pub(crate) struct PermissionBody {
-    action: Action,
-    resource: ResourceBody,
-}
-
-#[derive(Deserialize)]
-struct ResourceBody {
-    #[serde(rename = "type")]
-    kind: ResourceType,
-    id: Option<String>,
-    /// InfluxDB ignores it, and so grants all buckets to a client that meant one. Here it selects that bucket.
-    name: Option<String>,
-    #[serde(rename = "orgID")]
-    org_id: Option<String>,
-    org: Option<String>,
-}
-
-impl PermissionBody {
-    /// Resolves a permission that `grantor` wants to give to a token or a login, and checks that `grantor` has it.
-    pub(crate) fn grant(
-        &self,
-        grantor: &Identity,
-        schema: &Schema,
-    ) -> Result<Permission, ApiError> {
-        let (action, resource) = (self.action, &self.resource);
-        let organization = non_empty(resource.org_id.as_ref()).or(non_empty(resource.org.as_ref()));
-        check_organization(&schema.organization, organization)?;
-        let not_found =
-            |name: &str| ApiError::new(ErrorCode::NotFound, format!("bucket {name:?} not found"));
-        let is_bucket = resource.kind == ResourceType::Buckets;
-        let id = match (
-            non_empty(resource.id.as_ref()),
-            non_empty(resource.name.as_ref()),
-        ) {
-            (Some(id), _) => Some(parse_id(id)?),
-            (None, Some(name)) if is_bucket => {
-                Some(schema.bucket(name).ok_or_else(|| not_found(name))?.id())
-            }
-            (None, Some(_)) => {
-                return Err(ApiError::invalid(
-                    "only a bucket can be given by name: send its id",
-                ));
-            }
-            (None, None) => None,
-        };
-        let permission = Permission {
-            action,
-            resource: resource.kind,
-            scope: match (id, organization) {
-                (Some(id), _) => PermissionScope::One(id),
-                (None, Some(_)) => PermissionScope::Organization,
-                (None, None) => PermissionScope::All,
-            },
-        };
-        require_right_to_grant(grantor, &permission)?;
-        match id {
-            Some(id) if is_bucket && schema.bucket_by_id(id).is_none() => {
-                Err(not_found(&id.to_string()))
-            }
-            _ => Ok(permission),
+/// Resolves a permission that `grantor` wants to give to a token or a login, and checks that `grantor` has it.
+pub(crate) fn grant(
+    wanted: &api_types::Permission,
+    grantor: &Identity,
+    schema: &Schema,
+) -> Result<Permission, ApiError> {
+    let action = wanted.action;
+    let resource = &wanted.resource;
+    let organization = non_empty(resource.org_id.as_ref()).or(non_empty(resource.org.as_ref()));
+    check_organization(&schema.organization, organization)?;
+    let not_found =
+        |name: &str| ApiError::new(ErrorCode::NotFound, format!("bucket {name:?} not found"));
+    let is_bucket = resource.kind == ResourceType::Buckets;
+    let id = match (
+        non_empty(resource.id.as_ref()),
+        non_empty(resource.name.as_ref()),
+    ) {
+        (Some(id), _) => Some(parse_id(id)?),
+        (None, Some(name)) if is_bucket => {
+            Some(schema.bucket(name).ok_or_else(|| not_found(name))?.id())
         }
+        (None, Some(_)) => {
+            return Err(ApiError::invalid(
+                "only a bucket can be given by name: send its id",
+            ));
+        }
+        (None, None) => None,
+    };
+    let permission = Permission {
+        action,
+        resource: resource.kind,
+        scope: match (id, organization) {
+            (Some(id), _) => PermissionScope::One(id),
+            (None, Some(_)) => PermissionScope::Organization,
+            (None, None) => PermissionScope::All,
+        },
+    };
+    require_right_to_grant(grantor, &permission)?;
+    match id {
+        Some(id) if is_bucket && schema.bucket_by_id(id).is_none() => {
+            Err(not_found(&id.to_string()))
+        }
+        _ => Ok(permission),
     }
 }
 
@@ -103,22 +80,20 @@ pub(crate) fn permission_json(
     permission: &Permission,
     schema: &Schema,
     reader: &Identity,
-) -> Value {
-    let mut resource = json!({ "type": permission.resource });
+) -> api_types::Permission {
+    let mut resource = Resource::all(permission.resource);
     let is_in_organization = match permission.scope {
         PermissionScope::All => false,
         PermissionScope::Organization => true,
         PermissionScope::One(id) => {
-            resource["id"] = json!(id);
+            resource.id = Some(id.to_string());
             let bucket = schema.bucket_by_id(id).filter(|bucket| {
                 permission.resource == ResourceType::Buckets
                     && [Action::Read, Action::Write]
                         .into_iter()
                         .any(|action| reader.can_use_bucket(action, bucket))
             });
-            if let Some(bucket) = bucket {
-                resource["name"] = bucket.name().into();
-            }
+            resource.name = bucket.map(|bucket| bucket.name());
             !matches!(
                 permission.resource,
                 ResourceType::Orgs | ResourceType::Users
@@ -126,8 +101,11 @@ pub(crate) fn permission_json(
         }
     };
     if is_in_organization {
-        resource["orgID"] = json!(schema.organization.id());
-        resource["org"] = schema.organization.name().into();
+        resource.org_id = Some(schema.organization.id().to_string());
+        resource.org = Some(schema.organization.name().to_string());
     }
-    json!({ "action": permission.action, "resource": resource })
+    api_types::Permission {
+        action: permission.action,
+        resource,
+    }
 }

@@ -1,44 +1,26 @@
 //! `remotes`: the servers that replication streams write to. No response contains a remote's token.
 
+use api_types::{RemoteBody, RemoteList};
 use auth::generate_id;
-use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 use storage::{OrganizationError, Remote, ResourceId, Secret, StreamChange};
 
 use crate::organization::check_organization_parameters;
 use crate::request::{check_length, non_empty};
 use crate::{ApiError, ApiRequest, ApiResponse, Management, check_organization, parse_id};
 
-#[derive(Deserialize)]
-struct RemoteBody {
-    #[serde(rename = "orgID")]
-    org_id: Option<String>,
-    name: Option<String>,
-    description: Option<String>,
-    #[serde(rename = "remoteURL")]
-    url: Option<String>,
-    /// Any JSON, since the error for a wrong type would repeat the value.
-    #[serde(rename = "remoteAPIToken")]
-    token: Option<Value>,
-    #[serde(rename = "remoteOrgID")]
-    remote_org_id: Option<String>,
-    #[serde(rename = "allowInsecureTLS")]
-    allows_insecure_tls: Option<bool>,
-}
-
-fn to_json(node: &Management, remote: &Remote) -> Value {
-    let mut response = json!({
-        "id": remote.id,
-        "orgID": node.engine.with_schema(|schema| schema.organization.id()),
-        "name": remote.name,
-        "description": remote.description,
-        "remoteURL": remote.url,
-        "allowInsecureTLS": remote.allows_insecure_tls,
-    });
-    if let Some(id) = remote.organization {
-        response["remoteOrgID"] = json!(id);
+fn to_json(node: &Management, remote: &Remote) -> api_types::Remote {
+    api_types::Remote {
+        id: remote.id.to_string(),
+        org_id: node
+            .engine
+            .with_schema(|schema| schema.organization.id().to_string()),
+        name: remote.name.clone(),
+        description: remote.description.clone(),
+        url: remote.url.clone(),
+        allows_insecure_tls: remote.allows_insecure_tls,
+        remote_org_id: remote.organization.map(|id| id.to_string()),
     }
-    response
 }
 
 pub(crate) fn find(node: &Management, id: ResourceId) -> Result<Remote, ApiError> {
@@ -57,7 +39,7 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
         name.is_none_or(|name| name == remote.name) && url.is_none_or(|url| url == remote.url)
     });
     let remotes: Vec<_> = remotes.iter().map(|remote| to_json(node, remote)).collect();
-    Ok(ApiResponse::ok(json!({ "remotes": remotes })))
+    Ok(ApiResponse::ok(RemoteList { remotes }))
 }
 
 pub(crate) fn get(node: &Management, id: ResourceId) -> Result<ApiResponse, ApiError> {
@@ -111,7 +93,11 @@ pub(crate) fn check_name(name: &str) -> Result<(), ApiError> {
 }
 
 /// Applies the members of the body to `remote`, validates and stores the result, and returns its JSON.
-fn put(node: &Management, request: &ApiRequest, mut remote: Remote) -> Result<Value, ApiError> {
+fn put(
+    node: &Management,
+    request: &ApiRequest,
+    mut remote: Remote,
+) -> Result<api_types::Remote, ApiError> {
     let body: RemoteBody = request.json()?;
     node.engine.with_schema(|schema| {
         check_organization(&schema.organization, non_empty(body.org_id.as_ref()))

@@ -5,9 +5,8 @@
 
 use std::ops::RangeInclusive;
 
+use api_types::{StreamBody, StreamList};
 use auth::generate_id;
-use serde::Deserialize;
-use serde_json::{Value, json};
 use storage::{
     OrganizationError, RemoteBucket, ResourceId, Stream, StreamChange, StreamDefinition,
 };
@@ -24,84 +23,62 @@ const DEFAULT_AGE_SECONDS: i64 = 604_800;
 
 const SECOND_NS: i64 = 1_000_000_000;
 
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct StreamBody {
-    #[serde(rename = "orgID")]
-    org_id: Option<String>,
-    name: Option<String>,
-    description: Option<String>,
-    #[serde(rename = "remoteID")]
-    remote_id: Option<String>,
-    #[serde(rename = "localBucketID")]
-    local_bucket_id: Option<String>,
-    remote_bucket_name: Option<String>,
-    #[serde(rename = "remoteBucketID")]
-    remote_bucket_id: Option<String>,
-    max_queue_size_bytes: Option<u64>,
-    max_age_seconds: Option<i64>,
-    drop_non_retryable_data: Option<bool>,
-    send_history: Option<bool>,
+/// A name takes precedence over an id.
+fn remote_bucket(body: &StreamBody) -> Result<Option<RemoteBucket>, ApiError> {
+    check_length("remoteBucketName", body.remote_bucket_name.as_ref())?;
+    Ok(match non_empty(body.remote_bucket_name.as_ref()) {
+        Some(name) => Some(RemoteBucket::Name(name.to_string())),
+        None => {
+            optional_id("remoteBucketID", body.remote_bucket_id.as_ref())?.map(RemoteBucket::Id)
+        }
+    })
 }
 
-impl StreamBody {
-    /// A name takes precedence over an id.
-    fn remote_bucket(&self) -> Result<Option<RemoteBucket>, ApiError> {
-        check_length("remoteBucketName", self.remote_bucket_name.as_ref())?;
-        Ok(match non_empty(self.remote_bucket_name.as_ref()) {
-            Some(name) => Some(RemoteBucket::Name(name.to_string())),
-            None => {
-                optional_id("remoteBucketID", self.remote_bucket_id.as_ref())?.map(RemoteBucket::Id)
-            }
-        })
+/// Applies the members that are present to `definition`, and validates the result.
+fn apply_body(
+    body: StreamBody,
+    node: &Management,
+    mut definition: StreamDefinition,
+) -> Result<StreamDefinition, ApiError> {
+    node.engine.with_schema(|schema| {
+        check_organization(&schema.organization, non_empty(body.org_id.as_ref()))
+    })?;
+    if optional_id("localBucketID", body.local_bucket_id.as_ref())?
+        .is_some_and(|id| id != definition.bucket)
+    {
+        return Err(ApiError::invalid(
+            "localBucketID cannot be changed: create another replication",
+        ));
     }
-
-    /// Applies the members that are present to `definition`, and validates the result.
-    fn apply_to(
-        self,
-        node: &Management,
-        mut definition: StreamDefinition,
-    ) -> Result<StreamDefinition, ApiError> {
-        node.engine.with_schema(|schema| {
-            check_organization(&schema.organization, non_empty(self.org_id.as_ref()))
-        })?;
-        if optional_id("localBucketID", self.local_bucket_id.as_ref())?
-            .is_some_and(|id| id != definition.bucket)
-        {
-            return Err(ApiError::invalid(
-                "localBucketID cannot be changed: create another replication",
-            ));
-        }
-        definition.remote =
-            optional_id("remoteID", self.remote_id.as_ref())?.unwrap_or(definition.remote);
-        definition.remote_bucket = self.remote_bucket()?.unwrap_or(definition.remote_bucket);
-        definition.drops_refused = self
-            .drop_non_retryable_data
-            .unwrap_or(definition.drops_refused);
-        definition.queue_bytes_max = self
-            .max_queue_size_bytes
-            .unwrap_or(definition.queue_bytes_max);
-        if definition.queue_bytes_max < MIN_QUEUE_BYTES {
+    definition.remote =
+        optional_id("remoteID", body.remote_id.as_ref())?.unwrap_or(definition.remote);
+    definition.remote_bucket = remote_bucket(&body)?.unwrap_or(definition.remote_bucket);
+    definition.drops_refused = body
+        .drop_non_retryable_data
+        .unwrap_or(definition.drops_refused);
+    definition.queue_bytes_max = body
+        .max_queue_size_bytes
+        .unwrap_or(definition.queue_bytes_max);
+    if definition.queue_bytes_max < MIN_QUEUE_BYTES {
+        return Err(ApiError::invalid(format!(
+            "maxQueueSizeBytes must be at least {MIN_QUEUE_BYTES}"
+        )));
+    }
+    definition.age_ns_max = match body.max_age_seconds {
+        None => definition.age_ns_max,
+        Some(0) => DEFAULT_AGE_SECONDS * SECOND_NS,
+        Some(seconds) if AGE_SECONDS.contains(&seconds) => seconds * SECOND_NS,
+        Some(_) => {
+            let (least, most) = AGE_SECONDS.into_inner();
             return Err(ApiError::invalid(format!(
-                "maxQueueSizeBytes must be at least {MIN_QUEUE_BYTES}"
+                "maxAgeSeconds must be 0, or from {least} to {most}"
             )));
         }
-        definition.age_ns_max = match self.max_age_seconds {
-            None => definition.age_ns_max,
-            Some(0) => DEFAULT_AGE_SECONDS * SECOND_NS,
-            Some(seconds) if AGE_SECONDS.contains(&seconds) => seconds * SECOND_NS,
-            Some(_) => {
-                let (least, most) = AGE_SECONDS.into_inner();
-                return Err(ApiError::invalid(format!(
-                    "maxAgeSeconds must be 0, or from {least} to {most}"
-                )));
-            }
-        };
-        set_text(&mut definition.name, "name", self.name)?;
-        set_text(&mut definition.description, "description", self.description)?;
-        check_name(&definition.name)?;
-        Ok(definition)
-    }
+    };
+    set_text(&mut definition.name, "name", body.name)?;
+    set_text(&mut definition.description, "description", body.description)?;
+    check_name(&definition.name)?;
+    Ok(definition)
 }
 
 /// Parses an id unless it is missing or empty. The error names the member.
@@ -110,39 +87,36 @@ fn optional_id(member: &str, text: Option<&String>) -> Result<Option<ResourceId>
     id.map_err(|error| ApiError::invalid(format!("{member}: {error}")))
 }
 
-fn to_json(node: &Management, stream: &Stream) -> Value {
+fn to_json(node: &Management, stream: &Stream) -> api_types::Stream {
     let (definition, status) = (&stream.definition, node.streams.status(stream));
     let (progress, refusals) = (&status.progress, status.progress.refusals.as_ref());
     let (bucket_name, bucket_id) = match &definition.remote_bucket {
         RemoteBucket::Name(name) => (name.as_str(), None),
         RemoteBucket::Id(id) => ("", Some(id)),
     };
-    let mut response = json!({
-        "id": stream.id,
-        "orgID": node.engine.with_schema(|schema| schema.organization.id()),
-        "name": definition.name,
-        "description": definition.description,
-        "remoteID": definition.remote,
-        "localBucketID": definition.bucket,
-        "remoteBucketID": bucket_id,
-        // InfluxDB spells it this way in responses.
-        "RemoteBucketName": bucket_name,
-        "maxQueueSizeBytes": definition.queue_bytes_max,
-        "maxAgeSeconds": definition.age_ns_max / SECOND_NS,
-        "dropNonRetryableData": definition.drops_refused,
-        "currentQueueSizeBytes": 0,
-        "remainingBytesToBeSynced": status.unsent_bytes,
-        "latestResponseCode": progress.status,
-        "latestErrorMessage": progress.error,
-        "lagSeconds": status.lag.as_secs(),
-        "expiredPoints": progress.expired_points,
-        "refusedPoints": refusals.map_or(0, |refusals| refusals.lines),
-        "latestRefusal": refusals.map(|refusals| &refusals.reason),
-    });
-    if let Some(members) = response.as_object_mut() {
-        members.retain(|_, value| !value.is_null());
+    api_types::Stream {
+        id: stream.id.to_string(),
+        org_id: node
+            .engine
+            .with_schema(|schema| schema.organization.id().to_string()),
+        name: definition.name.clone(),
+        description: definition.description.clone(),
+        remote_id: definition.remote.to_string(),
+        local_bucket_id: definition.bucket.to_string(),
+        remote_bucket_id: bucket_id.map(ToString::to_string),
+        remote_bucket_name: bucket_name.to_string(),
+        max_queue_size_bytes: definition.queue_bytes_max,
+        max_age_seconds: definition.age_ns_max / SECOND_NS,
+        drop_non_retryable_data: definition.drops_refused,
+        current_queue_size_bytes: 0,
+        remaining_bytes_to_be_synced: status.unsent_bytes,
+        latest_response_code: progress.status,
+        latest_error_message: progress.error.clone(),
+        lag_seconds: status.lag.as_secs(),
+        expired_points: progress.expired_points,
+        refused_points: refusals.map_or(0, |refusals| refusals.lines),
+        latest_refusal: refusals.map(|refusals| refusals.reason.clone()),
     }
-    response
 }
 
 fn find(node: &Management, id: ResourceId) -> Result<Stream, ApiError> {
@@ -172,8 +146,8 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
             && remote.is_none_or(|id| id == definition.remote)
             && bucket.is_none_or(|id| id == definition.bucket)
     });
-    let streams: Vec<_> = streams.iter().map(|stream| to_json(node, stream)).collect();
-    Ok(ApiResponse::ok(json!({ "replications": streams })))
+    let replications = streams.iter().map(|stream| to_json(node, stream)).collect();
+    Ok(ApiResponse::ok(StreamList { replications }))
 }
 
 pub(crate) fn get(node: &Management, id: ResourceId) -> Result<ApiResponse, ApiError> {
@@ -190,15 +164,14 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
             .ok_or_else(|| missing("remoteID"))?,
         bucket: optional_id("localBucketID", body.local_bucket_id.as_ref())?
             .ok_or_else(|| missing("localBucketID"))?,
-        remote_bucket: body
-            .remote_bucket()?
+        remote_bucket: remote_bucket(&body)?
             .ok_or_else(|| missing("remoteBucketName or remoteBucketID"))?,
         queue_bytes_max: 2 * MIN_QUEUE_BYTES,
         age_ns_max: DEFAULT_AGE_SECONDS * SECOND_NS,
         drops_refused: false,
     };
     let (id, sends_history) = (generate_id(), body.send_history == Some(true));
-    let definition = body.apply_to(node, defaults)?;
+    let definition = apply_body(body, node, defaults)?;
     let change = StreamChange::Create {
         id,
         definition: definition.clone(),
@@ -219,7 +192,7 @@ pub(crate) fn update(
 ) -> Result<ApiResponse, ApiError> {
     let (stream, body) = (find(node, id)?, request.json::<StreamBody>()?);
     let sends_history = body.send_history == Some(true);
-    let definition = body.apply_to(node, stream.definition)?;
+    let definition = apply_body(body, node, stream.definition)?;
     if request.flag("validate")? == Some(true) {
         return validate(node, &definition);
     }

@@ -1,9 +1,11 @@
 //! Requests and responses, without their transport.
 
+use api_types::json_name;
 use auth::{Credentials, Identity};
 use chrono::{DateTime, SecondsFormat};
 use hyper::body::Bytes;
 use hyper::{Method, StatusCode};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use storage::{Action, ResourceId, ResourceType};
@@ -96,8 +98,8 @@ pub(crate) fn describe_right(
     resource: ResourceType,
     id: Option<ResourceId>,
 ) -> String {
-    let [action, resource] = [json!(action), json!(resource)];
-    let [action, resource] = [&action, &resource].map(|word| word.as_str().unwrap_or_default());
+    let action = json_name(action);
+    let resource = json_name(resource);
     match id {
         Some(id) => format!("{action}:{resource}/{id}"),
         None => format!("{action}:{resource}"),
@@ -122,18 +124,18 @@ pub struct ApiResponse {
 
 impl ApiResponse {
     #[must_use]
-    pub fn ok(body: Value) -> Self {
+    pub fn ok(body: impl Serialize) -> Self {
         Self {
             status: StatusCode::OK,
-            body: Some(body),
+            body: Some(json!(body)),
         }
     }
 
     #[must_use]
-    pub fn created(body: Value) -> Self {
+    pub fn created(body: impl Serialize) -> Self {
         Self {
             status: StatusCode::CREATED,
-            body: Some(body),
+            body: Some(json!(body)),
         }
     }
 
@@ -144,6 +146,25 @@ impl ApiResponse {
             body: None,
         }
     }
+}
+
+/// Formats the body of a response to a path below `/api/v2/`. InfluxDB indents it with tabs, except for tasks and the
+/// types of resources, and scripts cut members out of it by their lines.
+#[must_use]
+pub fn format_body(path: &str, body: &Value) -> String {
+    if matches!(path.split('/').next(), Some("tasks" | "resources")) {
+        return format!("{body}\n");
+    }
+
+    // JSON has no line breaks within texts, so the spaces that begin a line are its indentation.
+    let mut text = String::new();
+    for line in format!("{body:#}").lines() {
+        let content = line.trim_start_matches(' ');
+        text.push_str(&"\t".repeat((line.len() - content.len()) / 2));
+        text.push_str(content);
+        text.push('\n');
+    }
+    text
 }
 
 /// Parses the id of a resource in a path, a parameter or a body.

@@ -5,9 +5,9 @@
 
 mod json;
 
+use api_types::{Links, LogList, RunBody, RunList, TaskBody, TaskList};
 use scheduler::{TaskError, TaskPatch, TaskService};
 use serde::Deserialize;
-use serde_json::{Value, json};
 use services::statements::FluxError;
 use storage::{Action, ResourceId, ResourceType, Task};
 use task_script::OptionPatch;
@@ -18,29 +18,11 @@ use crate::{ApiError, ApiRequest, ApiResponse, ErrorCode, Page};
 
 type Result<T> = std::result::Result<T, ApiError>;
 
-/// The body of a request that creates or changes a task. Clients send empty texts for what they leave as it is.
-#[derive(Deserialize)]
-struct TaskBody {
-    flux: Option<String>,
-    name: Option<String>,
-    every: Option<String>,
-    cron: Option<String>,
-    offset: Option<String>,
-    description: Option<String>,
-    status: Option<String>,
-}
-
 /// Matches only `{}`, with which a client takes a task over. A body whose members are merely unknown or empty must not
 /// do that.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct EmptyBody {}
-
-#[derive(Default, Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct RunBody {
-    scheduled_for: Option<String>,
-}
 
 pub(crate) fn get(service: &TaskService, id: ResourceId) -> Result<ApiResponse> {
     Ok(ApiResponse::ok(task_json(
@@ -57,7 +39,7 @@ pub(crate) fn update(
     let task = service.get(id.0)?;
     let patch = TaskPatch {
         takes_over: request.json::<EmptyBody>().is_ok(),
-        ..request.json::<TaskBody>()?.into_patch()?
+        ..parse_patch(request)?
     };
     let task = service.update(&request.identity, task, patch)?;
     Ok(ApiResponse::ok(task_json(&service.engine, &task)))
@@ -75,11 +57,11 @@ pub(crate) fn logs(
     run: Option<ResourceId>,
 ) -> Result<ApiResponse> {
     let task = service.get(id.0)?;
-    let events: Vec<Value> = match run {
+    let events = match run {
         Some(run) => find_run(&task, run)?.log(),
         None => runs(&task).iter().rev().flat_map(RunView::log).collect(),
     };
-    Ok(ApiResponse::ok(json!({"events": events})))
+    Ok(ApiResponse::ok(LogList { events }))
 }
 
 pub(crate) fn get_run(
@@ -122,7 +104,7 @@ pub(crate) fn create(service: &TaskService, request: &ApiRequest) -> Result<ApiR
     let patch = TaskPatch {
         // Some clients repeat the option's values beside the script, and InfluxDB ignores them.
         option: OptionPatch::default(),
-        ..request.json::<TaskBody>()?.into_patch()?
+        ..parse_patch(request)?
     };
     let task = service.create(&request.identity, patch)?;
     Ok(ApiResponse::created(task_json(&service.engine, &task)))
@@ -155,9 +137,10 @@ pub(crate) fn list(service: &TaskService, request: &ApiRequest) -> Result<ApiRes
         }
         task_json(&service.engine, &task)
     });
-    Ok(ApiResponse::ok(
-        json!({"links": links, "tasks": tasks.collect::<Vec<_>>()}),
-    ))
+    Ok(ApiResponse::ok(TaskList {
+        links,
+        tasks: tasks.collect(),
+    }))
 }
 
 pub(crate) fn request_run(
@@ -204,9 +187,13 @@ pub(crate) fn list_runs(
         );
     }
     let path = json::task_path(task.id);
-    let runs: Vec<Value> = runs.iter().map(RunView::to_json).collect();
-    let links = json!({"self": format!("{path}/runs"), "task": path});
-    Ok(ApiResponse::ok(json!({"links": links, "runs": runs})))
+    let runs = runs.iter().map(RunView::to_json).collect();
+    let links = Links {
+        own: format!("{path}/runs"),
+        task: Some(path),
+        ..Links::default()
+    };
+    Ok(ApiResponse::ok(RunList { links, runs }))
 }
 
 fn find_run(task: &Task, id: ResourceId) -> Result<RunView<'_>> {
@@ -214,26 +201,26 @@ fn find_run(task: &Task, id: ResourceId) -> Result<RunView<'_>> {
     run.ok_or_else(|| ApiError::new(ErrorCode::NotFound, "run not found"))
 }
 
-impl TaskBody {
-    fn into_patch(self) -> Result<TaskPatch> {
-        check_length("description", self.description.as_ref())?;
-        let non_empty = |text: Option<String>| text.filter(|text| !text.is_empty());
-        Ok(TaskPatch {
-            flux: non_empty(self.flux),
-            option: OptionPatch {
-                name: non_empty(self.name),
-                every: non_empty(self.every),
-                cron: non_empty(self.cron),
-                offset: non_empty(self.offset),
-            },
-            description: self.description,
-            is_active: non_empty(self.status)
-                .as_deref()
-                .map(parse_status)
-                .transpose()?,
-            takes_over: false,
-        })
-    }
+/// Clients send empty texts for what they leave as it is.
+fn parse_patch(request: &ApiRequest) -> Result<TaskPatch> {
+    let body: TaskBody = request.json()?;
+    check_length("description", body.description.as_ref())?;
+    let non_empty = |text: Option<String>| text.filter(|text| !text.is_empty());
+    Ok(TaskPatch {
+        flux: non_empty(body.flux),
+        option: OptionPatch {
+            name: non_empty(body.name),
+            every: non_empty(body.every),
+            cron: non_empty(body.cron),
+            offset: non_empty(body.offset),
+        },
+        description: body.description,
+        is_active: non_empty(body.status)
+            .as_deref()
+            .map(parse_status)
+            .transpose()?,
+        takes_over: false,
+    })
 }
 
 fn parse_status(text: &str) -> Result<bool> {

@@ -3,9 +3,8 @@
 //!
 //! Roles are not stored. A user has a role if its permissions cover those of the role, however it got them.
 
+use api_types::{Links, UserBody, UserList};
 use auth::Identity;
-use serde::Deserialize;
-use serde_json::{Value, json};
 use services::login_names;
 use storage::{
     Action, OrganizationChange, Permission, PermissionScope, Privilege, ResourceId, ResourceType,
@@ -40,13 +39,6 @@ impl Role {
             Self::Owner => "owner",
         }
     }
-}
-
-#[derive(Deserialize)]
-struct UserBody {
-    id: Option<String>,
-    name: Option<String>,
-    status: Option<String>,
 }
 
 /// The users without the logins for 1.x clients, oldest first.
@@ -96,8 +88,8 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
         // Pages follow the ids, but clients take the first user for the one of the set-up.
         let (mut users, links) = page.select(users, |user| user.id());
         users.sort_by_key(|user| user.created);
-        let users: Vec<Value> = users.into_iter().map(user_json).collect();
-        Ok(ApiResponse::ok(json!({ "links": links, "users": users })))
+        let users = users.into_iter().map(user_json).collect();
+        Ok(ApiResponse::ok(UserList { links, users }))
     })
 }
 
@@ -245,10 +237,11 @@ fn has_role(user: &User, role: Role) -> bool {
     has_rights(role) && (role == Role::Owner || !has_rights(Role::Owner))
 }
 
-fn member_json(user: &User, role: Role) -> Value {
-    let mut json = user_json(user);
-    json["role"] = role.name().into();
-    json
+fn member_json(user: &User, role: Role) -> api_types::User {
+    api_types::User {
+        role: Some(role.name().to_string()),
+        ..user_json(user)
+    }
 }
 
 pub(crate) fn list_role(
@@ -262,12 +255,12 @@ pub(crate) fn list_role(
         require_organization_access(identity, id)?;
         let mut users = regular_users(schema);
         users.retain(|user| has_role(user, role) && is_visible(user, identity));
-        let users: Vec<Value> = users
+        let users = users
             .into_iter()
             .map(|user| member_json(user, role))
             .collect();
-        let links = json!({ "self": format!("/api/v2/{}", request.path) });
-        Ok(ApiResponse::ok(json!({ "links": links, "users": users })))
+        let links = Links::new(format!("/api/v2/{}", request.path));
+        Ok(ApiResponse::ok(UserList { links, users }))
     })
 }
 

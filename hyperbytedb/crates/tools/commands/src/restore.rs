@@ -7,6 +7,7 @@ use std::fs;
 use std::path::Path;
 use std::process::ExitCode;
 
+use api_types::{BucketBody, BucketList};
 use bytes::Bytes;
 use clap::Args;
 use client::connection::{Connection, HttpSession};
@@ -382,10 +383,14 @@ pub(crate) fn label_bucket(
         utf8_percent_encode(&name, NON_ALPHANUMERIC)
     );
     let list = api.request_json(Method::GET, &path, None, time_limit)?;
-    let id = list["buckets"][0]["id"]
-        .as_str()
-        .ok_or(format!("bucket {name:?} not found"))?;
-    let body = serde_json::json!({ "name": has_plain_name.then_some(database), "description": description });
+    let list: BucketList = serde_json::from_value(list)?;
+    let bucket = list.buckets.first();
+    let id = &bucket.ok_or(format!("bucket {name:?} not found"))?.id;
+    let body = serde_json::to_value(BucketBody {
+        name: has_plain_name.then(|| database.to_string()),
+        description: Some(description.to_string()),
+        ..BucketBody::default()
+    })?;
     api.request_json(
         Method::PATCH,
         &format!("/api/v2/buckets/{id}"),

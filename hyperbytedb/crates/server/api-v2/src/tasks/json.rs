@@ -1,6 +1,6 @@
 //! Tasks and runs as InfluxDB's JSON.
 
-use serde_json::{Value, json};
+use api_types::{Links, LogEvent, Run, Status};
 use storage::{
     Engine, FinishedRun, RequestedRun, ResourceId, Schema, Task, TaskOwner, TaskSchedule,
 };
@@ -22,7 +22,7 @@ pub fn task_path(id: u64) -> String {
     format!("/api/v2/tasks/{}", ResourceId(id))
 }
 
-pub fn task_json(engine: &Engine, task: &Task) -> Value {
+pub fn task_json(engine: &Engine, task: &Task) -> api_types::Task {
     let (definition, path) = (&task.definition, task_path(task.id));
     let (organization_id, organization, owner) = engine.with_schema(|schema| {
         let organization = &schema.organization;
@@ -30,34 +30,38 @@ pub fn task_json(engine: &Engine, task: &Task) -> Value {
         (organization.id(), organization.name().to_string(), owner)
     });
     let (every, cron) = match &definition.schedule {
-        TaskSchedule::Every(text) => (Some(text), None),
-        TaskSchedule::Cron(text) => (None, Some(text)),
+        TaskSchedule::Every(text) => (Some(text.clone()), None),
+        TaskSchedule::Cron(text) => (None, Some(text.clone())),
     };
     let (error, last_run) = (last_error(task), task.finished.last());
     let has_status = error.is_some() || last_run.is_some();
     let next_run_ns = next_run_ns(task).map(|ns| ns.saturating_add(definition.offset_ns));
-    without_nulls(json!({
-        "links": {"self": path, "runs": format!("{path}/runs"), "logs": format!("{path}/logs")},
-        "labels": [],
-        "id": ResourceId(task.id),
-        "orgID": organization_id,
-        "org": organization,
-        "ownerID": owner,
-        "name": definition.name,
-        "description": Some(&definition.description).filter(|text| !text.is_empty()),
-        "status": if definition.is_active { "active" } else { "inactive" },
-        "flux": definition.flux,
-        "every": every,
-        "cron": cron,
-        "offset": (definition.offset_ns != 0).then(|| format_offset(definition.offset_ns)),
-        "latestCompleted": format_time(task.latest_completed_ns),
-        "lastRunStatus": has_status.then(|| run_status(error.as_deref())),
-        "lastRunError": error,
-        "lastRunAt": last_run.map(|run| format_time(run.finished_ns)),
-        "nextRunAt": next_run_ns.map(format_time),
-        "createdAt": format_time(task.created_ns),
-        "updatedAt": task.updated_ns.map(format_time),
-    }))
+    api_types::Task {
+        links: Links {
+            runs: Some(format!("{path}/runs")),
+            logs: Some(format!("{path}/logs")),
+            ..Links::new(path)
+        },
+        labels: Vec::new(),
+        id: ResourceId(task.id).to_string(),
+        org_id: organization_id.to_string(),
+        org: organization,
+        owner_id: owner.map(|id| id.to_string()),
+        name: definition.name.clone(),
+        description: Some(definition.description.clone()).filter(|text| !text.is_empty()),
+        status: Status::new(definition.is_active),
+        flux: definition.flux.clone(),
+        every,
+        cron,
+        offset: (definition.offset_ns != 0).then(|| format_offset(definition.offset_ns)),
+        latest_completed: format_time(task.latest_completed_ns),
+        last_run_status: has_status.then(|| run_status(error.as_deref()).to_string()),
+        last_run_error: error,
+        last_run_at: last_run.map(|run| format_time(run.finished_ns)),
+        next_run_at: next_run_ns.map(format_time),
+        created_at: format_time(task.created_ns),
+        updated_at: task.updated_ns.map(format_time),
+    }
 }
 
 /// The user whose rights a task has, or to whom its token belongs.
@@ -102,24 +106,32 @@ impl RunView<'_> {
         }
     }
 
-    pub fn to_json(&self) -> Value {
+    pub fn to_json(&self) -> Run {
         let task = task_path(self.task_id);
         let path = format!("{task}/runs/{}", self.id);
-        without_nulls(json!({
-            "links": {"self": path, "task": task, "logs": format!("{path}/logs")},
-            "id": self.id,
-            "taskID": ResourceId(self.task_id),
-            "status": self.finished.map_or("scheduled", |run| run_status(run.error.as_deref())),
-            "scheduledFor": format_time(self.scheduled_for_ns),
-            "requestedAt": self.requested_ns.map(format_time),
-            "startedAt": self.finished.map(|run| format_time(run.started_ns)),
-            "finishedAt": self.finished.map(|run| format_time(run.finished_ns)),
-            "log": self.log(),
-        }))
+        let status = self
+            .finished
+            .map_or("scheduled", |run| run_status(run.error.as_deref()));
+        Run {
+            links: Links {
+                task: Some(task),
+                logs: Some(format!("{path}/logs")),
+                retry: Some(format!("{path}/retry")),
+                ..Links::new(path)
+            },
+            id: self.id.to_string(),
+            task_id: ResourceId(self.task_id).to_string(),
+            status: status.to_string(),
+            scheduled_for: format_time(self.scheduled_for_ns),
+            requested_at: self.requested_ns.map(format_time),
+            started_at: self.finished.map(|run| format_time(run.started_ns)),
+            finished_at: self.finished.map(|run| format_time(run.finished_ns)),
+            log: self.log(),
+        }
     }
 
     /// The events of the run, oldest first. A run has none until it has ended.
-    pub fn log(&self) -> Vec<Value> {
+    pub fn log(&self) -> Vec<LogEvent> {
         let Some(run) = self.finished else {
             return Vec::new();
         };
@@ -137,8 +149,11 @@ impl RunView<'_> {
             ),
         ];
         let event = |(time_ns, message): (i64, Option<String>)| {
-            let message = message?;
-            Some(json!({"runID": self.id, "time": format_time(time_ns), "message": message}))
+            Some(LogEvent {
+                run_id: self.id.to_string(),
+                time: format_time(time_ns),
+                message: message?,
+            })
         };
         events.into_iter().filter_map(event).collect()
     }
@@ -151,11 +166,4 @@ fn run_status(error: Option<&str>) -> &'static str {
         Some(scheduler::CANCELED) => "canceled",
         Some(_) => "failed",
     }
-}
-
-fn without_nulls(mut object: Value) -> Value {
-    if let Some(members) = object.as_object_mut() {
-        members.retain(|_, value| !value.is_null());
-    }
-    object
 }

@@ -2,17 +2,23 @@
 
 use std::io::{self, IsTerminal};
 
+use api_types::{
+    Authorization, AuthorizationBody, AuthorizationList, AuthorizationUpdateBody, Organization,
+    OrganizationList, PasswordBody, Permission, Resource, Status, User, UserBody, UserList,
+    json_name,
+};
 use client::output::print;
-use serde_json::{Value, json};
+use serde::Serialize;
+use storage::{Action, ResourceType};
 
 use super::Result;
 use super::call::{Call, checked_id, with_query};
 use super::command::{CREATE, Command, DELETE, Flag, LIST, ORG, V1, Word};
-use super::output::{Layout, cells, text};
+use super::output::Layout;
 use crate::password::ask_for_password;
 
 const USERS: &str = "/api/v2/users";
-const ACTIONS: [&str; 2] = ["read", "write"];
+const ACTIONS: [Action; 2] = [Action::Read, Action::Write];
 
 const AUTH: Word = &["auth", "authorization"];
 const USER: Word = &["user"];
@@ -96,14 +102,14 @@ pub(super) const COMMANDS: &[Command] = &[
         help: "Accept a token again",
         operands: None,
         flags: &[Flag::id("the token")],
-        run: |call| TOKENS.set_status(call, "active"),
+        run: |call| TOKENS.set_status(call, Status::Active),
     },
     Command {
         words: &[AUTH, &["inactive"]],
         help: "Refuse a token until it is made active",
         operands: None,
         flags: &[Flag::id("the token")],
-        run: |call| TOKENS.set_status(call, "inactive"),
+        run: |call| TOKENS.set_status(call, Status::Inactive),
     },
     Command {
         words: &[V1, AUTH, CREATE],
@@ -138,14 +144,14 @@ pub(super) const COMMANDS: &[Command] = &[
         help: "Accept a login again",
         operands: None,
         flags: &[LOGIN_ID_FLAG, LOGIN_NAME_FLAG],
-        run: |call| LOGINS.set_status(call, "active"),
+        run: |call| LOGINS.set_status(call, Status::Active),
     },
     Command {
         words: &[V1, AUTH, &["set-inactive"]],
         help: "Refuse a login until it is made active",
         operands: None,
         flags: &[LOGIN_ID_FLAG, LOGIN_NAME_FLAG],
-        run: |call| LOGINS.set_status(call, "inactive"),
+        run: |call| LOGINS.set_status(call, Status::Inactive),
     },
     Command {
         words: &[V1, AUTH, &["set-password"]],
@@ -194,9 +200,14 @@ pub(super) const COMMANDS: &[Command] = &[
     },
 ];
 
-const NAMED: Layout = Layout {
+const USER_LAYOUT: Layout<User> = Layout {
     headers: &["ID", "Name"],
-    cells: |item| cells(item, &["id", "name"]),
+    cells: |user| vec![user.id.clone(), user.name.clone()],
+    sorts_keys: true,
+};
+const ORGANIZATION_LAYOUT: Layout<Organization> = Layout {
+    headers: &["ID", "Name"],
+    cells: |organization| vec![organization.id.clone(), organization.name.clone()],
     sorts_keys: true,
 };
 
@@ -204,7 +215,7 @@ const NAMED: Layout = Layout {
 struct Authorizations {
     path: &'static str,
     id_parameter: &'static str,
-    layout: Layout,
+    layout: Layout<Summary>,
 }
 
 const TOKENS: Authorizations = Authorizations {
@@ -219,7 +230,7 @@ const TOKENS: Authorizations = Authorizations {
             "User ID",
             "Permissions",
         ],
-        cells: authorization_cells,
+        cells: Summary::cells,
         sorts_keys: false,
     },
 };
@@ -235,52 +246,69 @@ const LOGINS: Authorizations = Authorizations {
             "v2 User ID",
             "Permissions",
         ],
-        cells: authorization_cells,
+        cells: Summary::cells,
         sorts_keys: false,
     },
 };
 
-fn authorization_cells(item: &Value) -> Vec<String> {
-    let permissions: Vec<String> = item["permissions"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .map(text)
-        .collect();
-    let mut row = cells(item, &["id", "description", "token", "userName", "userID"]);
-    row.push(format!("[{}]", permissions.join(" ")));
-    row
+/// An authorization as it is printed.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Summary {
+    id: String,
+    description: String,
+    token: String,
+    status: Status,
+    user_name: String,
+    #[serde(rename = "userID")]
+    user_id: String,
+    permissions: Vec<String>,
+}
+
+impl Summary {
+    fn new(authorization: Authorization) -> Self {
+        Self {
+            id: authorization.id,
+            description: authorization.description,
+            token: authorization.token,
+            status: authorization.status,
+            user_name: authorization.user,
+            user_id: authorization.user_id.unwrap_or_default(),
+            permissions: authorization
+                .permissions
+                .iter()
+                .map(format_permission)
+                .collect(),
+        }
+    }
+
+    fn cells(&self) -> Vec<String> {
+        vec![
+            self.id.clone(),
+            self.description.clone(),
+            self.token.clone(),
+            self.user_name.clone(),
+            self.user_id.clone(),
+            format!("[{}]", self.permissions.join(" ")),
+        ]
+    }
 }
 
 /// Such as `read:orgs/ID/buckets/ID` or `write:/tasks`.
-fn format_permission(permission: &Value) -> String {
-    let resource = &permission["resource"];
-    let part =
-        |prefix: &str, member: &str| resource[member].as_str().map(|id| format!("{prefix}{id}"));
-    let parts = [part("orgs/", "orgID"), part("/", "type"), part("/", "id")];
+fn format_permission(Permission { action, resource }: &Permission) -> String {
+    let organization = resource.org_id.as_ref().map(|id| format!("orgs/{id}"));
+    let id = resource.id.as_ref().map(|id| format!("/{id}"));
     format!(
-        "{}:{}",
-        text(&permission["action"]),
-        parts.into_iter().flatten().collect::<String>()
+        "{}:{}/{}{}",
+        json_name(action),
+        organization.unwrap_or_default(),
+        json_name(resource.kind),
+        id.unwrap_or_default()
     )
 }
 
-/// An authorization as it is printed.
-fn summarize(item: &Value) -> Value {
-    let permissions = item["permissions"].as_array().into_iter().flatten();
-    json!({
-        "id": item["id"],
-        "description": item["description"],
-        "token": item["token"],
-        "status": item["status"],
-        "userName": item["user"],
-        "userID": item["userID"],
-        "permissions": permissions.map(format_permission).collect::<Vec<_>>(),
-    })
-}
-
 impl Authorizations {
-    fn select(&self, call: &Call<'_>) -> Result<Vec<Value>> {
+    fn select(&self, call: &Call<'_>) -> Result<Vec<Authorization>> {
         let (flags, organization) = (&call.flags, call.organization()?);
         let parameters = [
             (self.id_parameter, flags.get("id")),
@@ -289,7 +317,7 @@ impl Authorizations {
             ("userID", flags.get("user-id")),
             ("org", organization.as_deref()),
         ];
-        call.list(&with_query(self.path, &parameters), "authorizations")
+        call.list::<AuthorizationList>(&with_query(self.path, &parameters))
     }
 
     /// The path of the one that `--id` or `--username` names.
@@ -298,49 +326,43 @@ impl Authorizations {
             return call.item_path(self.path);
         }
         let found = self.select(call)?.pop().ok_or("authorization not found")?;
-        Ok(format!(
-            "{}/{}",
-            self.path,
-            checked_id(&text(&found["id"]))?
-        ))
+        Ok(format!("{}/{}", self.path, checked_id(&found.id)?))
     }
 
     pub fn list(&self, call: &Call<'_>) -> Result {
         if call.flags.is_set("id") && self.path == TOKENS.path {
             return self
                 .layout
-                .print(call, summarize(&call.get(&self.find(call)?)?));
+                .print(call, &Summary::new(call.get(&self.find(call)?)?));
         }
-        self.layout
-            .print_list(call, self.select(call)?.iter().map(summarize).collect())
+        let summaries: Vec<Summary> = self.select(call)?.into_iter().map(Summary::new).collect();
+        self.layout.print_list(call, &summaries)
     }
 
     pub fn delete(&self, call: &Call<'_>) -> Result {
         let path = self.find(call)?;
         let item = call.get(&path)?;
         call.delete(&path)?;
-        self.layout.print_deleted(call, summarize(&item))
+        self.layout.print_deleted(call, &Summary::new(item))
     }
 
-    pub fn set_status(&self, call: &Call<'_>, status: &str) -> Result {
-        let item = call.patch(&self.find(call)?, &json!({ "status": status }))?;
-        self.layout.print(call, summarize(&item))
+    pub fn set_status(&self, call: &Call<'_>, status: Status) -> Result {
+        let body = AuthorizationUpdateBody {
+            status: Some(json_name(status)),
+            description: None,
+        };
+        let item = call.patch(&self.find(call)?, &body)?;
+        self.layout.print(call, &Summary::new(item))
     }
-}
-
-fn permission(action: &str, resource: &Value) -> Value {
-    json!({ "action": action, "resource": resource })
 }
 
 /// The permissions of `--read-bucket` and `--write-bucket`. An empty id must not pass, as it would mean all buckets.
-fn bucket_permissions(call: &Call<'_>) -> Result<Vec<Value>> {
+fn bucket_permissions(call: &Call<'_>) -> Result<Vec<Permission>> {
     let mut permissions = Vec::new();
     for action in ACTIONS {
-        for id in call.flags.all(&format!("{action}-bucket")) {
-            permissions.push(permission(
-                action,
-                &json!({ "type": "buckets", "id": checked_id(id)? }),
-            ));
+        for id in call.flags.all(&format!("{}-bucket", json_name(action))) {
+            let resource = Resource::one(ResourceType::Buckets, checked_id(id)?);
+            permissions.push(Permission { action, resource });
         }
     }
     Ok(permissions)
@@ -348,50 +370,53 @@ fn bucket_permissions(call: &Call<'_>) -> Result<Vec<Value>> {
 
 /// The id of the user with this name, or else of the sender.
 fn find_user_id(call: &Call<'_>, name: Option<&str>) -> Result<String> {
-    let user = match name {
-        Some(_) => call.get(&with_query(USERS, &[("name", name)]))?["users"][0].take(),
+    let user: User = match name {
+        Some(_) => {
+            let mut users = call.list::<UserList>(&with_query(USERS, &[("name", name)]))?;
+            users.pop().ok_or("user not found")?
+        }
         None => call.get("/api/v2/me")?,
     };
-    Ok(checked_id(&text(&user["id"]))?.to_string())
+    Ok(checked_id(&user.id)?.to_string())
 }
 
 fn create_token(call: &Call<'_>) -> Result {
     let flags = &call.flags;
     flags.exclude("all-access", "operator")?;
-    let (is_operator, has_all_access) = (flags.is_set("operator"), flags.is_set("all-access"));
-    let (organization, user) = (
-        call.organization_id()?,
-        find_user_id(call, flags.get("user"))?,
-    );
-    let (mut permissions, mut broad) = (bucket_permissions(call)?, Vec::new());
-    let kinds = call.get("/api/v2/resources")?;
-    let kinds = kinds
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(Value::as_str);
-    for kind in kinds.filter(|kind| *kind != "instance") {
-        let in_organization = json!({ "type": kind, "orgID": organization });
-        // Users belong to no organization, so a permission within one would cover none of them.
-        let flagged = match kind {
-            "users" => json!({ "type": kind }),
-            _ => in_organization.clone(),
+    let is_operator = flags.is_set("operator");
+    let organization = call.organization_id()?;
+    let user = find_user_id(call, flags.get("user"))?;
+
+    let mut permissions = bucket_permissions(call)?;
+    let mut broad = Vec::new();
+    let mut kinds: Vec<ResourceType> = call.get("/api/v2/resources")?;
+    kinds.retain(|kind| *kind != ResourceType::Instance);
+    for kind in kinds {
+        let in_organization = Resource {
+            org_id: Some(organization.clone()),
+            ..Resource::all(kind)
         };
         for action in ACTIONS {
-            if flags.is_set(&format!("{action}-{}", kind.replace("dbrp", "dbrps"))) {
-                permissions.push(permission(action, &flagged));
+            let flag = format!("{}-{}", json_name(action), json_name(kind));
+            if flags.is_set(&flag.replace("dbrp", "dbrps")) {
+                let resource = match kind {
+                    // Users belong to no organization, so a permission within one would cover none of them.
+                    ResourceType::Users => Resource::all(kind),
+                    _ => in_organization.clone(),
+                };
+                permissions.push(Permission { action, resource });
             }
             let resource = match kind {
-                _ if is_operator => json!({ "type": kind }),
-                "orgs" if action == "write" => continue,
-                "orgs" => json!({ "type": kind, "id": organization }),
-                "users" => json!({ "type": kind, "id": user }),
+                _ if is_operator => Resource::all(kind),
+                ResourceType::Orgs if action == Action::Write => continue,
+                ResourceType::Orgs => Resource::one(kind, &organization),
+                ResourceType::Users => Resource::one(kind, &user),
                 _ => in_organization.clone(),
             };
-            broad.push(permission(action, &resource));
+            broad.push(Permission { action, resource });
         }
     }
-    if is_operator || has_all_access {
+    if is_operator || flags.is_set("all-access") {
         if !permissions.is_empty() {
             return Err(
                 "--all-access and --operator cannot be combined with other permissions".into(),
@@ -399,15 +424,22 @@ fn create_token(call: &Call<'_>) -> Result {
         }
         permissions = broad;
     }
-    let body = json!({ "orgID": organization, "userID": user, "description": flags.get("description"), "permissions": permissions });
+
+    let body = AuthorizationBody {
+        org_id: Some(organization),
+        user_id: Some(user),
+        description: call.text("description"),
+        permissions: Some(permissions),
+        ..AuthorizationBody::default()
+    };
     TOKENS
         .layout
-        .print(call, summarize(&call.post(TOKENS.path, &body)?))
+        .print(call, &Summary::new(call.post(TOKENS.path, &body)?))
 }
 
 /// The body that sets the password in `--password`, or one that is typed. It is checked here, so that no user is
 /// created only to be left without one.
-fn password_body(call: &Call<'_>) -> Result<Value> {
+fn password_body(call: &Call<'_>) -> Result<PasswordBody> {
     let password = match call.flags.get("password") {
         None if io::stdin().is_terminal() => ask_for_password("Please type new password: ")?,
         _ => call.required("password")?.to_string(),
@@ -415,7 +447,9 @@ fn password_body(call: &Call<'_>) -> Result<Value> {
     if !(8..=72).contains(&password.len()) {
         return Err("passwords must be between 8 and 72 characters long".into());
     }
-    Ok(json!({ "password": password }))
+    Ok(PasswordBody {
+        password: Some(password),
+    })
 }
 
 fn create_login(call: &Call<'_>) -> Result {
@@ -423,25 +457,23 @@ fn create_login(call: &Call<'_>) -> Result {
     let password = (!call.flags.is_set("no-password"))
         .then(|| password_body(call))
         .transpose()?;
-    let body = json!({
-        "token": call.required("username")?,
-        "orgID": call.organization()?,
-        "description": call.flags.get("description"),
-        "permissions": bucket_permissions(call)?,
-    });
-    let login = call.post(LOGINS.path, &body)?;
+    let body = AuthorizationBody {
+        token: Some(call.required("username")?.to_string()),
+        org_id: call.organization()?,
+        description: call.text("description"),
+        permissions: Some(bucket_permissions(call)?),
+        ..AuthorizationBody::default()
+    };
+    let login: Authorization = call.post(LOGINS.path, &body)?;
     if let Some(password) = password {
-        call.post(
-            &format!("{}/{}/password", LOGINS.path, text(&login["id"])),
-            &password,
-        )?;
+        call.submit(&format!("{}/{}/password", LOGINS.path, login.id), &password)?;
     }
-    LOGINS.layout.print(call, summarize(&login))
+    LOGINS.layout.print(call, &Summary::new(login))
 }
 
 fn set_login_password(call: &Call<'_>) -> Result {
     let path = format!("{}/password", LOGINS.find(call)?);
-    call.post(&path, &password_body(call)?).map(drop)
+    call.submit(&path, &password_body(call)?)
 }
 
 fn list_organizations(call: &Call<'_>) -> Result {
@@ -449,10 +481,8 @@ fn list_organizations(call: &Call<'_>) -> Result {
         ("org", call.flags.get("name")),
         ("orgID", call.flags.get("id")),
     ];
-    NAMED.print_list(
-        call,
-        call.list(&with_query("/api/v2/orgs", &parameters), "orgs")?,
-    )
+    let path = with_query("/api/v2/orgs", &parameters);
+    ORGANIZATION_LAYOUT.print_list(call, &call.list::<OrganizationList>(&path)?)
 }
 
 fn create_user(call: &Call<'_>) -> Result {
@@ -462,15 +492,21 @@ fn create_user(call: &Call<'_>) -> Result {
         .then(|| password_body(call))
         .transpose()?;
     let members = format!("/api/v2/orgs/{}/members", call.organization_id()?);
-    let user = call.post(USERS, &json!({ "name": call.required_setting("name")? }))?;
-    call.post(&members, &json!({ "id": user["id"] }))?;
+    let body = UserBody {
+        name: Some(call.required_setting("name")?),
+        ..UserBody::default()
+    };
+    let user: User = call.post(USERS, &body)?;
+
+    let member = UserBody {
+        id: Some(user.id.clone()),
+        ..UserBody::default()
+    };
+    call.submit(&members, &member)?;
     if let Some(password) = password {
-        call.post(
-            &format!("{USERS}/{}/password", text(&user["id"])),
-            &password,
-        )?;
+        call.submit(&format!("{USERS}/{}/password", user.id), &password)?;
     }
-    NAMED.print(call, user)
+    USER_LAYOUT.print(call, &user)
 }
 
 fn list_users(call: &Call<'_>) -> Result {
@@ -478,7 +514,10 @@ fn list_users(call: &Call<'_>) -> Result {
         ("name", call.flags.get("name")),
         ("id", call.flags.get("id")),
     ];
-    NAMED.print_list(call, call.list(&with_query(USERS, &parameters), "users")?)
+    USER_LAYOUT.print_list(
+        call,
+        &call.list::<UserList>(&with_query(USERS, &parameters))?,
+    )
 }
 
 fn set_user_password(call: &Call<'_>) -> Result {
@@ -489,7 +528,7 @@ fn set_user_password(call: &Call<'_>) -> Result {
             find_user_id(call, Some(call.required("name")?))?
         ),
     };
-    call.post(&format!("{path}/password"), &password_body(call)?)?;
+    call.submit(&format!("{path}/password"), &password_body(call)?)?;
     let user = call.flags.get("id").or(call.flags.get("name"));
     print(&format!(
         "Successfully updated password for user {:?}\n",
@@ -502,5 +541,5 @@ fn delete_user(call: &Call<'_>) -> Result {
     let path = call.item_path(USERS)?;
     let user = call.get(&path)?;
     call.delete(&path)?;
-    NAMED.print_deleted(call, user)
+    USER_LAYOUT.print_deleted(call, &user)
 }

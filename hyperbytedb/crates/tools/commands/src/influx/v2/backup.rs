@@ -8,7 +8,6 @@ use super::Result;
 use super::buckets::{self, place};
 use super::call::Call;
 use super::command::{Command, Flag};
-use super::output::text;
 use crate::backup::{BackupCommand, BackupLayout, create_backup};
 use crate::go_flags::FlagError;
 use crate::store::FileStore;
@@ -50,8 +49,8 @@ fn back_up(call: &Call<'_>) -> Result {
     let id = call.flags.get("bucket-id");
     let mut database = None;
     if name.or(id).is_some() {
-        let bucket = text(&buckets::select(call, name, id)?[0]["name"]);
-        database = Some(place(&bucket).0.to_string());
+        let bucket = buckets::select(call, name, id)?.swap_remove(0);
+        database = Some(place(&bucket.name).0.to_string());
     }
 
     set_private_umask();

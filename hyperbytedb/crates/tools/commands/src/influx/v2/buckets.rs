@@ -1,13 +1,16 @@
 //! `bucket` and `v1 dbrp`.
 
+use api_types::{
+    Bucket, BucketBody, BucketList, Mapping, MappingBody, MappingList, MappingResponse,
+    RetentionRule, RuleType,
+};
 use client::output::print;
-use serde_json::{Value, json};
 use storage::DEFAULT_POLICY;
 
 use super::Result;
 use super::call::{Call, checked_id, with_query};
 use super::command::{CREATE, Command, DELETE, Flag, LIST, UPDATE, V1, Word};
-use super::output::{Layout, cells, text};
+use super::output::Layout;
 use crate::go_flags::FlagError;
 
 pub(super) const BUCKETS: &str = "/api/v2/buckets";
@@ -121,7 +124,7 @@ pub(super) const COMMANDS: &[Command] = &[
     },
 ];
 
-const BUCKET: Layout = Layout {
+const BUCKET: Layout<Bucket> = Layout {
     headers: &[
         "ID",
         "Name",
@@ -130,20 +133,20 @@ const BUCKET: Layout = Layout {
         "Organization ID",
         "Schema Type",
     ],
-    cells: |item| {
-        let rule = &item["retentionRules"][0];
-        let durations = ["everySeconds", "shardGroupDurationSeconds"]
-            .map(|member| format_seconds(&rule[member]));
-        [
-            cells(item, &["id", "name"]),
-            durations.to_vec(),
-            vec![text(&item["orgID"]), "implicit".into()],
+    cells: |bucket| {
+        let rule = bucket.retention_rules.first().cloned().unwrap_or_default();
+        vec![
+            bucket.id.clone(),
+            bucket.name.clone(),
+            format_seconds(rule.every_seconds),
+            format_seconds(rule.shard_group_duration_seconds),
+            bucket.org_id.clone(),
+            "implicit".to_string(),
         ]
-        .concat()
     },
     sorts_keys: true,
 };
-const MAPPING: Layout = Layout {
+const MAPPING: Layout<Mapping> = Layout {
     headers: &[
         "ID",
         "Database",
@@ -152,18 +155,15 @@ const MAPPING: Layout = Layout {
         "Default",
         "Organization ID",
     ],
-    cells: |item| {
-        cells(
-            item,
-            &[
-                "id",
-                "database",
-                "bucketID",
-                "retention_policy",
-                "default",
-                "orgID",
-            ],
-        )
+    cells: |mapping| {
+        vec![
+            mapping.id.clone(),
+            mapping.database.clone(),
+            mapping.bucket_id.clone(),
+            mapping.retention_policy.clone(),
+            mapping.is_default.to_string(),
+            mapping.org_id.clone(),
+        ]
     },
     sorts_keys: true,
 };
@@ -173,8 +173,8 @@ pub(super) fn place(name: &str) -> (&str, &str) {
     name.split_once('/').unwrap_or((name, DEFAULT_POLICY))
 }
 
-fn format_seconds(seconds: &Value) -> String {
-    match seconds.as_u64().unwrap_or(0) {
+fn format_seconds(seconds: Option<i64>) -> String {
+    match seconds.unwrap_or(0) {
         0 => "infinite".to_string(),
         seconds => format!("{}h{}m{}s", seconds / 3600, seconds / 60 % 60, seconds % 60),
     }
@@ -212,18 +212,18 @@ pub(super) fn parse_seconds(duration: &str) -> Result<i64> {
     })
 }
 
-fn bucket_body(call: &Call<'_>) -> Result<Value> {
+fn bucket_body(call: &Call<'_>) -> Result<BucketBody> {
     let seconds = |flag| call.flags.get(flag).map(parse_seconds).transpose();
-    Ok(json!({
-        "orgID": call.organization()?,
-        "name": call.setting("name"),
-        "description": call.flags.get("description"),
-        "retentionRules": [{
-            "type": "expire",
-            "everySeconds": seconds("retention")?,
-            "shardGroupDurationSeconds": seconds("shard-group-duration")?,
-        }],
-    }))
+    Ok(BucketBody {
+        org_id: call.organization()?,
+        name: call.setting("name"),
+        description: call.text("description"),
+        retention_rules: Some(vec![RetentionRule {
+            kind: RuleType::Expire,
+            every_seconds: seconds("retention")?,
+            shard_group_duration_seconds: seconds("shard-group-duration")?,
+        }]),
+    })
 }
 
 fn create(call: &Call<'_>) -> Result {
@@ -236,14 +236,14 @@ fn create(call: &Call<'_>) -> Result {
         let expected = "implicit, because the schema of a bucket follows from its points";
         return Err(FlagError::InvalidValue("schema-type", expected).into());
     }
-    BUCKET.print(call, call.post(BUCKETS, &bucket_body(call)?)?)
+    BUCKET.print(call, &call.post(BUCKETS, &bucket_body(call)?)?)
 }
 
 /// The buckets with a name and an id, where given. Finding none of those is an error.
-pub(super) fn select(call: &Call<'_>, name: Option<&str>, id: Option<&str>) -> Result<Vec<Value>> {
+pub(super) fn select(call: &Call<'_>, name: Option<&str>, id: Option<&str>) -> Result<Vec<Bucket>> {
     let organization = call.organization()?;
     let parameters = [("org", organization.as_deref()), ("name", name), ("id", id)];
-    let buckets = call.list(&with_query(BUCKETS, &parameters), "buckets")?;
+    let buckets = call.list::<BucketList>(&with_query(BUCKETS, &parameters))?;
     match name.or(id) {
         Some(wanted) if buckets.is_empty() => Err(format!("bucket {wanted:?} not found").into()),
         _ => Ok(buckets),
@@ -252,13 +252,13 @@ pub(super) fn select(call: &Call<'_>, name: Option<&str>, id: Option<&str>) -> R
 
 fn list(call: &Call<'_>) -> Result {
     let buckets = select(call, call.flags.get("name"), call.flags.get("id"))?;
-    BUCKET.print_list(call, call.select(buckets)?)
+    BUCKET.print_list(call, &call.select(buckets)?)
 }
 
 fn update(call: &Call<'_>) -> Result {
     BUCKET.print(
         call,
-        call.patch(&call.item_path(BUCKETS)?, &bucket_body(call)?)?,
+        &call.patch(&call.item_path(BUCKETS)?, &bucket_body(call)?)?,
     )
 }
 
@@ -267,19 +267,20 @@ fn delete(call: &Call<'_>) -> Result {
     name.or(id)
         .ok_or("must specify a bucket with --name or --id")?;
     let bucket = select(call, name, id)?.swap_remove(0);
-    call.delete(&format!("{BUCKETS}/{}", checked_id(&text(&bucket["id"]))?))?;
-    BUCKET.print_deleted(call, bucket)
+    call.delete(&format!("{BUCKETS}/{}", checked_id(&bucket.id)?))?;
+    BUCKET.print_deleted(call, &bucket)
 }
 
 fn create_mapping(call: &Call<'_>) -> Result {
-    let body = json!({
-        "orgID": call.organization()?,
-        "bucketID": call.required_setting("bucket-id")?,
-        "database": call.required("db")?,
-        "retention_policy": call.required("rp")?,
-        "default": call.flags.is_set("default"),
-    });
-    MAPPING.print(call, call.post(MAPPINGS, &body)?)
+    let body = MappingBody {
+        org_id: call.organization()?,
+        org: None,
+        bucket_id: Some(call.required_setting("bucket-id")?),
+        database: Some(call.required("db")?.to_string()),
+        retention_policy: Some(call.required("rp")?.to_string()),
+        is_default: Some(call.flags.is_set("default")),
+    };
+    MAPPING.print(call, &call.post(MAPPINGS, &body)?)
 }
 
 fn list_mappings(call: &Call<'_>) -> Result {
@@ -292,33 +293,35 @@ fn list_mappings(call: &Call<'_>) -> Result {
         ("rp", flags.get("rp")),
         ("default", flags.get("default")),
     ];
-    let mappings = call.list(&with_query(MAPPINGS, &parameters), "content")?;
+    let mappings = call.list::<MappingList>(&with_query(MAPPINGS, &parameters))?;
     if call.is_on("json") {
-        return MAPPING.print_list(call, mappings);
+        return MAPPING.print_list(call, &mappings);
     }
-    let (implicit, stored): (Vec<Value>, Vec<Value>) =
-        mappings.into_iter().partition(|it| it["virtual"] == true);
-    MAPPING.print_list(call, stored)?;
+    let (implicit, stored): (Vec<Mapping>, Vec<Mapping>) =
+        mappings.into_iter().partition(|mapping| mapping.is_virtual);
+    MAPPING.print_list(call, &stored)?;
     print(&format!(
         "\nVIRTUAL DBRP MAPPINGS (READ-ONLY)\n{}\n",
         "-".repeat(34)
     ));
-    MAPPING.print_list(call, implicit)
+    MAPPING.print_list(call, &implicit)
 }
 
 fn update_mapping(call: &Call<'_>) -> Result {
-    let body = json!({ "retention_policy": call.flags.get("rp"), "default": call.flags.is_set("default").then_some(true) });
-    MAPPING.print(
-        call,
-        call.patch(&call.item_path(MAPPINGS)?, &body)?["content"].take(),
-    )
+    let body = MappingBody {
+        retention_policy: call.text("rp"),
+        is_default: call.flags.is_set("default").then_some(true),
+        ..MappingBody::default()
+    };
+    let response: MappingResponse = call.patch(&call.item_path(MAPPINGS)?, &body)?;
+    MAPPING.print(call, &response.content)
 }
 
 fn delete_mapping(call: &Call<'_>) -> Result {
     let path = call.item_path(MAPPINGS)?;
-    let mapping = call.get(&path)?["content"].take();
+    let response: MappingResponse = call.get(&path)?;
     call.delete(&path)?;
-    MAPPING.print(call, mapping)
+    MAPPING.print(call, &response.content)
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use api_types::{List, OrganizationList};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use client::connection::Connection;
@@ -14,6 +15,8 @@ use config::client_configs::{AmbiguousConfigs, ClientConfig, ClientConfigs};
 use config::influxdb2::INIT_PREFIX;
 use hyper::Method;
 use hyper::header::{HeaderName, HeaderValue};
+use serde::Serialize;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 use url::form_urlencoded::Serializer;
 
@@ -108,6 +111,18 @@ pub(super) fn with_query(path: &str, parameters: &[(&str, Option<&str>)]) -> Str
     )
 }
 
+/// Sends a request to a management route, and parses the response.
+pub(super) fn request<T: DeserializeOwned>(
+    connection: &Connection,
+    method: Method,
+    path: &str,
+    body: Option<&Value>,
+) -> Result<T> {
+    let response = connection.request_json(method, path, body, REQUEST_TIMEOUT)?;
+    serde_json::from_value(response)
+        .map_err(|error| format!("the response is not that of InfluxDB 2.x: {error}").into())
+}
+
 /// Checks an id before it becomes part of a path.
 pub(super) fn checked_id(id: &str) -> Result<&str> {
     let parsed = storage::ResourceId::parse(id);
@@ -171,7 +186,7 @@ impl<'a> Call<'a> {
 
     /// The value of a flag, or else that of its variable.
     pub fn setting(&self, name: &str) -> Option<String> {
-        self.flags.get(name).map(str::to_string).or_else(|| {
+        self.text(name).or_else(|| {
             let flag = self.command.all_flags().find(|flag| flag.name == name)?;
             environment_variable(flag.variable?)
         })
@@ -224,11 +239,12 @@ impl<'a> Call<'a> {
     }
 
     pub fn find_organization_id(&self, name_or_id: Option<&str>) -> Result<String> {
-        let list = self.get(&with_query("/api/v2/orgs", &[("org", name_or_id)]))?;
-        let id = list["orgs"][0]["id"].as_str();
-        Ok(id
+        let list: OrganizationList =
+            self.get(&with_query("/api/v2/orgs", &[("org", name_or_id)]))?;
+        let organization = list.orgs.into_iter().next();
+        Ok(organization
             .ok_or("the token may not read the organization")?
-            .to_string())
+            .id)
     }
 
     pub fn configs_path(&self) -> Result<PathBuf> {
@@ -411,44 +427,61 @@ impl<'a> Call<'a> {
         })
     }
 
-    pub fn send(&self, method: Method, path: &str, body: Option<&Value>) -> Result<Value> {
+    fn send<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<T> {
         let connection = if path.starts_with("/api/v2/") {
             self.api()?.clone()
         } else {
             self.connection()?
         };
-        Ok(connection.request_json(method, path, body, REQUEST_TIMEOUT)?)
+        request(&connection, method, path, body)
     }
 
-    pub fn get(&self, path: &str) -> Result<Value> {
+    pub fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T> {
         self.send(Method::GET, path, None)
     }
 
-    pub fn post(&self, path: &str, body: &Value) -> Result<Value> {
-        self.send(Method::POST, path, Some(body))
+    pub fn post<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> Result<T> {
+        self.send(Method::POST, path, Some(&serde_json::to_value(body)?))
     }
 
-    pub fn patch(&self, path: &str, body: &Value) -> Result<Value> {
-        self.send(Method::PATCH, path, Some(body))
+    /// Posts a body, and ignores the response.
+    pub fn submit(&self, path: &str, body: &impl Serialize) -> Result {
+        self.post::<IgnoredAny>(path, body).map(drop)
+    }
+
+    pub fn patch<T: DeserializeOwned>(&self, path: &str, body: &impl Serialize) -> Result<T> {
+        self.send(Method::PATCH, path, Some(&serde_json::to_value(body)?))
     }
 
     pub fn delete(&self, path: &str) -> Result {
-        self.send(Method::DELETE, path, None).map(drop)
+        self.send::<IgnoredAny>(Method::DELETE, path, None)
+            .map(drop)
     }
 
-    /// The items in `member` of all pages of a list.
-    pub fn list(&self, path: &str, member: &str) -> Result<Vec<Value>> {
-        let (mut items, mut next) = (Vec::new(), Some(path.to_string()));
+    /// The items of all pages of a list.
+    pub fn list<L: List>(&self, path: &str) -> Result<Vec<L::Item>> {
+        let mut items = Vec::new();
+        let mut next = Some(path.to_string());
         while let Some(path) = next {
-            let page = self.get(&path)?;
-            items.extend(page[member].as_array().into_iter().flatten().cloned());
-            next = page["links"]["next"].as_str().map(str::to_string);
+            let (page, next_path) = self.get::<L>(&path)?.into_page();
+            items.extend(page);
+            next = next_path;
         }
         Ok(items)
     }
 
+    /// The value of a flag, for a member of a body.
+    pub fn text(&self, name: &str) -> Option<String> {
+        self.flags.get(name).map(str::to_string)
+    }
+
     /// Applies `--offset` and `--limit`.
-    pub fn select(&self, items: Vec<Value>) -> Result<Vec<Value>> {
+    pub fn select<T>(&self, items: Vec<T>) -> Result<Vec<T>> {
         let offset = self.flags.parsed("offset", "a number")?.unwrap_or(0);
         let limit = self
             .flags

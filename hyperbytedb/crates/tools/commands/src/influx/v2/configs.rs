@@ -1,17 +1,21 @@
 //! `setup` and `config`.
 
+use api_types::{SetupBody, SetupResponse, SetupStatus};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use client::output::warn;
 use config::client_configs::{ClientConfig, ClientConfigs, DEFAULT_NAME};
 use hyper::Method;
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Map;
 
 use super::Result;
 use super::buckets::parse_seconds;
-use super::call::{Call, REQUEST_TIMEOUT};
+use super::call::{Call, request};
 use super::command::{CREATE, Command, Flag, LIST, Word};
-use super::output::{Layout, cells, text};
+use super::output::Layout;
+
+const SETUP_PATH: &str = "/api/v2/setup";
 
 const CONFIG_WORD: Word = &["config"];
 
@@ -80,16 +84,45 @@ pub(super) const COMMANDS: &[Command] = &[
     },
 ];
 
-const SETUP: Layout = Layout {
+/// What a set-up has created, as it is printed.
+#[derive(Serialize)]
+struct SetupSummary {
+    user: String,
+    organization: String,
+    bucket: String,
+}
+
+/// A config as it is printed.
+#[derive(Serialize)]
+struct ConfigEntry {
+    name: String,
+    url: String,
+    token: String,
+    org: String,
+    active: bool,
+}
+
+const SETUP: Layout<SetupSummary> = Layout {
     headers: &["User", "Organization", "Bucket"],
-    cells: |item| cells(item, &["user", "organization", "bucket"]),
+    cells: |setup| {
+        vec![
+            setup.user.clone(),
+            setup.organization.clone(),
+            setup.bucket.clone(),
+        ]
+    },
     sorts_keys: true,
 };
-const CONFIG: Layout = Layout {
+const CONFIG: Layout<ConfigEntry> = Layout {
     headers: &["Active", "Name", "URL", "Org"],
-    cells: |item| {
-        let mark = if item["active"] == true { "*" } else { "" };
-        [vec![mark.to_string()], cells(item, &["name", "url", "org"])].concat()
+    cells: |entry| {
+        let mark = if entry.active { "*" } else { "" };
+        vec![
+            mark.to_string(),
+            entry.name.clone(),
+            entry.url.clone(),
+            entry.org.clone(),
+        ]
     },
     sorts_keys: false,
 };
@@ -101,8 +134,14 @@ fn save(call: &Call<'_>, configs: &ClientConfigs) -> Result {
         .map_err(|error| format!("{}: {error}", path.display()))?)
 }
 
-fn to_json(name: &str, config: &ClientConfig) -> Value {
-    json!({ "name": name, "url": config.url, "token": config.token, "org": config.org, "active": config.active })
+fn to_entry(name: &str, config: &ClientConfig) -> ConfigEntry {
+    ConfigEntry {
+        name: name.to_string(),
+        url: config.url.clone(),
+        token: config.token.clone(),
+        org: config.org.clone(),
+        active: config.active,
+    }
 }
 
 fn set_up(call: &Call<'_>) -> Result {
@@ -115,9 +154,8 @@ fn set_up(call: &Call<'_>) -> Result {
     };
     let address = call.address(&current)?;
     let connection = call.connect(&address)?;
-    let request =
-        |method, body| connection.request_json(method, "/api/v2/setup", body, REQUEST_TIMEOUT);
-    if request(Method::GET, None)?["allowed"] != true {
+    let status: SetupStatus = request(&connection, Method::GET, SETUP_PATH, None)?;
+    if !status.is_allowed {
         return Err(format!(
             "instance at {:?} has already been set up",
             connection.redacted_url()
@@ -132,20 +170,22 @@ fn set_up(call: &Call<'_>) -> Result {
     }
     let organization = call.required_setting("org")?;
     let bucket = call.required_setting("bucket")?;
-    let body = json!({
-        "username": call.required("username")?,
-        "password": call.flags.get("password"),
-        "org": organization,
-        "bucket": bucket,
-        "token": call.setting("token"),
-        "retentionPeriodSeconds": call.flags.get("retention").map(parse_seconds).transpose()?,
-    });
+    let user = call.required("username")?.to_string();
+    let body = serde_json::to_value(SetupBody {
+        username: Some(user.clone()),
+        password: call.text("password"),
+        org: Some(organization.clone()),
+        bucket: Some(bucket.clone()),
+        token: call.setting("token"),
+        retention_period_seconds: call.flags.get("retention").map(parse_seconds).transpose()?,
+        retention_period_hrs: None,
+    })?;
     // A generated token exists nowhere else, so the file must be known to be writable.
     save(call, &configs)?;
-    let outcome = request(Method::POST, Some(&body))?;
+    let outcome: SetupResponse = request(&connection, Method::POST, SETUP_PATH, Some(&body))?;
     let config = ClientConfig {
         url: address.url,
-        token: text(&outcome["auth"]["token"]),
+        token: outcome.auth.token,
         org: organization.clone(),
         active: true,
         ..ClientConfig::default()
@@ -154,7 +194,11 @@ fn set_up(call: &Call<'_>) -> Result {
     save(call, &configs)?;
     SETUP.print(
         call,
-        json!({ "user": body["username"], "organization": organization, "bucket": bucket }),
+        &SetupSummary {
+            user,
+            organization,
+            bucket,
+        },
     )
 }
 
@@ -192,10 +236,10 @@ fn put(call: &Call<'_>, is_new: bool) -> Result {
         config.cookie.clear();
     }
     config.active |= call.flags.is_set("active");
-    let json = to_json(name, &config);
+    let entry = to_entry(name, &config);
     configs.put(name, config);
     save(call, &configs)?;
-    CONFIG.print(call, json)
+    CONFIG.print(call, &entry)
 }
 
 /// Activates the config in the operand, if there is one, and prints the config that commands use.
@@ -217,7 +261,7 @@ fn switch(call: &Call<'_>) -> Result {
         configs.first_active()
     });
     let (name, config) = current.ok_or("no config is active")?;
-    CONFIG.print(call, to_json(name, config))
+    CONFIG.print(call, &to_entry(name, config))
 }
 
 /// As in InfluxData's program, a name that does not exist is no failure.
@@ -231,7 +275,7 @@ fn remove(call: &Call<'_>) -> Result {
     let mut removed = Vec::new();
     for name in names {
         match configs.0.remove(name) {
-            Some(config) => removed.push(to_json(name, &config)),
+            Some(config) => removed.push(to_entry(name, &config)),
             None => warn(&not_found(name)),
         }
     }
@@ -240,25 +284,26 @@ fn remove(call: &Call<'_>) -> Result {
     }
 
     if names.len() == 1 && removed.len() == 1 {
-        return CONFIG.print_deleted(call, removed.swap_remove(0));
+        return CONFIG.print_deleted(call, &removed[0]);
     }
-    print_entries(call, removed, true)
+    print_entries(call, &removed, true)
 }
 
 fn list(call: &Call<'_>) -> Result {
     let configs = call.configs()?.0;
-    let entries = configs.iter().map(|(name, config)| to_json(name, config));
-    print_entries(call, entries.collect(), false)
+    let entries = configs.iter().map(|(name, config)| to_entry(name, config));
+    print_entries(call, &entries.collect::<Vec<_>>(), false)
 }
 
 /// Prints a table, or JSON with a member for each entry.
-fn print_entries(call: &Call<'_>, entries: Vec<Value>, is_deleted: bool) -> Result {
+fn print_entries(call: &Call<'_>, entries: &[ConfigEntry], is_deleted: bool) -> Result {
     if call.is_on("json") {
-        let members = entries
-            .into_iter()
-            .map(|entry| (text(&entry["name"]), entry));
-        return CONFIG.print_json(Value::Object(members.collect()));
+        let mut members = Map::new();
+        for entry in entries {
+            members.insert(entry.name.clone(), serde_json::to_value(entry)?);
+        }
+        return CONFIG.print_json(&members);
     }
-    CONFIG.print_table(call, &entries, is_deleted);
+    CONFIG.print_table(call, entries, is_deleted);
     Ok(())
 }

@@ -1,12 +1,12 @@
 //! `org members`.
 
+use api_types::{User, UserBody, UserList, json_name};
 use client::output::print;
-use serde_json::{Value, json};
 
 use super::Result;
 use super::call::{Call, checked_id};
 use super::command::{Command, Flag, LIST, ORG, Word};
-use super::output::{Layout, cells};
+use super::output::{Layout, optional_cell};
 
 const MEMBERS: Word = &["members"];
 
@@ -43,9 +43,16 @@ pub(super) const COMMANDS: &[Command] = &[
     },
 ];
 
-const MEMBER: Layout = Layout {
+const MEMBER: Layout<User> = Layout {
     headers: &["ID", "Name", "User Type", "Status"],
-    cells: |item| cells(item, &["id", "name", "role", "status"]),
+    cells: |user| {
+        vec![
+            user.id.clone(),
+            user.name.clone(),
+            optional_cell(user.role.as_ref()),
+            json_name(user.status),
+        ]
+    },
     sorts_keys: true,
 };
 
@@ -61,15 +68,15 @@ fn role_path(organization: &str, role: &str) -> String {
     format!("/api/v2/orgs/{organization}/{role}")
 }
 
-fn list_role(call: &Call<'_>, organization: &str, role: &str) -> Result<Vec<Value>> {
-    call.list(&role_path(organization, role), "users")
+fn list_role(call: &Call<'_>, organization: &str, role: &str) -> Result<Vec<User>> {
+    call.list::<UserList>(&role_path(organization, role))
 }
 
 fn list(call: &Call<'_>) -> Result {
     let organization = organization_id(call)?;
     let mut users = list_role(call, &organization, "owners")?;
     users.extend(list_role(call, &organization, "members")?);
-    MEMBER.print_list(call, users)
+    MEMBER.print_list(call, &users)
 }
 
 fn add(call: &Call<'_>) -> Result {
@@ -81,7 +88,11 @@ fn add(call: &Call<'_>) -> Result {
         "members"
     };
 
-    call.post(&role_path(&organization, role), &json!({ "id": user }))?;
+    let body = UserBody {
+        id: Some(user.to_string()),
+        ..UserBody::default()
+    };
+    call.submit(&role_path(&organization, role), &body)?;
     print(&format!(
         "added the user {user} to the {role} of the organization {organization}\n"
     ));
@@ -92,7 +103,7 @@ fn remove(call: &Call<'_>) -> Result {
     let user = checked_id(call.required("member")?)?;
     let organization = organization_id(call)?;
     let owners = list_role(call, &organization, "owners")?;
-    let is_owner = owners.iter().any(|owner| owner["id"] == user);
+    let is_owner = owners.iter().any(|owner| owner.id == user);
     let role = if is_owner { "owners" } else { "members" };
 
     call.delete(&format!("{}/{user}", role_path(&organization, role)))?;

@@ -2,7 +2,6 @@
 
 use client::output::print;
 use serde::Serialize;
-use serde_json::Value;
 use serde_json::ser::{PrettyFormatter, Serializer};
 
 use super::Result;
@@ -11,24 +10,16 @@ use super::call::Call;
 const TAB_WIDTH: usize = 8;
 
 /// How one kind of resource is printed.
-pub(super) struct Layout {
+pub(super) struct Layout<T> {
     pub headers: &'static [&'static str],
-    pub cells: fn(&Value) -> Vec<String>,
+    pub cells: fn(&T) -> Vec<String>,
     /// False for JSON that is not a route's, and keeps its own order.
     pub sorts_keys: bool,
 }
 
-/// The texts of some members; empty for those that are missing.
-pub(super) fn cells(item: &Value, members: &[&str]) -> Vec<String> {
-    members.iter().map(|member| text(&item[*member])).collect()
-}
-
-pub(super) fn text(value: &Value) -> String {
-    match value {
-        Value::Null => String::new(),
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
-    }
+/// The cell of a member that may be missing.
+pub(super) fn optional_cell(member: Option<&impl ToString>) -> String {
+    member.map(ToString::to_string).unwrap_or_default()
 }
 
 /// A column ends at the first tab stop after its longest cell.
@@ -57,8 +48,9 @@ fn format_table(rows: &[Vec<String>]) -> String {
     table
 }
 
-impl Layout {
-    pub fn print_json(&self, mut value: Value) -> Result {
+impl<T: Serialize> Layout<T> {
+    pub fn print_json(&self, value: &impl Serialize) -> Result {
+        let mut value = serde_json::to_value(value)?;
         if self.sorts_keys {
             value.sort_all_objects();
         }
@@ -71,7 +63,7 @@ impl Layout {
         Ok(())
     }
 
-    pub fn print_table(&self, call: &Call<'_>, items: &[Value], is_deleted: bool) {
+    pub fn print_table(&self, call: &Call<'_>, items: &[T], is_deleted: bool) {
         let headers = self
             .headers
             .iter()
@@ -88,27 +80,27 @@ impl Layout {
         ));
     }
 
-    pub fn print_list(&self, call: &Call<'_>, items: Vec<Value>) -> Result {
+    pub fn print_list(&self, call: &Call<'_>, items: &[T]) -> Result {
         if call.is_on("json") {
-            return self.print_json(items.into());
+            return self.print_json(&items);
         }
-        self.print_table(call, &items, false);
+        self.print_table(call, items, false);
         Ok(())
     }
 
-    pub fn print(&self, call: &Call<'_>, item: Value) -> Result {
+    pub fn print(&self, call: &Call<'_>, item: &T) -> Result {
         self.print_item(call, item, false)
     }
 
-    pub fn print_deleted(&self, call: &Call<'_>, item: Value) -> Result {
+    pub fn print_deleted(&self, call: &Call<'_>, item: &T) -> Result {
         self.print_item(call, item, true)
     }
 
-    fn print_item(&self, call: &Call<'_>, item: Value, is_deleted: bool) -> Result {
+    fn print_item(&self, call: &Call<'_>, item: &T, is_deleted: bool) -> Result {
         if call.is_on("json") {
             return self.print_json(item);
         }
-        self.print_table(call, &[item], is_deleted);
+        self.print_table(call, std::slice::from_ref(item), is_deleted);
         Ok(())
     }
 }

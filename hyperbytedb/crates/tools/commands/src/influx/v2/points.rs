@@ -94,13 +94,10 @@ fn delete(call: &Call<'_>) -> Result {
         .id_or_name("bucket")
         .filter(|name| storage::ResourceId::parse(name).is_none());
     let found = name.and_then(|name| super::buckets::select(call, Some(&name), None).ok());
-    if let Some(id) = found
-        .as_ref()
-        .and_then(|buckets| buckets.first()?["id"].as_str())
-    {
-        path = format!("{path}&bucketID={}", super::call::checked_id(id)?);
+    if let Some(bucket) = found.as_ref().and_then(|buckets| buckets.first()) {
+        path = format!("{path}&bucketID={}", super::call::checked_id(&bucket.id)?);
     }
-    call.post(&path, &body).map(drop)
+    call.submit(&path, &body)
 }
 
 fn open_shell(call: &Call<'_>) -> Result {

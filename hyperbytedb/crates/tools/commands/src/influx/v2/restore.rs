@@ -9,6 +9,7 @@ mod own;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use api_types::MappingList;
 use client::output::{CommandError, format_count, warn};
 use daemon::private_files::set_private_umask;
 
@@ -65,7 +66,7 @@ fn check_names(call: &Call<'_>, names: &[&str]) -> Result {
     for name in names {
         let (database, policy) = place(name);
         let mappings = with_query(MAPPINGS, &[("db", Some(database)), ("rp", Some(policy))]);
-        if !call.list(&mappings, "content")?.is_empty() {
+        if !call.list::<MappingList>(&mappings)?.is_empty() {
             return Err(format!(
                 "a bucket or a mapping with name {name} already exists: use --bucket with --new-bucket"
             )

@@ -1,11 +1,13 @@
 //! `remote` and `replication`.
 
-use serde_json::{Value, json};
+use api_types::{Remote, RemoteBody, RemoteList, Stream, StreamBody, StreamList};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::Result;
 use super::call::{Call, checked_id, with_query};
 use super::command::{CREATE, Command, DELETE, Flag, LIST, UPDATE, Word};
-use super::output::{Layout, cells, text};
+use super::output::{Layout, optional_cell};
 
 const REMOTES: &str = "/api/v2/remotes";
 const STREAMS: &str = "/api/v2/replications";
@@ -107,7 +109,7 @@ pub(super) const COMMANDS: &[Command] = &[
     },
 ];
 
-const REMOTE: Layout = Layout {
+const REMOTE: Layout<Remote> = Layout {
     headers: &[
         "ID",
         "Name",
@@ -116,66 +118,79 @@ const REMOTE: Layout = Layout {
         "Remote Org ID",
         "Allow Insecure TLS",
     ],
-    cells: |item| {
-        cells(
-            item,
-            &[
-                "id",
-                "name",
-                "orgID",
-                "remoteURL",
-                "remoteOrgID",
-                "allowInsecureTLS",
-            ],
-        )
+    cells: |remote| {
+        vec![
+            remote.id.clone(),
+            remote.name.clone(),
+            remote.org_id.clone(),
+            remote.url.clone(),
+            optional_cell(remote.remote_org_id.as_ref()),
+            remote.allows_insecure_tls.to_string(),
+        ]
     },
     sorts_keys: true,
 };
 
 #[rustfmt::skip]
-const STREAM: Layout = Layout {
+const STREAM: Layout<Stream> = Layout {
     headers: &[
         "ID", "Name", "Org ID", "Remote ID", "Local Bucket ID", "Remote Bucket ID", "Remote Bucket Name",
         "Remaining Bytes to be Synced", "Current Queue Bytes on Disk", "Max Queue Bytes", "Latest Status Code",
         "Drop Non-Retryable Data",
     ],
-    cells: |item| cells(item, &[
-        "id", "name", "orgID", "remoteID", "localBucketID", "remoteBucketID", "RemoteBucketName",
-        "remainingBytesToBeSynced", "currentQueueSizeBytes", "maxQueueSizeBytes", "latestResponseCode",
-        "dropNonRetryableData",
-    ]),
+    cells: |stream| vec![
+        stream.id.clone(),
+        stream.name.clone(),
+        stream.org_id.clone(),
+        stream.remote_id.clone(),
+        stream.local_bucket_id.clone(),
+        optional_cell(stream.remote_bucket_id.as_ref()),
+        stream.remote_bucket_name.clone(),
+        stream.remaining_bytes_to_be_synced.to_string(),
+        stream.current_queue_size_bytes.to_string(),
+        stream.max_queue_size_bytes.to_string(),
+        optional_cell(stream.latest_response_code.as_ref()),
+        stream.drop_non_retryable_data.to_string(),
+    ],
     sorts_keys: true,
 };
 
-fn post(call: &Call<'_>, path: &str, mut body: Value) -> Result<Value> {
+fn post<T: DeserializeOwned>(call: &Call<'_>, path: &str, body: &impl Serialize) -> Result<T> {
     if call.flags.is_set("id") {
         return Err("the node chooses the id: leave out --id".into());
     }
-    body["orgID"] = call.organization()?.into();
-    call.post(path, &body)
+    call.post(path, body)
 }
 
-fn remove(call: &Call<'_>, collection: &str, layout: &Layout) -> Result {
+fn remove<T: Serialize + DeserializeOwned>(
+    call: &Call<'_>,
+    collection: &str,
+    layout: &Layout<T>,
+) -> Result {
     let path = call.item_path(collection)?;
     let item = call.get(&path)?;
     call.delete(&path)?;
-    layout.print_deleted(call, item)
+    layout.print_deleted(call, &item)
 }
 
-fn remote_body(call: &Call<'_>) -> Value {
-    let flags = &call.flags;
-    json!({
-        "name": flags.get("name"),
-        "description": flags.get("description"),
-        "remoteURL": flags.get("remote-url"),
-        "remoteAPIToken": flags.get("remote-api-token"),
-        "remoteOrgID": flags.get("remote-org-id"),
-        "allowInsecureTLS": flags.switch( "allow-insecure-tls"),
-    })
+fn remote_body(call: &Call<'_>) -> RemoteBody {
+    RemoteBody {
+        org_id: None,
+        name: call.text("name"),
+        description: call.text("description"),
+        url: call.text("remote-url"),
+        token: call.text("remote-api-token").map(Into::into),
+        remote_org_id: call.text("remote-org-id"),
+        allows_insecure_tls: call.flags.switch("allow-insecure-tls"),
+    }
 }
 
 fn create_remote(call: &Call<'_>) -> Result {
-    REMOTE.print(call, post(call, REMOTES, remote_body(call))?)
+    let body = RemoteBody {
+        org_id: call.organization()?,
+        ..remote_body(call)
+    };
+    REMOTE.print(call, &post(call, REMOTES, &body)?)
 }
 
 fn list_remotes(call: &Call<'_>) -> Result {
@@ -187,14 +202,14 @@ fn list_remotes(call: &Call<'_>) -> Result {
     ];
     REMOTE.print_list(
         call,
-        call.list(&with_query(REMOTES, &parameters), "remotes")?,
+        &call.list::<RemoteList>(&with_query(REMOTES, &parameters))?,
     )
 }
 
 fn update_remote(call: &Call<'_>) -> Result {
     REMOTE.print(
         call,
-        call.patch(&call.item_path(REMOTES)?, &remote_body(call))?,
+        &call.patch(&call.item_path(REMOTES)?, &remote_body(call))?,
     )
 }
 
@@ -202,34 +217,41 @@ fn delete_remote(call: &Call<'_>) -> Result {
     if call.flags.is_set("delete-replications") {
         let remote = checked_id(call.required("id")?)?;
         let path = with_query(STREAMS, &[("remoteID", Some(remote))]);
-        for stream in call.list(&path, "replications")? {
-            call.delete(&format!("{STREAMS}/{}", checked_id(&text(&stream["id"]))?))?;
+        for stream in call.list::<StreamList>(&path)? {
+            call.delete(&format!("{STREAMS}/{}", checked_id(&stream.id)?))?;
         }
     }
     remove(call, REMOTES, &REMOTE)
 }
 
-fn stream_body(call: &Call<'_>) -> Result<Value> {
+fn stream_body(call: &Call<'_>) -> Result<StreamBody> {
     let flags = &call.flags;
     flags.exclude("drop-non-retryable-data", "no-drop-non-retryable-data")?;
     flags.exclude("remote-bucket", "remote-bucket-id")?;
     let keeps = flags.switch("no-drop-non-retryable-data");
-    Ok(json!({
-        "name": flags.get("name"),
-        "description": flags.get("description"),
-        "remoteID": flags.get("remote-id"),
-        "localBucketID": flags.get("local-bucket-id"),
-        "remoteBucketName": flags.get("remote-bucket"),
-        "remoteBucketID": flags.get("remote-bucket-id"),
-        "maxQueueSizeBytes": flags.parsed::<u64>("max-queue-bytes", "a number")?,
-        "maxAgeSeconds": flags.parsed::<u64>("max-age", "a number of seconds")?,
-        "dropNonRetryableData": flags.switch( "drop-non-retryable-data").or(keeps.map(|keeps| !keeps)),
-        "sendHistory": flags.switch( "send-history"),
-    }))
+    Ok(StreamBody {
+        org_id: None,
+        name: call.text("name"),
+        description: call.text("description"),
+        remote_id: call.text("remote-id"),
+        local_bucket_id: call.text("local-bucket-id"),
+        remote_bucket_name: call.text("remote-bucket"),
+        remote_bucket_id: call.text("remote-bucket-id"),
+        max_queue_size_bytes: flags.parsed("max-queue-bytes", "a number")?,
+        max_age_seconds: flags.parsed("max-age", "a number of seconds")?,
+        drop_non_retryable_data: flags
+            .switch("drop-non-retryable-data")
+            .or(keeps.map(|keeps| !keeps)),
+        send_history: flags.switch("send-history"),
+    })
 }
 
 fn create(call: &Call<'_>) -> Result {
-    STREAM.print(call, post(call, STREAMS, stream_body(call)?)?)
+    let body = StreamBody {
+        org_id: call.organization()?,
+        ..stream_body(call)?
+    };
+    STREAM.print(call, &post(call, STREAMS, &body)?)
 }
 
 fn list(call: &Call<'_>) -> Result {
@@ -242,14 +264,14 @@ fn list(call: &Call<'_>) -> Result {
     ];
     STREAM.print_list(
         call,
-        call.list(&with_query(STREAMS, &parameters), "replications")?,
+        &call.list::<StreamList>(&with_query(STREAMS, &parameters))?,
     )
 }
 
 fn update(call: &Call<'_>) -> Result {
     STREAM.print(
         call,
-        call.patch(&call.item_path(STREAMS)?, &stream_body(call)?)?,
+        &call.patch(&call.item_path(STREAMS)?, &stream_body(call)?)?,
     )
 }
 

@@ -1,12 +1,12 @@
 //! `task log`, `task run` and `task retry-failed`.
 
+use api_types::{LogEvent, LogList, Run, RunBody, RunList, TaskList};
 use client::output::{format_count, print};
-use serde_json::{Value, json};
 
 use super::Result;
 use super::call::{Call, checked_id, with_query};
 use super::command::{Command, Flag, LIST};
-use super::output::{Layout, cells, text};
+use super::output::{Layout, optional_cell};
 use super::tasks::{TASK_WORD, TASKS};
 
 const TASK_FLAG: Flag = Flag::value("task-id", "ID", "the task");
@@ -61,16 +61,30 @@ pub(super) const COMMANDS: &[Command] = &[
     },
 ];
 
-const LOG: Layout = Layout {
+const LOG: Layout<LogEvent> = Layout {
     headers: &["RunID", "Time", "Message"],
-    cells: |item| cells(item, &["runID", "time", "message"]),
+    cells: |event| {
+        vec![
+            event.run_id.clone(),
+            event.time.clone(),
+            event.message.clone(),
+        ]
+    },
     sorts_keys: true,
 };
 
 #[rustfmt::skip]
-const RUN: Layout = Layout {
+const RUN: Layout<Run> = Layout {
     headers: &["ID", "TaskID", "Status", "ScheduledFor", "StartedAt", "FinishedAt", "RequestedAt"],
-    cells: |item| cells(item, &["id", "taskID", "status", "scheduledFor", "startedAt", "finishedAt", "requestedAt"]),
+    cells: |run| vec![
+        run.id.clone(),
+        run.task_id.clone(),
+        run.status.clone(),
+        run.scheduled_for.clone(),
+        optional_cell(run.started_at.as_ref()),
+        optional_cell(run.finished_at.as_ref()),
+        optional_cell(run.requested_at.as_ref()),
+    ],
     sorts_keys: true,
 };
 
@@ -85,18 +99,18 @@ fn path(task: &str, run: Option<&str>) -> Result<String> {
 
 fn list_logs(call: &Call<'_>) -> Result {
     let path = path(call.required("task-id")?, call.flags.get("run-id"))?;
-    LOG.print_list(call, call.list(&format!("{path}/logs"), "events")?)
+    LOG.print_list(call, &call.list::<LogList>(&format!("{path}/logs"))?)
 }
 
 /// The runs between `--after` and `--before`, at most as many as the flag `limit_flag` says.
-fn select_runs(call: &Call<'_>, task: &str, limit_flag: &str) -> Result<Vec<Value>> {
+fn select_runs(call: &Call<'_>, task: &str, limit_flag: &str) -> Result<Vec<Run>> {
     let parameters = [
         ("afterTime", call.flags.get("after")),
         ("beforeTime", call.flags.get("before")),
         ("limit", call.flags.get(limit_flag)),
     ];
     let path = format!("{}/runs", path(task, None)?);
-    call.list(&with_query(&path, &parameters), "runs")
+    call.list::<RunList>(&with_query(&path, &parameters))
 }
 
 fn list_runs(call: &Call<'_>) -> Result {
@@ -105,12 +119,15 @@ fn list_runs(call: &Call<'_>) -> Result {
         Some(run) => vec![call.get(&path(task, Some(run))?)?],
         None => select_runs(call, task, "limit")?,
     };
-    RUN.print_list(call, runs)
+    RUN.print_list(call, &runs)
 }
 
 fn retry(call: &Call<'_>, task: &str, run: &str) -> Result {
-    let requested = call.post(&format!("{}/retry", path(task, Some(run))?), &json!({}))?;
-    let new_run = text(&requested["id"]);
+    let requested: Run = call.post(
+        &format!("{}/retry", path(task, Some(run))?),
+        &RunBody::default(),
+    )?;
+    let new_run = requested.id;
     print(&format!(
         "the run {run} of the task {task} will be repeated as {new_run}\n"
     ));
@@ -127,8 +144,8 @@ fn select_tasks(call: &Call<'_>) -> Result<Vec<String>> {
     }
 
     let limit = call.flags.parsed("task-limit", "a number")?;
-    let tasks = call.list(TASKS, "tasks")?;
-    let ids = tasks.iter().map(|task| text(&task["id"]));
+    let tasks = call.list::<TaskList>(TASKS)?;
+    let ids = tasks.into_iter().map(|task| task.id);
     Ok(ids.take(limit.unwrap_or(usize::MAX)).collect())
 }
 
@@ -137,17 +154,17 @@ fn retry_failed(call: &Call<'_>) -> Result {
     let mut failed_count = 0;
     for task in select_tasks(call)? {
         let mut runs = select_runs(call, &task, "run-limit")?;
-        runs.retain(|run| run["status"] == "failed");
+        runs.retain(|run| run.status == "failed");
         failed_count += runs.len() as u64;
 
         // A finished retry pushes the oldest run out of the node's list, so that one is requested first.
-        for run in runs.iter().rev().map(|run| text(&run["id"])) {
+        for run in runs.iter().rev().map(|run| &run.id) {
             if is_dry_run {
                 print(&format!(
                     "the run {run} of the task {task} would be repeated\n"
                 ));
             } else {
-                retry(call, &task, &run)?;
+                retry(call, &task, run)?;
             }
         }
     }

@@ -1,11 +1,11 @@
 //! `task`.
 
-use serde_json::json;
+use api_types::{Task, TaskBody, TaskList, json_name};
 
 use super::Result;
 use super::call::{Call, with_query};
 use super::command::{CREATE, Command, DELETE, Flag, LIST, UPDATE, Word};
-use super::output::{Layout, cells};
+use super::output::{Layout, optional_cell};
 
 pub(super) const TASKS: &str = "/api/v2/tasks";
 pub(super) const TASK_WORD: Word = &["task"];
@@ -67,7 +67,7 @@ pub(super) const COMMANDS: &[Command] = &[
     },
 ];
 
-const TASK: Layout = Layout {
+const TASK: Layout<Task> = Layout {
     headers: &[
         "ID",
         "Name",
@@ -78,34 +78,41 @@ const TASK: Layout = Layout {
         "Cron",
         "ScriptID",
     ],
-    cells: |item| {
-        cells(
-            item,
-            &[
-                "id", "name", "orgID", "org", "status", "every", "cron", "scriptID",
-            ],
-        )
+    cells: |task| {
+        vec![
+            task.id.clone(),
+            task.name.clone(),
+            task.org_id.clone(),
+            task.org.clone(),
+            json_name(task.status),
+            optional_cell(task.every.as_ref()),
+            optional_cell(task.cron.as_ref()),
+            String::new(),
+        ]
     },
     sorts_keys: true,
 };
 
 fn create(call: &Call<'_>) -> Result {
-    TASK.print(call, call.post(TASKS, &json!({ "flux": call.script()? }))?)
+    let body = TaskBody {
+        flux: Some(call.script()?),
+        ..TaskBody::default()
+    };
+    TASK.print(call, &call.post(TASKS, &body)?)
 }
 
 fn list(call: &Call<'_>) -> Result {
     let tasks = match call.flags.get("id") {
         Some(_) => vec![call.get(&call.item_path(TASKS)?)?],
-        None => call.list(
-            &with_query(TASKS, &[("user", call.flags.get("user-id"))]),
-            "tasks",
-        )?,
+        None => {
+            call.list::<TaskList>(&with_query(TASKS, &[("user", call.flags.get("user-id"))]))?
+        }
     };
-    TASK.print_list(call, call.select(tasks)?)
+    TASK.print_list(call, &call.select(tasks)?)
 }
 
 fn update(call: &Call<'_>) -> Result {
-    let (path, status) = (call.item_path(TASKS)?, call.flags.get("status"));
+    let (path, status) = (call.item_path(TASKS)?, call.text("status"));
     let has_script = status.is_none() || call.flags.is_set("file") || call.operand()?.is_some();
     let script = has_script.then(|| call.script()).transpose()?;
     // The route takes an empty script for none.
@@ -115,15 +122,17 @@ fn update(call: &Call<'_>) -> Result {
     {
         return Err("the script is empty".into());
     }
-    TASK.print(
-        call,
-        call.patch(&path, &json!({ "flux": script, "status": status }))?,
-    )
+    let body = TaskBody {
+        flux: script,
+        status,
+        ..TaskBody::default()
+    };
+    TASK.print(call, &call.patch(&path, &body)?)
 }
 
 fn delete(call: &Call<'_>) -> Result {
     let path = call.item_path(TASKS)?;
     let task = call.get(&path)?;
     call.delete(&path)?;
-    TASK.print(call, task)
+    TASK.print(call, &task)
 }

@@ -4,16 +4,15 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread;
 
+use api_types::{Bucket, BucketBody};
 use client::connection::Connection;
 use client::output::warn;
 use daemon::shutdown::wait_for_signal;
 use hyper::Method;
-use serde_json::Value;
 
 use crate::influx::v2::Result;
 use crate::influx::v2::buckets::BUCKETS;
-use crate::influx::v2::call::REQUEST_TIMEOUT;
-use crate::influx::v2::output::text;
+use crate::influx::v2::call::{REQUEST_TIMEOUT, request};
 
 struct CreatedBucket {
     name: String,
@@ -40,14 +39,13 @@ impl CreatedBuckets {
     }
 
     /// Creates a bucket. The node refuses a name that exists.
-    pub fn create(&self, body: &Value) -> Result {
+    pub fn create(&self, body: &BucketBody) -> Result {
+        let body = serde_json::to_value(body)?;
         let mut buckets = self.lock();
-        let created = self
-            .api
-            .request_json(Method::POST, BUCKETS, Some(body), REQUEST_TIMEOUT)?;
+        let created: Bucket = request(&self.api, Method::POST, BUCKETS, Some(&body))?;
         buckets.push(CreatedBucket {
-            name: text(&body["name"]),
-            id: text(&created["id"]),
+            name: created.name,
+            id: created.id,
         });
         Ok(())
     }

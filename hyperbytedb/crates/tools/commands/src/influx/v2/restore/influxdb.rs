@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::process::ExitCode;
 
+use api_types::BucketList;
 use client::output::{CommandError, EXIT_PARTIAL, print};
 use influxdb_files::{Dataset, FindOptions, InfluxSource, v2};
 use storage::DEFAULT_POLICY;
@@ -12,7 +13,6 @@ use super::{LeftOut, check_names, incomplete_error, selects_one_bucket};
 use crate::influx::v2::Result;
 use crate::influx::v2::buckets::{BUCKETS, place};
 use crate::influx::v2::call::{Call, with_query};
-use crate::influx::v2::output::text;
 use crate::influxd::{RestoreRequest, copy_once};
 use crate::restore::{check_name_available, label_bucket};
 
@@ -202,11 +202,10 @@ fn find_created(call: &Call<'_>, names: &[&str]) -> Result<CreatedBuckets> {
     for name in names {
         let (database, policy) = place(name);
         let full_name = format!("{database}/{policy}");
-        for bucket in call.list(
-            &with_query(BUCKETS, &[("name", Some(&full_name))]),
-            "buckets",
-        )? {
-            created.add(name, text(&bucket["id"]));
+        for bucket in
+            call.list::<BucketList>(&with_query(BUCKETS, &[("name", Some(&full_name))]))?
+        {
+            created.add(name, bucket.id);
         }
     }
     Ok(created)

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
+use api_types::{BucketBody, RetentionRule, RuleType};
 use client::output::{PartialFailure, print};
 use serde::Deserialize;
-use serde_json::json;
 use storage::backup::Manifest;
 use storage::{Bucket, Mapping};
 
@@ -138,13 +138,17 @@ fn copy_buckets(
             "restoring the bucket {name} from the backup {}\n",
             backup.name
         ));
-        let rule = json!({
-            "everySeconds": bucket.policy.duration_ns / NS_PER_SECOND,
-            "shardGroupDurationSeconds": bucket.policy.shard_duration_ns / NS_PER_SECOND,
-        });
-        created.create(
-            &json!({ "name": name, "description": bucket.description(), "retentionRules": [rule] }),
-        )?;
+        let rule = RetentionRule {
+            kind: RuleType::Expire,
+            every_seconds: Some(bucket.policy.duration_ns / NS_PER_SECOND),
+            shard_group_duration_seconds: Some(bucket.policy.shard_duration_ns / NS_PER_SECOND),
+        };
+        created.create(&BucketBody {
+            org_id: None,
+            name: Some(name.to_string()),
+            description: Some(bucket.description().to_string()),
+            retention_rules: Some(vec![rule]),
+        })?;
 
         let source = (bucket.database.name.as_str(), bucket.policy.name.as_str());
         let stored = StoredBackup::read(store, &backup.name)?;
