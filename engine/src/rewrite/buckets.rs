@@ -7,7 +7,7 @@
 use sql_protocol::EngineError;
 use sql_syntax::{TokenKind, quote_string};
 
-use super::interval::{DAY, Decimal, HOUR, Interval, Unit};
+use super::interval::{DAY, Decimal, HOUR, Interval, SECOND, Unit};
 use super::outline::Span;
 use super::times::{Times, is_interval};
 use super::{Rewriter, refusal};
@@ -89,7 +89,10 @@ fn evaluate(
     }))
 }
 
-fn read_interval(rewriter: &mut Rewriter<'_>, span: Span) -> Result<Option<Interval>, EngineError> {
+pub(super) fn read_interval(
+    rewriter: &mut Rewriter<'_>,
+    span: Span,
+) -> Result<Option<Interval>, EngineError> {
     let exact =
         |count: &str, unit: &str| Interval::exact(&Decimal::parse(count)?, Unit::from_name(unit)?);
     let written = match &rewriter.outline.tokens[span.clone()] {
@@ -128,13 +131,16 @@ fn put_time_first(
              or an offset if the length is fixed",
         )
     };
-    let (before, after) = match rest {
+    let (mut before, mut after) = match rest {
         _ if length.count <= 0 => return Err(unsupported()),
         [] => plain(length, ""),
         [third] => match (
             read_alignment(rewriter, third.clone())?,
             length.nanoseconds(),
         ) {
+            (Some(Alignment::Zone(zone)), _) if is_unaffected_by_zone(rewriter, length, &zone)? => {
+                plain(length, &format!(", {}", quote_string(&zone)))
+            }
             (Some(Alignment::Zone(zone)), _) => in_zone(length, &zone),
             (Some(Alignment::Offset(offset)), Some(nanoseconds)) if length.unit == Unit::WEEK => {
                 shifted(nanoseconds, offset.saturating_add(FIRST_MONDAY))
@@ -150,7 +156,20 @@ fn put_time_first(
         },
         _ => return Err(unsupported()),
     };
-    let end = rewriter.outline.partner(index + 1) + 1;
+
+    // The other arguments are replaced by their values, but an alias that they define may be used elsewhere.
+    let outline = rewriter.outline;
+    for argument in outline.arguments(index) {
+        let defines_alias = outline
+            .level(argument.clone())
+            .any(|it| outline.is_keyword(it, "as"));
+        if defines_alias && argument != time {
+            before = format!("tupleElement(tuple({before}");
+            after = format!("{after}, {}), 1)", rewriter.text(argument));
+        }
+    }
+
+    let end = outline.partner(index + 1) + 1;
     rewriter.edits.replace_all(index..time.start, &before);
     rewriter.edits.replace_all(time.end..end, &after);
     Ok(())
@@ -189,6 +208,29 @@ fn read_alignment(
 fn plain(length: Interval, arguments: &str) -> Rounding {
     let after = format!(", {}{arguments})", evenly_counted(length));
     ("toStartOfInterval(".to_owned(), after)
+}
+
+/// Returns true if buckets shorter than an hour are the same in a zone as in UTC, because the zone's offsets since 1980
+/// are multiples of their length. The plain form then serves, and conditions on it limit the rows that are read.
+fn is_unaffected_by_zone(
+    rewriter: &mut Rewriter<'_>,
+    length: Interval,
+    zone: &str,
+) -> Result<bool, EngineError> {
+    let may_be = |ns: &i64| *ns < HOUR && HOUR % ns == 0 && ns % SECOND == 0 && ZONE_STEP % ns != 0;
+    let Some(nanoseconds) = length.nanoseconds().filter(may_be) else {
+        return Ok(false);
+    };
+
+    let offset = format!(
+        "timeZoneOffset(toDateTime(toUInt32(week * 604800), {}))",
+        quote_string(zone)
+    );
+    let seconds = nanoseconds / SECOND;
+    let answer = rewriter.ask(format!(
+        "SELECT arrayAll(week -> {offset} % {seconds} = 0, range(522, 3600))"
+    ))?;
+    Ok(answer.is_some_and(|row| row.trim() == "1"))
 }
 
 /// Buckets that start at the zone's midnight if they divide a day or are whole days, whatever their unit.

@@ -3,6 +3,8 @@
 use sql_protocol::EngineError;
 use sql_syntax::TokenKind;
 
+use super::buckets::read_interval;
+use super::interval::{DAY, Interval, SECOND};
 use super::outline::{Clause, Outline, Select, Span};
 use super::times::Times;
 use super::{Rewriter, refusal};
@@ -13,6 +15,7 @@ struct FilledKey {
     is_descending: bool,
     from: Option<Span>,
     to: Option<Span>,
+    step: Option<Span>,
 }
 
 impl FilledKey {
@@ -35,6 +38,7 @@ impl FilledKey {
             is_descending: outline.is_any_keyword(end, &["desc", "descending"]),
             from: bound("from"),
             to: bound("to"),
+            step: bound("step"),
         })
     }
 }
@@ -60,9 +64,73 @@ pub(super) fn rewrite(
                  last_value(value) OVER (PARTITION BY series ORDER BY bucket) from it",
             ));
         }
+        check_fractional_step(rewriter, select, &key)?;
         cast_bounds(rewriter, times, select, key)?;
     }
     Ok(())
+}
+
+/// The selected expression that a key names by its alias or position, or else the key itself.
+fn key_definition(outline: &Outline<'_>, select: &Select, key: &FilledKey) -> Span {
+    let items = outline.items(select, Clause::Select);
+    let first = outline.tokens[key.expression.start].value();
+    let is_selected = |position: usize| {
+        let alias = items[position].alias.as_deref();
+        key.expression.len() == 1 && (alias == Some(&*first) || first == (position + 1).to_string())
+    };
+    match (0..items.len()).find(|&position| is_selected(position)) {
+        Some(position) => items[position].expression.clone(),
+        None => key.expression.clone(),
+    }
+}
+
+/// A step with a fraction has become a smaller unit. If the key cannot hold that, ClickHouse would silently fill nothing.
+fn check_fractional_step(
+    rewriter: &mut Rewriter<'_>,
+    select: &Select,
+    key: &FilledKey,
+) -> Result<(), EngineError> {
+    let Some(step) = key
+        .step
+        .clone()
+        .filter(|step| rewriter.edits.touches(step.clone()))
+    else {
+        return Ok(());
+    };
+    let Some(step_ns) = read_interval(rewriter, step)?.and_then(Interval::nanoseconds) else {
+        return Ok(());
+    };
+
+    let definition = rewriter.text(key_definition(rewriter.outline, select, key));
+    let from = select
+        .clause(Clause::From)
+        .map_or("system.one".to_owned(), |from| rewriter.text(from));
+    let query = rewriter.query_at(
+        key.expression.start,
+        &format!("({definition}) AS _key FROM {from}"),
+    );
+    let column = rewriter
+        .analyzer
+        .answer_without_rows(&format!("DESCRIBE ({query})"));
+    let key_type = column.as_deref().and_then(|row| row.split('\t').nth(1));
+
+    if step_ns % resolution_ns(key_type.unwrap_or_default()) == 0 {
+        return Ok(());
+    }
+    Err(refusal(
+        "the STEP of WITH FILL has a fraction that the type of its key cannot hold; write a whole number, or convert the \
+         key with toDateTime64",
+    ))
+}
+
+/// The smallest step of a type. One that is unknown counts as a date.
+fn resolution_ns(data_type: &str) -> i64 {
+    let scale = data_type.split_once("DateTime64(");
+    match scale.and_then(|(_, rest)| rest.chars().next()?.to_digit(10)) {
+        Some(digits) => SECOND / 10_i64.pow(digits),
+        None if data_type.contains("DateTime") => SECOND,
+        None => DAY,
+    }
 }
 
 /// ClickHouse wants the bounds in the type of the key, which for a bucket depends on its length and on settings.
@@ -73,16 +141,7 @@ fn cast_bounds(
     key: FilledKey,
 ) -> Result<(), EngineError> {
     let outline = rewriter.outline;
-    let items = outline.items(select, Clause::Select);
-    let first = outline.tokens[key.expression.start].value();
-    let is_selected = |position: usize| {
-        let alias = items[position].alias.as_deref();
-        key.expression.len() == 1 && (alias == Some(&*first) || first == (position + 1).to_string())
-    };
-    let definition = match (0..items.len()).find(|&position| is_selected(position)) {
-        Some(position) => items[position].expression.clone(),
-        None => key.expression.clone(),
-    };
+    let definition = key_definition(outline, select, &key);
     if (key.from.is_none() && key.to.is_none())
         || !times.is_time(definition.clone(), &rewriter.edits)
     {

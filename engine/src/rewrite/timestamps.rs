@@ -33,10 +33,23 @@ pub fn cast_to_timestamps(query: &str, analyzer: &dyn Analyzer) -> Option<String
 
     let cast = format!("SELECT * REPLACE ({}) FROM ({query})", casts.join(", "));
     let changed = columns(&cast, analyzer)?;
-    let names = changed.iter().map(|(name, _)| name);
-    names
-        .eq(original.iter().map(|(name, _)| name))
-        .then_some(cast)
+    let names = |columns: &[(String, String)]| -> Vec<String> {
+        columns
+            .iter()
+            .map(|(name, _)| without_subquery_numbers(name))
+            .collect()
+    };
+    (names(&changed) == names(&original)).then_some(cast)
+}
+
+/// ClickHouse numbers the subqueries in the names of columns, and the cast adds one.
+fn without_subquery_numbers(name: &str) -> String {
+    let mut parts = name.split("_subquery");
+    let mut plain = parts.next().unwrap_or_default().to_owned();
+    plain.extend(
+        parts.map(|part| part.trim_start_matches(|c: char| c == '_' || c.is_ascii_digit())),
+    );
+    plain
 }
 
 /// The name and the type of each column; `None` if the query is invalid. Both can contain tabs and line breaks.

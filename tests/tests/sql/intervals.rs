@@ -38,6 +38,8 @@ const FRACTIONS: &[(&str, &str)] = &[
     ("WITH INTERVAL '1.5 days' AS width SELECT count() FROM m WHERE v < 80 GROUP BY date_bin(width, time) ORDER BY min(time)", "36 36 8"),
     ("SELECT toMinute(time_bucket('1h', time, '0.25 hours')), toHour(time_bucket('1d', time, INTERVAL 0.25 DAY)) FROM m WHERE v = 0", "15,6"),
     ("SELECT toHour(t) FROM (SELECT toStartOfHour(time) AS t FROM m WHERE v IN (0, 24) ORDER BY t WITH FILL STEP INTERVAL 0.5 DAY)", "0 12 0"),
+    ("SELECT toHour(time_bucket('1h', time, 'Asia/Tokyo' AS zone)), toHour(time, zone) FROM m WHERE v = 0", "9,9"),
+    ("SELECT toMinute(time_bucket(time, INTERVAL 1 HOUR AS width, 'Asia/Kolkata')), toHour(time + width) FROM m WHERE v = 0", "0,1"),
     ("SELECT interval + 1.5 AS hour, 'INTERVAL 1.5 HOUR' FROM (SELECT 1 AS interval)", "2.5,INTERVAL 1.5 HOUR"),
     ("SELECT toHour(time + INTERVAL 0.5 DAY) FROM m WHERE v = 0 SETTINGS standard_sql = 0", "0"),
 ];
@@ -67,6 +69,12 @@ fn literal_fraction_becomes_a_smaller_unit_or_is_refused() {
     ] {
         let error = sql.error(&format!("SELECT {inexact} FROM m"), 400);
         assert!(error.contains("smaller unit"), "{inexact}: {error}");
+    }
+    for (key, unit) in [("toDateTime(time)", "SECOND"), ("toDate(time)", "DAY")] {
+        let filled = format!(
+            "SELECT {key} AS t FROM m ORDER BY t WITH FILL STEP INTERVAL 1.5 {unit} LIMIT 4"
+        );
+        assert!(sql.error(&filled, 400).contains("cannot hold"), "{filled}");
     }
     let error = sql.error("SELECT time_bucket('1d', time, '0.5 months') FROM m", 400);
     assert!(error.contains("offset"), "{error}");
@@ -124,6 +132,14 @@ fn bucket_that_divides_a_day_is_counted_from_the_midnight_of_its_zone() {
             assert_eq!(sql.value(&statement), 1000, "{statement}");
         }
     }
+
+    let rows_read = |zone: &str| {
+        let bucket = format!("time_bucket('30 minutes', time, '{zone}')");
+        let statement =
+            format!("SELECT v FROM m WHERE {bucket} >= toDateTime('2026-01-10 20:00:00')");
+        cost(&sql.send(&statement), "rows")
+    };
+    assert!(rows_read("Europe/Paris") <= 48);
 
     let bucket = "time_bucket('90m', time, 'Europe/Paris')";
     let grouped = format!(

@@ -54,6 +54,14 @@ fn timestamps_in_arrow_change_neither_pushdown_nor_errors() {
     let (_node, sql) = start_with_points(&sandbox);
     let arrow = sql.with("format", "arrow");
 
+    let reply = arrow.send(
+        "SELECT toDateTime(time) AS t, v / (SELECT max(v) FROM m), v IN (SELECT 1) FROM m LIMIT 1",
+    );
+    assert_eq!(
+        read_columns(&sandbox, "arrow", &reply.body)[0][1],
+        "timestamp[s, tz=UTC]"
+    );
+
     let reply = arrow.send("SELECT toStartOfDay(toDateTime(time)) AS t, t, sum(v) FROM m GROUP BY t ORDER BY t DESC SETTINGS limit = 1");
     let day = json!(["t", "timestamp[s, tz=UTC]", ["2026-01-10 00:00:00+00:00"]]);
     assert_eq!(
