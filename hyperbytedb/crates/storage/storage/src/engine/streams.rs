@@ -21,7 +21,6 @@ use crate::read::series_merge::{MergedBatch, SeriesKeyFn, SeriesMergeSpec, Serie
 use crate::rows::Rows;
 use crate::rows::hidden::{Hidden, TombstoneFilter};
 use crate::rows::merge::{MergeOptions, merge};
-use crate::series::SeriesId;
 use crate::table::Table;
 use crate::table::sources::SourceExtent;
 

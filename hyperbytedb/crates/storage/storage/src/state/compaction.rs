@@ -206,14 +206,23 @@ mod tests {
     }
 
     #[test]
-    fn corrupt_file_is_retried_after_one_hour() {
-        let (compaction, start) = (CompactionState::default(), Instant::now());
-        compaction.record_corrupt_file("a", start);
-        assert!(compaction.excluded_files(start).contains("a"));
-        assert!(
-            compaction
-                .excluded_files(start + CORRUPT_FILE_BACKOFF)
-                .is_empty()
+    fn corrupt_file_is_retried_after_an_hour_and_an_unreadable_one_after_a_minute() {
+        let compaction = CompactionState::default();
+        let start = Instant::now();
+        let corruption = StorageError::CorruptFile {
+            path: "corrupt".into(),
+            message: "bad checksum".into(),
+        };
+        let read_error = StorageError::io("cannot open file", "unreadable", "too many open files");
+        compaction.record_unreadable_file("corrupt", &corruption, start);
+        compaction.record_unreadable_file("unreadable", &read_error, start);
+
+        let excluded_after = |time| compaction.excluded_files(start + time);
+        assert_eq!(excluded_after(Duration::ZERO).len(), 2);
+        assert_eq!(
+            excluded_after(READ_ERROR_BACKOFF),
+            ["corrupt".to_string()].into()
         );
+        assert!(excluded_after(CORRUPT_FILE_BACKOFF).is_empty());
     }
 }
