@@ -237,7 +237,11 @@ fn revoke_fails_exactly_if_a_role_or_a_bucket_permission_still_gives_the_right()
             None => assert_eq!(error, Value::Null, "{statement}"),
         }
     }
-    // The statement that failed has still removed the privilege.
+    let script = "GRANT ALL PRIVILEGES TO otto; REVOKE ALL ON first FROM otto; REVOKE ALL PRIVILEGES FROM otto";
+    let results = operator.query("", script).json()["results"].take();
+    assert!(text(&results[1]["error"]).contains(&remove_role));
+    assert_eq!(results[2]["error"], Value::Null);
+    // The statements have still removed the privileges.
     assert_eq!(rights(&operator, "otto:long-enough"), [true, false]);
 
     for (user, remedy) in [("otto", &remove_role), ("scale", &delete_login)] {
@@ -309,6 +313,14 @@ fn user_can_take_the_name_of_a_login_which_keeps_its_id_and_its_rights() {
         create_login(&operator, &body, "weighs-sacks")
     });
 
+    let manages_users = json!({ "action": "write", "resource": { "type": "users" } });
+    let (weak, _) = operator.create_token(&[manages_users]);
+    let reply = weak.send("POST", "/api/v2/users", br#"{"name": "by_route"}"#);
+    assert!(matches!(reply.status, 401 | 403), "{}", reply.text());
+    // A script that is run again changes nothing.
+    operator.run("", "CREATE USER by_statement WITH PASSWORD 'weighs-sacks'");
+    assert!(!operator.query("", "SHOW USERS").text().contains("@1"));
+
     create_user_with_role(&operator, "by_route", "members");
     let grant = "GRANT READ ON first TO by_statement";
     let create = "CREATE USER by_statement WITH PASSWORD 'long-enough'";
@@ -327,6 +339,12 @@ fn user_can_take_the_name_of_a_login_which_keeps_its_id_and_its_rights() {
                 .map(|password| rights(&operator, &format!("{name}:{password}")))
         };
         assert_eq!(both(), [[true, false], [false, true]], "{name}");
+        let changed = operator.query("", &format!("SET PASSWORD FOR {name} = 'long-enough'"));
+        assert!(
+            changed.text().contains("influx v1 auth delete"),
+            "{}",
+            changed.text()
+        );
         call_logins(&operator, 204, ("DELETE", &login), &json!({}));
         assert_eq!(both(), [[true, false], [false, false]], "{name}");
     }

@@ -51,6 +51,8 @@ pub enum ConflictKind {
     AlreadyExists,
     /// The database has another default policy.
     DefaultPolicy,
+    /// A `REVOKE` has taken effect, but the user has the right from another source. Later statements still run.
+    RightRemains,
 }
 
 impl ConflictKind {

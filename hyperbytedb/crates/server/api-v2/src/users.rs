@@ -116,6 +116,11 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
         return Err(ApiError::invalid("a user is always active"));
     }
 
+    // The new user takes the name from a login, and with it the privileges that are granted to that name later.
+    node.read(request, |schema, identity| match schema.user(name) {
+        Ok(user) if user.login.is_some() => require_all_user_rights(user, identity),
+        _ => Ok(()),
+    })?;
     login_names::free_name(name, &node.engine, &node.changes)?;
     if node.engine.with_schema(|schema| schema.user(name).is_ok()) {
         let message = format!("user with name {name} already exists");

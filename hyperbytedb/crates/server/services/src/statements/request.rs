@@ -15,10 +15,10 @@ use std::time::{Duration, Instant};
 
 use auth::{Identity, Permit};
 use bytes::Bytes;
-use influxql::ast::{MeasurementName, Query, Source, Statement};
+use influxql::ast::{Grant, MeasurementName, Query, Source, Statement};
 use query::context::QueryContext;
 use query::encode::{Encode, ResultMessage, csv};
-use query::error::QueryError;
+use query::error::{ConflictKind, QueryError};
 use query::execute::execute_statement;
 use query::kind::{StatementEffect, StatementExecutor, statement_kind};
 use query::output::{SeriesChunk, StatementOutput};
@@ -296,7 +296,8 @@ impl<'a> RequestExecution<'a> {
         if !self.encoder.shows_errors() {
             self.fail_response(&error, message);
         }
-        Ok(has_result)
+        // Skipping the rest of a script that revokes would leave more rights in place.
+        Ok(has_result || matches!(error, QueryError::Conflict(ConflictKind::RightRemains, _)))
     }
 
     /// Fails a response that would otherwise look complete.
@@ -502,6 +503,14 @@ impl<'a> RequestExecution<'a> {
             }
             _ => None,
         });
+        if let Statement::DropUser { name: user }
+        | Statement::ShowGrants { user }
+        | Statement::SetPassword { user, .. }
+        | Statement::Revoke(Grant { user, .. }) = statement
+        {
+            warnings.extend(users::namesake_warning(user, engine));
+        }
+
         let messages = warnings.into_iter().map(|text| ResultMessage {
             level: "warning".to_string(),
             text,

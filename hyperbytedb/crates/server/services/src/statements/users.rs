@@ -3,12 +3,12 @@
 use auth::Identity;
 use influxql::ast::{CreateUser, Grant, Privilege as AstPrivilege};
 use influxql::quote_ident;
-use query::error::QueryError;
+use query::error::{ConflictKind, QueryError};
 use query::expression::value::Value;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, text_cell};
 use replication::SchemaChanger;
-use storage::{Action, Engine, Privilege, SchemaChange, StorageError};
+use storage::{Action, Engine, Privilege, SchemaChange, StorageError, User};
 
 use super::permissions;
 use crate::login_names;
@@ -32,21 +32,15 @@ pub fn create(
         return Err(QueryError::Invalid(message.to_string()));
     }
 
-    login_names::free_name(&create.name, engine, changes)?;
     let existing = engine.with_schema(|schema| schema.user(&create.name).cloned());
-    if let Ok(user) = existing {
-        let same_password = if create.is_hash {
-            create.password == user.hash
-        } else {
-            auth::verify_password(&create.password, &user.hash)
-        };
-        let is_identical = user.admin == create.admin && same_password;
-        return if is_identical {
-            Ok(())
-        } else {
-            Err(StorageError::UserExists.into())
-        };
+    if existing.is_ok_and(|user| is_identical(create, &user)) {
+        return Ok(());
     }
+    login_names::free_name(&create.name, engine, changes)?;
+    if engine.with_schema(|schema| schema.user(&create.name).is_ok()) {
+        return Err(StorageError::UserExists.into());
+    }
+
     let hash = if create.is_hash {
         create.password.clone()
     } else {
@@ -57,6 +51,15 @@ pub fn create(
         hash,
         admin: create.admin,
     })?)
+}
+
+fn is_identical(create: &CreateUser, user: &User) -> bool {
+    let has_same_password = if create.is_hash {
+        create.password == user.hash
+    } else {
+        auth::verify_password(&create.password, &user.hash)
+    };
+    user.admin == create.admin && has_same_password
 }
 
 /// # Errors
@@ -123,10 +126,13 @@ pub fn revoke(
     });
     match remaining {
         None => Ok(()),
-        Some(rights) => Err(QueryError::Invalid(format!(
-            "the privilege is revoked, but user {:?} may still {rights}",
-            revoke.user
-        ))),
+        Some(rights) => Err(QueryError::Conflict(
+            ConflictKind::RightRemains,
+            format!(
+                "the privilege is revoked, but user {:?} may still {rights}",
+                revoke.user
+            ),
+        )),
     }
 }
 
@@ -136,6 +142,18 @@ pub fn permissions_warning(user: &str, engine: &Engine) -> Option<String> {
         permissions::describe(schema.user(user).ok()?, ALL_ACTIONS, None, schema)
     })?;
     Some(format!("apart from privileges, user {user:?} may {rights}"))
+}
+
+/// Returns a warning if clients can still log in under the name of `user`, whatever a statement does to that user.
+pub fn namesake_warning(user: &str, engine: &Engine) -> Option<String> {
+    let login_id = engine.with_schema(|schema| {
+        let login = schema.user_by_login_name(user)?;
+        (login.name != user).then(|| login.id())
+    })?;
+    Some(format!(
+        "a login for 1.x clients also has the name {user:?}, and keeps its own password and rights \
+         (`influx v1 auth delete --id {login_id}` removes it)"
+    ))
 }
 
 /// # Errors
