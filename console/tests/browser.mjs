@@ -5,12 +5,14 @@ import { readdirSync } from 'node:fs'
 import { openBrowser } from './browser/browser.mjs'
 import { fill, Node } from './browser/node.mjs'
 import * as asking from './browser/asking.mjs'
+import * as completion from './browser/completion.mjs'
 import * as large from './browser/large.mjs'
 import * as origins from './browser/origins.mjs'
 import * as pages from './browser/pages.mjs'
 import * as prefix from './browser/prefix.mjs'
 import * as signingIn from './browser/signing-in.mjs'
 import * as sql from './browser/sql.mjs'
+import * as taskEditor from './browser/task-editor.mjs'
 
 /** The tests of all modules in a directory. They run both with and without authentication. */
 async function testsIn(directory) {
@@ -24,7 +26,11 @@ async function run(url, rows) {
   const selected = (tests) => tests.filter(([name]) => new RegExp(process.env.ONLY ?? '').test(name))
   const onEmptyNode = selected(await testsIn('empty-node'))
   const onFilledNode = selected([
-    ...Object.entries(node.user ? signingIn : { ...pages, ...asking, ...sql, ...prefix, ...origins, ...large }),
+    ...Object.entries(
+      node.user
+        ? signingIn
+        : { ...pages, ...asking, ...sql, ...prefix, ...origins, ...large, ...completion, ...taskEditor },
+    ),
     ...(await testsIn('features')),
   ])
   const total = onEmptyNode.length + onFilledNode.length

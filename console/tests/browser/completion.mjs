@@ -1,8 +1,8 @@
 // The editor's completions and its hint at another language, with a keyboard.
 import { equal, match } from 'node:assert/strict'
-import { button } from '../admin.mjs'
-import { go, isAnswered } from '../browser.mjs'
-import { DB, editor, setting, withExplorer, write } from '../exploring.mjs'
+import { button } from './admin.mjs'
+import { go, isAnswered } from './browser.mjs'
+import { DB, editor, setting, withExplorer, write } from './exploring.mjs'
 
 const BUCKET = JSON.stringify(`${DB}/autogen`)
 

@@ -1,0 +1,82 @@
+// The editor of tasks: templates, drafts and what is saved.
+import { deepEqual, equal } from 'node:assert/strict'
+import { button, field, queryRows, quote, submit } from './admin.mjs'
+import { go } from './browser.mjs'
+import { DB, eventually } from './exploring.mjs'
+import {
+  call,
+  isSaved,
+  NAME,
+  replace,
+  runNow,
+  SCRIPT,
+  script,
+  startFromTemplate,
+  storedTasks,
+  withTasks,
+} from './task-page.mjs'
+
+export const the_threshold_template_of_a_task_writes_levels = (browser, node) =>
+  withTasks(browser, node, async (page) => {
+    await startFromTemplate(page, 'Threshold alert')
+    await replace(page, ['every: 1m', 'every: 1000w'])
+    await script(page).press('Control+Enter')
+    await page.getByRole('heading', { name: NAME }).waitFor()
+    await runNow(page, 'succeeded')
+    const rows = await queryRows(node, `SELECT host, _level, _message FROM ${quote(DB)}..statuses`)
+    deepEqual(rows.map(([, ...cells]) => cells).sort(), [
+      ['a', 'crit', 'v is 95'],
+      ['b', 'ok', 'v is 10'],
+    ])
+  })
+
+export const saving_a_task_sends_only_changes_and_asks_before_it_overwrites = (browser, node) =>
+  withTasks(browser, node, async (page) => {
+    const { id } = await call(node, 'POST', '', { flux: SCRIPT })
+    const patches = []
+    page.on('request', (request) => request.method() === 'PATCH' && patches.push(request.postDataJSON()))
+    await go(page, 'tasks', { id })
+    equal(await button(page, 'Save').isDisabled(), true)
+    await field(page, 'Description').fill('mine')
+    await button(page, 'Save').click()
+    await isSaved(page)
+    await button(page, 'Pause').click()
+    await button(page, 'Resume').waitFor()
+    equal(await field(page, ' ?Active').isChecked(), false)
+    equal(await button(page, 'Run now…').isDisabled(), true)
+    await button(page, 'Resume').click()
+    await button(page, 'Pause').waitFor()
+
+    const mine = `${SCRIPT} // mine`
+    await script(page).fill(mine)
+    await go(page, 'overview')
+    await page.getByRole('heading', { name: 'Overview' }).waitFor()
+    await call(node, 'PATCH', `/${id}`, { flux: `${SCRIPT} // theirs` })
+    await go(page, 'tasks', { id })
+    equal(await script(page).inputValue(), mine)
+    await button(page, 'Save').click()
+    await page.getByRole('dialog').getByText('// theirs').waitFor()
+    await submit(page, 'Cancel')
+    await button(page, 'Save').click()
+    await submit(page, 'Overwrite script')
+    await isSaved(page)
+    deepEqual(patches, [{ description: 'mine' }, { status: 'inactive' }, { status: 'active' }, { flux: mine }])
+  })
+
+export const text_that_is_typed_while_a_task_is_saved_is_kept = (browser, node) =>
+  withTasks(browser, node, async (page) => {
+    await go(page, 'query', { db: DB, lang: 'flux', q: SCRIPT })
+    await page.getByRole('link', { name: 'Save as task' }).click()
+    equal(await script(page).inputValue(), SCRIPT)
+    deepEqual(await storedTasks(node), [])
+    await page.route('**/api/v2/tasks', async (route) => {
+      await script(page).fill(`${SCRIPT} // later`)
+      await route.continue()
+    })
+    await button(page, 'Create task').click()
+    await page.getByRole('heading', { name: NAME }).waitFor()
+    equal(await script(page).inputValue(), `${SCRIPT} // later`)
+    equal((await storedTasks(node))[0].flux, SCRIPT)
+    await button(page, 'Discard changes').click()
+    await eventually(() => script(page).inputValue(), SCRIPT)
+  })
