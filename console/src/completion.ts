@@ -21,6 +21,13 @@ const isQuoted = ({ kind }: Token): boolean => kind === 'name' || kind === 'stri
 /** Whether a quoted token ends with its closing quote. */
 export const isClosed = ({ text }: Token): boolean => /^(["'`])(?:[^\\]|\\.)*\1$/s.test(text)
 
+/**
+ * Whether a closed token may be one name. Counting quotes does not tell, because one too many can turn the `//` of a URL
+ * into a comment that hides the last quote.
+ */
+const looksWhole = ({ text }: Token, next: Token | undefined): boolean =>
+  !text.includes('\n') && /^(?:$|[\s)\]},;.:=<>!+])/.test(next?.text ?? '')
+
 /** The token that ends at the cursor or contains it, unless that is white space or a symbol. */
 export const tokenAt = (all: Token[], at: number): Token | undefined =>
   all.find(({ from, to, kind }) => from < at && at <= to && kind !== 'space' && kind !== 'symbol')
@@ -36,7 +43,7 @@ export function typedAt(all: Token[], at: number): Typed | undefined {
   if (isClosed(token) && at === token.to) return undefined
 
   // A quote that was just opened pairs up with the next one in the text. What stands between them must not be replaced.
-  const isPaired = all.filter(isQuoted).every(isClosed)
+  const isPaired = all.filter(isQuoted).every(isClosed) && looksWhole(token, all[all.indexOf(token) + 1])
   return { from: token.from, to: isPaired ? token.to : at, typed: beginning.slice(1).replace(/\\(.)/g, '$1') }
 }
 

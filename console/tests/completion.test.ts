@@ -106,3 +106,16 @@ test('names that begin with what is typed come before those that only contain it
   const candidates = ['pump', 'x', 'Mp', 'Mp'].map((name) => ({ name, choice: `"${name}"` }))
   deepEqual(rank(candidates, 'mP'), ['"Mp"', '"pump"'])
 })
+
+test('a choice after an opening quote leaves the following text, even if the quotes happen to pair up', () => {
+  const replaced = (completeAt: (text: string, at: number) => Typed | undefined, marked: string): string => {
+    const { from, to } = complete(completeAt, marked) ?? {}
+    return marked.replace(CURSOR, '').slice(from, to)
+  }
+  equal(replaced(fluxCompletionAt, 'from(bucket: "h‸) |> filter(fn: (r) => r.url == "http://x")'), '"h')
+  equal(replaced(fluxCompletionAt, 'from(bucket: "h‸) |> to(bucket: "a\\"b")'), '"h')
+  equal(replaced(fluxCompletionAt, 'from(bucket: "h‸)\n// a rack of 19"'), '"h')
+  equal(replaced(sqlCompletionAt, 'SELECT * FROM "h‸ WHERE "a--b" = 1'), '"h')
+  equal(replaced(fluxCompletionAt, 'from(bucket: "h‸ome") |> to(bucket: "b")'), '"home"')
+  equal(replaced(sqlCompletionAt, 'SELECT * FROM "h‸ome"'), '"home"')
+})
