@@ -1,9 +1,10 @@
 import type { JSX } from 'preact'
+import { useDraft } from '../drafts'
 import { Page } from '../parts/page'
 import { DatabaseSelect, useDatabase } from '../parts/target'
 import { go, link, route, setRoute } from '../route'
 import { createTask, type TaskFields, type TaskWithScript } from '../server/tasks'
-import { editedFields } from './edits'
+import { type Edits, editedFields } from './edits'
 import { TaskForm } from './form'
 import { TEMPLATES } from './templates'
 
@@ -12,8 +13,9 @@ export function NewTask({ parameters }: { parameters: Record<string, string> }):
   const { database, databases } = useDatabase(parameters.db)
   const template = TEMPLATES.find(({ id }) => id === parameters.new) ?? TEMPLATES[0]
   const stored: TaskFields = { flux: parameters.q ?? template.script(database || 'bucket'), status: 'active' }
-  // Each starting point has its own draft, so that looking at another one loses nothing.
-  const draft = `task.new.${stored.flux}`
+  // Each starting point has its own draft. The database is no part of the key, because other pages change it.
+  const draft = `task.new.${parameters.q ?? template.id}`
+  const [edits] = useDraft<Edits>(draft, {})
 
   const open = ({ id }: TaskWithScript): void => {
     // The user may have left during the request.
@@ -36,11 +38,14 @@ export function NewTask({ parameters }: { parameters: Record<string, string> }):
               ))}
             </select>
           </label>
-          <DatabaseSelect
-            database={database}
-            all={databases}
-            onChange={(db): void => go('tasks', { new: template.id, db })}
-          />
+          {/* An edited script names its own buckets. The gap stays, so that typing does not move the editor. */}
+          <div style={{ visibility: edits.flux === undefined ? 'visible' : 'hidden' }}>
+            <DatabaseSelect
+              database={database}
+              all={databases}
+              onChange={(db): void => go('tasks', { new: template.id, db })}
+            />
+          </div>
         </div>
       )}
       <TaskForm
@@ -48,7 +53,7 @@ export function NewTask({ parameters }: { parameters: Record<string, string> }):
         draft={draft}
         stored={stored}
         isNew
-        save={(edits): Promise<TaskWithScript> => createTask(editedFields(stored, edits))}
+        save={(submitted): Promise<TaskWithScript> => createTask(editedFields(stored, submitted))}
         onSaved={open}
       />
     </Page>

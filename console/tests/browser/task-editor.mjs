@@ -1,8 +1,9 @@
 // The editor of tasks: templates, drafts and what is saved.
-import { deepEqual, equal } from 'node:assert/strict'
+import { deepEqual, equal, match } from 'node:assert/strict'
 import { button, field, queryRows, quote, submit } from './admin.mjs'
 import { go } from './browser.mjs'
-import { DB, eventually } from './exploring.mjs'
+import { DB, eventually, setting, tree } from './exploring.mjs'
+import { DATABASE } from './node.mjs'
 import {
   call,
   isSaved,
@@ -79,4 +80,19 @@ export const text_that_is_typed_while_a_task_is_saved_is_kept = (browser, node) 
     equal((await storedTasks(node))[0].flux, SCRIPT)
     await button(page, 'Discard changes').click()
     await eventually(() => script(page).inputValue(), SCRIPT)
+  })
+
+export const the_draft_of_a_new_task_survives_the_choice_of_another_database = (browser, node) =>
+  withTasks(browser, node, async (page) => {
+    await go(page, 'tasks', { new: 'downsampling', db: DB })
+    await script(page).fill(SCRIPT)
+    await setting(page, 'Database').waitFor({ state: 'hidden' })
+    await go(page, 'query', { db: DATABASE })
+    await tree(page).waitFor()
+    await go(page, 'tasks', { new: 'downsampling' })
+    equal(await script(page).inputValue(), SCRIPT)
+
+    await button(page, 'Discard changes').click()
+    await setting(page, 'Database').waitFor()
+    match(await script(page).inputValue(), new RegExp(`from\\(bucket: "${DATABASE}"`))
   })
