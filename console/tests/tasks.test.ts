@@ -3,7 +3,14 @@ import { test } from 'node:test'
 import { errorToken } from '../src/explorer/error-marker'
 import { currentRunError } from '../src/server/task-status'
 import type { Task, TaskFields } from '../src/server/tasks'
-import { changedFields, editedFields, overwritesScript, withScript } from '../src/tasks/edits'
+import {
+  changedFields,
+  editedFields,
+  overwritesScript,
+  withDescription,
+  withScript,
+  withStatus,
+} from '../src/tasks/edits'
 
 const STORED: TaskFields = { flux: 'a\r\nb', description: 'old', status: 'active' }
 
@@ -29,6 +36,15 @@ test("somebody else's change stays, unless the user has edited the same member",
 test('after an undo, the editor follows the stored script again', () => {
   const edits = withScript(withScript({}, STORED, 'mine'), STORED, STORED.flux)
   equal(editedFields({ ...STORED, flux: 'theirs' }, edits).flux, 'theirs')
+})
+
+test("a member that was changed and set back does not undo somebody else's change", () => {
+  const touched = withStatus(withDescription({}, STORED, 'mine'), STORED, 'inactive')
+  deepEqual(changedFields(STORED, touched), { description: 'mine', status: 'inactive' })
+
+  const setBack = withStatus(withDescription(touched, STORED, 'old'), STORED, 'active')
+  const paused: TaskFields = { ...STORED, description: 'theirs', status: 'inactive' }
+  deepEqual(changedFields(paused, withScript(setBack, STORED, 'mine')), { flux: 'mine' })
 })
 
 test('the error of a run is marked only until the task is changed', () => {

@@ -19,6 +19,17 @@ export function withScript(edits: Edits, stored: TaskFields, flux: string): Edit
   return { description, status, flux, baseScript }
 }
 
+/** A member that is set back counts as untouched, or saving would undo somebody else's later change of it. */
+export const withDescription = (edits: Edits, stored: TaskFields, description: string): Edits => ({
+  ...edits,
+  description: description === (stored.description ?? '') ? undefined : description,
+})
+
+export const withStatus = (edits: Edits, stored: TaskFields, status: TaskFields['status']): Edits => ({
+  ...edits,
+  status: status === stored.status ? undefined : status,
+})
+
 export const editedFields = (stored: TaskFields, edits: Edits): TaskFields => ({
   flux: edits.flux ?? stored.flux,
   description: edits.description ?? stored.description ?? '',

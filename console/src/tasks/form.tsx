@@ -7,7 +7,7 @@ import { CheckField, TextField } from '../parts/form-fields'
 import { Problem } from '../parts/problem'
 import { fluxChoicesAt } from '../server/flux-choices'
 import type { TaskFields, TaskWithScript } from '../server/tasks'
-import { changedFields, draftKey, type Edits, editedFields, withScript } from './edits'
+import { changedFields, draftKey, type Edits, editedFields, withDescription, withScript, withStatus } from './edits'
 
 interface Props {
   /** The key of the draft that has the unsaved changes. */
@@ -88,12 +88,12 @@ export function TaskForm({ draft, stored, isNew, runError, save, onSaved }: Prop
       <TextField
         label="Description"
         value={description}
-        onChange={(description): void => setEdits({ ...edits, description })}
+        onChange={(description): void => setEdits(withDescription(edits, stored, description))}
       />
       <CheckField
         label="Active"
         value={status === 'active'}
-        onChange={(isActive): void => setEdits({ ...edits, status: isActive ? 'active' : 'inactive' })}
+        onChange={(isActive): void => setEdits(withStatus(edits, stored, isActive ? 'active' : 'inactive'))}
       />
       {!isNew && changes?.flux !== undefined && (
         <p class="verdict doubtful">
