@@ -19,8 +19,7 @@
 //!    job. It combines files of one size class, where the classes are powers of four in rows. A row is thus rewritten
 //!    about once each time its file grows fourfold, not after every flush.
 //! 3. `pick_final` does the final compaction of a slot that has been idle for `idle_ms`. It leaves files that do not
-//!    overlap: one, or several consecutive ones if they would not fit into the target size. A file that is much larger
-//!    than the late rows which overlap it is rewritten for them at most once a day.
+//!    overlap: one, or several consecutive ones if they would not fit into the target size.
 //! 4. `pick_late_rows` merges late rows into the files of a wide slot. The fewer late rows there are, the longer they
 //!    wait, so that one late row a day does not rewrite a large file every day.
 //! 5. `pick_widening` combines small, idle slots into a wider one, at least a day after that slot has ended. Without
@@ -28,14 +27,16 @@
 //! 6. `pick_crowded` combines small files of one size class in a slot that has many, wherever they are in the order of
 //!    versions. It bounds the number of files while the rules above are blocked, as by a steady stream of backlogs.
 //!
+//! No rule rewrites large files for a few late rows more than once a day.
+//!
 //! # Version order
 //!
 //! Unless a file stores a version for each row (`keep_versions`, as in a cluster), all its rows count as having the
 //! file's highest version. Compaction then raises the version of the older rows. Suppose that files A, B and C were
 //! written in this order, and B overwrites a point of A. Compacting only A and C would give A's old value the version
 //! of C, and it would win over B's. The picker therefore rejects a job if another file overlaps its inputs both in time
-//! and in version (`find_interleaved`). Only `pick_crowded` goes ahead, and has the result store each row's version.
-//! Splitting a file changes no version and is always safe.
+//! and in version (`find_interleaved`). `pick_crowded` goes ahead and has the result store each row's version, and so
+//! does a job that its bounds have cut short. Splitting a file changes no version and is always safe.
 //!
 //! # Bounds
 //!
@@ -246,31 +247,39 @@ impl CompactionPicker<'_> {
             (file_count, 0) => OutputLayout::even(time_span(inputs), file_count),
             _ => OutputLayout::by_child_slots(slot, partition_ns),
         };
+
+        // Files that the limits have left out would block the job forever.
+        let is_interleaved = self.find_interleaved(inputs).is_some();
+        let is_blocked = is_interleaved && count == files.len();
         let is_possible = count > 1
             && !inputs.iter().any(|file| file.is_corrupt)
-            && self.find_interleaved(inputs).is_none()
-            && !(kind == CompactionKind::Final && self.is_rewritten_too_soon(inputs));
+            && !is_blocked
+            && (kind == CompactionKind::Tier || !self.is_rewritten_too_soon(&files));
         is_possible.then(|| CompactionJob {
             kind,
             inputs: inputs.iter().map(|file| file.id).collect(),
             layout,
-            keeps_versions: false,
+            keeps_versions: is_interleaved,
         })
     }
 
-    /// Returns true if the inputs are a large file that got its last rows recently, and a few rows that arrived after
-    /// it had become idle.
-    fn is_rewritten_too_soon(&self, inputs: &[FileInfo]) -> bool {
-        let Some(large) = inputs.iter().max_by_key(|file| file.rows) else {
-            return false;
+    /// Returns true if large files got their last rows recently, and a few rows have arrived after they had become idle.
+    fn is_rewritten_too_soon(&self, files: &[FileInfo]) -> bool {
+        let mut by_rows = files.to_vec();
+        by_rows.sort_unstable_by_key(|file| file.rows);
+        let max_small_rows = total_rows(files) / LATE_ROW_RATIO;
+        let mut small_rows = 0;
+        let is_small = |file: &&FileInfo| {
+            small_rows += file.rows;
+            small_rows < max_small_rows
         };
-        let idle_ms = self.limits.idle_ms;
-        let is_late = |file: &FileInfo| file.arrived_ms >= large.arrived_ms.saturating_add(idle_ms);
-        let other_rows = total_rows(inputs) - large.rows;
+        let (small, large) = by_rows.split_at(by_rows.iter().take_while(is_small).count());
 
-        inputs.iter().any(is_late)
-            && other_rows < large.rows / LATE_ROW_RATIO
-            && self.age_ms(&[*large]) < idle_ms.saturating_mul(IDLE_TIMES_BETWEEN_REWRITES)
+        let idle_ms = self.limits.idle_ms;
+        let large_age_ms = self.age_ms(large);
+        !small.is_empty()
+            && large_age_ms >= self.age_ms(small).saturating_add(idle_ms)
+            && large_age_ms < idle_ms.saturating_mul(IDLE_TIMES_BETWEEN_REWRITES)
     }
 
     /// Splits one file into several, which changes no row's version.

@@ -17,7 +17,6 @@ use crate::read::file_part::has_no_nulls;
 use crate::read::series_merge::{SeriesMergeSpec, SeriesMerger};
 use crate::read::view::ReadView;
 use crate::rows::Rows;
-use crate::rows::hidden::TombstoneFilter;
 use crate::series::SeriesId;
 use crate::series::budget::{IndexBudget, set_steps};
 use crate::series::tag_index::{SeriesSet, collect_series};
@@ -162,12 +161,15 @@ impl PointSources<'_> {
             .any(|resolved| resolved.definition.fields().is_some() && resolved.applies_to_run(run));
         for series_rows in run.series_rows(use_lookup.then_some(candidates)) {
             let (id, range) = (series_rows.series, series_rows.rows());
+            if !candidates.contains(id) {
+                continue;
+            }
             let is_visible = if drops_field {
                 self.has_visible_value(&run.rows, id, range.start, range.end)
             } else {
                 self.has_visible_row(&run.rows, id, range.start, range.end)
             };
-            if candidates.contains(id) && is_visible {
+            if is_visible {
                 result.insert(id);
             }
         }
@@ -178,22 +180,20 @@ impl PointSources<'_> {
     fn has_visible_row(&self, rows: &Rows, id: SeriesId, from: usize, to: usize) -> bool {
         let first = from + rows.times[from..to].partition_point(|time| *time < self.time.first);
         let mut candidates = (first..to).take_while(|row| rows.times[*row] <= self.time.last);
-        candidates.any(|row| {
-            let time = rows.times[row];
-            !self.tombstones.may_hide() || !self.tombstones.hides(id, time, rows.version(row))
-        })
+        let tombstones = self.tombstones.for_series(id);
+        candidates.any(|row| !tombstones.hides(id, rows.times[row], rows.version(row)))
     }
 
     /// Like [`PointSources::has_visible_row`], but also requires a value whose field was not dropped. `rows` must hold
     /// all columns.
     fn has_visible_value(&self, rows: &Rows, id: SeriesId, from: usize, to: usize) -> bool {
+        let tombstones = self.tombstones.for_series(id);
         let mut candidates = (from..to).filter(|row| self.time.contains(rows.times[*row]));
         candidates.any(|row| {
             let time = rows.times[row];
             rows.columns.iter().any(|column| {
                 let version = rows.value_version(column, row);
-                !column.values.is_null(row)
-                    && !self.tombstones.hides_value(column.id, id, time, version)
+                !column.values.is_null(row) && !tombstones.hides_value(column.id, id, time, version)
             })
         })
     }

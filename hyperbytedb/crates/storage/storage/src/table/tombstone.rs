@@ -418,6 +418,16 @@ impl Tombstones {
         self.0.iter().map(AsRef::as_ref)
     }
 
+    /// Those that match a series.
+    #[must_use]
+    pub fn for_series(&self, series: SeriesId) -> Self {
+        let matching = self
+            .0
+            .iter()
+            .filter(|it| it.matched_series().contains(series));
+        Self(matching.cloned().collect())
+    }
+
     /// Returns true if a point with this version was deleted with all its fields. Tests every tombstone.
     #[must_use]
     pub fn hides(&self, series: SeriesId, time: i64, version: Version) -> bool {

@@ -91,8 +91,8 @@ fn write_succeeds_while_a_flush_stores_series() {
 #[test]
 fn series_that_are_removed_while_a_flush_stores_them_stay_removed() {
     let changes: [fn(&Engine); 3] = [
-        |engine| drop(engine.drop_measurement("db", "m").unwrap()),
-        |engine| drop(engine.drop_database("db").unwrap()),
+        |engine| assert!(engine.drop_measurement("db", "m").is_ok()),
+        |engine| assert!(engine.drop_database("db").is_ok()),
         |engine| delete(engine, "m", &SeriesPredicate::All, TimeSpan::new(0, 5)).unwrap(),
     ];
     for change in changes {

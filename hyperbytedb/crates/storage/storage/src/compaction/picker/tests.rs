@@ -135,6 +135,12 @@ impl TableModel {
             .collect()
     }
 
+    fn has_disjoint_files(&self) -> bool {
+        let mut times: Vec<TimeSpan> = self.file_infos().iter().map(FileInfo::time_span).collect();
+        times.sort_unstable();
+        times.windows(2).all(|pair| pair[0].last < pair[1].first)
+    }
+
     fn is_correct(&self) -> bool {
         self.visible_rows() == self.expected
     }
@@ -205,9 +211,7 @@ proptest! {
     ) {
         let (model, is_correct) = run_history(&writes, target_bytes);
         prop_assert!(is_correct && model.is_correct());
-        let mut times: Vec<TimeSpan> = model.file_infos().iter().map(FileInfo::time_span).collect();
-        times.sort_unstable();
-        prop_assert!(times.windows(2).all(|pair| pair[0].last < pair[1].first), "{:?}", times);
+        prop_assert!(model.has_disjoint_files(), "{:?}", model.file_infos());
         let limits = limits(false, target_bytes);
         let picker = CompactionPicker {
             files: &model.file_infos(), now_ms: u64::MAX, keep_versions: false, limits: &limits,
@@ -434,7 +438,7 @@ fn random_backlogs_keep_few_files_and_rewrite_little() {
     const DAYS: i64 = 21;
     let limits = CompactionLimits {
         partition_ns: 10_000,
-        max_series: 1_000,
+        max_series: 200,
         ..limits(false, 10_000_000)
     };
     let end = DAYS * limits.partition_ns;
@@ -476,6 +480,13 @@ fn random_backlogs_keep_few_files_and_rewrite_little() {
             model.rows_rewritten <= allowed,
             "{} rows rewritten, seed {seed}",
             model.rows_rewritten
+        );
+
+        // Once the backlogs end, no overlap stays.
+        while model.compact_once(now_ms + 2 * MAX_LATE_ROW_DELAY_MS, &limits) {}
+        assert!(
+            model.is_correct() && model.has_disjoint_files(),
+            "seed {seed}"
         );
     }
 }
