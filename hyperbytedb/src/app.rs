@@ -28,7 +28,7 @@ use mirror::{BucketFiles, ClusterFacts, ClusterProbe, Mirror, MirrorError};
 use replication::{Cluster, Duty, ReplicationServer, ReplicationServerError};
 use services::memory::{MemoryPurger, MemoryWatchdog};
 use services::statements::EngineReaper;
-use storage::{Engine, Environment, RemoteStore, StorageError};
+use storage::{Engine, Environment, RemoteStore, StartupStep, StorageError};
 use storage_settings::mirror_settings;
 use subscriber::{DeliveryWorker, Subscriber};
 use tokio::task::JoinHandle;
@@ -122,7 +122,7 @@ pub async fn serve(config: &Config, mut recovery: Recovery) -> Result<Option<Res
 
     // As in InfluxDB's image, the first start creates users only if authentication is on.
     let with_users = config.auth.enabled;
-    match App::open(config, with_users, &mut servers).await {
+    match App::open(config, with_users, &mut servers, &recovery).await {
         Ok(app) => Ok(app.run(servers, &recovery).await),
         Err(error) => after_failed_start(error, recovery, Some(servers)).await,
     }
@@ -139,7 +139,7 @@ pub async fn initialize(config: &Config, recovery: &Recovery) -> Result<(), AppE
     }
 
     let mut servers = start_servers(config, recovery)?;
-    let app = App::open(config, true, &mut servers).await?;
+    let app = App::open(config, true, &mut servers, recovery).await?;
     app.stop(servers.close().await, StopReason::Shutdown).await;
     tracing::info!("the node is set up");
     Ok(())
@@ -165,12 +165,18 @@ async fn after_failed_start(
     }
     tracing::error!(%error, "the node cannot start after its restart, and will try again");
 
+    // A port that nobody serves would let clients hang.
+    drop(recovery.take_inherited_port());
+    if let Some(servers) = &servers {
+        servers.progress.set(StartupStep::Failed);
+    }
+
     let restarts = tokio::select! {
         () = daemon::shutdown::wait_for_signal() => return Ok(None),
         restarts = recovery.wait_after_failed_start() => restarts,
     };
 
-    let mut main_port = recovery.take_inherited_port();
+    let mut main_port = None;
     if let Some(mut servers) = servers {
         main_port = servers.keep_main_port();
         let refused = finish_requests(servers.close().await);
@@ -199,6 +205,7 @@ impl App {
         config: &Config,
         with_users: bool,
         servers: &mut HttpServers,
+        recovery: &Recovery,
     ) -> Result<Self, AppError> {
         let remote = match mirror_settings(config) {
             Some(settings) => Some(BucketFiles::open(&settings).await? as Arc<dyn RemoteStore>),
@@ -222,7 +229,7 @@ impl App {
         let (engine, statistics) = (&components.engine, &components.statistics);
         let in_flight = InFlightRequests::default();
         let mut workers = Workers::default();
-        let mirror = start_mirror(config, &services, &mut workers).await?;
+        let mirror = start_mirror(config, &services, &mut workers, recovery).await?;
         let mirror_status = mirror.as_ref().map(Mirror::status).unwrap_or_default();
         let routes = services.routes(config, &mut workers, mirror_status)?;
         let gate = services.gate(config);
@@ -394,10 +401,14 @@ async fn start_mirror(
     config: &Config,
     services: &NodeServices,
     workers: &mut Workers,
+    recovery: &Recovery,
 ) -> Result<Option<Mirror>, AppError> {
-    let Some(settings) = mirror_settings(config) else {
+    let Some(mut settings) = mirror_settings(config) else {
         return Ok(None);
     };
+    // A node that was serving must not stop over a bucket that it had lost by then.
+    settings.must_be_usable = !recovery.is_restart();
+
     let components = &services.components;
     let cluster = components.cluster.clone();
     let probe = cluster.map(|cluster| Box::new(move || cluster_facts(&cluster)) as ClusterProbe);

@@ -136,11 +136,13 @@ fn find_obstacle(engine: Option<&Engine>, config_file: Option<&Path>) -> Option<
         return Some(error.to_string());
     }
 
-    // The file may have been edited since the start.
-    match config::load_with_warnings(config_file) {
-        Ok(loaded) => preflight::find_problems(&loaded.config).into_iter().next(),
-        Err(error) => Some(error.to_string()),
-    }
+    // The files may have been edited since the start.
+    let config = match config::load_with_warnings(config_file) {
+        Ok(loaded) => loaded.config,
+        Err(error) => return Some(error.to_string()),
+    };
+    let tls_problem = commands::check::load_certificates(&config).err();
+    tls_problem.or_else(|| preflight::find_problems(&config).into_iter().next())
 }
 
 /// The least time between the end of a start and the next restart. If a fault escapes the test write, the node thus still

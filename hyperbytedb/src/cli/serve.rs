@@ -75,15 +75,21 @@ pub(super) fn serve(loaded: LoadedConfig, config_file: Option<&Path>, mode: RunM
             RunMode::Initialize => app::initialize(&config, &recovery).await.map(|()| None),
         }
     });
-    // Abandoned requests have had their grace period, and acknowledged writes are in the WAL.
-    runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
 
-    match result {
+    let outcome = match result {
+        // The runtime still runs, since only it notices a signal.
         Ok(Some(restart)) if !daemon::shutdown::has_received_signal() => {
             let Err(error) = restart.execute();
-            fail(&format!("cannot restart the node: {error}; start it again"))
+            Err(format!("cannot restart the node: {error}; start it again"))
         }
-        Ok(_) => ExitCode::SUCCESS,
-        Err(error) => fail(&error),
+        Ok(_) => Ok(()),
+        Err(error) => Err(error.to_string()),
+    };
+
+    // Abandoned requests have had their grace period, and acknowledged writes are in the WAL.
+    runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
+    match outcome {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(message) => fail(&message),
     }
 }

@@ -91,7 +91,7 @@ impl Mirror {
         // The bucket is listed later, because listing a million objects takes minutes.
         if let Err(error) = mirror.within(STARTUP_TIMEOUT, mirror.claim.renew()).await {
             // A cluster needs its member, even without a mirror.
-            let is_tolerated = is_in_cluster && error.is_refusal();
+            let is_tolerated = !settings.must_be_usable || is_in_cluster && error.is_refusal();
             if error.is_permanent() && !is_tolerated {
                 return Err(error);
             }

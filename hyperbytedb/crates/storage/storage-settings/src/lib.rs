@@ -25,6 +25,8 @@ pub struct MirrorSettings {
     pub cache_bytes_max: u64,
     /// The node's catalog directory. A restore records there the earlier nodes whose bucket this node may take over.
     pub meta_dir: PathBuf,
+    /// Whether the start fails if the bucket refuses the node for good. Otherwise `/health` reports that.
+    pub must_be_usable: bool,
 }
 
 /// How long a delete waits for the series that it emptied to be removed from the index. After that, the delete responds
@@ -124,6 +126,7 @@ pub fn mirror_settings(config: &Config) -> Option<MirrorSettings> {
         upload_after: parse_positive_duration(&section.upload_after).unwrap_or_default(),
         cache_bytes_max: section.cache_max_mb << 20,
         meta_dir: config.storage.meta_dir.clone().into(),
+        must_be_usable: true,
     })
 }
 

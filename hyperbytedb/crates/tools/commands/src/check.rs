@@ -30,15 +30,9 @@ pub fn find_problems(config: &Config, offline: bool) -> Vec<String> {
         let result = test_write(Path::new(directory), storage.disk_min_free_mb << 20);
         problems.extend(result.err().map(|reason| format!("{key}: {reason}")));
     }
-    if let Some(files) = config.server.tls_files() {
-        match PemContents::read(&files.paths()) {
-            Err(error) => problems.push(error.to_string()),
-            Ok(contents) => {
-                let tls_error = files.config(&contents).err();
-                problems.extend(tls_error.map(|error| error.to_string()));
-                problems.extend(files.expired_message(files.earliest_expiry(&contents)));
-            }
-        }
+    match load_certificates(config) {
+        Ok(expiry_warning) => problems.extend(expiry_warning),
+        Err(problem) => problems.push(problem),
     }
     if !offline && let Some(mirror) = mirror_settings(config) {
         let runtime = tokio::runtime::Runtime::new();
@@ -54,6 +48,19 @@ pub fn find_problems(config: &Config, offline: bool) -> Vec<String> {
         }
     }
     problems
+}
+
+/// Loads the files for TLS as a start does, if it is on. Returns a message if a certificate has expired.
+///
+/// # Errors
+/// When a file cannot be read or used.
+pub fn load_certificates(config: &Config) -> Result<Option<String>, String> {
+    let Some(files) = config.server.tls_files() else {
+        return Ok(None);
+    };
+    let contents = PemContents::read(&files.paths()).map_err(|error| error.to_string())?;
+    files.config(&contents).map_err(|error| error.to_string())?;
+    Ok(files.expired_message(files.earliest_expiry(&contents)))
 }
 
 /// Checks that this process may write to the configured directories. Directories that are mounted into a container

@@ -18,6 +18,8 @@ pub enum StartupStep {
     },
     CheckingFiles,
     Opened,
+    /// The start has failed, and will be repeated.
+    Failed,
 }
 
 impl fmt::Display for StartupStep {
@@ -30,6 +32,7 @@ impl fmt::Display for StartupStep {
             }
             Self::CheckingFiles => write!(out, "checking the data files"),
             Self::Opened => write!(out, "the data is loaded, and the services are next"),
+            Self::Failed => write!(out, "the last attempt has failed, see the log"),
         }
     }
 }
@@ -44,7 +47,7 @@ impl StartupProgress {
         *self.0.lock()
     }
 
-    pub(super) fn set(&self, step: StartupStep) {
+    pub fn set(&self, step: StartupStep) {
         *self.0.lock() = step;
     }
 }

@@ -8,6 +8,7 @@ use std::fs::File;
 use std::io::{self, Write};
 use std::path::Path;
 
+use crate::disk::free_bytes;
 use crate::engine::Engine;
 use crate::error::{Result, StorageError};
 use crate::faults::FaultInjector;
@@ -27,7 +28,7 @@ impl Engine {
     /// the ballast. It leaves no file behind.
     ///
     /// # Errors
-    /// When a file cannot be created, written or synced.
+    /// When a file cannot be created, written or synced, or the catalog has no room to be opened.
     pub fn test_write(&self) -> Result<()> {
         let state = &self.state;
         state.ballast.release_on_full_disks();
@@ -36,8 +37,25 @@ impl Engine {
             write_test_files(directory, &*state.faults)
                 .map_err(|error| StorageError::io("cannot write to", directory, error))?;
         }
+
+        // Opening the catalog rewrites its logs as a table file.
+        let meta_dir = &state.config.meta_dir;
+        let needed = log_bytes(meta_dir) + TEST_BYTES as u64;
+        if free_bytes(meta_dir).is_ok_and(|free| free < needed) {
+            let cause = format!("that needs {} MiB of free space", needed.div_ceil(1 << 20));
+            return Err(StorageError::io("cannot reopen", meta_dir, cause));
+        }
         Ok(())
     }
+}
+
+/// The length of RocksDB's logs in a directory.
+fn log_bytes(directory: &Path) -> u64 {
+    let entries = std::fs::read_dir(directory).into_iter().flatten().flatten();
+    let logs = entries.filter(|entry| entry.path().extension().is_some_and(|it| it == "log"));
+    logs.flat_map(|log| log.metadata())
+        .map(|log| log.len())
+        .sum()
 }
 
 fn write_test_files(directory: &Path, faults: &dyn FaultInjector) -> io::Result<()> {
