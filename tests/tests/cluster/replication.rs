@@ -444,3 +444,27 @@ fn continuous_query_runs_on_one_node_and_fails_over() {
     assert_ne!(first, second);
     cluster.wait_converged("d", "SELECT sum(count) FROM sums", has_count(80));
 }
+
+/// The periodic sync comes long after the writes have timed out.
+#[test]
+fn quorum_write_syncs_the_wal_at_once_on_all_nodes() {
+    let mut cluster = Cluster::new(2);
+    cluster.set("wal", "sync", "\"interval\"");
+    cluster.set("wal", "sync_interval_ms", "60000");
+    let replication = "cluster.replication";
+    cluster.nodes[1]
+        .sandbox
+        .set(replication, "mode", "\"sync_quorum\"");
+    let cluster = cluster.start_all();
+    cluster.create_database("d");
+    cluster.wait_in_sync(0);
+
+    for (index, parameter) in [(0, "&consistency=quorum"), (0, "&consistency=all"), (1, "")] {
+        let target = format!("/write?db=d{parameter}");
+        let reply = cluster
+            .client(index)
+            .send("POST", &target, &[], "m v=1")
+            .unwrap();
+        assert_eq!(reply.status, 204, "{target}: {}", reply.text());
+    }
+}

@@ -62,6 +62,18 @@ fn possible_count(progress: &ReplicatorProgress, position: u64, members: usize) 
 }
 
 impl Cluster {
+    /// Returns true if a write with this level is acknowledged only once it is on disks.
+    #[must_use]
+    pub fn is_quorum_write(&self, level: ConsistencyLevel) -> bool {
+        match level {
+            ConsistencyLevel::Configured => {
+                self.config.replication.mode == ReplicationMode::SyncQuorum
+            }
+            ConsistencyLevel::One => false,
+            ConsistencyLevel::Quorum | ConsistencyLevel::All => true,
+        }
+    }
+
     /// Waits until the entry at `position` of this node's WAL is on disk on as many nodes as `level` requires.
     ///
     /// # Errors

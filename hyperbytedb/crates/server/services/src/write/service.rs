@@ -235,9 +235,14 @@ impl WriteState {
         let WriteDestination {
             database,
             policy,
-            options,
-            ..
+            mut options,
+            consistency,
         } = destination;
+        // Only durable entries are replicated, so the write would otherwise wait for the periodic sync.
+        if let Some(cluster) = &self.cluster {
+            options.force_sync = is_new_to_cluster(origin) && cluster.is_quorum_write(consistency);
+        }
+
         // Only the node that accepted a point delivers it to subscribers. For migrated points, that was the source
         // server.
         let subscribed = match origin {
@@ -336,6 +341,7 @@ impl WriteState {
         let database = std::mem::take(&mut request.database);
         let mut destination =
             WriteDestination::new(database, request.policy.take(), request.old_names);
+        destination.consistency = request.consistency;
         destination.options.migrated = request.migrated;
         destination.options.ignores_write_window =
             request.format == BodyFormat::ExportedLines && request.identity.is_admin();

@@ -43,6 +43,8 @@ pub struct WriteOptions {
     pub ignores_write_window: bool,
     /// Gives the points a lower version than any client write or delete on this node.
     pub migrated: Option<MigratedWrite>,
+    /// Makes the points durable before the write returns, regardless of the `sync` setting.
+    pub force_sync: bool,
 }
 
 impl Engine {
@@ -66,7 +68,8 @@ impl Engine {
             self.state.note_local_write()?;
         }
         // Migrated points must be durable before their shard is recorded as verified.
-        let force_sync = matches!(request.options.migrated, Some(MigratedWrite::Run(_)));
+        let force_sync = request.options.force_sync
+            || matches!(request.options.migrated, Some(MigratedWrite::Run(_)));
         let (commit, stored) = match self.admit_request(request)? {
             Admission::Rejected(rejected) => {
                 return Ok(WriteReport {
