@@ -10,6 +10,7 @@ pub mod influxdb_volume;
 mod ingest;
 mod listeners;
 mod node_services;
+mod peer_port;
 pub mod preflight;
 mod recovery;
 pub mod settings;

@@ -47,9 +47,64 @@ impl WarningThrottle {
     }
 }
 
+/// Limits the warnings about a failure that may last for days, such as a stopped peer. It is logged when it begins or
+/// its cause changes, and otherwise rarely.
+#[derive(Debug, Default)]
+pub struct FailureThrottle {
+    last_warning: Option<Instant>,
+    /// `None` if the failure of the last warning has ended.
+    cause: Option<String>,
+}
+
+impl FailureThrottle {
+    const MIN_INTERVAL: Duration = Duration::from_secs(10);
+    const REPEAT_INTERVAL: Duration = Duration::from_secs(600);
+
+    /// Returns true if a failure with this cause is to be logged now.
+    pub fn is_due(&mut self, cause: &str) -> bool {
+        self.is_due_at(cause, Instant::now())
+    }
+
+    /// Records a success. Returns true if it ends a failure that was logged.
+    pub fn end(&mut self) -> bool {
+        self.cause.take().is_some()
+    }
+
+    fn is_due_at(&mut self, cause: &str, now: Instant) -> bool {
+        let interval = if self.cause.as_deref() == Some(cause) {
+            Self::REPEAT_INTERVAL
+        } else {
+            Self::MIN_INTERVAL
+        };
+        let is_due = self.last_warning.is_none_or(|last| now - last >= interval);
+        if is_due {
+            self.last_warning = Some(now);
+            self.cause = Some(cause.to_string());
+        }
+        is_due
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn lasting_failure_is_due_when_it_begins_or_changes_and_then_every_ten_minutes() {
+        let mut throttle = FailureThrottle::default();
+        let start = Instant::now();
+        let mut due_seconds = Vec::new();
+        for second in 0..1000 {
+            if second == 900 {
+                assert!(throttle.end());
+            }
+            let cause = if second < 3 { "reset" } else { "refused" };
+            if throttle.is_due_at(cause, start + Duration::from_secs(second)) {
+                due_seconds.push(second);
+            }
+        }
+        assert_eq!(due_seconds, [0, 10, 610, 900]);
+    }
 
     #[test]
     fn warning_is_due_immediately_then_every_minute() {

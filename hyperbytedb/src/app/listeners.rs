@@ -1,7 +1,8 @@
-//! Binds and runs the node's HTTP listeners: the main one, and optionally one for ClickHouse's HTTP interface.
+//! Binds and runs the node's HTTP listeners: the main one, and optionally one for ClickHouse's HTTP interface and one
+//! for peers.
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
 
@@ -16,21 +17,22 @@ use tokio::net::TcpListener;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 
-use super::{AppError, settings};
+use super::{AppError, peer_port, settings};
 use crate::http::{
     AccessLog, ClickHouseBackends, ClickHouseService, GateOpener, HandleErrorLayer, HttpService,
-    ResponseHeaders, StartGate, starting_refusal,
+    ResponseHeaders, StartGate, client_refusal, serve_only_peers, starting_refusal,
 };
 
-/// The ClickHouse port gets this fraction of `server.max_connections`, and the main port the rest. Together they stay
-/// within the open file limit, and SQL clients cannot take the connections of writers.
-const CLICKHOUSE_CONNECTIONS_DIVISOR: usize = 8;
+/// Each optional port gets this fraction of `server.max_connections`, and the main port the rest. Together they stay
+/// within the open file limit, and neither SQL clients nor strangers can take the connections of writers.
+const OPTIONAL_PORT_CONNECTIONS_DIVISOR: usize = 8;
 
 /// The servers. They accept connections from the beginning, but serve the node only after [`HttpServers::open`].
 pub struct HttpServers {
     /// `None` once the servers are closed.
     main: Option<Port>,
     clickhouse: Option<Port>,
+    peers: Option<Port>,
     /// A second handle of the main port, which keeps it open while the node restarts.
     main_socket: Option<OwnedFd>,
     connections_max: usize,
@@ -40,11 +42,13 @@ pub struct HttpServers {
 
 /// One running server.
 struct Port {
+    /// Empty for the peer port, which logs its address once it has one.
     url: String,
     opener: GateOpener,
     /// The server stops when this is dropped.
     running: oneshot::Sender<()>,
-    task: JoinHandle<DrainingServer>,
+    /// Returns `None` if the server never got its address.
+    task: JoinHandle<Option<DrainingServer>>,
 }
 
 /// The optional layers around the service of each port. One that is off is not in the request's path at all.
@@ -90,14 +94,54 @@ impl Port {
             url: server.url(),
             opener,
             running,
-            task: tokio::spawn(server.run(gate, async { drop(stopped.await) })),
+            task: tokio::spawn(async {
+                Some(server.run(gate, async { drop(stopped.await) }).await)
+            }),
+        }
+    }
+
+    /// Starts the peer port. It is bound in the background, because its address may not exist yet.
+    fn start_for_peers(
+        config: &Config,
+        settings: ServerSettings,
+        layers: &OuterLayers,
+        refusal: &HttpService,
+        client_refusal: HttpService,
+    ) -> Self {
+        let address = config.cluster.cluster_addr.clone();
+        let main_address = SocketAddr::from((Ipv4Addr::LOCALHOST, config.server.port));
+        let has_access_log = layers.access_log.is_some();
+        let (gate, opener) = StartGate::closed(layers.wrap(refusal.clone()));
+        let service = serve_only_peers(gate, layers.wrap(client_refusal));
+        let (running, mut stopped) = oneshot::channel();
+
+        let serve = async move {
+            let tcp = tokio::select! {
+                tcp = peer_port::bind(&address, main_address) => tcp?,
+                _ = &mut stopped => return None,
+            };
+            let mut server = Server::new(Listeners { tcp, unix: None }, &settings)
+                .inspect_err(|error| tracing::error!("cannot listen for peers: {error}"))
+                .ok()?;
+            if has_access_log {
+                server.attach_client_addresses();
+            }
+
+            tracing::info!("listening for peers at {}", server.url());
+            Some(server.run(service, async { drop(stopped.await) }).await)
+        };
+        Self {
+            url: String::new(),
+            opener,
+            running,
+            task: tokio::spawn(serve),
         }
     }
 
     async fn close(self) -> Option<DrainingServer> {
         drop(self.running);
         // A panic of the task has been printed.
-        self.task.await.ok()
+        self.task.await.ok().flatten()
     }
 }
 
@@ -114,12 +158,18 @@ impl HttpServers {
             );
         }
 
+        let optional_settings = ServerSettings {
+            connections_max: connections_max.div_ceil(OPTIONAL_PORT_CONNECTIONS_DIVISOR),
+            ..settings.clone()
+        };
         let mut clickhouse = None;
         if let Some(address) = config.sql.clickhouse_address() {
-            settings.connections_max = connections_max.div_ceil(CLICKHOUSE_CONNECTIONS_DIVISOR);
-            clickhouse = Some(bind_clickhouse(address, &settings)?);
-            settings.connections_max = (connections_max - settings.connections_max).max(1);
+            clickhouse = Some(bind_clickhouse(address, &optional_settings)?);
         }
+        let optional_ports = usize::from(clickhouse.is_some()) + usize::from(config.has_peer_port);
+        let reserved = optional_ports * optional_settings.connections_max;
+        settings.connections_max = connections_max.saturating_sub(reserved).max(1);
+
         let outer_layers = OuterLayers::new(config)?;
         let (main, main_socket) = bind_main(&config.server, &settings, inherited)?;
 
@@ -128,8 +178,20 @@ impl HttpServers {
         let errors = HandleErrorLayer {
             replaces_v2: config.influxdb2.is_replaced,
         };
-        let refusal = starting_refusal(progress.clone(), DrainLayer::new(body_limits), errors);
+        let drain = DrainLayer::new(body_limits);
+        let refusal = starting_refusal(progress.clone(), drain.clone(), errors);
+        let peers = config.has_peer_port.then(|| {
+            let forbidden = client_refusal(drain, errors);
+            Port::start_for_peers(
+                config,
+                optional_settings,
+                &outer_layers,
+                &refusal,
+                forbidden,
+            )
+        });
         Ok(Self {
+            peers,
             main: Some(Port::start(main, &outer_layers, &refusal)),
             clickhouse: clickhouse.map(|server| Port::start(server, &outer_layers, &refusal)),
             main_socket: Some(main_socket),
@@ -146,8 +208,8 @@ impl HttpServers {
             let service = HttpService::new(ClickHouseService::new(stack.clone(), backends));
             port.opener.open(self.outer_layers.wrap(service));
         }
-        if let Some(port) = &self.main {
-            port.opener.open(self.outer_layers.wrap(stack));
+        for port in [&self.peers, &self.main].into_iter().flatten() {
+            port.opener.open(self.outer_layers.wrap(stack.clone()));
         }
     }
 
@@ -170,7 +232,7 @@ impl HttpServers {
     pub async fn close(&mut self) -> Vec<DrainingServer> {
         self.main_socket = None;
         let mut draining = Vec::new();
-        for port in [self.main.take(), self.clickhouse.take()]
+        for port in [self.main.take(), self.clickhouse.take(), self.peers.take()]
             .into_iter()
             .flatten()
         {

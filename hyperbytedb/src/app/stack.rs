@@ -3,7 +3,7 @@
 //! If the headers are enough to refuse a request, it is refused before its body is read. The routes then recheck
 //! anything that may have changed while the body was read. Health probes bypass all limits (`http::request_class`).
 //!
-//! One instance serves both the main port and the ClickHouse port; see `http::clickhouse`.
+//! One instance serves all ports; see `http::clickhouse` and `http::layers::peer_filter`.
 
 use std::convert::Infallible;
 

@@ -4,5 +4,6 @@ pub mod access;
 pub mod access_log;
 pub mod error_response;
 pub mod origin;
+pub mod peer_filter;
 pub mod response_headers;
 pub mod start_gate;

@@ -98,6 +98,8 @@ pub enum HttpError {
     /// A replication header from a sender that is not a peer.
     #[error("{0}")]
     ForgedReplicationHeader(#[from] ForgedReplicationHeader),
+    #[error("{0}")]
+    PeersOnly(PeersOnly),
     /// The server rejected the request line or headers.
     #[error("{0}")]
     Head(#[from] HeadError),
@@ -140,6 +142,14 @@ pub enum HttpError {
 #[derive(Debug, Clone, Copy, thiserror::Error)]
 #[error("the node is starting ({0}): try again")]
 pub struct Starting(pub StartupStep);
+
+/// A client's request has arrived at the peer port.
+#[derive(Debug, Clone, Copy, thiserror::Error)]
+#[error(
+    "this address serves only the nodes of the cluster: connect to 127.0.0.1 on the node's machine, or set \
+     server.bind_address to serve clients here"
+)]
+pub struct PeersOnly;
 
 impl From<StatementError> for HttpError {
     fn from(error: StatementError) -> Self {
@@ -189,6 +199,7 @@ impl HttpError {
             | HttpError::ReadOnlyScript
             | HttpError::Forbidden(_)
             | HttpError::ForgedReplicationHeader(_)
+            | HttpError::PeersOnly(_)
             | HttpError::Write(WriteError::Forbidden(_)) => StatusCode::FORBIDDEN,
             HttpError::Auth(
                 AuthError::Busy | AuthError::NoAdminYet(_) | AuthError::UnconfirmedToken,

@@ -11,7 +11,7 @@ use hyper::{Request, Uri, Version};
 use tower::{BoxError, Layer, Service};
 
 use crate::http::common::cors;
-use crate::http::common::error::{HttpError, Starting};
+use crate::http::common::error::{HttpError, PeersOnly, Starting};
 use crate::http::common::format::ResponseFormat;
 use crate::http::common::response::HttpResponse;
 use crate::http::iceberg_catalog;
@@ -155,6 +155,9 @@ impl HttpError {
         }
         if let Some(error) = error.downcast_ref::<Starting>() {
             return HttpError::Starting(*error);
+        }
+        if let Some(error) = error.downcast_ref::<PeersOnly>() {
+            return HttpError::PeersOnly(*error);
         }
         tracing::error!(%error, "request failed with an unexpected error");
         HttpError::Internal

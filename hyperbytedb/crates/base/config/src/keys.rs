@@ -48,6 +48,9 @@ pub struct Config {
     /// Follows from InfluxDB's settings, and has no keys.
     #[serde(skip)]
     pub influxdb2: V2Server,
+    /// Whether the node also listens at `cluster.cluster_addr`, for its peers. Follows from the keys that are set.
+    #[serde(skip)]
+    pub has_peer_port: bool,
 }
 
 impl Default for Config {
@@ -79,6 +82,7 @@ impl Default for Config {
             metrics: Metrics::default(),
             logging: Logging::default(),
             influxdb2: V2Server::default(),
+            has_peer_port: false,
         }
     }
 }
@@ -87,7 +91,8 @@ section! {
     /// The HTTP server.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Server {
-        /// IP address to listen on.
+        /// IP address to listen on. If this key is not set, a cluster node also listens at `cluster.cluster_addr`,
+        /// [for its peers only](clustering.md#the-smallest-configuration).
         pub bind_address: String = "127.0.0.1".into(),
         /// Port to listen on. 0 picks a free port and logs it.
         pub port: u16 = 8086,

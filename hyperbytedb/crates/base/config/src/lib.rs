@@ -16,6 +16,7 @@ mod listeners;
 mod memory;
 mod monitoring;
 mod native_file;
+mod peer_port;
 pub mod reference;
 mod repeated;
 mod sources;
@@ -53,7 +54,7 @@ const USUAL_FILE: &str = "node.toml";
 /// A configuration, with what a starting node reports about it.
 pub struct LoadedConfig {
     pub config: Config,
-    /// A warning for each setting that has no effect.
+    /// A warning for each setting that has no effect, or one that the operator may not expect.
     pub warnings: Vec<String>,
     /// The limits that were derived from the memory.
     pub limits: DerivedLimits,
@@ -118,11 +119,14 @@ pub fn load_with_warnings(file: Option<&Path>) -> Result<LoadedConfig, ConfigErr
         config.cardinality.max_tag_values_per_measurement = 0;
     }
     influxdb.bind_listeners_like_http(&mut config, &settings);
+    config.has_peer_port =
+        !settings.contains("server.bind_address") && peer_port::is_possible(&config);
     let machine = config.memory();
     let limits = memory::derive_limits(&mut config, machine, &|key| settings.contains(key));
     let mut errors = Vec::new();
     warnings.extend(influxdb.warnings(&config));
     warnings.extend(http::ineffective_key_warnings(&config));
+    warnings.extend(peer_port::warnings(&config));
     validate::check_values(&config, &mut errors);
     errors.extend(influxdb.unmet_restrictions(&config));
     warnings.extend(influxdb.native.overridden_directories(&config));

@@ -157,3 +157,42 @@ fn invalid_listener_and_http_settings_are_reported_with_their_keys() {
         );
     }
 }
+
+#[test]
+fn peer_port_needs_an_unset_bind_address_and_the_port_of_the_server() {
+    let load = |server: &str, address: &str| {
+        let text =
+            format!("[server]\n{server}\n[cluster]\nenabled = true\ncluster_addr = '{address}'");
+        let config = load_text(&text).unwrap();
+        (
+            config.has_peer_port,
+            peer_port::warnings(&config).join("\n"),
+        )
+    };
+
+    for address in [
+        "node1.example.com:8086",
+        "192.0.2.1:8086",
+        "[2001:db8::1]:8086",
+    ] {
+        let (has_peer_port, warnings) = load("", address);
+        assert!(has_peer_port, "{address}");
+        assert!(warnings.contains("serves only its peers"), "{warnings}");
+        assert!(warnings.contains("can pose as a peer"), "{warnings}");
+    }
+    for server in ["bind_address = '127.0.0.1'", "port = 9000"] {
+        let (has_peer_port, warnings) = load(server, "192.0.2.1:8086");
+        assert!(!has_peer_port, "{server}");
+        assert!(warnings.contains("cannot deliver writes"), "{warnings}");
+    }
+    for address in ["127.0.0.1:8086", "localhost:8086"] {
+        assert_eq!(load("", address), (false, String::new()));
+    }
+
+    let open = "[server]\nbind_address = '0.0.0.0'\n[cluster]\nenabled = true\nsecret = 's'\n";
+    for text in [open, "[cluster]\n"] {
+        let config = load_text(&format!("{text}cluster_addr = '192.0.2.1:8086'")).unwrap();
+        assert!(!config.has_peer_port);
+        assert_eq!(peer_port::warnings(&config), [""; 0]);
+    }
+}

@@ -1,0 +1,58 @@
+//! Decides whether a cluster node opens a port for its peers, and explains who can reach the node.
+
+use std::net::IpAddr;
+
+use proto::config::host_part;
+
+use super::Config;
+
+/// The hosts at which the main port is reached by default.
+const DEFAULT_HOSTS: [&str; 2] = ["127.0.0.1", "localhost"];
+
+fn is_in_network_cluster(config: &Config) -> bool {
+    config.cluster.enabled && !DEFAULT_HOSTS.contains(&host_part(&config.cluster.cluster_addr))
+}
+
+/// Returns true if peers look for the node's port at another address. With another port, `cluster_addr` is a proxy's.
+pub fn is_possible(config: &Config) -> bool {
+    let port = config.cluster.cluster_addr.rsplit(':').next();
+    is_in_network_cluster(config) && port.map(str::parse) == Some(Ok(config.server.port))
+}
+
+/// Explains the peer port or its absence, and what a cluster without a secret allows.
+pub fn warnings(config: &Config) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if !is_in_network_cluster(config) {
+        return warnings;
+    }
+
+    let address = &config.cluster.cluster_addr;
+    let server = &config.server;
+    if config.has_peer_port {
+        warnings.push(format!(
+            "server.bind_address: is not set, so clients are served only on 127.0.0.1. The node also listens at \
+             {address} (cluster.cluster_addr), but serves only its peers there. Setting server.bind_address turns \
+             that off; with \"0.0.0.0\", both clients and peers are served on all addresses"
+        ));
+    } else if is_loopback(&server.bind_address) && !is_loopback(host_part(address)) {
+        warnings.push(format!(
+            "server.bind_address: the node listens only at {}, port {}, so peers cannot deliver writes unless \
+             something forwards {address} (cluster.cluster_addr) there",
+            server.bind_address, server.port
+        ));
+    }
+
+    if config.cluster.secret.is_empty() && server.tls_client_ca_path.is_empty() {
+        warnings.push(format!(
+            "cluster.secret: is not set, so anybody who reaches {address} or {} can pose as a peer, and read, change \
+             or drop all data. Set the same secret on all nodes",
+            config.cluster.replicator_address()
+        ));
+    }
+    warnings
+}
+
+fn is_loopback(host: &str) -> bool {
+    let ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    ip.is_ok_and(|ip| ip.is_loopback())
+}
