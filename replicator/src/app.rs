@@ -288,6 +288,7 @@ fn build_node(
         is_draining: AtomicBool::new(false),
         replicated_everywhere: AtomicU64::new(0),
         formation_problems: parking_lot::Mutex::default(),
+        lost_majority: parking_lot::Mutex::default(),
         leave: Job::default(),
         config,
     })

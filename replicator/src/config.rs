@@ -116,13 +116,15 @@ impl Config {
 
 /// Builds the log filter from `logging.level`. It quiets the Raft library unless the setting mentions `openraft`: the
 /// library logs every failed attempt to reach a member, several per second, and the replicator already reports an
-/// unreachable member once.
+/// unreachable member, and the error that ends Raft.
 #[must_use]
 pub fn log_filter(level: &str) -> String {
     match level.trim() {
         "off" => level.to_string(),
         filter if filter.contains("openraft") => level.to_string(),
-        filter => format!("{filter},openraft=error,openraft::replication=off"),
+        filter => format!(
+            "{filter},openraft=error,openraft::replication=off,openraft::core::raft_core=off"
+        ),
     }
 }
 
@@ -157,7 +159,7 @@ mod tests {
 
     #[test]
     fn openraft_logs_only_errors_unless_the_log_filter_mentions_it() {
-        let quiet = "info,openraft=error,openraft::replication=off";
+        let quiet = "info,openraft=error,openraft::replication=off,openraft::core::raft_core=off";
         assert_eq!(log_filter("info"), quiet);
         assert_eq!(log_filter("info,openraft=debug"), "info,openraft=debug");
         assert_eq!(log_filter("off"), "off");

@@ -58,6 +58,8 @@ pub struct Node {
     pub replicated_everywhere: AtomicU64,
     /// What keeps this node from forming or joining a cluster.
     pub formation_problems: Mutex<Vec<String>>,
+    /// The explanation, while so many members have lost their Raft log that no leader can be elected.
+    pub lost_majority: Mutex<Option<String>>,
     /// This node's own removal from the cluster.
     pub leave: Job,
 }
@@ -127,6 +129,12 @@ impl ReplicationState {
     #[must_use]
     pub fn pipeline(&self, address: &str) -> Option<Arc<PipelineState>> {
         self.pipelines.read().get(address).cloned()
+    }
+
+    /// Why the last attempt to deliver writes to a peer has failed.
+    #[must_use]
+    pub fn delivery_error(&self, address: &str) -> Option<String> {
+        self.pipeline(address)?.error.lock().clone()
     }
 }
 

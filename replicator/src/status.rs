@@ -2,16 +2,17 @@
 
 use std::sync::atomic::Ordering;
 
-use proto::v1::{NodeState, PeerStatus, RaftRole, StatusResponse};
+use proto::v1::{ElectionState, NodeState, PeerStatus, RaftRole, StatusResponse};
 
 use crate::heartbeat::introduction::local_introduction;
 use crate::node::Node;
+use crate::raft::RaftView;
 
 /// The status of this node and its peers.
 #[must_use]
 pub fn status(node: &Node) -> StatusResponse {
     let mut view = node.raft.view.borrow().clone();
-    if view.lacks_majority {
+    if !has_working_leader(node, &view) {
         view.leader = 0;
     }
     let queue = node.replication.queue.read().clone();
@@ -48,6 +49,25 @@ pub fn status(node: &Node) -> StatusResponse {
         hint_bytes: node.replication.hint_log.bytes.load(Ordering::Relaxed),
         phase: introduction.phase,
         release: introduction.replicator_release,
+    }
+}
+
+/// Raft goes on naming a leader that has lost its majority, and a node that cannot vote even one that is gone.
+fn has_working_leader(node: &Node, view: &RaftView) -> bool {
+    if view.lacks_majority || node.lost_majority.lock().is_some() {
+        return false;
+    }
+
+    let timeout = node.peer_timeout();
+    match node.directory.last_heartbeat(&view.leader_addr) {
+        Some(heartbeat) if heartbeat.received_at.elapsed() <= timeout => !matches!(
+            heartbeat.introduction.election(),
+            ElectionState::LeaderWithoutMajority | ElectionState::MajorityLost
+        ),
+        _ => node
+            .directory
+            .outage_reason(&view.leader_addr, timeout)
+            .is_none(),
     }
 }
 
@@ -119,7 +139,6 @@ pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
             (true, NodeState::Unspecified) => NodeState::Active,
             (true, reported_state) => reported_state,
         };
-        let pipeline = node.replication.pipeline(&address);
         let (mut lag, mut oldest_pending_ms, mut cursor, mut hinted_count) =
             ((0, 0, 0), None, None, 0);
         if let Some(queue) = &queue {
@@ -138,7 +157,9 @@ pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
         }
         let cursor = cursor.unwrap_or_default();
         let block_reason = node.directory.block_reason(&address);
-        let send_error = pipeline.and_then(|pipeline| pipeline.error.lock().clone());
+        let send_error = node.replication.delivery_error(&address);
+        let database_error = (is_alive && state == NodeState::Disconnected)
+            .then(|| "its replicator runs, but its database does not respond".to_string());
         let hint_bytes = match hinted_count {
             0 => 0,
             _ => node.replication.hint_log.bytes.load(Ordering::Relaxed),
@@ -172,6 +193,7 @@ pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
             answered: cursor.confirmed,
             gap_end: cursor.gap_end,
             error: block_reason
+                .or(database_error)
                 .or(send_error)
                 .or(outage_reason)
                 .unwrap_or_default(),
@@ -213,6 +235,7 @@ pub fn current_problems(node: &Node) -> Vec<String> {
     }
     problems.extend(node.read_state(|state| Some(state.fence.as_ref()?.reason.clone())));
     problems.extend(node.formation_problems.lock().iter().cloned());
+    problems.extend(node.lost_majority.lock().clone());
     problems.extend(clock_skew_warning(node));
     problems.extend(node.directory.tls().get().expiry_warning());
     if let Some(error) = node.replication.hint_log.last_error.lock().clone() {

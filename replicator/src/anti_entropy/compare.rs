@@ -1,5 +1,6 @@
 //! Compares the data of this node with that of each peer, for `/cluster/replicas`.
 
+use proto::config::PeerAddress;
 use proto::v1::{
     Cells, CompareRequest, CompareResponse, Comparison, DifferingDay, DigestScope, Introduction,
     TablesResponse,
@@ -10,6 +11,7 @@ use super::plan::{self, TablePair};
 use super::replica::Replica;
 use crate::heartbeat::introduction::local_introduction;
 use crate::node::Node;
+use crate::peer::client::{PeerClient, PeerRequestError};
 
 /// Hours per day.
 const HOURS_PER_DAY: u32 = 24;
@@ -39,6 +41,9 @@ pub async fn compare(node: &Node, request: &CompareRequest) -> CompareResponse {
         schema_index = schema_index.max(peer_schema_index);
         comparison.node_id = sender.map_or(0, |sender| sender.node_id);
         comparison.last_session = node.sessions.last_session(&peer.address);
+        if comparison.error.is_empty() {
+            comparison.delivery_error = delivery_error(node, &peer).await.unwrap_or_default();
+        }
         comparison.cluster_addr = peer.address;
         peers.push(comparison);
     }
@@ -47,6 +52,34 @@ pub async fn compare(node: &Node, request: &CompareRequest) -> CompareResponse {
         peers,
         below: if is_moment_final { request.below } else { 0 },
     }
+}
+
+/// Why new writes would not reach a peer, or not leave it. The comparison does not show that, because it uses the
+/// replicators' ports, and writes those of the databases.
+async fn delivery_error(node: &Node, peer: &PeerAddress) -> Option<String> {
+    let mut error = node.replication.delivery_error(&peer.address);
+    if error.is_none() {
+        // An idle pipeline does not notice a fault.
+        let mut client = PeerClient::new(peer.clone(), &node.directory);
+        error = match client.get("/ping", &node.config.cluster.secret).await {
+            Ok(_) | Err(PeerRequestError::Status { .. }) => None,
+            Err(error) => Some(error.to_string()),
+        };
+    }
+    if let Some(error) = error {
+        return Some(format!("writes cannot be delivered to it: {error}"));
+    }
+
+    // The peer's configuration may still list a node that is long gone.
+    let heartbeat = node.directory.last_heartbeat(&peer.address)?;
+    let mut targets = heartbeat.introduction.undeliverable;
+    targets.retain(|address| node.is_member_address(address));
+    (!targets.is_empty()).then(|| {
+        format!(
+            "it cannot deliver writes to {}; `hyperbytedb cluster status` on it says why",
+            targets.join(", ")
+        )
+    })
 }
 
 /// Returns a version above all writes that any node has acknowledged so far, and whether all nodes have responded.

@@ -376,9 +376,7 @@ async fn run_session(node: &Node, plan: &SessionPlan) -> Result<Vec<Bytes>, Clus
     let outcome = RepairSession::run(node, peer, plan.kind).await;
     let at_ms = node.clock.now_ms();
     node.sessions.record(peer, (started_at, at_ms), &outcome);
-    let report = outcome.inspect_err(|error| {
-        tracing::warn!(peer, %error, "cannot compare data with a peer; will retry");
-    })?;
+    let report = outcome?;
     if report.differing_ranges > 0 {
         let (rows, elapsed) = (report.rows, started_at.elapsed());
         tracing::info!(peer, rows, took = ?elapsed, "fetched missing data");

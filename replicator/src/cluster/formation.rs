@@ -1,6 +1,7 @@
 //! Bootstraps or joins a cluster automatically.
 
 pub mod founding;
+mod lost_majority;
 pub mod plan;
 pub mod standalone;
 pub mod task;

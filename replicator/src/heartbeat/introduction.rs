@@ -1,7 +1,7 @@
 //! Builds the `Introduction`: the state that a node sends with every heartbeat.
 
 use proto::limits::MAX_MEMBERS;
-use proto::v1::{FenceKind, Introduction, Protocol, RaftPhase, SeenIndex};
+use proto::v1::{ElectionState, FenceKind, Introduction, Protocol, RaftPhase, SeenIndex};
 use proto::{PROTOCOL_VERSIONS, required_protocol};
 
 use super::undelivered::without_gaps;
@@ -99,7 +99,38 @@ pub fn local_introduction(node: &Node) -> Introduction {
         syncing_round: state.syncing_round,
         replicator_release: RELEASE.to_string(),
         database_release,
+        election: election_state(node).into(),
+        undeliverable: undeliverable_peers(node),
     }
+}
+
+#[must_use]
+pub fn election_state(node: &Node) -> ElectionState {
+    let view = node.raft.view.borrow().clone();
+    if view.members.is_empty() {
+        let is_raft_running = node.raft.handle.borrow().is_some();
+        return if is_raft_running && !node.cluster_id().is_empty() {
+            ElectionState::LogLost
+        } else {
+            ElectionState::Unspecified
+        };
+    }
+
+    if node.lost_majority.lock().is_some() {
+        ElectionState::MajorityLost
+    } else if view.lacks_majority {
+        ElectionState::LeaderWithoutMajority
+    } else if view.is_leader {
+        ElectionState::Leader
+    } else {
+        ElectionState::Unspecified
+    }
+}
+
+fn undeliverable_peers(node: &Node) -> Vec<String> {
+    let addresses = node.directory.peers().into_iter().map(|peer| peer.address);
+    let failing = addresses.filter(|address| node.replication.delivery_error(address).is_some());
+    failing.take(MAX_MEMBERS).collect()
 }
 
 /// The peers that lag so far behind that entries for them are written to the hint log, each with the age in

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 
 use bytes::Bytes;
+use daemon::throttle::FailureThrottle;
 use parking_lot::Mutex;
 use proto::v1::LastSession;
 use proto::{ClusterError, ErrorCode};
@@ -31,6 +32,7 @@ pub struct SessionStats {
     last_sessions: Mutex<BTreeMap<String, LastSession>>,
     /// The peers that could not read their own data, and have completed no session since.
     unreadable_peers: Mutex<BTreeSet<String>>,
+    warnings: Mutex<BTreeMap<String, FailureThrottle>>,
     pub completed: AtomicU64,
     pub failed: AtomicU64,
     pub differing_ranges: AtomicU64,
@@ -69,6 +71,7 @@ impl SessionStats {
         self.unreadable_peers.lock().contains(peer)
     }
 
+    /// Counts a session, and logs its failure.
     pub fn record(
         &self,
         peer: &str,
@@ -80,8 +83,11 @@ impl SessionStats {
             took_ms: u64::try_from(started_at.elapsed().as_millis()).unwrap_or(u64::MAX),
             ..LastSession::default()
         };
+        let mut warnings = self.warnings.lock();
+        let warnings = warnings.entry(peer.to_string()).or_default();
         match outcome {
             Ok(report) => {
+                warnings.end();
                 self.unreadable_peers.lock().remove(peer);
                 self.completed.fetch_add(1, Ordering::Relaxed);
                 self.differing_ranges
@@ -92,6 +98,9 @@ impl SessionStats {
                 session.was_equal = report.differing_ranges == 0;
             }
             Err(error) => {
+                if warnings.is_due(&error.message) {
+                    tracing::warn!(peer, %error, "cannot compare data with a peer; will retry");
+                }
                 self.failed.fetch_add(1, Ordering::Relaxed);
                 session.error.clone_from(&error.message);
             }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use daemon::throttle::WarningThrottle;
+use daemon::throttle::FailureThrottle;
 use proto::config::PeerAddress;
 use proto::frame::{self, FrameError};
 use tokio::sync::watch;
@@ -24,8 +24,6 @@ const MAX_BACKOFF: Duration = Duration::from_secs(5);
 const REJECTION_BACKOFF: Duration = Duration::from_secs(5);
 /// The interval at which an idle pipeline checks whether the peer still has the same disks.
 const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Interval between two warnings about one peer.
-const WARNING_INTERVAL: Duration = Duration::from_secs(10);
 
 /// The reason why a pipeline has no usable response from its peer.
 #[derive(Debug, thiserror::Error)]
@@ -129,7 +127,7 @@ impl PeerPipeline {
     pub async fn run(mut self) {
         let mut changes = self.queue.subscribe();
         let mut flow = FlowControl::new(self.max_bytes);
-        let mut warnings = WarningThrottle::new(WARNING_INTERVAL);
+        let mut warnings = FailureThrottle::default();
         // Ask the peer for its watermark first, because the saved cursors may be stale and the peer's disk may have
         // been replaced. No entry is dropped until the peer has answered.
         let mut probed_ids: Option<(u64, u64, u64)> = None;
@@ -138,6 +136,7 @@ impl PeerPipeline {
             if probed_ids.is_none_or(|ids| storage_ids.0 != 0 && ids != storage_ids) {
                 match self.probe_watermark().await {
                     Ok(response) if let Some(watermark) = response.watermark => {
+                        self.clear_error(&mut warnings);
                         self.resume_from(watermark).await;
                         probed_ids = Some(storage_ids);
                     }
@@ -150,6 +149,11 @@ impl PeerPipeline {
             changes.mark_unchanged();
             let batch = match self.next_batch(flow.body_bytes).await {
                 Ok(Some(batch)) => batch,
+                // No batch would show that the error is out of date.
+                Ok(None) if self.state.error.lock().is_some() => {
+                    probed_ids = None;
+                    continue;
+                }
                 Ok(None) => {
                     let changed = tokio::time::timeout(IDLE_POLL_INTERVAL, changes.changed());
                     if let Ok(Err(_)) = changed.await {
@@ -170,7 +174,7 @@ impl PeerPipeline {
                     state
                         .entries
                         .fetch_add(batch.frames.len() as u64, Ordering::Relaxed);
-                    *state.error.lock() = None;
+                    self.clear_error(&mut warnings);
                     self.queue
                         .update(|queue| queue.confirm(&self.peer.address, &batch, dropped_through));
                 }
@@ -263,12 +267,17 @@ impl PeerPipeline {
         Ok(response)
     }
 
+    fn clear_error(&self, warnings: &mut FailureThrottle) {
+        *self.state.error.lock() = None;
+        warnings.end();
+    }
+
     /// Logs a failure and backs off.
     async fn back_off(
         &self,
         outcome: Result<PeerResponse, PipelineError>,
         flow: &mut FlowControl,
-        warnings: &mut WarningThrottle,
+        warnings: &mut FailureThrottle,
     ) {
         self.state.failures.fetch_add(1, Ordering::Relaxed);
         let (delay, message) = match outcome {
@@ -290,7 +299,7 @@ impl PeerPipeline {
                 error.to_string(),
             ),
         };
-        if warnings.is_due() {
+        if warnings.is_due(&message) {
             let peer = &self.peer.address;
             tracing::warn!(
                 peer,

@@ -53,7 +53,7 @@ pub enum PeerRequestError {
     #[error(transparent)]
     InvalidRequest(#[from] hyper::http::Error),
     /// Nothing was sent.
-    #[error("{address}: {error}")]
+    #[error("{address}: {error}{}", connect_advice(error))]
     Connect { address: String, error: io::Error },
     #[error(transparent)]
     Http(#[from] hyper::Error),
@@ -68,6 +68,15 @@ pub enum PeerRequestError {
         status: u16,
         body: String,
     },
+}
+
+fn connect_advice(error: &io::Error) -> &'static str {
+    match error.kind() {
+        io::ErrorKind::ConnectionRefused | io::ErrorKind::TimedOut => {
+            "; if its database is running, check its server.bind_address and the firewall"
+        }
+        _ => "",
+    }
 }
 
 /// A connection to a peer's database.

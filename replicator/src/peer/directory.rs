@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use daemon::throttle::FailureThrottle;
 use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use proto::ClusterError;
@@ -66,6 +67,7 @@ struct PeerInfo {
     /// Set while requests to the peer are failing: when they began to fail, and the latest error. The peer's own
     /// heartbeats may still be reaching this node.
     outage: Option<(Instant, String)>,
+    outage_warnings: FailureThrottle,
 }
 
 /// All other nodes, by the address of their database.
@@ -123,6 +125,7 @@ impl PeerDirectory {
             block_reason: None,
             was_contacted: false,
             outage: None,
+            outage_warnings: FailureThrottle::default(),
         };
         self.peers.lock().entry(peer.address).or_insert(info);
     }
@@ -325,6 +328,17 @@ impl PeerDirectory {
         if let Some(info) = self.peers.lock().get_mut(address) {
             info.may_have_data = may_have_data;
             info.was_contacted = true;
+            match &result {
+                // One outage has several errors, such as a reset and then a refusal.
+                Err(reason) if info.outage_warnings.is_due("outage") => {
+                    tracing::warn!(peer = address, "a peer does not respond: {reason}");
+                }
+                Ok(()) if info.outage_warnings.end() => {
+                    tracing::info!(peer = address, "a peer responds again");
+                }
+                _ => {}
+            }
+
             let since = info.outage.take().map(|(since, _)| since);
             info.outage = result
                 .err()

@@ -9,6 +9,10 @@ use crate::node::Node;
 /// Members with a heartbeat within this time count as running.
 const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(5);
 
+/// The only way on for a cluster that can never elect a leader again.
+pub const REBUILD_ADVICE: &str = "run hyperbytedb-replicator --force-new-cluster on the node with the newest data, \
+    and start the others with empty directories (docs/clustering.md)";
+
 /// The state of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum MemberState {
@@ -21,6 +25,32 @@ enum MemberState {
 /// The reason for a missing leader, as an error message.
 #[must_use]
 pub fn no_leader_message(node: &Node) -> String {
+    let message = format_message(&voter_states(node));
+    if node.cluster_id().is_empty() {
+        format!("{message}; this node has not joined a cluster yet")
+    } else {
+        format!("{message}; writes and queries continue")
+    }
+}
+
+/// Returns true if too few of the voters in this node's Raft log still have theirs.
+#[must_use]
+pub fn have_voters_lost_majority(node: &Node) -> bool {
+    let voters = voter_states(node);
+    let lost = voters
+        .iter()
+        .filter(|(_, state)| *state == MemberState::RaftLogLost);
+    is_majority_lost(lost.count(), voters.len())
+}
+
+/// A leader could readmit nodes that lost their Raft log, but electing one requires a majority of members that still
+/// have theirs.
+#[must_use]
+pub fn is_majority_lost(lost_logs: usize, voters: usize) -> bool {
+    2 * lost_logs >= voters
+}
+
+fn voter_states(node: &Node) -> Vec<(String, MemberState)> {
     let mut members = node.raft.view.borrow().members.clone();
     members.retain(|member| member.voter);
     if members.is_empty() {
@@ -40,12 +70,7 @@ pub fn no_leader_message(node: &Node) -> String {
         let state = member_state(&member, &live_nodes);
         (member.cluster_addr, state)
     });
-    let message = format_message(&members.collect::<Vec<_>>());
-    if node.cluster_id().is_empty() {
-        format!("{message}; this node has not joined a cluster yet")
-    } else {
-        format!("{message}; writes and queries continue")
-    }
+    members.collect()
 }
 
 fn member_state(member: &Member, live_nodes: &[Sender]) -> MemberState {
@@ -88,13 +113,10 @@ fn format_message(members: &[(String, MemberState)]) -> String {
     } else {
         "respond"
     };
-    // A leader could readmit nodes that lost their Raft log, but electing one requires a majority of members that still
-    // have theirs.
-    let remedy = if 2 * (total - log_lost.len()) > total {
-        ""
+    let remedy = if is_majority_lost(log_lost.len(), total) {
+        format!("; too many Raft logs are lost to elect one: {REBUILD_ADVICE}")
     } else {
-        "; too many Raft logs are lost to elect one: run hyperbytedb-replicator --force-new-cluster on a node \
-             that has all data (docs/clustering.md)"
+        String::new()
     };
     format!("no leader: {reachable_count} of {total} members {verb}{details}{remedy}")
 }

@@ -77,8 +77,11 @@ async fn metrics(cluster: &Cluster) -> Value {
     let (mut status, replicator) = match status {
         Ok(status) => (status, "up"),
         Err(error) => {
-            tracing::debug!(%error, "replicator is unreachable");
-            (StatusResponse::default(), "down")
+            let status = StatusResponse {
+                degraded: vec![error.to_string()],
+                ..StatusResponse::default()
+            };
+            (status, "down")
         }
     };
     let peers: Vec<Value> = status.peers.iter().map(peer_json).collect();
@@ -252,6 +255,7 @@ fn comparison_json(peer: &Comparison, schema: &Schema) -> Value {
         "addr": peer.cluster_addr,
         "state": state,
         "error": peer.error,
+        "delivery_error": peer.delivery_error,
         "missing": peer.missing,
         "measurements": peer.tables,
         "busy_hours": peer.busy_hours,

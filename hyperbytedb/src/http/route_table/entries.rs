@@ -576,7 +576,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         description: "Compares this node's data with its peers' data. `database` limits the comparison to one database. \
         `flush=true` compares all writes up to now, also those that have not been flushed yet. To compare up to the \
         same moment again, pass the `as_of` of the response. `missing` says \
-        [what a node lacks](clustering.md#what-a-node-lacks); a peer that is otherwise equal is then `incomplete`.",
+        [what a node lacks](clustering.md#what-a-node-lacks); a peer that is otherwise equal is then `incomplete`. \
+        `delivery_error` says why new writes would not reach a peer, or not leave it.",
         ..Route::for_admins(
             "/cluster/replicas",
             "GET",

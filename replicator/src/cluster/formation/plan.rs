@@ -4,6 +4,7 @@ use proto::config::SeedSet;
 use proto::v1::RaftPhase;
 
 use crate::heartbeat::admission::KEEP_POINTS;
+use crate::schema::no_leader::REBUILD_ADVICE;
 
 /// A peer that has responded.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -92,12 +93,10 @@ pub fn next_step(view: &FormationView<'_>) -> FormationStep {
 /// A node that belonged to a cluster never bootstraps another one. It waits for the remaining members.
 fn plan_rejoin(view: &FormationView<'_>) -> FormationStep {
     if view.has_contacted_all && view.rejoin_wait_ms >= REJOIN_TIMEOUT_MS {
-        FormationStep::Blocked(vec![
-            "it was a cluster member but has lost its Raft log (cluster.replicator_dir), and no reachable node \
-             still has one: start the other nodes. If all have lost their Raft logs, run hyperbytedb-replicator \
-             --force-new-cluster on a node that has all data, and start the others with empty directories"
-                .to_string(),
-        ])
+        FormationStep::Blocked(vec![format!(
+            "it was a cluster member but has lost its Raft log (cluster.replicator_dir) or was reset, and no reachable \
+             node still has one: start the other nodes. If all have lost their Raft logs, {REBUILD_ADVICE}"
+        )])
     } else {
         FormationStep::Wait
     }

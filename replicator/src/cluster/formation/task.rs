@@ -10,6 +10,7 @@ use proto::config::fingerprint;
 use proto::v1::{Introduction, RaftPhase};
 use tokio::time::Instant;
 
+use super::lost_majority::LostMajorityMonitor;
 use super::plan::{FormationStep, FormationView, PeerView, has_enough_founders, next_step};
 use super::{founding::unseen_peers, standalone};
 use crate::cluster::{RaftStartError, restart, start, stop};
@@ -140,7 +141,9 @@ async fn take_steps(
 ) -> Result<(), RaftStartError> {
     let (mut timers, mut throttle) = (FormationTimers::default(), WarningThrottle::default());
     let started_at = Instant::now();
+    let mut lost_majority = LostMajorityMonitor::default();
     loop {
+        lost_majority.update(node);
         // A virtual machine may be reset together with its memory, or while its peers are out of reach.
         if let Some(identity) = &identity
             && has_lost_raft_entries(node, identity.raft_id(), raft_log).await?

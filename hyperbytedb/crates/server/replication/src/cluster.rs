@@ -169,6 +169,7 @@ impl Cluster {
             return ReplicationError::ReplicatorDown {
                 address: self.replicator_address(),
                 message: status.message().to_string(),
+                state: self.member_state(),
             };
         }
         ClusterError::from(status).into()

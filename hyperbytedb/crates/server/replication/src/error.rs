@@ -65,9 +65,14 @@ pub enum ReplicationError {
     #[error("{1}")]
     Conflict(ConflictKind, String),
     #[error(
-        "the replicator of this node does not respond ({address}): {message}; writes and queries still work"
+        "the replicator of this node does not respond ({address}): {message}; start hyperbytedb-replicator. {}",
+        service_without_replicator(*state)
     )]
-    ReplicatorDown { address: String, message: String },
+    ReplicatorDown {
+        address: String,
+        message: String,
+        state: MemberState,
+    },
     /// A retry may succeed.
     #[error("{0}")]
     Unavailable(String),
@@ -91,6 +96,17 @@ pub enum ReplicationError {
         members: usize,
         waited: Duration,
     },
+}
+
+fn service_without_replicator(state: MemberState) -> String {
+    let name = state.name();
+    match state {
+        MemberState::Member => "Meanwhile, writes and queries still work".to_string(),
+        MemberState::Unjoined => {
+            "This node serves no writes or queries until it has joined its cluster".to_string()
+        }
+        _ => format!("Meanwhile, this node's state remains {name}"),
+    }
 }
 
 impl From<ClusterError> for ReplicationError {

@@ -49,8 +49,8 @@ pub fn check_duty(engine: &Engine, duty: Duty) -> Result<(), ReplicationError> {
 fn describe(state: MemberState, fence: Option<Fence>) -> String {
     match (state, fence) {
         (MemberState::Unjoined, _) => {
-            "it has not joined its cluster yet; `hyperbytedb cluster status` and the replicator's log say what it is \
-             waiting for"
+            "it has not joined its cluster yet; start hyperbytedb-replicator if it is not running. \
+             `hyperbytedb cluster status` and the replicator's log say what the node is waiting for"
                 .to_string()
         }
         (_, Some(fence)) => fence.reason,

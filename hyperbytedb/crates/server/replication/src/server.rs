@@ -4,6 +4,7 @@ use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixStream as StdUnixStream;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use hyper::server::conn::http2;
 use hyper_util::rt::{TokioExecutor, TokioIo};
@@ -17,11 +18,15 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::{Request, Status};
 
 use super::cluster::Cluster;
+use super::error::ReplicationError;
 use super::service::DatabaseService;
 
 /// The flow-control window of each stream and of the connection, in bytes.
 const STREAM_WINDOW: u32 = 1 << 20;
 const CONNECTION_WINDOW: u32 = 2 << 20;
+/// A replicator that is started together with the database gets this long before it counts as missing.
+const REPLICATOR_START_GRACE: Duration = Duration::from_secs(2);
+const REPLICATOR_WARNING_INTERVAL: Duration = Duration::from_secs(600);
 
 /// The reason why the server cannot start.
 #[derive(Debug, thiserror::Error)]
@@ -63,6 +68,10 @@ impl ReplicationServer {
 
     /// Serves calls until the future is dropped.
     pub async fn run(self) {
+        tokio::join!(self.accept(), warn_until_replicator_responds(&self.cluster));
+    }
+
+    async fn accept(&self) {
         let secret = match &self.listener {
             // The socket's file permissions control access.
             ReplicatorListener::Unix(..) => String::new(),
@@ -84,7 +93,7 @@ impl ReplicationServer {
                 Ok(stream) => spawn_connection(stream, cluster, &secret),
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept the replicator's connection");
-                    tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+                    tokio::time::sleep(Duration::from_millis(100)).await;
                 }
             }
         }
@@ -98,6 +107,15 @@ impl Drop for ReplicationServer {
         {
             tracing::debug!(%error, path = %path.display(), "cannot remove the socket file");
         }
+    }
+}
+
+/// Nothing else in the log would tell an operator who has started only the database what is missing.
+async fn warn_until_replicator_responds(cluster: &Cluster) {
+    tokio::time::sleep(REPLICATOR_START_GRACE).await;
+    while let Err(error @ ReplicationError::ReplicatorDown { .. }) = cluster.status().await {
+        tracing::warn!("{error}");
+        tokio::time::sleep(REPLICATOR_WARNING_INTERVAL).await;
     }
 }
 
@@ -147,7 +165,7 @@ fn spawn_connection(stream: Either<UnixStream, TcpStream>, cluster: Arc<Cluster>
             .initial_stream_window_size(STREAM_WINDOW)
             .initial_connection_window_size(CONNECTION_WINDOW)
             .timer(hyper_util::rt::TokioTimer::new())
-            .keep_alive_interval(Some(std::time::Duration::from_secs(10)))
+            .keep_alive_interval(Some(Duration::from_secs(10)))
             .serve_connection(TokioIo::new(stream), service);
         if let Err(error) = connection.await {
             tracing::debug!(%error, "the replicator's connection ended");

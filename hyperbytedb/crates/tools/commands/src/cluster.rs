@@ -40,7 +40,7 @@ enum ClusterSubcommand {
         /// Also compare the data of all nodes, and list the days that differ
         #[arg(long)]
         digests: bool,
-        /// Wait until all nodes are members and have every write made so far; fail after SECS seconds
+        /// Wait until all nodes are members, have every write made so far and can get new ones; fail after SECS seconds
         #[arg(long, value_name = "SECS")]
         wait_equal: Option<u64>,
         /// Repeat every SECS seconds until interrupted
@@ -252,12 +252,21 @@ fn missing_points(node: &Value) -> Option<&str> {
     node["missing"].as_str().filter(|text| !text.is_empty())
 }
 
-/// Returns true if all data was compared and is the same.
+/// Why writes do not flow between a peer in a comparison and the other nodes.
+fn delivery_error(peer: &Value) -> Option<&str> {
+    peer["delivery_error"]
+        .as_str()
+        .filter(|text| !text.is_empty())
+}
+
+/// Returns true if all data was compared and is the same, and new writes can be delivered. Anti-entropy alone can make
+/// the data equal.
 fn all_equal(comparison: &Value) -> bool {
     let lists_none = |key: &str| comparison[key].as_array().is_none_or(Vec::is_empty);
     lists_none("syncing")
         && lists_none("not_members")
         && missing_points(comparison).is_none()
+        && peers(comparison).all(|peer| delivery_error(peer).is_none())
         && peers(comparison).all(|peer| peer["state"] == "equal" && peer["busy_hours"] == 0)
 }
 
@@ -327,6 +336,9 @@ fn format_differences(comparison: &Value) -> String {
             ),
             _ => writeln!(text, "{addr}: {state}"),
         };
+        if let Some(error) = delivery_error(peer) {
+            let _written = writeln!(text, "  {error}");
+        }
         if let Some(missing) = missing_points(peer) {
             let _written = writeln!(text, "  it reports: {missing}");
         }
@@ -350,6 +362,29 @@ fn format_differences(comparison: &Value) -> String {
 fn format_version(version: &Value) -> String {
     let version = version.as_str().filter(|version| !version.is_empty());
     version.unwrap_or("unknown").to_string()
+}
+
+/// The id of a peer that has not responded since this node started is reported as 0.
+fn format_node_id(id: &Value) -> String {
+    match id.as_u64() {
+        Some(0) => "unknown".to_string(),
+        _ => format_value(id),
+    }
+}
+
+/// The node's warnings, and why replication to a peer fails unless one of them says so.
+fn problems(metrics: &Value) -> Vec<String> {
+    let warnings = metrics["degraded"].as_array().into_iter().flatten();
+    let mut problems: Vec<String> = warnings.map(format_value).collect();
+    for peer in peers(metrics) {
+        let addr = format_value(&peer["addr"]);
+        let error = peer["error"].as_str().unwrap_or_default();
+        let error = error.trim_start_matches(&format!("{addr}: "));
+        if !error.is_empty() && !problems.contains(&format!("{addr}: {error}")) {
+            problems.push(format!("cannot replicate to {addr}: {error}"));
+        }
+    }
+    problems
 }
 
 /// Formats `/cluster/leader` and `/cluster/metrics` as text.
@@ -383,7 +418,7 @@ fn format_status(status: &Value) -> String {
     ];
     for peer in metrics["peers"].as_array().into_iter().flatten() {
         rows.push(vec![
-            format_value(&peer["node_id"]),
+            format_node_id(&peer["node_id"]),
             format_value(&peer["addr"]),
             format_value(&peer["state"]),
             format_value(&peer["lag_entries"]),
@@ -400,8 +435,8 @@ fn format_status(status: &Value) -> String {
         None => "no leader: schema changes are unavailable\n".to_string(),
     };
     text.push_str(&leader_line);
-    for warning in metrics["degraded"].as_array().into_iter().flatten() {
-        let _written = writeln!(text, "! {}", format_value(warning));
+    for problem in problems(metrics) {
+        let _written = writeln!(text, "! {problem}");
     }
     text
 }
@@ -446,7 +481,7 @@ mod tests {
                 "node_id": 1, "node_addr": "a:1", "state": "active", "clock_offset_ms": 0,
                 "database_version": "0.2.0", "replicator_version": "0.1.0",
                 "peers": [{ "node_id": 2, "addr": "b:1", "state": "disconnected", "lag_entries": 7,
-                    "lag_seconds": 1.26, "hint_bytes": 99, "clock_offset_ms": 3 }],
+                    "lag_seconds": 1.26, "hint_bytes": 99, "clock_offset_ms": 3, "error": "b:1: refused" }],
                 "degraded": ["clock: wrong"],
             },
         });
@@ -455,7 +490,7 @@ mod tests {
             "node  address  state           behind  seconds  hinted  clock, ms  database  replicator\n\
              1     a:1      active (local)  -       -        -       0          0.2.0     0.1.0\n\
              2     b:1      disconnected    7       1.3      99      3          unknown   unknown\n\
-             a:1 is the leader\n! clock: wrong\n"
+             a:1 is the leader\n! clock: wrong\n! cannot replicate to b:1: refused\n"
         );
         assert!(format_status(&json!({})).contains("no leader"));
     }
