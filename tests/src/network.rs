@@ -107,6 +107,12 @@ impl Network {
         words.map(str::to_string).to_vec()
     }
 
+    /// Gives a host a further address.
+    pub fn add_address(&self, host: usize, address: &str) {
+        let namespace = self.namespace(host);
+        ip(&format!("-n {namespace} addr add {address}/24 dev eth0"));
+    }
+
     fn namespace(&self, host: usize) -> String {
         format!("{}-{host}", self.name)
     }

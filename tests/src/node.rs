@@ -81,10 +81,15 @@ impl Sandbox {
 
     /// Sets a configuration key to a TOML value.
     pub fn set(&mut self, section: &str, key: &str, value: &str) {
-        self.settings
-            .retain(|(entry_section, name, _)| entry_section != section || name != key);
+        self.unset(section, key);
         self.settings
             .push((section.to_string(), key.to_string(), value.to_string()));
+    }
+
+    /// Removes a configuration key.
+    pub fn unset(&mut self, section: &str, key: &str) {
+        self.settings
+            .retain(|(entry_section, name, _)| entry_section != section || name != key);
     }
 
     /// Like [`Sandbox::set`], for method chains.

@@ -7,6 +7,7 @@ mod anti_entropy;
 mod bootstrap;
 mod clocks;
 mod cut_off;
+mod diagnosis;
 mod dropped_fields;
 mod faults;
 mod iceberg;
@@ -18,6 +19,7 @@ mod mixed_versions;
 mod old_names;
 mod operator;
 mod partition;
+mod peer_port;
 mod removal;
 mod renames;
 mod replication;
@@ -27,6 +29,7 @@ mod rolling;
 mod schema_changes;
 mod two_clusters;
 
+use std::net::TcpListener;
 use std::ops::Range;
 
 use process_tests::Cluster;
@@ -50,6 +53,15 @@ fn start_with_points(cluster: Cluster) -> Cluster {
     cluster.wait_for_count(COUNT, 100);
     cluster.wait_for_voters();
     cluster
+}
+
+/// Moves a node's `cluster_addr` to a loopback address of its own, where its main port is not. Returns the default port
+/// of replicators there, which peers dial until they have discovered the real one.
+fn move_off_main_address(node: &mut ClusterNode) -> TcpListener {
+    let port: u16 = node.address.rsplit(':').next().unwrap().parse().unwrap();
+    let ip = format!("127.1.{}.{}", port / 256, port % 256);
+    node.move_to(format!("{ip}:{port}"));
+    TcpListener::bind((ip, proto::config::REPLICATOR_PORT)).unwrap()
 }
 
 fn is_healthy(node: &ClusterNode) -> bool {

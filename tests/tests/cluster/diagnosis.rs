@@ -1,0 +1,181 @@
+//! What `cluster status`, the errors and the logs say about a cluster that does not work.
+
+use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
+use process_tests::snapshot::DiskSnapshot;
+use process_tests::{Cluster, wait};
+
+use crate::{COUNT, assert_mentions, points, start_with_points};
+
+/// Runs `cluster status` at the node's main port. Returns whether it succeeded, and its output.
+fn status(node: &ClusterNode, options: &[&str]) -> (bool, String) {
+    let arguments = [&["cluster", "status"], options].concat();
+    node.sandbox.run_with_config(&arguments)
+}
+
+fn wait_for_status(node: &ClusterNode, options: &[&str], words: &str) -> (bool, String) {
+    let mut outcome = (false, String::new());
+    wait::within(RECOVERY_TIMEOUT, || {
+        outcome = status(node, options);
+        outcome.1.contains(words).then_some(())
+    });
+    assert_mentions(&outcome.1, words);
+    outcome
+}
+
+#[test]
+fn unreachable_database_port_is_explained_and_fails_wait_equal_until_it_is_fixed() {
+    let mut cluster = Cluster::new(2);
+    let _held_port = crate::move_off_main_address(&mut cluster.nodes[1]);
+    cluster.set_peers(&[0, 1]);
+    let mut cluster = cluster.start_all();
+
+    wait_for_status(&cluster.nodes[0], &[], "check its server.bind_address");
+    for (index, words) in [(0, "cannot be delivered"), (1, "cannot deliver writes")] {
+        let (has_passed, text) =
+            wait_for_status(&cluster.nodes[index], &["--wait-equal", "0"], words);
+        assert!(!has_passed, "{text}");
+    }
+
+    // No write is needed to clear the errors.
+    cluster.nodes[1].kill_database();
+    wait_for_status(&cluster.nodes[0], &[], "its database does not respond");
+    cluster.nodes[1].sandbox.unset("server", "bind_address");
+    cluster.nodes[1].start_database();
+    for node in &cluster.nodes {
+        let (has_passed, text) = status(node, &["--wait-equal", "60"]);
+        assert!(has_passed, "{text}");
+        wait::until("no error remains", RECOVERY_TIMEOUT, || {
+            (!status(node, &[]).1.contains('!')).then_some(())
+        });
+    }
+}
+
+#[test]
+fn node_without_replicator_says_to_start_it_and_what_works_meanwhile() {
+    let mut cluster = Cluster::new(1);
+    let node = &mut cluster.nodes[0];
+    node.start_database();
+    let client = node.client();
+    let replies = [
+        client.try_query("", "CREATE DATABASE d").unwrap().text(),
+        client.try_write("d", "m v=1").unwrap().text(),
+        status(node, &[]).1,
+    ];
+    for text in replies {
+        assert_mentions(&text, "start hyperbytedb-replicator");
+        assert!(!text.contains("still work"), "{text}");
+    }
+    wait::until("the log says it", RECOVERY_TIMEOUT, || {
+        let log = node.sandbox.log();
+        log.contains("start hyperbytedb-replicator").then_some(())
+    });
+
+    node.start_replicator();
+    node.wait_for_state("member");
+    node.kill_replicator();
+    wait_for_status(node, &[], "writes and queries still work");
+}
+
+/// Stops all nodes, so that none of them changes during the snapshot.
+fn take_snapshot(cluster: &mut Cluster, index: usize) -> DiskSnapshot {
+    cluster.nodes.iter_mut().for_each(ClusterNode::kill);
+    let snapshot = DiskSnapshot::take(&cluster.nodes[index].sandbox);
+    cluster.nodes.iter_mut().for_each(ClusterNode::start);
+    cluster.wait_for_leader();
+    snapshot
+}
+
+fn write_everywhere(cluster: &Cluster, numbers: std::ops::Range<u64>) {
+    for node in &cluster.nodes {
+        let lines = points(numbers.clone());
+        wait::until("all nodes have the write", RECOVERY_TIMEOUT, || {
+            let target = "/write?db=d&consistency=all";
+            let reply = node
+                .client()
+                .send("POST", target, &[], lines.as_str())
+                .ok()?;
+            (reply.status == 204).then_some(())
+        });
+    }
+}
+
+/// Checks the advice on every node, and follows it.
+fn rebuild_as_advised(cluster: &mut Cluster, newest: usize, count: u64) {
+    for node in &cluster.nodes {
+        let advice = "--force-new-cluster on the node with the newest data";
+        let (_, text) = wait_for_status(node, &[], advice);
+        assert_mentions(&text, "no leader: schema changes are unavailable");
+        assert_eq!(node.leader_id(), None);
+    }
+
+    let others: Vec<usize> = (0..cluster.nodes.len())
+        .filter(|it| *it != newest)
+        .collect();
+    for index in &others {
+        cluster.nodes[*index].wipe();
+    }
+    cluster.nodes[newest].force_new_cluster();
+    for index in others {
+        cluster.nodes[index].start();
+    }
+    cluster.create_database_via(newest, "rebuilt");
+    cluster.wait_for_count(COUNT, count);
+    for node in &cluster.nodes {
+        let (_, text) = wait_for_status(node, &[], "is the leader");
+        assert!(!text.contains("force-new-cluster"), "{text}");
+    }
+}
+
+#[test]
+fn reset_of_one_node_of_two_is_explained_on_both() {
+    let mut cluster = start_with_points(Cluster::new(2));
+    let snapshot = take_snapshot(&mut cluster, 1);
+    write_everywhere(&cluster, 100..110);
+
+    cluster.nodes[1].kill();
+    snapshot.apply_to(&cluster.nodes[1].sandbox);
+    cluster.nodes[1].start();
+    rebuild_as_advised(&mut cluster, 0, 110);
+}
+
+#[test]
+fn reset_of_all_nodes_to_different_times_is_explained_on_all() {
+    let mut cluster = start_with_points(Cluster::new(3));
+    let mut snapshots = Vec::new();
+    for (index, first) in [(0, 100), (1, 110), (2, 120)] {
+        write_everywhere(&cluster, first..first + 10);
+        snapshots.push(take_snapshot(&mut cluster, index));
+    }
+
+    cluster.nodes.iter_mut().for_each(ClusterNode::kill);
+    for (node, snapshot) in cluster.nodes.iter_mut().zip(snapshots).rev() {
+        snapshot.apply_to(&node.sandbox);
+        node.start();
+    }
+    rebuild_as_advised(&mut cluster, 2, 130);
+}
+
+#[test]
+fn stopped_peer_is_logged_once_and_is_no_reason_to_rebuild() {
+    let mut cluster = Cluster::new(3);
+    cluster.set("cluster", "anti_entropy_interval_secs", "1");
+    cluster.set("cluster", "heartbeat_interval_secs", "1");
+    let mut cluster = start_with_points(cluster);
+    let leader = cluster.leader();
+    let stopped = (leader + 1) % 3;
+    let log_offset = cluster.nodes[leader].replicator_log().len();
+
+    cluster.nodes[stopped].kill();
+    let address = &cluster.nodes[stopped].address;
+    let leader = &cluster.nodes[leader];
+    let (_, text) = wait_for_status(leader, &[], &format!("! cannot replicate to {address}"));
+    assert!(!text.contains("force-new-cluster"), "{text}");
+
+    let log = wait::until("the outage is logged", RECOVERY_TIMEOUT, || {
+        let log = leader.replicator_log().split_off(log_offset);
+        log.contains("a peer does not respond").then_some(log)
+    });
+    assert_eq!(log.matches("a peer does not respond").count(), 1, "{log}");
+    assert!(log.matches("cannot compare").count() <= 2, "{log}");
+    assert!(!log.contains("ERROR"), "{log}");
+}
