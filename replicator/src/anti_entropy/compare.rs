@@ -11,7 +11,7 @@ use super::plan::{self, TablePair};
 use super::replica::Replica;
 use crate::heartbeat::introduction::local_introduction;
 use crate::node::Node;
-use crate::peer::client::{PeerClient, PeerRequestError};
+use crate::peer::client::PeerClient;
 
 /// Hours per day.
 const HOURS_PER_DAY: u32 = 24;
@@ -59,12 +59,10 @@ pub async fn compare(node: &Node, request: &CompareRequest) -> CompareResponse {
 async fn delivery_error(node: &Node, peer: &PeerAddress) -> Option<String> {
     let mut error = node.replication.delivery_error(&peer.address);
     if error.is_none() {
-        // An idle pipeline does not notice a fault.
+        // An idle pipeline notices a fault only after some seconds.
         let mut client = PeerClient::new(peer.clone(), &node.directory);
-        error = match client.get("/ping", &node.config.cluster.secret).await {
-            Ok(_) | Err(PeerRequestError::Status { .. }) => None,
-            Err(error) => Some(error.to_string()),
-        };
+        let ping = client.ping(&node.config.cluster.secret).await;
+        error = ping.err().map(|error| error.to_string());
     }
     if let Some(error) = error {
         return Some(format!("writes cannot be delivered to it: {error}"));

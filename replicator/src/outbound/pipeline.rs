@@ -9,6 +9,7 @@ use proto::config::PeerAddress;
 use proto::frame::{self, FrameError};
 use tokio::sync::watch;
 use tokio::task::JoinError;
+use tokio::time::Instant;
 
 use crate::hints::{HintError, HintStore};
 use crate::peer::client::{PeerClient, PeerRequestError, PeerResponse, RequestOrigin};
@@ -24,6 +25,8 @@ const MAX_BACKOFF: Duration = Duration::from_secs(5);
 const REJECTION_BACKOFF: Duration = Duration::from_secs(5);
 /// The interval at which an idle pipeline checks whether the peer still has the same disks.
 const IDLE_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// The interval at which it checks whether the peer's port can be reached, which no write would show.
+const IDLE_PING_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The reason why a pipeline has no usable response from its peer.
 #[derive(Debug, thiserror::Error)]
@@ -131,6 +134,7 @@ impl PeerPipeline {
         // Ask the peer for its watermark first, because the saved cursors may be stale and the peer's disk may have
         // been replaced. No entry is dropped until the peer has answered.
         let mut probed_ids: Option<(u64, u64, u64)> = None;
+        let mut last_request = Instant::now();
         loop {
             let storage_ids = (self.peer_storage_ids)();
             if probed_ids.is_none_or(|ids| storage_ids.0 != 0 && ids != storage_ids) {
@@ -154,6 +158,14 @@ impl PeerPipeline {
                     probed_ids = None;
                     continue;
                 }
+                Ok(None) if last_request.elapsed() >= IDLE_PING_INTERVAL => {
+                    if self.is_unreachable().await {
+                        // The probe records the error, and later that it is over.
+                        probed_ids = None;
+                    }
+                    last_request = Instant::now();
+                    continue;
+                }
                 Ok(None) => {
                     let changed = tokio::time::timeout(IDLE_POLL_INTERVAL, changes.changed());
                     if let Ok(Err(_)) = changed.await {
@@ -166,7 +178,9 @@ impl PeerPipeline {
                     continue;
                 }
             };
+
             let outcome = self.send_batch(&batch).await;
+            last_request = Instant::now();
             match outcome.as_ref().map(classify_response) {
                 Ok(SendOutcome::Stored { dropped_through }) => {
                     flow.record_success();
@@ -190,6 +204,14 @@ impl PeerPipeline {
                 }
             }
         }
+    }
+
+    async fn is_unreachable(&mut self) -> bool {
+        if (self.block_reason)().is_some() {
+            return false;
+        }
+        let secret = (self.origin)().secret;
+        self.client.ping(&secret).await.is_err()
     }
 
     /// Requests the peer's watermark by sending an empty batch.

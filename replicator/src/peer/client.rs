@@ -162,6 +162,17 @@ impl PeerClient {
         }
     }
 
+    /// Checks that the port of the peer's database can be reached.
+    ///
+    /// # Errors
+    /// When there is no response. Its status does not matter.
+    pub async fn ping(&mut self, secret: &str) -> Result<(), PeerRequestError> {
+        match self.get("/ping", secret).await {
+            Ok(_) | Err(PeerRequestError::Status { .. }) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Whether the database accepts the credentials for a path.
     ///
     /// # Errors

@@ -101,6 +101,14 @@ fn four_keys_make_a_cluster_on_separate_hosts_as_root() {
     let (has_passed, text) = cluster.nodes[0].sandbox.run_with_config(&check);
     assert!(!has_passed, "{text}");
     assert_mentions(&text, "writes cannot be delivered");
+    wait::until(
+        "the node that cannot be reached learns it",
+        RECOVERY_TIMEOUT,
+        || {
+            let (has_passed, text) = cluster.nodes[1].sandbox.run_with_config(&check);
+            (!has_passed && text.contains("cannot deliver writes")).then_some(())
+        },
+    );
 }
 
 #[test]

@@ -28,7 +28,12 @@ pub fn warnings(config: &Config) -> Vec<String> {
 
     let address = &config.cluster.cluster_addr;
     let server = &config.server;
-    if config.has_peer_port {
+    if parse_ip(host_part(address)).is_some_and(|ip| ip.is_unspecified()) {
+        warnings.push(format!(
+            "cluster.cluster_addr: peers cannot connect to {address}. Name the address at which they reach this \
+             node; server.bind_address says where it listens"
+        ));
+    } else if config.has_peer_port {
         warnings.push(format!(
             "server.bind_address: is not set, so clients are served only on 127.0.0.1. The node also listens at \
              {address} (cluster.cluster_addr), but serves only its peers there. Setting server.bind_address turns \
@@ -42,6 +47,13 @@ pub fn warnings(config: &Config) -> Vec<String> {
         ));
     }
 
+    if config.has_peer_port && config.metrics.require_auth {
+        warnings.push(
+            "metrics.require_auth: the replicator's /metrics refuses all credentials unless server.bind_address is set"
+                .to_string(),
+        );
+    }
+
     if config.cluster.secret.is_empty() && server.tls_client_ca_path.is_empty() {
         warnings.push(format!(
             "cluster.secret: is not set, so anybody who reaches {address} or {} can pose as a peer, and read, change \
@@ -52,7 +64,10 @@ pub fn warnings(config: &Config) -> Vec<String> {
     warnings
 }
 
+fn parse_ip(host: &str) -> Option<IpAddr> {
+    host.trim_matches(['[', ']']).parse().ok()
+}
+
 fn is_loopback(host: &str) -> bool {
-    let ip = host.trim_matches(['[', ']']).parse::<IpAddr>();
-    ip.is_ok_and(|ip| ip.is_loopback())
+    parse_ip(host).is_some_and(|ip| ip.is_loopback())
 }

@@ -185,6 +185,13 @@ fn peer_port_needs_an_unset_bind_address_and_the_port_of_the_server() {
         assert!(!has_peer_port, "{server}");
         assert!(warnings.contains("cannot deliver writes"), "{warnings}");
     }
+    for address in ["0.0.0.0:8086", "[::]:8086"] {
+        assert!(load("", address).1.contains("peers cannot connect"));
+    }
+    let protected = "[auth]\nenabled = true\n[metrics]\nrequire_auth = true\n[cluster]\nenabled = true\nsecret = 's'\n";
+    let config = load_text(&format!("{protected}cluster_addr = '192.0.2.1:8086'")).unwrap();
+    let warnings = peer_port::warnings(&config).join("\n");
+    assert!(warnings.contains("metrics.require_auth"), "{warnings}");
     for address in ["127.0.0.1:8086", "localhost:8086"] {
         assert_eq!(load("", address), (false, String::new()));
     }
