@@ -18,6 +18,11 @@ use crate::error::QueryError;
 use crate::read::cost::{SINGLE_ROW_COST, UNIT_ROWS, VALUES_PER_COST_UNIT};
 use crate::scan::{AggregateCall, AggregateFunction, ScanOutput};
 
+/// The rows of each series among which to look for the value of a sparse field, before all are read.
+const SPARSE_END_ROWS: u64 = 128;
+/// With fewer rows in each series, that attempt would cost about as much as reading all.
+const LONG_SERIES_ROWS: u64 = 16 * SPARSE_END_ROWS;
+
 /// One end of a series.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SeriesEnd {
@@ -238,8 +243,8 @@ impl CompletedSeries {
     }
 }
 
-/// Reads the first or last row of each series in a unit. Returns `None` if these rows are not enough, which is the case
-/// if one of them has a null field, is outside the query's time range or is in a merge window.
+/// Reads the first or last rows of each series in a unit. Returns `None` if these rows are not enough, which is the
+/// case if those of a series lack a field or are outside the query's time range, or if one is in a merge window.
 ///
 /// # Errors
 /// When the file is missing or corrupt.
@@ -249,8 +254,18 @@ pub fn read_file_ends(
     end: SeriesEnd,
     columns: &[ColumnId],
 ) -> Result<Option<Rows>, QueryError> {
-    let rows = view.read_part(&unit.first_or_last_rows(end == SeriesEnd::Last, 1), columns)?;
-    Ok(covers_all_series(&rows, unit.series_count(), &view.windows).then_some(rows))
+    let read = |count: u64| {
+        let rows = view.read_part(
+            &unit.first_or_last_rows(end == SeriesEnd::Last, count),
+            columns,
+        )?;
+        Ok(covers_all_series(&rows, unit.series_count(), &view.windows).then_some(rows))
+    };
+    let is_long = unit.rows >= LONG_SERIES_ROWS * unit.series_count() as u64;
+    match read(1) {
+        Ok(None) if is_long => read(SPARSE_END_ROWS),
+        outcome => outcome,
+    }
 }
 
 /// As [`read_file_ends`], for a run in memory whose rows need no merging.
