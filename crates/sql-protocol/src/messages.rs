@@ -164,22 +164,29 @@ pub struct OpenScan {
     /// Asks for partial aggregates of the rows instead of the rows.
     #[prost(message, optional, tag = "6")]
     pub partials: Option<Partials>,
-    /// Of the rows in `ranges`, only these are needed. It does not go with `newest` or `partials`.
-    #[prost(message, optional, tag = "7")]
-    pub top: Option<TopRows>,
+    /// Of the rows in `ranges`, only these are needed; if there are none, all are. It does not go with `newest` or
+    /// `partials`. There may be two, and then a row may be sent twice.
+    #[prost(message, repeated, tag = "7")]
+    pub top: Vec<TopRows>,
 }
 
 /// The first `count` rows of each series in the order of a column, and all that tie with the last of them. Nulls come
-/// last in either direction.
-#[derive(Clone, Copy, PartialEq, Eq, Message)]
+/// last in either direction. All columns must be among the requested ones.
+#[derive(Clone, PartialEq, Eq, Message)]
 pub struct TopRows {
-    /// The time or a numeric field, which must be among the requested columns.
+    /// The time or a numeric field.
     #[prost(uint32, tag = "1")]
     pub column: u32,
     #[prost(uint32, tag = "2")]
     pub count: u32,
     #[prost(bool, tag = "3")]
     pub is_ascending: bool,
+    /// Only the rows in which all these fields have a value count.
+    #[prost(uint32, repeated, tag = "4")]
+    pub required_fields: Vec<u32>,
+    /// Only in the order of time: for each of these fields, the first `count` rows with a value of it are needed too.
+    #[prost(uint32, repeated, tag = "5")]
+    pub sought_fields: Vec<u32>,
 }
 
 /// The newest `count` rows in any of `ranges`, and all rows there that are as new as the oldest of them.

@@ -80,10 +80,15 @@ struct Newest {
 
 impl TableScan {
     /// All scans of a table get the same rows, so the top rows suffice only if all rank them alike.
-    fn top_rows(&self) -> Option<TopRows> {
-        let first = self.rankings.first()?;
-        let is_shared = self.rankings.iter().all(|ranking| ranking == first);
-        Some(first.as_ref().filter(|_| is_shared)?.top)
+    fn top_rows(&self) -> Vec<TopRows> {
+        match &self.rankings[..] {
+            [Some(first), others @ ..]
+                if others.iter().all(|other| other.as_ref() == Some(first)) =>
+            {
+                first.top.clone()
+            }
+            _ => Vec::new(),
+        }
     }
 
     /// Asks for all rows of the scans that would do with their newest, unless `keeps` is true for them.
@@ -145,7 +150,9 @@ impl ScanPlan {
         };
         // The node must count exactly the rows that will pass the filters.
         scan.expand_newest(|newest| !newest.rows.is_widened && !self.clock.is_read);
-        request.top = scan.top_rows().filter(|_| !self.clock.is_read);
+        if !self.clock.is_read {
+            request.top = scan.top_rows();
+        }
         let newest = scan.newest.into_iter().map(|newest| NewestRows {
             ranges: newest.rows.into_ranges(),
             count: newest.count,
@@ -254,6 +261,7 @@ impl Planner<'_> {
     /// Returns `None` if the plan may not show every scan.
     fn scans(&self, plan: &Plan, query: &str, narrows: bool) -> Option<ScanPlan> {
         let mut scope = Scope::new(self.has_session_zone);
+        scope.may_sort_nulls_first = ranking::has_nulls_first(query);
         let mut scans = plan.scans(self.tables, &mut scope)?;
         if narrows && scope.has_unknown_set {
             scope.sets = sets::identify(self, &self.with_filters(query));
@@ -266,6 +274,8 @@ impl Planner<'_> {
             scan.expand_newest(|_| narrows && !self.counts_rows);
             if !narrows {
                 scan.rows = RowSet::all();
+            }
+            if !narrows || self.counts_rows {
                 scan.rankings.fill(None);
             }
             if !narrows || !may_aggregate {

@@ -9,7 +9,7 @@ use sql_protocol::ColumnType;
 
 use super::aggregation::Aggregation;
 use super::constant::base_type;
-use super::ranking::{Ranking, limited_window};
+use super::ranking::{Ranking, SortKey, limited_window};
 use super::rows::RowSet;
 use super::step::{
     Columns, actions, advance, aggregate_name, column_names, evaluate, is_stream, keeps_rows, kind,
@@ -34,6 +34,8 @@ struct Flow<'a> {
     table_id: u32,
     scan: TableScan,
     columns: Columns<'a, Value>,
+    /// What the rows of each series have been sorted by, with nulls last.
+    order: Option<SortKey>,
 }
 
 pub(super) struct Plan(Json);
@@ -161,8 +163,8 @@ impl<'p> Walker<'p> {
                 let flow = self.visit(child)?;
                 Some(flow.map(|flow| self.advance(flow, step, child)))
             }
-            ("Window", [child]) => {
-                let flow = self.visit_window_input(child)?;
+            ("Window" | "LimitBy", [child]) => {
+                let flow = self.visit_sorted(child)?;
                 self.finish(flow, step);
                 Some(None)
             }
@@ -176,16 +178,27 @@ impl<'p> Walker<'p> {
         }
     }
 
-    /// As [`Self::visit`], but follows a scan through the step that sorts it for a window.
-    fn visit_window_input(&mut self, step: &'p Json) -> Option<Option<Flow<'p>>> {
+    /// As [`Self::visit`], but follows a scan through the step that sorts it.
+    fn visit_sorted(&mut self, step: &'p Json) -> Option<Option<Flow<'p>>> {
         match (kind(step), list(step, "Plans")) {
-            ("Sorting", [child]) if step["Limit"].is_null() => self.visit(child),
+            ("Sorting", [child]) if step["Limit"].is_null() => {
+                let flow = self.visit(child)?;
+                Some(flow.map(|flow| Flow {
+                    order: self.sort_key(step, &flow),
+                    ..flow
+                }))
+            }
             ("Expression", [child]) => {
-                let flow = self.visit_window_input(child)?;
+                let flow = self.visit_sorted(child)?;
                 Some(flow.map(|flow| self.advance(flow, step, child)))
             }
             _ => self.visit(step),
         }
+    }
+
+    fn sort_key(&self, sorting: &Json, flow: &Flow<'_>) -> Option<SortKey> {
+        let key = SortKey::from_step(sorting, self.tables.get(&flow.table_id)?, &flow.columns)?;
+        (!key.is_nullable() || !self.scope.may_sort_nulls_first).then_some(key)
     }
 
     fn start(&self, step: &'p Json) -> Option<Flow<'p>> {
@@ -198,6 +211,7 @@ impl<'p> Walker<'p> {
                 ..TableScan::default()
             },
             columns: Columns::new(),
+            order: None,
         };
         for name in column_names(step) {
             let (_, index) = parse_stream_column_name(name)?;
@@ -231,7 +245,7 @@ impl<'p> Walker<'p> {
         if let Some(condition) = condition {
             flow.scan.rows = flow.scan.rows.intersection(&condition.rows());
         }
-        flow.scan.rows.is_widened |= !keeps_rows(step);
+        flow.scan.rows = flow.scan.rows.widened_if(!keeps_rows(step));
         Flow { columns, ..flow }
     }
 
@@ -244,17 +258,31 @@ impl<'p> Walker<'p> {
         let aggregation =
             table.and_then(|table| Aggregation::from_step(step, table, &flow.scan.rows));
         flow.scan.aggregations.push(aggregation);
-        let mut limits = self.limited_windows.iter();
-        let limit = limits.find(|(window, _)| std::ptr::eq(*window, step));
-        let ranking = table.zip(limit).and_then(|(table, (_, count))| {
-            Ranking::from_step(step, *count, table, &flow.columns, &flow.scan.rows)
-        });
-        flow.scan.rankings.push(ranking);
         if let Some(count) = newest_count(step, &flow.columns) {
             let rows = std::mem::take(&mut flow.scan.rows);
             flow.scan.newest.push(Newest { rows, count });
+            flow.scan.rankings.push(None);
+        } else {
+            let ranking = self.ranking(&flow, step);
+            flow.scan.rankings.push(ranking);
         }
         self.scans.add(flow.table_id, flow.scan);
+    }
+
+    /// Describes the step that consumes a scan, if it needs only the first rows of each series.
+    fn ranking(&self, flow: &Flow<'_>, step: &Json) -> Option<Ranking> {
+        let rows = &flow.scan.rows;
+        match kind(step) {
+            "Window" => {
+                let mut limits = self.limited_windows.iter();
+                let (_, count) = limits.find(|(window, _)| std::ptr::eq(*window, step))?;
+                let table = self.tables.get(&flow.table_id)?;
+                Ranking::from_window(step, *count, table, &flow.columns, rows)
+            }
+            "LimitBy" => Ranking::from_limit_by(step, flow.order?, &flow.columns, rows),
+            "Aggregating" => Ranking::from_aggregation(step, &flow.columns, rows),
+            _ => None,
+        }
     }
 }
 

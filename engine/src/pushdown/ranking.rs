@@ -1,58 +1,184 @@
-//! Recognizes `row_number() OVER (PARTITION BY tags ORDER BY column, …) <= N` in a plan.
+//! Recognizes the steps of a plan that need only the first rows of each series:
+//!
+//! - `row_number() OVER (PARTITION BY tags ORDER BY column, …) <= N`, and the same with `rank()`
+//! - `ORDER BY column, … LIMIT N BY tags`
+//! - `argMax(field, time)`, `argMin`, `max(time)` and `min(time)`, grouped by tags
 //!
 //! A series lies in one partition, so a row cannot be among the first N of that if N rows of its own series come before
 //! it. The node may leave such rows out. It keeps all that tie in the first sort key, so further keys do not matter.
 //!
-//! Nothing else may see the rows that are left out. The window step must therefore compute only the row number, and
+//! Nothing else may see the rows that are left out. A window step must therefore compute only the row number, and
 //! reach the filter through `Expression` and `Filter` steps alone.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value as Json;
 use sql_protocol::{ColumnType, Table, TopRows};
+use sql_syntax::tokenize;
 
 use super::constant::Constant;
 use super::rows::RowSet;
-use super::step::{Columns, advance, kind, list, text};
+use super::step::{Columns, advance, aggregate_name, kind, list, text};
 use super::time::Comparison;
 use super::value::Value;
+
+/// The index of the time among a table's columns.
+const TIME_COLUMN: u32 = 0;
 
 /// A scan of which only the first rows of each series matter.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Ranking {
-    pub top: TopRows,
-    /// Exactly the rows that are numbered.
+    /// One for each direction.
+    pub top: Vec<TopRows>,
+    /// The rows that are ranked.
     rows: RowSet,
+}
+
+/// The column that orders the rows of a series.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct SortKey {
+    column: u32,
+    is_ascending: bool,
+}
+
+impl SortKey {
+    /// The first key of a step that is no tag, if it is the time or a numeric field.
+    pub fn from_step(step: &Json, table: &Table, columns: &Columns<'_, Value>) -> Option<Self> {
+        let mut keys = list(step, "Sort Description").iter();
+        let key = keys.find(|key| !is_tag(&key["Column"], columns))?;
+        let column = match columns.get(key["Column"].as_str()?)? {
+            Value::Time(time) if time.is_column() => TIME_COLUMN,
+            Value::Field(column) => *column,
+            _ => return None,
+        };
+        let column_type = table.columns.get(column as usize)?.column_type();
+        if matches!(column_type, ColumnType::Boolean | ColumnType::String) {
+            return None;
+        }
+
+        Some(Self {
+            column,
+            is_ascending: key["Ascending"].as_bool()?,
+        })
+    }
+
+    pub fn is_nullable(self) -> bool {
+        self.column != TIME_COLUMN
+    }
 }
 
 impl Ranking {
     /// Describes a window step that consumes `rows` of a table, and whose row numbers matter up to `count`.
-    pub fn from_step(
+    pub fn from_window(
         step: &Json,
         count: u32,
         table: &Table,
         columns: &Columns<'_, Value>,
         rows: &RowSet,
     ) -> Option<Self> {
-        let value = |name: &Json| columns.get(name.as_str()?);
-        let key = list(step, "Sort Description").first()?;
-        let column = match value(&key["Column"])? {
-            Value::Time(time) if time.is_column() => 0,
-            Value::Field(column) => *column,
-            _ => return None,
-        };
-        let column_type = table.columns.get(column as usize)?.column_type();
-        let is_number = !matches!(column_type, ColumnType::Boolean | ColumnType::String);
-        let mut partition = list(step, "Partition By").iter();
-        let keeps_series = partition.all(|name| matches!(value(name), Some(Value::Tag(_))));
-        let top = TopRows {
-            column,
-            count,
-            is_ascending: key["Ascending"].as_bool()?,
-        };
-        (is_number && keeps_series && !rows.is_widened).then(|| Self {
-            top,
+        if !are_tags(list(step, "Partition By"), columns) {
+            return None;
+        }
+        Self::first_rows(SortKey::from_step(step, table, columns)?, count, rows)
+    }
+
+    /// Describes a `LimitBy` step that consumes `rows` in the order of `key`.
+    pub fn from_limit_by(
+        step: &Json,
+        key: SortKey,
+        columns: &Columns<'_, Value>,
+        rows: &RowSet,
+    ) -> Option<Self> {
+        if !are_tags(step["Columns"].as_array()?, columns) {
+            return None;
+        }
+        let count = (step["Length"].as_u64()?).checked_add(step["Offset"].as_u64()?)?;
+        Self::first_rows(key, u32::try_from(count.max(1)).ok()?, rows)
+    }
+
+    /// Describes an `Aggregating` step that consumes `rows`, if it looks only at the ends of series.
+    pub fn from_aggregation(
+        step: &Json,
+        columns: &Columns<'_, Value>,
+        rows: &RowSet,
+    ) -> Option<Self> {
+        let aggregates = list(step, "Aggregates");
+        if aggregates.is_empty() || !are_tags(step["Keys"].as_array()?, columns) {
+            return None;
+        }
+
+        // `argMax` skips the rows in which its field is null. The last row still makes the group exist.
+        let mut fields_by_direction: BTreeMap<bool, BTreeSet<u32>> = BTreeMap::new();
+        for aggregate in aggregates {
+            let (is_ascending, field) = series_end(aggregate, columns)?;
+            let fields = fields_by_direction.entry(is_ascending).or_default();
+            fields.extend(field);
+        }
+
+        let required = rows.required_fields()?;
+        let top = fields_by_direction
+            .into_iter()
+            .map(|(is_ascending, fields)| TopRows {
+                column: TIME_COLUMN,
+                count: 1,
+                is_ascending,
+                required_fields: required.iter().copied().collect(),
+                sought_fields: fields.into_iter().collect(),
+            });
+        Some(Self {
+            top: top.collect(),
             rows: rows.clone(),
         })
     }
+
+    fn first_rows(key: SortKey, count: u32, rows: &RowSet) -> Option<Self> {
+        let top = TopRows {
+            column: key.column,
+            count,
+            is_ascending: key.is_ascending,
+            required_fields: rows.required_fields()?.iter().copied().collect(),
+            sought_fields: Vec::new(),
+        };
+        Some(Self {
+            top: vec![top],
+            rows: rows.clone(),
+        })
+    }
+}
+
+fn is_tag(name: &Json, columns: &Columns<'_, Value>) -> bool {
+    let value = name.as_str().and_then(|name| columns.get(name));
+    matches!(value, Some(Value::Tag(_)))
+}
+
+fn are_tags(names: &[Json], columns: &Columns<'_, Value>) -> bool {
+    names.iter().all(|name| is_tag(name, columns))
+}
+
+/// If an aggregate picks the first or the last row in time, returns whether it is the first, and the field that it
+/// takes from there.
+fn series_end(aggregate: &Json, columns: &Columns<'_, Value>) -> Option<(bool, Option<u32>)> {
+    let name = aggregate_name(aggregate);
+    let arguments = list(aggregate, "Arguments").iter();
+    let arguments: Vec<&Value> = arguments
+        .map(|name| columns.get(name.as_str()?))
+        .collect::<Option<_>>()?;
+    let (field, time) = match (name, &arguments[..]) {
+        ("min" | "max", [Value::Time(time)])
+        | ("argMin" | "argMax", [Value::Tag(_), Value::Time(time)]) => (None, time),
+        ("argMin" | "argMax", [Value::Field(field), Value::Time(time)]) => (Some(*field), time),
+        _ => return None,
+    };
+    time.is_column()
+        .then_some((matches!(name, "min" | "argMin"), field))
+}
+
+/// Returns true if a query has the words `NULLS FIRST`.
+pub(super) fn has_nulls_first(query: &str) -> bool {
+    let words: Vec<_> = tokenize(query).map(|token| token.value()).collect();
+    words
+        .windows(2)
+        .any(|pair| pair[0].eq_ignore_ascii_case("NULLS") && pair[1].eq_ignore_ascii_case("FIRST"))
 }
 
 /// What is known about a column above a window step.
@@ -82,7 +208,9 @@ fn trace(step: &Json) -> Option<(&Json, Columns<'_, Numbering>, Option<Numbering
         ("Window", _, [function, others @ ..]) if others.iter().all(|other| other == function) => {
             let name = function.as_str()?;
             // Only the function's name shows where nulls go. By default they come last, in either direction.
-            let is_plain = name.to_ascii_lowercase().starts_with("row_number() over (")
+            let call = name.to_ascii_lowercase();
+            let is_plain = (call.starts_with("row_number() over (")
+                || call.starts_with("rank() over ("))
                 && !name.contains("NULLS FIRST");
             is_plain.then(|| (step, Columns::from([(name, Numbering::RowNumber)]), None))
         }

@@ -120,6 +120,8 @@ pub(super) struct RowSet {
     ranges: Vec<RowRange>,
     /// Whether the set may hold rows that do not satisfy the condition that it stands for.
     pub is_widened: bool,
+    /// If not empty, the only rows too many are those in which one of these fields is null.
+    required_fields: BTreeSet<u32>,
 }
 
 impl RowSet {
@@ -133,8 +135,25 @@ impl RowSet {
     }
 
     pub fn widened_if(mut self, is_widened: bool) -> Self {
-        self.is_widened |= is_widened;
+        if is_widened {
+            self.is_widened = true;
+            self.required_fields.clear();
+        }
         self
+    }
+
+    /// Stands for `field IS NOT NULL`.
+    pub fn with_value(field: u32) -> Self {
+        Self {
+            required_fields: BTreeSet::from([field]),
+            ..Self::unknown()
+        }
+    }
+
+    /// The fields such that exactly the rows of the set that have them all satisfy the condition; `None` if the set is
+    /// wider than that.
+    pub fn required_fields(&self) -> Option<&BTreeSet<u32>> {
+        (!self.is_widened || !self.required_fields.is_empty()).then_some(&self.required_fields)
     }
 
     /// The rows from `min` to `max` nanoseconds, inclusive.
@@ -169,7 +188,15 @@ impl RowSet {
     pub fn intersection(&self, other: &Self) -> Self {
         let pairs = (self.ranges.iter())
             .flat_map(|a| other.ranges.iter().filter_map(|b| a.intersection(b)));
-        Self::from_ranges(pairs).widened_if(self.is_widened || other.is_widened)
+        let both = Self::from_ranges(pairs);
+        match (self.required_fields(), other.required_fields()) {
+            (Some(fields), Some(others)) if !both.is_widened => Self {
+                is_widened: self.is_widened || other.is_widened,
+                required_fields: fields | others,
+                ..both
+            },
+            _ => both.widened_if(true),
+        }
     }
 
     /// The rows for which the condition is false. Times and tags are never null, so an exact condition is true or false
@@ -247,6 +274,7 @@ impl RowSet {
         Self {
             ranges: set,
             is_widened,
+            required_fields: BTreeSet::new(),
         }
     }
 }

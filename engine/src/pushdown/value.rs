@@ -19,6 +19,8 @@ pub(super) enum Value {
     Tag(u32),
     /// The field with this column index.
     Field(u32),
+    /// Whether the field with this column index is null.
+    IsNull(u32),
     Constant(Constant),
     /// A condition that holds for no row outside this set.
     Condition(RowSet),
@@ -47,6 +49,8 @@ impl Value {
 #[derive(Debug)]
 pub(super) struct Scope {
     pub has_session_zone: bool,
+    /// Whether the query may have `NULLS FIRST`, which the plan does not show for `ORDER BY`.
+    pub may_sort_nulls_first: bool,
     /// The values of sets, by name.
     pub sets: BTreeMap<String, BTreeSet<String>>,
     /// Whether a tag was tested against a set that is not in `sets`.
@@ -57,6 +61,7 @@ impl Scope {
     pub fn new(has_session_zone: bool) -> Self {
         Self {
             has_session_zone,
+            may_sort_nulls_first: true,
             sets: BTreeMap::new(),
             has_unknown_set: false,
         }
@@ -87,6 +92,18 @@ impl Scope {
             return Some(Value::Condition(value.rows().negation()));
         }
         match (function, arguments) {
+            ("isNull", [Value::Field(column)]) => Some(Value::IsNull(*column)),
+            // ClickHouse turns `isNull` into this if nothing else uses the field.
+            (
+                "getSubcolumn",
+                [
+                    Value::Field(column),
+                    Value::Constant(Constant::String(name)),
+                ],
+            ) => (name == "null").then_some(Value::IsNull(*column)),
+            ("isNotNull", [Value::Field(column)]) | ("not", [Value::IsNull(column)]) => {
+                Some(Value::Condition(RowSet::with_value(*column)))
+            }
             ("not", [value]) => Some(Value::Condition(value.rows().negation())),
             ("and", _) => conditions()
                 .reduce(|a, b| a.intersection(&b))

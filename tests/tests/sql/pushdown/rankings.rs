@@ -1,4 +1,4 @@
-//! Sending only the top rows of each series never changes what `row_number()` selects.
+//! Sending only the top rows of each series never changes what `row_number()`, `LIMIT BY` or `argMax` select.
 
 use process_tests::random::{SeededRng, seed_or};
 use process_tests::{Reply, Sandbox, setting};
@@ -7,7 +7,7 @@ use super::conditions::{Generator, TimePool};
 use super::shortcuts::result;
 use super::{PANEL_DAY, random_lines};
 use crate::random::{Choose, HOSTS, MINUTE, REGIONS, SECOND, tag_set};
-use crate::request::{SqlClient, compact, start_with_database};
+use crate::request::{SqlClient, compact, cost, start_with_database};
 
 /// Any of the rows that tie may be chosen, so each statement returns only what it sorts by, or leaves no ties. A result
 /// cannot tell NaN from null, but its text can.
@@ -19,6 +19,13 @@ pub const STATEMENTS: &[&str] = &[
     "SELECT * FROM (SELECT *, row_number() OVER (<partition> ORDER BY <key> <order>, time, host, region) AS r FROM cpu WHERE <simple>) WHERE <place> AND <condition>",
     "SELECT *, row_number() OVER (PARTITION BY host ORDER BY <key> <order>, time, region) AS r FROM cpu WHERE time BETWEEN '<nanosecond>' AND '2021-04-09' OR host = <host> QUALIFY <place>",
     "SELECT count(), sum(r) FROM (SELECT row_number() OVER (<partition> ORDER BY <key> <order>) AS r FROM cpu WHERE <condition>) WHERE <place>",
+    "SELECT *, <numbering> OVER (<partition> ORDER BY <key> <order>, time, host, region) AS r FROM cpu WHERE <present> QUALIFY <place>",
+    "SELECT *, rank() OVER (<partition> ORDER BY <key> <order>) AS r FROM cpu WHERE <simple> QUALIFY <place>",
+    "SELECT * FROM cpu WHERE <present> ORDER BY <key> <order>, time, host, region LIMIT <first rows> BY <series key>",
+    "SELECT time, host, region FROM cpu WHERE <present> AND <simple> ORDER BY region, <key> <order>, time, host LIMIT <first rows> BY <series key>",
+    "SELECT host, region, <end>, <end> AS second FROM cpu GROUP BY host, region",
+    "SELECT host, region, <end>, <end> AS second FROM cpu WHERE <present> AND <simple> GROUP BY host, region",
+    "SELECT host, min(time), max(time) FROM cpu WHERE <present> GROUP BY ROLLUP(host)",
 ];
 
 #[rustfmt::skip]
@@ -29,6 +36,11 @@ pub fn templates(kind: &str) -> Option<&'static [&'static str]> {
         "order" => &["", "ASC", "DESC", "DESC", "DESC", "DESC NULLS LAST", "ASC NULLS LAST", "NULLS FIRST"],
         "partition" => &["", "PARTITION BY host", "PARTITION BY region", "PARTITION BY region, host", "PARTITION BY toString(host)", "PARTITION BY host, toDate(time)"],
         "place" => &["r = 1", "r = 3", "r BETWEEN 2 AND 4", "r BETWEEN 1 AND 30", "r BETWEEN 1 AND 2", "r = 1", "r <compare> 3", "5 <compare> r"],
+        "numbering" => &["row_number()", "row_number()", "rank()"],
+        "present" => &["v IS NOT NULL", "v IS NOT NULL", "NOT v IS NULL", "v IS NOT NULL AND n IS NOT NULL", "n IS NOT NULL", "true", "v IS NULL", "(v IS NOT NULL OR host = 'a')"],
+        "first rows" => &["1", "3", "2 OFFSET 3", "40"],
+        "series key" => &["host", "host", "region", "host, region", "n"],
+        "end" => &["argMax(v, time)", "argMax(v, time)", "argMin(v, time)", "argMax(n, time)", "argMin(n, time)", "max(time)", "min(time)", "argMax(host, time)", "count()"],
         _ => return None,
     })
 }
@@ -47,7 +59,12 @@ fn write_points(sql: &SqlClient, rng: &mut SeededRng) {
             let time = PANEL_DAY * SECOND + (rng.below(600) as i64 - 300) * 5 * MINUTE;
             let mut fields = format!("n={}i", rng.below(60) as i64 - 30);
             if rng.one_in(sparseness) {
-                fields += &format!(",v={}", rng.below(400) as f64 / 4.0);
+                let v = format!("v={}", rng.below(400) as f64 / 4.0);
+                fields = if rng.one_in(4) {
+                    v
+                } else {
+                    format!("{fields},{v}")
+                };
             }
             lines += &format!("cpu{tags} {fields} {time}\n");
         }
@@ -62,7 +79,7 @@ fn random_rankings_are_the_same_without_pushdown_while_the_points_change() {
     let (node, sql) = start_with_database(&sandbox);
     let pool = TimePool::around(&[PANEL_DAY], &mut rng);
     sql.write(&random_lines("mem", &[0; 9], &mut rng));
-    let count = setting::env_number("SQL_STATEMENTS", 80);
+    let count = setting::env_number("SQL_STATEMENTS", 160);
     let (mut pushed_down, mut rejected) = (0, 0);
     for round in 0..4 {
         match round {
@@ -109,6 +126,23 @@ const FORMS: &[(&str, bool)] = &[
     ("SELECT * FROM cpu WHERE time > now() - INTERVAL 40 YEAR QUALIFY ROW_NUMBER() OVER $W = 1", true),
     ("SELECT * FROM cpu QUALIFY row_number() OVER (PARTITION BY host, region ORDER BY time DESC) = 1", true),
     ("SELECT *, row_number() OVER $W AS r FROM cpu QUALIFY r < 3", true),
+    ("SELECT * FROM cpu WHERE v IS NOT NULL QUALIFY row_number() OVER $W = 1", true),
+    ("SELECT * FROM cpu QUALIFY rank() OVER (PARTITION BY host ORDER BY n) <= 3", true),
+    ("SELECT * FROM cpu ORDER BY v DESC, time, region LIMIT 2 BY host", true),
+    ("SELECT host, time FROM cpu WHERE v IS NOT NULL ORDER BY host, time DESC LIMIT 1, 2 BY host", true),
+    ("SELECT host, region, argMax(v, time) - argMin(n, time) FROM cpu GROUP BY host, region", true),
+    ("SELECT host, max(time) FROM cpu GROUP BY host", true),
+    ("SELECT * FROM cpu ORDER BY v NULLS /**/ first, time, region LIMIT 2 BY host", false),
+    ("SELECT * FROM cpu ORDER BY v, time, host, region LIMIT 2 BY n", false),
+    ("SELECT * FROM (SELECT * FROM cpu ORDER BY v, time, region) WHERE n > 0 ORDER BY v, time, region LIMIT 2 BY host", false),
+    ("SELECT * FROM cpu WHERE v IS NULL QUALIFY row_number() OVER $W = 1", false),
+    ("SELECT * FROM cpu WHERE v IS NOT NULL OR n IS NOT NULL QUALIFY row_number() OVER $W = 1", false),
+    ("SELECT * FROM cpu WHERE v IS NOT NULL AND n > 0 QUALIFY row_number() OVER $W = 1", false),
+    ("SELECT host, region, argMax(v, time), count() FROM cpu GROUP BY host, region", false),
+    ("SELECT host, region, argMax(tuple(v), time) FROM cpu GROUP BY host, region", false),
+    ("SELECT host, region, argMax(v, time) FROM cpu WHERE v > 50 GROUP BY host, region", false),
+    ("SELECT host, region, argMax(v, time) FROM cpu GROUP BY host, region, toDate(time)", false),
+    ("SELECT host, n, max(time) FROM cpu GROUP BY GROUPING SETS ((host), (n))", false),
     ("SELECT * FROM $R WHERE r <= 3 OR n = 0", false),
     ("SELECT * FROM $R WHERE NOT r <= 3", false),
     ("SELECT * FROM $R WHERE r - 5 <= 3", false),
@@ -147,4 +181,40 @@ fn ranking_gets_the_top_rows_only_if_nothing_sees_the_others() {
         }
     }
     assert!(unexpected.is_empty(), "{unexpected:#?}");
+}
+
+#[test]
+fn latest_values_read_few_rows_although_a_series_has_stopped_and_another_lacks_the_field() {
+    const POINTS: i64 = 20_000;
+    let sandbox = Sandbox::new();
+    let (node, sql) = start_with_database(&sandbox);
+    let line = |host: &str, fields: &str, second: i64| {
+        format!("cpu,host={host} {fields} {}\n", second * SECOND)
+    };
+    let mut lines = line("stopped", "v=1,n=1i", 50) + &line("without", "n=2i", 70);
+    for second in 0..POINTS {
+        lines += &line("dense", &format!("v={second},n=3i"), second);
+        let fields = if second % 9 == 4 {
+            format!("v={second}")
+        } else {
+            "n=4i".to_owned()
+        };
+        lines += &line("sparse", &fields, second);
+    }
+    sql.write(&lines);
+    compact(&node);
+
+    for statement in [
+        "SELECT host, argMax(v, time), argMax(n, time) FROM cpu GROUP BY host",
+        "SELECT host, argMin(v, time) FROM cpu GROUP BY host",
+        "SELECT * FROM cpu WHERE v IS NOT NULL ORDER BY time DESC LIMIT 2 BY host",
+        "SELECT * FROM cpu WHERE v IS NOT NULL QUALIFY row_number() OVER (PARTITION BY host ORDER BY time DESC) = 1",
+    ] {
+        let pushed = sql.send(statement);
+        let plain = sql.with("pushdown", "false").send(statement);
+        assert_eq!(pushed.status, 200, "{statement}: {}", pushed.text());
+        assert_eq!(result(&pushed), result(&plain), "{statement}");
+        let rows = cost(&pushed, "rows");
+        assert!(rows < POINTS as u64 / 20, "{statement}: {rows} rows");
+    }
 }

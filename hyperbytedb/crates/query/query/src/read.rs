@@ -9,7 +9,8 @@ mod open;
 mod plan;
 
 pub use direct::{
-    DirectReader, NewestPoints, PartialAggregates, SeriesPoints, SeriesScan, SeriesStream,
-    TableColumn, TablePeriod, TableRange, TopPoints, aggregate_table, scan_table,
+    DirectReader, NewestPoints, PartialAggregates, PointOrder,
+    SeriesPoints, SeriesScan, SeriesStream, TableColumn, TablePeriod, TableRange, TopPoints,
+    aggregate_table, scan_table,
 };
 pub use open::Snapshot;

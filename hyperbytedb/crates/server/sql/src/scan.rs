@@ -128,21 +128,24 @@ impl TableScan {
             Err(error) => return ignore_closed_socket(error),
         };
         let mut written = Ok(());
-        let write = |arrays| {
-            written = RecordBatch::try_new(schema.clone(), request.complete(arrays))
-                .and_then(|batch| writer.write(&batch));
+        let mut write = |arrays| {
+            if written.is_ok() {
+                written = RecordBatch::try_new(schema.clone(), request.complete(arrays))
+                    .and_then(|batch| writer.write(&batch));
+            }
             written.is_ok()
         };
+        let columns = &request.columns;
         match &request.partials {
             Some(partials) => aggregate_table(view, partials, &ranges, context, write)?,
-            None => scan_table(
-                view,
-                &request.columns,
-                &ranges,
-                request.top.as_ref(),
-                context,
-                write,
-            )?,
+            None if request.top.is_empty() => {
+                scan_table(view, columns, &ranges, None, context, write)?
+            }
+            None => {
+                for top in &request.top {
+                    scan_table(view, columns, &ranges, Some(top), context, &mut write)?;
+                }
+            }
         }
         written
             .and_then(|()| writer.finish())

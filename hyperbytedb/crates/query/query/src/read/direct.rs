@@ -39,7 +39,7 @@ use crate::scan::{BatchStream, Scan, ScanOutput, ScanPlan, ScanReader, TableName
 
 pub use series::{SeriesPoints, SeriesScan, SeriesStream};
 pub use table_scan::{
-    NewestPoints, PartialAggregates, TableColumn, TablePeriod, TableRange, TopPoints,
+    NewestPoints, PartialAggregates, PointOrder, TableColumn, TablePeriod, TableRange, TopPoints,
     aggregate_table, scan_table,
 };
 

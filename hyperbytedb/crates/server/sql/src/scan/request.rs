@@ -10,7 +10,7 @@ use arrow_schema::{DataType, Field, Schema, TimeUnit};
 use points::FieldType;
 use query::expression::compile_regex;
 use query::read::{
-    NewestPoints, PartialAggregates, TableColumn, TablePeriod, TableRange, TopPoints,
+    NewestPoints, PartialAggregates, PointOrder, TableColumn, TablePeriod, TableRange, TopPoints,
 };
 use query::scan::{AggregateCall, AggregateFunction, BucketInterval};
 use query::scan_stats::Pushdown;
@@ -23,6 +23,8 @@ use crate::table::SqlColumn;
 /// Splitting ranges into disjoint segments takes quadratic time. With more ranges than this, all rows are sent.
 const RANGES_MAX: usize = 1024;
 const PERIODS_MAX: usize = 1024;
+/// One for each end of the series.
+const TOP_ROWS_MAX: usize = 2;
 /// A scan compiles only so many patterns, and ignores the others.
 const PATTERNS_MAX: usize = 128;
 
@@ -33,7 +35,7 @@ pub(super) struct ScanRequest {
     pub partials: Option<PartialAggregates>,
     /// The position of each sum as a float in the stream, with that of its count.
     float_sums: Vec<(usize, usize)>,
-    pub top: Option<TopPoints>,
+    pub top: Vec<TopPoints>,
 }
 
 impl ScanRequest {
@@ -52,10 +54,9 @@ impl ScanRequest {
             newest: Vec::new(),
             partials: None,
             float_sums: float_sums(calls, request.columns.len())?,
-            top: request
-                .top
+            top: (request.top.iter())
                 .map(|top| top_points(top, request, table))
-                .transpose()?,
+                .collect::<Result<_, _>>()?,
         };
         scan.add_ranges(request, table)?;
         if let Some(partials) = &request.partials {
@@ -83,12 +84,14 @@ impl ScanRequest {
         let newest_ranges = request.newest.iter().map(|rows| rows.ranges.len().max(1));
         if request.ranges.len() + newest_ranges.sum::<usize>() > RANGES_MAX {
             self.ranges = translator.ranges(&[ScanRange::ALL])?;
-            self.top = None;
+            self.top.clear();
             return Ok(());
         }
         self.ranges = translator.ranges(&request.ranges)?;
-        // The top points might be among those that the engine discards.
-        self.top.take_if(|_| translator.has_widened);
+        if translator.has_widened {
+            // The top points might be among those that the engine discards.
+            self.top.clear();
+        }
         for newest in &request.newest {
             let ranges = translator.ranges(&newest.ranges)?;
             if translator.has_widened {
@@ -105,7 +108,7 @@ impl ScanRequest {
     pub fn pushdown(&self) -> impl Iterator<Item = Pushdown> {
         let plain = match self.partials {
             Some(_) => Pushdown::Aggregates,
-            None if self.top.is_some() => Pushdown::TopRows,
+            None if !self.top.is_empty() => Pushdown::TopRows,
             None => Pushdown::Rows,
         };
         let plain = (!self.ranges.is_empty()).then_some(plain);
@@ -183,22 +186,39 @@ fn find_column(columns: &[SqlColumn], index: u32) -> Result<&TableColumn, SqlErr
 }
 
 fn top_points(
-    top: TopRows,
+    top: &TopRows,
     request: &OpenScan,
     table: &[SqlColumn],
 ) -> Result<TopPoints, SqlError> {
-    let is_valid = request.columns.contains(&top.column)
+    let invalid = || SqlError::protocol("the scan cannot have these top rows");
+    let is_valid = request.top.len() <= TOP_ROWS_MAX
+        && top.required_fields.len().max(top.sought_fields.len()) <= request.columns.len()
         && request.newest.is_empty()
         && request.partials.is_none();
-    let field = match find_column(table, top.column)? {
-        TableColumn::Time if is_valid => None,
-        TableColumn::Field(field) if is_valid => Some(field.clone()),
-        _ => return Err(SqlError::protocol("the scan cannot have these top rows")),
+    if !is_valid {
+        return Err(invalid());
+    }
+
+    let requested_field = |index: &u32| match find_column(table, *index)? {
+        TableColumn::Field(field) if request.columns.contains(index) => Ok(field.clone()),
+        _ => Err(invalid()),
+    };
+    let requested_fields = |indexes: &[u32]| {
+        let fields = indexes.iter().map(requested_field);
+        fields.collect::<Result<Vec<_>, _>>()
+    };
+    let order = match find_column(table, top.column)? {
+        TableColumn::Time => PointOrder::Time {
+            sought_fields: requested_fields(&top.sought_fields)?,
+        },
+        _ if top.sought_fields.is_empty() => PointOrder::Field(requested_field(&top.column)?),
+        _ => return Err(invalid()),
     };
     Ok(TopPoints {
-        field,
+        order,
         count: top.count.max(1) as usize,
         is_ascending: top.is_ascending,
+        required_fields: requested_fields(&top.required_fields)?,
     })
 }
 

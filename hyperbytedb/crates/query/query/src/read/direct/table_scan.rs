@@ -3,6 +3,7 @@
 //! An InfluxQL scan skips the points that lack the requested fields. Here the rows must not depend on the columns, or
 //! `count(*)` would change with the select list. A point exists as long as any of its fields has a value.
 
+mod ends;
 mod newest;
 mod partials;
 mod top;
@@ -16,7 +17,7 @@ use storage::{ReadView, Rows, SeriesFilter, SeriesId, SeriesSet, TimeSpan, tag_a
 
 pub use self::newest::NewestPoints;
 pub use self::partials::{PartialAggregates, TablePeriod, aggregate_table};
-pub use self::top::TopPoints;
+pub use self::top::{PointOrder, TopPoints};
 use super::units::{ScanUnits, has_any_value};
 use crate::context::QueryContext;
 use crate::error::QueryError;
@@ -79,15 +80,13 @@ pub fn scan_table(
     });
     let reader = PointReader::new(view, fields.collect(), context);
     for segment in open_segments(view, ranges, context)? {
-        let send = |rows: &Rows, units: &ScanUnits| {
-            let candidates = top.map_or(Ok(None), |top| top.candidates(rows, units))?;
-            Ok(visit(project(
-                candidates.as_ref().unwrap_or(rows),
-                columns,
-                units,
-            )?))
+        let part = segment.view(view, TimeSpan::ALL);
+        let send = |rows: &Rows, units: &ScanUnits| Ok(visit(project(rows, columns, units)?));
+        let goes_on = match top {
+            Some(top) => top.read(&reader, part, send)?,
+            None => reader.read(part, send)?,
         };
-        if !reader.read(segment.view(view, TimeSpan::ALL), send)? {
+        if !goes_on {
             break;
         }
     }
@@ -298,6 +297,15 @@ fn tag_values(
         let runs: Vec<_> = runs.collect();
         tag_array(runs.iter().map(|(value, length)| (value.as_ref(), *length)))
     })
+}
+
+fn field_columns(
+    rows: &Rows,
+    fields: &[FieldRef],
+    units: &ScanUnits,
+) -> Result<Vec<ArrayRef>, QueryError> {
+    let columns = fields.iter().map(|field| field_values(rows, field, units));
+    columns.collect()
 }
 
 fn field_values(rows: &Rows, field: &FieldRef, units: &ScanUnits) -> Result<ArrayRef, QueryError> {

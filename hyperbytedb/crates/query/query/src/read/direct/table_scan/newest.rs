@@ -5,12 +5,12 @@ use std::collections::BinaryHeap;
 
 use storage::{ReadView, TimeSpan};
 
+use super::ends::{GROWTH_FACTOR, expected_length, nearest_source};
 use super::{PointReader, TableRange, select_segments};
 use crate::context::QueryContext;
 use crate::error::QueryError;
+use crate::read::direct::first_last::SeriesEnd;
 
-/// Each window is at least this many times as long as the one before.
-const GROWTH_FACTOR: u64 = 4;
 /// The search holds a time for each point. For more points than this, the ranges stay as they are.
 const POINTS_MAX: usize = 1 << 20;
 
@@ -53,7 +53,7 @@ impl NewestPoints {
         let mut newest = BinaryHeap::new();
         for segment in select_segments(view, &self.ranges, context)?.iter().rev() {
             let (mut rest, mut length) = (segment.view(view, TimeSpan::ALL), 0_u64);
-            while let Some(source) = newest_source(&rest)? {
+            while let Some(source) = nearest_source(&rest, SeriesEnd::Last)? {
                 context.check()?;
                 let expected = expected_length(&rest, source, self.count - newest.len());
                 length = length.saturating_mul(GROWTH_FACTOR).max(expected);
@@ -80,27 +80,4 @@ impl NewestPoints {
         }
         Ok(None)
     }
-}
-
-/// The time range of the file or run that ends last, among those that may have points of the view.
-fn newest_source(view: &ReadView) -> Result<Option<TimeSpan>, QueryError> {
-    let runs = view.runs.iter().map(|run| run.time_span());
-    let newest_run = runs.max_by_key(|span| span.last);
-    let mut files: Vec<_> = view.files.iter().collect();
-    files.sort_by_key(|file| Reverse(file.time_span().last));
-    for file in files {
-        if newest_run.is_some_and(|run| run.last >= file.time_span().last) {
-            break;
-        }
-        if !view.file_parts(file, u64::MAX)?.is_empty() {
-            return Ok(Some(file.time_span()));
-        }
-    }
-    Ok(newest_run)
-}
-
-/// The time in which a source has about `count` points of the view, in nanoseconds.
-fn expected_length(view: &ReadView, source: TimeSpan, count: usize) -> u64 {
-    let share = count as f64 / view.estimate_slice_rows(source).max(1) as f64;
-    ((source.last.abs_diff(source.first) as f64 * share) as u64).max(1)
 }

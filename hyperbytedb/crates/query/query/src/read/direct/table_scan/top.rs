@@ -1,45 +1,76 @@
 //! Leaves out the points that cannot be among the first of their series in some order.
 
-use std::sync::Arc;
+use arrow_array::{Array, ArrayRef};
+use storage::{ReadView, Rows};
 
-use arrow_array::{ArrayRef, Int64Array};
-use storage::Rows;
-
-use super::field_values;
+use super::ends::EndSearch;
+use super::{PointReader, field_columns, field_values};
 use crate::error::QueryError;
+use crate::read::direct::first_last::SeriesEnd;
 use crate::read::direct::top_n::candidate_rows;
 use crate::read::direct::units::ScanUnits;
 use crate::scan::{FieldRef, TopN};
 
-/// The first `count` points of each series, and those that tie with the last of them. Points without a value come last.
+/// The first `count` points of each series, and those that tie with the last of them. All fields must be among the
+/// scan's columns.
 #[derive(Debug, Clone)]
 pub struct TopPoints {
-    /// The field to sort by, which must be among the scan's columns. `None` is the time.
-    pub field: Option<FieldRef>,
+    pub order: PointOrder,
     pub count: usize,
     pub is_ascending: bool,
+    /// Only the points that have all these fields count.
+    pub required_fields: Vec<FieldRef>,
+}
+
+/// What the points of a series are sorted by.
+#[derive(Debug, Clone)]
+pub enum PointOrder {
+    /// For each of the sought fields, the first points that have it are needed too.
+    Time { sought_fields: Vec<FieldRef> },
+    /// Points without a value come last.
+    Field(FieldRef),
 }
 
 impl TopPoints {
-    /// The rows of a batch that may be among these points; `None` if all may.
-    pub(super) fn candidates(
+    /// As [`PointReader::read`], for these points and possibly more.
+    pub(super) fn read(
         &self,
-        rows: &Rows,
-        units: &ScanUnits,
-    ) -> Result<Option<Rows>, QueryError> {
-        let values: ArrayRef = match &self.field {
-            Some(field) => field_values(rows, field, units)?,
-            None => Arc::new(Int64Array::from(rows.times.clone())),
-        };
+        reader: &PointReader<'_>,
+        view: ReadView,
+        mut visit: impl FnMut(&Rows, &ScanUnits) -> Result<bool, QueryError>,
+    ) -> Result<bool, QueryError> {
+        match &self.order {
+            PointOrder::Time { sought_fields } => {
+                let end = if self.is_ascending {
+                    SeriesEnd::First
+                } else {
+                    SeriesEnd::Last
+                };
+                EndSearch::new(end, self.count, &self.required_fields, sought_fields)
+                    .read(reader, view, visit)
+            }
+            PointOrder::Field(field) => reader.read(view, |rows, units| {
+                let complete = with_fields(rows, &self.required_fields, units)?;
+                let rows = complete.as_ref().unwrap_or(rows);
+                if rows.is_empty() {
+                    return Ok(true);
+                }
+
+                let candidates = self.candidates(rows, &field_values(rows, field, units)?);
+                visit(candidates.as_ref().unwrap_or(rows), units)
+            }),
+        }
+    }
+
+    /// The rows of a batch that may be among the first in the order of `values`; `None` if all may.
+    fn candidates(&self, rows: &Rows, values: &ArrayRef) -> Option<Rows> {
         let top_n = TopN {
             field: 0,
             count: self.count,
             bottom: self.is_ascending,
             window: None,
         };
-        let Some(best) = candidate_rows(&rows.series, &rows.times, &values, top_n) else {
-            return Ok(None);
-        };
+        let best = candidate_rows(&rows.series, &rows.times, values, top_n)?;
         let (mut positions, mut rest) = (Vec::new(), best.as_slice());
         for (_, series) in rows.by_series() {
             let (own, others) =
@@ -52,6 +83,23 @@ impl TopPoints {
                 positions.extend(own);
             }
         }
-        Ok((positions.len() < rows.len()).then(|| rows.take(&positions, None)))
+        (positions.len() < rows.len()).then(|| rows.take(&positions, None))
     }
+}
+
+/// The rows that have all the fields; `None` if all do.
+fn with_fields(
+    rows: &Rows,
+    fields: &[FieldRef],
+    units: &ScanUnits,
+) -> Result<Option<Rows>, QueryError> {
+    let columns = field_columns(rows, fields, units)?;
+    if columns.iter().all(|column| column.null_count() == 0) {
+        return Ok(None);
+    }
+
+    let positions =
+        (0..rows.len()).filter(|row| columns.iter().all(|column| column.is_valid(*row)));
+    let positions: Vec<u32> = positions.map(|row| row as u32).collect();
+    Ok(Some(rows.take(&positions, None)))
 }
