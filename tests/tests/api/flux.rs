@@ -1,6 +1,7 @@
 //! Flux at `/api/v2/query`. The crate `flux` tests the language; these tests cover what the node adds to it.
 
 mod corpus;
+mod latest;
 mod limits;
 mod pipelines;
 mod rights;

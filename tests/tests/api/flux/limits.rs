@@ -2,6 +2,8 @@
 
 use process_tests::{Node, Sandbox};
 
+use super::corpus::answer::difference;
+use super::pipelines::ask;
 use super::{assert_refused, column, send};
 
 const HOSTS: usize = 200;
@@ -42,6 +44,42 @@ fn series_stream_past_the_memory_limit_and_holding_them_all_is_refused() {
     check(&node);
     node.stop();
     check(&sandbox.start());
+}
+
+#[test]
+fn shortcuts_fit_a_memory_limit_that_the_results_for_all_series_exceed() {
+    let mut sandbox = Sandbox::new();
+    let node = start(&sandbox);
+    // In Flux's order, these two come first and last.
+    node.client()
+        .write("db", "m,az=1,host=100 v=7i,w=1i 5\nm,zone=1 w=2i 6");
+    let kept = r#"keep(columns: ["_time", "_value", "_field"])"#;
+    let scripts = [
+        format!(
+            r#"{READ} |> group(columns: ["_field"]) |> aggregateWindow(every: 2ns, fn: max, createEmpty: false)"#
+        ),
+        format!(
+            "{READ} |> aggregateWindow(every: 2ns, fn: mean, createEmpty: false) |> cumulativeSum() |> group() |> last()"
+        ),
+        format!("{READ} |> tail(n: 900) |> mean()"),
+        format!(r#"{READ} |> group() |> sort(columns: ["_time"], desc: true) |> limit(n: 1000)"#),
+        format!(r#"{READ} |> group(columns: ["_field"]) |> set(key: "unit", value: "W") |> max()"#),
+        format!(r#"{READ} |> keep(columns: ["host"]) |> group() |> unique(column: "host")"#),
+        format!("data = {READ} |> {kept}\ndata |> min() |> yield(name: \"min\")\ndata |> mean()"),
+    ];
+    let expected = scripts.each_ref().map(|script| ask(&node, script, false).0);
+    node.stop();
+
+    sandbox.set("query", "memory_max_mb", "4");
+    let node = sandbox.start();
+    for (script, expected) in scripts.iter().zip(expected) {
+        assert!(expected.is_ok(), "{script}: {expected:?}");
+        assert_eq!(
+            difference(&expected, &ask(&node, script, true).0),
+            None,
+            "{script}"
+        );
+    }
 }
 
 #[test]

@@ -47,6 +47,7 @@ const GROUPS: &[&str] = &[
     r#"|> group(columns: ["_measurement", "_field", "host"])"#, r#"|> group(columns: ["az", "host"])"#, "|> group()",
     r#"|> keep(columns: ["_time", "_value", "rack", "_field"])"#, r#"|> set(key: "host", value: "all") |> drop(columns: ["_start"])"#,
     r#"|> filter(fn: (r) => r.host > "a" or r.rack > "x")"#, r#"|> filter(fn: (r) => r.host < "c") |> group(columns: ["_field"])"#,
+    r#"|> group(columns: ["rack", "_field"]) |> set(key: "unit", value: "W")"#,
     r#"|> filter(fn: (r) => contains(value: r.host, set: ["a", "c", "x", "y", "z"]))"#,
 ];
 const FUNCTIONS: &[&str] = &[
@@ -59,7 +60,7 @@ const WINDOWS: &[&str] = &[
     r#"every: 1d, location: {zone: "Europe/Berlin", offset: 0h}"#,
 ];
 
-fn pick<'a>(rng: &mut SeededRng, choices: &[&'a str]) -> &'a str {
+pub fn pick<'a>(rng: &mut SeededRng, choices: &[&'a str]) -> &'a str {
     choices[rng.below(choices.len())]
 }
 
@@ -158,7 +159,7 @@ impl Model {
 }
 
 /// Also returns the number of rows that the node has read, unless the answer was streamed.
-fn ask(node: &Node, script: &str, pushdown: bool) -> (Answer, Option<u64>) {
+pub fn ask(node: &Node, script: &str, pushdown: bool) -> (Answer, Option<u64>) {
     let body = json!({"query": script, "dialect": annotated()}).to_string();
     let target = format!("{ROUTE}?pushdown={pushdown}");
     let headers = [("X-Hyperbytedb-Cost", "true")];

@@ -8,6 +8,7 @@
 
 mod aggregates;
 mod condition;
+mod last_rows;
 mod listing;
 mod points;
 mod selection;

@@ -54,7 +54,7 @@ impl<'a> BucketReader<'a> {
 }
 
 /// The matching values of each field that has any. `is_filtered` is true if the scan has applied the predicates.
-fn split_fields(
+pub fn split_fields(
     points: &SeriesPoints,
     measurement: &Arc<str>,
     table: &TableSelection,

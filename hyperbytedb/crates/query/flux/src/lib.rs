@@ -44,7 +44,7 @@ pub use plan::{Options, Plan, compile};
 pub use program::{MissingFeature, may_write, missing};
 pub use storage::{
     Access, Aggregate, AggregateFunction, Bucket, BucketRef, Budget, Comparison, FIELD, FieldType,
-    FieldValue, FixedWindow, MEASUREMENT, MemoryLimit, Points, Predicate, Read, Series,
+    FieldValue, FixedWindow, MEASUREMENT, MemoryLimit, PivotedRow, Points, Predicate, Read, Series,
     SeriesStream, Snapshot, Storage, Tags, TextTest,
 };
 

@@ -5,6 +5,7 @@
 //! when the closure is created. The tree otherwise has the shape of [`flux_syntax::ast`].
 
 mod names;
+mod purity;
 mod resolve;
 mod uses;
 

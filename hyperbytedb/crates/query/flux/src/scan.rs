@@ -246,7 +246,7 @@ pub(crate) fn concat_series(tables: Vec<Table>, run: RunContext<'_>) -> Result<T
 }
 
 /// Sorts the columns that follow `_start`, `_stop`, `_time` and `_value` by name.
-fn sort_tags(columns: &mut [Column]) {
+pub(crate) fn sort_tags(columns: &mut [Column]) {
     columns[4..].sort_unstable_by(|one, other| one.name.cmp(&other.name));
 }
 

@@ -114,6 +114,19 @@ pub struct Aggregate {
     /// Only with `Count`, `Sum`, `Mean` and `Any`: the series of a measurement that agree in these tags may be combined, for each
     /// field. [`Series::tags`] then holds only these tags. Sorted, and without `_measurement` and `_field`.
     pub group_by: Option<Vec<Arc<str>>>,
+    /// Only with `Last` and its times, without a window: further points that are needed.
+    pub pivoted_row: Option<PivotedRow>,
+}
+
+/// The last row with a value in some column, in the table that a pivot by `_time` and `_field` makes of a series.
+///
+/// Storage must return enough points that their pivot has the same such row, with the values of all fields at its time.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PivotedRow {
+    /// It need not be a field.
+    pub column: Arc<str>,
+    /// Whether the rows stay in the pivot's order, instead of being sorted by time.
+    pub by_position: bool,
 }
 
 impl Aggregate {
@@ -125,6 +138,7 @@ impl Aggregate {
             with_times: false,
             with_counts: false,
             group_by: None,
+            pivoted_row: None,
         }
     }
 

@@ -12,12 +12,13 @@
 //! # What the planner knows
 //!
 //! The planner recognizes some operations by their type. Of all others, it knows only what they declare in
-//! [`Operation::key`], [`Operation::row_wise`] and [`Operation::bounds`]. It trusts those declarations, so a wrong one
-//! gives wrong results.
+//! [`Operation::key`], [`Operation::row_wise`], [`Operation::is_repeatable`] and [`Operation::bounds`]. It trusts those
+//! declarations, so a wrong one gives wrong results.
 
 mod condenser;
 mod execute;
 mod fused;
+mod layouts;
 mod merge;
 mod snapshots;
 
@@ -197,6 +198,11 @@ pub(crate) trait Operation: Any + Send + Sync {
     /// `None` unless the operation treats each row by itself.
     fn row_wise(&self, _input: KeyShape) -> Option<RowWise> {
         None
+    }
+
+    /// Returns true if it may run once for each consumer: it writes nothing, and the same input gives the same output.
+    fn is_repeatable(&self) -> bool {
+        false
     }
 
     /// The range of the output.

@@ -9,7 +9,7 @@ mod open;
 mod plan;
 
 pub use direct::{
-    DirectReader, NewestPoints, PartialAggregates, PointOrder,
+    DirectReader, GroupSlice, GroupSlices, NewestPoints, PartialAggregates, PointOrder,
     SeriesPoints, SeriesScan, SeriesStream, TableColumn, TablePeriod, TableRange, TopPoints,
     aggregate_table, scan_table,
 };

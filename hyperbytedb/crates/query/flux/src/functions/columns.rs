@@ -81,6 +81,8 @@ pub(super) struct ColumnEffects {
     pub renames: bool,
     /// What it does to `_time` and `_value`; `None` unless it treats each row by itself.
     pub points: Option<PointUse>,
+    /// Whether it is known to call no function of the script that is not [pure](Closure::is_pure).
+    pub is_repeatable: bool,
 }
 
 /// An operation that the planner need not know, and that may change the key.
@@ -98,6 +100,10 @@ where
         input.rewrite(self.effects.touches_only_values, move |table| {
             (self.change)(table, run)
         })
+    }
+
+    fn is_repeatable(&self) -> bool {
+        self.effects.is_repeatable
     }
 
     fn key(&self, input: KeyShape) -> KeyShape {
@@ -145,6 +151,7 @@ fn replace(
             touches_only_values: is_time_or_value(&name),
             renames: false,
             points: Some(points),
+            is_repeatable: true,
         },
         move |mut table, _| {
             Ok(values(&table)?.map(|values| {
@@ -174,6 +181,10 @@ fn retain(mut table: Table, mut keeps: impl FnMut(&Name) -> Result<bool>) -> Res
 pub(crate) struct Keep(pub Vec<Name>);
 
 impl Operation for Keep {
+    fn is_repeatable(&self) -> bool {
+        true
+    }
+
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         input.regroup(|table| retain(table, |name| Ok(self.0.contains(name))))
     }
@@ -220,6 +231,7 @@ fn set(call: &Call<'_>, tables: Stream, values: &Record) -> Result<Value> {
         touches_only_values: values.names().iter().all(|name| is_time_or_value(name)),
         renames: false,
         points: Some(PointUse::for_columns(values.names().iter())),
+        is_repeatable: true,
     };
     let values = values.clone();
     rewrite(call, tables, effects, move |mut table, _| {
@@ -244,6 +256,7 @@ fn keep_or_drop(
                 tables,
                 ColumnEffects {
                     points: Some(PointUse::Ignores { keeps_time: false }),
+                    is_repeatable: closure.is_pure(),
                     ..ColumnEffects::default()
                 },
                 move |table, run| {
@@ -267,6 +280,7 @@ fn keep_or_drop(
         touches_only_values,
         renames: false,
         points: Some(PointUse::Ignores { keeps_time }),
+        is_repeatable: true,
     };
     rewrite(call, tables, effects, move |table, _| {
         retain(table, |name| Ok(!names.contains(name)))
@@ -305,6 +319,7 @@ fn rename(call: &Call<'_>, tables: Stream, selector: ColumnSelector<Record>) -> 
                     touches_only_values: false,
                     renames: true,
                     points: Some(PointUse::Any),
+                    is_repeatable: closure.is_pure(),
                 },
                 move |table, run| {
                     let function = RowFunction::new(&closure, run);
@@ -330,6 +345,7 @@ fn rename(call: &Call<'_>, tables: Stream, selector: ColumnSelector<Record>) -> 
         touches_only_values: names.names().iter().all(|name| is_time_or_value(name)),
         renames: true,
         points: Some(PointUse::for_columns(names.names().iter().chain(new_names))),
+        is_repeatable: true,
     };
     rewrite(call, tables, effects, move |table, _| {
         names
@@ -352,6 +368,10 @@ pub(crate) struct Duplicate {
 }
 
 impl Operation for Duplicate {
+    fn is_repeatable(&self) -> bool {
+        true
+    }
+
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         input.rewrite(is_time_or_value(&self.to), |mut table| {
             let source = table.column(&self.from)?;
@@ -389,6 +409,7 @@ fn fill(call: &Call<'_>, tables: Stream, name: Name, value: Option<Value>) -> Re
             touches_only_values: is_time_or_value(&name),
             renames: false,
             points: value.as_ref().map(|_| PointUse::for_columns([&name])),
+            is_repeatable: true,
         },
         move |mut table, _| {
             if let Some(values) = fill_column(&table, &name, value.as_ref())? {
@@ -486,6 +507,10 @@ impl TimeShift {
 }
 
 impl Operation for TimeShift {
+    fn is_repeatable(&self) -> bool {
+        true
+    }
+
     fn row_wise(&self, input: KeyShape) -> Option<RowWise> {
         Some(RowWise {
             merges: !self.keeps_keys_apart(input),

@@ -43,6 +43,10 @@ fn are_tags(names: &[Name]) -> bool {
 }
 
 impl Operation for Group {
+    fn is_repeatable(&self) -> bool {
+        true
+    }
+
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         input.regroup(|mut table| {
             if let Grouping::Extend(names) = &self.0 {

@@ -101,6 +101,10 @@ impl Map {
 }
 
 impl Operation for Map {
+    fn is_repeatable(&self) -> bool {
+        self.0.is_pure()
+    }
+
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         let function = RowFunction::for_map(&self.0, input.run);
         input.rewrite(self.touches_only_values(), move |table| {

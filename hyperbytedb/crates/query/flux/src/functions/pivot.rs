@@ -14,7 +14,7 @@ use crate::memory::Reservation;
 use crate::storage::FIELD;
 use crate::stream::Stream;
 use crate::stream::{Input, KeyShape, Merger, Operation, RunContext, Tables};
-use crate::table::{Column, GroupKey, Segment, Table, VALUE, check_rows, concat_vectors};
+use crate::table::{Column, GroupKey, Segment, TIME, Table, VALUE, check_rows, concat_vectors};
 use crate::text;
 use crate::value::{Name, Value};
 use crate::vector::{Cell, NO_ROW, Row, RowClasses, Vector};
@@ -58,6 +58,15 @@ impl Pivot {
     /// Returns true if a column of the key stays there.
     pub fn keeps_key_column(&self, name: &Name) -> bool {
         *name != self.value && !self.column_key.contains(name)
+    }
+
+    /// Returns true if it makes a row for each time and a column for each field.
+    pub fn is_by_time_and_field(&self) -> bool {
+        self.row_key == [TIME.into()] && self.makes_field_columns()
+    }
+
+    fn makes_field_columns(&self) -> bool {
+        self.column_key == [FIELD.into()] && &*self.value == VALUE
     }
 
     /// Keeps the columns that the result needs, and gives the table the key of the result.
@@ -227,10 +236,7 @@ impl Operation for Pivot {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         let run = input.run;
         let mut prepared = input.tables.map(|table| self.prepare(table?)).peekable();
-        if input.key != KeyShape::Series
-            || self.column_key != [FIELD.into()]
-            || &*self.value != VALUE
-        {
+        if input.key != KeyShape::Series || !self.makes_field_columns() {
             let mut merger = Merger::without_concat(run);
             for table in prepared {
                 merger.push(table?)?;

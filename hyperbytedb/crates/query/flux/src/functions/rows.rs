@@ -52,10 +52,7 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     tables: Stream |> "sample"(n: PositiveCount, pos: Option<i64>, column: Name = "_value") =>
         sample(call, tables, n, pos.and_then(|first| usize::try_from(first).ok()), column);
     /// Keeps the first row with each value of a column.
-    tables: Stream |> "unique"(column: Name = "_value") => call.then(tables, each_table(move |table, run| {
-        let classes = RowClasses::for_distinct(&table.column(&column)?.values, table.rows, run.budget)?;
-        table.select(&classes.first_rows)
-    }));
+    tables: Stream |> "unique"(column: Name = "_value") => call.then(tables, Unique(column));
 };
 
 /// Keeps the rows whose time passes a test.
@@ -97,6 +94,10 @@ impl Range {
 }
 
 impl Operation for Range {
+    fn is_repeatable(&self) -> bool {
+        true
+    }
+
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         let keeps_keys_apart = input.key == KeyShape::Series;
         input.rewrite(keeps_keys_apart, |table| self.apply(table).map(Some))
@@ -126,6 +127,10 @@ pub(crate) struct Filter {
 }
 
 impl Operation for Filter {
+    fn is_repeatable(&self) -> bool {
+        self.condition.is_pure()
+    }
+
     fn row_wise(&self, _: KeyShape) -> Option<RowWise> {
         let uses = self.condition.lambda.row_uses();
         let points = if uses.is_whole || self.keeps_empty {
@@ -204,6 +209,20 @@ impl Operation for Tail {
         Ok(input.map(|table| {
             let end = table.rows.saturating_sub(self.offset);
             table.slice(end.saturating_sub(self.count)..end).map(Some)
+        }))
+    }
+}
+
+/// `unique` of a column.
+pub(crate) struct Unique(pub Name);
+
+impl Operation for Unique {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        let budget = input.run.budget;
+        Ok(input.map(move |table| {
+            let classes =
+                RowClasses::for_distinct(&table.column(&self.0)?.values, table.rows, budget)?;
+            table.select(&classes.first_rows).map(Some)
         }))
     }
 }

@@ -7,35 +7,43 @@
 //!   only condensed tables are collected.
 //! - If the steps begin at a scan and ignore `_time` and `_value`, storage condenses the points itself.
 //!
+//! Steps with several consumers are followed too if they can be repeated from a scan on. Each consumer then gets its
+//! own copy of them, and the copies of the scan read one snapshot.
+//!
 //! The operation itself stays in the graph. It gives the right result whether or not its input was condensed, so
 //! storage may decline an aggregate.
 
+mod aggregates;
+
+use std::cell::Cell;
 use std::sync::Arc;
 
 use foldhash::{HashMap, HashMapExt, HashSet};
 
+use self::aggregates::{behind_pivot, with_aggregate};
 use super::{source, with_input};
 use crate::functions::aggregate_window::{AggregateWindow, WholeRange};
-use crate::functions::columns::Keep;
 use crate::functions::group::{Group, Grouping};
 use crate::functions::listings::{Distinct, ListColumns};
+use crate::functions::pivot::Pivot;
 use crate::functions::reducers::{Reduce, Reducer};
-use crate::functions::rows::{Limit, Sort, Tail};
+use crate::functions::rows::{Limit, Sort, Tail, Unique};
 use crate::functions::sources::Union;
 use crate::functions::to::To;
 use crate::functions::window::Windowing;
 use crate::scan::{Scan, concat_series};
-use crate::storage::{Aggregate, AggregateFunction};
 use crate::stream::{
     Concat, Condenser, DeferredMerge, FusedSteps, Operation, PointUse, Spans, Stream,
     concat_with_nulls, count_uses, topological_order,
 };
-use crate::table::{TIME, VALUE, is_bound, is_time_or_value};
+use crate::table::{TIME, is_bound};
 use crate::value::Name;
 use crate::windows::{CommonStep, WindowGrid};
 
-/// The most rows of each series that `limit` or `tail` asks storage for. Above that, reading all is about as fast.
-const MAX_PUSHED_ROWS: usize = 1000;
+/// A step that reads `_time` or `_value` is repeated for at most this many consumers, since each gets all points.
+const MAX_CONSUMERS_OF_POINTS: usize = 8;
+/// The most steps to examine in order to repeat them, which bounds the time of planning and the size of the graph.
+const MAX_REPEATED_STEPS: usize = 2000;
 
 /// What an operation needs of its input.
 #[derive(Clone)]
@@ -63,6 +71,8 @@ struct Shortcuts {
     uses: HashMap<usize, usize>,
     /// The streams that write, or that follow one that does.
     writing: HashSet<usize>,
+    /// The number of steps that have been examined in order to repeat them.
+    repeated_steps: Cell<usize>,
     /// What runs in place of each stream.
     replacements: HashMap<usize, Stream>,
 }
@@ -72,6 +82,7 @@ pub(super) fn apply(roots: &[Stream]) -> Vec<Stream> {
     let mut shortcuts = Shortcuts {
         uses: count_uses(roots),
         writing: HashSet::default(),
+        repeated_steps: Cell::new(0),
         replacements: HashMap::new(),
     };
     for stream in topological_order(roots) {
@@ -128,6 +139,23 @@ impl Shortcuts {
         stream.operation().filter(|_| self.uses[&stream.id()] == 1)
     }
 
+    /// Returns true if a stream consists of a scan and of row-wise steps that may run once for each consumer.
+    fn can_repeat(&self, mut stream: &Stream) -> bool {
+        while let ([input], Some(step)) = (&stream.inputs[..], stream.row_wise()) {
+            self.repeated_steps.update(|count| count + 1);
+            let is_cheap =
+                step.points != PointUse::Any || self.uses[&stream.id()] <= MAX_CONSUMERS_OF_POINTS;
+            if !is_cheap
+                || self.repeated_steps.get() > MAX_REPEATED_STEPS
+                || !stream.operation.is_repeatable()
+            {
+                return false;
+            }
+            stream = input;
+        }
+        stream.operation::<Scan>().is_some()
+    }
+
     /// The same operation on a condensed input; `None` if it needs all rows.
     fn rewrite(&self, stream: &Stream) -> Option<Stream> {
         let input = stream.inputs.first()?;
@@ -144,6 +172,16 @@ impl Shortcuts {
             .operation::<Reduce>()
             .filter(|reduce| reduce.reducer.can_condense())
         {
+            if let Some(sort) = self.unshared::<Sort>(input)
+                && matches!(reduce.reducer, Reducer::First | Reducer::Last)
+            {
+                let condenser = Condenser::SortedEnd {
+                    selector: reduce.clone(),
+                    columns: sort.columns.clone(),
+                    descending: sort.descending,
+                };
+                return behind_input(condenser.into());
+            }
             match self
                 .unshared::<Windowing>(input)
                 .filter(|windowing| windowing.has_default_columns() && !is_bound(&reduce.column))
@@ -188,6 +226,8 @@ impl Shortcuts {
             behind(Condenser::Last(tail.count.max(1).saturating_add(tail.offset)).into())
         } else if let Some(Distinct(column)) = stream.operation() {
             behind(Condenser::Distinct(column.clone()).into())
+        } else if let Some(Unique(column)) = stream.operation() {
+            behind(Condenser::Unique(column.clone()).into())
         } else {
             stream
                 .operation::<ListColumns>()
@@ -195,11 +235,18 @@ impl Shortcuts {
         }
     }
 
-    /// The longest chain of row-wise steps with one consumer each that ends in `stream`, in the order in which they
-    /// run. Only the first may have several inputs.
+    /// The longest chain of row-wise steps that ends in `stream` and that its consumer may have to itself, in the order
+    /// in which they run. Only the first may have several inputs.
     fn row_wise_steps<'s>(&self, mut stream: &'s Stream) -> Vec<&'s Stream> {
         let mut steps = Vec::new();
-        while self.uses[&stream.id()] == 1 && stream.row_wise().is_some() {
+        let mut is_shared = false;
+        while stream.row_wise().is_some() {
+            if !is_shared && self.uses[&stream.id()] > 1 {
+                if !self.can_repeat(stream) {
+                    break;
+                }
+                is_shared = true;
+            }
             steps.push(stream);
             let [input] = &stream.inputs[..] else { break };
             stream = input;
@@ -271,7 +318,11 @@ impl Shortcuts {
             );
         }
         let (leading, merging) = steps.split_at(first_merge.unwrap_or(steps.len()));
-        let input = scan.map_or_else(|| self.replacement(below), |scan| source(below, scan));
+        let input = match scan {
+            Some(scan) => source(below, scan),
+            None => condensed_pivot(below, &steps, requirement)
+                .unwrap_or_else(|| self.replacement(below)),
+        };
         let input = leading
             .iter()
             .fold(input, |input, step| with_input(step, input));
@@ -320,6 +371,7 @@ impl Shortcuts {
         };
         let operation = FusedSteps {
             steps,
+            inputs: inputs.clone(),
             checked_steps,
             splits_by_time,
             concat,
@@ -335,6 +387,26 @@ impl Shortcuts {
     }
 }
 
+/// If `stream` is the usual pivot of a scan, and `steps` follow it, the pivot of only the points that are required.
+fn condensed_pivot(
+    stream: &Stream,
+    steps: &[&Stream],
+    requirement: &Requirement,
+) -> Option<Stream> {
+    let pivot = stream.operation::<Pivot>()?;
+    let input = &stream.inputs[0];
+    let scan = input.operation::<Scan>()?;
+    if !pivot.is_by_time_and_field() || scan.group.is_some() {
+        return None;
+    }
+
+    let scan = Scan {
+        aggregate: Some(behind_pivot(steps, &requirement.condenser)?),
+        ..scan.clone()
+    };
+    Some(with_input(stream, source(input, scan)))
+}
+
 /// The same grouping without `_time`, if it has that.
 fn group_without_time(Group(grouping): &Group) -> Option<Group> {
     let Grouping::By(names) = grouping else {
@@ -346,108 +418,4 @@ fn group_without_time(Group(grouping): &Group) -> Option<Group> {
         .cloned()
         .collect();
     (others.len() < names.len()).then_some(Group(Grouping::By(others)))
-}
-
-/// The scan with as much of the requirement pushed down as the steps in between allow.
-fn with_aggregate(
-    scan: &Scan,
-    steps: &[&Stream],
-    has_merge: bool,
-    requirement: &Requirement,
-) -> Scan {
-    let is_additive = requirement.condenser.ignores_order();
-    let mut keeps_time = true;
-    for step in steps {
-        match (
-            step.row_wise().map(|step| step.points),
-            &requirement.condenser,
-        ) {
-            (Some(PointUse::Ignores { keeps_time: keeps }), _) => keeps_time &= keeps,
-            (
-                Some(PointUse::ToFloat),
-                Condenser::Reduce(
-                    Reduce {
-                        reducer: Reducer::Mean,
-                        ..
-                    },
-                    _,
-                ),
-            ) => {}
-            _ => return scan.clone(),
-        }
-    }
-    let aggregate = storage_function(&requirement.condenser, keeps_time).map(|function| {
-        let can_combine = is_additive || function == AggregateFunction::Any;
-        let tags = relevant_tags(scan, steps, is_additive).filter(|_| can_combine);
-        let is_final = requirement.has_same_windows && !has_merge && scan.group.is_none();
-        Aggregate {
-            window: if let Condenser::Reduce(_, Some(spans)) = &requirement.condenser {
-                spans.window
-            } else {
-                None
-            },
-            with_times: !can_combine && requirement.needs_times,
-            with_counts: function == AggregateFunction::Mean && !is_final,
-            ..Aggregate::whole(function).by_tags(tags)
-        }
-    });
-    let key_only = is_additive && steps.is_empty() && aggregate.is_some();
-    Scan {
-        aggregate,
-        key_only,
-        ..scan.clone()
-    }
-}
-
-/// The aggregate of storage that leaves enough rows for the condenser, if there is one.
-fn storage_function(condenser: &Condenser, keeps_time: bool) -> Option<AggregateFunction> {
-    let rows = |count: usize, from_end: bool| match (count, from_end) {
-        (1, false) => Some(AggregateFunction::First),
-        (1, true) => Some(AggregateFunction::Last),
-        (..=MAX_PUSHED_ROWS, false) => Some(AggregateFunction::Head(count)),
-        (..=MAX_PUSHED_ROWS, true) => Some(AggregateFunction::Tail(count)),
-        _ => None,
-    };
-    match condenser {
-        Condenser::Reduce(reduce, _) => reduce
-            .reducer
-            .in_storage()
-            .filter(|_| &*reduce.column == VALUE),
-        Condenser::First {
-            count,
-            columns,
-            descending,
-        } => match columns.first() {
-            None => rows(*count, false),
-            Some(first) if &**first == TIME && keeps_time => rows(*count, *descending),
-            Some(_) => None,
-        },
-        Condenser::Last(count) => rows(*count, true),
-        Condenser::Distinct(column) => {
-            (!is_time_or_value(column)).then_some(AggregateFunction::Any)
-        }
-        Condenser::Columns => Some(AggregateFunction::Any),
-    }
-}
-
-/// The columns in which series must agree to be combined, if the steps show that no other tags matter.
-fn relevant_tags<'a>(
-    scan: &'a Scan,
-    steps: &[&'a Stream],
-    drops_other_tags: bool,
-) -> Option<&'a [Name]> {
-    let steps: Vec<_> = steps
-        .iter()
-        .filter(|step| step.operation::<WholeRange>().is_none())
-        .collect();
-    match (&scan.group, &steps[..]) {
-        (Some(columns), []) if drops_other_tags => Some(columns),
-        (None, [only])
-            if drops_other_tags && let Some(Group(Grouping::By(columns))) = only.operation() =>
-        {
-            Some(columns)
-        }
-        (None, [first, ..]) => first.operation().map(|Keep(columns)| &columns[..]),
-        _ => None,
-    }
 }

@@ -14,7 +14,7 @@ use crate::functions::reducers::{Reduce, Reducer};
 use crate::storage::FixedWindow;
 use crate::table::{TIME, Table};
 use crate::value::Name;
-use crate::vector::{Cell, NO_ROW, Row, RowClasses, Type, Vector, first_sorted_rows};
+use crate::vector::{Cell, NO_ROW, Row, RowClasses, Type, Vector, first_sorted_rows, sorted_rows};
 
 /// What the next operation does with each table, which decides the rows that it needs.
 #[derive(Debug, Clone)]
@@ -27,10 +27,18 @@ pub(crate) enum Condenser {
         columns: Vec<Name>,
         descending: bool,
     },
+    /// It sorts the rows, and applies `first` or `last`.
+    SortedEnd {
+        selector: Reduce,
+        columns: Vec<Name>,
+        descending: bool,
+    },
     /// It keeps the last rows.
     Last(usize),
-    /// It looks at the first row with each value of a column.
+    /// It lists the values of a column.
     Distinct(Name),
+    /// It keeps the first row with each value of a column.
+    Unique(Name),
     /// It looks only at the columns.
     Columns,
 }
@@ -146,19 +154,26 @@ impl Condenser {
                 count,
                 columns,
                 descending,
+            } => first_sorted_rows(&sort_keys(table, columns), table.rows, *descending, *count)?,
+            Self::SortedEnd {
+                selector,
+                columns,
+                descending,
             } => {
-                let columns = columns
-                    .iter()
-                    .filter_map(|name| Some(&table.find(name)?.values));
-                first_sorted_rows(
-                    &columns.collect::<Vec<_>>(),
-                    table.rows,
-                    *descending,
-                    *count,
-                )?
+                let values = &table.column(&selector.column)?.values;
+                let order = sorted_rows(&sort_keys(table, columns), table.rows, *descending)?;
+                let mut rows = order
+                    .into_iter()
+                    .filter(|&row| values.is_valid(row as usize));
+                let selected = if selector.reducer == Reducer::First {
+                    rows.next()
+                } else {
+                    rows.next_back()
+                };
+                vec![selected.unwrap_or(0)]
             }
             Self::Last(count) => return table.slice(table.rows.saturating_sub(*count)..table.rows),
-            Self::Distinct(name) => match table
+            Self::Distinct(name) | Self::Unique(name) => match table
                 .find(name)
                 .filter(|column| column.values.constant().is_none())
             {
@@ -179,6 +194,12 @@ impl Condenser {
         rows.sort_unstable();
         table.clone().select(&rows)
     }
+}
+
+/// A table is sorted by those of the columns that it has.
+fn sort_keys<'t>(table: &'t Table, columns: &[Name]) -> Vec<&'t Vector> {
+    let found = columns.iter().filter_map(|name| table.find(name));
+    found.map(|column| &column.values).collect()
 }
 
 fn is_nan(cell: Cell<'_>) -> bool {

@@ -6,18 +6,15 @@
 //!
 //! - They order rows by key. Each part therefore remembers the keys that it had after each step.
 //! - They give a part the columns of the other parts with its key, which later steps may notice. If parts with one key
-//!   differ in their columns, the fused run is abandoned and the original steps run instead. Nothing has been passed on
-//!   by then.
+//!   differ in their columns, the run only goes on to learn those, and the input is read again with the parts
+//!   [padded](Layouts). Where that cannot help, the original steps run instead. Nothing has been passed on by then.
 //!
 //! For the same reason, a step's error is not reported at once: the step might have succeeded on the merged table. The
 //! remaining input still passes through the earlier steps, and the error counts only if their parts do not diverge.
 
-use std::hash::{BuildHasher, Hash, Hasher};
 use std::rc::Rc;
 
-use foldhash::fast::RandomState;
-use foldhash::{HashMap, HashMapExt};
-
+use super::layouts::Layouts;
 use super::{
     Bounds, Concat, Condenser, Executor, Input, KeyShape, Merger, Operation, RunContext, Snapshots,
     Stream, Tables, joint_bounds,
@@ -25,12 +22,11 @@ use super::{
 use crate::error::{Error, ErrorKind, Result};
 use crate::functions::group::Group;
 use crate::functions::reducers::is_partial;
-use crate::memory::Reservation;
 use crate::table::{Column, GroupKey, Table};
 use crate::vector::Type;
 
-/// The memory of an entry of [`FusedRun::schemas`].
-const SCHEMA_BYTES: usize = 40;
+/// The most steps whose parts are padded. Each costs a further reading of the input.
+const MAX_PADDED_STEPS: usize = 3;
 
 /// A step that stands for the merge that a scan has left undone; see
 /// [`Scan::defers_merge`](crate::scan::Scan::defers_merge).
@@ -45,6 +41,8 @@ impl Operation for DeferredMerge {
 /// A chain of row-wise steps, of which the first one merges, as one operation. Its inputs are those of the first step.
 pub(crate) struct FusedSteps {
     pub steps: Vec<Stream>,
+    /// The inputs of this operation, to read them again. Unless `checked_steps` is 0, they must write nothing.
+    pub inputs: Vec<Stream>,
     /// How many of the steps are followed by one that may notice a difference in columns.
     pub checked_steps: usize,
     /// Whether the last step stands for one that also groups by `_time`, and so merges fewer tables.
@@ -55,16 +53,15 @@ pub(crate) struct FusedSteps {
     pub fallback: Stream,
 }
 
-/// The state of one execution of [`FusedSteps`].
-struct FusedRun<'a> {
+/// The state of one reading of the input of [`FusedSteps`].
+struct FusedRun<'a, 'l> {
     plan: &'a FusedSteps,
     run: RunContext<'a>,
     snapshots: Rc<Snapshots>,
     merger: Merger<'a>,
-    /// The hash of the columns for each hash of a step and a key. Colliding keys can only end the attempt needlessly.
-    schemas: HashMap<u64, u64>,
-    hasher: RandomState,
-    reservation: Reservation,
+    layouts: &'l mut Layouts,
+    /// The earliest step after which parts with one key have differed in their columns. No part goes beyond it.
+    uneven_step: Option<usize>,
     /// The keys that the current part has had.
     keys: Vec<GroupKey>,
     /// The error of the earliest step that has failed so far.
@@ -78,6 +75,15 @@ struct StepFailure {
     error: Error,
 }
 
+/// How a [`FusedRun`] ends, unless it fails.
+enum Outcome<'a> {
+    Merged(Tables<'a>),
+    /// The parts must be padded after the step with this index.
+    Uneven(usize),
+    /// The original steps must run instead.
+    Diverged,
+}
+
 impl Operation for FusedSteps {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         let Input {
@@ -87,38 +93,41 @@ impl Operation for FusedSteps {
             snapshots,
             ..
         } = input;
-        let mut fused = FusedRun {
-            plan: self,
-            run,
-            snapshots: snapshots.clone(),
-            merger: Merger::with_concat(run, self.concat, Some(&self.condenser)),
-            schemas: HashMap::new(),
-            hasher: RandomState::default(),
-            reservation: Reservation::new(),
-            keys: Vec::new(),
-            failure: None,
-            has_diverged: false,
-        };
-        for table in tables.chain(others.into_iter().flatten()) {
-            let mut table = table?;
-            // Storage aggregates only below steps that keep or drop all rows of a table, but they may drop columns.
-            let partials: Vec<_> = table
-                .columns
-                .extract_if(.., |column| is_partial(&column.name))
-                .collect();
-            fused.pass(0, table, &partials)?;
-            if fused.has_diverged {
-                let roots = std::slice::from_ref(&self.fallback);
-                return Ok(Executor::with_snapshots(roots, run, snapshots).tables(&self.fallback));
-            }
-            if let Some(StepFailure { step_index: 0, .. }) = fused.failure {
+        let mut tables: Tables<'a> = Box::new(tables.chain(others.into_iter().flatten()));
+        let mut layouts = Layouts::new();
+        for _ in 0..=MAX_PADDED_STEPS {
+            let fused = FusedRun {
+                plan: self,
+                run,
+                snapshots: snapshots.clone(),
+                merger: Merger::with_concat(run, self.concat, Some(&self.condenser)),
+                layouts: &mut layouts,
+                uneven_step: None,
+                keys: Vec::new(),
+                failure: None,
+                has_diverged: false,
+            };
+            let step_index = match fused.read(tables)? {
+                Outcome::Merged(merged) => return Ok(merged),
+                Outcome::Uneven(step_index) => step_index,
+                Outcome::Diverged => break,
+            };
+
+            let is_storage_group = self.steps[step_index]
+                .operation::<DeferredMerge>()
+                .is_some();
+            if !layouts.derive_paddings(step_index, is_storage_group)? {
                 break;
             }
+            let executor = Executor::with_snapshots(&self.inputs, run, snapshots.clone());
+            tables = Box::new(
+                self.inputs
+                    .iter()
+                    .flat_map(move |input| executor.tables(input)),
+            );
         }
-        match fused.failure {
-            Some(failure) => Err(failure.error),
-            None => Ok(fused.merger.finish()),
-        }
+        let roots = std::slice::from_ref(&self.fallback);
+        Ok(Executor::with_snapshots(roots, run, snapshots).tables(&self.fallback))
     }
 
     fn key(&self, _: KeyShape) -> KeyShape {
@@ -130,7 +139,32 @@ impl Operation for FusedSteps {
     }
 }
 
-impl FusedRun<'_> {
+impl<'a> FusedRun<'a, '_> {
+    fn read(mut self, tables: Tables<'a>) -> Result<Outcome<'a>> {
+        for table in tables {
+            let mut table = table?;
+            // Storage aggregates only below steps that keep or drop all rows of a table, but they may drop columns.
+            let partials: Vec<_> = table
+                .columns
+                .extract_if(.., |column| is_partial(&column.name))
+                .collect();
+            self.pass(0, table, &partials)?;
+            if self.has_diverged {
+                return Ok(Outcome::Diverged);
+            }
+            if let Some(StepFailure { step_index: 0, .. }) = self.failure {
+                break;
+            }
+        }
+        match (self.failure, self.uneven_step) {
+            (Some(failure), uneven) if uneven.is_none_or(|uneven| failure.step_index <= uneven) => {
+                Err(failure.error)
+            }
+            (_, Some(uneven)) => Ok(Outcome::Uneven(uneven)),
+            (_, None) => Ok(Outcome::Merged(self.merger.finish())),
+        }
+    }
+
     /// Takes a part through the steps from `step_index` on. `partials` are the columns of a partial aggregate, which
     /// bypass the steps.
     fn pass(&mut self, step_index: usize, mut table: Table, partials: &[Column]) -> Result<()> {
@@ -139,6 +173,7 @@ impl FusedRun<'_> {
                 .failure
                 .as_ref()
                 .is_some_and(|failure| step_index >= failure.step_index)
+            || self.uneven_step.is_some_and(|uneven| step_index > uneven)
         {
             return Ok(());
         }
@@ -147,16 +182,22 @@ impl FusedRun<'_> {
             table
                 .columns
                 .extend(partials.iter().filter(|_| table.rows > 0).cloned());
-            let earlier_keys = self.keys.iter().rev().cloned().collect();
+            let earlier_keys = if plan.condenser.ignores_order() {
+                Vec::new()
+            } else {
+                self.keys.iter().rev().cloned().collect()
+            };
             let last = &plan.steps[step_index - 1];
             return self
                 .merger
                 .push_after(table, earlier_keys)
                 .map_err(|error| error.in_call(last.function, last.span));
         };
-        // An empty table gets a key of its own from `group`, which it would not if it were merged with others.
+        // An empty table gets a key of its own from `group`, which it would not if it were merged with others. Without
+        // columns, it has the empty key either way.
         let is_last = step_index + 1 == plan.steps.len();
         if table.rows == 0
+            && !table.columns.is_empty()
             && step.operation::<Group>().is_some()
             && (step_index > 0 || is_last && plan.splits_by_time)
         {
@@ -172,7 +213,7 @@ impl FusedRun<'_> {
             snapshots: self.snapshots.clone(),
         });
         for part in parts.unwrap_or_else(|error| Box::new(std::iter::once(Err(error)))) {
-            let part = match part.map_err(|error| error.in_call(step.function, step.span)) {
+            let mut part = match part.map_err(|error| error.in_call(step.function, step.span)) {
                 Err(error) if error.kind() == ErrorKind::Script => {
                     self.failure = Some(StepFailure { step_index, error });
                     break;
@@ -183,40 +224,42 @@ impl FusedRun<'_> {
             let key = (is_ordered || step_index < plan.checked_steps)
                 .then(|| GroupKey::from_table(&part));
             if let Some(key) = key.as_ref().filter(|_| step_index < plan.checked_steps) {
-                self.check_columns(step_index, key, &part)?;
+                self.check_columns(step_index, key, &mut part)?;
             }
-            self.keys.extend(key.filter(|_| is_ordered));
+            self.keys.extend(key.filter(|_| !is_last));
             crate::with_stack(|| self.pass(step_index + 1, part, partials))?;
             self.keys.truncate(step_index);
         }
         Ok(())
     }
 
-    /// Sets `has_diverged` if an earlier part with this key had other columns after this step.
-    fn check_columns(&mut self, step_index: usize, key: &GroupKey, part: &Table) -> Result<()> {
+    /// Pads a part, and notes if an earlier one with this key had other columns after this step.
+    fn check_columns(&mut self, step_index: usize, key: &GroupKey, part: &mut Table) -> Result<()> {
+        let plan = self.plan;
+        let table = self.layouts.merged_table(step_index, key);
+        self.layouts.pad(table, part);
+
         // A sum drops the tags outside the key, whichever of them its rows have.
-        let ignores_tags =
-            step_index + 1 == self.plan.steps.len() && self.plan.condenser.ignores_order();
+        let is_last = step_index + 1 == plan.steps.len();
+        let ignores_tags = is_last && plan.condenser.ignores_order();
         let is_tag = |column: &Column| {
             column.values.kind() == Type::String
-                && !matches!(&self.plan.condenser, Condenser::Reduce(reduce, _) if reduce.column == column.name)
+                && !matches!(&plan.condenser, Condenser::Reduce(reduce, _) if reduce.column == column.name)
         };
-        let mut hasher = self.hasher.build_hasher();
-        for column in part
-            .columns
-            .iter()
-            .filter(|column| !(ignores_tags && is_tag(column)))
+        let matters = |column: &Column| !(ignores_tags && is_tag(column));
+        if self
+            .layouts
+            .record(table, part, self.keys.last(), matters)?
         {
-            (&column.name, column.values.kind()).hash(&mut hasher);
+            return Ok(());
         }
-        part.absent_key.hash(&mut hasher);
-        let (schema, schemas_before) = (hasher.finish(), self.schemas.len());
-        self.has_diverged |= *self
-            .schemas
-            .entry(self.hasher.hash_one((step_index, key)))
-            .or_insert(schema)
-            != schema;
-        self.reservation
-            .add(SCHEMA_BYTES * (self.schemas.len() - schemas_before))
+
+        if is_last {
+            // The step stands for one that also groups by time, and each time has the columns of its own rows.
+            self.has_diverged = true;
+        } else {
+            self.uneven_step = Some(step_index);
+        }
+        Ok(())
     }
 }

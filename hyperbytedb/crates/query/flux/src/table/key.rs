@@ -29,6 +29,11 @@ impl GroupKey {
         self.0.len() * size_of::<(Name, Value)>()
     }
 
+    /// The names of the columns, which the hash leaves out.
+    pub fn names(&self) -> impl Iterator<Item = &Name> {
+        self.0.iter().map(|(name, _)| name)
+    }
+
     /// A key that lacks a column sorts before one that has it, like a null.
     fn parts(&self) -> impl Iterator<Item = (Reverse<&str>, Option<Cell<'_>>)> {
         self.0

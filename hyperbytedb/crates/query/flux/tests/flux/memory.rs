@@ -412,6 +412,10 @@ impl Storage for MemoryStorage {
         self.calls
             .borrow_mut()
             .push(("aggregate", Some(read.clone()), Some(aggregate.clone())));
+        if aggregate.pivoted_row.is_some() {
+            // The node's tests cover this with the real reader.
+            return Ok(None);
+        }
         let mut groups: BTreeMap<SeriesKey, Rows> = BTreeMap::new();
         for (key, rows) in self.in_range(read)? {
             if rows[0].1.float().is_none() && matches!(aggregate.function, Sum | Mean | Min | Max) {

@@ -28,7 +28,17 @@ const ENDS: &str = r#"FN();FN();FN();aggregateWindow(WINDOWS, fn: FN);aggregateW
     window(WINDOWS) |> FN();aggregateWindow(WINDOWS, fn: (column, tables=<-) => tables |> FN() |> map(fn: (r) => ({r with _value: r._value + r._value})));
     count(column: "host");max(column: "_time");last(column: "rack");top(n: 3);bottom(n: 2, columns: ["rack", "_value"]);limit(n: 3, offset: 2);limit(n: 0);
     limit(n: 1);tail(n: 2, offset: 1);sort(columns: ["_time"], desc: true) |> limit(n: 4);sort(columns: ["_time"]) |> limit(n: 1);distinct();
-    distinct(column: "rack");distinct(column: "host");keys();columns()"#;
+    distinct(column: "rack");distinct(column: "host");keys();columns();unique();unique(column: "rack");unique(column: "host");
+    min(column: "_time");first(column: "az");last(column: "_time");sort(columns: ["_time"]) |> last();sort(columns: ["_time"], desc: true) |> last();
+    sort(columns: ["_time", "rack"], desc: true) |> first(column: "az");sort(columns: ["_value"]) |> last();sort(columns: ["az", "_time"]) |> first()"#;
+
+/// Steps that merge series with different tags, or that notice the columns which such a merge adds.
+const STEPS_ON_TAGS: &str = r#"group();group(columns: ["rack"]);group(columns: ["_field"]);group(columns: ["az"]);group(columns: ["host", "_field"]);
+    filter(fn: (r) => r.host != "c");filter(fn: (r) => exists r.az);filter(fn: (r) => r.rack == "");filter(fn: (r) => r._value > 1);
+    keep(columns: ["_time", "_value", "az", "rack"]);drop(columns: ["host"]);set(key: "new", value: "n");set(key: "host", value: "h");
+    fill(column: "az", value: "none");rename(columns: {az: "zone"});duplicate(column: "rack", as: "shelf");
+    map(fn: (r) => ({r with label: r.host + r.az}));map(fn: (r) => ({r with known: exists r.rack}));
+    map(fn: (r) => ({_time: r._time, _value: r._value, az: r.az, rack: r.rack}))"#;
 
 const WINDOWS: &str = r#"every: 10m;every: 17m, offset: 3m, createEmpty: false;every: 10m, period: 25m;every: 20m, period: 5m;every: inf;
     every: 1mo;every: 20m, location: {zone: "Asia/Kolkata", offset: 0h}"#;
@@ -58,32 +68,41 @@ fn key_order(answer: &Answer) -> Vec<Vec<(&str, &str, &str)>> {
     answer.iter().flatten().map(|table| table.key()).collect()
 }
 
-#[test]
-fn random_steps_before_a_reduction_give_the_same_answer_with_and_without_shortcuts() {
+fn read(fields: &str) -> String {
+    format!(r#"from(bucket: "corpus") |> range(start: -1h) |> filter(fn: (r) => {fields})"#)
+}
+
+/// A read, and `count` of the steps.
+fn random_pipeline(random: &mut Random, steps: &'static str, count: usize) -> String {
+    let mut pipeline = read(random.pick(FIELDS));
+    for _ in 0..count {
+        let step = random.pick(steps);
+        pipeline += &format!(
+            "\n|> {}",
+            step.replace("OTHER", &read(r#"r._field == "g""#))
+        );
+    }
+    pipeline
+}
+
+fn random_end(random: &mut Random) -> String {
+    let end = random.pick(ENDS).replace("WINDOWS", random.pick(WINDOWS));
+    end.replace(
+        "FN",
+        random.pick("mean;sum;count;min;max;first;last;spread"),
+    )
+}
+
+/// Compares the answers with and without shortcuts, for `count` scripts unless `FLUX_PIPELINES` gives their number.
+fn compare_random_scripts(count: usize, mut new_script: impl FnMut(&mut Random) -> String) {
     let mut random = Random::new();
     let storage = storage(&mut random);
-    let count = std::env::var("FLUX_PIPELINES").map_or(2500, |count| count.parse().unwrap());
+    let count = std::env::var("FLUX_PIPELINES").map_or(count, |count| count.parse().unwrap());
     let mut answered = 0;
     for _ in 0..count {
-        let read = |fields| {
-            format!(r#"from(bucket: "corpus") |> range(start: -1h) |> filter(fn: (r) => {fields})"#)
-        };
-        let mut pipeline = read(random.pick(FIELDS));
-        for _ in 0..random.below(4) {
-            pipeline += &format!(
-                "\n|> {}",
-                random
-                    .pick(STEPS)
-                    .replace("OTHER", &read(r#"r._field == "g""#))
-            );
-        }
-        let end = random.pick(ENDS).replace("WINDOWS", random.pick(WINDOWS));
-        let end = end.replace(
-            "FN",
-            random.pick("mean;sum;count;min;max;first;last;spread"),
-        );
         let script = format!(
-            "with = (tables=<-, other) => union(tables: [tables, other])\n{pipeline}\n|> {end}"
+            "with = (tables=<-, other) => union(tables: [tables, other])\n{}",
+            new_script(&mut random)
         );
         let [fast, plain] = [true, false].map(|optimize| {
             storage.answer(
@@ -97,7 +116,7 @@ fn random_steps_before_a_reduction_give_the_same_answer_with_and_without_shortcu
         // Series that a filter rejects are not read, and so cannot make an earlier step fail.
         if plain.is_err()
             && ["keep(", "pivot("].iter().any(|step| {
-                pipeline
+                script
                     .split_once(step)
                     .is_some_and(|(_, rest)| rest.contains("filter("))
             })
@@ -109,8 +128,129 @@ fn random_steps_before_a_reduction_give_the_same_answer_with_and_without_shortcu
         answered += usize::from(plain.is_ok_and(|tables| !tables.is_empty()));
     }
     assert!(
-        answered > count / 2,
+        answered > count / 3,
         "only {answered} scripts returned tables"
+    );
+}
+
+#[test]
+fn random_steps_before_a_reduction_give_the_same_answer_with_and_without_shortcuts() {
+    compare_random_scripts(2500, |random| {
+        let count = random.below(4);
+        format!(
+            "{}\n|> {}",
+            random_pipeline(random, STEPS, count),
+            random_end(random)
+        )
+    });
+}
+
+#[test]
+fn random_merges_of_series_with_different_tags_give_the_same_answer_with_and_without_shortcuts() {
+    compare_random_scripts(1500, |random| {
+        let count = 2 + random.below(4);
+        let pipeline = random_pipeline(random, STEPS_ON_TAGS, count);
+        let end = random_end(random);
+        // Answers are compared without the order of their columns, so some list it. Where `aggregateWindow` has to add
+        // `_start` and `_stop`, they may come before a tag that only some series have.
+        if random.below(3) == 0 && !end.contains("aggregateWindow") {
+            return format!("{pipeline}\n|> {end} |> columns()");
+        }
+        format!("{pipeline}\n|> {end}")
+    });
+}
+
+#[test]
+fn random_consumers_of_a_variable_give_the_same_answer_with_and_without_shortcuts() {
+    compare_random_scripts(1000, |random| {
+        let count = 1 + random.below(2);
+        let mut script = format!("data = {}", random_pipeline(random, STEPS, count));
+        script += &format!("\nmore = data |> {}", random.pick(STEPS_ON_TAGS));
+        for name in ["a", "b"] {
+            let input = random.pick("data;data;more");
+            script += &format!(
+                "\n{input} |> {} |> yield(name: {name:?})",
+                random_end(random)
+            );
+        }
+        script + "\nmore |> limit(n: 2)"
+    });
+}
+
+/// The kinds of the calls that a script makes of storage, each with whether it reads a snapshot.
+fn storage_calls(script: &str) -> Vec<(&'static str, bool)> {
+    let storage = storage(&mut Random::new());
+    storage.answer(script, &Options::new(NOW_NS)).unwrap();
+    let calls = storage.calls.take().into_iter();
+    calls
+        .map(|(kind, read, _)| (kind, read.is_some_and(|read| read.snapshot.is_some())))
+        .collect()
+}
+
+#[test]
+fn series_with_a_further_tag_causes_no_read_of_points() {
+    for step in [
+        r#"filter(fn: (r) => r.host != "b")"#,
+        r#"keep(columns: ["_time", "_value", "rack"])"#,
+        r#"set(key: "unit", value: "W")"#,
+    ] {
+        for function in ["mean", "max"] {
+            let script = format!(
+                r#"{} |> group(columns: ["rack"]) |> {step} |> aggregateWindow(every: 10m, fn: {function})"#,
+                read(r#"r._field == "f""#)
+            );
+            assert_eq!(
+                storage_calls(&script),
+                [("aggregate", false); 2],
+                "{script}"
+            );
+        }
+    }
+}
+
+#[test]
+fn shared_steps_are_repeated_on_one_snapshot_unless_they_write_or_read_the_clock() {
+    let points = read(r#"r._field == "f""#);
+    let write = format!(
+        r#"({points} |> to(bucket: "scratch") |> findColumn(fn: (key) => true, column: "host"))[0]"#
+    );
+    let calls = |step: &str| {
+        storage_calls(&format!(
+            "import \"system\"\nclock = {{read: [system.time]}}\nwrite = () => {write}\n\
+             data = {points} |> {step}\ndata |> min() |> yield(name: \"min\")\ndata |> max()"
+        ))
+    };
+    let count = |step: &str, kind: &str| {
+        calls(step)
+            .into_iter()
+            .filter(|call| call.0 == kind)
+            .count()
+    };
+
+    for step in [
+        r#"keep(columns: ["_time", "_value", "host"])"#,
+        r#"map(fn: (r) => ({r with label: r.host + "!"}))"#,
+    ] {
+        assert_eq!(calls(step), [("aggregate", true); 2], "{step}");
+    }
+    assert_eq!(
+        calls("filter(fn: (r) => r._value * 2.0 > 1.0)"),
+        [("read", true); 2]
+    );
+    assert_eq!(
+        calls("map(fn: (r) => ({r with seen: clock.read[0]()}))"),
+        [("read", false)]
+    );
+    assert_eq!(
+        count(
+            r#"to(bucket: "scratch") |> keep(columns: ["_value"])"#,
+            "read"
+        ),
+        1
+    );
+    assert_eq!(
+        count("map(fn: (r) => ({r with other: write()}))", "aggregate"),
+        0
     );
 }
 

@@ -17,6 +17,7 @@ mod ranges;
 mod rows;
 mod samples;
 mod series;
+mod slices;
 mod slots;
 mod statistics;
 mod summaries;
@@ -38,6 +39,7 @@ use crate::error::QueryError;
 use crate::scan::{BatchStream, Scan, ScanOutput, ScanPlan, ScanReader, TableName, TimeSpan};
 
 pub use series::{SeriesPoints, SeriesScan, SeriesStream};
+pub use slices::{GroupSlice, GroupSlices};
 pub use table_scan::{
     NewestPoints, PartialAggregates, PointOrder, TableColumn, TablePeriod, TableRange, TopPoints,
     aggregate_table, scan_table,

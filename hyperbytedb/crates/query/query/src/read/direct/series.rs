@@ -24,11 +24,11 @@ use crate::read::plan::base_plan;
 use crate::scan::{FieldRef, Predicate, Scan, ScanOutput, TableName, TimeSpan};
 
 /// A part with several series may take the free memory divided by this. The rest is for the consumer.
-const MEMORY_SHARE: usize = 3;
+pub(super) const MEMORY_SHARE: usize = 3;
 /// The size of a part that is planned at most, which bounds the memory of a long result that is only passed on.
-const MAX_PART_BYTES: usize = 64 << 20;
+pub(super) const MAX_PART_BYTES: usize = 64 << 20;
 /// The number of parts into which a part is split if it turns out to be too large.
-const SPLIT_FACTOR: usize = 4;
+pub(super) const SPLIT_FACTOR: usize = 4;
 /// The bytes of a row apart from its fields: its series and its time.
 const ROW_BYTES: usize = 12;
 
@@ -95,19 +95,7 @@ impl DirectReader {
         context: &QueryContext,
     ) -> Result<Option<SeriesStream>, QueryError> {
         context.check()?;
-        let scan = Scan {
-            table: request.table,
-            time: request.time,
-            filter: request.filter,
-            dimensions: Vec::new(),
-            descending: false,
-            output: ScanOutput::Rows {
-                fields: request.fields.clone(),
-                tags: Vec::new(),
-                limit: None,
-                top_n: None,
-            },
-        };
+        let scan = request.to_scan();
         let Some((view, fully_filtered)) = open_view(&self.views, &scan, context)? else {
             return Ok(None);
         };
@@ -115,10 +103,22 @@ impl DirectReader {
             let plan = base_plan(&view);
             stats.record_scan(plan.files, plan.series);
         }
+        self.series_in(view, fully_filtered, request, context)
+            .map(Some)
+    }
+
+    /// As [`DirectReader::scan_series`], for a view whose series are already selected.
+    pub(super) fn series_in(
+        &self,
+        view: ReadView,
+        fully_filtered: bool,
+        request: SeriesScan,
+        context: &QueryContext,
+    ) -> Result<SeriesStream, QueryError> {
         let mut stream = SeriesStream {
             view,
             fully_filtered,
-            scan,
+            scan: request.to_scan(),
             fields: request.fields,
             threads: self.max_threads,
             context: context.clone(),
@@ -126,7 +126,25 @@ impl DirectReader {
             part: None,
         };
         stream.start()?;
-        Ok(Some(stream))
+        Ok(stream)
+    }
+}
+
+impl SeriesScan {
+    fn to_scan(&self) -> Scan {
+        Scan {
+            table: self.table.clone(),
+            time: self.time,
+            filter: self.filter.clone(),
+            dimensions: Vec::new(),
+            descending: false,
+            output: ScanOutput::Rows {
+                fields: self.fields.clone(),
+                tags: Vec::new(),
+                limit: None,
+                top_n: None,
+            },
+        }
     }
 }
 
