@@ -36,7 +36,32 @@ pub struct Recovery {
     started: Instant,
     /// The main port of the previous program.
     inherited_port: Option<OwnedFd>,
-    config_file: Option<PathBuf>,
+    startup: StartupConfig,
+}
+
+/// Where the configuration came from, and what a restart must find there again.
+#[derive(Clone)]
+struct StartupConfig {
+    file: Option<PathBuf>,
+    data_location: DataLocation,
+}
+
+/// The settings that decide which data a node serves. With others, it would come back without acknowledged writes.
+#[derive(Clone, PartialEq, Eq)]
+struct DataLocation {
+    directories: [String; 3],
+    is_clustered: bool,
+}
+
+impl DataLocation {
+    fn new(config: &Config) -> Self {
+        let storage = &config.storage;
+        Self {
+            directories: [&storage.data_dir, &storage.wal_dir, &storage.meta_dir]
+                .map(String::clone),
+            is_clustered: config.cluster.enabled,
+        }
+    }
 }
 
 /// The decision to execute the program anew.
@@ -55,6 +80,7 @@ impl Recovery {
 
         let mut inherited_port = None;
         if restarts > 0 {
+            daemon::program::restore_name();
             reap_children();
             inherited_port = take_main_port(&config.server).ok().flatten();
         }
@@ -62,7 +88,10 @@ impl Recovery {
             restarts,
             started: Instant::now(),
             inherited_port,
-            config_file: config_file.map(Path::to_path_buf),
+            startup: StartupConfig {
+                file: config_file.map(Path::to_path_buf),
+                data_location: DataLocation::new(config),
+            },
         }
     }
 
@@ -111,8 +140,8 @@ impl Recovery {
         let mut logged = None;
         loop {
             let engine = engine.cloned();
-            let config_file = self.config_file.clone();
-            let check = move || find_obstacle(engine.as_deref(), config_file.as_deref());
+            let startup = self.startup.clone();
+            let check = move || find_obstacle(engine.as_deref(), &startup);
             let obstacle = match tokio::task::spawn_blocking(check).await {
                 Ok(None) => return,
                 Ok(Some(obstacle)) => obstacle,
@@ -131,16 +160,25 @@ impl Recovery {
 }
 
 /// Returns why a restart would fail now. A node that still answers queries is better than none.
-fn find_obstacle(engine: Option<&Engine>, config_file: Option<&Path>) -> Option<String> {
+fn find_obstacle(engine: Option<&Engine>, startup: &StartupConfig) -> Option<String> {
     if let Some(Err(error)) = engine.map(Engine::test_write) {
         return Some(error.to_string());
     }
 
+    if let Err(error) = daemon::program::check_executable() {
+        return Some(format!("its program cannot be executed: {error}"));
+    }
+
     // The files may have been edited since the start.
-    let config = match config::load_with_warnings(config_file) {
+    let config = match config::load_with_warnings(startup.file.as_deref()) {
         Ok(loaded) => loaded.config,
         Err(error) => return Some(error.to_string()),
     };
+    if DataLocation::new(&config) != startup.data_location {
+        let reason = "the configuration now has other directories or another cluster.enabled: undo that, or restart the node yourself";
+        return Some(reason.to_string());
+    }
+
     let tls_problem = commands::check::load_certificates(&config).err();
     tls_problem.or_else(|| preflight::find_problems(&config).into_iter().next())
 }

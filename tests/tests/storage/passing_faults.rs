@@ -335,6 +335,19 @@ fn node_whose_configuration_has_become_invalid_restarts_only_once_it_is_mended()
     });
     assert_eq!(node.client().rows("d", "SELECT v FROM m").len(), 1);
 
+    // With another WAL, the node would come back without its point.
+    let wal_dir = sandbox.wal_dir();
+    sandbox.set(
+        "storage",
+        "wal_dir",
+        &quote_path(&wal_dir.with_file_name("other")),
+    );
+    sandbox.write_config();
+    wait::until("the node names the directories", TIMEOUT, || {
+        sandbox.log().contains("other directories").then_some(())
+    });
+
+    sandbox.set("storage", "wal_dir", &quote_path(&wal_dir));
     sandbox.write_config();
     wait_until_recovered(node.client());
     node.stop();

@@ -165,7 +165,7 @@ fn write_failure_reason(engine: &Engine, panicked_workers: &PanickedWorkers) -> 
     }
     if let Some(error) = engine.store_failure() {
         return Some(format!(
-            "read-only: {error}; the node recovers by itself once the disk takes writes again"
+            "read-only: {error}; the node recovers by itself once the disk takes writes again, or logs why it cannot"
         ));
     }
     if let [name, ..] = engine.panicked_workers().as_slice() {

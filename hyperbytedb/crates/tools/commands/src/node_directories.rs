@@ -23,8 +23,7 @@ const DATA_ID_DIGITS: usize = 12;
 const STORE_ID_DIGITS: usize = 6;
 /// What a node keeps next to its WAL and its catalog, in the notation of [`name_pattern`]. Directories for temporary
 /// files are left out, since the node clears them when it starts.
-const STORE_ENTRIES: [&str; 15] = [
-    BALLAST_FILE,
+const STORE_ENTRIES: [&str; 14] = [
     "CURRENT",
     "IDENTITY",
     "MANIFEST-000000",
@@ -213,9 +212,10 @@ fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let mut paths = Vec::new();
     for entry in entries {
         let path = entry?.path();
-        // A database, a policy or a measurement may have the name of the lock file. The other names would be encoded.
-        let is_lock = path.ends_with(LOCK_FILE) && !path.is_dir();
-        if !is_lock && !path.ends_with(STAGING_DIR) && !path.ends_with("lost+found") {
+        // A database, a policy or a measurement may have the name of these files. The other names would be encoded.
+        let has_no_content =
+            (path.ends_with(LOCK_FILE) || path.ends_with(BALLAST_FILE)) && !path.is_dir();
+        if !has_no_content && !path.ends_with(STAGING_DIR) && !path.ends_with("lost+found") {
             paths.push(path);
         }
     }
