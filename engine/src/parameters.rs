@@ -66,7 +66,8 @@ fn placeholder_types<'a>(tokens: &[Token<'a>]) -> BTreeMap<&'a str, Vec<&'a str>
 
 fn rfc_3339_to_epoch(value: &str) -> Option<String> {
     let time = DateTime::parse_from_rfc3339(value).ok()?;
-    let (seconds, nanoseconds) = (time.timestamp(), time.timestamp_subsec_nanos());
+    let seconds = time.timestamp();
+    let nanoseconds = time.timestamp_subsec_nanos();
     (seconds >= EPOCH_SECONDS_MIN).then(|| match nanoseconds {
         0 => seconds.to_string(),
         _ => format!("{seconds}.{nanoseconds:09}"),

@@ -125,7 +125,8 @@ pub fn counts_rows(name: &str) -> bool {
 /// The contents of [`CONFIG_FILE`].
 #[must_use]
 pub fn config_xml(start: &Start) -> String {
-    let (mut profile, mut constraints) = (String::new(), String::new());
+    let mut profile = String::new();
+    let mut constraints = String::new();
     let element = |xml: &mut String, name: &str, content: &str| {
         let _ = writeln!(xml, "<{name}>{content}</{name}>");
     };

@@ -229,7 +229,10 @@ fn starts_settings(tokens: &[Token<'_>], index: usize) -> bool {
 /// Reads the list after `SETTINGS`, and returns it with its number of tokens.
 fn assignments(text: &str, tokens: &[Token<'_>]) -> Result<(Vec<Assignment>, usize), EngineError> {
     const AFTER_LIST: [&str; 5] = ["union", "except", "intersect", "into", "settings"];
-    let (mut items, mut start, mut end, mut depth) = (Vec::new(), 0, 0, 0);
+    let mut items = Vec::new();
+    let mut start = 0;
+    let mut end = 0;
+    let mut depth = 0;
     for token in tokens {
         if token.kind == TokenKind::Symbol {
             depth += i32::from("([{".contains(token.text)) - i32::from(")]}".contains(token.text));

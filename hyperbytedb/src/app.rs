@@ -227,7 +227,8 @@ impl App {
             engines,
             ..
         } = &services;
-        let (engine, statistics) = (&components.engine, &components.statistics);
+        let engine = &components.engine;
+        let statistics = &components.statistics;
         let in_flight = InFlightRequests::default();
         let mut workers = Workers::default();
         let mirror = start_mirror(config, &services, &mut workers, recovery).await?;

@@ -39,7 +39,8 @@ pub fn redact_urls_in(text: &str) -> String {
 /// Removes whatever has the form of a generated token. Users mistake one for a user name or for an id.
 #[must_use]
 pub fn redact_generated_tokens(text: &str) -> String {
-    let (mut redacted, mut run) = (String::with_capacity(text.len()), 0);
+    let mut redacted = String::with_capacity(text.len());
+    let mut run = 0;
     for (index, character) in text.char_indices() {
         let begins_here = |padding: &&str| text[index..].starts_with(*padding);
         if run >= TOKEN_LENGTH && TOKEN_PADDINGS.iter().any(begins_here) {

@@ -382,7 +382,8 @@ impl DatabaseAddress {
             .http2_keep_alive_interval(Duration::from_secs(5))
             .keep_alive_timeout(Duration::from_secs(5));
         endpoint.connect_with_connector_lazy(tower::service_fn(move |_| {
-            let (address, sockets) = (self.clone(), sockets.clone());
+            let address = self.clone();
+            let sockets = sockets.clone();
             async move {
                 Ok::<_, std::io::Error>(TokioIo::new(match address {
                     DatabaseAddress::Unix(path) => Either::Left(UnixStream::connect(path).await?),

@@ -59,7 +59,8 @@ pub async fn run(node: Arc<Node>) {
 
 /// Sends a heartbeat to one peer, and records the outcome.
 pub async fn contact(node: &Arc<Node>, peer: &PeerAddress) {
-    let (directory, address) = (&node.directory, peer.address.as_str());
+    let directory = &node.directory;
+    let address = peer.address.as_str();
     let needs_discovery = directory.replicator_addr(address).is_none();
     let mut may_have_data = needs_discovery && consult_database(node, peer).await;
     let result = send_heartbeat(node, peer).await;

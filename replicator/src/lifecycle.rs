@@ -51,10 +51,8 @@ pub async fn change_members(
         None => return Err(refusal("the request names no node to add or remove")),
     };
     let view = node.raft.view.borrow().clone();
-    let (node_id_at, list) = (
-        |address: &str| sender_at(node, address).map_or(0, |sender| sender.node_id),
-        node.member_list(),
-    );
+    let node_id_at = |address: &str| sender_at(node, address).map_or(0, |sender| sender.node_id);
+    let list = node.member_list();
     let voters = view.members.iter().filter(|member| member.voter);
     let remaining = voters.filter(|member| !list.has_removed_address(&member.cluster_addr));
     response.leader_node_id = node_id_at(&view.leader_addr);
@@ -79,7 +77,8 @@ fn sender_at(node: &Node, address: &str) -> Option<Sender> {
 /// Finds a node by id among this node, the peers that have sent a heartbeat, and the nodes that an operator has added.
 /// An address that was removed comes last, because the node may have moved.
 fn find_by_id(node: &Node, node_id: u32) -> Option<Sender> {
-    let (list, peers) = (node.member_list(), node.directory.peers());
+    let list = node.member_list();
+    let peers = node.directory.peers();
     let addresses = peers.iter().map(|peer| peer.address.as_str());
     let reported = std::iter::once(node.address())
         .chain(addresses)

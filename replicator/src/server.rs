@@ -99,7 +99,8 @@ pub async fn serve_peers(node: Arc<Node>, listener: Box<dyn Listener>) {
                 continue;
             }
         };
-        let (node, access) = (node.clone(), access.clone());
+        let node = node.clone();
+        let access = access.clone();
         let acceptor = node.directory.tls().get().server.map(TlsAcceptor::from);
         connections.spawn(async move {
             let _permit = permit;
@@ -129,7 +130,9 @@ async fn serve_peer_connection(
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
     serve(stream, move |request: Request<Incoming>| {
-        let (node, mut service, remote_addr) = (node.clone(), service.clone(), remote_addr.clone());
+        let node = node.clone();
+        let mut service = service.clone();
+        let remote_addr = remote_addr.clone();
         let access = access.clone();
         async move {
             let path = request.uri().path();
@@ -181,7 +184,8 @@ async fn serve_database_connection(node: Arc<Node>, stream: Stream, requires_sec
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
     serve(stream, move |request: Request<Incoming>| {
-        let (node, mut service) = (node.clone(), service.clone());
+        let node = node.clone();
+        let mut service = service.clone();
         async move {
             if requires_secret && !has_valid_secret(request.headers(), &node.config.cluster.secret)
             {

@@ -139,8 +139,10 @@ pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
             (true, NodeState::Unspecified) => NodeState::Active,
             (true, reported_state) => reported_state,
         };
-        let (mut lag, mut oldest_pending_ms, mut cursor, mut hinted_count) =
-            ((0, 0, 0), None, None, 0);
+        let mut lag = (0, 0, 0);
+        let mut oldest_pending_ms = None;
+        let mut cursor = None;
+        let mut hinted_count = 0;
         if let Some(queue) = &queue {
             let now = queue.now_ms();
             queue.read(|queue| {

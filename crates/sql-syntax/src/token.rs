@@ -168,7 +168,8 @@ fn quoted_length(bytes: &[u8]) -> Option<usize> {
 
 /// Block comments nest.
 fn block_comment_length(bytes: &[u8]) -> Option<usize> {
-    let (mut depth, mut offset) = (1_usize, 2);
+    let mut depth = 1_usize;
+    let mut offset = 2;
     while depth > 0 {
         match bytes.get(offset..offset + 2)? {
             b"/*" => (depth, offset) = (depth + 1, offset + 2),

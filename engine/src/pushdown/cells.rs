@@ -163,7 +163,8 @@ impl Cells {
 
     /// The result of a constant or a function in a plan. The cells shrink as far as it requires.
     pub fn compute(&mut self, action: &Json, arguments: &[&Variation]) -> Option<Variation> {
-        let (function, result_type) = (text(action, "Function"), text(action, "Result Type"));
+        let function = text(action, "Function");
+        let result_type = text(action, "Result Type");
         if kind(action) == "COLUMN" {
             let unit = base_type(result_type).strip_prefix("Interval");
             let constant = match Constant::parse(text(action, "Result Name"), result_type) {

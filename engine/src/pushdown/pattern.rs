@@ -25,7 +25,8 @@ fn escape(character: char) -> String {
 }
 
 fn from_like(pattern: &str) -> Option<String> {
-    let (mut expression, mut characters) = (String::new(), pattern.chars());
+    let mut expression = String::new();
+    let mut characters = pattern.chars();
     while let Some(character) = characters.next() {
         match character {
             '%' => expression.push_str(".*"),

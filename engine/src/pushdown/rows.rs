@@ -40,7 +40,8 @@ impl RowRange {
     };
 
     fn complement(&self) -> RowSet {
-        let (min, max) = (i128::from(self.min_time), i128::from(self.max_time));
+        let min = i128::from(self.min_time);
+        let max = i128::from(self.max_time);
         let times = [
             RowSet::between(i64::MIN.into(), min - 1),
             RowSet::between(max + 1, i64::MAX.into()),
@@ -256,7 +257,8 @@ impl RowSet {
     }
 
     fn from_ranges(ranges: impl IntoIterator<Item = RowRange>) -> Self {
-        let (mut set, mut is_widened) = (Vec::<RowRange>::new(), false);
+        let mut set = Vec::<RowRange>::new();
+        let mut is_widened = false;
         for mut range in ranges {
             while range.tests.len() > TESTS_MAX {
                 range.tests.pop_last();

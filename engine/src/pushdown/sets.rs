@@ -141,7 +141,8 @@ impl LiteralReader<'_> {
         if !first.is_symbol('(') && !first.is_symbol('[') {
             return self.element(start);
         }
-        let (mut values, mut index) = (BTreeSet::new(), start);
+        let mut values = BTreeSet::new();
+        let mut index = start;
         loop {
             let (element, end) = self.element(index + 1)?;
             values.extend(element);

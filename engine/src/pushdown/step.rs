@@ -51,7 +51,8 @@ pub(super) fn advance<'p, V: Clone + Default>(
     inputs: &Columns<'_, V>,
     compute: impl FnMut(&Json, &[&V]) -> Option<V>,
 ) -> (Columns<'p, V>, Option<V>) {
-    let (mut columns, outputs) = (Columns::new(), evaluate(step, inputs, compute));
+    let mut columns = Columns::new();
+    let outputs = evaluate(step, inputs, compute);
     let is_understood = outputs.is_some() && step["Expression"]["Outputs"].is_array();
     for (name, value) in outputs.unwrap_or_default() {
         // Two columns of one name cannot be told apart.

@@ -46,7 +46,8 @@ pub(super) fn hide_scalars(
     query: &str,
     narrows: bool,
 ) -> Option<(String, ScanPlan)> {
-    let (mut query, mut scans) = (query.to_owned(), ScanPlan::default());
+    let mut query = query.to_owned();
+    let mut scans = ScanPlan::default();
     let mut skipped = 0;
     for _ in 0..SUBQUERIES_MAX {
         let tokens: Vec<_> = tokenize(&query).collect();
@@ -90,7 +91,8 @@ struct Scalar {
 
 /// The subqueries that have a `FROM` and seem to be values, in the order in which they end.
 fn scalars(tokens: &[Token<'_>]) -> Vec<Scalar> {
-    let (mut scalars, mut open) = (Vec::new(), Vec::new());
+    let mut scalars = Vec::new();
+    let mut open = Vec::new();
     for (index, token) in tokens.iter().enumerate() {
         if token.is_symbol('(') {
             open.push(index);

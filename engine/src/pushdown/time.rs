@@ -137,7 +137,8 @@ impl TimeExpression {
         let (low, high) = self.constant_bounds(constant)?;
         // ClickHouse's own arithmetic overflows beyond these.
         i64::try_from(low).and(i64::try_from(high)).ok()?;
-        let (min, max) = (low - self.above, high + self.below);
+        let min = low - self.above;
+        let max = high + self.below;
         let rows = match comparison {
             Comparison::Less => RowSet::between(i128::MIN, max - 1),
             Comparison::LessOrEqual => RowSet::between(i128::MIN, max),

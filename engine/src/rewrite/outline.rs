@@ -256,7 +256,8 @@ impl<'a> Outline<'a> {
             clauses: Vec::new(),
             scope: start..span.end,
         };
-        let (mut selects, mut select) = (Vec::new(), new_select(span.start));
+        let mut selects = Vec::new();
+        let mut select = new_select(span.start);
         for index in self.level(span.clone()) {
             let current = select.clauses.last().map(|(clause, _)| *clause);
             let next = self.clause_at(index, current);

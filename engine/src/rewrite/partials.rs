@@ -49,7 +49,8 @@ pub fn merge_partials(
 ) -> Option<(String, Vec<PartialTable>)> {
     let outline = &Outline::new(query);
     let defined = defined_names(outline);
-    let (mut edits, mut partials) = (Edits::default(), Vec::new());
+    let mut edits = Edits::default();
+    let mut partials = Vec::new();
     for select in &outline.selects {
         let Some((table, span, has_alias)) = only_table(outline, select, database, tables) else {
             continue;

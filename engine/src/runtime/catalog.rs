@@ -105,7 +105,8 @@ impl Catalog {
 
     /// Offers the stream of a table until [`Self::drop_temporary`].
     pub fn add_temporary(&mut self, table: Table) -> Result<(), EngineError> {
-        let (id, table) = (table.id, Arc::new(table));
+        let id = table.id;
+        let table = Arc::new(table);
         let stream = Stream::register(&self.admin, table.clone(), self.scans.clone())?;
         self.streams.insert(id, stream);
         self.tables.insert(id, table);

@@ -37,10 +37,8 @@ impl Connection {
     }
 
     fn open(settings: &[&str]) -> Result<Self, EngineError> {
-        let (path, config) = (
-            format!("--path={DATA_DIRECTORY}"),
-            format!("--config-file={CONFIG_FILE}"),
-        );
+        let path = format!("--path={DATA_DIRECTORY}");
+        let config = format!("--config-file={CONFIG_FILE}");
         let arguments = [&[path.as_str(), config.as_str()], settings].concat();
         let inner = chdb_rust::connection::Connection::open(&arguments);
         Ok(Self {

@@ -279,7 +279,8 @@ impl Executor {
         };
         let plan = plan_with(self, &|planner| planner.plan(query));
 
-        let (tables, ids) = (self.catalog.tables(), self.catalog.temporary_ids());
+        let tables = self.catalog.tables();
+        let ids = self.catalog.temporary_ids();
         let proposal = rewrite::merge_partials(
             query,
             &run.database,

@@ -58,7 +58,8 @@ pub fn forward<T>(control: &Control, statement: impl FnOnce() -> T) -> io::Resul
 }
 
 fn copy(mut reader: File, control: &Control) -> usize {
-    let (mut buffer, mut total) = (vec![0; FRAME_BYTES_MAX], 0);
+    let mut buffer = vec![0; FRAME_BYTES_MAX];
+    let mut total = 0;
     loop {
         match reader.read(&mut buffer) {
             Ok(0) => return total,

@@ -99,7 +99,8 @@ fn settings(
         ListenerSection::Graphite(graphite) => {
             let limits = graphite.uses_tcp().then(|| {
                 if open_files < graphite.max_connections {
-                    let (section, connections) = (&keys.path, open_files);
+                    let section = &keys.path;
+                    let connections = open_files;
                     tracing::warn!(
                         connections,
                         "{section}.max_connections: reduced because of the open file limit"

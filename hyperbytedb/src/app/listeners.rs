@@ -279,7 +279,8 @@ fn listen_on_main_port(
 }
 
 fn bind_unix_socket(keys: &config::Server) -> Result<UnixSocket, AppError> {
-    let (path, group) = (&keys.unix_socket_path, &keys.unix_socket_group);
+    let path = &keys.unix_socket_path;
+    let group = &keys.unix_socket_group;
     let socket = match keys.unix_socket_mode() {
         Some(mode) => UnixSocket::bind(path, SocketAccess { mode, group }),
         None => Err(io::ErrorKind::InvalidInput.into()),

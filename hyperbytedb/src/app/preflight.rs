@@ -18,7 +18,8 @@ pub fn find_problems(config: &Config) -> Vec<String> {
         let errors = [names.err(), ingest::parser(config, &keys, section).err()];
         problems.extend(errors.iter().flatten().map(ToString::to_string));
     }
-    let (server, logging) = (&config.server, &config.logging);
+    let server = &config.server;
+    let logging = &config.logging;
     if server.unix_socket_enabled
         && let Err(error) = resolve_group(&server.unix_socket_group)
     {

@@ -100,7 +100,8 @@ pub fn check_head(
     admission: &Admission,
     engine: &Engine,
 ) -> Result<(), HttpError> {
-    let (identity, parameters) = (&admission.identity, &admission.parameters);
+    let identity = &admission.identity;
+    let parameters = &admission.parameters;
     let route = route_table::find(request.uri.path()).ok_or(HttpError::NotFound)?;
     route.check_method(&request.method)?;
     if request.method == Method::OPTIONS {
@@ -280,15 +281,18 @@ impl RouteBackends {
         request: &mut HttpRequest,
         unknown_page: Option<UnknownPage>,
     ) -> Result<HttpResponse, HttpError> {
-        let (statistics, engine) = (&self.statistics, &self.engine);
-        let (parameters, queries) = (&request.parameters, &self.query);
+        let statistics = &self.statistics;
+        let engine = &self.engine;
+        let parameters = &request.parameters;
+        let queries = &self.query;
         let cluster = self.cluster.as_deref();
         if let Some(duty) = route.duty {
             queries.check_duty(duty)?;
         }
         match route.action {
             RouteAction::Query => {
-                let (service, row_limit) = ((&self.reads, engine), self.max_row_limit);
+                let service = (&self.reads, engine);
+                let row_limit = self.max_row_limit;
                 Box::pin(query::handle(
                     service,
                     request,

@@ -87,7 +87,8 @@ async fn newest_version(node: &Node) -> (u64, bool) {
         .iter()
         .map(|peer| Replica::Remote(node, &peer.address));
     let replicas: Vec<Replica<'_>> = remote.chain([Replica::Local(node)]).collect();
-    let (mut newest, mut all_responded) = (0, true);
+    let mut newest = 0;
+    let mut all_responded = true;
     for replica in replicas {
         match replica.tables(false).await {
             Ok(tables) => newest = newest.max(tables.version),
@@ -150,7 +151,8 @@ async fn compare_with_peer(
     peer: &str,
     request: &CompareRequest,
 ) -> Result<(u64, Comparison), ClusterError> {
-    let (local_replica, peer_replica) = (Replica::Local(node), Replica::Remote(node, peer));
+    let local_replica = Replica::Local(node);
+    let peer_replica = Replica::Remote(node, peer);
     let (local, remote) = tokio::try_join!(
         local_replica.tables(request.flush),
         peer_replica.tables(request.flush)
@@ -213,7 +215,8 @@ async fn compare_with_peer(
         hours.sort_unstable();
         hours.dedup();
         for hour in hours {
-            let (local_cell, remote_cell) = (cell_at(&local[0], hour), cell_at(&remote[0], hour));
+            let local_cell = cell_at(&local[0], hour);
+            let remote_cell = cell_at(&remote[0], hour);
             if local_cell != remote_cell && comparison.differing.len() < MAX_DAYS {
                 comparison.differing.push(DifferingDay {
                     id: Some(pair.id.clone()),

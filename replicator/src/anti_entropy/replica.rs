@@ -68,7 +68,8 @@ impl Replica<'_> {
     /// # Errors
     /// When the node does not respond.
     pub async fn digests(&self, scopes: &[DigestScope]) -> Result<(Vec<Cells>, u64), ClusterError> {
-        let (mut cells, mut schema_index) = (Vec::with_capacity(scopes.len()), 0);
+        let mut cells = Vec::with_capacity(scopes.len());
+        let mut schema_index = 0;
         for scopes in scopes.chunks(MAX_SCOPES) {
             let request = DigestsRequest {
                 scopes: scopes.to_vec(),

@@ -58,7 +58,8 @@ impl<'a> RepairSession<'a> {
         let include_busy = kind != SessionKind::Routine;
         // This is judged before the peer flushes.
         let source = include_busy.then(|| SourceStanding::new(node, peer));
-        let (local_replica, peer_replica) = (Replica::Local(node), Replica::Remote(node, peer));
+        let local_replica = Replica::Local(node);
+        let peer_replica = Replica::Remote(node, peer);
         let (local, remote) = tokio::try_join!(
             local_replica.tables(include_busy),
             peer_replica.tables(include_busy)
@@ -140,7 +141,8 @@ impl<'a> RepairSession<'a> {
         &mut self,
         scopes: &[DigestScope],
     ) -> Result<(Vec<Cells>, Vec<Cells>), ClusterError> {
-        let (local_replica, peer_replica) = (self.local_replica, self.peer_replica);
+        let local_replica = self.local_replica;
+        let peer_replica = self.peer_replica;
         let (local, remote) =
             tokio::try_join!(local_replica.digests(scopes), peer_replica.digests(scopes))?;
         self.wait_for_schema(remote.1).await?;

@@ -212,7 +212,8 @@ impl SessionScheduler {
 
     /// Has the database record the entries that peers have from a silent origin, so that it knows what it lacks.
     async fn open_gaps(&mut self, live_peers: &[Introduction]) {
-        let (node, opened_at) = (&self.node, &mut self.gaps_opened_at);
+        let node = &self.node;
+        let opened_at = &mut self.gaps_opened_at;
         let local = local_introduction(node);
         // An origin that has not been contacted yet is not known to be silent.
         if local.log_id == 0 || !node.directory.has_contacted_all() {
@@ -368,7 +369,8 @@ async fn close_gaps(node: &Node, through: Vec<Watermark>) -> Result<(), ClusterE
 
 /// Runs a session and closes the gaps that it covers. If the peer is damaged, returns its reports instead.
 async fn run_session(node: &Node, plan: &SessionPlan) -> Result<Vec<Bytes>, ClusterError> {
-    let (peer, closed_gaps) = (plan.peer.as_str(), &plan.closed_gaps);
+    let peer = plan.peer.as_str();
+    let closed_gaps = &plan.closed_gaps;
     if plan.kind != SessionKind::Routine {
         tracing::info!(peer, gaps = closed_gaps.len(), "fetching missing data");
     }
@@ -378,7 +380,8 @@ async fn run_session(node: &Node, plan: &SessionPlan) -> Result<Vec<Bytes>, Clus
     node.sessions.record(peer, (started_at, at_ms), &outcome);
     let report = outcome?;
     if report.differing_ranges > 0 {
-        let (rows, elapsed) = (report.rows, started_at.elapsed());
+        let rows = report.rows;
+        let elapsed = started_at.elapsed();
         tracing::info!(peer, rows, took = ?elapsed, "fetched missing data");
     }
     if !closed_gaps.is_empty() && report.damage.is_empty() {

@@ -22,7 +22,8 @@ pub fn check_peer(node: &Node, peer: &Introduction) -> Result<(), ClusterError> 
     };
     let local = node.sender();
     let address = &sender.cluster_addr;
-    let (protocol, own) = (peer.protocol.unwrap_or_default(), local_protocol(node));
+    let protocol = peer.protocol.unwrap_or_default();
+    let own = local_protocol(node);
     if protocol.max < own.min || protocol.min > own.max {
         let local_introduction = local_introduction(node);
         let (older, older_max, newer, newer_min) = if protocol.max < own.min {
@@ -86,7 +87,8 @@ fn check_duplicate_ids(node: &Node, sender: &Sender) -> Result<(), ClusterError>
         .into_iter();
     let others = heartbeats.filter_map(|heartbeat| heartbeat.introduction.sender);
     for other in others.filter(|other| other.cluster_addr != sender.cluster_addr) {
-        let (address, other_address) = (&sender.cluster_addr, &other.cluster_addr);
+        let address = &sender.cluster_addr;
+        let other_address = &other.cluster_addr;
         let message = if other.node_id == sender.node_id {
             format!(
                 "{address} and {other_address} both have cluster.node_id {}: give one of them a different id or, if \

@@ -184,7 +184,8 @@ impl HintStore for RocksHintStore {
         } else {
             through.saturating_add(1)
         };
-        let (from, to) = (entry_key(&previous, 0), entry_key(&previous, end));
+        let from = entry_key(&previous, 0);
+        let to = entry_key(&previous, end);
         let mut batch = WriteBatch::default();
         batch.delete_range(from, to);
         let mut updated = previous;

@@ -112,7 +112,8 @@ impl HintTask {
             return Ok(false);
         };
         let store = self.store.clone();
-        let (range, count) = (batch.range, batch.frames.len() as u64);
+        let range = batch.range;
+        let count = batch.frames.len() as u64;
         let batch = run_blocking(move || {
             store.append(wal_id, range, &batch.frames)?;
             Ok(batch)
@@ -130,7 +131,8 @@ impl HintTask {
         if lagging_peers.is_empty() {
             return Ok(());
         }
-        let (store, wal_id) = (self.store.clone(), self.queue.wal_id);
+        let store = self.store.clone();
+        let wal_id = self.queue.wal_id;
         let oldest_times = run_blocking(move || {
             let read_oldest_time = |(peer, position): (String, u64)| {
                 let frames = store.read(wal_id, position, 1)?;
@@ -167,7 +169,8 @@ impl HintTask {
             self.state.bytes.store(bytes, Ordering::Relaxed);
             return Ok(());
         };
-        let (wal_id, limits) = (self.queue.wal_id, self.limits.clone());
+        let wal_id = self.queue.wal_id;
+        let limits = self.limits.clone();
         let now_ms = self.clock.now_ms();
         let (bytes, drop_through) = run_blocking(move || {
             let bytes = store.size_bytes();

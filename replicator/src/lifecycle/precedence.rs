@@ -27,7 +27,8 @@ use crate::peer::directory::Contact;
 #[must_use]
 pub fn yields_to(view: &FenceInputs, contact: &Contact) -> bool {
     let peer = &contact.introduction;
-    let (our_id, their_id) = (&view.local.cluster_id, cluster_id(contact));
+    let our_id = &view.local.cluster_id;
+    let their_id = cluster_id(contact);
     let ours = view.list.founding.clone().unwrap_or_default();
     if their_id.is_empty() {
         // The peer has run by itself, and would have founded the cluster had it been up.

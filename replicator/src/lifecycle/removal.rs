@@ -162,7 +162,8 @@ fn half_running_error(address: &str, running: &str, stopped: &str) -> ClusterErr
 
 /// Removes a node whose replicator does not respond, once it is clear that the node is gone.
 async fn remove_silent(node: &Arc<Node>, target: &Sender) -> Result<RemovalState, ClusterError> {
-    let (address, timeout) = (target.cluster_addr.as_str(), node.peer_timeout());
+    let address = target.cluster_addr.as_str();
+    let timeout = node.peer_timeout();
     let peer = node.directory.peer_address(address);
     let database_responds = ask_database(node, &peer).await != DatabaseReply::Silent;
     let has_recent_heartbeat = node.directory.heard_within(timeout).contains(&peer.address);

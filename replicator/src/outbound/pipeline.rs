@@ -247,7 +247,8 @@ impl PeerPipeline {
                 PipelineStep::Wait => return Ok(None),
                 PipelineStep::Send(batch) => return Ok(Some(batch)),
                 PipelineStep::ReadHints { after, through } => {
-                    let (store, wal_id) = (self.store.clone(), self.queue.wal_id);
+                    let store = self.store.clone();
+                    let wal_id = self.queue.wal_id;
                     let read_hints = move || store.read(wal_id, after, max_bytes);
                     let result = crate::blocking::run(read_hints).await;
                     let frames = result??;

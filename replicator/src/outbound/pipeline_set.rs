@@ -116,7 +116,8 @@ impl PipelineSet {
         };
         let node = self.node.clone();
         let address = peer.address.clone();
-        let (directory, peer_address) = (node.directory.clone(), address.clone());
+        let directory = node.directory.clone();
+        let peer_address = address.clone();
         let pipeline = PeerPipeline {
             queue: self.queue.clone(),
             store: self.store.clone(),
@@ -200,7 +201,8 @@ impl PipelineSet {
         directory: &std::path::Path,
         (cursors, founded_ms): (BTreeMap<String, SavedCursor>, Option<u64>),
     ) -> std::io::Result<()> {
-        let (directory, wal_id) = (directory.to_path_buf(), self.queue.wal_id.to_string());
+        let directory = directory.to_path_buf();
+        let wal_id = self.queue.wal_id.to_string();
         let hinted_wals = self.store.wals().unwrap_or_default();
         let save = move || {
             let mut file = CursorFile::load(&directory);

@@ -134,7 +134,8 @@ fn replicate_wal(
     after: u64,
     wal_end: Option<u64>,
 ) -> impl Future<Output = ()> + Send + use<> {
-    let (node, store) = (node.clone(), store.clone());
+    let node = node.clone();
+    let store = store.clone();
     async move {
         let limits = QueueLimits {
             ring_bytes: RING_BYTES,

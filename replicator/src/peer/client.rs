@@ -232,7 +232,8 @@ impl PeerClient {
             address: self.peer.address.clone(),
             error,
         };
-        let (address, scheme) = (&self.peer.address, self.peer.scheme);
+        let address = &self.peer.address;
+        let scheme = self.peer.scheme;
         let tls = self.tls.get().http1;
         let stream = connect(self.sockets.as_ref(), address, scheme, &tls);
         let stream = stream.await.map_err(connect_error)?;

@@ -233,9 +233,12 @@ impl PeerDirectory {
             .http2_keep_alive_interval(Duration::from_secs(2))
             .keep_alive_timeout(Duration::from_secs(2))
             .keep_alive_while_idle(true);
-        let (tls, sockets) = (self.tls.clone(), self.sockets.clone());
+        let tls = self.tls.clone();
+        let sockets = self.sockets.clone();
         let channel = endpoint.connect_with_connector_lazy(tower::service_fn(move |_| {
-            let (target, tls, sockets) = (target.clone(), tls.clone(), sockets.clone());
+            let target = target.clone();
+            let tls = tls.clone();
+            let sockets = sockets.clone();
             async move {
                 let tls = tls.get().http2;
                 let connected = connect(sockets.as_ref(), &target, scheme, &tls);

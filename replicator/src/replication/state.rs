@@ -220,7 +220,9 @@ impl ReplicationQueue {
 
     /// Advances the cursor of each caught-up peer past the entries received from other nodes, which are never sent.
     fn skip_foreign_entries(&mut self) {
-        let (ring, floor, read_through) = (&self.ring, self.floor, self.read_through);
+        let ring = &self.ring;
+        let floor = self.floor;
+        let read_through = self.read_through;
         for cursor in self.peers.values_mut() {
             let position = cursor.position();
             if position >= floor && first_above(ring, position) == ring.len() {
@@ -249,7 +251,9 @@ impl ReplicationQueue {
     /// Decides which peers are hinting. Call this periodically.
     pub fn tick(&mut self, now_ms: u64) {
         let is_memory_low = self.bytes > self.limits.ring_bytes / 2;
-        let (ring, floor, hint_delay_ms) = (&self.ring, self.floor, self.limits.hint_delay_ms);
+        let ring = &self.ring;
+        let floor = self.floor;
+        let hint_delay_ms = self.limits.hint_delay_ms;
         for cursor in self.peers.values_mut() {
             let next_item = ring.get(first_above(ring, cursor.position()));
             let is_overdue = next_item

@@ -88,10 +88,8 @@ fn format_message(members: &[(String, MemberState)]) -> String {
         let matching = members.iter().filter(|(_, state)| *state == expected_state);
         matching.map(|(address, _)| address.as_str()).collect()
     };
-    let (unreachable, log_lost) = (
-        addresses_in(MemberState::Unreachable),
-        addresses_in(MemberState::RaftLogLost),
-    );
+    let unreachable = addresses_in(MemberState::Unreachable);
+    let log_lost = addresses_in(MemberState::RaftLogLost);
     let mut details = Vec::new();
     match unreachable.as_slice() {
         [] => {}

@@ -40,7 +40,8 @@ const VERSION_BITS: u32 = 22;
 /// A new proposal id.
 #[must_use]
 pub fn new_request_id(node: &Node) -> Vec<u8> {
-    let (a, b) = (node.random.next(), node.random.next());
+    let a = node.random.next();
+    let b = node.random.next();
     [a.to_be_bytes(), b.to_be_bytes()].concat()
 }
 

@@ -56,7 +56,8 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
     let peer_timeout = node.peer_timeout();
     let cursors = queue.read(|queue| queue.peers().clone());
     let acknowledged = queue.acknowledged.load(Ordering::Acquire);
-    let (mut runs_settled_ns, mut backlog_ms) = (0, 0);
+    let mut runs_settled_ns = 0;
+    let mut backlog_ms = 0;
     let peer_progress = |(address, cursor): (String, PeerCursor)| {
         let state = node.replication.pipeline(&address);
         let heartbeat = node.directory.last_heartbeat(&address);

@@ -137,7 +137,8 @@ impl CompactionQueue {
         let permit = permit.map_err(|_| HttpError::TooManyCompactions(MAX_PENDING_REQUESTS))?;
         let (sender, receiver) = watch::channel(None);
         waiting.push((spec, receiver.clone()));
-        let (queue, engine) = (self.clone(), engine.clone());
+        let queue = self.clone();
+        let engine = engine.clone();
         tokio::spawn(async move {
             let compaction = queue.run_compaction(engine, is_selected, sender.subscribe(), permit);
             // Unlike `send`, `send_replace` succeeds even if all waiting clients have disconnected.
@@ -209,7 +210,8 @@ impl CompactionRequest {
         };
         let from = time("from", &self.from, i64::MIN)?;
         let to = time("to", &self.to, i64::MAX)?;
-        let (database, policy) = (self.db.clone(), self.rp.clone());
+        let database = self.db.clone();
+        let policy = self.rp.clone();
         let measurement = self.measurement.clone();
         let matches_filter = |expected: &Option<String>, name: &str| {
             expected.as_deref().is_none_or(|expected| expected == name)

@@ -36,7 +36,8 @@ pub async fn handle(
         .unwrap_or_default()
         .to_string();
     let body = request.decompressed_body().await?;
-    let (service, engine) = (service.clone(), engine.clone());
+    let service = service.clone();
+    let engine = engine.clone();
     let response = tokio::task::spawn_blocking(move || match operation.as_str() {
         "compare" => compare(&engine, &parse_json(scope.as_bytes())?, &body),
         "digests" => digests(&engine, &parse_json(&body)?),

@@ -152,7 +152,8 @@ async fn answer(
     let compresses = head.compresses_response;
     head.check()?;
     let statement = head.into_statement(&request.decompressed_body().await?)?;
-    let (format, timezone) = (statement.format.clone(), statement.timezone().to_string());
+    let format = statement.format.clone();
+    let timezone = statement.timezone().to_string();
     let scan_stats = Arc::<ScanStats>::default();
     let mut result = execute(service, statement, request, scan_stats.clone()).await?;
     if compresses {

@@ -136,7 +136,8 @@ impl HttpRequest {
         if !is_compressed {
             return Ok(body);
         }
-        let (limit, memory) = (self.max_decompressed_bytes, self.memory.clone());
+        let limit = self.max_decompressed_bytes;
+        let memory = self.memory.clone();
         if body.len() < BLOCKING_INFLATE_BYTES {
             return inflate(&body, limit, memory.as_ref());
         }

@@ -25,7 +25,8 @@ pub fn render_docs() -> String {
     for route in ROUTES {
         // GitHub removes slashes and braces from the anchors of headings.
         let (path, anchor) = (route.path, route.path.replace(['/', '{', '}'], ""));
-        let (methods, access) = (route.methods, route.access.description());
+        let methods = route.methods;
+        let access = route.access.description();
         text.push_str(&format!(
             "| [`{path}`](#{anchor}) | {methods} | {access} |\n"
         ));

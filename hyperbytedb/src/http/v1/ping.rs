@@ -114,7 +114,8 @@ fn parse_max_lag(text: &str) -> Result<Duration, HttpError> {
 }
 
 fn ready_message(probe: &HealthProbe<'_>) -> String {
-    let (engine, mirror) = (probe.engine, probe.mirror);
+    let engine = probe.engine;
+    let mirror = probe.mirror;
     let mut message = "ready for queries and writes".to_string();
     if let Some(warning) = probe.cluster.and_then(Cluster::unconfirmed_warning) {
         message = format!("{message}; warning: {warning}");

@@ -48,8 +48,10 @@ pub async fn handle(
     request: &mut HttpRequest,
     engine: &Engine,
 ) -> Result<HttpResponse, HttpError> {
-    let (body, limit) = (request.take_body(), request.max_decompressed_bytes());
-    let (headers, identity) = (&request.headers, &request.identity);
+    let body = request.take_body();
+    let limit = request.max_decompressed_bytes();
+    let headers = &request.headers;
+    let identity = &request.identity;
     let (target, version) = check(&request.parameters, headers, identity, engine)?;
     let (batch, skipped) = decode_write(version, &body, limit)
         .map_err(|error| check_format(headers).err().unwrap_or(error.into()))?;

@@ -101,7 +101,8 @@ pub async fn handle(
     )?;
     let spec = DeleteRequest::parse(&body?)?;
     let delete = build_statement(&spec, target.policy.as_deref(), rules)?;
-    let (identity, database) = (request.identity.clone(), target.database.clone());
+    let identity = request.identity.clone();
+    let database = target.database.clone();
     let result = service
         .run_blocking(move |service| service.delete(&delete, &identity, database))
         .await;
@@ -268,7 +269,9 @@ fn build_statement(
 }
 
 fn refusal(spec: &DeleteRequest, error: &PredicateError) -> HttpError {
-    let (start, stop, predicate) = (&spec.start, &spec.stop, spec.predicate());
+    let start = &spec.start;
+    let stop = &spec.stop;
+    let predicate = spec.predicate();
     HttpError::Delete(match error {
         PredicateError::Operator => {
             format!("{error}. start: {start:?}, stop: {stop:?}, predicate: {predicate:?}")

@@ -41,10 +41,8 @@ impl FormationTimers {
         let is_founding = view.phase == RaftPhase::Founding;
         let is_rejoining = view.phase == RaftPhase::Undecided && view.is_rejoining;
         let any_peer_in = |phase| view.peers.iter().any(|peer| peer.phase == phase);
-        let (is_formed, has_begun) = (
-            any_peer_in(RaftPhase::Formed),
-            any_peer_in(RaftPhase::Begun),
-        );
+        let is_formed = any_peer_in(RaftPhase::Formed);
+        let has_begun = any_peer_in(RaftPhase::Begun);
         view.ready_ms = elapsed_ms_while(
             &mut self.ready_since,
             is_founding && has_enough_founders(view),
@@ -139,7 +137,8 @@ async fn take_steps(
     mut is_rejoining: bool,
     is_empty: bool,
 ) -> Result<(), RaftStartError> {
-    let (mut timers, mut throttle) = (FormationTimers::default(), WarningThrottle::default());
+    let mut timers = FormationTimers::default();
+    let mut throttle = WarningThrottle::default();
     let started_at = Instant::now();
     let mut lost_majority = LostMajorityMonitor::default();
     loop {

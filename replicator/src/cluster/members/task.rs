@@ -121,7 +121,8 @@ fn handover_reason(node: &Node, database_downtime: Duration) -> Option<String> {
 async fn assign_cluster_id(node: &Arc<Node>) {
     let mut cluster_id = node.random.next().to_be_bytes().to_vec();
     cluster_id.extend_from_slice(&node.random.next().to_be_bytes());
-    let (nothing, unseen) = (StateResponse::default(), founding::unseen_peers(node));
+    let nothing = StateResponse::default();
+    let unseen = founding::unseen_peers(node);
     let record = Kind::SetMembers(SetMembers {
         founding: Some(founding::record(&nothing, node.clock.now_ms(), unseen)),
         ..SetMembers::default()

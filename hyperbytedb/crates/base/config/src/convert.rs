@@ -315,10 +315,8 @@ fn raise_body_memory_limit(settings: &mut Table) {
     let Some(max_body_bytes) = max_body_bytes else {
         return;
     };
-    let (required_bytes, default_mb) = (
-        max_body_bytes.saturating_mul(11),
-        Config::default().server.body_memory_max_mb,
-    );
+    let required_bytes = max_body_bytes.saturating_mul(11);
+    let default_mb = Config::default().server.body_memory_max_mb;
     let mebibytes = (required_bytes >> 20) + 1;
     if usize::try_from(mebibytes).is_ok_and(|mebibytes| mebibytes > default_mb) {
         set_key(settings, "server.body_memory_max_mb", mebibytes);

@@ -79,7 +79,8 @@ pub fn check_http(config: &Config, check: &mut impl FnMut(bool, String)) {
 /// A warning for each key that has no effect without another one.
 pub fn ineffective_key_warnings(config: &Config) -> Vec<String> {
     const GROUP_MAY_WRITE: u32 = 0o020;
-    let (server, logging) = (&config.server, &config.logging);
+    let server = &config.server;
+    let logging = &config.logging;
     let excludes_group = server
         .unix_socket_mode()
         .is_some_and(|mode| mode & GROUP_MAY_WRITE == 0);

@@ -91,7 +91,8 @@ pub fn check_iceberg(config: &Config, check: &mut impl FnMut(bool, String)) {
 /// Names the node's own storage that contains the location or lies inside it. Each side removes files that it does not
 /// know, so they must stay apart.
 fn find_overlap(config: &Config) -> Option<&'static str> {
-    let (section, storage) = (&config.iceberg, &config.storage);
+    let section = &config.iceberg;
+    let storage = &config.storage;
     if let Some((bucket, prefix)) = section.bucket_and_prefix() {
         let is_mirrored = storage.backend == "s3" && storage.s3.bucket == bucket;
         return (is_mirrored && overlaps_mirror(prefix, &storage.s3.prefix))
@@ -112,7 +113,8 @@ fn find_overlap(config: &Config) -> Option<&'static str> {
 
 /// Returns true if a prefix contains the mirror of any node, or lies inside one.
 fn overlaps_mirror(prefix: &str, mirror_prefix: &str) -> bool {
-    let (prefix, mirror_prefix) = (Path::new(prefix), Path::new(mirror_prefix));
+    let prefix = Path::new(prefix);
+    let mirror_prefix = Path::new(mirror_prefix);
     let is_node_directory = |below: &Path| {
         let name = below.iter().next().and_then(|name| name.to_str());
         let id = name.and_then(|name| name.strip_prefix("node-"));

@@ -109,7 +109,8 @@ impl V2Container {
                 .get(name)
                 .map(|setting| PathBuf::from(&setting.value))
         };
-        let (is_in_image, usual) = (has_image_directories(environment), Path::new(IMAGE_VOLUME));
+        let is_in_image = has_image_directories(environment);
+        let usual = Path::new(IMAGE_VOLUME);
         let bolt_path = path(BOLT_PATH).or_else(|| is_in_image.then(|| usual.join("influxd.bolt")));
         let configured = bolt_path.as_deref().and_then(Path::parent);
         let candidates = configured.into_iter().chain([usual]);

@@ -199,7 +199,8 @@ impl Config {
     #[must_use]
     pub fn changed_to_toml(&self) -> String {
         let to_table = |config: &Self| toml::Table::try_from(config).unwrap_or_default();
-        let (mut changed, defaults) = (to_table(self), to_table(&Self::default()));
+        let mut changed = to_table(self);
+        let defaults = to_table(&Self::default());
         retain_changed(&mut changed, &defaults);
         toml::to_string_pretty(&changed).unwrap_or_else(|error| format!("# {error}\n"))
     }

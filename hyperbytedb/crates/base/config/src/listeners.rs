@@ -188,7 +188,8 @@ impl ListenerKeys<'_> {
     }
 
     fn errors(&self) -> Vec<String> {
-        let (address, timeout) = (self.bind_address, self.batch_timeout);
+        let address = self.bind_address;
+        let timeout = self.batch_timeout;
         failed_checks([
             (
                 address.parse::<SocketAddr>().is_ok(),

@@ -72,7 +72,8 @@ impl NativeFile {
     }
 
     fn chosen_directories(&self, config: &Config) -> Vec<ChosenDirectory<'_>> {
-        let (defaults, effective) = (Config::default().storage, &config.storage);
+        let defaults = Config::default().storage;
+        let effective = &config.storage;
         let directories = [
             ("data_dir", defaults.data_dir, &effective.data_dir),
             ("wal_dir", defaults.wal_dir, &effective.wal_dir),

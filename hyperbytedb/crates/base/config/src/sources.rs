@@ -136,7 +136,8 @@ fn check_value(default: &Value, value: Value, path: &str, errors: &mut Vec<Strin
             entries.filter(|entry| !entry.is_empty()).collect()
         }
         (default, value) => {
-            let (expected, found) = (type_name(default), type_name(&value));
+            let expected = type_name(default);
+            let found = type_name(&value);
             if expected != found {
                 errors.push(format!("{path}: expected {expected}, found {found}"));
             }

@@ -280,7 +280,8 @@ impl Bucket {
     /// When the service refuses the request or cannot be reached.
     pub fn list_directories<'a>(&'a self, prefix: &'a str) -> BucketFuture<'a, Vec<String>> {
         Box::pin(async move {
-            let (mut names, parent) = (Vec::new(), self.full_key(prefix));
+            let mut names = Vec::new();
+            let parent = self.full_key(prefix);
             let add_page = |page: &ListObjectsV2Output| {
                 names.extend(page.common_prefixes().iter().filter_map(|entry| {
                     let name = entry.prefix()?.strip_prefix(&parent)?;

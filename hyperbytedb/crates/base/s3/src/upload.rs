@@ -180,7 +180,8 @@ impl Bucket {
         let Some(id) = self.upload_ids(key).await?.pop() else {
             return Ok(None);
         };
-        let (mut parts, mut marker) = (Vec::new(), None);
+        let mut parts = Vec::new();
+        let mut marker = None;
         loop {
             let request = self.client.list_parts().bucket(&self.bucket);
             let request = request.key(self.full_key(key)).upload_id(&id);
@@ -229,7 +230,8 @@ impl Bucket {
     /// Incomplete uploads below the bucket's prefix, as keys and upload ids. The service is asked for the keys that begin
     /// with `prefix`, or else for the whole bucket.
     async fn list_uploads(&self, prefix: Option<&str>) -> Result<Vec<(String, String)>> {
-        let (mut uploads, mut markers) = (Vec::new(), (None, None));
+        let mut uploads = Vec::new();
+        let mut markers = (None, None);
         loop {
             let request = self.client.list_multipart_uploads().bucket(&self.bucket);
             let request = request.set_prefix(prefix.map(|prefix| self.full_key(prefix)));

@@ -355,7 +355,8 @@ fn chain<'a>(
     link: &str,
     belongs: impl Fn(&Value) -> bool,
 ) -> (Vec<&'a Value>, &'a Value) {
-    let (mut links, mut next) = (vec![head], &head[link]);
+    let mut links = vec![head];
+    let mut next = &head[link];
     while node_type(next) == node_type(head) && belongs(next) {
         links.push(next);
         next = &next[link];

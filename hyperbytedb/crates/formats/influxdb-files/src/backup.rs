@@ -130,7 +130,8 @@ impl BackupContents {
     ) -> (Vec<Shard>, HashSet<(String, String)>) {
         let live = live_shards(&self.meta);
         let scope = BackupScope::infer(&live, &self.archives);
-        let (mut shards, mut incomplete) = (Vec::new(), HashSet::new());
+        let mut shards = Vec::new();
+        let mut incomplete = HashSet::new();
         let mut omitted = BTreeSet::new();
         for policy_shards in live.chunk_by(|a, b| a.policy_key() == b.policy_key()) {
             let ids = policy_shards.iter().map(|shard| shard.id);

@@ -126,7 +126,8 @@ impl<'a> Pages<'a> {
 
     /// The rows of the tree below a page.
     fn rows(&self, root: &'a [u8]) -> Result<Vec<Row<'a>>> {
-        let (mut rows, mut pending) = (Vec::<Row<'a>>::new(), vec![root]);
+        let mut rows = Vec::<Row<'a>>::new();
+        let mut pending = vec![root];
         let mut unread_bytes = self.bytes.len();
         while let Some(page) = pending.pop() {
             let (kind, count) = (number(page, 8, 2)?, number(page, 10, 2)?);

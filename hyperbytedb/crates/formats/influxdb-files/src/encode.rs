@@ -76,7 +76,8 @@ pub fn times(times: &[i64]) -> Vec<u8> {
     let scaled = |step: &u64| step / 10_u64.pow(scale);
     let first = steps[0].to_be_bytes();
     if steps.len() > 1 && steps[1..].iter().all(|step| *step == steps[1]) {
-        let (step, count) = (varint(scaled(&steps[1])), varint(steps.len() as u64));
+        let step = varint(scaled(&steps[1]));
+        let count = varint(steps.len() as u64);
         return [&[2 << 4 | scale as u8], &first[..], &step, &count].concat();
     }
     if steps[1..].iter().any(|step| step >> 60 != 0) {
@@ -91,7 +92,8 @@ pub fn integers(values: &[i64]) -> Vec<u8> {
     let steps: Vec<u64> = deltas(values).into_iter().map(zigzag).collect();
     let first = steps[0].to_be_bytes();
     if steps.len() > 2 && steps[1..].iter().all(|step| *step == steps[1]) {
-        let (step, count) = (varint(steps[1]), varint(steps.len() as u64 - 1));
+        let step = varint(steps[1]);
+        let count = varint(steps.len() as u64 - 1);
         return [&[2 << 4], &first[..], &step, &count].concat();
     }
     if steps[1..].iter().any(|step| step >> 60 != 0) {
@@ -120,7 +122,8 @@ pub fn floats(values: &[f64]) -> Vec<u8> {
             write(0, 1);
             continue;
         }
-        let (leading, trailing) = (xor.leading_zeros() & 31, xor.trailing_zeros());
+        let leading = xor.leading_zeros() & 31;
+        let trailing = xor.trailing_zeros();
         match window {
             Some((window_leading, window_trailing))
                 if leading >= window_leading && trailing >= window_trailing =>

@@ -113,7 +113,9 @@ impl Corruption {
     }
 
     fn describe(&self) -> String {
-        let (file, offset, reason) = (self.file.display(), self.offset, self.reason);
+        let file = self.file.display();
+        let offset = self.offset;
+        let reason = self.reason;
         let key = match self.key.as_str() {
             "" => String::new(),
             key => format!(", {key}"),

@@ -82,7 +82,8 @@ impl ShardFiles {
             let deleted = file.tombstones.ranges_for(key);
             origins.push((field_type, ValueOrigin::File { blocks, deleted }));
             if let Some(reason) = reason.take() {
-                let (path, offset) = (file.path.clone(), file.index.start());
+                let path = file.path.clone();
+                let offset = file.index.start();
                 self.report_corruption(path, offset, &lossy_utf8(key), reason);
             }
             self.next_key(file_index);

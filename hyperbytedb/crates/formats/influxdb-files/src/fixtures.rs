@@ -49,7 +49,8 @@ pub fn tsm(shard: u64, values: &[i64]) -> Vec<u8> {
 
 /// Reads a shard whose files were built with [`tsm`], and returns its values and corruptions.
 pub fn read(shard: &Shard) -> (Vec<i64>, Vec<Corruption>) {
-    let (mut values, mut corruptions) = (Vec::new(), Vec::new());
+    let mut values = Vec::new();
+    let mut corruptions = Vec::new();
     for batch in shard.read().expect("a shard") {
         match batch.map(|mut rows| rows.fields.remove(0).1.values) {
             Ok(Values::Integer(batch_values)) => values.extend(batch_values),

@@ -45,7 +45,8 @@ impl ReadAhead {
                 0,
             );
             file.read_exact_at(&mut bytes, start)?;
-            (self.bytes, self.start) = (bytes, start);
+            self.bytes = bytes;
+            self.start = start;
         }
         self.last_end = range_end;
         let offset = (start - self.start) as usize;

@@ -40,7 +40,8 @@ impl SeriesReader {
             && let Some((key_series, name)) = series_key::split_field(key)
             && key_series == series
         {
-            let (key, name) = (key.to_vec(), lossy_utf8(name).into_owned());
+            let key = key.to_vec();
+            let name = lossy_utf8(name).into_owned();
             let reason = str::from_utf8(&key)
                 .err()
                 .map(|_| CorruptionKind::InvalidUtf8Name);

@@ -79,7 +79,8 @@ impl Shard {
             ShardLocation::Archives(chain) => (chain.unpack(&self.directory)?, chain.path()),
             ShardLocation::NeverWritten => (ShardFiles::default(), Path::new("")),
             ShardLocation::Missing(path) => {
-                let (id, path) = (self.id, path.clone());
+                let id = self.id;
+                let path = path.clone();
                 return Err(Error::ShardMissing { id, path });
             }
         };

@@ -87,7 +87,8 @@ impl TsmFile {
         let mut checksum = [0; 4];
         self.file.read_exact_at(&mut checksum, entry.offset)?;
         let mut hasher = crc32fast::Hasher::new();
-        let (mut start, end) = (entry.offset + 4, entry.offset + u64::from(entry.size));
+        let mut start = entry.offset + 4;
+        let end = entry.offset + u64::from(entry.size);
         let mut chunk = vec![0; 1 << 20];
         while start < end {
             let length = chunk.len().min((end - start) as usize);

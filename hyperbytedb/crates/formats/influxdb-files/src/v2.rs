@@ -235,7 +235,8 @@ impl Dataset {
         let mut stored: HashMap<String, Vec<RetentionPolicy>> = stored
             .map(|database| (database.name, database.policies))
             .collect();
-        let (mut databases, mut names) = (BTreeMap::new(), HashMap::new());
+        let mut databases = BTreeMap::new();
+        let mut names = HashMap::new();
         for (bucket, database, policy) in places {
             let id = bucket.id.to_string();
             let mut policies = stored.remove(&id).into_iter().flatten();

@@ -171,7 +171,8 @@ impl StringValues {
     }
 
     fn append(&mut self, other: &Self, range: Range<usize>) {
-        let (start, end) = (other.offsets[range.start], other.offsets[range.end]);
+        let start = other.offsets[range.start];
+        let end = other.offsets[range.end];
         let shift = self.data.len() as i32 - start;
         self.data
             .push_str(&other.data[start as usize..end as usize]);

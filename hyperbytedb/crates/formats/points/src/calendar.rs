@@ -52,11 +52,10 @@ pub fn month_from_days(days: i64) -> i64 {
 #[must_use]
 pub fn first_day_of_month(month: i64) -> i64 {
     let months_from_march = month - 2;
-    let (year, month) = (
-        months_from_march.div_euclid(12) + 1970,
-        months_from_march.rem_euclid(12),
-    );
-    let (era, year_of_era) = (year.div_euclid(400), year.rem_euclid(400));
+    let year = months_from_march.div_euclid(12) + 1970;
+    let month = months_from_march.rem_euclid(12);
+    let era = year.div_euclid(400);
+    let year_of_era = year.rem_euclid(400);
     let day_of_era =
         365 * year_of_era + year_of_era / 4 - year_of_era / 100 + (153 * month + 2) / 5;
     era * DAYS_PER_ERA + day_of_era - DAYS_BEFORE_1970

@@ -16,7 +16,8 @@ impl Batch {
             return vec![self];
         }
         let mut batches = Vec::new();
-        let (mut current, mut bytes) = (Batch::default(), 0);
+        let mut current = Batch::default();
+        let mut bytes = 0;
         for table in &self.tables {
             let mut start = 0;
             for row in 0..table.rows() {
@@ -26,7 +27,8 @@ impl Batch {
                         current.tables.push(table.slice(start..row));
                     }
                     batches.push(std::mem::take(&mut current));
-                    (start, bytes) = (row, 0);
+                    start = row;
+                    bytes = 0;
                 }
                 bytes += row_bytes;
             }

@@ -28,7 +28,8 @@ fn read_octal(first: char, chars: &mut Chars<'_>) -> Option<u32> {
     let mut value = first.to_digit(8)?;
     let mut is_valid = value == 0;
     for digit in chars.clone().take(2).map_while(|c| c.to_digit(8)) {
-        (value, is_valid) = (value * 8 + digit, true);
+        value = value * 8 + digit;
+        is_valid = true;
         chars.next();
     }
     is_valid.then_some(value)

@@ -292,7 +292,8 @@ impl<'a> Translator<'a> {
     fn read_flags(&mut self) -> Result<()> {
         let mut tail = &self.rest[2..];
         let mut flags = self.group.flags;
-        let (mut negated, mut has_flag) = (false, false);
+        let mut negated = false;
+        let mut has_flag = false;
         while let Some(c) = tail.chars().next() {
             tail = &tail[c.len_utf8()..];
             match c {
@@ -307,7 +308,8 @@ impl<'a> Translator<'a> {
                     return self.enter_group(flags, None);
                 }
                 ')' => {
-                    (self.rest, self.group.flags) = (tail, flags);
+                    self.rest = tail;
+                    self.group.flags = flags;
                     return Ok(());
                 }
                 _ => break,

@@ -202,7 +202,8 @@ fn outputs(fields: &[SelectedField], aggregate: &Aggregate) -> Vec<(Range<usize>
         // The reader's limit counts points, whichever of the fields they have.
         AggregateFunction::Head(count) | AggregateFunction::Tail(count) => {
             let output = |(index, selected): (usize, &SelectedField)| {
-                let (fields, limit) = (vec![selected.field.clone()], Some(count as u64));
+                let fields = vec![selected.field.clone()];
+                let limit = Some(count as u64);
                 (
                     index..index + 1,
                     ScanOutput::Rows {

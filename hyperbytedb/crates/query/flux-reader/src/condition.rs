@@ -147,7 +147,8 @@ pub fn matching_values(predicate: &Predicate, values: &dyn Array) -> BooleanBuff
 }
 
 fn mask(predicate: &Predicate, values: &dyn Array) -> BooleanBuffer {
-    let (all, none) = (BooleanBuffer::new_set, BooleanBuffer::new_unset);
+    let all = BooleanBuffer::new_set;
+    let none = BooleanBuffer::new_unset;
     let rows = values.len();
     match (predicate, values.data_type()) {
         (Predicate::Constant(true), _) => all(rows),

@@ -92,7 +92,8 @@ impl BucketReader<'_> {
             policy: Some(&self.policy),
             budget: &budget,
         };
-        let (database, measurement) = (&self.database, &table.name.measurement);
+        let database = &self.database;
+        let measurement = &table.name.measurement;
         let mut names = Vec::new();
         match listing {
             Listing::TagKeys => names = self.schema.tag_keys(database, measurement, selection)?,

@@ -40,7 +40,8 @@ impl<'a> BucketReader<'a> {
         };
         let series = self.reader.scan_series(scan, self.context)?;
         let measurement: Arc<str> = table.name.measurement.as_str().into();
-        let (is_filtered, context) = (table.has_one_filter(), self.context);
+        let is_filtered = table.has_one_filter();
+        let context = self.context;
         Ok(chain(series.into_iter().flatten(), move |points| {
             // A long predicate may reject series after series, and then the interpreter has no turn to check.
             if !is_filtered {

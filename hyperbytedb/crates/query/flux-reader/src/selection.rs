@@ -113,7 +113,8 @@ impl BucketReader<'_> {
             self.schema.fields_in(&name, time)
         };
         let (tags, predicate) = predicate.split_by_fields();
-        let (mut fields, mut memory) = (Vec::new(), Reservation::new(self.context));
+        let mut fields = Vec::new();
+        let mut memory = Reservation::new(self.context);
         for (name, field_type) in all_fields {
             let predicate = predicate.for_field(&name, flux_type(field_type));
             if predicate.size() > 1 {

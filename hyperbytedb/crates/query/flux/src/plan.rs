@@ -142,7 +142,8 @@ pub fn compile(source: &str, options: &Options) -> Result<Plan> {
 
 impl UsedBuckets {
     fn used_by(roots: &[Stream]) -> Self {
-        let (mut read, mut written) = (BTreeSet::new(), BTreeSet::new());
+        let mut read = BTreeSet::new();
+        let mut written = BTreeSet::new();
         for stream in topological_order(roots) {
             read.extend(stream.operation().map(|FromBucket(bucket)| bucket.clone()));
             written.extend(stream.operation::<To>().map(|to| to.bucket.clone()));
@@ -182,7 +183,9 @@ impl Graph {
             .flat_map(|stream| &stream.inputs)
             .map(Stream::id)
             .collect();
-        let (mut names, mut roots, mut used_names) = (Vec::new(), Vec::new(), BTreeSet::new());
+        let mut names = Vec::new();
+        let mut roots = Vec::new();
+        let mut used_names = BTreeSet::new();
         for (number, &stream) in all.iter().enumerate() {
             let name: Name = match (stream.operation::<Yield>(), stream.operation::<To>()) {
                 (Some(Yield(name)), _) => name.clone(),

@@ -184,7 +184,8 @@ impl Planner<'_> {
                     "cannot query an empty range; start must be before stop",
                 ));
             }
-            let (start_ns, stop_ns) = (bounds.start, bounds.stop);
+            let start_ns = bounds.start;
+            let stop_ns = bounds.stop;
             let read = Read {
                 bucket: bucket.clone(),
                 start_ns,
@@ -287,7 +288,8 @@ impl Planner<'_> {
             .operation::<Filter>()
             .filter(|filter| !filter.keeps_empty && self.settings.optimize)?;
         let mut tests = conditions::tag_tests(&filter.condition, &self.machine);
-        let (mut between, mut below) = (vec![stream], &stream.inputs[0]);
+        let mut between = vec![stream];
+        let mut below = &stream.inputs[0];
         while below.operation::<Scan>().is_none() && !tests.is_empty() {
             self.machine.charge_steps(tests.len()).ok()?;
             if let Some((Keep(kept_columns), _)) = self.unshared(below) {

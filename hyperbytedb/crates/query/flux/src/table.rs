@@ -123,7 +123,8 @@ impl Table {
     pub fn typed_column(&self, name: &str, kind: Type) -> Result<&Vector> {
         let column = self.column(name)?;
         if column.values.kind() != kind {
-            let (found, wanted) = (column.values.kind().name(), kind.name());
+            let found = column.values.kind().name();
+            let wanted = kind.name();
             return Err(Error::script(format!(
                 "the column {name:?} must be of type {wanted}, not {found}"
             )));
@@ -251,7 +252,8 @@ impl Table {
         if self.buffer_starts.is_empty() || !rows.is_sorted() {
             return Vec::new();
         }
-        let (mut buffer_starts, mut next_start) = (Vec::new(), 0);
+        let mut buffer_starts = Vec::new();
+        let mut next_start = 0;
         for (index, &row) in rows.iter().enumerate() {
             if row >= next_start {
                 buffer_starts.extend((index > 0).then_some(index as Row));

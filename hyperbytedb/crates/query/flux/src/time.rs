@@ -151,7 +151,8 @@ fn add_months(time: i64, months: i64) -> i128 {
     let from = month_number(time);
     let to = from.saturating_add(months);
     let elapsed = i128::from(time) - month_start(from);
-    let (start, day) = (month_start(to), i128::from(DAY_NS));
+    let start = month_start(to);
+    let day = i128::from(DAY_NS);
     let last_day = (month_start(to.saturating_add(1)) - start) / day - 1;
     start + (elapsed / day).min(last_day) * day + elapsed % day
 }

@@ -222,7 +222,8 @@ impl Array {
             .elements
             .hash_index
             .get_or_init(|| {
-                let (hasher, mut hash_index) = (RandomState::default(), HashTable::new());
+                let hasher = RandomState::default();
+                let mut hash_index = HashTable::new();
                 for (element, index) in self.iter().zip(0_u32..) {
                     kind(element).filter(|other| *other == wanted)?;
                     let cell = |index: &u32| self[*index as usize].cell();

@@ -171,14 +171,16 @@ impl WindowGrid {
             0 => clock.div_euclid(self.every.nanoseconds.into()),
             months => month_number(saturate(clock)).div_euclid(months).into(),
         };
-        let (mut before, mut after) = (guess, guess + 1);
+        let mut before = guess;
+        let mut after = guess + 1;
         for step in (0..100).map(|power| 1_i128 << power) {
             if ends_after(before) {
                 (before, after) = (before - step, before);
             } else if ends_after(after) {
                 break;
             } else {
-                (before, after) = (after, after + step);
+                before = after;
+                after = after + step;
             }
         }
         while after - before > 1 {
@@ -275,7 +277,8 @@ impl WindowGrid {
             )?;
         }
         let mut windows: Vec<Window> = Vec::new();
-        let (mut previous_start, mut first) = (i64::MIN, 0);
+        let mut previous_start = i64::MIN;
+        let mut first = 0;
         for iteration in 1_usize.. {
             if iteration % 4096 == 0 {
                 counter.run.check()?;
@@ -359,7 +362,8 @@ impl WindowGrid {
         rules: WindowRules,
         counter: &mut WindowCounter<'_>,
     ) -> Result<WindowAssignment> {
-        let (times, has_nulls) = (column.ints(rows), column.nulls(rows).is_some());
+        let times = column.ints(rows);
+        let has_nulls = column.nulls(rows).is_some();
         let with_time = || (0..rows as Row).filter(|&row| column.is_valid(row as usize));
         if self.is_infinite() {
             let order: Option<Vec<Row>> = has_nulls.then(|| with_time().collect());
@@ -371,13 +375,15 @@ impl WindowGrid {
             });
             return WindowAssignment::new(order, window.into_iter().collect(), false);
         }
-        let (mut by_time, mut times) = (None, times);
+        let mut by_time = None;
+        let mut times = times;
         if has_nulls || !times.is_sorted() {
             check_memory(32 * rows)?;
             let mut pairs: Vec<_> = with_time().map(|row| (times[row as usize], row)).collect();
             pairs.sort();
             let (sorted, order): (Vec<_>, Vec<_>) = pairs.into_iter().unzip();
-            (by_time, times) = (Some(order), sorted.into());
+            by_time = Some(order);
+            times = sorted.into();
         }
         let mut windows = self.overlapping(&times, bounds, rules.keeps_empty, counter)?;
         if rules.as_tables {

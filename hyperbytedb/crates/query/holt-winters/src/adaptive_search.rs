@@ -31,7 +31,8 @@ pub(crate) fn minimise<E>(objective: Objective<'_, E>, start: &[f64]) -> Result<
         evaluate(objective, point)
     };
     let vertices: Vec<_> = (0..=start.len()).map(corner).collect::<Result<_, E>>()?;
-    let (mut best, mut idle) = (vertices[start.len()].0, 0);
+    let mut best = vertices[start.len()].0;
+    let mut idle = 0;
     let mut simplex = Simplex::new(vertices);
     loop {
         let value = simplex.vertices[0].0;
@@ -66,7 +67,8 @@ impl Simplex {
 
     fn step<E>(&mut self, objective: Objective<'_, E>) -> Result<(), E> {
         let size = self.centroid.len();
-        let (expansion, contraction) = (1.0 + 2.0 / size as f64, 0.75 - 1.0 / (2.0 * size as f64));
+        let expansion = 1.0 + 2.0 / size as f64;
+        let contraction = 0.75 - 1.0 / (2.0 * size as f64);
         let (worst, from) = &self.vertices[size];
         let mut beyond = |factor: f64| {
             let point: Vec<_> = self
@@ -101,21 +103,17 @@ impl Simplex {
         let place = self.vertices[..size].partition_point(|other| other.0 < vertex.0);
         self.vertices.pop();
         self.vertices.insert(place, vertex);
-        let (share, added, removed) = (
-            1.0 / size as f64,
-            &self.vertices[place].1,
-            &self.vertices[size].1,
-        );
+        let share = 1.0 / size as f64;
+        let added = &self.vertices[place].1;
+        let removed = &self.vertices[size].1;
         for (axis, centre) in self.centroid.iter_mut().enumerate() {
             *centre = *centre - share * removed[axis] + share * added[axis];
         }
     }
 
     fn shrink<E>(&mut self, objective: Objective<'_, E>) -> Result<(), E> {
-        let (factor, best) = (
-            1.0 - 1.0 / self.centroid.len() as f64,
-            self.vertices[0].1.clone(),
-        );
+        let factor = 1.0 - 1.0 / self.centroid.len() as f64;
+        let best = self.vertices[0].1.clone();
         for (value, point) in &mut self.vertices[1..] {
             point
                 .iter_mut()

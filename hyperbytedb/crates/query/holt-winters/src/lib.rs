@@ -184,7 +184,8 @@ impl HoltWintersModel {
         let observed = &self.observed;
         let m = self.season;
         let weight = 0.5;
-        let (mut level, mut trend) = (0.0, 0.0);
+        let mut level = 0.0;
+        let mut trend = 0.0;
         if m > 0 {
             for value in observed.iter().take(m).filter(|v| !v.is_nan()) {
                 level += (1.0 / m as f64) * value;
@@ -258,8 +259,12 @@ impl HoltWintersModel {
             *factor = factor.clamp(0.0, 1.0);
         }
         let (settings, seasons) = parameters.split_at_mut(SETTINGS);
-        let (alpha, beta, gamma, phi) = (settings[0], settings[1], settings[2], settings[3]);
-        let (mut level, mut trend) = (settings[4], settings[5]);
+        let alpha = settings[0];
+        let beta = settings[1];
+        let gamma = settings[2];
+        let phi = settings[3];
+        let mut level = settings[4];
+        let mut trend = settings[5];
         let mut value = self.observed[0];
         let mut damping = phi;
         let m = seasons.len();
@@ -273,7 +278,8 @@ impl HoltWintersModel {
                 check()?;
             }
 
-            let (mut season, mut season_ahead) = (1.0, 1.0);
+            let mut season = 1.0;
+            let mut season_ahead = 1.0;
             if m > 0 {
                 season = seasons[(step + season_offset - m) % m];
                 season_ahead = seasons[(step + step % m + season_offset - m) % m];
@@ -283,7 +289,8 @@ impl HoltWintersModel {
             let next_trend = beta * (next_level - level) + (1.0 - beta) * phi * trend;
             let next_season = gamma * (value / base) + (1.0 - gamma) * season;
             value = (next_level + damping * next_trend) * season_ahead;
-            (level, trend) = (next_level, next_trend);
+            level = next_level;
+            trend = next_trend;
             damping += match self.language {
                 Language::InfluxQl => phi.powf(step as f64),
                 // The search is sensitive to the last bit, and this one rounds as InfluxDB does.

@@ -263,11 +263,9 @@ impl FillState {
 
     /// Handles a bucket with a value; `remaining_buckets` buckets of its group follow it.
     fn on_value(&mut self, remaining_buckets: u64) {
-        (
-            self.started,
-            self.has_pending_rows,
-            self.second_read_pending,
-        ) = (true, true, false);
+        self.started = true;
+        self.has_pending_rows = true;
+        self.second_read_pending = false;
         self.group_has_value = true;
         self.remaining_buckets = remaining_buckets;
     }

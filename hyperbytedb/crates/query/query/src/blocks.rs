@@ -192,7 +192,8 @@ pub fn read_all(
     blocks: BlockStream<'_>,
     budget: &MemoryBudget,
 ) -> Result<(Vec<Block>, Reservation), QueryError> {
-    let (mut all, mut memory) = (Vec::new(), budget.reservation());
+    let mut all = Vec::new();
+    let mut memory = budget.reservation();
     for block in blocks {
         let block = block?;
         memory.grow(block.bytes())?;

@@ -63,7 +63,8 @@ fn sum_halves<T: Integer>(values: &[T]) -> i128 {
         let (wrapped, upper) = vectorized(
             #[inline(always)]
             || {
-                let (mut wrapped, mut upper) = (0_u64, 0_u64);
+                let mut wrapped = 0_u64;
+                let mut upper = 0_u64;
                 for value in chunk {
                     let bits = value.distance_from_min();
                     wrapped = wrapped.wrapping_add(bits);

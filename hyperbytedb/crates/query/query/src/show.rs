@@ -331,7 +331,8 @@ impl ShowContext<'_> {
                 .map(|p| format_go_duration(get_limit(p)))
                 .collect()
         };
-        let (future, past) = (limits(|p| p.future_limit_ns), limits(|p| p.past_limit_ns));
+        let future = limits(|p| p.future_limit_ns);
+        let past = limits(|p| p.past_limit_ns);
         let mut replicas = ColumnBuilder::new(None);
         let mut defaults = ColumnBuilder::new(None);
         for policy in &policies {

@@ -162,7 +162,8 @@ fn value_delta(values: &Column, before: usize, after: usize) -> f64 {
         Column::Float(a) => a.value(after) - a.value(before),
         Column::Integer(a) => a.value(after).wrapping_sub(a.value(before)) as f64,
         Column::Unsigned(a) => {
-            let (from, to) = (a.value(before), a.value(after));
+            let from = a.value(before);
+            let to = a.value(after);
             if to >= from {
                 (to - from) as f64
             } else {
@@ -202,7 +203,8 @@ fn derivative(
         if non_negative && change < 0.0 {
             return None;
         }
-        let (from, to) = (series.times[before], series.times[after]);
+        let from = series.times[before];
+        let to = series.times[after];
         let distance = match unit {
             Some(unit) => to.wrapping_sub(from) as f64 / unit as f64,
             None => buckets.distance(from, to),

@@ -53,15 +53,18 @@ impl ZoneOffsets {
     }
 
     fn compute(zone: Tz) -> ZoneOffsets {
-        let (from, to) = (i64::MIN / SECOND, i64::MAX / SECOND);
+        let from = i64::MIN / SECOND;
+        let to = i64::MAX / SECOND;
         let initial_offset = utc_offset_secs(zone, from);
         let mut changes = Vec::new();
-        let (mut time, mut offset) = (from, initial_offset);
+        let mut time = from;
+        let mut offset = initial_offset;
         while time < to {
             let next = (time + SAMPLE_INTERVAL_SECS).min(to);
             let next_offset = utc_offset_secs(zone, next);
             if next_offset != offset {
-                let (mut low, mut high) = (time, next);
+                let mut low = time;
+                let mut high = next;
                 while high - low > 1 {
                     let middle = low + (high - low) / 2;
                     if utc_offset_secs(zone, middle) == offset {
@@ -76,7 +79,8 @@ impl ZoneOffsets {
                     offset_after: next_offset * SECOND,
                 });
             }
-            (time, offset) = (next, next_offset);
+            time = next;
+            offset = next_offset;
         }
         ZoneOffsets {
             initial_offset: initial_offset * SECOND,

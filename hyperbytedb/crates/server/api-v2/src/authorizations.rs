@@ -111,10 +111,8 @@ fn find<'a>(
 /// As in InfluxDB, the list has no pages.
 pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
     let (id, owner_id) = (request.id_parameter("id")?, request.id_parameter("userID")?);
-    let (owner, hash) = (
-        request.parameter("user"),
-        request.parameter("token").map(hash_token),
-    );
+    let owner = request.parameter("user");
+    let hash = request.parameter("token").map(hash_token);
     node.read(request, |schema, identity| {
         check_organization_parameters(request, schema)?;
         let mut tokens: Vec<&Token> = schema.organization.tokens.values().collect();
@@ -156,7 +154,8 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
         let message = format!("authorization must include permissions, at most {MAX_PERMISSIONS}");
         return Err(ApiError::invalid(message));
     }
-    let (text, now_ns) = (generate_token(), node.engine.now_ns());
+    let text = generate_token();
+    let now_ns = node.engine.now_ns();
     let (token, mut json) = node.read(request, |schema, identity| {
         check_organization(&schema.organization, non_empty(body.org_id.as_ref()))?;
         let (user, is_limited_by_user) = choose_user(&body, identity, schema)?;

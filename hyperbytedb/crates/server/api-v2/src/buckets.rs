@@ -227,7 +227,8 @@ fn plan_update(
     schema: &Schema,
     now_ns: i64,
 ) -> Result<UpdatePlan, ApiError> {
-    let (database, policy) = (&bucket.database.name, &bucket.policy.name);
+    let database = &bucket.database.name;
+    let policy = &bucket.policy.name;
     let mut changes = Vec::new();
     let mut options = body_options(body)?;
     if !bucket.policy.matches(&options) {

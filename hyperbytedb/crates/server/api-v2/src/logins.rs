@@ -99,7 +99,8 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
         request.id_parameter("authID")?,
         request.id_parameter("userID")?,
     );
-    let (name, owner) = (request.parameter("token"), request.parameter("user"));
+    let name = request.parameter("token");
+    let owner = request.parameter("user");
     node.read(request, |schema, identity| {
         check_organization_parameters(request, schema)?;
         let logins = schema.users.iter().filter_map(LoginUser::new);

@@ -81,7 +81,8 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
         request.id_parameter("id")?,
         request.id_parameter("bucketID")?,
     );
-    let (database, policy) = (request.parameter("db"), request.parameter("rp"));
+    let database = request.parameter("db");
+    let policy = request.parameter("rp");
     let is_default = request.flag("default")?;
     node.read(request, |schema, identity| {
         check_organization_parameters(request, schema)?;
@@ -196,7 +197,8 @@ fn put(
     request: &ApiRequest,
     mut mapping: Mapping,
 ) -> Result<api_types::Mapping, ApiError> {
-    let (id, now_ns) = (mapping.id, node.engine.now_ns());
+    let id = mapping.id;
+    let now_ns = node.engine.now_ns();
     node.read(request, |schema, identity| {
         // The default is stored, so that it stays when other mappings are added.
         mapping.is_default |= schema.resolve_names(&mapping.database, None).is_none();

@@ -34,7 +34,8 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
     let mut remotes: Vec<Remote> = node.engine.with_schema(|schema| {
         check_organization_parameters(request, schema).map(|_| schema.remotes().cloned().collect())
     })?;
-    let (name, url) = (request.parameter("name"), request.parameter("remoteURL"));
+    let name = request.parameter("name");
+    let url = request.parameter("remoteURL");
     remotes.retain(|remote| {
         name.is_none_or(|name| name == remote.name) && url.is_none_or(|url| url == remote.url)
     });

@@ -88,7 +88,8 @@ fn optional_id(member: &str, text: Option<&String>) -> Result<Option<ResourceId>
 }
 
 fn to_json(node: &Management, stream: &Stream) -> api_types::Stream {
-    let (definition, status) = (&stream.definition, node.streams.status(stream));
+    let definition = &stream.definition;
+    let status = node.streams.status(stream);
     let (progress, refusals) = (&status.progress, status.progress.refusals.as_ref());
     let (bucket_name, bucket_id) = match &definition.remote_bucket {
         RemoteBucket::Name(name) => (name.as_str(), None),
@@ -170,7 +171,8 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
         age_ns_max: DEFAULT_AGE_SECONDS * SECOND_NS,
         drops_refused: false,
     };
-    let (id, sends_history) = (generate_id(), body.send_history == Some(true));
+    let id = generate_id();
+    let sends_history = body.send_history == Some(true);
     let definition = apply_body(body, node, defaults)?;
     let change = StreamChange::Create {
         id,

@@ -108,7 +108,8 @@ const ROUTES: &[(&str, &str, RequiredRight, Handler)] = {
 
 /// The segments that stand for ids, if a path matches a pattern.
 fn match_path<'a>(pattern: &str, path: &'a str) -> Option<Vec<&'a str>> {
-    let (mut segments, mut ids) = (path.split('/'), Vec::new());
+    let mut segments = path.split('/');
+    let mut ids = Vec::new();
     for expected in pattern.split('/') {
         match segments.next()? {
             id if expected == "*" => ids.push(id),

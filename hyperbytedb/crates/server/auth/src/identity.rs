@@ -220,7 +220,8 @@ impl Identity {
     /// The buckets that the current rights allow to read.
     #[must_use]
     pub fn readable_buckets<'a>(&self, schema: &'a Schema) -> Vec<Bucket<'a>> {
-        let (current, buckets) = (self.refreshed(schema), schema.buckets());
+        let current = self.refreshed(schema);
+        let buckets = schema.buckets();
         buckets
             .filter(|bucket| current.can_use_bucket(Action::Read, bucket))
             .collect()

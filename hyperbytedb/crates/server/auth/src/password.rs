@@ -34,10 +34,12 @@ pub fn hash_password(password: &str) -> Result<String, String> {
 /// A hash that takes as long to check as one from [`hash_password`]. Its salt and output are zeros, because computing a
 /// real one would cost each start 19 MiB and the time of a check.
 fn dummy_hash() -> String {
-    let (memory, passes) = (Params::DEFAULT_M_COST, Params::DEFAULT_T_COST);
+    let memory = Params::DEFAULT_M_COST;
+    let passes = Params::DEFAULT_T_COST;
     let lanes = Params::DEFAULT_P_COST;
     // 16 and 32 bytes in Base64.
-    let (salt, output) = ("A".repeat(22), "A".repeat(43));
+    let salt = "A".repeat(22);
+    let output = "A".repeat(43);
     format!("$argon2id$v=19$m={memory},t={passes},p={lanes}${salt}${output}")
 }
 
@@ -148,7 +150,8 @@ impl PasswordChecker {
         let permit = permit.map_err(|_| AuthError::Busy)?;
         let user_exists = hash.is_some();
         let expected_hash = hash.unwrap_or(&self.dummy_hash).to_string();
-        let (owned_password, owned_hash) = (password.to_string(), expected_hash.clone());
+        let owned_password = password.to_string();
+        let owned_hash = expected_hash.clone();
         let task = tokio::task::spawn_blocking(move || {
             let _permit = permit;
             verify_password(&owned_password, &owned_hash)

@@ -114,7 +114,8 @@ impl Rights {
         };
         let action = permission.action;
         for bucket in buckets {
-            let (database, policy) = (&bucket.database.name, &bucket.policy.name);
+            let database = &bucket.database.name;
+            let policy = &bucket.policy.name;
             if privilege_allows(user.privileges.get(database), action)
                 || limit.has_all_buckets(action)
                 || limit.has_policy(action, database, Some(policy))

@@ -144,7 +144,8 @@ impl<'a> ScopeBuilder<'a> {
     }
 
     fn pin(&mut self, bucket: &Bucket<'_>) {
-        let (database, policy) = (bucket.database.name.clone(), bucket.policy.name.clone());
+        let database = bucket.database.name.clone();
+        let policy = bucket.policy.name.clone();
         self.scope.buckets.insert((bucket.id(), database, policy));
     }
 

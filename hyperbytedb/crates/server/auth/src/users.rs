@@ -250,8 +250,11 @@ impl Authenticator {
             return Err(AuthError::Failed);
         };
         if self.passwords.try_begin_rehash(user, password, &hash) {
-            let (name, password, old_hash) = (user.to_string(), password.to_string(), hash.clone());
-            let (store_hash, sessions) = (self.store_hash.clone(), self.sessions.clone());
+            let name = user.to_string();
+            let password = password.to_string();
+            let old_hash = hash.clone();
+            let store_hash = self.store_hash.clone();
+            let sessions = self.sessions.clone();
             tokio::task::spawn_blocking(move || {
                 if let Ok(new_hash) = super::hash_password(&password) {
                     sessions.record_rehash(&old_hash, &new_hash);

@@ -93,7 +93,8 @@ type Result<T> = std::result::Result<T, FirstStartError>;
 
 impl FirstStartError {
     fn unreadable(origin: &str, path: &Path) -> impl FnOnce(io::Error) -> Self {
-        let (origin, path) = (origin.to_string(), path.to_path_buf());
+        let origin = origin.to_string();
+        let path = path.to_path_buf();
         |error| Self::Unreadable {
             origin,
             path,

@@ -102,7 +102,8 @@ impl V2Setup {
             bucket: self.bucket.clone(),
             token: self.token.clone(),
         };
-        let (owned_engine, changes) = (engine.clone(), changes.clone());
+        let owned_engine = engine.clone();
+        let changes = changes.clone();
         let task = tokio::task::spawn_blocking(move || set_up(setup, &owned_engine, &changes));
         let outcome = task.await;
         let outcome = outcome.map_err(|error| ReplicationError::Rejected(error.to_string()))??;

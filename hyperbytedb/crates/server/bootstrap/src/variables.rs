@@ -56,7 +56,8 @@ pub(super) fn read(
     // The `influx` program logs in with these two.
     credentials.add("INFLUX_USERNAME", &admin);
     credentials.add("INFLUX_PASSWORD", &password);
-    let (admin, secret) = (quote_ident(&admin), quote_string(&password));
+    let admin = quote_ident(&admin);
+    let secret = quote_string(&password);
     push(
         "ADMIN_USER",
         format!("CREATE USER {admin} WITH PASSWORD {secret} WITH ALL PRIVILEGES"),
@@ -127,7 +128,8 @@ pub(super) fn warnings(
     }
     let repeated = names.iter().enumerate().filter_map(|(index, name)| {
         let earlier = names[..index].iter().position(|other| other == name)?;
-        let (earlier, later) = (&variables[earlier], &variables[index]);
+        let earlier = &variables[earlier];
+let later = &variables[index];
         Some(format!(
             "{earlier} and {later} name the same user, so the privilege of {later} replaces the other. For a user who \
              reads and writes, set only INFLUXDB_USER"

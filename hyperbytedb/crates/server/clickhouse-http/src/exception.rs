@@ -84,7 +84,8 @@ impl Exception {
 
 impl fmt::Display for Exception {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (code, message) = (self.code, self.message.trim_end_matches(['.', ' ', '\n']));
+        let code = self.code;
+        let message = self.message.trim_end_matches(['.', ' ', '\n']);
         write!(f, "Code: {code}. DB::Exception: {message}. ")?;
         // Without a name, the JavaScript client does not recognize the error and reports no code.
         match code_name(code) {

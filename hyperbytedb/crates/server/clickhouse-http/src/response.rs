@@ -30,7 +30,9 @@ pub struct Summary {
 
 impl fmt::Display for Summary {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (rows, bytes, nanoseconds) = (self.read_rows, self.read_bytes, self.elapsed.as_nanos());
+        let rows = self.read_rows;
+        let bytes = self.read_bytes;
+        let nanoseconds = self.elapsed.as_nanos();
         write!(
             f,
             r#"{{"read_rows":"{rows}","read_bytes":"{bytes}","written_rows":"0","written_bytes":"0","elapsed_ns":"{nanoseconds}"}}"#

@@ -114,7 +114,8 @@ impl IcebergCatalog {
         namespace: &str,
         table: &str,
     ) -> Result<LoadedTable, CatalogError> {
-        let (namespace, table) = (namespace.to_string(), table.to_string());
+        let namespace = namespace.to_string();
+        let table = table.to_string();
         let not_found = CatalogError::TableNotFound {
             namespace: namespace.clone(),
             table: table.clone(),
@@ -133,7 +134,8 @@ impl IcebergCatalog {
         user: &Identity,
         call: impl FnOnce(&CatalogReader, &Identity) -> Result<T, IcebergError> + Send + 'static,
     ) -> Result<T, CatalogError> {
-        let (reader, caller) = (self.reader.clone(), user.clone());
+        let reader = self.reader.clone();
+        let caller = user.clone();
         let result = self.calls.run(move || call(&reader, &caller)).await?;
         result.map_err(|error| {
             tracing::warn!(%error, "the Iceberg catalog cannot read iceberg.location");

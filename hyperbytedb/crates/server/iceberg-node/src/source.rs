@@ -77,7 +77,8 @@ impl NodeSource {
         let time = day_span(day);
         let fingerprint = || self.fingerprints(name, time).remove(&day);
         for _ in 0..VIEW_ATTEMPTS {
-            let (fingerprint_before, columns_before) = (fingerprint(), table_columns(table));
+            let fingerprint_before = fingerprint();
+            let columns_before = table_columns(table);
             let view = self.engine.read_view(name, time).map_err(node_error)?;
             let Some(view) = view.filter(|view| Arc::ptr_eq(&view.table, table)) else {
                 break;
@@ -187,7 +188,8 @@ impl Source for NodeSource {
             time: day_span(day),
             series: None,
         }];
-        let (context, mut written) = (self.scan_context(), Ok(()));
+        let context = self.scan_context();
+        let mut written = Ok(());
         let scanned = scan_table(
             &day_view.view,
             &columns,

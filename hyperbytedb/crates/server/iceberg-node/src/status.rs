@@ -126,7 +126,8 @@ impl ExportStatus {
     /// The current values of the metrics.
     #[must_use]
     pub fn metrics(&self) -> IcebergMetrics {
-        let (now_ns, is_exporter) = (self.engine.now_ns(), self.is_exporter());
+        let now_ns = self.engine.now_ns();
+        let is_exporter = self.is_exporter();
         let state = self.state.borrow();
         let last_run = state.last_run.as_ref();
         let lag = schedule::lag(state.last_success.as_ref(), now_ns);

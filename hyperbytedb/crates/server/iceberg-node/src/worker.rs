@@ -95,11 +95,13 @@ impl ExportWorker {
 
     /// Runs an export, and cancels it if this node stops being the leader.
     async fn export(&mut self, trigger: Trigger) -> Result<(), ExportRequestError> {
-        let (started_ns, start) = (self.status.engine.now_ns(), Instant::now());
+        let started_ns = self.status.engine.now_ns();
+        let start = Instant::now();
         let state = self.status.state.clone();
         state.send_modify(|state| state.running_since_ns = Some(started_ns));
         self.cancelled.store(false, Ordering::Relaxed);
-        let (jobs, cancelled) = (self.jobs.clone(), self.cancelled.clone());
+        let jobs = self.jobs.clone();
+        let cancelled = self.cancelled.clone();
         let mut thread = spawn_query(move || jobs.export(started_ns, trigger, cancelled));
         let result = loop {
             match timeout(POLL_INTERVAL, &mut thread).await {
@@ -171,7 +173,8 @@ impl Worker for ExportWorker {
     const NAME: &'static str = "iceberg";
 
     async fn run_once(&mut self) {
-        let (now, now_ns) = (Instant::now(), self.status.engine.now_ns());
+        let now = Instant::now();
+        let now_ns = self.status.engine.now_ns();
         let is_exporter = self.status.is_exporter();
         let (new_requests, take_over, last_success) = {
             let state = self.status.state.borrow();

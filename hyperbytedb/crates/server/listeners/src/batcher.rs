@@ -99,7 +99,8 @@ impl Batcher {
                 .deadline
                 .get_or_insert_with(|| Instant::now() + timeout);
         }
-        let (points, bytes) = (group.builder.points(), group.builder.bytes());
+        let points = group.builder.points();
+        let bytes = group.builder.bytes();
         if points - group.full_points >= self.batch_points
             || bytes.saturating_sub(group.full_bytes) >= MAX_BATCH_BYTES
         {
@@ -167,7 +168,8 @@ impl Batcher {
         let points_before = builder.points();
         let report = self.parser.parse(input, self.engine.now_ns(), builder);
         let points = (builder.points() - points_before) as u64;
-        let (listener, invalid_points) = (&self.statistics, report.dropped_points as u64);
+        let listener = &self.statistics;
+        let invalid_points = report.dropped_points as u64;
         listener.points_received.add(points + invalid_points);
         listener.points_invalid.add(invalid_points);
         listener.points_dropped.add(invalid_points);

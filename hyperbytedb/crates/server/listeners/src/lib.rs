@@ -106,7 +106,8 @@ impl Listener {
     /// Receives until `stop` is closed, then stores what has arrived.
     async fn run(self, backend: WriteBackend, stop: watch::Receiver<()>) {
         let (queue, batches) = mpsc::unbounded_channel();
-        let (engine, statistics) = (backend.engine.clone(), self.statistics);
+        let engine = backend.engine.clone();
+        let statistics = self.statistics;
         let batcher = Batcher::new(&self.settings, self.parser, engine, queue, &statistics);
         let writer = BatchWriter::new(self.settings.destination, backend, statistics.clone());
         // A separate task, so that one batch is parsed while another is written.

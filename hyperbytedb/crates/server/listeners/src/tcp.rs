@@ -122,7 +122,8 @@ impl ConnectionSet {
                 self.remove(ended);
             }
         }
-        let (statistics, lines) = (self.statistics.clone(), self.lines.clone());
+        let statistics = self.statistics.clone();
+        let lines = self.lines.clone();
         let (connection, handle) =
             Connection::new(stream, self.limits.max_line_bytes, lines, statistics);
         let task = self.tasks.spawn(connection.run());

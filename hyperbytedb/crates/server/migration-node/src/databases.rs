@@ -167,7 +167,8 @@ impl DatabasePlanner<'_> {
         source: &PolicyChange,
         plan: &mut SchemaPlan,
     ) -> Result<(), StorageError> {
-        let (record, database) = (self.policy_record(name), self.database.name.clone());
+        let record = self.policy_record(name);
+        let database = self.database.name.clone();
         let mut policy = record.edits.with_defaults(source);
         if let Some(duration) = policy.duration_ns.filter(|duration| *duration > 0) {
             // The shard duration may exceed the policy's duration if a client set one and the old server the other.
@@ -230,7 +231,8 @@ impl DatabasePlanner<'_> {
     }
 
     fn sync_default_policy(&self, plan: &mut SchemaPlan) {
-        let (desired, current) = (&self.source.default_policy, &self.database.default_policy);
+        let desired = &self.source.default_policy;
+        let current = &self.database.default_policy;
         if desired == current
             || !self
                 .database

@@ -136,7 +136,8 @@ impl MigrationService {
     pub fn set_copy_password(&self, password: &str) -> Result<(), ReplicationError> {
         let hash = auth::hash_password(password).map_err(ReplicationError::Rejected)?;
         let result = self.converge(|schema, _| {
-            let (name, hash) = (COPY_USER.to_string(), hash.clone());
+            let name = COPY_USER.to_string();
+            let hash = hash.clone();
             let change = match schema.user(COPY_USER) {
                 Err(_) => Some(SchemaChange::CreateUser {
                     name,
@@ -212,7 +213,8 @@ impl MigrationService {
     /// such points until a silent member counts as disconnected, and then names the nodes that may still have some.
     fn wait_for_earlier_writes(&self) -> Option<String> {
         let cluster = self.cluster.as_ref()?;
-        let (version, started) = (self.engine.next_version(), Instant::now());
+        let version = self.engine.next_version();
+        let started = Instant::now();
         loop {
             let nodes = cluster.undelivered_from(version)?;
             if started.elapsed() >= cluster.config.peer_timeout() {
@@ -246,7 +248,8 @@ impl MigrationService {
                 return Ok(plan);
             }
             let result = plan.changes.drain(..).try_for_each(|change| {
-                let (revision, change) = (planned_revision, Box::new(change));
+                let revision = planned_revision;
+                let change = Box::new(change);
                 self.apply_step(MigrationStep::Apply { revision, change })
             });
             if self.engine.with_schema(revision)? == planned_revision {

@@ -83,7 +83,8 @@ impl OrganizationPlanner<'_> {
     }
 
     fn sync_label(&mut self, source: &SourceBucket, all: &[SourceBucket]) {
-        let (schema, label) = (self.schema, &source.label);
+        let schema = self.schema;
+        let label = &source.label;
         let database = schema.databases.get(&source.database);
         let bucket = database.and_then(|database| database.bucket(Some(&source.policy)));
         let is_dropped = self.migration.is_dropped(&source.database, &source.policy);
@@ -188,7 +189,8 @@ impl OrganizationPlanner<'_> {
             self.push(OrganizationChange::DropToken(id));
         }
         for token in source {
-            let (id, user) = (token.id, self.migration.users.get(&token.user));
+            let id = token.id;
+            let user = self.migration.users.get(&token.user);
             let is_own_user = user.is_some_and(|user| user.ownership == Ownership::Migration);
             let note = match (existing.get(&id), self.ownership(id)) {
                 (Some(current), _) if *current == token => continue,

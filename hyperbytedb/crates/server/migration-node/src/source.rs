@@ -107,7 +107,8 @@ pub fn check(schema: &Schema, request: &SyncRequest, as_of_ns: i64) -> Result<()
 /// Returns true if there is evidence that the last migration came from the server of this request.
 pub fn is_last_server(schema: &Schema, request: &SyncRequest) -> bool {
     schema.migration.as_ref().is_some_and(|last| {
-        let (recorded, actual) = (&last.source_fingerprints, &request.source_marks);
+        let recorded = &last.source_fingerprints;
+        let actual = &request.source_marks;
         !recorded.is_disjoint(actual) && is_same_server(recorded, actual)
     })
 }

@@ -62,7 +62,8 @@ pub fn plan(
                     sync_permissions(schema, migration, (source, user), plan);
                 }
                 sync_privileges(schema, migration, (source, &record, user), plan);
-                let (user_name, privilege) = (name.clone(), Privilege::All);
+                let user_name = name.clone();
+                let privilege = Privilege::All;
                 match (user.admin, record.admin.unwrap_or(source.is_admin)) {
                     (false, true) => plan.changes.push(SchemaChange::Grant {
                         user: user_name,

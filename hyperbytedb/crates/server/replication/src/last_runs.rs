@@ -82,7 +82,8 @@ pub fn collect(cluster: &Cluster) -> Vec<v1::LastRun> {
         for database in schema.databases.values() {
             for query in &database.continuous_queries {
                 let key = (database.name.clone(), query.name.clone());
-                let (last_run_ns, outcome) = (schema.last_runs.get(&key), previous.remove(&key));
+                let last_run_ns = schema.last_runs.get(&key);
+                let outcome = previous.remove(&key);
                 if last_run_ns.is_none() && outcome.is_none() {
                     continue;
                 }

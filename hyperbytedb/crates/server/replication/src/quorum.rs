@@ -87,7 +87,8 @@ impl Cluster {
         // A node that was fenced during the write may already have handed over its points.
         self.check_duty(Duty::WritePoints)?;
         let replication = &self.config.replication;
-        let (mode, min_acks) = (replication.mode, replication.sync_quorum.min_acks);
+        let mode = replication.mode;
+        let min_acks = replication.sync_quorum.min_acks;
         let timeout = Duration::from_millis(replication.ack_timeout_ms);
         if position == 0 || required_acks(level, mode, min_acks, self.member_count()) <= 1 {
             return Ok(());

@@ -208,7 +208,8 @@ impl Database for DatabaseService {
         &self,
         request: Request<TablesRequest>,
     ) -> Result<Response<TablesResponse>, Status> {
-        let (engine, request) = (self.cluster.engine.clone(), request.into_inner());
+        let engine = self.cluster.engine.clone();
+        let request = request.into_inner();
         let tables = run_blocking(move || anti_entropy::list_tables(&engine, request)).await?;
         Ok(Response::new(tables))
     }
@@ -217,7 +218,8 @@ impl Database for DatabaseService {
         &self,
         request: Request<DigestsRequest>,
     ) -> Result<Response<DigestsResponse>, Status> {
-        let (engine, request) = (self.cluster.engine.clone(), request.into_inner());
+        let engine = self.cluster.engine.clone();
+        let request = request.into_inner();
         request.check().map_err(Status::from)?;
         let digests = run_blocking(move || anti_entropy::digests(&engine, request)).await?;
         Ok(Response::new(digests))
@@ -227,7 +229,8 @@ impl Database for DatabaseService {
         &self,
         request: Request<SeriesDigestsRequest>,
     ) -> Result<Response<SeriesDigestsResponse>, Status> {
-        let (engine, request) = (self.cluster.engine.clone(), request.into_inner());
+        let engine = self.cluster.engine.clone();
+        let request = request.into_inner();
         let digests = run_blocking(move || anti_entropy::series_digests(&engine, request)).await?;
         Ok(Response::new(digests))
     }

@@ -48,7 +48,8 @@ struct Inbox {
 impl LatePoints {
     /// Gives a kind an empty inbox. The settled time cannot advance until the kind has reported its own.
     pub(crate) fn register(&self, kind: &'static str) {
-        let (arrivals, settled_ns) = (Arrivals::new(), Some(i64::MIN));
+        let arrivals = Arrivals::new();
+        let settled_ns = Some(i64::MIN);
         self.0.lock().insert(
             kind,
             Inbox {
@@ -123,8 +124,10 @@ pub fn schedule_repeats<J: Job>(
     replicated_ns: i64,
     is_new_leader: bool,
 ) {
-    let (engine, late_points) = (&round.context.engine, &round.context.late_points);
-    let (arrivals, settled_ns) = (late_points.take(J::NAME, engine), engine.runs_settled_ns());
+    let engine = &round.context.engine;
+    let late_points = &round.context.late_points;
+    let arrivals = late_points.take(J::NAME, engine);
+    let settled_ns = engine.runs_settled_ns();
     // Going back further would report runs as skipped that were never missed.
     let limit_ns = round.now_ns.saturating_sub(round.catch_up_ns / 2);
     let takeover_ns = (is_new_leader && settled_ns != 0).then(|| limit_ns.max(settled_ns));

@@ -75,7 +75,8 @@ impl DependencyOrder {
     /// Builds the order of `count` jobs from their links.
     #[must_use]
     pub fn from_links(count: usize, links: Vec<DependencyLink>) -> Self {
-        let (mut read_links, mut write_links) = (vec![Vec::new(); count], vec![Vec::new(); count]);
+        let mut read_links = vec![Vec::new(); count];
+        let mut write_links = vec![Vec::new(); count];
         for (index, link) in links.iter().enumerate() {
             link.readers
                 .iter()
@@ -172,7 +173,8 @@ fn postorder(
     visited: &mut [bool],
     successor: impl Fn(usize, usize) -> Option<usize>,
 ) -> Vec<usize> {
-    let (mut finished, mut path) = (Vec::new(), Vec::new());
+    let mut finished = Vec::new();
+    let mut path = Vec::new();
     if !std::mem::replace(&mut visited[root], true) {
         path.push((root, 0));
     }

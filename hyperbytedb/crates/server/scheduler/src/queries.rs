@@ -96,7 +96,9 @@ impl QueryJob {
 
     /// Records a run that will not be retried, and reports any time range that it skipped.
     fn complete(&mut self, run: &PlannedRun, context: &JobContext) {
-        let (engine, database, name) = (&context.engine, &self.id.database, &self.id.query.name);
+        let engine = &context.engine;
+        let database = &self.id.database;
+        let name = &self.id.query.name;
         if let Some(skipped) = run.skipped.clone() {
             let intervals = self.definition.interval_count(&skipped);
             context.statistics.continuous_skipped.add(intervals);
@@ -211,7 +213,9 @@ impl Job for QueryJob {
         mut run: PlannedRun,
         context: &Arc<JobContext>,
     ) -> Option<impl Future<Output = Self::Outcome> + Send + 'static> {
-        let (id, context, definition) = (self.id.clone(), context.clone(), &self.definition);
+        let id = self.id.clone();
+        let context = context.clone();
+        let definition = &self.definition;
         context
             .engine
             .with_schema(|schema| id.is_current(schema))
@@ -247,8 +251,9 @@ impl Job for QueryJob {
         let result = output.and_then(|output| output.failure.map_or(Ok(output.points), Err));
         if let Err(failure) = &result {
             context.statistics.continuous_failed.add(1);
-            let (database, query, error) =
-                (&self.id.database, &self.id.query.name, &failure.message);
+            let database = &self.id.database;
+            let query = &self.id.query.name;
+            let error = &failure.message;
             tracing::warn!(database, query, error, "continuous query failed");
         } else {
             context.statistics.continuous_succeeded.add(1);
@@ -278,7 +283,8 @@ impl Job for QueryJob {
             (RunVerdict::Advance, 0)
         };
         if let Some(cluster) = &context.cluster {
-            let (outcome, now) = ((failures, self.error.as_deref()), context.engine.now_ns());
+            let outcome = (failures, self.error.as_deref());
+            let now = context.engine.now_ns();
             cluster
                 .run_errors
                 .record(&self.id.database, &self.id.query, outcome, now);
@@ -299,7 +305,8 @@ impl Job for QueryJob {
     }
 
     fn step_down(&mut self) {
-        (self.missed_since, self.rewound_to) = (None, None);
+        self.missed_since = None;
+        self.rewound_to = None;
     }
 
     fn report(jobs: &JobTable<Self>, lag_ns: Option<u64>, statistics: &Statistics) {

@@ -91,7 +91,8 @@ pub fn set_up(
     let password_hash = hash_password(&password).map_err(|error| {
         ReplicationError::Unavailable(format!("cannot hash the password: {error}"))
     })?;
-    let (token_id, now_ns) = (generate_id(), engine.now_ns());
+    let token_id = generate_id();
+    let now_ns = engine.now_ns();
     let token = Token {
         id: token_id,
         hash: hash_token(&text),

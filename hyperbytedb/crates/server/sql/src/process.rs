@@ -62,7 +62,8 @@ impl EngineProcess {
     ) -> Result<Self, SqlError> {
         let process = Self::spawn(program, directory).map_err(|error| {
             remove_directory(directory);
-            let (program, directory) = (program.path.display(), directory.display());
+            let program = program.path.display();
+            let directory = directory.display();
             SqlError::Start(format!("cannot run {program} in {directory}: {error}"))
         })?;
         match process.handshake(limits) {

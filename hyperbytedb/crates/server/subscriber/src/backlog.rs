@@ -159,7 +159,8 @@ impl Backlog {
     #[must_use]
     pub fn cursor(self: &Arc<Self>) -> (BacklogCursor, CursorGuard) {
         let mut state = self.state.lock();
-        let (id, position) = (state.next_cursor_id, state.end);
+        let id = state.next_cursor_id;
+        let position = state.end;
         state.next_cursor_id += 1;
         state.cursors.insert((position.bytes, id));
         let (end_sender, end) = watch::channel(None);
@@ -215,7 +216,8 @@ impl BacklogChunk {
         if self.lines.len() <= max_bytes {
             return false;
         }
-        let (mut bytes, mut points) = (0, 0);
+        let mut bytes = 0;
+        let mut points = 0;
         for line in split_lines(&self.lines) {
             if points > 0 && bytes + line.len() > max_bytes {
                 break;

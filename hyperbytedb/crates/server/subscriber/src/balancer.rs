@@ -88,7 +88,8 @@ impl DestinationBalancer {
     ) -> Result<u64, DeliveryError> {
         let mut errors = Vec::new();
         for index in self.rotation.order(Instant::now()) {
-            let (destination, started) = (&mut self.destinations[index], Instant::now());
+            let destination = &mut self.destinations[index];
+            let started = Instant::now();
             match destination.send(request).await {
                 Ok(oversized) => {
                     self.rotation.record_success(index);

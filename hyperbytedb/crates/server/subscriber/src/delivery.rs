@@ -35,7 +35,8 @@ pub struct DeliveryTask {
 impl DeliveryTask {
     /// Runs until the cursor is closed and its points are delivered or given up.
     pub async fn run(mut self) {
-        let (mut backoff, mut final_failures) = (MIN_BACKOFF, 0);
+        let mut backoff = MIN_BACKOFF;
+        let mut final_failures = 0;
         let mut size_limit = RequestSizeLimit::default();
         while self.cursor.wait().await {
             let chunk = self.cursor.peek();
@@ -43,7 +44,8 @@ impl DeliveryTask {
             let Some(chunk) = chunk else { continue };
             let is_final = self.cursor.is_closed();
             let Err(error) = self.deliver(chunk, &mut size_limit).await else {
-                (backoff, final_failures) = (MIN_BACKOFF, 0);
+                backoff = MIN_BACKOFF;
+                final_failures = 0;
                 continue;
             };
             self.cursor.expire(self.max_age, Instant::now());

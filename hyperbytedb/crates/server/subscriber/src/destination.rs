@@ -163,7 +163,8 @@ impl SubscriptionDestination {
         if !self.url.username().is_empty() {
             let percent_decode =
                 |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
-            let (user, password) = (self.url.username(), self.url.password().unwrap_or_default());
+            let user = self.url.username();
+            let password = self.url.password().unwrap_or_default();
             let credentials = format!("{}:{}", percent_decode(user), percent_decode(password));
             let credentials = BASE64_STANDARD.encode(credentials);
             request = request.header(AUTHORIZATION, format!("Basic {credentials}"));
@@ -231,7 +232,8 @@ fn check_response(response: &WriteResponse) -> Result<(), DeliveryError> {
 /// Splits lines into datagrams of at most [`MAX_DATAGRAM_BYTES`]. A longer line gets a datagram of its own.
 fn split_datagrams(lines: &[u8]) -> Vec<&[u8]> {
     let mut datagrams = Vec::new();
-    let (mut start, mut end) = (0, 0);
+    let mut start = 0;
+    let mut end = 0;
     for line in split_lines(lines) {
         if end > start && end + line.len() - start > MAX_DATAGRAM_BYTES {
             datagrams.push(&lines[start..end]);

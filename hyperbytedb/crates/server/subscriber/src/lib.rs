@@ -66,7 +66,9 @@ struct EncodedPoints {
 
 impl EncodedPoints {
     fn new(batch: &Batch) -> Self {
-        let (mut lines, mut count, mut unprintable) = (Vec::new(), 0, 0);
+        let mut lines = Vec::new();
+        let mut count = 0;
+        let mut unprintable = 0;
         for table in &batch.tables {
             for row in 0..table.times.len() {
                 let length = lines.len();

@@ -138,7 +138,8 @@ impl DeliveryRegistry {
         for urls in destination_groups(subscription) {
             // A migrated subscription may have a URL that only InfluxDB can parse.
             let urls = urls.iter().filter_map(|url| url.parse().ok());
-            let (tls, timeout) = (&self.tls, self.settings.timeout);
+            let tls = &self.tls;
+            let timeout = self.settings.timeout;
             let destinations =
                 urls.map(|url| SubscriptionDestination::new(url, tls.clone(), timeout));
             let (cursor, guard) = deliveries.backlog.cursor();

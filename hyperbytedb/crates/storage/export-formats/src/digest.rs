@@ -40,7 +40,8 @@ pub fn write_digests(
     };
     for (name, stored_table) in &tables {
         let mut total = ValueDigest::default();
-        let (mut series, mut fields) = (TagSet::default(), FieldDigests::new());
+        let mut series = TagSet::default();
+        let mut fields = FieldDigests::new();
         engine.visit_points(stored_table, request.time, &mut |table| {
             visit_digests(&table, &mut |series_index, field, digest| {
                 total.add(digest);

@@ -26,7 +26,8 @@ pub fn write_lines(
     if !request.lines_only && !send(ddl_header(&database).into()) {
         return Ok(());
     }
-    let (mut lines, mut is_connected) = (Vec::new(), true);
+    let mut lines = Vec::new();
+    let mut is_connected = true;
     let mut omitted = OmittedPoints::default();
     let mut policy = None;
     for (name, stored_table) in &tables {

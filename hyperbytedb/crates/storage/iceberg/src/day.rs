@@ -160,7 +160,8 @@ impl PreviousFile<'_> {
         let reader = ParquetRecordBatchReaderBuilder::try_new(file.try_clone()?)
             .and_then(|builder| builder.with_batch_size(BATCH_ROWS).build())
             .map_err(|error| IcebergError::corrupt(key, error))?;
-        let (mut digest, mut first_row) = (0, 0);
+        let mut digest = 0;
+        let mut first_row = 0;
         for batch in reader {
             let batch = batch.map_err(|error| IcebergError::corrupt(key, error))?;
             let ids = field_ids(&batch)

@@ -89,7 +89,8 @@ fn export_database(
     options: &ExportOptions,
     report: &mut ExportReport,
 ) -> Result<()> {
-    let (mut changes, mut last_update) = (Vec::new(), Instant::now());
+    let mut changes = Vec::new();
+    let mut last_update = Instant::now();
     for (index, (directory, name)) in tables.iter().enumerate() {
         match export_table(
             source,
@@ -150,7 +151,8 @@ fn select_tables(
 ) -> Result<Selection> {
     let mut selected_databases = node.databases.clone();
     selected_databases.retain(|database| options.selects_database(&encode_name(&database.name)));
-    let (mut selection, mut skipped) = (Selection::new(), BTreeSet::new());
+    let mut selection = Selection::new();
+    let mut skipped = BTreeSet::new();
     for database in list_directories(store, "")? {
         let mut index = match read_index(store, &database) {
             Err(IcebergError::CorruptIndex { .. }) => DatabaseIndex::new(),

@@ -153,7 +153,8 @@ pub fn update_provenance(state: &mut TableState, listing: &TableListing) -> Succ
     let mut has_expired_points = false;
     for day in state.days.values_mut() {
         let Some(file) = &day.file else { continue };
-        let (first_us, last_us) = (file.content.min_time_us, file.content.max_time_us);
+        let first_us = file.content.min_time_us;
+        let last_us = file.content.max_time_us;
         // A cutoff inside the day moves all the time. Recording it would make every run commit.
         let is_whole_day = listing.is_clock_trusted && is_before(last_us, cutoff_ns);
         let expired = past_cutoff.max(is_whole_day.then_some(cutoff_ns));

@@ -167,7 +167,8 @@ impl TableExport<'_, '_> {
     /// Forgets the days whose files are missing or truncated, so that the node supplies them again. Returns a warning
     /// for each day with expired points that the operator has given up by emptying its file.
     fn forget_missing_files(&mut self) -> Result<Vec<String>> {
-        let (mut warnings, mut lost) = (Vec::new(), Vec::new());
+        let mut warnings = Vec::new();
+        let mut lost = Vec::new();
         for (day, state) in &self.state.days {
             let Some(file) = &state.file else { continue };
             let bytes = self.table.files.get(&file.path);
@@ -247,12 +248,14 @@ impl TableExport<'_, '_> {
     }
 
     fn stale_days(&self) -> BTreeSet<i64> {
-        let (field_types, fits_columns) = (self.field_types(), self.state.columns.file_check());
+        let field_types = self.field_types();
+        let fits_columns = self.state.columns.file_check();
         let is_stale = |day: &i64| {
             let Some(state) = self.state.days.get(day) else {
                 return true;
             };
-            let (file, cutoff_ns) = (state.file.as_ref(), state.cutoff_ns(self.cutoff_ns(*day)));
+            let file = state.file.as_ref();
+            let cutoff_ns = state.cutoff_ns(self.cutoff_ns(*day));
             let differs = match self.node_fingerprint(*day) {
                 Some(fingerprint) => {
                     let used = file.map(|file| &file.content.used_columns);
@@ -271,10 +274,12 @@ impl TableExport<'_, '_> {
     /// Builds a day's file, and stores it unless the table already has the same rows.
     fn refresh(&mut self, day: i64) -> Result<()> {
         let path = unique_data_path(self.snapshot.sequence_number, day);
-        let (store, directory) = (self.table.store, self.table.directory);
+        let store = self.table.store;
+        let directory = self.table.directory;
         let staged = store.stage(&directory.key(&path))?;
         let old_state = self.state.days.remove(&day).unwrap_or_default();
-        let (cutoff_ns, previous) = (old_state.cutoff_ns(self.cutoff_ns(day)), old_state.file);
+        let cutoff_ns = old_state.cutoff_ns(self.cutoff_ns(day));
+        let previous = old_state.file;
         let is_on_node = self.node_fingerprint(day).is_some();
         let mut builder = DayBuilder::new(
             &mut self.state.columns,

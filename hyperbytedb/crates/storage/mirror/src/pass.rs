@@ -319,7 +319,8 @@ async fn upload_file(
 
     let mut verified = verify(&backup, &file).await?;
     if verified.is_ok() {
-        let (key, local_path) = (object_key(&file.path), backup.local_path(&file));
+        let key = object_key(&file.path);
+        let local_path = backup.local_path(&file);
         bucket.put_file(&key, &local_path, file.bytes).await?;
         counter!(BYTES_SENT).increment(file.bytes);
         // The upload reads the file itself, and may take minutes.
@@ -332,7 +333,8 @@ async fn verify(
     backup: &Arc<Backup>,
     file: &FileEntry,
 ) -> Result<Result<(), StorageError>, MirrorError> {
-    let (backup, file) = (backup.clone(), file.clone());
+    let backup = backup.clone();
+    let file = file.clone();
     let verification = tokio::task::spawn_blocking(move || backup.verify(&file));
     let task_failed = |_| MirrorError::TaskFailed("verifying a file failed");
     verification.await.map_err(task_failed)

@@ -60,7 +60,8 @@ impl RemoteStore for BucketFiles {
             return Box::new(|| Err(io::ErrorKind::BrokenPipe.into()));
         };
         let (sender, receiver) = sync_channel(1);
-        let (bucket, key) = (self.bucket.clone(), object_key(path));
+        let bucket = self.bucket.clone();
+        let key = object_key(path);
         let location = bucket.location(&key);
         runtime.spawn(async move {
             // The caller may have given up.

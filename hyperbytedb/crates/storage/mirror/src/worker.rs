@@ -172,7 +172,8 @@ impl Worker for Mirror {
     }
 
     async fn wait_until_due(&mut self) {
-        let (started, has_failed) = (Instant::now(), self.status.last_error().is_some());
+        let started = Instant::now();
+        let has_failed = self.status.last_error().is_some();
         let scan_duration = self.uploader.lock().await.scan_duration;
         loop {
             // The disk may fill up during the delay.

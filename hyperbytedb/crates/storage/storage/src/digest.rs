@@ -47,9 +47,11 @@ pub fn visit_hourly_digests(
     visit: &mut dyn FnMut(SeriesId, i64, Digest),
 ) {
     for column in &rows.columns {
-        let (bits, field) = (value_bits(column), fields[column.id as usize]);
+        let bits = value_bits(column);
+        let field = fields[column.id as usize];
         for (id, range) in rows.by_series() {
-            let (mut hour, mut digest) = (i64::MIN, Digest::default());
+            let mut hour = i64::MIN;
+            let mut digest = Digest::default();
             for row in range {
                 if column.values.is_null(row) {
                     continue;
@@ -64,7 +66,8 @@ pub fn visit_hourly_digests(
                     if digest.values > 0 {
                         visit(id, hour, digest);
                     }
-                    (hour, digest) = (row_hour, Digest::default());
+                    hour = row_hour;
+                    digest = Digest::default();
                 }
                 let parts = [
                     series[id as usize],

@@ -244,7 +244,8 @@ impl Engine {
             time_range.first.max(earliest_time(&policy)),
             time_range.last,
         );
-        let (data, summaries) = (self.state.data_files.clone(), self.state.summaries.clone());
+        let data = self.state.data_files.clone();
+        let summaries = self.state.summaries.clone();
         Ok(Some(ReadView::new(table, time, data, summaries)))
     }
 

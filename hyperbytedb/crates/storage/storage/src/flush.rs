@@ -97,7 +97,8 @@ fn write_all(
     state: &EngineState,
     frozen: Vec<FrozenTable>,
 ) -> Result<Vec<(FrozenTable, Vec<FileEntry>)>> {
-    let (next_index, has_failed) = (AtomicUsize::new(0), AtomicBool::new(false));
+    let next_index = AtomicUsize::new(0);
+    let has_failed = AtomicBool::new(false);
     let results: Vec<Mutex<Result<Vec<FileEntry>>>> =
         frozen.iter().map(|_| Mutex::new(Ok(Vec::new()))).collect();
     let write_tables = || {
@@ -122,7 +123,8 @@ fn write_all(
         write_tables();
     }
     let results = results.into_iter().map(Mutex::into_inner);
-    let (mut written, mut outcome) = (Vec::with_capacity(frozen.len()), Ok(()));
+    let mut written = Vec::with_capacity(frozen.len());
+    let mut outcome = Ok(());
     for (frozen, result) in frozen.into_iter().zip(results) {
         match result {
             Ok(files) => written.push((frozen, files)),

@@ -100,7 +100,8 @@ fn system_time(time_ns: i64) -> SystemTime {
 /// Renames an orphaned file and sets its modification time, which starts its retention period.
 fn rename_as_orphan(state: &EngineState, store: &LocalStore, path: &str) -> Result<String> {
     let orphan_path = format!("{path}{ORPHAN_SUFFIX}");
-    let (from, to) = (store.path(path), store.path(&orphan_path));
+    let from = store.path(path);
+    let to = store.path(&orphan_path);
     File::options()
         .write(true)
         .open(&from)

@@ -185,7 +185,9 @@ impl SeriesIndex {
         self.ends.push(self.keys.len() as u64);
         self.live.insert(id);
         self.tags.insert(id, key);
-        let (keys, ends, hasher) = (&self.keys, &self.ends, &self.hasher);
+        let keys = &self.keys;
+        let ends = &self.ends;
+        let hasher = &self.hasher;
         self.slots.insert_unique(hasher.hash_one(key), id, |id| {
             hasher.hash_one(key_at(keys, ends, *id))
         });

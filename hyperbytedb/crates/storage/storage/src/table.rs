@@ -262,7 +262,8 @@ impl TableInner {
         tombstone: Arc<DatabaseTombstone>,
         matched: Option<MatchedSeries>,
     ) {
-        let (series, columns) = (&self.series, &self.columns);
+        let series = &self.series;
+        let columns = &self.columns;
         self.tombstones
             .push(tombstone.clone(), matched, series, columns);
         self.drop_columns(&tombstone, &[]);

@@ -218,7 +218,8 @@ pub fn format_bytes(bytes: u64) -> String {
         if size < 1024.0 {
             break;
         }
-        (size, unit) = (size / 1024.0, next);
+        size = size / 1024.0;
+        unit = next;
     }
     match unit {
         "B" => format!("{bytes} B"),

@@ -53,10 +53,8 @@ impl ProgressDisplay {
                 .bar
                 .length()
                 .map(|total| format!(" of {}", format_bytes(total)));
-            let (done, total_suffix) = (
-                format_bytes(self.bar.position()),
-                total_suffix.unwrap_or_default(),
-            );
+            let done = format_bytes(self.bar.position());
+            let total_suffix = total_suffix.unwrap_or_default();
             warn(&format!("{done}{total_suffix}{}", self.format_value_rate()));
         }
     }

@@ -277,7 +277,9 @@ fn verify(location: &str, store: &FileStore) -> Result<(), CommandError> {
     if names.is_empty() {
         return Err(format!("{location} has no backups").into());
     }
-    let (mut seen, mut corrupt_count, mut read_bytes) = (HashSet::new(), 0_u64, 0);
+    let mut seen = HashSet::new();
+    let mut corrupt_count = 0_u64;
+    let mut read_bytes = 0;
     for name in names {
         let backup = StoredBackup::read(store, &name)?;
         for file in backup.manifest.files() {

@@ -178,7 +178,8 @@ impl Canvas {
     /// Sets a dot. The origin is the lower left corner.
     fn set_dot(&mut self, x: f64, y: f64, colour: u8) {
         const BITS: [[u8; 4]; 2] = [[0x40, 0x04, 0x02, 0x01], [0x80, 0x20, 0x10, 0x08]];
-        let (x, y) = (x.round() as usize, y.round() as usize);
+        let x = x.round() as usize;
+        let y = y.round() as usize;
         let row = self.height.wrapping_sub(1 + y / 4);
         if let Some(cell) = self.cells.get_mut(row.saturating_mul(self.width) + x / 2) {
             cell.dots |= BITS[x % 2][y % 4];

@@ -103,7 +103,8 @@ fn describe_permission_error(
     metadata: &Metadata,
     (user, group): (u32, u32),
 ) -> String {
-    let (owner, owner_group) = (metadata.uid(), metadata.gid());
+    let owner = metadata.uid();
+    let owner_group = metadata.gid();
     let mode = metadata.mode() & 0o7777;
     let fix_command = if directory == nearest_existing {
         format!("chown -R {user}:{group}")

@@ -324,7 +324,8 @@ fn format_differences(comparison: &Value) -> String {
         let _written = writeln!(text, "this node is incomplete: {missing}");
     }
     for peer in peers(comparison) {
-        let (addr, state) = (format_value(&peer["addr"]), format_value(&peer["state"]));
+        let addr = format_value(&peer["addr"]);
+        let state = format_value(&peer["state"]);
         // Writing to a string cannot fail.
         let _written = match (peer["error"].as_str(), peer["busy_hours"].as_u64()) {
             (Some(error), _) if !error.is_empty() => {
@@ -389,7 +390,8 @@ fn problems(metrics: &Value) -> Vec<String> {
 
 /// Formats `/cluster/leader` and `/cluster/metrics` as text.
 fn format_status(status: &Value) -> String {
-    let (leader, metrics) = (&status["leader"], &status["metrics"]);
+    let leader = &status["leader"];
+    let metrics = &status["metrics"];
     let mut rows = vec![
         [
             "node",

@@ -74,7 +74,8 @@ impl FluxClient<'_> {
 
     fn execute(&self, script: &str, is_cancellable: bool) -> Result<(), CommandError> {
         let request = query_request(script, is_cancellable);
-        let (mut reader, mut printer) = (PageReader::default(), Printer::new(self.format));
+        let mut reader = PageReader::default();
+        let mut printer = Printer::new(self.format);
         let mut print = |page: &Page| write_stdout(&printer.format(page));
         let transfer = self
             .connection

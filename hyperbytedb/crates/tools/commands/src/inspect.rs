@@ -140,7 +140,9 @@ fn print_report<T: Serialize>(command: &InspectCommand, report: &T, format: fn(&
 }
 
 fn verify(command: &InspectCommand, inspector: &Inspector) -> Result<ExitCode, StorageError> {
-    let (mut file_count, mut bytes_read, mut bad_files) = (0_u64, 0, Vec::new());
+    let mut file_count = 0_u64;
+    let mut bytes_read = 0;
+    let mut bad_files = Vec::new();
     let mut evicted_count = 0_u64;
     inspector.verify(&mut |verification: FileVerification| {
         let problem = match &verification.verdict {
@@ -216,7 +218,8 @@ fn format_wal(wal: &WalReport) -> String {
         wal.unflushed_entries
     );
     for target in &wal.by_policy {
-        let (database, policy) = (&target.database, &target.policy);
+        let database = &target.database;
+        let policy = &target.policy;
         let size = format_bytes(target.bytes);
         line!(
             text,
@@ -354,10 +357,8 @@ fn format_file(file: &FileReport) -> String {
     );
     for column in &file.columns {
         let encodings = column.encodings.join(", ");
-        let (compressed, uncompressed) = (
-            format_bytes(column.bytes),
-            format_bytes(column.uncompressed_bytes),
-        );
+        let compressed = format_bytes(column.bytes);
+        let uncompressed = format_bytes(column.uncompressed_bytes);
         line!(
             text,
             "  {}: {compressed} ({uncompressed} uncompressed), {encodings}, {}",
@@ -372,7 +373,8 @@ fn format_file(file: &FileReport) -> String {
             .iter()
             .map(|(key, value)| format!("{key}={value}"));
         let tags = tags.collect::<Vec<_>>().join(",");
-        let (from, to) = (format_time(series.min_time), format_time(series.max_time));
+        let from = format_time(series.min_time);
+        let to = format_time(series.max_time);
         line!(text, "  {{{tags}}}: {} rows, {from} to {to}", series.rows);
     }
     text

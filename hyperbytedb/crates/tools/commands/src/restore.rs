@@ -131,10 +131,12 @@ fn select_backup(
 fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), CommandError> {
     let store = open_store_with_config(&command.from, config)?;
     let stored = select_backup(command, &store, |manifest| manifest.database.is_none())?;
-    let (name, manifest) = (&stored.name, &stored.manifest);
+    let name = &stored.name;
+    let manifest = &stored.manifest;
     print(&format!("{}\n", describe_directories(config)));
     let _lock = lock_for_replacement(config, command.force)?;
-    let (bucket, config) = (mirror_settings(config), absolute_engine_config(config));
+    let bucket = mirror_settings(config);
+    let config = absolute_engine_config(config);
     let replaced = ReplacedCatalog::read(&config, TempDir::new()?.path(), manifest);
     let predecessors = match &bucket {
         Some(bucket) => check_bucket(bucket, &config, manifest, &replaced, command.force)?,
@@ -259,7 +261,8 @@ fn restore_database(
             .any(|entry| entry.name == database)
     };
     let stored = select_backup(command, &store, has_database)?;
-    let (connection, new_name) = (&command.connection, command.name.as_deref());
+    let connection = &command.connection;
+    let new_name = command.name.as_deref();
     check_name_available(
         &mut connection.session()?,
         new_name.unwrap_or(database),

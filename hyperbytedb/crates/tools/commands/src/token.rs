@@ -162,7 +162,8 @@ fn format_list(list: &Value) -> String {
 }
 
 fn format_permission(permission: &Value) -> String {
-    let (action, resource) = (format_value(&permission["action"]), &permission["resource"]);
+    let action = format_value(&permission["action"]);
+    let resource = &permission["resource"];
     let kind = format_value(&resource["type"]);
     match (resource["name"].as_str(), resource["id"].as_str()) {
         (Some(name), _) => format!("{action} {name}"),

@@ -130,7 +130,8 @@ fn compare_tables(
     new: &Series,
 ) {
     if old.tags != new.tags {
-        let (old_label, new_label) = (series_label(old).into(), series_label(new).into());
+        let old_label = series_label(old).into();
+        let new_label = series_label(new).into();
         collector.add(Difference {
             adds_no_values: old.tags.keys().all(|key| new.tags.contains_key(key)),
             ..context.difference(DifferenceKind::EmptyTags, path, old_label, new_label)
@@ -185,7 +186,8 @@ fn compare_tables(
     }
     if !common_columns.is_sorted_by_key(|(_, new)| *new) {
         let path = format!("{path}.columns");
-        let (old, new) = (old.columns.clone().into(), new.columns.clone().into());
+        let old = old.columns.clone().into();
+        let new = new.columns.clone().into();
         collector.add(context.difference(DifferenceKind::ColumnOrder, &path, old, new));
     }
     let project =
@@ -228,7 +230,8 @@ impl RowComparer<'_> {
         if let ([old], [new]) = (old, new) {
             return self.compare_cells(collector, (0, old), new);
         }
-        let (old_groups, new_groups) = (group_by_first_cell(old), group_by_first_cell(new));
+        let old_groups = group_by_first_cell(old);
+        let new_groups = group_by_first_cell(new);
         let mut unmatched: HashMap<String, usize> = HashMap::new();
         for (index, (key, _)) in new_groups.iter().enumerate() {
             unmatched.insert(key.to_string(), index);
@@ -268,7 +271,8 @@ impl RowComparer<'_> {
         old: (&[Vec<Value>], &[usize]),
         new: (&[Vec<Value>], &[usize]),
     ) {
-        let ((old, old_rows), (new, new_rows)) = (old, new);
+        let (old, old_rows) = old;
+        let (new, new_rows) = new;
         let mut unmatched: HashMap<String, Vec<usize>> = HashMap::new();
         for row in new_rows.iter().rev() {
             unmatched

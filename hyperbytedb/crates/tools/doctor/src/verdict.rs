@@ -87,11 +87,10 @@ impl DifferenceCollector<'_> {
 /// Compares the replies of two servers to the same request.
 #[must_use]
 pub fn compare(request: &Request, old: &Response, new: &Response) -> Verdict {
-    let (old_body, new_body) = (ResponseBody::parse(old), ResponseBody::parse(new));
-    let (old_summary, new_summary) = (
-        summarize_reply(old, &old_body),
-        summarize_reply(new, &new_body),
-    );
+    let old_body = ResponseBody::parse(old);
+    let new_body = ResponseBody::parse(new);
+    let old_summary = summarize_reply(old, &old_body);
+    let new_summary = summarize_reply(new, &new_body);
     if old.status >= 500 && new.status >= 500 && old_summary != new_summary {
         return Verdict::BothFailed;
     }
@@ -137,7 +136,8 @@ fn summarize_reply(reply: &Response, body: &ResponseBody) -> String {
 
 fn compare_headers(collector: &mut DifferenceCollector, old: &Response, new: &Response) {
     let mut check = |kind, name: &str, is_same: fn(&str, &str) -> bool| {
-        let (old, new) = (old.header(name), new.header(name));
+        let old = old.header(name);
+        let new = new.header(name);
         if !is_same(old, new) {
             collector.add(Difference::new(kind, name, old.into(), new.into()));
         }

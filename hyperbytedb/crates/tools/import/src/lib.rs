@@ -447,7 +447,8 @@ impl ImportCommand {
         };
         let read_failures = std::thread::scope(|scope| {
             for _ in 0..self.workers.max(1) {
-                let (queue, shared) = (queue.clone(), &shared);
+                let queue = queue.clone();
+                let shared = &shared;
                 scope.spawn(move || send_all(&self.connection, media_type, &queue, shared));
             }
             drop(queue);
@@ -567,7 +568,8 @@ impl ImportOutcome {
 fn preview(input: &mut DetectedInput<'_>, command: &ImportCommand) -> Result<(), CommandError> {
     let mut precision_check = PrecisionCheck::new(input, command);
     let records = &mut *input.records;
-    let (mut points, mut point_count) = (Vec::new(), 0);
+    let mut points = Vec::new();
+    let mut point_count = 0;
     while point_count < PREVIEW_POINTS {
         let start = points.len();
         match records.next(&mut points)? {

@@ -130,7 +130,8 @@ impl BatchDependencies {
         if self.last_series.0 == key {
             return self.last_series.1;
         }
-        let (mut sum, mut start) = (0_u64, 0);
+        let mut sum = 0_u64;
+        let mut start = 0;
         let ends = memchr_iter(b',', key).filter(|&index| index > 0 && key[index - 1] != b'\\');
         for end in ends.chain([key.len()]) {
             sum = sum.wrapping_add(self.hash_name(&key[start..end]));

@@ -229,7 +229,8 @@ impl FileUpload {
         };
         let (import, mut input) = self.open()?;
         import.read(&mut input, &mut |detected| {
-            let (mut text, mut start) = (Vec::new(), 0);
+            let mut text = Vec::new();
+            let mut start = 0;
             while let Some((_, record)) = detected.records.next(&mut text)? {
                 match record {
                     Record::Point => clock.add_missing_time(&mut text, start),
@@ -340,8 +341,10 @@ fn write_all(
     observe: &mut dyn FnMut(&Batch),
     warnings: &mut Vec<String>,
 ) -> Result<(), CommandError> {
-    let (mut text, mut lines) = (Vec::new(), Vec::new());
-    let (precision, is_own_export) = (detected.precision, detected.is_own_export);
+    let mut text = Vec::new();
+    let mut lines = Vec::new();
+    let precision = detected.precision;
+    let is_own_export = detected.is_own_export;
     let mut post = |_: &str, body: &Bytes| Ok(write(precision, is_own_export, body));
     let mut sender = BatchSender {
         post: &mut post,

@@ -254,7 +254,8 @@ fn wait_for_backfills(
     api: &mut NodeApi,
     queries: &[CreateContinuousQuery],
 ) -> Result<Vec<String>, CommandError> {
-    let (mut progress, mut progressed_at) = (Vec::new(), Instant::now());
+    let mut progress = Vec::new();
+    let mut progressed_at = Instant::now();
     loop {
         let status = api.status(None)?;
         let backfills = || {
@@ -264,7 +265,8 @@ fn wait_for_backfills(
         };
         let current: Vec<i64> = backfills().map(|(_, backfill)| backfill.done_ns).collect();
         if current != progress {
-            (progress, progressed_at) = (current, Instant::now());
+            progress = current;
+            progressed_at = Instant::now();
         }
         if backfills().any(|(_, backfill)| is_running(backfill))
             && progressed_at.elapsed() < STALL_TIMEOUT

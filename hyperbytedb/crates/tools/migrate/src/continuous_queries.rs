@@ -47,7 +47,8 @@ pub fn start(
     status: &MigrationStatus,
     source_ns: Option<i64>,
 ) -> Result<Vec<String>, CommandError> {
-    let (mut failures, mut created) = (Vec::new(), Vec::new());
+    let mut failures = Vec::new();
+    let mut created = Vec::new();
     for statement in pending_statements(status) {
         let query = parse(statement);
         let is_taken = || {

@@ -103,7 +103,8 @@ impl PlanCommand {
         else {
             return Ok(());
         };
-        let (started_at, mut values) = (Instant::now(), 0);
+        let started_at = Instant::now();
+        let mut values = 0;
         source.open_shard(sample).read(&mut |result| {
             if let Ok(table) = result {
                 values += table.rows() * table.fields.len();

@@ -154,7 +154,8 @@ fn drop_non_finite(field: &mut FieldColumn) -> u64 {
     for (value, present) in values.iter_mut().zip(present) {
         if !value.is_finite() {
             dropped += u64::from(*present);
-            (*value, *present) = (0.0, false);
+            *value = 0.0;
+            *present = false;
         }
     }
     dropped

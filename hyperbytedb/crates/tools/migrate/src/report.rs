@@ -69,7 +69,8 @@ pub fn build_entries(
     entries.extend(problems.into_iter().map(ReportEntry::Failed));
     let mut policies: BTreeMap<_, PolicyReport> = BTreeMap::new();
     for (job, result) in jobs.iter().zip(results) {
-        let (database, name) = (&job.source_database, &job.scope.policy);
+        let database = &job.source_database;
+        let name = &job.scope.policy;
         let shard = job.range.shards.first().map_or(0, |shard| shard.id);
         let policy = policies.entry((database, name)).or_default();
         (policy.database, policy.policy) = (database.clone(), name.clone());
@@ -225,7 +226,8 @@ pub fn print_report(report: &MigrationReport, as_json: bool) {
     ];
     let mut rows = vec![header.map(str::to_string).to_vec()];
     rows.extend(report.policies.iter().map(|policy| {
-        let (shards, values) = (policy.shards.to_string(), policy.values.to_string());
+        let shards = policy.shards.to_string();
+        let values = policy.values.to_string();
         vec![
             policy.database.clone(),
             policy.policy.clone(),

@@ -120,8 +120,10 @@ impl MigrationRun<'_> {
         let (source_notes, mut read_problems) = self.source.notes_and_problems();
         notes.extend(source_notes);
         notes.extend(self.v2_notes(api, selections)?);
-        let (mut jobs, mut runs, mut problems, mut queries) =
-            (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        let mut jobs = Vec::new();
+        let mut runs = Vec::new();
+        let mut problems = Vec::new();
+        let mut queries = Vec::new();
         for selection in selections {
             check_time_range(self.source, selection)?;
             let status = api.status(None)?;
@@ -267,7 +269,8 @@ impl MigrationRun<'_> {
         });
         let bytes: u64 = jobs.iter().map(MigrationJob::bytes).sum();
         let progress = Mutex::new(ProgressDisplay::new(Some(bytes).filter(|bytes| *bytes > 0)));
-        let (queue, failure) = (Mutex::new(jobs.iter().enumerate()), Mutex::new(None));
+        let queue = Mutex::new(jobs.iter().enumerate());
+        let failure = Mutex::new(None);
         let results = Mutex::new(vec![JobResult::default(); jobs.len()]);
         let run_worker = || {
             let mut worker = MigrationWorker::new(
@@ -416,7 +419,8 @@ fn plan_jobs(
             .or_default()
             .push(shard);
     }
-    let (mut jobs, default_status) = (Vec::new(), DatabaseStatus::default());
+    let mut jobs = Vec::new();
+    let default_status = DatabaseStatus::default();
     for ((source_database, policy), duration_ns) in policies {
         let Some(name) = selection
             .target_name(source_database)

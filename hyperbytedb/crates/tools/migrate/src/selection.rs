@@ -161,7 +161,8 @@ impl MigrationSelection {
 
     /// Widens a resolved selection by the databases that earlier steps of the open migration have selected in full.
     pub fn widen(&self, schema: &Schema, status: &MigrationStatus) -> FinalSelection {
-        let (mut notes, mut left_out) = (Vec::new(), Vec::new());
+        let mut notes = Vec::new();
+        let mut left_out = Vec::new();
         // Whether only a part of each database is selected, by source and target name.
         let mut databases = BTreeMap::new();
         let linked = status.linked_databases();

@@ -137,7 +137,8 @@ fn query_chunked(
     let to_error = |error: &dyn std::fmt::Display| {
         ConnectionError::Rejected(format!("InfluxDB: {statement}: {error}"))
     };
-    let (mut rows, mut is_complete) = (Vec::new(), false);
+    let mut rows = Vec::new();
+    let mut is_complete = false;
     for chunk in serde_json::Deserializer::from_slice(&response).into_iter::<Value>() {
         let chunk = chunk.map_err(|error| to_error(&error))?;
         let result = &chunk["results"][0];

@@ -359,7 +359,10 @@ fn show_status(args: &MigrationArgs) -> Result<(), CommandError> {
 /// Counts the points that our subscriptions forwarded and the writes that were dropped. InfluxDB reports queue
 /// overflows only as a total over all subscriptions.
 fn count_forwarded(statistics: &serde_json::Value) -> (u64, u64) {
-    let (mut forwarded, mut dropped, mut other_failures, mut all_failures) = (0, 0, 0, 0);
+    let mut forwarded = 0;
+    let mut dropped = 0;
+    let mut other_failures = 0;
+    let mut all_failures = 0;
     for series in statistics["results"][0]["series"]
         .as_array()
         .into_iter()

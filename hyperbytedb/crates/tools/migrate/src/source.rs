@@ -358,7 +358,8 @@ impl MigrationSource {
         let Self::Files(files) = self else {
             return Default::default();
         };
-        let (mut notes, mut problems) = (files.dataset.warnings.clone(), Vec::new());
+        let mut notes = files.dataset.warnings.clone();
+        let mut problems = Vec::new();
         for skipped in &files.dataset.unread {
             let list = if skipped.is_loss() {
                 &mut problems

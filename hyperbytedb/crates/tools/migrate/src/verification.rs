@@ -140,7 +140,8 @@ pub fn compare_digests<'a>(
     stored: &'a StoredDigests,
     source: &'a SourceDigests,
 ) -> (Findings, Vec<&'a str>) {
-    let (mut findings, mut differing) = (Findings::default(), Vec::new());
+    let mut findings = Findings::default();
+    let mut differing = Vec::new();
     let names: BTreeSet<&String> = stored.keys().chain(source.by_measurement.keys()).collect();
     for name in names {
         let expected = source.by_measurement.get(name).copied().unwrap_or_default();

@@ -181,7 +181,8 @@ impl<'a> MigrationWorker<'a> {
     }
 
     pub fn process(&mut self, job: &MigrationJob) -> Result<JobResult, CommandError> {
-        let (started, window) = (Instant::now(), job.window());
+        let started = Instant::now();
+        let window = job.window();
         let reader = RangeReader {
             source: self.source,
             progress: self.progress,
@@ -274,7 +275,8 @@ impl<'a> MigrationWorker<'a> {
                 });
             }
         }
-        let (scope, mut rejected) = (&reader.job.scope, LossSummary::default());
+        let scope = &reader.job.scope;
+        let mut rejected = LossSummary::default();
         let (digests, mut losses) = encode_and_send(
             |sink| reader.digest(sink),
             |body| write_body(&mut self.api.session, (scope, run), &body, &mut rejected),

@@ -131,7 +131,9 @@ fn request_line(head: &Parts) -> String {
     }
     let query = redact_query_string(query_string(&head.uri, &head.extensions));
     let separator = if query.is_empty() { "" } else { "?" };
-    let (method, path, version) = (&head.method, head.uri.path(), head.version);
+    let method = &head.method;
+    let path = head.uri.path();
+    let version = head.version;
     format!("{method} {path}{separator}{query} {version:?}")
 }
 

@@ -73,7 +73,8 @@ pub fn parse(predicate: &str) -> Result<Vec<Condition>, PredicateError> {
         return Err(PredicateError::Operator);
     }
     // With only one logical operator, parentheses change nothing. They just have to match.
-    let (mut conditions, mut depth) = (Vec::new(), 0_usize);
+    let mut conditions = Vec::new();
+    let mut depth = 0_usize;
     for term in tokens.split(|token| token.is_word("and")) {
         let count =
             |tokens: &[Token<'_>], kind| tokens.iter().filter(|token| token.kind == kind).count();
@@ -131,7 +132,8 @@ fn tokenize(predicate: &str) -> Result<Vec<Token<'_>>, PredicateError> {
 
 /// Reads the quoted text at the start of `source`, and returns it with the number of bytes read.
 fn unquote(source: &str, quote: char) -> Result<(String, usize), PredicateError> {
-    let (mut text, mut characters) = (String::new(), source.char_indices().skip(1));
+    let mut text = String::new();
+    let mut characters = source.char_indices().skip(1);
     while let Some((index, character)) = characters.next() {
         text.push(match character {
             '\n' => break,

@@ -29,7 +29,8 @@ pub fn parse_bool(text: &str) -> Option<bool> {
 fn coerce(key: &str, value: &Value) -> Value {
     // The first and the last part, without the number of a listener.
     let mut parts = key.split('.');
-    let (section, name) = (parts.next(), parts.next_back());
+    let section = parts.next();
+    let name = parts.next_back();
     let defaults = Table::try_from(Config::default()).unwrap_or_default();
     let default = section
         .zip(name)

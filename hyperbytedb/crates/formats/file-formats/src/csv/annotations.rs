@@ -199,7 +199,8 @@ impl Annotations {
                 && !cells.is_empty()
                 && header.iter().skip(cells.len()).any(|cell| !cell.is_empty());
             if is_longer || is_shorter {
-                let (cells, columns) = (cells.len(), header.len());
+                let cells = cells.len();
+                let columns = header.len();
                 return Err(format!(
                     "{name} has {cells} cells, but the header has {columns}; quote a format that contains the delimiter"
                 ));

@@ -55,10 +55,8 @@ impl NumberShape {
                 Some(mark) => Self::RequiresMark(mark),
             });
         }
-        let (with_point, with_comma) = (
-            parse_float(text, DecimalMark::Point),
-            parse_float(text, DecimalMark::Comma),
-        );
+        let with_point = parse_float(text, DecimalMark::Point);
+        let with_comma = parse_float(text, DecimalMark::Comma);
         let mark = match (with_point, with_comma) {
             (None, None) => return None,
             (Some(_), None) => Some(DecimalMark::Point),

@@ -203,7 +203,8 @@ impl RowConverter<'_> {
         time: i64,
         out: &mut Vec<u8>,
     ) -> Result<RowValues<'r>, RowError> {
-        let (fields, series) = (&self.plan.survey.fields, &row.series);
+        let fields = &self.plan.survey.fields;
+        let series = &row.series;
         let mut values = RowValues {
             stored: Vec::with_capacity(row.table.fields.len()),
             missing_count: row.missing_tags,
@@ -232,7 +233,8 @@ impl RowConverter<'_> {
                 Ok(Some(value)) => values.stored.push((cell.name, value)),
                 Ok(None) => values.missing_count += 1,
                 Err(expected) => {
-                    let (column, value) = (cell.name.to_string(), excerpt(cell.text));
+                    let column = cell.name.to_string();
+                    let value = excerpt(cell.text);
                     return Err(RowError::InvalidValue {
                         column,
                         value,

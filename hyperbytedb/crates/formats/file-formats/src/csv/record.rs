@@ -142,14 +142,17 @@ impl<'a> RecordReader<'a> {
     }
 
     fn split(&mut self, record: &mut Record) -> Result<(), CsvError> {
-        let (mut start, mut end) = (0, record.content_end());
+        let mut start = 0;
+        let mut end = record.content_end();
         let mut has_quotes = false;
         while start <= end {
             let content_start = self.skip_spaces(record, start);
             if record.text.as_bytes().get(content_start) == Some(&b'"')
                 && let Some(cell_end) = self.read_quoted(record, content_start + 1)?
             {
-                (start, end, has_quotes) = (cell_end + 1, record.content_end(), true);
+                start = cell_end + 1;
+                end = record.content_end();
+                has_quotes = true;
                 continue;
             }
             let rest = &record.text.as_bytes()[start..end];
@@ -182,7 +185,8 @@ impl<'a> RecordReader<'a> {
         record: &mut Record,
         start: usize,
     ) -> Result<Option<usize>, CsvError> {
-        let (line, mut position) = (self.line, start);
+        let line = self.line;
+        let mut position = start;
         loop {
             let rest = &record.text.as_bytes()[position..];
             let Some(offset) = rest.iter().position(|byte| *byte == b'"') else {

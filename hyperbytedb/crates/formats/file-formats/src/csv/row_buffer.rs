@@ -94,7 +94,8 @@ impl<'a> RowBuffer<'a> {
 
     fn compute_cells(&mut self) -> Result<(), CsvError> {
         for &index in &self.computed_columns {
-            let (column, cell) = (&self.table.columns[index], self.record.cell(index));
+            let column = &self.table.columns[index];
+            let cell = self.record.cell(index);
             if cell.is_empty() {
                 self.record.set(index, &column.default);
             } else if column.syntax == CellSyntax::LineProtocol

@@ -298,8 +298,10 @@ impl<'a> RowReader<'a> {
 
     fn classify(&mut self) -> Result<RowKind, CsvError> {
         let record = &self.row.record;
-        let (line, width) = (record.line, record.width());
-        let (cells, columns) = (record.len(), self.row.table.width);
+        let line = record.line;
+        let width = record.width();
+        let cells = record.len();
+        let columns = self.row.table.width;
         let is_short = cells < self.state.named_width;
         let is_terminated = record.is_terminated;
         let mut format_error = if record.has_stray_quote {

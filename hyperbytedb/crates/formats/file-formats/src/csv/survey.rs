@@ -39,7 +39,8 @@ impl FileSurvey {
         let mut detector = TimeDetector::new(options)?;
         let mut field_survey = FieldSurvey::new(options);
         let mut qualifiers = QualifierCheck::default();
-        let (mut rows, mut has_data) = (0, false);
+        let mut rows = 0;
+        let mut has_data = false;
         let mut first_invalid: Option<(u64, RowError)> = None;
         let mut unit_notes = ImportNotes::default();
         while let Some(kind) = reader.next()? {

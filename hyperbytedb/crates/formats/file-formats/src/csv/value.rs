@@ -113,7 +113,8 @@ impl NumberFormat {
             &self.separators
         };
         let mut separators = separators.chars();
-        let (mark, ignored) = (separators.next().unwrap_or('.'), separators.as_str());
+        let mark = separators.next().unwrap_or('.');
+        let ignored = separators.as_str();
         // Require three digits after the last thousands separator. Otherwise, `double:,.` would read `21.5` as 215.
         let integer_part = text.split(mark).next().unwrap_or_default();
         let last_group =

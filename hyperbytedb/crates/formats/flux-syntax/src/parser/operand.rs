@@ -103,7 +103,8 @@ impl Parser<'_> {
             self.expect("]")?;
             return Ok(ExprKind::Dictionary(Vec::new()));
         }
-        let (mut elements, mut pairs) = (Vec::new(), Vec::new());
+        let mut elements = Vec::new();
+        let mut pairs = Vec::new();
         self.list("]", Commas::First, |parser| {
             let first = parser.expression()?;
             if elements.is_empty() && (!pairs.is_empty() || parser.is(":")) {

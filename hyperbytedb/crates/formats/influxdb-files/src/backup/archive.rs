@@ -151,7 +151,8 @@ impl ShardArchive {
             _ => Error::read(&path)(error),
         })?;
         let mut tar = tar::Archive::new(stream);
-        let (mut unpacked, mut offset) = (UnpackedArchive::default(), 0);
+        let mut unpacked = UnpackedArchive::default();
+        let mut offset = 0;
         let result = tar
             .entries()
             .map_err(UnpackError::Tar)

@@ -29,10 +29,8 @@ pub(super) fn measure(input: &UnpackedTsm, outputs: &[&UnpackedTsm]) -> Option<O
             let skipped = skipped.to_vec();
             new_files.take(&skipped, None);
         }
-        let (mut old, mut new) = (
-            take_field(&mut old_files, &key),
-            take_field(&mut new_files, &key),
-        );
+        let mut old = take_field(&mut old_files, &key);
+        let mut new = take_field(&mut new_files, &key);
         loop {
             old.refill(&mut old_files);
             new.refill(&mut new_files);

@@ -111,7 +111,8 @@ pub(crate) fn open(directory: &Path, scratch_dir: &Path) -> Result<Dataset, Erro
     };
     contents.discard_dropped_shards();
     let listed: HashSet<String> = buckets.iter().map(|bucket| bucket.id.to_string()).collect();
-    let (mut shards, mut incomplete_policies) = (Vec::new(), HashSet::new());
+    let mut shards = Vec::new();
+    let mut incomplete_policies = HashSet::new();
     for shard in live_shards(&contents.meta) {
         let (bytes, location) = match contents.archives.remove(&shard.id) {
             Some(archives) => locate_archives(archives, false, scratch_dir),

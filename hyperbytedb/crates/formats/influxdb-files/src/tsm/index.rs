@@ -116,8 +116,8 @@ impl IndexCursor {
         let field_type = *field_type.ok_or(CorruptionKind::TypeMismatch)?;
         let count = u16::from_be_bytes([type_and_count[1], type_and_count[2]]);
         let size = |count: u16| u64::from(count) * IndexEntry::SIZE as u64;
-        let (entries_offset, buffered_count) =
-            (self.start + 5 + length, count.min(MAX_BUFFERED_ENTRIES));
+        let entries_offset = self.start + 5 + length;
+        let buffered_count = count.min(MAX_BUFFERED_ENTRIES);
         self.unbuffered = (
             entries_offset + size(buffered_count),
             count - buffered_count,
@@ -138,7 +138,8 @@ impl IndexCursor {
         let weights =
             IndexEntry::read_all(entries).map(|entry| weight(entry.offset, entry.size.into()));
         self.unindexed_weight = weights.fold(unindexed_weight, u64::wrapping_sub);
-        (self.field_type, self.next) = (Some(field_type), next);
+        self.field_type = Some(field_type);
+        self.next = next;
         Ok(())
     }
 

@@ -195,7 +195,8 @@ impl Printer<'_, '_> {
     }
 
     fn measurement(&mut self, measurement: &Measurement) -> fmt::Result {
-        let (database, policy) = (&measurement.database, &measurement.retention_policy);
+        let database = &measurement.database;
+        let policy = &measurement.retention_policy;
         if let Some(database) = database {
             self.ident(database)?;
             self.text(".")?;

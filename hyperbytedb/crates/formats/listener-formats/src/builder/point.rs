@@ -58,7 +58,8 @@ fn validate_tags<T: AsRef<str>>(tags: &[(T, T)]) -> Result<usize, PointError> {
     let mut bytes = 0;
     let mut previous_key = None;
     for (key, value) in tags {
-        let (key, value) = (key.as_ref(), value.as_ref());
+        let key = key.as_ref();
+        let value = value.as_ref();
         if key.is_empty() || value.is_empty() {
             return Err(PointError::EmptyName);
         }

@@ -21,7 +21,8 @@ impl Passwords {
     fn parse(content: &[u8]) -> Self {
         let entries = content.split(|&byte| byte == b'\n').filter_map(|line| {
             let colon = memchr::memchr(b':', line)?;
-            let (user, password) = (line[..colon].trim_ascii(), line[colon + 1..].trim_ascii());
+            let user = line[..colon].trim_ascii();
+            let password = line[colon + 1..].trim_ascii();
             let is_entry = !user.is_empty() && !user.starts_with(b"#") && !password.is_empty();
             is_entry.then(|| (user.to_vec(), password.to_vec()))
         });

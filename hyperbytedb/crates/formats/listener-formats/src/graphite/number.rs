@@ -87,8 +87,10 @@ fn round_to_float(mantissa: u64, exponent: i64) -> f64 {
     if mantissa == 0 || shift > bits {
         return 0.0;
     }
-    let (mantissa, unit) = (u128::from(mantissa), 1u128 << shift);
-    let (quotient, remainder) = (mantissa / unit, mantissa % unit);
+    let mantissa = u128::from(mantissa);
+    let unit = 1u128 << shift;
+    let quotient = mantissa / unit;
+    let remainder = mantissa % unit;
     let rounds_up = 2 * remainder + quotient % 2 > unit;
     let power_of_two = match exponent + shift {
         1024.. => f64::INFINITY,

@@ -72,7 +72,8 @@ fn read_values(
     length: usize,
     field_type: FieldType,
 ) -> Result<DecodedColumn> {
-    let (mut values, mut present) = (Values::new(field_type), Vec::with_capacity(length));
+    let mut values = Values::new(field_type);
+    let mut present = Vec::with_capacity(length);
     for row in 0..length {
         let item = reader.read_item()?;
         present.push(item != MsgpackItem::Nil);
@@ -125,7 +126,9 @@ fn check_finite(value: f64) -> Result<f64> {
 
 /// Reads a column with an explicit type. The map header has already been read.
 fn read_typed_column(mut reader: MsgpackReader<'_>, key_count: usize) -> Result<DecodedColumn> {
-    let (mut field_type, mut data, mut valid) = (None, None, None);
+    let mut field_type = None;
+    let mut data = None;
+    let mut valid = None;
     for _ in 0..key_count {
         match reader.read_string()? {
             "type" => field_type = Some(parse_type_name(reader.read_string()?)?),

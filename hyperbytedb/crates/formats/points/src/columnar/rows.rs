@@ -54,7 +54,9 @@ fn write_point(
     options: &ColumnarOptions,
     out: &mut Vec<u8>,
 ) -> Result<()> {
-    let (mut measurement, mut tags, mut fields) = ("", TagSet::default(), Vec::new());
+    let mut measurement = "";
+    let mut tags = TagSet::default();
+    let mut fields = Vec::new();
     let mut time = None;
     for_each_entry(reader, |key, value| {
         match key {

@@ -43,7 +43,8 @@ pub fn read_tag(mut reader: MsgpackReader<'_>, rows: usize) -> Result<TagColumn>
 
 fn read_per_row_tag(mut reader: MsgpackReader<'_>, length: usize) -> Result<TagColumn> {
     let mut index_by_value: HashMap<&str, u32> = HashMap::new();
-    let (mut values, mut value_indexes) = (Vec::new(), Vec::with_capacity(length));
+    let mut values = Vec::new();
+    let mut value_indexes = Vec::with_capacity(length);
     for _ in 0..length {
         let value = reader.read_string()?;
         let index = *index_by_value.entry(value).or_insert_with(|| {
@@ -63,7 +64,8 @@ fn read_dictionary_tag(
     key_count: usize,
     rows: usize,
 ) -> Result<TagColumn> {
-    let (mut values, mut index) = (None, None);
+    let mut values = None;
+    let mut index = None;
     for _ in 0..key_count {
         match reader.read_string()? {
             "values" => {

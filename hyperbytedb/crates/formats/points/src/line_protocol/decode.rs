@@ -321,7 +321,8 @@ impl<'a> LineDecoder<'a> {
         let name = as_utf8(&name)?;
         let aliased = (self.aliases)(name);
         let name = aliased.as_deref().unwrap_or(name);
-        let (tables, hasher) = (&self.tables, &self.hasher);
+        let tables = &self.tables;
+        let hasher = &self.hasher;
         let hash = |index: &u32| hasher.hash_one(tables[*index as usize].measurement.as_str());
         let existing = self.table_index.find(hasher.hash_one(name), |&index| {
             tables[index as usize].measurement == name
@@ -340,7 +341,8 @@ impl<'a> LineDecoder<'a> {
     fn get_or_create_series(&mut self, table: u32, key: &'a [u8]) -> Result<u32, LineErrorKind> {
         let mut tags = Vec::with_capacity(self.key.tags.len());
         for (key, value) in &self.key.tags {
-            let (key, value) = (unescape_tag(key), unescape_tag(value));
+            let key = unescape_tag(key);
+            let value = unescape_tag(value);
             tags.push((as_utf8(&key)?.to_owned(), as_utf8(&value)?.to_owned()));
         }
         let is_sorted = tags.is_sorted();

@@ -74,7 +74,9 @@ impl AggregateWindow {
             counter,
         )?;
         let is_selector = self.reduce.reducer.is_selector();
-        let (mut timestamps, mut rows, mut values) = (Vec::new(), Vec::new(), Vec::new());
+        let mut timestamps = Vec::new();
+        let mut rows = Vec::new();
+        let mut values = Vec::new();
         while let Some(WindowBatch { order, windows }) = assignment.next_batch()? {
             run.check()?;
             check_memory(16 * timestamps.len() + 48 * windows.len())?;

@@ -180,7 +180,8 @@ fn integral(
     match points[..] {
         [(_, only)] if extends => sum = only * between(start, stop) / unit,
         [first, second, ..] if extends => {
-            let (last, before) = (points[points.len() - 1], points[points.len() - 2]);
+            let last = points[points.len() - 1];
+            let before = points[points.len() - 2];
             if start < first.0 {
                 sum += area(beyond(first, second, start), first);
             }

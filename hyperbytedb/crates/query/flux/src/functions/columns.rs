@@ -291,7 +291,8 @@ fn rename_columns(
     mut table: Table,
     mut new_name: impl FnMut(&Name) -> Result<Value>,
 ) -> Result<Option<Table>> {
-    let (mut seen, mut reservation) = (foldhash::HashSet::default(), Reservation::new());
+    let mut seen = foldhash::HashSet::default();
+    let mut reservation = Reservation::new();
     for column in &mut table.columns {
         column.name = match new_name(&column.name)? {
             Value::String(name) => name,
@@ -442,7 +443,8 @@ fn fill_column(table: &Table, name: &str, value: Option<&Value>) -> Result<Optio
         return Ok(Some(filler));
     };
     if old.kind() != filler.kind() {
-        let (column, given) = (old.kind().name(), filler.kind().name());
+        let column = old.kind().name();
+        let given = filler.kind().name();
         return Err(Error::script(format!(
             "the column {name:?} is of type {column}, but the value is of type {given}"
         )));

@@ -55,7 +55,8 @@ impl Diff {
                 *differs |= !self.is_same(cells[0], cells[1]);
             }
         }
-        let (mut parts, mut source_rows) = (Vec::new(), Vec::new());
+        let mut parts = Vec::new();
+        let mut source_rows = Vec::new();
         for (table, sign) in [(&want, "-"), (&got, "+")] {
             let rows: Vec<_> = (0..table.rows as Row)
                 .filter(|&row| differs.get(row as usize) != Some(&false))
@@ -78,7 +79,8 @@ impl Diff {
 
 impl Operation for Diff {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
-        let (mut pairs, mut reservation) = (BTreeMap::<_, [Table; 2]>::new(), Reservation::new());
+        let mut pairs = BTreeMap::<_, [Table; 2]>::new();
+        let mut reservation = Reservation::new();
         for (side, tables) in [input.tables].into_iter().chain(input.others).enumerate() {
             for table in tables {
                 let table = table?;

@@ -106,7 +106,8 @@ fn find(call: &Call<'_>, stream: Stream, condition: &Closure) -> Result<Option<T
         .effects
         .borrow_mut()
         .retain(|stream| !is_written(stream));
-    let (condition, mut found) = (RowFunction::new(condition, run), None);
+    let condition = RowFunction::new(condition, run);
+    let mut found = None;
     for table in Executor::new(&planned, run).tables(&planned[0]) {
         let table = table?;
         if found.is_none() {

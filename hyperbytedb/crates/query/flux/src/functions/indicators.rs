@@ -48,7 +48,8 @@ fn indicator(
     call.then(
         input,
         each_table(move |table, run| {
-            let (mut results, mut rows) = (Vec::new(), table.rows);
+            let mut results = Vec::new();
+            let mut rows = table.rows;
             names
                 .iter()
                 .try_for_each(|name| table.column(name).map(drop))?;
@@ -132,7 +133,8 @@ fn relative_strength(values: &[Option<f64>], length: usize) -> Values {
 
 /// Chande's momentum oscillator, from -100 to 100. A null counts as no change.
 fn momentum(values: &[Option<f64>], length: usize) -> impl Iterator<Item = f64> {
-    let (mut net, mut gross) = (MovingSum::new(length), MovingSum::new(length));
+    let mut net = MovingSum::new(length);
+    let mut gross = MovingSum::new(length);
     let changes = changes(values, None).map(Option::unwrap_or_default);
     changes
         .map(move |change| 100.0 * net.push(change) / gross.push(change.abs()))

@@ -83,7 +83,8 @@ impl JoinIndex {
         check_rows(rows)?;
         let mut key = Vec::new();
         for (index, name) in names.iter().enumerate() {
-            let (mut segments, mut start) = (Vec::new(), 0);
+            let mut segments = Vec::new();
+            let mut start = 0;
             for JoinInput { table, columns } in inputs {
                 segments.push(Segment {
                     start,

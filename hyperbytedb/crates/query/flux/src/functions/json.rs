@@ -167,7 +167,8 @@ fn cell(json: &Json) -> Cell<'_> {
 
 /// A table for each field of one series of an InfluxQL response.
 fn series_tables(call: &Call<'_>, series: &Json) -> Result<Vec<Table>> {
-    let (names, rows) = (elements(&series["columns"]), elements(&series["values"]));
+    let names = elements(&series["columns"]);
+    let rows = elements(&series["values"]);
     let time_index = names.iter().position(|name| name == "time");
     let time = |row: &Json| {
         let time = &row[time_index?];

@@ -106,7 +106,8 @@ fn members(
             Statement::Option { name, .. } => (name, true),
             Statement::Expr(_) => return None,
         };
-        let (value, imports) = (statement.value(), &script.imports[..]);
+        let value = statement.value();
+        let imports = &script.imports[..];
         let above = text[..name.span.start as usize].rsplit('\n').nth(1);
         Some(Function {
             name: if path == UNIVERSE {

@@ -116,7 +116,8 @@ impl Pivot {
 
         let mut key = Vec::new();
         for name in &self.row_key {
-            let (mut segments, mut start) = (Vec::new(), 0);
+            let mut segments = Vec::new();
+            let mut start = 0;
             for table in tables {
                 segments.push(Segment {
                     start,
@@ -154,7 +155,8 @@ impl Pivot {
         let mut result = Table::new(kept.collect(), rows);
 
         let mut sources: Vec<(String, Vec<PivotCells>)> = Vec::new();
-        let (mut indexes, mut reservation) = (HashMap::new(), Reservation::new());
+        let mut indexes = HashMap::new();
+        let mut reservation = Reservation::new();
         let mut start = 0;
         for table in tables {
             let key = self
@@ -211,7 +213,8 @@ impl Pivot {
 
 /// Builds a column from values and their rows. Of several values for a row, the last one stays.
 fn scatter_values(name: &str, parts: &[PivotCells], rows: usize) -> Result<Vector> {
-    let (mut segments, mut count) = (Vec::new(), 0);
+    let mut segments = Vec::new();
+    let mut count = 0;
     let mut sources = vec![NO_ROW; rows];
     for PivotCells { values, targets } in parts {
         segments.push(Segment {
@@ -246,11 +249,9 @@ impl Operation for Pivot {
         // Storage returns the fields of a series together, so only one series is held.
         Ok(Box::new(std::iter::from_fn(move || {
             let merged = prepared.next()?.and_then(|first| {
-                let (key, mut reservation, mut tables) = (
-                    GroupKey::from_table(&first),
-                    Reservation::new(),
-                    vec![first],
-                );
+                let key = GroupKey::from_table(&first);
+                let mut reservation = Reservation::new();
+                let mut tables = vec![first];
                 while let Some(table) = prepared.next_if(|next| {
                     next.as_ref()
                         .map_or(true, |next| GroupKey::from_table(next) == key)

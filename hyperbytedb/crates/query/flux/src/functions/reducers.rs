@@ -179,7 +179,9 @@ fn skew(rows: &ValidRows<'_>, values: &[f64]) -> Option<f64> {
 
 /// Uses Welford's method, which avoids the cancellation of a sum of squares.
 fn stddev(rows: ValidRows<'_>, values: &[f64], is_sample: bool) -> Option<f64> {
-    let (mut count, mut mean, mut squares) = (0.0, 0.0, 0.0);
+    let mut count = 0.0;
+    let mut mean = 0.0;
+    let mut squares = 0.0;
     for row in rows {
         let distance = values[row] - mean;
         count += 1.0;

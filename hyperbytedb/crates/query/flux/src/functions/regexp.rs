@@ -131,7 +131,9 @@ fn parse_template<'a>(
 
 fn replace_all(call: &Call<'_>, pattern: &Pattern, text: &str, template: &str) -> Result<Value> {
     let template = parse_template(template, |name| pattern.group_number(name));
-    let (mut replaced, mut copied, mut allowed_bytes) = (String::new(), 0, text.len());
+    let mut replaced = String::new();
+    let mut copied = 0;
+    let mut allowed_bytes = text.len();
     for captures in search(call, pattern, text)?.captures_iter(text) {
         call.charge_steps(
             template.len() + pattern.search_steps(text.len() - copied) / MATCHES_PER_SEARCH,

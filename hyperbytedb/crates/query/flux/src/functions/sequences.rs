@@ -348,7 +348,8 @@ impl Interpolate {
             .zip(times.last())
             .map_or(0, |(first, last)| first.abs_diff(*last));
         counter.check_additional((span / self.0.unsigned_abs()).into())?;
-        let (mut new_times, mut new_values) = (Vec::new(), Vec::new());
+        let mut new_times = Vec::new();
+        let mut new_values = Vec::new();
         for (row, (&time, &value)) in times.iter().zip(&*values).enumerate() {
             new_times.push(time);
             new_values.push(value);

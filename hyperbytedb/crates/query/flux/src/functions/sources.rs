@@ -133,7 +133,8 @@ pub(super) struct ParsedTables(pub Vec<Table>);
 impl Operation for ParsedTables {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         // Unlike `Merger`, this keeps the order of the text.
-        let (mut indexes, mut groups) = (foldhash::HashMap::default(), Vec::<Vec<Table>>::new());
+        let mut indexes = foldhash::HashMap::default();
+        let mut groups = Vec::<Vec<Table>>::new();
         let mut reservation = Reservation::new();
         for table in &self.0 {
             table.clone().split(input.run.budget, |part| {
@@ -163,7 +164,8 @@ fn generate(
         .saturating_sub(start)
         .checked_div(count as i64)
         .unwrap_or(0);
-    let (mut times, mut values) = (Vec::new(), Vec::new());
+    let mut times = Vec::new();
+    let mut values = Vec::new();
     for number in 0..count as i64 {
         call.reserve(16)?;
         times.push(start.saturating_add(number.saturating_mul(step)));

@@ -105,12 +105,14 @@ impl Windowing {
             .grid
             .assign(times, table.rows, bounds, rules, counter)?;
         table.absent_key.clear();
-        let (mut order, mut windows) = (None, Vec::new().into_iter());
+        let mut order = None;
+        let mut windows = Vec::new().into_iter();
         let mut next = move || -> Result<Option<Table>> {
             if windows.len() == 0
                 && let Some(batch) = assignment.next_batch()?
             {
-                (order, windows) = (batch.order, batch.windows.into_iter());
+                order = batch.order;
+                windows = batch.windows.into_iter();
             }
             let Some(window) = windows.next() else {
                 return Ok(None);

@@ -186,7 +186,8 @@ impl Machine<'_> {
             captured: &closure.captured,
         };
 
-        let (depth, limit) = (self.call_depth.get(), self.settings().limits.max_call_depth);
+        let depth = self.call_depth.get();
+        let limit = self.settings().limits.max_call_depth;
         if depth >= limit {
             return Err(Error::limit(format!(
                 "calls are nested more than {limit} levels deep"

@@ -308,7 +308,8 @@ impl RecordsBuilder {
                 unset => unset.insert(VectorBuilder::new(kind, 0)?),
             };
             if builder.kind() != kind {
-                let (one, other) = (builder.kind().name(), kind.name());
+                let one = builder.kind().name();
+                let other = kind.name();
                 return Err(Error::script(format!(
                     "the column {name:?} would be both of type {one} and {other}"
                 )));

@@ -68,7 +68,8 @@ impl Machine<'_> {
             return compute(operands);
         }
         let rows = self.row_count();
-        let (usage, max_bytes) = (self.usage.get(), self.settings().limits.max_value_bytes);
+        let usage = self.usage.get();
+        let max_bytes = self.settings().limits.max_value_bytes;
         let mut current = operands.to_vec();
         let mut result = Value::Null;
         let mut builder: Option<VectorBuilder> = None;
@@ -138,7 +139,8 @@ impl Machine<'_> {
             kind == Type::Float || left.kind() == Type::Float || right.kind() == Type::Float;
         self.new_vector(match operators::comparison(operator) {
             Some(comparison) if has_float => {
-                let (left, right) = (left.floats(rows), right.floats(rows));
+                let left = left.floats(rows);
+                let right = right.floats(rows);
                 let results = left
                     .iter()
                     .zip(&*right)
@@ -152,7 +154,8 @@ impl Machine<'_> {
                 Vector::new(kind, results.map(u64::from).collect(), nulls)
             }
             None if has_float => {
-                let (left, right) = (left.floats(rows), right.floats(rows));
+                let left = left.floats(rows);
+                let right = right.floats(rows);
                 let results = left
                     .iter()
                     .zip(&*right)
@@ -160,7 +163,8 @@ impl Machine<'_> {
                 Vector::new(kind, results.collect(), nulls)
             }
             None => {
-                let (left, right) = (left.ints(rows), right.ints(rows));
+                let left = left.ints(rows);
+                let right = right.ints(rows);
                 let mut results = vec![0; rows];
                 for (row, result) in results.iter_mut().enumerate() {
                     if nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row)) {

@@ -58,7 +58,9 @@ pub(super) fn split(
         captured: &condition.captured,
     };
     let translator = Translator { machine, frame };
-    let (mut pushed, mut remaining, mut is_beyond_influxdb) = (Vec::new(), Vec::new(), false);
+    let mut pushed = Vec::new();
+    let mut remaining = Vec::new();
+    let mut is_beyond_influxdb = false;
     for conjunct in lambda.result.conjuncts() {
         if let Some(predicate) = is_behind_storage
             .then(|| translator.translate(conjunct, Semantics::Storage))

@@ -262,7 +262,8 @@ impl<'a> Resolver<'a> {
     fn record(&mut self, base: Option<&ast::Expr>, properties: &[ast::Property]) -> Result<Kind> {
         let base = base.map(|base| self.boxed(base)).transpose()?;
         let mut indexes = HashMap::new();
-        let (mut names, mut values) = (Vec::new(), Vec::new());
+        let mut names = Vec::new();
+        let mut values = Vec::new();
         for property in properties {
             let value = self.expr(&property.value)?;
             let index = *indexes.entry(&property.name.text).or_insert(names.len());
@@ -394,7 +395,8 @@ fn options_first(statements: &[ast::Statement]) -> Vec<&ast::Statement> {
         found
     }
     let mut defined_later = HashSet::new();
-    let (mut first, mut later) = (Vec::new(), Vec::new());
+    let mut first = Vec::new();
+    let mut later = Vec::new();
     for statement in statements {
         match statement {
             ast::Statement::Option { name, value, .. }

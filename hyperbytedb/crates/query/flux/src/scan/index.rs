@@ -53,7 +53,8 @@ impl IndexScan {
             ),
             ..Scan::new(0, self.read.clone())
         };
-        let (mut names, mut reservation) = (BTreeSet::new(), Reservation::new());
+        let mut names = BTreeSet::new();
+        let mut reservation = Reservation::new();
         for series in scan.series(&self.read, run)?.0 {
             let series = series?;
             run.check()?;

@@ -157,7 +157,8 @@ impl Predicate {
 
     /// Makes one test of the many values that a dashboard's variable compares a tag with.
     fn gather_sets(operands: Vec<Self>, is_and: bool) -> Vec<Self> {
-        let (mut sets, mut others) = (BTreeMap::<_, Vec<_>>::new(), Vec::new());
+        let mut sets = BTreeMap::<_, Vec<_>>::new();
+        let mut others = Vec::new();
         for operand in operands {
             match (operand, is_and) {
                 (

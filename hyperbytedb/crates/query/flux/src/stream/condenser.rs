@@ -96,7 +96,8 @@ impl Spans {
         };
         let are_inside = (0..table.rows).all(is_inside);
         if are_inside && times.is_sorted() {
-            let (mut ranges, mut start) = (Vec::new(), 0);
+            let mut ranges = Vec::new();
+            let mut start = 0;
             while let Some(last) = times.get(start).map(|&time| self.last_time(time)) {
                 let length = times[start..]
                     .iter()

@@ -140,7 +140,8 @@ impl<'a> Executor<'a> {
             Some(Some(cached)) => cached,
             // A snapshot can be read again, which needs no memory.
             Some(None) if stream.operation::<Scan>().is_none() => {
-                let (mut tables, mut reservation) = (Vec::new(), Reservation::new());
+                let mut tables = Vec::new();
+                let mut reservation = Reservation::new();
                 for table in self.lazily(stream, Self::open_operation) {
                     let table = table?;
                     reservation.add(table.overhead_bytes())?;

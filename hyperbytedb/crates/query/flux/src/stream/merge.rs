@@ -126,7 +126,8 @@ impl<'a> Merger<'a> {
 
     /// The merged tables, sorted by key.
     pub fn finish(self) -> Tables<'a> {
-        let (run, concat) = (self.run, self.concat.unwrap_or(concat_with_nulls));
+        let run = self.run;
+        let concat = self.concat.unwrap_or(concat_with_nulls);
         self.finish_with(move |tables| concat(tables, run))
     }
 

@@ -29,7 +29,8 @@ pub(crate) struct Snapshots(RefCell<HashMap<usize, SnapshotSource>>);
 
 impl Snapshots {
     pub fn new(results: &[Stream]) -> Self {
-        let (streams, uses) = (topological_order(results), count_uses(results));
+        let streams = topological_order(results);
+        let uses = count_uses(results);
         let mut last_results: HashMap<_, _> = results.iter().map(Stream::id).zip(0..).collect();
         let mut sources = HashMap::new();
         for stream in streams.iter().rev() {

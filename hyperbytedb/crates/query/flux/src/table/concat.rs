@@ -87,7 +87,8 @@ pub(crate) fn concat(mut tables: Vec<Table>, gap: Cell<'_>, run: RunContext<'_>)
     }
     let mut indexes: HashMap<&Name, usize> = HashMap::new();
     let mut sources: Vec<(&Column, Vec<Segment<'_>>)> = Vec::new();
-    let (mut rows, mut buffer_starts) = (0, Vec::new());
+    let mut rows = 0;
+    let mut buffer_starts = Vec::new();
     for table in &tables {
         for (index, column) in table.columns.iter().enumerate() {
             let column_index = match sources.get(index) {

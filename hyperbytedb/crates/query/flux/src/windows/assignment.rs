@@ -76,12 +76,11 @@ impl WindowAssignment {
                 windows: std::mem::take(&mut self.windows),
             }));
         }
-        let (mut order, mut windows) = (Vec::new(), Vec::new());
+        let mut order = Vec::new();
+        let mut windows = Vec::new();
         for same in rest.chunk_by(|one, next| self.merges_equal && one.has_same_bounds(next)) {
-            let (first, added) = (
-                order.len(),
-                same.iter().map(|window| window.rows.len()).sum::<usize>(),
-            );
+            let first = order.len();
+            let added = same.iter().map(|window| window.rows.len()).sum::<usize>();
             if first > 0 && first + added > BATCH_ROWS {
                 break;
             }

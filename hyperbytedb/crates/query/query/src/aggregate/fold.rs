@@ -75,7 +75,8 @@ impl BucketFolder {
                 Entry::Occupied(entry) => entry.into_mut(),
                 Entry::Vacant(entry) => {
                     memory.grow(BUCKET_BYTES)?;
-                    let (function, ascending) = (&self.function, self.buckets.ascending);
+                    let function = &self.function;
+                    let ascending = self.buckets.ascending;
                     entry.insert(new_reducer(
                         function,
                         self.data_type,

@@ -229,7 +229,8 @@ impl Reducer for SampleReducer {
     }
 
     fn finish(&mut self, _start: i64, out: &mut SeriesBuilder) -> Result<(), QueryError> {
-        (self.rows_seen, self.bytes) = (0, 0);
+        self.rows_seen = 0;
+        self.bytes = 0;
         let mut reservoir = std::mem::take(&mut self.reservoir);
         reservoir.sort_by_key(|row| row.time);
         for row in reservoir {

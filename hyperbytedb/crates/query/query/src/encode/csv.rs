@@ -44,7 +44,8 @@ impl Encode for CsvEncoder {
         _messages: &[ResultMessage],
         _out: &mut Vec<u8>,
     ) {
-        (self.header, self.timezone) = (None, timezone);
+        self.header = None;
+        self.timezone = timezone;
     }
 
     fn write_chunk(&mut self, chunk: &SeriesChunk, out: &mut Vec<u8>) {
@@ -55,7 +56,8 @@ impl Encode for CsvEncoder {
             if self.has_output {
                 out.push(b'\n');
             }
-            (self.has_output, self.header) = (true, Some(Arc::clone(&chunk.columns)));
+            self.has_output = true;
+            self.header = Some(Arc::clone(&chunk.columns));
             out.extend_from_slice(b"name,tags");
             for column in chunk.columns.iter() {
                 out.push(b',');

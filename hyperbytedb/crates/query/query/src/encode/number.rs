@@ -3,7 +3,8 @@
 /// A lookup table for the numbers below 1,000. Each entry holds up to three ASCII digits, left-aligned, followed by the
 /// number of digits.
 static SMALL_INTEGERS: [[u8; 4]; 1_000] = {
-    let (mut table, mut value) = ([[0; 4]; 1_000], 0);
+    let mut table = [[0; 4]; 1_000];
+    let mut value = 0;
     while value < table.len() {
         let [a, b, c] = [
             (value / 100) as u8 + b'0',

@@ -42,7 +42,8 @@ pub fn explain(
     let start = Instant::now();
     let output = execute_select(select, schema, &recorder, context)?;
     let planning_time = start.elapsed();
-    let (mut rows, mut series) = (0, 0);
+    let mut rows = 0;
+    let mut series = 0;
     let mut last: Option<SeriesChunk> = None;
     for chunk in output.chunks {
         let chunk = chunk?;

@@ -272,7 +272,8 @@ fn integer_op(
 /// Applies `op` if at least one side is unsigned. Arithmetic wraps in 64 bits. Comparisons use the numeric values, so a
 /// negative number is less than every unsigned one.
 fn unsigned_op(op: BinaryOp, lhs: &Operand, rhs: &Operand, len: usize) -> Option<Column> {
-    let (l, r) = (unsigneds(lhs), unsigneds(rhs));
+    let l = unsigneds(lhs);
+    let r = unsigneds(rhs);
     let is_negative = |operand: &Operand, row: usize| match operand {
         Operand::Column(Column::Integer(a)) => a.value(row) < 0,
         Operand::Scalar(Value::Integer(v)) => *v < 0,
@@ -337,7 +338,8 @@ fn boolean_masks(operand: &Operand, len: usize) -> (BooleanBuffer, BooleanBuffer
 /// Applies `op` to booleans. A null counts as false if the other side has a value. However, `=` and `!=` both yield
 /// false if either side is null.
 fn boolean_op(op: BinaryOp, lhs: &Operand, rhs: &Operand, len: usize) -> Option<Column> {
-    let ((a, has_a), (b, has_b)) = (boolean_masks(lhs, len), boolean_masks(rhs, len));
+    let (a, has_a) = boolean_masks(lhs, len);
+    let (b, has_b) = boolean_masks(rhs, len);
     let values = match op {
         BinaryOp::And | BinaryOp::BitAnd => &a & &b,
         BinaryOp::Or | BinaryOp::BitOr => &a | &b,

@@ -139,7 +139,8 @@ fn unary_float(column: &Column, f: impl Fn(f64) -> f64) -> Column {
 }
 
 fn binary_float(left: &Column, right: &Column, f: impl Fn(f64, f64) -> f64) -> Column {
-    let (left, right) = (as_floats(left), as_floats(right));
+    let left = as_floats(left);
+    let right = as_floats(right);
     Column::Float(
         left.iter()
             .zip(right.iter())

@@ -69,7 +69,8 @@ fn logical_operator(expr: &Expr) -> Option<BinaryOp> {
 
 /// The operands of a chain of `op`, from left to right. The chain may have any length.
 fn operands(expr: &Expr, op: BinaryOp) -> Vec<&Expr> {
-    let (mut operands, mut stack) = (Vec::new(), vec![expr]);
+    let mut operands = Vec::new();
+    let mut stack = vec![expr];
     while let Some(expr) = stack.pop() {
         let expr = without_parentheses(expr);
         match expr {

@@ -149,7 +149,8 @@ impl Condition {
         join_tags: fn(Vec<SeriesFilter>) -> SeriesFilter,
         join: fn(Vec<Condition>) -> Condition,
     ) -> Self {
-        let (mut tags, mut others) = (Vec::new(), Vec::new());
+        let mut tags = Vec::new();
+        let mut others = Vec::new();
         for part in parts {
             match part {
                 Self::Tags(filter) => tags.push(filter),

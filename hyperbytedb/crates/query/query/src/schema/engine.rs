@@ -305,7 +305,8 @@ impl SchemaView for EngineSchema {
         });
         let selected = self.select_series(database, measurement, request.selection, listing)?;
         let budget = request.selection.budget;
-        let (mut visited, mut skipped) = (0, 0);
+        let mut visited = 0;
+        let mut skipped = 0;
         for key in matching_tag_keys(&selected, request.key_filter) {
             if visited == request.limit {
                 break;

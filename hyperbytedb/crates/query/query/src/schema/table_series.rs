@@ -96,9 +96,11 @@ impl<'a> TableSeries<'a> {
         expected_visits: usize,
         visit: &mut dyn FnMut(&str) -> bool,
     ) {
-        let (mut max_len, mut last) = (expected_visits.max(FIRST_VALUES_PER_LOCK), None::<String>);
+        let mut max_len = expected_visits.max(FIRST_VALUES_PER_LOCK);
+        let mut last = None::<String>;
         loop {
-            let (mut text, mut ends) = (String::new(), Vec::new());
+            let mut text = String::new();
+            let mut ends = Vec::new();
             self.visit_values_under_lock(key, max_len, &mut |value| {
                 if last.as_deref().is_none_or(|last| value > last) {
                     text.push_str(value);
@@ -106,9 +108,11 @@ impl<'a> TableSeries<'a> {
                 }
                 ends.len() < max_len
             });
-            let (mut start, mut value) = (0, "");
+            let mut start = 0;
+            let mut value = "";
             for &end in &ends {
-                (value, start) = (&text[start..end], end);
+                value = &text[start..end];
+                start = end;
                 if !self.budget.spend(1) || !visit(value) {
                     return;
                 }
@@ -116,10 +120,8 @@ impl<'a> TableSeries<'a> {
             if ends.len() < max_len {
                 return;
             }
-            (max_len, last) = (
-                max_len.saturating_mul(GROWTH_FACTOR),
-                Some(value.to_owned()),
-            );
+            max_len = max_len.saturating_mul(GROWTH_FACTOR);
+            last = Some(value.to_owned());
         }
     }
 

@@ -23,7 +23,8 @@ pub(super) fn into_blocks<'a>(
     scan: &Scan,
     context: &'a QueryContext,
 ) -> BlockStream<'a> {
-    let (measurement, dimension_count) = (scan.table.measurement.clone(), scan.dimensions.len());
+    let measurement = scan.table.measurement.clone();
+    let dimension_count = scan.dimensions.len();
     let batches = batches.map(move |batch| {
         context.check()?;
         GroupedBatch::new(&batch?, &measurement, dimension_count)
@@ -110,7 +111,8 @@ impl GroupedBatch {
             .collect::<Result<_, _>>()?;
         let is_same_group =
             |a: usize, b: usize| keys.iter().all(|key| key.value(a) == key.value(b));
-        let (mut starts, mut start) = (Vec::new(), 0);
+        let mut starts = Vec::new();
+        let mut start = 0;
         while start < times.len() {
             starts.push(start);
             start = end_of_run(start, times.len(), &is_same_group);
@@ -159,7 +161,8 @@ impl GroupedBatch {
 
 /// Finds the end of the group that begins at `start`. Its rows are adjacent, so an exponential search works.
 fn end_of_run(start: usize, rows: usize, is_same_group: &impl Fn(usize, usize) -> bool) -> usize {
-    let (mut low, mut step) = (start, 1);
+    let mut low = start;
+    let mut step = 1;
     while low + step < rows && is_same_group(start, low + step) {
         low += step;
         step *= 2;

@@ -206,7 +206,8 @@ pub fn evaluate_leaves<'a>(
         return top::compute_groups(select, leaf, aux, grouping, scan_context);
     }
     let mut streams = Vec::new();
-    let (mut pushdown_sets, mut scan_sets) = (Vec::<Vec<usize>>::new(), Vec::<Vec<usize>>::new());
+    let mut pushdown_sets = Vec::<Vec<usize>>::new();
+    let mut scan_sets = Vec::<Vec<usize>>::new();
     let can_push_down = aux.is_empty() && pushdown::has_one_table_per_measurement(select);
     for (index, leaf) in leaves.iter().enumerate() {
         let pushable = can_push_down && pushdown::is_pushable(select, leaf);

@@ -178,7 +178,9 @@ impl FillPlan {
         let has_value = |row: &usize| !series.values.is_null(*row);
         // `before` and `after` are the rows of the nearest values on each side of the gap. The search for `before`
         // resumes at `search_start`.
-        let (mut before, mut search_start, mut after) = (None, 0, 0);
+        let mut before = None;
+        let mut search_start = 0;
+        let mut after = 0;
         for ((time, row), gap) in self.times.iter().zip(&self.rows).zip(&self.gaps) {
             if !gap {
                 out.push(&series.values.value(*row));

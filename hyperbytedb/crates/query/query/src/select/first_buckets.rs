@@ -98,7 +98,8 @@ fn always_has_value(function: &ReduceFunction) -> bool {
 
 /// The time range of the first `count` buckets in the statement's order; `None` if that is a large part of all buckets.
 fn narrow_time_range(buckets: &TimeBuckets, count: u64) -> Option<TimeSpan> {
-    let (min, max) = (buckets.time.first, buckets.time.last);
+    let min = buckets.time.first;
+    let max = buckets.time.last;
     let (first, is_open) = if buckets.ascending {
         (min, min <= MIN_TIME)
     } else {

@@ -25,7 +25,8 @@ pub(super) fn limited_groups(
     scope: &SelectScope,
     scans: &ScanContext<'_>,
 ) -> Result<Option<BTreeSet<GroupKey>>, QueryError> {
-    let (slimit, soffset) = (select.slimit, select.soffset);
+    let slimit = select.slimit;
+    let soffset = select.soffset;
     if slimit == 0 && soffset == 0 {
         return Ok(None);
     }
@@ -134,7 +135,8 @@ fn limit_non_empty_groups<'a>(
     ascending: bool,
     budget: &MemoryBudget,
 ) -> Result<BlockStream<'a>, QueryError> {
-    let (slimit, soffset) = (select.slimit, select.soffset);
+    let slimit = select.slimit;
+    let soffset = select.soffset;
     if slimit == 0 && soffset == 0 {
         return Ok(blocks);
     }

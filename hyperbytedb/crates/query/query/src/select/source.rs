@@ -206,7 +206,8 @@ fn scan_table<'a>(
         TableFilter::MatchAll => None,
         TableFilter::Where(expr) => Some(predicate::translate(expr)?),
     };
-    let (mut fields, mut tags) = (DistinctList::default(), Vec::<String>::new());
+    let mut fields = DistinctList::default();
+    let mut tags = Vec::<String>::new();
     for column in &request.columns {
         match column.data_type {
             Some(DataType::Tag) if !column.hidden && !tags.contains(&column.name) => {

@@ -188,7 +188,8 @@ impl ShowContext<'_> {
             };
             // Starts without capacity, because most measurements have few values or none.
             let column = || StringBuilder::with_capacity(0, 0);
-            let (mut key_column, mut value_column) = (column(), column());
+            let mut key_column = column();
+            let mut value_column = column();
             self.schema
                 .tag_values(&database, &name, &request, &mut |key, value| {
                     key_column.append_value(key);

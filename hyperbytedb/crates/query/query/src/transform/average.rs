@@ -283,7 +283,8 @@ impl AverageState {
                 gains.next((value - *last).max(0.0));
                 losses.next((*last - value).max(0.0));
                 *last = value;
-                let (gain, loss) = (gains.last, losses.last);
+                let gain = gains.last;
+                let loss = losses.last;
                 match kind {
                     AverageKind::RelativeStrength => 100.0 - (100.0 / (1.0 + gain / loss)),
                     _ => 100.0 * ((gain - loss) / (gain + loss)),
@@ -295,7 +296,8 @@ impl AverageState {
                     *last = efficiency.points[efficiency.newest_index].0;
                 }
                 let ratio = efficiency.next(value);
-                let (fast, slow) = (2.0 / 3.0, 2.0 / 31.0);
+                let fast = 2.0 / 3.0;
+                let slow = 2.0 / 31.0;
                 let smoothing = (ratio * (fast - slow) + slow).powi(2);
                 *last += smoothing * (value - *last);
                 *last

@@ -31,7 +31,8 @@ pub(super) fn integral(
     };
     let mut out = Vec::new();
     let (mut start, mut end) = bucket(first.0);
-    let (mut previous, mut sum) = (*first, 0.0);
+    let mut previous = *first;
+    let mut sum = 0.0;
     for point in rest {
         if previous.0 == point.0 {
             previous = *point;

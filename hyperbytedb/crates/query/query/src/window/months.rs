@@ -48,7 +48,8 @@ impl MonthBuckets {
         };
         let offset = |time: i128| i128::from(zone.offset(clamped(time)));
         let day = i128::from(DAY_NS);
-        let (before, after) = (offset(local - day), offset(local + day));
+        let before = offset(local - day);
+        let after = offset(local + day);
         // If midnight occurs twice, the first one is used.
         let mut midnights = [local - before.max(after), local - before.min(after)].into_iter();
         match midnights.find(|time| time + offset(*time) == local) {

@@ -23,7 +23,8 @@ pub fn task_path(id: u64) -> String {
 }
 
 pub fn task_json(engine: &Engine, task: &Task) -> api_types::Task {
-    let (definition, path) = (&task.definition, task_path(task.id));
+    let definition = &task.definition;
+    let path = task_path(task.id);
     let (organization_id, organization, owner) = engine.with_schema(|schema| {
         let organization = &schema.organization;
         let owner = owner_id(&definition.owner, schema);
@@ -33,7 +34,8 @@ pub fn task_json(engine: &Engine, task: &Task) -> api_types::Task {
         TaskSchedule::Every(text) => (Some(text.clone()), None),
         TaskSchedule::Cron(text) => (None, Some(text.clone())),
     };
-    let (error, last_run) = (last_error(task), task.finished.last());
+    let error = last_error(task);
+    let last_run = task.finished.last();
     let has_status = error.is_some() || last_run.is_some();
     let next_run_ns = next_run_ns(task).map(|ns| ns.saturating_add(definition.offset_ns));
     api_types::Task {

@@ -100,7 +100,9 @@ impl<Out, E> FinishResponse<Result<Response<Out>, E>> for RequestLog {
         let status = response.status().as_u16();
         let elapsed_ms = || self.started.elapsed().as_secs_f64() * 1e3;
         if response.status().is_server_error() {
-            let (id, method, path) = (self.id(), self.method.as_str(), self.path());
+            let id = self.id();
+            let method = self.method.as_str();
+            let path = self.path();
             tracing::warn!(
                 id,
                 method,

@@ -93,7 +93,8 @@ where
             certificate,
         } = connection;
         Box::pin(async move {
-            let (stream, activity) = (Box::new(stream), permit.activity.clone());
+            let stream = Box::new(stream);
+            let activity = permit.activity.clone();
             handler
                 .serve(stream, requests, activity, client_address, certificate)
                 .await;
@@ -141,7 +142,8 @@ impl ConnectionHandler {
             .serve_connection(TokioIo::new(stream), service);
         let mut connection = std::pin::pin!(connection);
         let mut closing_since: Option<Instant> = None;
-        let (mut connection_filter, mut event_filter) = (WakeFilter::new(), WakeFilter::new());
+        let mut connection_filter = WakeFilter::new();
+        let mut event_filter = WakeFilter::new();
         loop {
             let wait = match (
                 activity.check_timeouts(&self.timeouts, Instant::now()),

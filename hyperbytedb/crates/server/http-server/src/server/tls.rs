@@ -112,7 +112,8 @@ where
             client_address,
             ..
         } = connection;
-        let (inner, timeout) = (self.inner.clone(), self.settings.handshake_timeout);
+        let inner = self.inner.clone();
+        let timeout = self.settings.handshake_timeout;
         let handshake = accept_tls(stream, self.settings.tls.get().config);
         Box::pin(async move {
             let handshake = tokio::select! {

@@ -131,7 +131,8 @@ impl ExportJobs {
         trigger: Trigger,
         cancelled: Arc<AtomicBool>,
     ) -> Result<ExportReport, JobError> {
-        let (engine, settings) = (&self.status.engine, &self.config.iceberg);
+        let engine = &self.status.engine;
+        let settings = &self.config.iceberg;
         // Another node may have acknowledged a delete or a rename that this one has not applied yet.
         SchemaChanger::new(engine.clone(), self.status.cluster.clone()).catch_up()?;
         let options = ExportOptions {

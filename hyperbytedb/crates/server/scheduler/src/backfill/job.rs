@@ -64,9 +64,11 @@ impl BackfillJob {
 
     /// Stores the progress, and logs a failure or the end of the backfill. Returns false if it cannot be stored.
     fn save_progress(&self, backfill: Backfill, context: &JobContext) -> bool {
-        let (database, query) = (&self.id.database, &self.id.query.name);
+        let database = &self.id.database;
+        let query = &self.id.query.name;
         let progress = &backfill.progress;
-        let (points, error) = (progress.points, backfills::error(&backfill));
+        let points = progress.points;
+        let error = backfills::error(&backfill);
         match progress.state {
             BackfillState::Finished if error.is_some() => {
                 tracing::warn!(database, query, points, error, "backfill is incomplete");
@@ -183,7 +185,9 @@ impl Job for BackfillJob {
         (): (),
         context: &Arc<JobContext>,
     ) -> Option<impl Future<Output = Self::Outcome> + Send + 'static> {
-        let (id, context, start) = (self.id.clone(), context.clone(), Instant::now());
+        let id = self.id.clone();
+        let context = context.clone();
+        let start = Instant::now();
         let mut backfill = context
             .engine
             .with_schema(|schema| self.current_record(schema))?;

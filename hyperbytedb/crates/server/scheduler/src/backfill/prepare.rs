@@ -41,7 +41,8 @@ pub fn prepare(
     interval_count: i64,
     engine: &Engine,
 ) -> Result<PreparedStep, QueryError> {
-    let (now, schedule) = (engine.now_ns(), &definition.schedule);
+    let now = engine.now_ns();
+    let schedule = &definition.schedule;
     let sources = SourceTables::new(definition, engine);
     let progress = &mut backfill.progress;
     let is_first_step = progress.times.is_none();

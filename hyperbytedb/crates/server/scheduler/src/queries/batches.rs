@@ -41,7 +41,8 @@ pub fn statement_ranges(definition: &QueryDefinition, run: &mut PlannedRun) -> V
         let end = range.end;
         ranges.push(range);
         if ranges.len() == MAX_SEPARATE_RUNS {
-            (times.end, run.checkpoint) = (end, schedule.checkpoint_for(due));
+            times.end = end;
+            run.checkpoint = schedule.checkpoint_for(due);
             break;
         }
     }
@@ -59,7 +60,8 @@ fn next_different_run(schedule: &Schedule, due: i64, last: i64) -> Option<i64> {
     if !differs(last) {
         return None;
     }
-    let (mut same, mut different) = (due, last);
+    let mut same = due;
+    let mut different = last;
     while different - same > 1 {
         let middle = same.midpoint(different);
         if differs(middle) {

@@ -22,7 +22,8 @@ impl Hash for ContinuousQueryId {
 impl ContinuousQueryId {
     #[must_use]
     pub fn new(database: &str, query: &ContinuousQuery) -> Self {
-        let (database, query) = (database.to_string(), query.clone());
+        let database = database.to_string();
+        let query = query.clone();
         Self { database, query }
     }
 

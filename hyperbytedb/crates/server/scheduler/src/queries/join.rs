@@ -75,7 +75,8 @@ fn fills_empty_intervals(select: &SelectStatement) -> bool {
 /// Returns true if the statement reads only one field. A run over a single interval then has nothing to fill, because a
 /// series appears in the result only if it has a value for that field.
 fn has_one_field(select: &SelectStatement) -> bool {
-    let (mut names, mut has_wildcard) = (BTreeSet::new(), false);
+    let mut names = BTreeSet::new();
+    let mut has_wildcard = false;
     for field in &select.fields {
         field.expr.walk(&mut |expr| match expr {
             Expr::VarRef { name, .. } | Expr::Distinct(name) => drop(names.insert(name)),

@@ -93,7 +93,8 @@ fn query_entry(
     FailureState { failures, error }: FailureState,
     engine: &Engine,
 ) -> Value {
-    let (candidate, now) = (query.job.candidate(failures, engine), engine.now_ns());
+    let candidate = query.job.candidate(failures, engine);
+    let now = engine.now_ns();
     let mut entry = base_entry(&query.id);
     entry["state"] = json!(match (query.run.is_some(), failures) {
         (true, _) => "running",

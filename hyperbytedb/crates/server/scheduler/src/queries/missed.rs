@@ -13,7 +13,8 @@ pub fn earliest_missed(
     arrivals: &Arrivals,
     engine: &Engine,
 ) -> Option<i64> {
-    let (schedule, now_ns) = (&definition.schedule, engine.now_ns());
+    let schedule = &definition.schedule;
+    let now_ns = engine.now_ns();
     let is_late = |arrival: &&Arrival| is_late(schedule, arrival, now_ns);
     // Almost always no run was due while the points were on their way, and looking up the sources is not needed.
     let oldest_ns = arrivals.values().map(|arrival| arrival.written_ns).min()?;

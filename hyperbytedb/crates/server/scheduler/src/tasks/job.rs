@@ -150,7 +150,8 @@ impl TaskJob {
             definition: Arc::new(new.clone()),
         });
         self.times = task_script::run_times(task).ok().flatten();
-        (self.offset_ns, self.progress) = (new.offset_ns, None);
+        self.offset_ns = new.offset_ns;
+        self.progress = None;
     }
 
     fn due_ns(&self, scheduled_for_ns: i64) -> i64 {
@@ -217,7 +218,8 @@ impl TaskJob {
 
     /// Stores a run, and advances the task's schedule past it if `completes` is set. Returns false if that fails.
     fn save(&self, run: FinishedRun, completes: bool, context: &JobContext) -> bool {
-        let (statistics, task) = (&context.statistics.tasks, ResourceId(self.id));
+        let statistics = &context.statistics.tasks;
+        let task = ResourceId(self.id);
         statistics.runs.add(1);
         if let Some(error) = &run.error {
             statistics.failed.add(1);
@@ -260,10 +262,8 @@ impl Job for TaskJob {
     }
 
     fn refresh(&mut self, attempts: &mut RunAttempts, engine: &Engine) -> bool {
-        let (revision, now_ns) = (
-            self.revision.as_ref().map(|revision| revision.number),
-            engine.now_ns(),
-        );
+        let revision = self.revision.as_ref().map(|revision| revision.number);
+        let now_ns = engine.now_ns();
         let stored = engine.with_schema(|schema| {
             let task = schema.organization.tasks.get(&self.id)?;
             self.requested = task.requested.first().cloned();

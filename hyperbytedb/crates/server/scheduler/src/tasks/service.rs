@@ -93,7 +93,8 @@ impl TaskService {
             owner: TaskOwner::Server,
         };
         patch.takes_over = true;
-        let (id, created_ns) = (generate_id().0, self.current_second_ns());
+        let id = generate_id().0;
+        let created_ns = self.current_second_ns();
         let change = TaskChange::Create {
             definition: self.apply_patch(blank, identity, patch)?,
             created_ns,

@@ -131,7 +131,8 @@ impl StatisticsGroup {
 #[must_use]
 pub fn collect(statistics: &Statistics, engine: &Engine) -> Vec<StatisticsGroup> {
     let stats = statistics;
-    let (executed, finished) = (stats.queries_executed.get(), stats.queries_finished.get());
+    let executed = stats.queries_executed.get();
+    let finished = stats.queries_finished.get();
     let mut groups = vec![
         StatisticsGroup::new("runtime", vec![("Sys", resident_bytes())]),
         StatisticsGroup::new(
@@ -146,7 +147,8 @@ pub fn collect(statistics: &Statistics, engine: &Engine) -> Vec<StatisticsGroup>
         ),
     ];
     groups.extend(database_groups(engine));
-    let (points, dropped) = (stats.points_written.get(), stats.points_dropped.get());
+    let points = stats.points_written.get();
+    let dropped = stats.points_dropped.get();
     groups.push(StatisticsGroup::new(
         "write",
         vec![
@@ -187,7 +189,8 @@ pub fn collect(statistics: &Statistics, engine: &Engine) -> Vec<StatisticsGroup>
 
 /// The groups of the engine's background work.
 fn background_groups(status: &EngineStatus) -> [StatisticsGroup; 3] {
-    let (work, contents) = (status.background, status.content_stats.unwrap_or_default());
+    let work = status.background;
+    let contents = status.content_stats.unwrap_or_default();
     [
         StatisticsGroup::new(
             "compaction",

@@ -45,7 +45,8 @@ impl RejectionCount {
     }
 
     fn describe(&self, elements: &str, reason: &str) -> Option<String> {
-        let (count, metric) = (self.count, &self.first_metric);
+        let count = self.count;
+        let metric = &self.first_metric;
         (count > 0).then(|| format!("{count} {elements}, such as {metric:?}: {reason}"))
     }
 }
@@ -57,7 +58,8 @@ impl SkippedData {
     /// # Errors
     /// When there are such samples, or `stored` is an error.
     pub fn v1_result(&self, stored: Result<(), WriteError>) -> Result<(), WriteError> {
-        let (count, metric) = (self.time_label.count, &self.time_label.first_metric);
+        let count = self.time_label.count;
+        let metric = &self.time_label.first_metric;
         let (dropped, rejected, causes) = match stored {
             Ok(()) if count > 0 => (0, 0, Vec::new()),
             Err(WriteError::Partial {

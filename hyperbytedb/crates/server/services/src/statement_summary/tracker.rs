@@ -199,7 +199,8 @@ impl StatementTracker<'_> {
             self.log_slow(database, &outcome);
         }
         if let Some(entries) = &self.recorder.entries {
-            let (statement, text) = (self.statement, self.text);
+            let statement = self.statement;
+            let text = self.text;
             let describe = || {
                 let sample = sample(statement, &text);
                 (text, sample, kind)

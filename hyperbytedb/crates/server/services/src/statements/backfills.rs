@@ -245,7 +245,8 @@ pub fn percent(backfill: &Backfill) -> u64 {
     let Some((from, to)) = progress.times else {
         return 0;
     };
-    let (done, total) = (progress.done_ns.abs_diff(from), to.abs_diff(from).max(1));
+    let done = progress.done_ns.abs_diff(from);
+    let total = to.abs_diff(from).max(1);
     u64::try_from(u128::from(done) * 100 / u128::from(total)).unwrap_or(100)
 }
 

@@ -82,7 +82,8 @@ impl Read for ContinuousRun {
 }
 
 fn run(running: &RunningRead<ContinuousRun>, service: &QueryService) -> Result<(), QueryError> {
-    let (request, runtime) = (&running.request, Handle::current());
+    let request = &running.request;
+    let runtime = Handle::current();
     let mut writer = IntoWriter::new(service, &runtime, None);
     for select in &request.selects {
         let context = QueryContext {

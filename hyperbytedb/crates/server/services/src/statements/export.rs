@@ -84,7 +84,8 @@ impl Read for ExportRead {
 }
 
 fn run(running: &RunningRead<ExportRead>, service: &QueryService, mut stream: ResultStream) {
-    let (request, context) = (&running.request, running.context(service));
+    let request = &running.request;
+    let context = running.context(service);
     let mut send = |bytes: Bytes| {
         let goes_on = context.check().is_ok();
         if goes_on && !bytes.is_empty() {

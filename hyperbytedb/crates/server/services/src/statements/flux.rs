@@ -209,7 +209,9 @@ impl<R: Read> Execution<'_, R> {
         optimize: bool,
         execute: impl FnOnce(&Plan, &NodeStorage<'_>, &NodeBudget<'_>) -> flux::Result<u64>,
     ) -> Result<(), FluxError> {
-        let (service, script, context) = (self.service, self.script, self.context);
+        let service = self.service;
+        let script = self.script;
+        let context = self.context;
         let text = StatementText::Flux {
             text: script.text(),
             normalized: script.normalized(),

@@ -34,7 +34,8 @@ pub fn rename_database(
             Ok(())
         })
     })?;
-    let (from, to) = (from.to_string(), to.to_string());
+    let from = from.to_string();
+    let to = to.to_string();
     Ok(changes.apply(&SchemaChange::RenameDatabase(NameChange {
         from,
         to,
@@ -75,7 +76,8 @@ pub fn rename_measurement(
             });
 Ok(())
         })?;
-        let (from, to) = (from.to_string(), to.to_string());
+        let from = from.to_string();
+let to = to.to_string();
         Ok(MeasurementRename {
             database: database.to_string(),
             name: NameChange { from, to, forward_ns, queries },

@@ -36,7 +36,8 @@ pub fn apply(
     context: &QueryContext,
     identity: &Identity,
 ) -> Result<Vec<SeriesChunk>, QueryError> {
-    let (engine, changes) = (schema_context.engine, schema_context.changes);
+    let engine = schema_context.engine;
+    let changes = schema_context.changes;
     if let Statement::DropRetentionPolicy { database, .. }
     | Statement::DropContinuousQuery { database, .. }
     | Statement::DropSubscription { database, .. } = statement

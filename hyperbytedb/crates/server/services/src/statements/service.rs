@@ -149,14 +149,16 @@ impl QueryService {
         running: &RunningRead<impl Read>,
         visit: &mut dyn FnMut(SeriesChunk) -> Result<(), QueryError>,
     ) -> Result<(), QueryError> {
-        let (origin, context) = (running.request.origin(), running.context(self));
+        let origin = running.request.origin();
+        let context = running.context(self);
         let statement = Statement::Select(Box::new(select.clone()));
         let permit = self.permit(origin.identity, &statement, real_names(origin.database))?;
         running.list_as(RunningText::InfluxQl(Arc::new(Query {
             statements: vec![statement.clone()],
         })));
         running.select_statement(&statement, &context, |rows| {
-            let (schema, reader) = (self.schema_for(&permit), self.reader.as_ref());
+            let schema = self.schema_for(&permit);
+            let reader = self.reader.as_ref();
             // A scope names the policy in full, so that a change of the default cannot redirect the read.
             let select = match permit.scope.as_ref().map(|scope| scope.to_run(&statement)) {
                 Some(Statement::Select(scoped)) => &**scoped,

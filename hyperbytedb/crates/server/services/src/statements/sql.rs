@@ -161,7 +161,8 @@ fn execute(
         // A cancelled stream drops chunks.
         context.check()
     };
-    let (identity, engine) = (&request.identity, &service.engine);
+    let identity = &request.identity;
+    let engine = &service.engine;
     sql::execute(statement, identity, engine, slot, context, &mut output)
 }
 

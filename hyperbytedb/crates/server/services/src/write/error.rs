@@ -17,7 +17,8 @@ pub struct DropCause {
 impl DropCause {
     /// Accounts for all points that the engine dropped. InfluxDB's report omits expired points if there are others.
     pub(super) fn from_report(report: &WriteReport) -> Vec<Self> {
-        let (mut unexpired, mut expired) = (report.rejected.clone(), report.rejected.clone());
+        let mut unexpired = report.rejected.clone();
+        let mut expired = report.rejected.clone();
         (unexpired.expired, expired.points) = (0, 0);
         let reports = [unexpired.client_report(), expired.client_report()];
         let causes = reports.into_iter().flatten().map(|(reason, points)| Self {

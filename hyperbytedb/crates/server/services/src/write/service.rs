@@ -205,7 +205,8 @@ impl WriteState {
         origin: WriteOrigin,
     ) -> Result<Option<MeasurementNames>, WriteError> {
         if let Some(cluster) = &self.cluster {
-            let (database, policy) = (&destination.database, destination.policy.as_deref());
+            let database = &destination.database;
+            let policy = destination.policy.as_deref();
             // Boxed, so that it does not enlarge the future that every write allocates.
             let is_known = Box::pin(self.ensure_schema_known(cluster, database, policy)).await;
             // This comes second, so that a node which is just joining has had the time to do so.
@@ -456,7 +457,8 @@ impl Service<WriteRequest> for WriteService {
 
     fn call(&mut self, mut request: WriteRequest) -> Self::Future {
         let state = self.0.clone();
-        let (bytes, started) = (request.body.len(), Instant::now());
+        let bytes = request.body.len();
+        let started = Instant::now();
         let span = tracing::debug_span!("write", bytes = bytes as i64);
         DetachOnDrop::new(async move {
             if bytes >= LARGE_BODY_BYTES || state.statistics.requests_active.get() >= MANY_REQUESTS
@@ -464,7 +466,8 @@ impl Service<WriteRequest> for WriteService {
                 crate::huge_pages::resume_huge_pages();
             }
             let result = if bytes >= LARGE_BODY_BYTES {
-                let (runtime, state) = (Handle::current(), state.clone());
+                let runtime = Handle::current();
+                let state = state.clone();
                 let write = move || runtime.block_on(state.write(&mut request).instrument(span));
                 let task = tokio::task::spawn_blocking(write);
                 task.await.unwrap_or(Err(WriteError::Interrupted))

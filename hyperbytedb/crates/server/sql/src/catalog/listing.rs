@@ -118,7 +118,9 @@ impl<'a> Statement<'a> {
 
 /// The parts between the `AND`s of a condition, which is followed by the rest of the statement.
 fn terms<'t, 'a>(tokens: &'t [Token<'a>]) -> Option<Vec<&'t [Token<'a>]>> {
-    let (mut terms, mut start, mut depth) = (Vec::new(), 0, 0);
+    let mut terms = Vec::new();
+    let mut start = 0;
+    let mut depth = 0;
     let mut end = tokens.len();
     for (index, token) in tokens.iter().enumerate() {
         depth += i32::from(matches!(token.text, "(" | "[" | "{"));

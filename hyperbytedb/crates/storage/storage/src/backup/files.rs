@@ -35,7 +35,8 @@ impl Manifest {
     ) -> Result<(Self, Vec<(String, String)>)> {
         let mut policies = policies_in_wal(&config.wal_dir)?;
         let data = DataFiles::new(LocalStore::open_read_only(&config.data_dir)?, 0, 0);
-        let (mut files, mut unreadable) = (Vec::new(), Vec::new());
+        let mut files = Vec::new();
+        let mut unreadable = Vec::new();
         for path in data.store().list()? {
             if !path.ends_with(".parquet") || excluded_paths.contains(&path) {
                 continue;

@@ -125,7 +125,8 @@ impl MeasurementNames {
     /// Renames a measurement.
     pub(crate) fn push(&mut self, rename: Rename) {
         let Rename { from, to, .. } = &rename;
-        let (renamed, displaced) = (self.stored(from).to_string(), self.stored(to).to_string());
+        let renamed = self.stored(from).to_string();
+        let displaced = self.stored(to).to_string();
         // A node that has not applied the rename yet may accept points under the new name. They must stay readable.
         self.swap(to, &unused_name(to, rename.version));
         self.swap(from, to);

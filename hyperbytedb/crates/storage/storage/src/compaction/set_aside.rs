@@ -57,7 +57,8 @@ pub(crate) fn set_aside(state: &EngineState, table: &Arc<Table>, below: Version)
 fn keep_copy(state: &EngineState, file: &FileHandle) -> Result<()> {
     let store = state.data_files.store();
     let name = format!("{}{UNTRUSTED_SUFFIX}", file.path);
-    let (from, to) = (store.path(&file.path), store.path(&name));
+    let from = store.path(&file.path);
+    let to = store.path(&name);
     let kept = match std::fs::hard_link(&from, &to) {
         Err(error) if matches!(error.kind(), ErrorKind::AlreadyExists | ErrorKind::NotFound) => {
             return Ok(());

@@ -34,7 +34,8 @@ pub(crate) fn compaction_loop(state: &EngineState) {
 
 /// Compacts files of each table that has a compaction due; returns true if there was one.
 pub(crate) fn run_due_compactions(state: &EngineState) -> bool {
-    let (mut compacted, mut excess_files) = (false, 0);
+    let mut compacted = false;
+    let mut excess_files = 0;
     let tables = state.tables();
     for table in &tables {
         if state.compaction.signal.is_stopped() || state.catalog.check_writable().is_err() {
@@ -69,7 +70,8 @@ pub(crate) fn run_due_compactions(state: &EngineState) -> bool {
 
 /// Handles a compaction that stopped early. Returns true if the table's next compaction may be tried immediately.
 fn handle_error(state: &EngineState, table: &Table, failure: &CompactionError) -> bool {
-    let (compaction, now) = (&state.compaction, state.monotonic.now());
+    let compaction = &state.compaction;
+    let now = state.monotonic.now();
     let name = table.name();
     let measurement = name.measurement.as_str();
     match failure {

@@ -223,7 +223,8 @@ fn renew_tombstones(
             let Some(tombstone) = exempt_migrated_data(&old.tombstone, migration) else {
                 continue;
             };
-            let (version, wal_position) = (tombstone.version, tombstone.wal_position);
+            let version = tombstone.version;
+            let wal_position = tombstone.wal_position;
             let mut replacement = DatabaseTombstone::new(tombstone)?;
             stamp_tombstone(state, &mut replacement, Some(version), wal_position);
             // The original tombstone's index cleanup is already done or scheduled.

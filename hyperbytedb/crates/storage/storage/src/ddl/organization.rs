@@ -292,7 +292,8 @@ fn put_mapping(schema: &Schema, new: &Mapping) -> Result<Vec<Edit>> {
     if schema.bucket_by_id(new.bucket).is_none() {
         return Err(OrganizationError::BucketNotFound.into());
     }
-    let (mut edits, mut count) = (Vec::new(), 0);
+    let mut edits = Vec::new();
+    let mut count = 0;
     let mappings = schema.organization.mappings.values().flatten();
     for other in mappings.filter(|other| other.id != new.id) {
         if schema.bucket_by_id(other.bucket).is_none() {

@@ -58,7 +58,8 @@ pub(crate) fn rename_database(
     }
     let mut users = schema.users.clone();
     for user in &mut users {
-        let (stale, moved) = (user.privileges.remove(to), user.privileges.remove(from));
+        let stale = user.privileges.remove(to);
+        let moved = user.privileges.remove(from);
         user.privileges
             .extend(moved.map(|privilege| (to.clone(), privilege)));
         if stale.or(moved).is_some() {

@@ -48,7 +48,8 @@ impl Engine {
         let mut transaction = CatalogTransaction::default();
         // The cluster existed before this node joined it.
         transaction.set_new(false);
-        let (catalog, replication) = (&self.state.catalog, &self.state.replication);
+        let catalog = &self.state.catalog;
+        let replication = &self.state.replication;
         replication.commit_loss(catalog, transaction, |missing| missing.anywhere = true)
     }
 

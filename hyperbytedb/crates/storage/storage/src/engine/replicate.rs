@@ -181,7 +181,8 @@ fn build_pending(
             Some(gap),
         ));
     }
-    let (mut last_position, mut dropped) = (0, None);
+    let mut last_position = 0;
+    let mut dropped = None;
     let mut previous = request.after.max(watermark);
     let purged_below = state.applied.last_applied().purged_below;
     for (position, bytes, entry) in entries {

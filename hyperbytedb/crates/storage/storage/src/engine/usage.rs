@@ -21,12 +21,15 @@ impl Engine {
             });
             (databases.collect::<Vec<_>>(), schema.tables(None))
         });
-        let (now_ns, max_partition_ns) = (self.now_ns(), self.state.config.layout.partition_ns);
+        let now_ns = self.now_ns();
+        let max_partition_ns = self.state.config.layout.partition_ns;
         let usages = databases.into_iter().map(|(database, tombstones)| {
             let policies = database.policies.iter().map(|policy| {
                 let mut usage = FileUsage::default();
-                let (mut measurements, mut by_measurement) = (0, Vec::new());
-                let (mut unflushed_rows, mut unflushed_bytes) = (0, 0);
+                let mut measurements = 0;
+                let mut by_measurement = Vec::new();
+                let mut unflushed_rows = 0;
+                let mut unflushed_bytes = 0;
                 let policy_tables = tables.iter().filter(|table| {
                     table.stored_name.database == database.stored_name()
                         && table.policy() == policy.name

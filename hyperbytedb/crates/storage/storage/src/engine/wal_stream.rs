@@ -109,7 +109,9 @@ impl Engine {
 
     /// As [`Engine::local_entries`], but reads the WAL on disk; the flag is true if no further entries follow.
     fn entries_on_disk(&self, after: u64, durable: u64, max_bytes: usize) -> Result<WalScanResult> {
-        let (mut entries, mut bytes, mut complete) = (Vec::new(), 0, true);
+        let mut entries = Vec::new();
+        let mut bytes = 0;
+        let mut complete = true;
         let mut gap = None;
         let mut is_first = true;
         self.state.wal.scan(after + 1, |position, entry| {

@@ -144,7 +144,8 @@ impl Engine {
             rejected,
             reply,
         };
-        let (rows, bytes) = (commit.row_count(), commit.bytes());
+        let rows = commit.row_count();
+        let bytes = commit.bytes();
         let span = tracing::debug_span!("commit", rows = rows as i64, bytes = bytes as i64);
         let commits = self.commits.as_ref().ok_or_else(stopped_error)?;
         // The queue is emptied once per fsync, so waiting here is the back-pressure.

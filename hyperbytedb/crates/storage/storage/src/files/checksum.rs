@@ -79,7 +79,8 @@ impl<W: Write> Write for ChecksumWriter<W> {
 pub fn first_corrupt_offset(file: &dyn ReadAt, checksums: &[u32]) -> io::Result<Option<u64>> {
     let length = file.length()?;
     let mut block = vec![0; BLOCK_BYTES];
-    let (mut offset, mut checksums) = (0, checksums.iter());
+    let mut offset = 0;
+    let mut checksums = checksums.iter();
     while offset < length {
         let bytes = (length - offset).min(BLOCK_BYTES as u64) as usize;
         file.read_exact_at(&mut block[..bytes], offset)?;

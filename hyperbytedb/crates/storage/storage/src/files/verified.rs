@@ -104,7 +104,8 @@ impl VerifiedFile {
             out.copy_from_slice(&bytes[from..from + out.len()]);
             return Ok(());
         };
-        let (first, end) = (from / PIECE_BYTES, (from + out.len()).div_ceil(PIECE_BYTES));
+        let first = from / PIECE_BYTES;
+        let end = (from + out.len()).div_ceil(PIECE_BYTES);
         let bytes = read(first * PIECE_BYTES..length.min(end * PIECE_BYTES))?;
         if crc32c::crc32c_append(running[first], &bytes) != running[end] {
             return Err(mismatch());
@@ -134,7 +135,8 @@ impl ReadAt for VerifiedFile {
             let count = out.len().min(BLOCK_BYTES - from);
             let (head, tail) = out.split_at_mut(count);
             self.read_in_block(block, from, head)?;
-            (out, offset) = (tail, offset + count as u64);
+            out = tail;
+            offset = offset + count as u64;
         }
         Ok(())
     }

@@ -171,7 +171,8 @@ impl TableFlush<'_> {
         }
         let mut sorted_ids: Vec<SeriesId> = self.series.iter().collect();
         sorted_ids.sort_unstable_by_key(|id| self.ranks[*id as usize]);
-        let (mut batches, mut batch_rows) = (Vec::<SeriesSet>::new(), 0);
+        let mut batches = Vec::<SeriesSet>::new();
+        let mut batch_rows = 0;
         for id in sorted_ids {
             let series_rows = row_counts[id as usize];
             match batches.last_mut() {
@@ -216,7 +217,8 @@ impl TableFlush<'_> {
     fn next_id_and_path(&self, slot: TimeSlot) -> (u64, String) {
         let id = self.state.next_file_id();
         let partition_ns = self.split_rules.partition_ns;
-        let (start, length) = (slot.start(partition_ns), slot.length(partition_ns));
+        let start = slot.start(partition_ns);
+        let length = slot.length(partition_ns);
         (
             id,
             data_file_path(&self.table.stored_name, start, length, id),

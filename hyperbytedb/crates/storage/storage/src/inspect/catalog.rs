@@ -231,14 +231,16 @@ fn tombstone_report(
     database: &str,
     tombstone: &DatabaseTombstone,
 ) -> TombstoneReport {
-    let (mut files, mut bytes) = (0, 0);
+    let mut files = 0;
+    let mut bytes = 0;
     for (name, table) in &records.tables {
         if name.database != database || !tombstone.applies_to_table(name) {
             continue;
         }
         for file in &table.files {
             if tombstone.applies_to_entry(file, file.clean_seq) {
-                (files, bytes) = (files + 1, bytes + file.bytes);
+                files = files + 1;
+                bytes = bytes + file.bytes;
             }
         }
     }

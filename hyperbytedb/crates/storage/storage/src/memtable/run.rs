@@ -236,7 +236,8 @@ pub fn lower_bound(times: &[i64], time: i64) -> usize {
     let fraction = length(*first, time) as f64 / length(*first, *last) as f64;
     let guess = ((fraction * (times.len() - 1) as f64) as usize).min(times.len() - 1);
     // Invariant: `times[..low]` are before `time`, and `times[high..]` are not.
-    let (mut low, mut high) = (1, times.len() - 1);
+    let mut low = 1;
+    let mut high = times.len() - 1;
     let mut step = 1;
     if times[guess] < time {
         low = low.max(guess + 1);

@@ -54,7 +54,8 @@ fn table_digests(
     time: TimeSpan,
     classifier: OriginClassifier,
 ) -> Result<OriginDigests> {
-    let (name, mut digests) = (table.name(), OriginDigests::default());
+    let name = table.name();
+    let mut digests = OriginDigests::default();
     visit_batches(state, table, time, None, &mut |merged_batch, columns| {
         let (oldest, newest) = merged_batch.rows.version_bounds();
         let (mut batch, versions) = chunk_to_batch(&name, merged_batch, columns);

@@ -114,7 +114,8 @@ impl DataFiles {
             crc32c: file.crc32c.clone(),
         };
         let path = self.local_path(file);
-        let (evicted, name) = (self.evicted.clone(), file.path.clone());
+        let evicted = self.evicted.clone();
+        let name = file.path.clone();
         let on_complete = Box::new(move || _ = evicted.write().remove(&name));
         let opened = RemoteFile::open(remote, entry, &path, on_complete);
         opened.map_err(|error| StorageError::io("cannot open file", path, error))

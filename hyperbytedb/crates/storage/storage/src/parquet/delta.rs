@@ -149,7 +149,8 @@ fn encode_block(
 /// Appends `miniblock_len` numbers of a given width, padded with zeros.
 fn pack(deltas: &[i64], base: i64, width: u32, miniblock_len: usize, out: &mut Vec<u8>) {
     let end = out.len() + miniblock_len * width as usize / 8;
-    let (mut word, mut bit_count) = (0_u128, 0_u32);
+    let mut word = 0_u128;
+    let mut bit_count = 0_u32;
     for delta in deltas {
         word |= u128::from(delta.wrapping_sub(base) as u64) << bit_count;
         bit_count += width;
@@ -263,7 +264,8 @@ fn unpack(
 
 /// Reads `width` bits (64 at most) from a bit offset on; bits beyond the end are zero.
 pub(super) fn bits_at(bytes: &[u8], bit: usize, width: usize) -> u64 {
-    let (byte, shift) = (bit / 8, bit % 8);
+    let byte = bit / 8;
+    let shift = bit % 8;
     if width + shift <= 64
         && let Some(word) = bytes.get(byte..byte + 8)
     {

@@ -201,7 +201,8 @@ impl FooterCache {
     }
 
     fn read(&self, local_path: &Path, open: &OpenFileFn<'_>, with_series: bool) -> Result<Footer> {
-        let (dictionaries, pages) = (self.dictionaries.clone(), self.page_cache.clone());
+        let dictionaries = self.dictionaries.clone();
+        let pages = self.page_cache.clone();
         read_footer(local_path, open()?, (dictionaries, pages), with_series)
     }
 

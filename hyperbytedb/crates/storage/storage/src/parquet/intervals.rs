@@ -187,7 +187,8 @@ impl RegularIntervals {
     pub fn decode(text: &str, series: impl Iterator<Item = SeriesSpan>) -> Option<Self> {
         let bytes = decompress_text(text)?;
         let mut rest = bytes.as_slice();
-        let (mut progressions, mut all_regular) = (Vec::new(), true);
+        let mut progressions = Vec::new();
+        let mut all_regular = true;
         for span in series {
             let count = take_varint(&mut rest)?;
             all_regular &= count > 0;
@@ -265,7 +266,8 @@ impl RegularIntervals {
             let from = rows.start.max(progression.first_row);
             let to = rows.end.min(progression.end_row());
             // The compiler vectorizes additions on local values, but not 64-bit multiplications.
-            let (mut next, step) = (progression.time_at(from), progression.step);
+            let mut next = progression.time_at(from);
+            let step = progression.step;
             out.extend((0..(to - from) as usize).map(move |_| {
                 let time = next;
                 next = next.wrapping_add(step);
@@ -284,7 +286,8 @@ fn take_series(
     progressions: &mut Vec<Progression>,
 ) -> Option<()> {
     let end_row = span.first_row.checked_add(span.rows)?;
-    let (mut row, mut time) = (span.first_row, span.min_time);
+    let mut row = span.first_row;
+    let mut time = span.min_time;
     for index in 0..count {
         if index > 0 {
             time = time.checked_add(take_positive(rest)?)?;

@@ -66,7 +66,8 @@ pub fn read(
         numbers.append(0..numbers.len(), &mut out.bits);
         return Ok(out.into_array(data_type));
     }
-    let (mut start, mut rest) = (0_u64, rows);
+    let mut start = 0_u64;
+    let mut rest = rows;
     for (group, offset_indexes) in metadata.row_groups().iter().zip(offsets) {
         let end = start + group.num_rows() as u64;
         let count = rest.partition_point(|rows| rows.start < end);

@@ -165,7 +165,8 @@ impl NumericColumn {
                 (!bits.is_empty()).then_some((low as i64, high as i64))
             }
             NumberKind::Float => {
-                let (mut low, mut high) = (f64::INFINITY, f64::NEG_INFINITY);
+                let mut low = f64::INFINITY;
+                let mut high = f64::NEG_INFINITY;
                 let mut has_number = false;
                 for value in bits.iter().map(|bits| f64::from_bits(*bits as u64)) {
                     has_number |= !value.is_nan();
@@ -183,7 +184,8 @@ impl NumericColumn {
     fn statistics(&self, low: i64, high: i64, nulls: u64) -> Statistics {
         match self.kind {
             NumberKind::Signed | NumberKind::Unsigned => {
-                let (low, high) = (Some(low), Some(high));
+                let low = Some(low);
+                let high = Some(high);
                 Statistics::int64(low, high, None, Some(nulls), false)
             }
             NumberKind::Float => {

@@ -53,7 +53,8 @@ impl PageCache {
     /// Creates a cache of the given size in bytes; 0 disables it.
     #[must_use]
     pub fn new(max_bytes: usize) -> Self {
-        let (estimated_pages, hasher) = (max_bytes / PAGE_ROWS, RandomState::default());
+        let estimated_pages = max_bytes / PAGE_ROWS;
+        let hasher = RandomState::default();
         let lifecycle = DefaultLifecycle::default();
         Self {
             pages: Cache::with(

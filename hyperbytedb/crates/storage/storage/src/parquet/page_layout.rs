@@ -20,7 +20,8 @@ pub fn split_into_pages(ranges: &[SeriesRange], start: usize, end: usize) -> Vec
         if from >= to {
             break;
         }
-        let (from, to) = (from - start, to - start);
+        let from = from - start;
+        let to = to - start;
         let rows = to - from;
         match pages.last_mut() {
             Some(page)

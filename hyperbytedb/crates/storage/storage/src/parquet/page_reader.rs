@@ -211,7 +211,8 @@ impl PageBuffers {
         if self.codes.capacity() * 4 > MAX_POOLED_BYTES
             || self.levels.capacity() * 4 > MAX_POOLED_BYTES
         {
-            (self.codes, self.levels) = (Vec::new(), Vec::new());
+            self.codes = Vec::new();
+            self.levels = Vec::new();
         }
         let mut pool = BUFFER_POOL.lock();
         if pool.len() < MAX_POOL_SIZE {

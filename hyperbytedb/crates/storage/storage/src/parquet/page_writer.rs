@@ -83,7 +83,8 @@ impl ChunkPageWriter {
     /// # Errors
     /// When the page is too large for the format.
     pub fn write_data_page(&mut self, page: &DataPage<'_>) -> Result<(), ParquetError> {
-        let (plain, compressed) = (page.plain, page.compressed);
+        let plain = page.plain;
+        let compressed = page.compressed;
         let is_compressed = compressed.len() + plain.len() / MIN_SAVING_DIVISOR < plain.len();
         let content = if is_compressed { compressed } else { plain };
         let offset = self.out.len() as i64;

@@ -112,7 +112,8 @@ impl PartitionPresence {
                 is_contiguous = false;
                 continue;
             }
-            let (start, end) = (self.start(*partition), self.end(*partition));
+            let start = self.start(*partition);
+            let end = self.end(*partition);
             let extends_last = is_contiguous || spans.len() == MAX_SPANS;
             match spans.last_mut() {
                 Some(span) if extends_last => span.last = end,

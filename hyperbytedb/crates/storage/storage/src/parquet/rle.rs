@@ -39,7 +39,8 @@ fn pack(values: &[u32], width: usize, out: &mut Vec<u8>) {
     let groups = values.len().div_ceil(8);
     push_varint(out, (groups as u64) << 1 | 1);
     let end = out.len() + groups * width;
-    let (mut word, mut bit_count) = (0_u64, 0);
+    let mut word = 0_u64;
+    let mut bit_count = 0;
     for value in values {
         word |= u64::from(*value) << bit_count;
         bit_count += width;

@@ -99,7 +99,8 @@ impl SeriesList {
     /// The index of a key in a list with sorted keys.
     #[must_use]
     pub fn find(&self, key: &[u8]) -> Option<usize> {
-        let (mut from, mut to) = (0, self.count());
+        let mut from = 0;
+        let mut to = self.count();
         while from < to {
             let middle = from.midpoint(to);
             match self.key(middle).cmp(key) {
@@ -187,7 +188,8 @@ pub fn decode(text: &str) -> Option<SeriesList> {
     let mut list = SeriesList::default();
     list.keys.try_reserve_exact(key_bytes).ok()?;
     list.entries.try_reserve_exact(series_count).ok()?;
-    let (mut key_start, mut last_time) = (0, 0_i64);
+    let mut key_start = 0;
+    let mut last_time = 0_i64;
     while !rest.is_empty() {
         let prefix_len = usize::try_from(take_varint(&mut rest)?).ok()?;
         let suffix_len = usize::try_from(take_varint(&mut rest)?).ok()?;
@@ -332,7 +334,8 @@ pub(super) fn decompress_text(text: &str) -> Option<Vec<u8>> {
 /// The number of series in a list, and the size of their keys. Reading the list twice is faster than growing a buffer
 /// to many megabytes in steps.
 fn measure_list(mut rest: &[u8]) -> Option<(usize, usize)> {
-    let (mut series_count, mut key_bytes) = (0, 0_usize);
+    let mut series_count = 0;
+    let mut key_bytes = 0_usize;
     let mut last_key_len = 0;
     while !rest.is_empty() {
         let prefix_len = usize::try_from(take_varint(&mut rest)?).ok()?;

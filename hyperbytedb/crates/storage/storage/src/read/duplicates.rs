@@ -47,7 +47,8 @@ impl ReadView {
         }
         let mut examined_rows = 0;
         for time in &self.overlaps {
-            let (overlap, (_, rows)) = (self.overlap(*time), self.estimate_extent(*time));
+            let overlap = self.overlap(*time);
+            let (_, rows) = self.estimate_extent(*time);
             if examined_rows + rows <= MAX_EXAMINED_ROWS
                 && self.table.overlaps.has_duplicates(&overlap).is_none()
             {
@@ -81,7 +82,8 @@ impl ReadView {
 
     /// The series that may have rows of the view in more than one source. Reads no rows of files.
     fn series_in_several_sources(&self) -> Result<SeriesSet> {
-        let (mut seen, mut shared) = (SeriesSet::new(), SeriesSet::new());
+        let mut seen = SeriesSet::new();
+        let mut shared = SeriesSet::new();
         let mut add = |series: Vec<SeriesId>| {
             let series = collect_series(series);
             shared |= &seen & &series;

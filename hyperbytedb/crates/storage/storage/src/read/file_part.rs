@@ -160,7 +160,8 @@ impl FilePart {
     #[must_use]
     pub fn rows_at(&self, positions: &[u32], times: &[i64]) -> FilePart {
         let mut selected: Vec<RowRange> = Vec::new();
-        let (mut ranges, mut range_start) = (self.ranges.iter(), 0);
+        let mut ranges = self.ranges.iter();
+        let mut range_start = 0;
         let mut current = ranges.next();
         for position in positions.iter().map(|position| *position as usize) {
             while let Some(range) = current

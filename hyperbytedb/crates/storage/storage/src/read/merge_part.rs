@@ -205,13 +205,16 @@ impl ReadView {
             .sum();
         let run_rows_per_series = run_rows / series.len().max(1);
         plan.run_rows += run_rows;
-        let (mut start, mut end, mut part_rows) = (0, 0, 0);
+        let mut start = 0;
+        let mut end = 0;
+        let mut part_rows = 0;
         for series in by_series() {
             let series_row_count = count_rows(series) + run_rows_per_series;
             if part_rows > 0 && part_rows + series_row_count > max_rows {
                 let part = build_merge_part(&entries[start..end], &files, &windows);
                 plan.parts.push(part);
-                (start, part_rows) = (end, 0);
+                start = end;
+                part_rows = 0;
             }
             end += series.len();
             part_rows += series_row_count;
@@ -268,7 +271,8 @@ impl ReadView {
     pub fn read_merge_part(&self, part: &MergePart, columns: &[ColumnId]) -> Result<Vec<Rows>> {
         let requested_columns = columns;
         let columns = &self.multi_type_fields.source_columns(requested_columns);
-        let (mut results, mut merge_inputs) = (Vec::new(), Vec::new());
+        let mut results = Vec::new();
+        let mut merge_inputs = Vec::new();
         for file in &part.files {
             let rows = self.read_part_to_merge(file, columns)?;
             let window_ranges = ranges_within(&rows, &part.windows);

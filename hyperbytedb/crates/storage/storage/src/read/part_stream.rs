@@ -69,7 +69,8 @@ impl ReadView {
     /// # Errors
     /// When the file is missing or corrupt.
     pub fn stream_parts(&self, section: &FileSection) -> Result<PartStream<'_>> {
-        let (file, data) = (&section.file, &self.data_files);
+        let file = &section.file;
+        let data = &self.data_files;
         let footer = data.footer_for_rows(file)?;
         let mut reader = None;
         if !footer.has_series_list() {
@@ -100,7 +101,9 @@ impl PartStream<'_> {
         }
         let step = positions.start..positions.end.min(positions.start + SERIES_PER_STEP);
         positions.start = step.end;
-        let (view, footer, mut ranges) = (self.view, &*self.footer, Vec::new());
+        let view = self.view;
+        let footer = &*self.footer;
+        let mut ranges = Vec::new();
         let mut select = |span, id| select_series_rows(footer, (span, id), view.time, &mut ranges);
         let index = &view.table.read().series;
         let Some(reader) = &mut self.reader else {

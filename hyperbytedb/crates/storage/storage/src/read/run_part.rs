@@ -76,7 +76,8 @@ impl RunPart {
                 seen += range.len() as u64;
                 let skip = to_skip.min(range.len() as u64);
                 let count = remaining.min(range.len() as u64 - skip);
-                (to_skip, remaining) = (to_skip - skip, remaining - count);
+                to_skip = to_skip - skip;
+                remaining = remaining - count;
                 let start = range.start + skip as usize;
                 part.push(start..start + count as usize);
             }
@@ -87,7 +88,8 @@ impl RunPart {
     /// Splits the part into parts of at most `max_rows` rows, which must not be 0.
     #[must_use]
     pub fn split(&self, max_rows: u64) -> Vec<RunPart> {
-        let (mut parts, step) = (Vec::new(), max_rows as usize);
+        let mut parts = Vec::new();
+        let step = max_rows as usize;
         for range in &self.ranges {
             for start in range.clone().step_by(step) {
                 let end = range.end.min(start.saturating_add(step));

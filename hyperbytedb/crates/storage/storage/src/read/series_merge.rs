@@ -162,7 +162,9 @@ impl<'a> SeriesMerger<'a> {
             }
             self.split = None;
         }
-        let (mut keys, mut spans, mut rows) = (Vec::new(), Vec::new(), 0);
+        let mut keys = Vec::new();
+        let mut spans = Vec::new();
+        let mut rows = 0;
         while let Some(key) = self.next_key() {
             let key_spans = self.spans_for_key(&key);
             if self.spec.filter.is_some_and(|filter| !filter(&key)) {
@@ -217,13 +219,16 @@ impl<'a> SeriesMerger<'a> {
             self.sources[entry.source].add_pages(entry.span, &mut pages);
         }
         pages.sort_unstable();
-        let (mut from, to) = (self.spec.time.first, self.spec.time.last);
-        let (mut slices, mut rows) = (Vec::new(), 0);
+        let mut from = self.spec.time.first;
+        let to = self.spec.time.last;
+        let mut slices = Vec::new();
+        let mut rows = 0;
         for (max_time, page_rows) in pages {
             rows += page_rows;
             if rows >= self.spec.max_rows && max_time >= from && max_time < to {
                 slices.push(TimeSpan::new(from, max_time));
-                (from, rows) = (max_time + 1, 0);
+                from = max_time + 1;
+                rows = 0;
             }
         }
         slices.push(TimeSpan::new(from, to));

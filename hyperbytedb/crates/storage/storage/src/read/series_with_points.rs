@@ -160,7 +160,8 @@ impl PointSources<'_> {
         let drops_field = tombstones
             .any(|resolved| resolved.definition.fields().is_some() && resolved.applies_to_run(run));
         for series_rows in run.series_rows(use_lookup.then_some(candidates)) {
-            let (id, range) = (series_rows.series, series_rows.rows());
+            let id = series_rows.series;
+            let range = series_rows.rows();
             if !candidates.contains(id) {
                 continue;
             }
@@ -310,7 +311,8 @@ impl PointSources<'_> {
         let checks_time_first =
             candidates.len() >= file.series / LOOKUP_RATIO && !self.time.covers(file.time_span());
         let selection = (!checks_time_first).then_some(candidates);
-        let (mut present, mut undecided) = (Vec::new(), Vec::new());
+        let mut present = Vec::new();
+        let mut undecided = Vec::new();
         let inner = self.table.read();
         footer.visit_spans(&inner.series, selection, &mut |span, id| {
             if !self

@@ -87,7 +87,8 @@ impl ReadView {
         source: Arc<SummarizedFile>,
         parts: &mut Vec<SummaryPart>,
     ) {
-        let (index, first_part) = (&source.index, parts.len());
+        let index = &source.index;
+        let first_part = parts.len();
         let Some(times) = source.times.iter().copied().reduce(TimeSpan::hull) else {
             return;
         };
@@ -241,7 +242,8 @@ impl PartReader<'_> {
         ranges: &[Range<usize>],
         out: &mut Vec<i64>,
     ) -> io::Result<()> {
-        let (index, segment) = (&self.part.source.index, self.part.segment);
+        let index = &self.part.source.index;
+        let segment = self.part.segment;
         let blocks = &index.segments[segment].blocks;
         let location = index.chunk(segment, column);
         let location = location.ok_or_else(|| io::Error::other("a chunk is missing"))?;

@@ -51,7 +51,9 @@ impl ReadView {
         if query.bucket_ns < BLOCK_LENGTHS[0] {
             return None;
         }
-        let (mut parts, mut summarized, mut unsummarized) = (Vec::new(), Vec::new(), Vec::new());
+        let mut parts = Vec::new();
+        let mut summarized = Vec::new();
+        let mut unsummarized = Vec::new();
         for file in &self.files {
             let needed = file.time_span().intersect(self.time);
             match self.summarized_file(file, query) {
@@ -91,7 +93,8 @@ impl ReadView {
         file: &Arc<FileHandle>,
         query: &SummaryQuery<'_>,
     ) -> Option<SummarizedFile> {
-        let (bounds, needed) = (file.time_span(), file.time_span().intersect(self.time));
+        let bounds = file.time_span();
+        let needed = file.time_span().intersect(self.time);
         let block_ns = match self.summaries.status(file) {
             SummaryStatus::Ready { block_ns, .. } if block_ns <= query.bucket_ns => block_ns,
             SummaryStatus::Missing

@@ -171,7 +171,9 @@ impl ReadView {
             .runs
             .iter()
             .map(|run| (run.time_span(), run.rows.len() as u64));
-        let (mut low, mut high, mut rows) = (i64::MAX, i64::MIN, 0_u64);
+        let mut low = i64::MAX;
+        let mut high = i64::MIN;
+        let mut rows = 0_u64;
         for (source, count) in files.chain(runs) {
             let shared = source.intersect(window);
             if shared.is_empty() {

@@ -325,7 +325,8 @@ fn find_winner(
 ) -> Option<(usize, usize, Version)> {
     let mut best: Option<(usize, usize, Version)> = None;
     for row_ref in group {
-        let (source, row) = (row_ref.source as usize, row_ref.row as usize);
+        let source = row_ref.source as usize;
+        let row = row_ref.row as usize;
         let Some(column) = columns[source] else {
             continue;
         };

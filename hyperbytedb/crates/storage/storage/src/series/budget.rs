@@ -146,7 +146,8 @@ impl<'a> OverlapTest<'a> {
     /// Returns whether one of the series is in the set, and the steps taken to find that out.
     #[inline]
     pub fn run(&self, other: SeriesRef<'_>) -> (bool, u64) {
-        let (overlaps, steps) = (other.intersects(self.series), self.max_steps(other));
+        let overlaps = other.intersects(self.series);
+        let steps = self.max_steps(other);
         // The test ends at the first common series, which usually comes early.
         (overlaps, if overlaps { 1 + steps / 16 } else { steps })
     }

@@ -204,7 +204,8 @@ impl SeriesIndex {
         if !budget.spend(series.len() * KEY_STEPS) {
             return;
         }
-        let (key, first) = (encode_text(key), encode_text(first));
+        let key = encode_text(key);
+        let first = encode_text(first);
         let mut values: Vec<&[u8]> = series
             .iter()
             .filter_map(|id| encoded_value(self.key(id), &key))

@@ -48,7 +48,8 @@ pub trait SeriesSource: Sized {
     ) -> (SeriesSet, Option<SeriesFilter>) {
         let mut costly = Vec::new();
         let matched = Search::run(self, budget, |search| {
-            let (mut parts, mut cheap) = (vec![filter], Vec::new());
+            let mut parts = vec![filter];
+            let mut cheap = Vec::new();
             while let Some(part) = parts.pop() {
                 if let SeriesFilter::And(inner) = part {
                     parts.extend(inner);
@@ -79,7 +80,8 @@ pub trait SeriesSource: Sized {
         mut visit: impl FnMut(SeriesId, &[u8]) -> bool,
     ) -> bool {
         let mut series = series.into_iter().peekable();
-        let (mut keys, mut places) = (Vec::new(), Vec::new());
+        let mut keys = Vec::new();
+        let mut places = Vec::new();
         while series.peek().is_some() {
             keys.clear();
             self.with_index(|index| {
@@ -122,7 +124,8 @@ impl ValueSlice {
         self.ids.clear();
         self.places.clear();
         for (value, postings) in values.by_ref().take(SLICE_LEN) {
-            let (text_start, ids_start) = (self.text.len(), self.ids.len());
+            let text_start = self.text.len();
+            let ids_start = self.ids.len();
             self.text.push_str(value);
             if let SeriesRef::List(list) = postings.series() {
                 self.ids.extend_from_slice(list);
@@ -275,7 +278,8 @@ impl<'a, S: SeriesSource> Search<'a, S> {
         pattern: Option<&ValuePattern>,
         mut visit: impl FnMut(&str, &[SeriesId]) -> u64,
     ) {
-        let (mut slice, mut next) = (ValueSlice::default(), Some(String::new()));
+        let mut slice = ValueSlice::default();
+        let mut next = Some(String::new());
         while let Some(first) = next {
             slice.places.clear();
             next = self.source.with_index(|index| {
@@ -302,7 +306,8 @@ impl<'a, S: SeriesSource> Search<'a, S> {
             return SeriesSet::new();
         }
         // Merging the values one by one would copy the growing result each time.
-        let (mut ids, mut sets) = (Vec::new(), Vec::new());
+        let mut ids = Vec::new();
+        let mut sets = Vec::new();
         sets.extend(pattern.is_match("").then(|| self.select_without_tag(key)));
         self.visit_values(key, Some(pattern), |value, series| {
             if !pattern.is_match(value) {

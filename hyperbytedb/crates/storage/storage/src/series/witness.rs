@@ -124,7 +124,8 @@ impl<'a> WitnessSearch<'a> {
         };
         let candidates = OverlapTest::new(&self.candidates);
         let witnesses = OverlapTest::new(&self.witnesses);
-        let (mut witnessed, mut sampled) = (0, 0);
+        let mut witnessed = 0;
+        let mut sampled = 0;
         let mut sample = Vec::new();
         let started = Instant::now();
         for (turn, group) in groups.enumerate() {

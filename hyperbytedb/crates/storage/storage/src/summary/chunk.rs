@@ -57,7 +57,8 @@ pub fn encode(
 /// Decodes a chunk of `count` numbers; `None` if it is corrupt.
 pub fn decode(bytes: &[u8], count: usize, decompressor: &mut Decompressor<'_>) -> Option<Vec<i64>> {
     let (flags, mut rest) = bytes.split_first()?;
-    let (plane_count, is_differenced) = (u32::from(flags & 15), flags >> 4 != 0);
+    let plane_count = u32::from(flags & 15);
+    let is_differenced = flags >> 4 != 0;
     let min = unzigzag(take_varint(&mut rest)?);
     let divisor = take_varint(&mut rest)?.cast_signed();
     if plane_count > 8 {

@@ -79,7 +79,9 @@ impl BlockStatistics {
             time: times[row],
         };
         if self.count == 0 {
-            (self.first, self.min, self.max) = (point(0), point(min), point(max));
+            self.first = point(0);
+            self.min = point(min);
+            self.max = point(max);
         }
         if values[min] < T::unpack(self.min.value) {
             self.min = point(min);

@@ -283,7 +283,8 @@ impl<'a> SummaryWriter<'a> {
         series: Vec<(Vec<u8>, SeriesSpan)>,
         blocks: SegmentBlocks,
     ) -> Result<()> {
-        let (mut first, mut series_count) = (0, 0);
+        let mut first = 0;
+        let mut series_count = 0;
         for positions in blocks.series.chunk_by(|a, b| a == b) {
             self.series_list.push(&SeriesRange {
                 key: series[positions[0] as usize].0.clone(),
@@ -323,7 +324,8 @@ impl<'a> SummaryWriter<'a> {
 
 /// Divides the rows of a segment into reads of at most `max_rows` rows. A series is labelled with its position.
 fn split_reads(spans: impl Iterator<Item = SeriesSpan>, max_rows: u64) -> Vec<Vec<RowRange>> {
-    let (mut reads, mut read_rows) = (Vec::<Vec<RowRange>>::new(), 0);
+    let mut reads = Vec::<Vec<RowRange>>::new();
+    let mut read_rows = 0;
     for (series, span) in (0..).zip(spans) {
         for offset in (0..span.rows).step_by(max_rows as usize) {
             let range = RowRange {

@@ -204,7 +204,8 @@ impl TableInner {
     /// written in its declared type, an extra column of that type is appended after the stored ones.
     #[must_use]
     pub fn read_columns(&self) -> (Vec<ColumnDef>, MultiTypeFields) {
-        let (mut columns, mut multi_type) = (self.columns.clone(), MultiTypeFields::default());
+        let mut columns = self.columns.clone();
+        let mut multi_type = MultiTypeFields::default();
         for (field, &DeclaredType(field_type)) in &self.declared_types {
             let mut sources = self.field_columns(field).to_vec();
             let column_type = |id: &ColumnId| self.columns[*id as usize].field_type;

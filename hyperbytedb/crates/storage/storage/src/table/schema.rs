@@ -175,7 +175,8 @@ impl Schema {
         let Some(previous) = self.databases.get(&database.name) else {
             return self.stored_tables(stored_name).cloned().collect();
         };
-        let (old_types, new_types) = (&previous.declared_types, &database.declared_types);
+        let old_types = &previous.declared_types;
+        let new_types = &database.declared_types;
         let retyped = old_types.keys().chain(new_types.keys());
         let retyped = retyped.filter(|name| old_types.get(*name) != new_types.get(*name));
         let names = &database.measurement_names;

@@ -434,7 +434,8 @@ pub fn decode_entry(bytes: &[u8]) -> std::result::Result<WalEntry, EntryDecodeEr
         }
         (true, 0) => {}
         (true, _) => {
-            let (after, through) = (read_u64(payload, 0), read_u64(payload, 8));
+            let after = read_u64(payload, 0);
+            let through = read_u64(payload, 8);
             let (Some(after), Some(through)) = (after, through) else {
                 return Err(EntryDecodeError::TruncatedGap);
             };

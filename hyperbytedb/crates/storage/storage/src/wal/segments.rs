@@ -168,7 +168,8 @@ impl Wal {
     ) -> Result<()> {
         let mut segments = self.segments.lock();
         let segment = self.open_segment(&mut segments, first)?;
-        let (mut bytes, mut next) = (0, first);
+        let mut bytes = 0;
+        let mut next = first;
         let numbered = entries.map(|entry| {
             let key = entry_key(next);
             bytes += entry.len() as u64;

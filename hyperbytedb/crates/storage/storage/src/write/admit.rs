@@ -67,7 +67,8 @@ pub(crate) fn admit(
     origin: WriteOrigin,
     return_stored: bool,
 ) -> Result<Admission> {
-    let (created, policy) = (target.created, &target.policy);
+    let created = target.created;
+    let policy = &target.policy;
     let version = match origin {
         // The write predates the current database or policy, so it belongs to a dropped one with the same name.
         WriteOrigin::Replicated { version, .. } if version <= created => {

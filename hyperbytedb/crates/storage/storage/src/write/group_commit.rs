@@ -262,7 +262,8 @@ fn stamp_all(
     commits: &mut [CommitRequest],
 ) -> u64 {
     let schema_index = state.applied.schema_index();
-    let (mut last_local, mut position) = (positions.local, positions.visible);
+    let mut last_local = positions.local;
+    let mut position = positions.visible;
     for pending in commits.iter_mut().flat_map(|commit| &mut commit.entries) {
         position += 1;
         let stamp = match pending.origin {

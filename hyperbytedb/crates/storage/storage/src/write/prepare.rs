@@ -166,7 +166,8 @@ fn visible_rows(
         .collect();
     let is_visible = |row: &u32| {
         let row = *row as usize;
-        let (version, series) = (versions.rows[row], part.series_indexes[row] as usize);
+        let version = versions.rows[row];
+        let series = part.series_indexes[row] as usize;
         let is_hidden = tombstones.iter().any(|(tombstone, matched)| {
             matched[series] && tombstone.hides_at(part.times[row], version)
         });

@@ -19,7 +19,8 @@ pub fn remove_node(
     addr: Option<&str>,
 ) -> Result<(Value, String), ConnectionError> {
     let body = json!({ "node_id": node_id, "addr": addr, "progress": true });
-    let (path, mut shown) = ("/cluster/membership/remove-node", String::new());
+    let path = "/cluster/membership/remove-node";
+    let mut shown = String::new();
     let mut response = loop {
         let response = connection.request_json(Method::POST, path, Some(&body), REQUEST_TIMEOUT)?;
         let Some(progress) = response["progress"].as_str() else {

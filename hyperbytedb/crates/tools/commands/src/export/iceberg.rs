@@ -110,7 +110,8 @@ impl Source for HttpSource {
     ) -> Result<(), IcebergError> {
         let name = name_parameters(name);
         let body = self.get(&format!("format=iceberg_rows&{name}&day={day}"))?;
-        let (mut decoder, mut decoded) = (DayStreamDecoder::new(sink), Ok(()));
+        let mut decoder = DayStreamDecoder::new(sink);
+        let mut decoded = Ok(());
         let received = read_export(&mut self.0, body, &mut |bytes| {
             decoded = decoder.push(bytes);
             let result = decoded.as_ref().copied();

@@ -377,7 +377,9 @@ impl<'a> ExportRun<'a> {
         file: DayFile,
     ) -> Result<bool, CommandError> {
         let current = self.current_columns(&file.measurement_directory());
-        let (mut has_points, mut retained, mut written) = (false, RetainedRows::Nothing, None);
+        let mut has_points = false;
+        let mut retained = RetainedRows::Nothing;
+        let mut written = None;
         self.store.put(key, &mut |path| {
             has_points = file.database == self.command.database()
                 && file.download(session, &self.command.timestamps, path)? > 0;
@@ -458,7 +460,8 @@ impl<'a> ExportRun<'a> {
         columns: &[ExportColumn],
         layout: &ColumnLayout,
     ) -> Result<(), CommandError> {
-        let (mut rewritten, mut size) = (RewrittenFile::default(), 0);
+        let mut rewritten = RewrittenFile::default();
+        let mut size = 0;
         self.store.put(key, &mut |path| {
             rewritten = self.store.with_local_file(key, |directory, name| {
                 Ok(rewrite(&directory.join(name), columns, layout, path)?)

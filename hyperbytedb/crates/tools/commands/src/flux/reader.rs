@@ -137,7 +137,8 @@ impl PageReader {
             if !header.is_empty() && !is_error {
                 on_page(&self.page)?;
             }
-            (self.page, self.widest_row_bytes) = (Page::default(), 0);
+            self.page = Page::default();
+            self.widest_row_bytes = 0;
         } else if header.is_empty() {
             self.page.head.push(record);
             (self.page.begins_block, self.page.begins_table) = (true, true);

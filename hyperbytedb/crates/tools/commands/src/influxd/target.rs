@@ -44,7 +44,8 @@ impl ConfigFiles {
     }
 
     fn from_command_line<'a>(mut arguments: impl Iterator<Item = &'a str>) -> Self {
-        let (mut files, mut program) = (Self::default(), None);
+        let mut files = Self::default();
+        let mut program = None;
         while let Some(argument) = arguments.next() {
             let name = Path::new(argument).file_name().and_then(OsStr::to_str);
             if !argument.starts_with('-') && matches!(name, Some("hyperbytedb" | "influxd")) {

@@ -52,7 +52,8 @@ pub fn copy_points(
 /// Splits sorted rows into what the encoder takes: tables of one series, in which each field has one type.
 fn uniform_parts(mut table: Table) -> Vec<Table> {
     // `slice` takes time for each series of its table, so the series are attached afterwards.
-    let (series, rows) = (std::mem::take(&mut table.series), table.rows());
+    let series = std::mem::take(&mut table.series);
+    let rows = table.rows();
     let series_indexes = std::mem::replace(&mut table.series_indexes, vec![0; rows]);
     table.series.push(TagSet::default());
 
@@ -122,10 +123,8 @@ impl PointSender {
     }
 
     fn flush(&mut self) -> Result<(), ConnectionError> {
-        let (parts, body) = (
-            std::mem::take(&mut self.pending),
-            std::mem::take(&mut self.body),
-        );
+        let parts = std::mem::take(&mut self.pending);
+        let body = std::mem::take(&mut self.body);
         if parts.is_empty() {
             return Ok(());
         }
@@ -140,7 +139,8 @@ impl PointSender {
                 reason.trim()
             ));
         };
-        let (media_type, body) = ("application/x-msgpack", Bytes::from(body.finish()));
+        let media_type = "application/x-msgpack";
+        let body = Bytes::from(body.finish());
         let response = write_with_retry(
             &mut self.session,
             &self.path,
@@ -148,7 +148,8 @@ impl PointSender {
             &body,
             &on_backoff,
         )?;
-        let (status, message) = (response.status, response.message);
+        let status = response.status;
+        let message = response.message;
         let is_malformed = status == 400 && response.code == FailureCode::Malformed;
         match (status, parts) {
             (204, _) => Ok(()),
@@ -168,7 +169,8 @@ impl PointSender {
                 Ok(())
             }
             (_, [part]) => {
-                let (middle, end) = (part.rows() / 2, part.rows());
+                let middle = part.rows() / 2;
+                let end = part.rows();
                 self.send_halves(&[part.slice(0..middle), part.slice(middle..end)])
             }
             _ => self.send_halves(parts),

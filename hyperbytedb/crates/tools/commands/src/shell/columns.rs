@@ -61,7 +61,8 @@ fn measure_columns(lines: &[String], first: usize, mut end: usize) -> Vec<usize>
 }
 
 pub(super) fn align_columns(text: &str) -> String {
-    let (mut aligner, mut out) = (ColumnAligner::default(), String::new());
+    let mut aligner = ColumnAligner::default();
+    let mut out = String::new();
     for line in text.lines() {
         aligner.push_line(line, &mut out);
     }

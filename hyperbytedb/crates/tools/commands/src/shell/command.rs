@@ -141,7 +141,8 @@ fn take_names(text: &str, is_end: fn(char) -> bool) -> Option<((String, Option<S
 }
 
 fn take_name(text: &str, is_end: fn(char) -> bool) -> Option<(String, &str)> {
-    let (mut name, mut is_quoted) = (String::new(), false);
+    let mut name = String::new();
+    let mut is_quoted = false;
     let mut characters = text.char_indices();
     while let Some((index, character)) = characters.next() {
         match character {
@@ -162,7 +163,8 @@ fn take_name(text: &str, is_end: fn(char) -> bool) -> Option<(String, &str)> {
 /// command of the shell may stand on a line of its own wherever the InfluxQL before it is complete.
 pub(crate) fn split_script(script: &str) -> Vec<Result<ShellCommand<'_>, ShellError>> {
     let mut commands = Vec::new();
-    let (mut query_start, mut offset) = (0, 0);
+    let mut query_start = 0;
+    let mut offset = 0;
     for line in script.split_inclusive('\n') {
         let query = &script[query_start..offset];
         offset += line.len();

@@ -141,10 +141,8 @@ impl DataSources {
             Some(EXPRESSION | "datasource" | "grafana") => return TargetKind::NoQuery,
             Some(_) => return TargetKind::Unrelated,
         }
-        let (query, sql) = (
-            string_member(target, "query"),
-            string_member(target, "rawSql"),
-        );
+        let query = string_member(target, "query");
+        let sql = string_member(target, "rawSql");
         // A target retains JSON members from editor modes that it no longer uses.
         let is_flux = looks_like_flux(&query);
         let uses_builder = match target["rawQuery"].as_bool() {

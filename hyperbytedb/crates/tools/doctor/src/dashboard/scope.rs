@@ -240,7 +240,8 @@ impl VariableScope {
     pub(super) fn interpolate_flux(&self, script: &str, wants_values: bool) -> String {
         let mut expanded_bytes = 0;
         let replace = |reference: &Captures| {
-            let (matched, name) = (&reference[0], variable_name(reference));
+            let matched = &reference[0];
+            let name = variable_name(reference);
             let is_defined = self.variables.contains_key(name) || self.built_in.contains_key(name);
             // Flux has `${…}` and `[[…]]` of its own.
             if !is_defined && (wants_values || matched.starts_with('[')) {
@@ -262,7 +263,8 @@ impl VariableScope {
         reference: &Captures,
         is_in_regex: bool,
     ) -> Result<String, InterpolationError> {
-        let (matched, name) = (&reference[0], variable_name(reference));
+        let matched = &reference[0];
+        let name = variable_name(reference);
         let selection = match (self.variables.get(name), self.built_in.get(name)) {
             (Some(Err(error)), _) => return Err(error.clone()),
             (Some(Ok(selection)), _) | (None, Some(selection)) => selection,

@@ -78,11 +78,10 @@ impl Variable {
             .iter()
             .chain([&current["value"]]);
         let saved_values: Vec<String> = saved_values.filter_map(scalar_to_string).collect();
-        let (query, filter) = (
-            string_member(definition, "query"),
-            string_member(definition, "regex"),
-        );
-        let (mut skipped, mut flux_script) = (None, None);
+        let query = string_member(definition, "query");
+        let filter = string_member(definition, "regex");
+        let mut skipped = None;
+        let mut flux_script = None;
         let source = match definition["type"].as_str().unwrap_or("query") {
             "adhoc" => return None,
             "query" => match sources.classify(&variable_target(definition), definition) {

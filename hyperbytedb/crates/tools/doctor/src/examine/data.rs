@@ -64,7 +64,8 @@ impl Examination<'_> {
         (name, fields): (&str, &[(String, String)]),
     ) -> Option<String> {
         let (field, _) = fields.first()?;
-        let (field, quoted) = (quote_ident(field), quote_ident(name));
+        let field = quote_ident(field);
+        let quoted = quote_ident(name);
         let from = format!(
             "FROM {}.{}.{quoted}",
             quote_ident(database),

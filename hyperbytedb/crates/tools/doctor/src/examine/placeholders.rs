@@ -21,10 +21,8 @@ impl Examination<'_> {
     pub(super) fn find_placeholders(&mut self) -> Result<Option<Placeholders>, ExamineError> {
         let side = self.servers.reference_side();
         for placeholders in self.placeholder_candidates() {
-            let (database, measurement) = (
-                placeholders.db.clone(),
-                quote_ident(&placeholders.measurement),
-            );
+            let database = placeholders.db.clone();
+            let measurement = quote_ident(&placeholders.measurement);
             let field = quote_ident(&placeholders.field);
             let time_filter = format!("WHERE time <= {}", self.cutoff);
             let last_rows = self.query_rows(

@@ -183,7 +183,8 @@ impl SchemaListing<'_> {
                 continue;
             };
             for column in self.columns {
-                let (old, new) = (row.cell(column), other.cell(column));
+                let old = row.cell(column);
+                let new = other.cell(column);
                 if old != new {
                     let path = format!("{key}.{column}");
                     differences.push(Difference::new(DifferenceKind::Value, &path, old, new));
@@ -229,7 +230,8 @@ impl Examination<'_> {
         }
         let series = results.into_iter().flat_map(|result| result.series);
         let rows = series.flat_map(|series| {
-            let (name, columns) = (series.name, series.columns);
+            let name = series.name;
+            let columns = series.columns;
             series.values.into_iter().map(move |row| ResultRow {
                 series: name.clone(),
                 cells: columns.iter().cloned().zip(row).collect(),
@@ -420,7 +422,8 @@ impl Examination<'_> {
                 Verdict::Refused(format!("the old server: {}", failure.message))
             }),
         };
-        let (name, statement) = (listing.name.to_string(), listing.statement.to_string());
+        let name = listing.name.to_string();
+        let statement = listing.statement.to_string();
         self.findings.push(Finding {
             impact: "Part of the schema is missing on the new server.".to_string(),
             advice: listing.advice.to_string(),

@@ -98,7 +98,8 @@ pub const RULES: &[HarmlessRule] = &[
         id: "abs-of-integers",
         description: "InfluxDB 1.6 leaves negative integers negative in abs().",
         explains: |exchange, difference| {
-            let (old, new) = (difference.old.as_i64(), difference.new.as_i64());
+            let old = difference.old.as_i64();
+            let new = difference.new.as_i64();
             let is_negated = old
                 .zip(new)
                 .is_some_and(|(old, new)| old < 0 && old.checked_neg() == Some(new));
@@ -147,7 +148,8 @@ pub const RULES: &[HarmlessRule] = &[
         id: "mean-overflow",
         description: "InfluxDB's mean of integers is wrong when their sum does not fit 64 bits.",
         explains: |exchange, difference| {
-            let (old, new) = (difference.old.as_f64(), difference.new.as_f64());
+            let old = difference.old.as_f64();
+            let new = difference.new.as_f64();
             let differs_by_overflow = old.zip(new).is_some_and(|(old, new)| {
                 // Overflow changes the sum by a multiple of 2^64, so the means differ by that multiple divided by the
                 // number of points. Check whether the difference implies a whole number of points.
@@ -198,7 +200,8 @@ pub const RULES: &[HarmlessRule] = &[
         id: "first-last-of-one-time",
         description: "For equal timestamps in several series, first() and last() return an arbitrary value in InfluxDB and the largest in HyperbyteDB.",
         explains: |exchange, difference| {
-            let (old, new) = (difference.old.as_f64(), difference.new.as_f64());
+            let old = difference.old.as_f64();
+            let new = difference.new.as_f64();
             let is_larger = old.zip(new).is_some_and(|(old, new)| new > old);
             is_larger
                 && calls_any(exchange, difference, &["first", "last"])

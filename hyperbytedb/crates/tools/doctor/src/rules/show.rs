@@ -208,7 +208,8 @@ fn is_or(expr: &Expr) -> bool {
 }
 
 fn is_new_smaller(difference: &Difference) -> bool {
-    let (old, new) = (difference.old.as_i64(), difference.new.as_i64());
+    let old = difference.old.as_i64();
+    let new = difference.new.as_i64();
     old.zip(new).is_some_and(|(old, new)| new < old)
 }
 

@@ -54,7 +54,8 @@ impl V2Source<'_> {
         directory: &Path,
         selection: &MigrationSelection,
     ) -> Result<Vec<String>, CommandError> {
-        let (extras, mut notes) = (&self.installation.extras, Vec::new());
+        let extras = &self.installation.extras;
+        let mut notes = Vec::new();
         let variables = parse_rows(&extras.variables, "variable", &mut notes);
         let dashboards = parse_rows(&extras.dashboards, "dashboard", &mut notes);
         for (id, row) in &dashboards {

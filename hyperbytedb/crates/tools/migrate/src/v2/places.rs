@@ -83,7 +83,8 @@ impl V2Source<'_> {
             }
         }
         let main = self.main_organization().map(|(id, _)| id);
-        let (mut causes, mut options) = (Vec::new(), Vec::new());
+        let mut causes = Vec::new();
+        let mut options = Vec::new();
         for ((database, policy), mut buckets) in by_place {
             buckets.sort_by_key(|bucket| (Some(bucket.organization) != main, bucket.name.len()));
             let names = buckets.iter();
@@ -101,7 +102,8 @@ impl V2Source<'_> {
         if causes.is_empty() {
             return Ok(());
         }
-        let (causes, options) = (causes.join("; "), options.join(" "));
+        let causes = causes.join("; ");
+        let options = options.join(" ");
         Err(format!("{causes}. Give a bucket another name by its id: {options}").into())
     }
 }

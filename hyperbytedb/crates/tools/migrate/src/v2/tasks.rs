@@ -21,7 +21,8 @@ impl V2Source<'_> {
             }));
         }
         let accounts = Accounts::new(self.installation, false);
-        let (mut tasks, mut notes) = (Vec::new(), Vec::new());
+        let mut tasks = Vec::new();
+        let mut notes = Vec::new();
         for task in &self.installation.tasks {
             let mentions = |text: &str| task.flux.contains(&format!("\"{text}\""));
             let mut organizations = vec![task.organization];

@@ -141,7 +141,8 @@ impl TimePattern {
         let mut parsed = Parsed::new();
         let mut scanner = TimeScanner(text);
         let mut items = self.0.as_slice();
-        let (mut is_hour_24, mut suffix) = (false, None);
+        let mut is_hour_24 = false;
+        let mut suffix = None;
         while let [item, rest @ ..] = items {
             let follows_digit =
                 text[..text.len() - scanner.0.len()].ends_with(|ch: char| ch.is_ascii_digit());
@@ -255,7 +256,8 @@ fn parse_hour(
         clock_digits /= 100;
     }
     parsed.set_minute((clock_digits % 100).into()).ok()?;
-    (*scanner, *items) = (lookahead, &items[part_count..]);
+    *scanner = lookahead;
+    *items = &items[part_count..];
     Some(clock_digits / 100)
 }
 

@@ -57,7 +57,8 @@ fn all_plain(bytes: &[u8]) -> bool {
 /// Returns true if no string of a column needs an escape. The strings are contiguous, so one pass checks them all.
 fn is_plain_text(texts: &StringArray) -> bool {
     let offsets = texts.value_offsets();
-    let (from, to) = (offsets[0] as usize, offsets[texts.len()] as usize);
+    let from = offsets[0] as usize;
+    let to = offsets[texts.len()] as usize;
     all_plain(&texts.value_data()[from..to])
 }
 

@@ -260,7 +260,8 @@ impl<P: SelectorType> SelectorAccumulator<P> {
     /// Returns true if `new` should replace `current`. On a tie, `min` and `max` prefer the earlier point, and `first`
     /// and `last` prefer the larger value.
     fn prefers(&self, new: (i64, &P::Value), current: (i64, &P::Value)) -> bool {
-        let ((time, value), (current_time, current_value)) = (new, current);
+        let (time, value) = new;
+        let (current_time, current_value) = current;
         match self.selector {
             SelectorKind::Min => {
                 value < current_value || (value == current_value && time < current_time)
@@ -312,7 +313,8 @@ impl<P: SelectorType> SelectorAccumulator<P> {
                         _ => other > value,
                     };
                     if is_better {
-                        (best, value) = (row, other);
+                        best = row;
+                        value = other;
                     }
                 }
                 Some(best)

@@ -116,7 +116,8 @@ fn time_bounds(units: &ScanUnits) -> TimeSpan {
     let view = &units.view;
     let files = view.files.iter().map(|file| file.time_span());
     let runs = view.runs.iter().map(|run| run.time_span());
-    let (mut low, mut high) = (i64::MAX, i64::MIN);
+    let mut low = i64::MAX;
+    let mut high = i64::MIN;
     for source in files.chain(runs) {
         low = low.min(source.first.max(view.time.first));
         high = high.max(source.last.min(view.time.last));

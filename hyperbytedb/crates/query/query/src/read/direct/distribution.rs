@@ -94,7 +94,8 @@ impl<V: NumericValue> ValueDistribution<V> {
             return;
         };
         if self.ensure_counters(low, high, values.len()) {
-            let (low, counts) = (self.low, self.counts.as_mut_slice());
+            let low = self.low;
+            let counts = self.counts.as_mut_slice();
             for value in values {
                 // `ensure_counters` has created the counter.
                 if let Some(count) = value.offset_from(low).and_then(|step| counts.get_mut(step)) {
@@ -128,7 +129,8 @@ impl<V: NumericValue> ValueDistribution<V> {
         if !self.list.is_empty() {
             return false;
         }
-        let (mut from, mut to) = (low, high);
+        let mut from = low;
+        let mut to = high;
         if let Some(last) = self.counts.len().checked_sub(1) {
             let end = self.low.add_offset(last);
             from = if self.low < low { self.low } else { low };

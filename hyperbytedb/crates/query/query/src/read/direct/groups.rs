@@ -58,9 +58,13 @@ impl SeriesGroups {
         let selected = selected.unwrap_or(series.live());
         let id_count = series.issued_ids();
         let is_sparse = selected.len() < id_count as u64 / 32;
-        let (mut values, mut offsets, mut members) = (String::new(), vec![0], Vec::new());
+        let mut values = String::new();
+        let mut offsets = vec![0];
+        let mut members = Vec::new();
         let mut groups = vec![NO_GROUP; if is_sparse { 0 } else { id_count }];
-        let (mut count, mut memory, mut result) = (0, Reservation::new(context), Ok(()));
+        let mut count = 0;
+        let mut memory = Reservation::new(context);
+        let mut result = Ok(());
         series.visit_groups(selected, dimensions, &mut |tag_values, series_ids| {
             if result.is_err() {
                 return;

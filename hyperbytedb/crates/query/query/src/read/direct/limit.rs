@@ -271,7 +271,8 @@ impl<'a> GroupProgress<'a> {
     /// Returns true if any group was marked.
     fn mark_complete(&mut self, source_priority: i64) -> bool {
         let open_groups = self.priority.len();
-        let (limit, complete) = (self.limit_scan.limit, &mut self.complete);
+        let limit = self.limit_scan.limit;
+        let complete = &mut self.complete;
         self.priority.retain(|group, closest| {
             let is_complete = closest.len() as u64 >= limit
                 && closest.last().is_none_or(|last| *last > source_priority);

@@ -184,7 +184,8 @@ impl RangeReader {
         threads: usize,
         context: &QueryContext,
     ) -> (Self, ScanRange) {
-        let (mut members, mut offsets) = (Vec::new(), vec![0]);
+        let mut members = Vec::new();
+        let mut offsets = vec![0];
         if scan.dimensions.is_empty() {
             offsets.push(0);
         } else {
@@ -232,7 +233,8 @@ impl RangeReader {
         };
         let members = self.offsets[range.groups.start]..self.offsets[range.groups.end];
         let members = (!scan.dimensions.is_empty()).then(|| self.members[members].to_vec());
-        let (threads, context) = (self.threads, &self.context);
+        let threads = self.threads;
+        let context = &self.context;
         let opened = ScanUnits::open(&self.views, &scan, members, threads, context);
         let Some(units) = opened? else {
             return Ok(());

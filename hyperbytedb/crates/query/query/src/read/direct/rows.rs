@@ -297,7 +297,8 @@ fn rows_by_series(buffers: &[UnitRows], groups: &SeriesGroups, ranks: &SeriesRan
     for (unit, rows) in (0_u32..).zip(buffers) {
         let mut from = 0;
         for run in rows.series.chunk_by(|a, b| a == b) {
-            let (group, to) = (groups.get(run[0]), from + run.len() as u32);
+            let group = groups.get(run[0]);
+            let to = from + run.len() as u32;
             let rank = ranks.by_series.get(&run[0]).copied().unwrap_or_default();
             if group != NO_GROUP {
                 series_runs.push((group, rank, unit, from, to));

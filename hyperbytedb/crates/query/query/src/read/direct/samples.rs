@@ -36,13 +36,15 @@ impl DirectReader {
             context.scan_budget.check(units.cost(&scan.output))?;
             ranges::read(&self.views, scan, &units, self.max_threads, context)
         };
-        let (all, samples) = (view.series(), sample(&view, scan, &|_| true));
+        let all = view.series();
+        let samples = sample(&view, scan, &|_| true);
         // With small groups, a second attempt would cost more than the first one can save.
         if samples.len() * 4 > all.len() {
             return read(all);
         }
-        let (mut batches, mut complete, mut memory) =
-            (Vec::new(), HashSet::new(), Reservation::new(context));
+        let mut batches = Vec::new();
+        let mut complete = HashSet::new();
+        let mut memory = Reservation::new(context);
         for batch in read(samples.clone())? {
             let batch = batch?;
             memory.grow(4 * batch.get_array_memory_size())?;
@@ -58,7 +60,8 @@ impl DirectReader {
 
 /// The first series of each group for which `is_enough` holds, and all series of the others.
 fn sample(view: &ReadView, scan: &Scan, is_enough: &dyn Fn(Vec<String>) -> bool) -> SeriesSet {
-    let (all, mut sample) = (view.series(), SeriesSet::new());
+    let all = view.series();
+    let mut sample = SeriesSet::new();
     view.table.with_series(|index| {
         index.visit_groups(&all, &scan.dimensions, &mut |values, series| {
             let is_enough = is_enough(values.iter().map(ToString::to_string).collect());

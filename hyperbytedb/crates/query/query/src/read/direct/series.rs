@@ -181,7 +181,8 @@ impl SeriesStream {
         if let Some(series) = series {
             view.select(series.iter().copied().collect());
         }
-        let (scan, context) = (&self.scan, &self.context);
+        let scan = &self.scan;
+        let context = &self.context;
         ScanUnits::from_view(view, scan, self.fully_filtered, self.threads, context)
     }
 
@@ -214,7 +215,8 @@ impl SeriesStream {
     }
 
     fn read(&self, units: &ScanUnits, max_bytes: usize) -> Result<Part, QueryError> {
-        let (context, fields) = (&self.context, &self.fields);
+        let context = &self.context;
+        let fields = &self.fields;
         let memory = Mutex::new(Reservation::new(context));
         let keep = |rows: Arc<Rows>| {
             let values = field_arrays(&rows, fields, units)?;
@@ -266,7 +268,8 @@ impl Iterator for SeriesStream {
     fn next(&mut self) -> Option<Self::Item> {
         let next = self.next_series();
         if next.is_err() {
-            (self.part, self.pending) = (None, Vec::new());
+            self.part = None;
+            self.pending = Vec::new();
         }
         next.transpose()
     }

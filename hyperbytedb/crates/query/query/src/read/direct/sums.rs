@@ -120,7 +120,8 @@ impl<F: SumFunction> SumAccumulator<F> {
     /// The total and the number of the values in `range`; `None` if all are null.
     fn total(values: &ArrayRef, range: Range<usize>) -> Option<(F::Total, i64)> {
         let array = values.as_primitive_opt::<F::Input>()?;
-        let (mut total, mut count) = (F::Total::ZERO, 0);
+        let mut total = F::Total::ZERO;
+        let mut count = 0;
         if array.null_count() == 0 {
             count = range.len() as i64;
             total = F::total(&array.values()[range]);

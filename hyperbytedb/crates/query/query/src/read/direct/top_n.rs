@@ -63,7 +63,9 @@ fn typed_candidate_rows<T: ArrowPrimitiveType<Native: NumericValue>>(
     run_lengths: Vec<usize>,
     top_n: TopN,
 ) -> Vec<u32> {
-    let (mut candidates, mut bucket_rows, mut start) = (Vec::new(), Vec::new(), 0);
+    let mut candidates = Vec::new();
+    let mut bucket_rows = Vec::new();
+    let mut start = 0;
     let values: &[T::Native] = array.values();
     let reaches = |value: T::Native, bound: T::Native| {
         if top_n.bottom {

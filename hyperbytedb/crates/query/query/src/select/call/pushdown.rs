@@ -270,7 +270,8 @@ fn plan_reader_calls(
     let mut calls = DistinctList::default();
     // The index of each call's first column, followed by the total number of columns.
     let mut offsets = vec![0];
-    let (mut leaf_columns, mut value_count_pairs) = (Vec::new(), Vec::new());
+    let mut leaf_columns = Vec::new();
+    let mut value_count_pairs = Vec::new();
     for leaf in leaves {
         let field = leaf
             .input
@@ -296,7 +297,8 @@ fn plan_reader_calls(
                 }
                 offsets[index]
             });
-        let (first, mut second) = (columns.next(), columns.next());
+        let first = columns.next();
+        let mut second = columns.next();
         if leaf.function != ReduceFunction::Spread
             && let (Some(value), Some(count)) = (first, second.take())
         {

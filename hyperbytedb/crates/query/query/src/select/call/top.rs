@@ -59,7 +59,8 @@ pub(super) fn compute_groups<'a>(
     let points =
         points.map(move |group| Ok(group_to_block(&group?, outer_dimensions, &tag_indices)));
     let mut points = PeekableBlocks::new(Box::new(points));
-    let (ascending, budget) = (grouping.ascending, scans.budget.clone());
+    let ascending = grouping.ascending;
+    let budget = scans.budget.clone();
     let group_blocks = std::iter::from_fn(move || {
         let key = points.peek_key().transpose()?;
         let points = std::slice::from_mut(&mut points);

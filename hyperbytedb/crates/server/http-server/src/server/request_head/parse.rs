@@ -127,7 +127,8 @@ impl FramingHeaders {
             return Err(HeadError::Malformed("a header folded over several lines"));
         }
         let colon = memchr(b':', line).ok_or(HeadError::Malformed("a header without a colon"))?;
-        let (name, value) = (&line[..colon], &line[colon + 1..]);
+        let name = &line[..colon];
+        let value = &line[colon + 1..];
         let has_valid_length = (1..=MAX_HEADER_NAME_BYTES).contains(&name.len());
         if !has_valid_length || !name.iter().all(|byte| is_token(*byte)) {
             return Err(HeadError::Malformed("empty or invalid header name"));

@@ -66,7 +66,8 @@ fn normalize(text: &str, script: &Script) -> String {
     for statement in &script.statements {
         find_literals(statement.value(), &mut literals);
     }
-    let (mut masked, mut end) = (String::with_capacity(text.len()), 0);
+    let mut masked = String::with_capacity(text.len());
+    let mut end = 0;
     for literal in literals {
         masked.push_str(text.get(end..literal.start).unwrap_or_default());
         masked.push('?');

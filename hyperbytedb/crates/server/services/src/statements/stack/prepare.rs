@@ -21,8 +21,10 @@ impl<S: Service<ReadCall<R>>, R: Read> Service<ReadCall<R>> for List<S> {
     }
 
     fn call(&mut self, mut call: ReadCall<R>) -> S::Future {
-        let (text, origin) = (call.request.text(), call.request.origin());
-        let (user, cancelled) = (origin.identity.clone(), call.cancelled.clone());
+        let text = call.request.text();
+        let origin = call.request.origin();
+        let user = origin.identity.clone();
+        let cancelled = call.cancelled.clone();
         let running = &call.running;
         call.listing = Some(running.register(text, origin.database, user, cancelled));
         self.0.call(call)

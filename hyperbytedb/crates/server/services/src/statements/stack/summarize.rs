@@ -126,7 +126,8 @@ impl RequestRecord {
     }
 
     fn tracker(&self) -> StatementTracker<'_> {
-        let (kind, text) = (self.kind, self.text.as_str());
+        let kind = self.kind;
+        let text = self.text.as_str();
         let text = StatementText::Request { kind, text };
         self.recorder.begin(text, self.id.as_ref(), self.started)
     }
@@ -159,7 +160,8 @@ impl<R: Read> RunningRead<R> {
         context: &QueryContext,
         execute: impl FnOnce(&mut StatementReport) -> Result<(), E>,
     ) -> Result<(), E> {
-        let (recorder, origin) = (&self.summary.recorder, self.request.origin());
+        let recorder = &self.summary.recorder;
+        let origin = self.request.origin();
         let tracker = recorder.begin(text, origin.id, Instant::now());
         let mut report = StatementReport::default();
         let result = tracker.span().in_scope(|| execute(&mut report));

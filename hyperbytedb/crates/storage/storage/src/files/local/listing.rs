@@ -43,7 +43,8 @@ impl DirectoryListing {
     /// Walks `root` level by level. Follows symbolic links, and tolerates directories that disappear.
     pub(super) fn read(root: &Path) -> Result<Self> {
         let mut listing = Self::default();
-        let (mut directories, mut depth) = (vec![PathBuf::new()], 0);
+        let mut directories = vec![PathBuf::new()];
+        let mut depth = 0;
         while !directories.is_empty() {
             for entries in read_in_parallel(root, &std::mem::take(&mut directories))? {
                 listing.files.extend(entries.files);

@@ -102,7 +102,8 @@ impl DayFile {
         let response = session.send(Method::GET, &request, "", Bytes::new(), EXPORT_TIMEOUT)?;
         let body = session.check_status(response)?;
         let mut out = BufWriter::new(File::create(destination)?);
-        let (mut length, mut tail) = (0, Vec::new());
+        let mut length = 0;
+        let mut tail = Vec::new();
         read_export(session, body, &mut |bytes| {
             length += bytes.len() as u64;
             tail.extend_from_slice(&bytes[bytes.len().saturating_sub(MAGIC.len())..]);

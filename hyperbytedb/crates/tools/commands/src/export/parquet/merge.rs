@@ -119,7 +119,8 @@ fn copy_rows_before(
     to: &Path,
 ) -> Result<RetainedRows, RewriteError> {
     let mut writer = create_writer(to, &Arc::new(arrow_schema(columns)))?;
-    let (mut row_count, mut copied_count) = (0, 0);
+    let mut row_count = 0;
+    let mut copied_count = 0;
     for batch in open_reader(from)?.build()? {
         let batch = batch?;
         let is_earlier: Vec<_> = times(&batch)?.iter().map(|ns| *ns < before_ns).collect();

@@ -69,7 +69,8 @@ impl ExportState {
     /// Records that a file's points before `before_ns` may have expired. A later change to the retention policy never
     /// moves this cutoff back.
     pub fn record_expiry(&mut self, file: &DayFile, before_ns: i64) {
-        let (key, (start, end)) = (file.key(), file.time_range());
+        let key = file.key();
+        let (start, end) = file.time_range();
         if before_ns >= end || self.expired.contains(&key) {
             self.partly_expired.remove(&key);
             self.expired.insert(key);

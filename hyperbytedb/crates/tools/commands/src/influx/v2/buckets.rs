@@ -263,7 +263,8 @@ fn update(call: &Call<'_>) -> Result {
 }
 
 fn delete(call: &Call<'_>) -> Result {
-    let (name, id) = (call.flags.get("name"), call.flags.get("id"));
+    let name = call.flags.get("name");
+    let id = call.flags.get("id");
     name.or(id)
         .ok_or("must specify a bucket with --name or --id")?;
     let bucket = select(call, name, id)?.swap_remove(0);

@@ -26,7 +26,8 @@ pub fn convert<'a>(
     views: &JsonRows,
     variables: impl Iterator<Item = &'a Value>,
 ) -> Converted {
-    let (mut variables, mut panels) = (Variables::new(variables), Vec::new());
+    let mut variables = Variables::new(variables);
+    let mut panels = Vec::new();
     for (cell, number) in list(&dashboard["cells"]).iter().zip(1..) {
         let view = views.get(&format!("{id}{}", text(&cell["id"])));
         let view = view.and_then(|view| serde_json::from_slice::<Value>(view).ok());
@@ -63,7 +64,8 @@ pub fn convert<'a>(
 }
 
 fn convert_view(view: &Value, variables: &mut Variables<'_>) -> Value {
-    let (title, properties) = (text(&view["name"]), &view["properties"]);
+    let title = text(&view["name"]);
+    let properties = &view["properties"];
     let note = text(&properties["note"]);
     let kind = match text(&properties["type"]) {
         "" | "markdown" => {
@@ -104,7 +106,8 @@ fn convert_view(view: &Value, variables: &mut Variables<'_>) -> Value {
 
 /// The unit, the bounds and the style of a panel's values.
 fn field_defaults(kind: &str, properties: &Value) -> Value {
-    let (mut defaults, axis) = (json!({}), &properties["axes"]["y"]);
+    let mut defaults = json!({});
+    let axis = &properties["axes"]["y"];
     let suffixes = [&properties["suffix"], &axis["suffix"]].map(text);
     if let Some(suffix) = suffixes.into_iter().find(|suffix| !suffix.is_empty()) {
         defaults["unit"] = format!("suffix:{suffix}").into();

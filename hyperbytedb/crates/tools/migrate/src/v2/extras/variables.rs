@@ -68,7 +68,8 @@ impl<'a> Variables<'a> {
     }
 
     fn convert(&mut self, name: &str, row: &Value) -> Value {
-        let (values, selected) = (&row["arguments"]["values"], row["selected"][0].as_str());
+        let values = &row["arguments"]["values"];
+        let selected = row["selected"][0].as_str();
         let mut variable =
             json!({"name": name, "label": row["name"], "description": text(&row["description"])});
         let choices: Vec<(&str, &str)> = match text(&row["arguments"]["type"]) {

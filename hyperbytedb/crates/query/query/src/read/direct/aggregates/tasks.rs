@@ -165,7 +165,8 @@ impl AggregatePlan<'_> {
     /// Adds the row counts from a file footer to the accumulators.
     fn add_known_counts(&self, partial: &mut PartialAggregate, known_counts: &KnownCounts) {
         let start = self.scan.time.first;
-        let (mut slots, mut rows) = (Vec::new(), Vec::new());
+        let mut slots = Vec::new();
+        let mut rows = Vec::new();
         for (series, count) in &known_counts.series {
             let group = self.groups.get(*series);
             if group != NO_GROUP {
@@ -214,7 +215,8 @@ impl AggregatePlan<'_> {
             if group == NO_GROUP {
                 continue;
             }
-            let (mut previous_last, mut bucket_len) = (None, 1);
+            let mut previous_last = None;
+            let mut bucket_len = 1;
             while start < end {
                 let (first, last) = match previous_last {
                     Some(previous_last) => partial.slots.bucket_after(previous_last, times[start]),

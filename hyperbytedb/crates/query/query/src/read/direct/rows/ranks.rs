@@ -89,7 +89,8 @@ fn sort_series(
 ) -> Vec<u32> {
     let mut order: Vec<u32> = (0..).take(series.len()).collect();
     order.sort_unstable_by(|a, b| {
-        let (a, b) = (*a as usize, *b as usize);
+        let a = *a as usize;
+        let b = *b as usize;
         let compare = |tag: &usize| values[*tag].value(a).cmp(values[*tag].value(b));
         let by_tags = leading_tags.iter().map(compare).find(|order| order.is_ne());
         by_tags.unwrap_or_else(|| index.key(series[a]).cmp(index.key(series[b])))

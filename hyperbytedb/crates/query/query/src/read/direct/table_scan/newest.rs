@@ -52,7 +52,8 @@ impl NewestPoints {
         let reader = PointReader::new(view, Vec::new(), context);
         let mut newest = BinaryHeap::new();
         for segment in select_segments(view, &self.ranges, context)?.iter().rev() {
-            let (mut rest, mut length) = (segment.view(view, TimeSpan::ALL), 0_u64);
+            let mut rest = segment.view(view, TimeSpan::ALL);
+            let mut length = 0_u64;
             while let Some(source) = nearest_source(&rest, SeriesEnd::Last)? {
                 context.check()?;
                 let expected = expected_length(&rest, source, self.count - newest.len());

@@ -207,7 +207,8 @@ impl Part<'_> {
                 calls: calls.clone(),
             },
         };
-        let (view, threads) = (self.view.clone(), self.partials.max_threads);
+        let view = self.view.clone();
+        let threads = self.partials.max_threads;
         let units = ScanUnits::with_summaries(view, &scan, true, threads, context)?;
         let batches = match aggregate(&scan, window, &calls, &units, context) {
             // Reduced rows need no memory here, and the SQL engine can spill.
@@ -240,7 +241,8 @@ impl Part<'_> {
 
     /// Reduces the rows of each series and bucket to one.
     fn reduce(&self, rows: &Rows, units: &ScanUnits) -> Result<Vec<ArrayRef>, QueryError> {
-        let (mut cells, mut runs) = (Vec::<Range<usize>>::new(), Vec::<(SeriesId, usize)>::new());
+        let mut cells = Vec::<Range<usize>>::new();
+        let mut runs = Vec::<(SeriesId, usize)>::new();
         for (series, Range { mut start, end }) in rows.by_series() {
             let earlier_cells = cells.len();
             while start < end {

@@ -71,7 +71,8 @@ impl TopPoints {
             window: None,
         };
         let best = candidate_rows(&rows.series, &rows.times, values, top_n)?;
-        let (mut positions, mut rest) = (Vec::new(), best.as_slice());
+        let mut positions = Vec::new();
+        let mut rest = best.as_slice();
         for (_, series) in rows.by_series() {
             let (own, others) =
                 rest.split_at(rest.partition_point(|row| (*row as usize) < series.end));
