@@ -64,7 +64,9 @@ impl Reservation {
     pub fn add(&mut self, bytes: usize) -> Result<()> {
         // An absurd estimate must not overflow the counter.
         let bytes = bytes.min(usize::MAX >> 8);
-        if let Some(limit) = self.limit.as_ref().filter(|_| bytes > 0) {
+        if let Some(limit) = &self.limit
+            && bytes > 0
+        {
             limit.reserve(bytes)?;
         }
         self.bytes += bytes;
@@ -75,7 +77,9 @@ impl Reservation {
     pub fn release(&mut self, bytes: usize) {
         let bytes = bytes.min(self.bytes);
         self.bytes -= bytes;
-        if let Some(limit) = self.limit.as_ref().filter(|_| bytes > 0) {
+        if let Some(limit) = &self.limit
+            && bytes > 0
+        {
             limit.release(bytes);
         }
     }

@@ -165,10 +165,11 @@ struct Planner<'a> {
 impl Planner<'_> {
     /// The operation and its input, if it is a `T` with only one consumer.
     fn unshared<'s, T: Operation>(&self, stream: &'s Stream) -> Option<(&'s T, &'s Stream)> {
-        stream
-            .operation()
-            .filter(|_| !self.shared.contains(&stream.id()))
-            .zip(stream.inputs.first())
+        let operation = stream.operation::<T>()?;
+        if self.shared.contains(&stream.id()) {
+            return None;
+        }
+        Some((operation, stream.inputs.first()?))
     }
 
     /// Rewrites a stream whose inputs are already planned. `None` if no rule applies.
@@ -226,7 +227,10 @@ impl Planner<'_> {
             between.push(below);
             below = next;
         }
-        let scan = below.operation::<Scan>().filter(|_| !filter.keeps_empty)?;
+        let scan = below.operation::<Scan>()?;
+        if filter.keeps_empty {
+            return None;
+        }
         let is_behind_storage = scan.rules <= StorageRules::OnlyFilters && scan.group.is_none();
         let may_optimize = self.settings.optimize && between.is_empty() && scan.group.is_none();
         let split = conditions::split(
@@ -265,20 +269,16 @@ impl Planner<'_> {
             .unshared::<Group>(input)
             .filter(|(Group(grouping), _)| !matches!(grouping, Grouping::Extend(_)));
         let input = earlier.map_or(input, |(_, below)| below);
-        Some(
-            match direct_scan(input)
-                .filter(|_| !columns.iter().any(|column| is_time_or_value(column)))
-            {
-                Some(scan) => source(
-                    stream,
-                    Scan {
-                        group: Some(columns.to_vec()),
-                        ..scan.clone()
-                    },
-                ),
-                None => with_input(stream, input.clone()),
-            },
-        )
+        Some(match direct_scan(input) {
+            Some(scan) if !columns.iter().any(|column| is_time_or_value(column)) => source(
+                stream,
+                Scan {
+                    group: Some(columns.to_vec()),
+                    ..scan.clone()
+                },
+            ),
+            _ => with_input(stream, input.clone()),
+        })
     }
 
     /// Gives the scan below a filter the conditions on tags that its series will have to meet. The filter stays, so the
@@ -299,12 +299,10 @@ impl Planner<'_> {
                 tests
                     .iter_mut()
                     .for_each(|test| test.may_gain_columns = true);
-            } else {
-                self.unshared::<Filter>(below).filter(|_| {
-                    below
-                        .row_wise()
-                        .is_some_and(|step| step.points != PointUse::Any)
-                })?;
+            } else if self.unshared::<Filter>(below).is_none()
+                || below.row_wise()?.points == PointUse::Any
+            {
+                return None;
             }
             between.push(below);
             below = &below.inputs[0];

@@ -147,13 +147,13 @@ impl Scan {
         }
         let mut values = Vector::from_arrow(&series.values)?;
         if rows == 1 {
-            (times, values) = (times.take(&[0])?, values.take(&[0])?);
+            times = times.take(&[0])?;
+            values = values.take(&[0])?;
         }
-        let function = self
-            .aggregate
-            .as_ref()
-            .filter(|_| is_aggregated)
-            .map(|aggregate| aggregate.function);
+        let function = match &self.aggregate {
+            Some(aggregate) if is_aggregated => Some(aggregate.function),
+            _ => None,
+        };
         let partials = match (function, &series.counts) {
             (Some(AggregateFunction::Count), _) => {
                 vec![Column::new(names.weight.clone(), values.clone())]

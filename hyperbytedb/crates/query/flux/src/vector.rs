@@ -447,7 +447,10 @@ impl Vector {
 
     /// A column that sorts like this one, with each string replaced by its rank, so that sorting compares only numbers.
     fn without_strings(&self) -> Result<Self> {
-        let (Self::Varying(source), Some(all)) = (self, self.strings()) else {
+        let Self::Varying(source) = self else {
+            return Ok(self.clone());
+        };
+        let Some(all) = self.strings() else {
             return Ok(self.clone());
         };
         let WordBuffer { words, nulls, .. } = &**source;

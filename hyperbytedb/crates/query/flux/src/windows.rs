@@ -89,7 +89,8 @@ impl WindowGrid {
                 length
             }
         };
-        let (every, period) = (or(every, period), or(period, every));
+        let every = or(every, period);
+        let period = or(period, every);
         if every == Duration::ZERO || every.is_negative() {
             return Err(Error::script(
                 "the argument every, or else period, must be longer than 0s",
@@ -175,12 +176,13 @@ impl WindowGrid {
         let mut after = guess + 1;
         for step in (0..100).map(|power| 1_i128 << power) {
             if ends_after(before) {
-                (before, after) = (before - step, before);
+                after = before;
+                before -= step;
             } else if ends_after(after) {
                 break;
             } else {
                 before = after;
-                after = after + step;
+                after += step;
             }
         }
         while after - before > 1 {

@@ -126,7 +126,10 @@ pub fn forecast<E>(
         every,
     } = request;
     let seasonal = season >= 2;
-    let (Some(first), Some(last)) = (points.first(), points.last()) else {
+    let Some(first) = points.first() else {
+        return Ok(Forecast::default());
+    };
+    let Some(last) = points.last() else {
         return Ok(Forecast::default());
     };
     if request.observed_steps(points).is_none() {

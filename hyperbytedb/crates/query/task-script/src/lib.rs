@@ -51,7 +51,8 @@ impl ScriptBuckets {
         };
         match flux::compile(script, &flux::Options::new(now_ns)) {
             Ok(plan) => {
-                (buckets.reads, buckets.writes) = (plan.reads().to_vec(), plan.writes().to_vec())
+                buckets.reads = plan.reads().to_vec();
+                buckets.writes = plan.writes().to_vec();
             }
             Err(_) if is_placeholder(script) => {}
             Err(error) => return Err(ScriptError::Flux(error.to_string())),

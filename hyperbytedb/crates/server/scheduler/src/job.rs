@@ -95,7 +95,10 @@ impl RunAttempts {
 
     pub fn record(&mut self, verdict: RunVerdict) {
         match verdict {
-            RunVerdict::Advance => (self.failures, self.retry_at) = (0, None),
+            RunVerdict::Advance => {
+                self.failures = 0;
+                self.retry_at = None;
+            }
             RunVerdict::Retry => {
                 let backoff = MIN_BACKOFF.saturating_mul(1 << self.failures.min(16));
                 self.retry_at = Some(Instant::now() + backoff.min(MAX_BACKOFF));

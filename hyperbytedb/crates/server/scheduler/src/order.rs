@@ -133,8 +133,9 @@ impl DependencyOrder {
             });
             let starts = self.min_over_writers(&starts.collect::<Vec<_>>());
             for ((job, wait_from), start) in jobs.iter().zip(&mut wait_times).zip(starts) {
-                let start = start.filter(|_| job.due_ns.is_none_or(|due_ns| due_ns < end));
-                *wait_from = start.into_iter().chain(*wait_from).min();
+                if job.due_ns.is_none_or(|due_ns| due_ns < end) {
+                    *wait_from = start.into_iter().chain(*wait_from).min();
+                }
             }
         }
         wait_times

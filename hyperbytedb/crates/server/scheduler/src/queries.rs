@@ -111,7 +111,9 @@ impl QueryJob {
             );
             self.skipped = Some(skipped);
         }
-        if let Some(times) = run.times.as_ref().filter(|_| self.rewound_to.is_some()) {
+        if let Some(times) = &run.times
+            && self.rewound_to.is_some()
+        {
             let tables =
                 SourceTables::new(&self.definition, engine).target_tables(&self.definition);
             let times = TimeSpan::new(times.start, times.end - 1);
@@ -196,10 +198,10 @@ impl Job for QueryJob {
         wait_from_ns: Option<i64>,
         round: &PlanningRound<'_>,
     ) -> Option<PlannedRun> {
-        let candidate = self
-            .candidate
-            .take()
-            .filter(|_| !attempts.is_backing_off())?;
+        let candidate = self.candidate.take()?;
+        if attempts.is_backing_off() {
+            return None;
+        }
         let run = candidate.plan(wait_from_ns, round.now_ns, round.catch_up_ns)?;
         if run.times.is_none() {
             self.complete(&run, round.context);
@@ -216,10 +218,9 @@ impl Job for QueryJob {
         let id = self.id.clone();
         let context = context.clone();
         let definition = &self.definition;
-        context
-            .engine
-            .with_schema(|schema| id.is_current(schema))
-            .then_some(())?;
+        if !context.engine.with_schema(|schema| id.is_current(schema)) {
+            return None;
+        }
         let ranges = statement_ranges(definition, &mut run);
         let sources = SourceTables::new(definition, &context.engine);
         let parts = sources.split_by_types(&definition.schedule, run.times.clone()?);

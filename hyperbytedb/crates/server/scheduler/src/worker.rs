@@ -132,7 +132,8 @@ impl<J: Job> Scheduler<J> {
 
     /// Replaces `planned` with the runs that may start now, ordered by virtual finish time and then by due time.
     fn plan(&mut self, jobs: &mut JobTable<J>) {
-        let (context, engine) = (&*self.context, &self.context.engine);
+        let context = &*self.context;
+        let engine = &context.engine;
         jobs.reload(engine);
         let now_ns = engine.now_ns();
         // This is read before the arrivals are taken, so that they include every point written before it.

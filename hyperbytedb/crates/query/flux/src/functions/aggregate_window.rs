@@ -21,8 +21,8 @@ pub(crate) struct WholeRange;
 
 impl Operation for WholeRange {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
-        let (bounds, keeps_keys_apart) =
-            (require_bounds(input.bounds)?, input.key == KeyShape::Series);
+        let bounds = require_bounds(input.bounds)?;
+        let keeps_keys_apart = input.key == KeyShape::Series;
         let whole = [(START, bounds.start), (STOP, bounds.stop)]
             .map(|(name, time)| Column::key(name, Value::Time(time)));
         input.rewrite(keeps_keys_apart, move |mut table| {
@@ -90,11 +90,9 @@ impl AggregateWindow {
             let ranges: Vec<_> = windows.into_iter().map(|window| window.rows).collect();
             let operands = self.reduce.operands(&table, order.as_deref())?;
             if is_selector {
-                let original = |row: Row| {
-                    order
-                        .as_ref()
-                        .filter(|_| row != NO_ROW)
-                        .map_or(row, |order| order[row as usize])
+                let original = |row: Row| match &order {
+                    Some(order) if row != NO_ROW => order[row as usize],
+                    _ => row,
                 };
                 rows.extend(
                     self.reduce
@@ -162,7 +160,8 @@ impl AggregateWindow {
 
 impl Operation for AggregateWindow {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
-        let (run, bounds) = (input.run, require_bounds(input.bounds)?);
+        let run = input.run;
+        let bounds = require_bounds(input.bounds)?;
         let mut counter = WindowCounter::new(run);
         input.rewrite(true, move |table| {
             self.apply(table, bounds, &mut counter, run)

@@ -131,7 +131,8 @@ pub(super) fn with_float(table: Table, name: Name, value: f64) -> Table {
 /// The points that `integral` connects. Of rows with the same time, the first one counts. Time may go back only at one
 /// of the [`Table::buffer_starts`].
 fn integral_points(table: &Table, values: &Vector, times: &str) -> Result<Vec<(i64, f64)>> {
-    let (column, times) = (times, table.times(times)?);
+    let column = times;
+    let times = table.times(column)?;
     let floats = values.floats(table.rows);
     let mut points = Vec::new();
     for (row, &time) in times.iter().enumerate() {

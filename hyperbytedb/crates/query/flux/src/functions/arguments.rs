@@ -171,10 +171,8 @@ impl<T: Argument> Argument for List<T> {
     type Read<'a> = Vec<T::Read<'a>>;
 
     fn read<'a>(value: &'a Value, name: &str, call: &Call<'a>) -> Result<Self::Read<'a>> {
-        let (elements, name) = (
-            Array::read(value, name, call)?,
-            format!("{name} has an element that"),
-        );
+        let elements = Array::read(value, name, call)?;
+        let name = format!("{name} has an element that");
         call.charge_steps(elements.len() / 4)?;
         elements
             .iter()

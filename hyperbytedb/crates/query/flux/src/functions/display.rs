@@ -107,9 +107,9 @@ fn show_parts(
             return out.push(&format!("<{}>", value.type_name()));
         }
         other => {
-            return match other.cell().filter(|_| !other.is_null()) {
-                Some(cell) => out.push(&text::to_string(cell)),
-                None => show(out, other, depth),
+            return match other.cell() {
+                Some(cell) if !other.is_null() => out.push(&text::to_string(cell)),
+                _ => show(out, other, depth),
             };
         }
     };

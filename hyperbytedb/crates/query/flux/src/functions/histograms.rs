@@ -44,7 +44,9 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
         }
         let choices = [("error", OnDecrease::Fail), ("force", OnDecrease::Raise), ("drop", OnDecrease::Drop)];
         let on_decrease = choice("onNonmonotonic", onNonmonotonic, &choices)?;
-        let (counts, bounds, result) = (countColumn, upperBoundColumn, valueColumn);
+        let counts = countColumn;
+        let bounds = upperBoundColumn;
+        let result = valueColumn;
         call.then(tables, HistogramQuantile { quantile, counts, bounds, result, min_value: minValue, on_decrease })
     };
 };
@@ -124,7 +126,8 @@ impl HistogramQuantile {
             }
             values => Ok(values.floats(table.rows)),
         };
-        let (bounds, counts) = (floats(&self.bounds)?, floats(&self.counts)?);
+        let bounds = floats(&self.bounds)?;
+        let counts = floats(&self.counts)?;
         let mut bins: Vec<_> = bounds
             .iter()
             .zip(&*counts)
@@ -157,7 +160,10 @@ impl HistogramQuantile {
             bound: self.min_value,
             count: 0.0,
         });
-        Some(match above.first().filter(|_| rank != lower.count) {
+        if rank == lower.count {
+            return Some(lower.bound);
+        }
+        Some(match above.first() {
             Some(upper) if lower.bound == f64::NEG_INFINITY => upper.bound,
             Some(upper) if upper.bound != f64::INFINITY => {
                 lower.bound

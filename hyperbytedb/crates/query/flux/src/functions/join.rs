@@ -269,9 +269,12 @@ impl Join {
             .on
             .iter()
             .filter(|name| !is_constant(left, name) || !is_constant(right, name));
-        let (Some(name), None) = (varying.next(), varying.next()) else {
+        let Some(name) = varying.next() else {
             return false;
         };
+        if varying.next().is_some() {
+            return false;
+        }
         let is_equal = |name: &Name| {
             let cells =
                 [left, right].map(|table| table.find(name).map(|column| column.values.cell(0)));

@@ -36,7 +36,8 @@ pub(super) const TABLE_FUNCTIONS: &[Function] = declare! {
     Tables, call;
     /// Reads the JSON of an answer to InfluxQL, with a table for each series and field.
     "influxdata/influxdb/v1.json"(json: Text) => {
-        let (answer, mut tables) = (parse(call, json.as_bytes())?, Vec::new());
+        let answer = parse(call, json.as_bytes())?;
+        let mut tables = Vec::new();
         let results = answer["results"].as_array().ok_or_else(|| Error::script("the JSON has no array results"))?;
         for series in results.iter().flat_map(|result| elements(&result["series"])) {
             tables.extend(series_tables(call, series)?);

@@ -115,7 +115,8 @@ impl Operation for ListColumns {
                 .filter(|column| column.in_key || !self.key_only)
                 .map(|column| &*column.name)
                 .collect();
-            let (rows, names) = (names.len(), Vector::from_strings(names)?);
+            let rows = names.len();
+            let names = Vector::from_strings(names)?;
             Ok(Some(with_key_columns(
                 table,
                 vec![Column::new(self.column.clone(), names)],

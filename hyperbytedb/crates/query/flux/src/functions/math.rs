@@ -211,7 +211,10 @@ fn bessel(
     x: Option<f64>,
     function: fn(i32, f64) -> f64,
 ) -> Result<Value> {
-    let (Some(order), Some(x)) = (order, x) else {
+    let Some(order) = order else {
+        return Ok(Value::Null);
+    };
+    let Some(x) = x else {
         return Ok(Value::Null);
     };
     if !(-MAX_BESSEL_ORDER..=MAX_BESSEL_ORDER).contains(&order) {

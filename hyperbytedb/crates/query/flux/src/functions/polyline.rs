@@ -65,7 +65,8 @@ impl Threshold {
         let mut distances = vec![0.0; points.len()];
         let mut chords = Vec::from_iter(points.len().checked_sub(1).map(|last| (0, last)));
         if let Some(&(first, last)) = chords.first() {
-            (distances[first], distances[last]) = (f64::INFINITY, f64::INFINITY);
+            distances[first] = f64::INFINITY;
+            distances[last] = f64::INFINITY;
         }
         while let Some((first, last)) = chords.pop() {
             run.check()?;

@@ -156,11 +156,11 @@ fn interpolated(values: &mut [f64], position: impl Fn(f64) -> f64) -> Option<f64
     let last = values.len().checked_sub(1)?;
     let position = position(values.len() as f64).clamp(0.0, last as f64);
     let (_, &mut below, larger) = values.select_nth_unstable_by(position as usize, order);
-    let above = larger
-        .iter()
-        .copied()
-        .min_by(order)
-        .filter(|_| position.fract() > 0.0);
+    let above = if position.fract() > 0.0 {
+        larger.iter().copied().min_by(order)
+    } else {
+        None
+    };
     Some(above.map_or(below, |above| {
         below * (1.0 - position.fract()) + above * position.fract()
     }))
@@ -206,7 +206,10 @@ fn weights(table: &Table) -> Option<Vec<i64>> {
 
 /// The numbers that a mean combines: partial means where there are any, and otherwise `values`.
 fn mean_operands(table: &Table, values: &Vector) -> Result<Vector> {
-    let (Some(means), Some(weights)) = (table.find(PARTIAL_MEAN), table.find(WEIGHT)) else {
+    let Some(means) = table.find(PARTIAL_MEAN) else {
+        return Ok(values.clone());
+    };
+    let Some(weights) = table.find(WEIGHT) else {
         return Ok(values.clone());
     };
     if weights.values.nulls(table.rows).is_none() {
@@ -251,7 +254,8 @@ impl Reduce {
         Ok(match self.reducer {
             Reducer::Count => vec![ignored, Column::new(WEIGHT, result.values)],
             Reducer::Mean => {
-                let (values, weights) = (&mean_operands(table, values)?, weights(table));
+                let values = &mean_operands(table, values)?;
+                let weights = weights(table);
                 let weight = |row: usize| weights.as_ref().map_or(1, |weights| weights[row]);
                 let counts = RowRanges {
                     ranges,
@@ -277,7 +281,8 @@ impl Reduce {
         run: RunContext<'_>,
     ) -> Result<Vec<Row>> {
         let column = table.column(&self.column)?;
-        let (values, kind) = (&column.values, column.values.kind());
+        let values = &column.values;
+        let kind = values.kind();
         let ranges = RowRanges {
             ranges,
             values,
@@ -287,7 +292,8 @@ impl Reduce {
             Reducer::First => ranges.map(|mut rows| rows.next()),
             Reducer::Last => ranges.map(|rows| rows.0.rev().find(|&row| values.is_valid(row))),
             Reducer::Earliest | Reducer::Latest => {
-                let (times, latest) = (table.times(TIME)?, self.reducer == Reducer::Latest);
+                let times = table.times(TIME)?;
+                let latest = self.reducer == Reducer::Latest;
                 ranges.map(|rows| best(rows, |row, other| (times[row] >= times[other]) == latest))
             }
             Reducer::ExactSelector(quantile) => ranges.map(|rows| {
@@ -323,7 +329,8 @@ impl Reduce {
         run: RunContext<'_>,
     ) -> Result<Column> {
         let column = table.column(&self.column)?;
-        let (values, kind) = (&column.values, column.values.kind());
+        let values = &column.values;
+        let kind = values.kind();
         if column.in_key {
             return Err(Error::script(format!(
                 "the column {:?} is in the group key, so it cannot be aggregated",

@@ -109,11 +109,14 @@ fn parse_template<'a>(
         } else {
             Some(rest)
         };
-        if let Some(rest) = rest.filter(|_| !name.is_empty()) {
-            let number = name
-                .parse()
-                .ok()
-                .filter(|_| name == "0" || !name.starts_with('0'));
+        if let Some(rest) = rest
+            && !name.is_empty()
+        {
+            let number = if name == "0" || !name.starts_with('0') {
+                name.parse().ok()
+            } else {
+                None
+            };
             parts.extend(
                 number
                     .or_else(|| group_number(name))

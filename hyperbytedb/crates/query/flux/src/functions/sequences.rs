@@ -333,10 +333,8 @@ impl Interpolate {
                 column.name
             )));
         }
-        let (column, times) = (
-            table.typed_column(VALUE, Type::Float)?,
-            table.ascending_times(TIME)?,
-        );
+        let column = table.typed_column(VALUE, Type::Float)?;
+        let times = table.ascending_times(TIME)?;
         if column.nulls(table.rows).is_some() {
             return Err(Error::script(
                 "_value has a null; filter such rows out first",

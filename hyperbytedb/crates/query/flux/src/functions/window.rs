@@ -132,7 +132,8 @@ impl Windowing {
 
 impl Operation for Windowing {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
-        let (run, bounds) = (input.run, require_bounds(input.bounds)?);
+        let run = input.run;
+        let bounds = require_bounds(input.bounds)?;
         let mut counter = WindowCounter::new(run);
         let parts = input.tables.flat_map(move |table| {
             let parts = table.and_then(|table| self.tables(table, bounds, &mut counter));

@@ -114,10 +114,10 @@ impl Machine<'_> {
 
     /// A call inside the library has no span, so it is attributed to the script's call that led to it.
     fn call_site(&self, function: &'static str, span: Span) -> CallSite {
-        self.caller
-            .get()
-            .filter(|_| span == Span::NONE)
-            .unwrap_or(CallSite { function, span })
+        match self.caller.get() {
+            Some(caller) if span == Span::NONE => caller,
+            _ => CallSite { function, span },
+        }
     }
 
     /// Calls a function value. `span` is that of the call expression.
@@ -287,9 +287,8 @@ impl Machine<'_> {
             return apply(&mut slots);
         }
         // The rows of a column without nulls all have one type.
-        if let Some(Some(tested)) = slots
-            .first_mut()
-            .filter(|_| function.name.starts_with("types."))
+        if function.name.starts_with("types.")
+            && let Some(Some(tested)) = slots.first_mut()
             && let Value::Vector(vector) = tested
             && self.row_count() > 0
             && vector.nulls(self.row_count()).is_none()

@@ -92,9 +92,8 @@ impl Machine<'_> {
                 }
                 result = compute(&current)?;
             }
-            let (Some(kind), Some(cell)) = (result.column_type(), result.cell()) else {
-                return Err(needs_row_by_row());
-            };
+            let kind = result.column_type().ok_or_else(needs_row_by_row)?;
+            let cell = result.cell().ok_or_else(needs_row_by_row)?;
             let builder = match &mut builder {
                 Some(builder) => builder,
                 unset => unset.insert(VectorBuilder::new(kind, rows)?),
@@ -133,7 +132,8 @@ impl Machine<'_> {
             });
         }
         let rows = self.row_count();
-        let (left, right) = (vector(&left, kind)?, vector(&right, kind)?);
+        let left = vector(&left, kind)?;
+        let right = vector(&right, kind)?;
         let nulls = NullBuffer::union(left.nulls(rows).as_ref(), right.nulls(rows).as_ref());
         let has_float =
             kind == Type::Float || left.kind() == Type::Float || right.kind() == Type::Float;
@@ -218,7 +218,8 @@ impl Machine<'_> {
             return Ok(right.clone());
         }
         let rows = self.row_count();
-        let (left, right) = (vector(left, Type::Bool)?, vector(right, Type::Bool)?);
+        let left = vector(left, Type::Bool)?;
+        let right = vector(right, Type::Bool)?;
         let pairs = truths(&left, rows)?.zip(truths(&right, rows)?);
         let results = pairs.map(|(left, right)| {
             operators::apply_logical(decisive, self.has_three_valued_logic, left, right)
@@ -232,7 +233,8 @@ impl Machine<'_> {
             .column_type()
             .or(otherwise.column_type())
             .ok_or_else(needs_row_by_row)?;
-        let (result, otherwise) = (vector(result, kind)?, vector(otherwise, kind)?);
+        let result = vector(result, kind)?;
+        let otherwise = vector(otherwise, kind)?;
         if otherwise.kind() != kind {
             return Err(needs_row_by_row());
         }

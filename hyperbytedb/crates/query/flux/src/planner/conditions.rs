@@ -226,13 +226,16 @@ impl Translator<'_> {
                 else {
                     return None;
                 };
+                if function.name != "contains" {
+                    return None;
+                }
                 let argument = |name: &str| {
                     call.arguments
                         .iter()
                         .find(|(other, _)| &**other == name)
                         .map(|(_, value)| value)
                 };
-                let key = tag(argument("value").filter(|_| function.name == "contains")?)?;
+                let key = tag(argument("value")?)?;
                 let Value::Array(set) = self.constant(argument("set")?)? else {
                     return None;
                 };

@@ -136,7 +136,11 @@ impl Shortcuts {
 
     /// The operation, if it is a `T` with only one consumer.
     fn unshared<'s, T: Operation>(&self, stream: &'s Stream) -> Option<&'s T> {
-        stream.operation().filter(|_| self.uses[&stream.id()] == 1)
+        let operation = stream.operation::<T>()?;
+        if self.uses[&stream.id()] != 1 {
+            return None;
+        }
+        Some(operation)
     }
 
     /// Returns true if a stream consists of a scan and of row-wise steps that may run once for each consumer.

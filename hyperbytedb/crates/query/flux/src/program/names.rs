@@ -76,7 +76,8 @@ impl NameTable {
 
     /// Finds a variable, and captures it in each function between its scope and the current one.
     fn variable(&mut self, name: &Name, span: Span) -> Option<Kind> {
-        let (scope_index, span) = (self.declaring_scope(name)?, self.error_span(span));
+        let scope_index = self.declaring_scope(name)?;
+        let span = self.error_span(span);
         let mut scopes = self
             .outer_scopes
             .iter_mut()

@@ -267,7 +267,8 @@ fn candidates(
     run: RunContext<'_>,
 ) -> Result<Vec<Row>> {
     let values = &table.column(&selector.column)?.values;
-    let (mut rows, mut behind_nan) = (selector.select(table, ranges, run)?, Vec::new());
+    let mut rows = selector.select(table, ranges, run)?;
+    let mut behind_nan = Vec::new();
     for (row, range) in rows.iter_mut().zip(ranges) {
         if *row == NO_ROW {
             *row = range.start as Row;

@@ -223,10 +223,14 @@ impl<'a> FusedRun<'a, '_> {
             let is_ordered = !is_last && !plan.condenser.ignores_order();
             let key = (is_ordered || step_index < plan.checked_steps)
                 .then(|| GroupKey::from_table(&part));
-            if let Some(key) = key.as_ref().filter(|_| step_index < plan.checked_steps) {
+            if let Some(key) = &key
+                && step_index < plan.checked_steps
+            {
                 self.check_columns(step_index, key, &mut part)?;
             }
-            self.keys.extend(key.filter(|_| !is_last));
+            if !is_last {
+                self.keys.extend(key);
+            }
             crate::with_stack(|| self.pass(step_index + 1, part, partials))?;
             self.keys.truncate(step_index);
         }

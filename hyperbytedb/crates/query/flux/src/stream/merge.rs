@@ -108,7 +108,7 @@ impl<'a> Merger<'a> {
         // Waiting until half of the memory can be freed keeps the copying linear.
         let is_due = group.tables.len() > 1
             && group.reclaimable_bytes >= group.retained_bytes.max(MIN_FOLD_BYTES);
-        if let Some(concat) = self.concat.filter(|_| is_due) {
+        if is_due && let Some(concat) = self.concat {
             let KeyGroup {
                 tables,
                 reserved_bytes,

@@ -57,8 +57,12 @@ pub(crate) fn concat_vectors(
     gap: Cell<'_>,
 ) -> Result<Vector> {
     let vectors = || segments.iter().map(|segment| segment.values);
-    let (Some(first), Some(kind)) = (vectors().next(), common_type(name, vectors())?) else {
-        return Ok(Vector::Constant(Value::TypedNull(Type::String)));
+    let no_values = || Vector::Constant(Value::TypedNull(Type::String));
+    let Some(first) = vectors().next() else {
+        return Ok(no_values());
+    };
+    let Some(kind) = common_type(name, vectors())? else {
+        return Ok(no_values());
     };
     let is_like_first =
         |values: &Vector| values.constant().is_some() && values.cell(0) == first.cell(0);

@@ -90,7 +90,10 @@ impl VectorBuilder {
     /// The word that stores a cell. A string is added to the pool.
     #[inline]
     fn word(&mut self, cell: Cell<'_>) -> Result<u64> {
-        let (Cell::String(text), Some(strings)) = (cell, &mut self.strings) else {
+        let Cell::String(text) = cell else {
+            return Ok(cell.word());
+        };
+        let Some(strings) = &mut self.strings else {
             return Ok(cell.word());
         };
         // A run of equal strings is stored once.

@@ -52,10 +52,10 @@ pub struct BackfillJob {
 impl BackfillJob {
     /// The record of the backfill, unless that has ended or its query has changed.
     fn current_record(&self, schema: &Schema) -> Option<Backfill> {
-        let database = schema
-            .databases
-            .get(&self.id.database)
-            .filter(|_| self.id.is_current(schema))?;
+        let database = schema.databases.get(&self.id.database)?;
+        if !self.id.is_current(schema) {
+            return None;
+        }
         let mut backfills = database.backfills.iter();
         let backfill = backfills.find(|backfill| backfill.query == self.id.query.name)?;
         (backfill.created == self.created && backfill.progress.state == BackfillState::Running)
@@ -177,7 +177,10 @@ impl Job for BackfillJob {
         wait_from_ns: Option<i64>,
         _round: &PlanningRound<'_>,
     ) -> Option<()> {
-        (wait_from_ns.is_none() && !attempts.is_backing_off()).then_some(())
+        if wait_from_ns.is_some() || attempts.is_backing_off() {
+            return None;
+        }
+        Some(())
     }
 
     fn start(

@@ -46,10 +46,12 @@ impl QueryDefinition {
                 "not a continuous query: {text}"
             )));
         };
-        let interval = create.select.interval_at(created_ns);
-        let Some(interval) = interval.filter(|_| create.aggregates_by_time()) else {
+        let Some(interval) = create.select.interval_at(created_ns) else {
             return Ok(None);
         };
+        if !create.aggregates_by_time() {
+            return Ok(None);
+        }
         let mut select = *create.select;
         select.pin_offsets(created_ns);
         let lookbacks = select

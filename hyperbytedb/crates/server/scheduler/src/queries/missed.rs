@@ -36,7 +36,10 @@ fn first_due_after(schedule: &Schedule, time_ns: i64) -> i64 {
 /// Returns true if a run that was due between the write and now reads the timestamps of the points.
 fn is_late(schedule: &Schedule, arrival: &Arrival, now_ns: i64) -> bool {
     let due = first_due_after(schedule, arrival.written_ns);
-    let computed = schedule.run_range(due, now_ns).filter(|_| due <= now_ns);
+    if due > now_ns {
+        return false;
+    }
+    let computed = schedule.run_range(due, now_ns);
     computed.is_some_and(|computed| {
         let last_affected = (0..schedule.previous_intervals)
             .fold(arrival.times.last, |time, _| schedule.interval_end(time));

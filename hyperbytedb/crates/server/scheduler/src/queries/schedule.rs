@@ -187,10 +187,8 @@ impl Schedule {
         let buckets = self.month_buckets(1);
         let month = buckets.index(time);
         let offset_in_month = time.saturating_sub(buckets.start(month));
-        let (start, end) = (
-            buckets.start(month - months),
-            buckets.start(month - months + 1),
-        );
+        let start = buckets.start(month - months);
+        let end = buckets.start(month - months + 1);
         // The earlier month may be too short to have that day.
         start
             .saturating_add(offset_in_month)

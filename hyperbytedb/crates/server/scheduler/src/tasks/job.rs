@@ -329,11 +329,14 @@ impl Job for TaskJob {
         let is_catching_up =
             !attempts.is_backing_off() && self.lag.growing_runs < MAX_GROWING_LAG_RUNS;
         let until_ns = attempts.running_since_ns.unwrap_or(i64::MAX);
+        let blocks_readers = if is_catching_up {
+            due_ns.map(|ns| ns.saturating_add(1)..until_ns)
+        } else {
+            None
+        };
         PendingWork {
             due_ns,
-            blocks_readers: due_ns
-                .filter(|_| is_catching_up)
-                .map(|ns| ns.saturating_add(1)..until_ns),
+            blocks_readers,
         }
     }
 
@@ -371,11 +374,14 @@ impl Job for TaskJob {
         run: PlannedRun,
         context: &Arc<JobContext>,
     ) -> Option<impl Future<Output = Self::Outcome> + Send + 'static> {
-        let (context, revision) = (context.clone(), self.revision.clone()?);
+        let context = context.clone();
+        let revision = self.revision.clone()?;
         let stored = context
             .engine
             .with_schema(|schema| Some(schema.organization.tasks.get(&self.id)?.revision));
-        (stored == Some(revision.number)).then_some(())?;
+        if stored != Some(revision.number) {
+            return None;
+        }
         let now_ns = context.engine.now_ns();
         self.was_last_run_requested = matches!(run.cause, RunCause::Request(_));
         if let RunCause::Schedule { skipped } = run.cause {
@@ -436,7 +442,8 @@ impl Job for TaskJob {
                 record.skipped = if is_retried { 0 } else { *skipped }
             }
             RunCause::Request(request) => {
-                (record.id, record.requested_ns) = (request.id, Some(request.requested_ns))
+                record.id = request.id;
+                record.requested_ns = Some(request.requested_ns);
             }
             RunCause::LatePoints(_) => context
                 .late_points

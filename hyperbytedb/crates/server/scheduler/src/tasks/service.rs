@@ -226,7 +226,11 @@ impl TaskService {
         let client = identity.task_owner().ok_or(TaskError::NoOwner)?;
         if takes_over || needs_rights && client == old.owner {
             // Only for the stored script, so that a client cannot probe for buckets with the rights of the previous owner.
-            let previous = Some(&old.owner).filter(|_| task.flux == old.flux);
+            let previous = if task.flux == old.flux {
+                Some(&old.owner)
+            } else {
+                None
+            };
             self.check_owner(identity, previous, &buckets)?;
             task.owner = client;
         } else if needs_rights {
@@ -278,10 +282,10 @@ impl TaskService {
             &ScriptBuckets::find(old_script, self.engine.now_ns())?,
         )?;
         self.check_rights(identity, buckets)?;
-        buckets
-            .is_complete
-            .then_some(())
-            .ok_or(TaskError::UnknownBuckets)
+        if !buckets.is_complete {
+            return Err(TaskError::UnknownBuckets);
+        }
+        Ok(())
     }
 
     fn check_rights(&self, identity: &Identity, buckets: &ScriptBuckets) -> Result<(), FluxError> {

@@ -47,7 +47,8 @@ fn compared_columns(condition: &Closure) -> Result<[Vec<Name>; 2]> {
         let [(BinaryOperator::Equal, second)] = &rest[..] else {
             return None;
         };
-        let (first, second) = (member(first)?, member(second)?);
+        let first = member(first)?;
+        let second = member(second)?;
         match (&*first.0, &*second.0) {
             ("l", "r") => Some((first.1, second.1)),
             ("r", "l") => Some((second.1, first.1)),

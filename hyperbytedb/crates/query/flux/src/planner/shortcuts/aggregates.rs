@@ -44,7 +44,11 @@ pub(super) fn with_aggregate(
     }
     let aggregate = storage_function(&requirement.condenser, keeps_time).map(|function| {
         let can_combine = is_additive || function == AggregateFunction::Any;
-        let tags = relevant_tags(scan, steps, is_additive).filter(|_| can_combine);
+        let tags = if can_combine {
+            relevant_tags(scan, steps, is_additive)
+        } else {
+            None
+        };
         let is_final = requirement.has_same_windows && !has_merge && scan.group.is_none();
         Aggregate {
             window: if let Condenser::Reduce(_, Some(spans)) = &requirement.condenser {
