@@ -54,10 +54,10 @@ fn placeholder_types<'a>(tokens: &[Token<'a>]) -> BTreeMap<&'a str, Vec<&'a str>
             && open.is_symbol('{')
             && colon.is_symbol(':')
         {
-            let data_type = rest
-                .get(1)
-                .filter(|_| outer.text == "Nullable")
-                .unwrap_or(outer);
+            let data_type = match rest.get(1) {
+                Some(inner) if outer.text == "Nullable" => inner,
+                _ => outer,
+            };
             types.entry(name.text).or_default().push(data_type.text);
         }
     }

@@ -250,7 +250,10 @@ fn assignments(text: &str, tokens: &[Token<'_>]) -> Result<(Vec<Assignment>, usi
 
     let mut assignments = Vec::new();
     for item in items {
-        let (Some(first), Some(last)) = (item.first(), item.last()) else {
+        let Some(first) = item.first() else {
+            continue;
+        };
+        let Some(last) = item.last() else {
             continue;
         };
         let name = first.value().into_owned();

@@ -72,7 +72,9 @@ impl ClientTlsFiles {
         if !path.as_os_str().is_empty() {
             trusted.extend(contents.certificates(&path)?);
         }
-        if let Some((chain, _)) = identity.as_ref().filter(|_| self.authorities.is_none()) {
+        if self.authorities.is_none()
+            && let Some((chain, _)) = &identity
+        {
             trusted.extend(chain.iter().cloned());
         }
         let provider = Arc::new(ring::default_provider());

@@ -118,8 +118,10 @@ pub(crate) fn earliest_expiry(chain: &[CertificateDer<'_>]) -> i64 {
 pub(crate) fn expired_message(path: &Path, expires_at: i64) -> Option<String> {
     let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     let now = i64::try_from(now.unwrap_or_default().as_secs()).unwrap_or(i64::MAX);
-    let expiry = chrono::DateTime::from_timestamp(expires_at, 0)
-        .filter(|_| expires_at != 0 && expires_at <= now)?;
+    if expires_at == 0 || expires_at > now {
+        return None;
+    }
+    let expiry = chrono::DateTime::from_timestamp(expires_at, 0)?;
     Some(format!(
         "TLS: the certificate {} expired on {}: replace it",
         path.display(),

@@ -42,7 +42,9 @@ pub fn find_corruption(path: &Path) -> io::Result<LogCorruption> {
     let mut file = File::open(path)?;
     let mut block = Vec::with_capacity(BLOCK_BYTES);
     let mut corruption = LogCorruption::default();
-    let (mut block_offset, mut is_first, mut saw_corrupt_record) = (0_u64, true, false);
+    let mut block_offset = 0_u64;
+    let mut is_first = true;
+    let mut saw_corrupt_record = false;
     loop {
         block.clear();
         let mut reader = (&mut file).take(BLOCK_BYTES as u64);

@@ -172,8 +172,14 @@ fn block_comment_length(bytes: &[u8]) -> Option<usize> {
     let mut offset = 2;
     while depth > 0 {
         match bytes.get(offset..offset + 2)? {
-            b"/*" => (depth, offset) = (depth + 1, offset + 2),
-            b"*/" => (depth, offset) = (depth - 1, offset + 2),
+            b"/*" => {
+                depth += 1;
+                offset += 2;
+            }
+            b"*/" => {
+                depth -= 1;
+                offset += 2;
+            }
             _ => offset += 1,
         }
     }

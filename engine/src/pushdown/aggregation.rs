@@ -133,7 +133,10 @@ pub(super) struct Aggregation {
 impl Aggregation {
     /// Describes a step that consumes `rows` of a table, if it is such an aggregation.
     pub fn from_step(step: &Json, table: &Table, rows: &RowSet) -> Option<Self> {
-        let ("Aggregating", [child]) = (kind(step), list(step, "Plans")) else {
+        if kind(step) != "Aggregating" {
+            return None;
+        }
+        let [child] = list(step, "Plans") else {
             return None;
         };
         let mut cells = Cells::default();
@@ -181,7 +184,10 @@ fn trace<'p>(step: &'p Json, table: &Table, cells: &mut Cells) -> Option<Columns
         };
         return column_names(step).map(column).collect();
     }
-    let child = list(step, "Plans").first().filter(|_| keeps_rows(step))?;
+    let child = list(step, "Plans").first()?;
+    if !keeps_rows(step) {
+        return None;
+    }
     let inputs = trace(child, table, cells)?;
     let (columns, condition) = advance(step, &inputs, |action, arguments| {
         cells.compute(action, arguments)

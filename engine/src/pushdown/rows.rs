@@ -159,7 +159,8 @@ impl RowSet {
 
     /// The rows from `min` to `max` nanoseconds, inclusive.
     pub fn between(min: i128, max: i128) -> Self {
-        let (min, max) = (min.max(i64::MIN.into()), max.min(i64::MAX.into()));
+        let min = min.max(i64::MIN.into());
+        let max = max.min(i64::MAX.into());
         Self::from_ranges((min <= max).then_some(RowRange {
             min_time: min as i64,
             max_time: max as i64,

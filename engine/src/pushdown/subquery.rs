@@ -246,7 +246,8 @@ fn probe_newest(scans: &mut ScanPlan, run: impl Fn(&ScanPlan) -> Option<i64>) ->
     let time = PROBE_ROWS.into_iter().find_map(|count| {
         let mut probe = scans.clone();
         let newest = probe.tables.get_mut(&table_id)?.newest.first_mut()?;
-        (newest.count, newest.rows.is_widened) = (count, false);
+        newest.count = count;
+        newest.rows.is_widened = false;
         // Depending on the settings, no rows give null or 1970.
         run(&probe).filter(|time| *time != 0)
     })?;

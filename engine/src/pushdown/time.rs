@@ -92,7 +92,10 @@ impl TimeExpression {
     /// The time that `constant` stands for in a comparison with this expression, if that is known exactly.
     pub fn exact_time(self, constant: &Constant) -> Option<i64> {
         let (low, high) = self.constant_bounds(constant)?;
-        i64::try_from(low).ok().filter(|_| low == high)
+        if low != high {
+            return None;
+        }
+        i64::try_from(low).ok()
     }
 
     /// The result of a function whose other arguments are `constants`.

@@ -111,7 +111,8 @@ pub(super) fn read_interval(
     Ok(value.and_then(
         |(data_type, text)| match data_type.strip_prefix("Interval") {
             Some(unit) => exact(&text, unit),
-            None => Interval::parse(&text).filter(|_| data_type == "String"),
+            None if data_type == "String" => Interval::parse(&text),
+            None => None,
         },
     ))
 }

@@ -241,7 +241,7 @@ impl<'a> Rewriter<'a> {
             let arguments = outline.arguments(index);
             let has_default = (arguments.get(2))
                 .is_some_and(|default| !outline.is_keyword(default.start, "null"));
-            if let Some(value) = arguments.first().filter(|_| !has_default) {
+            if !has_default && let Some(value) = arguments.first() {
                 // Unlike `toNullable`, this also takes the types that cannot be null, such as arrays.
                 self.edits
                     .wrap(value.clone(), "arrayElementOrNull([", "], 1)");

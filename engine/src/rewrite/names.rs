@@ -59,7 +59,10 @@ fn quoted_name<'a>(outline: &Outline<'a>, span: Span) -> Option<&'a str> {
             && !outline.is_keyword(index.wrapping_sub(1), "as")
             && outline.tokens[index].value().replace(' ', "") == expression
     };
-    let reference = outline.all().find(is_reference).filter(|_| span.len() > 1);
+    if span.len() <= 1 {
+        return None;
+    }
+    let reference = outline.all().find(is_reference);
     reference.map(|index| outline.tokens[index].text)
 }
 

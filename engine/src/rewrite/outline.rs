@@ -245,9 +245,14 @@ impl<'a> Outline<'a> {
             Some(name) if span.len() > 1 && !self.is_operand(last) && !is_last_keyword(&name) => 1,
             _ => 0,
         };
+        let alias = if alias_tokens > 0 {
+            self.name(last)
+        } else {
+            None
+        };
         Item {
             expression: span.start..span.end - alias_tokens,
-            alias: self.name(last).filter(|_| alias_tokens > 0),
+            alias,
         }
     }
 

@@ -211,7 +211,9 @@ impl Executor {
         statement: &Statement<'_>,
         rewritten: Option<String>,
     ) -> Result<Option<String>, EngineError> {
-        if let Some(body) = (rewritten.as_deref()).filter(|_| !self.start.skip_statement_checks) {
+        if !self.start.skip_statement_checks
+            && let Some(body) = rewritten.as_deref()
+        {
             check_read_only(connection, body)?;
             let statement = Statement {
                 body,
@@ -262,7 +264,8 @@ impl Executor {
         if statement.setting_names().any(prevents_planning) {
             return None;
         }
-        let (query, filters) = (statement.query()?, table_filters(statement)?);
+        let query = statement.query()?;
+        let filters = table_filters(statement)?;
         let plan_with = |executor: &Self, action: &dyn Fn(&Planner<'_>) -> ScanPlan| {
             action(&Planner {
                 runner: &executor.runner(connection),
@@ -344,7 +347,10 @@ impl QueryRunner for PlanningRunner<'_> {
         }
         let result = self.connection.query(sql);
         let failure = self.scans.finish();
-        result.ok().filter(|_| failure.is_none())
+        if failure.is_some() {
+            return None;
+        }
+        result.ok()
     }
 }
 

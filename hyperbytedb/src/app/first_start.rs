@@ -120,7 +120,8 @@ async fn forward_children(listener: TcpListener, server: SocketAddr) {
 }
 
 async fn forward_if_child(mut client: TcpStream, server: SocketAddr) -> std::io::Result<()> {
-    let (client_port, server_port) = (client.peer_addr()?.port(), client.local_addr()?.port());
+    let client_port = client.peer_addr()?.port();
+    let server_port = client.local_addr()?.port();
     let lookup = move || peer_process::is_descendant(client_port, server_port);
     // Without `/proc`, every local process gets in, as in InfluxDB's image.
     if !tokio::task::spawn_blocking(lookup).await?.unwrap_or(true) {

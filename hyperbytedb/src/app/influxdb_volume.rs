@@ -59,7 +59,7 @@ pub fn check(config: &Config, influxdb_conf: Option<&Path>) -> Result<(), Volume
     let shares_directory = shares_meta || layout.shares_directory();
     let is_ignored = std::env::var(IGNORE_VARIABLE).is_ok_and(|value| value == "true");
     // This comes first, because a server that was upgraded to 2.x still has its files of 1.x.
-    if let Some(bolt) = find_bolt(config, &layout).filter(|_| !is_ignored) {
+    if !is_ignored && let Some(bolt) = find_bolt(config, &layout) {
         return Err(VolumeError::InfluxDbFiles(v2_advice(
             &bolt,
             config.influxdb2.engine_path.as_deref(),
@@ -79,7 +79,8 @@ fn check_volumes_are_used(layout: &InfluxDbLayout) -> Result<(), VolumeError> {
     let mut unused = DirectoryKind::ALL
         .into_iter()
         .filter_map(|kind| {
-            let (theirs, ours) = (layout.configured(kind)?, layout.node_dir(kind));
+            let theirs = layout.configured(kind)?;
+            let ours = layout.node_dir(kind);
             let is_image_default =
                 layout.variable(kind) == Some(ours) && ours.starts_with(IMAGE_DATA_ROOT);
             (is_image_default && is_in_container(ours) && !is_in_container(&theirs))

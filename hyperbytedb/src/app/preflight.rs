@@ -54,6 +54,9 @@ fn check_writable(file: &Path) -> std::io::Result<()> {
     if file.is_dir() {
         return Err(std::io::ErrorKind::IsADirectory.into());
     }
-    let directory = file.parent().filter(|_| !file.exists());
-    Ok(access(directory.unwrap_or(&file), Access::WRITE_OK)?)
+    let target = match file.parent() {
+        Some(directory) if !file.exists() => directory,
+        _ => file.as_path(),
+    };
+    Ok(access(target, Access::WRITE_OK)?)
 }

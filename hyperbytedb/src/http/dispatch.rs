@@ -228,10 +228,11 @@ impl RouteBackends {
         request: &mut HttpRequest,
         unknown_page: Option<UnknownPage>,
     ) -> Result<HttpResponse, HttpError> {
-        let cluster = self
-            .cluster
-            .as_deref()
-            .filter(|_| is_repeatable(route.action));
+        let cluster = if is_repeatable(route.action) {
+            self.cluster.as_deref()
+        } else {
+            None
+        };
         let retry = RetryAfterMiss::prepare(cluster, request);
         let (error, retry) = match (self.dispatch(route, request, unknown_page).await, retry) {
             (Err(error), Some(retry)) => (error, retry),

@@ -59,10 +59,8 @@ pub async fn handle(
     let wal_id: WalId = header_text(&request.headers, header::ORIGIN_WAL)
         .and_then(|text| text.parse().ok())
         .ok_or_else(|| malformed(format!("the header {} is missing", header::ORIGIN_WAL)))?;
-    let (after, through) = (
-        header_number(&request.headers, header::AFTER)?,
-        header_number(&request.headers, header::THROUGH)?,
-    );
+    let after = header_number(&request.headers, header::AFTER)?;
+    let through = header_number(&request.headers, header::THROUGH)?;
     let gap = header_text(&request.headers, header::GAP) == Some("true");
     let body = request.take_body();
     let is_compressed =

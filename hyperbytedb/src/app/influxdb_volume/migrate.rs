@@ -164,11 +164,9 @@ impl MigrateVolumeCommand {
             let directory = std::path::absolute(directory.clone().unwrap_or_default())?;
             Ok(directory.to_string_lossy().as_ref().into())
         };
-        let (meta, data, wal) = (
-            quote(&self.meta_dir)?,
-            quote(&self.data_dir)?,
-            quote(&self.wal_dir)?,
-        );
+        let meta = quote(&self.meta_dir)?;
+        let data = quote(&self.data_dir)?;
+        let wal = quote(&self.wal_dir)?;
         let path = scratch.join("influxdb.conf");
         let text = format!("[meta]\ndir = {meta}\n[data]\ndir = {data}\nwal-dir = {wal}\n");
         fs::write(&path, text).map(|()| path)

@@ -199,7 +199,11 @@ pub async fn export(
     let selection = parse_selection(&request.parameters)?;
     // An incremental Parquet export may ask for a day of a policy that has been dropped. That is not an error: the
     // response just contains no points.
-    let policy = selection.policy.as_deref().filter(|_| format != "parquet");
+    let policy = if format == "parquet" {
+        None
+    } else {
+        selection.policy.as_deref()
+    };
     check_exists(engine, &selection.database, policy)?;
     // A table that has lost all its files would be left out without an error.
     let complete = engine.check_no_lost_file(|table| {

@@ -66,8 +66,10 @@ pub fn add_headers(headers: &mut HeaderMap, stats: &ScanStatsSnapshot, elapsed: 
 
 /// Adds what the scans of an SQL statement have sent to the SQL engine, if it has any. Call it after [`add_headers`].
 pub fn add_pushdown(headers: &mut HeaderMap, pushdown: &str) {
-    let timing = headers.get(SERVER_TIMING).map(HeaderValue::to_str);
-    let (Some(Ok(timing)), false) = (timing, pushdown.is_empty()) else {
+    if pushdown.is_empty() {
+        return;
+    }
+    let Some(Ok(timing)) = headers.get(SERVER_TIMING).map(HeaderValue::to_str) else {
         return;
     };
     let timing = format!("{timing}, pushdown;desc=\"{pushdown}\"");

@@ -128,10 +128,11 @@ impl RequestTarget {
         let (database, policy) = text.split_once('/').unwrap_or((text, ""));
         engine.with_schema(|schema| {
             let forwarded = || {
-                let target = schema.write_target(database, now_ns).ok();
-                target
-                    .filter(|_| old_names == OldNamePolicy::Forward)?
-                    .bucket(Some(policy))
+                if old_names != OldNamePolicy::Forward {
+                    return None;
+                }
+                let target = schema.write_target(database, now_ns).ok()?;
+                target.bucket(Some(policy))
             };
             match schema.bucket(text).or_else(forwarded) {
                 Some(bucket) if identity.can_use_bucket(Action::Write, &bucket) => {

@@ -110,9 +110,9 @@ impl HttpGate {
 
     /// Checks the credentials of a request. If they are refused, they may have just been created through another node.
     async fn authenticate(&self, request: &Parts, query: &str) -> Result<Identity, AuthError> {
-        let cluster = self.cluster.as_deref();
-        let Some(cluster) = cluster.filter(|_| self.authenticator.is_enabled()) else {
-            return self.authenticator.identify(request, query).await;
+        let cluster = match self.cluster.as_deref() {
+            Some(cluster) if self.authenticator.is_enabled() => cluster,
+            _ => return self.authenticator.identify(request, query).await,
         };
         let seen_index = cluster.applied_index();
         let refusal = match self.authenticator.identify(request, query).await {
@@ -129,10 +129,8 @@ impl HttpGate {
     /// Identifies the user of a request. If this node has no admin, it first catches up with the cluster: the node may
     /// merely have been wiped, restored or just started, and a stranger could otherwise create an admin for all nodes.
     async fn identify_user(&self, request: &Parts) -> Result<Identity, HttpError> {
-        if let Some(cluster) = self
-            .cluster
-            .as_ref()
-            .filter(|_| self.authenticator.is_enabled())
+        if let Some(cluster) = &self.cluster
+            && self.authenticator.is_enabled()
         {
             // The user may have been dropped while this node was down.
             Box::pin(cluster.wait_for_first_catch_up()).await;
@@ -144,11 +142,10 @@ impl HttpGate {
                 COPY_USER,
             ))));
         }
-        let Some(cluster) = self
-            .cluster
-            .as_ref()
-            .filter(|_| identity == Identity::Anonymous)
-        else {
+        if identity != Identity::Anonymous {
+            return Ok(identity);
+        }
+        let Some(cluster) = &self.cluster else {
             return Ok(identity);
         };
         let result = Box::pin(cluster.catch_up()).await;

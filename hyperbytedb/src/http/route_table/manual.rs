@@ -24,7 +24,8 @@ pub fn render_docs() -> String {
     let mut text = String::from(DOCUMENT_HEADER);
     for route in ROUTES {
         // GitHub removes slashes and braces from the anchors of headings.
-        let (path, anchor) = (route.path, route.path.replace(['/', '{', '}'], ""));
+        let path = route.path;
+        let anchor = path.replace(['/', '{', '}'], "");
         let methods = route.methods;
         let access = route.access.description();
         text.push_str(&format!(

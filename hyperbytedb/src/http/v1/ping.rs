@@ -77,7 +77,9 @@ impl HealthProbe<'_> {
         if !is_excused && self.unready_reason().is_some() {
             return Ok(self.health());
         }
-        if let Some((cluster, max_lag)) = self.cluster.zip(max_lag).filter(|_| !is_excused)
+        if !is_excused
+            && let Some(cluster) = self.cluster
+            && let Some(max_lag) = max_lag
             && let Some(reason) = cluster.staleness(max_lag).await
         {
             return Ok(self.verdict(Some(reason)));

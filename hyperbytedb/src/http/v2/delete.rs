@@ -219,10 +219,8 @@ fn build_statement(
         DeleteRules::V1 => BinaryOp::Lt,
         DeleteRules::V2 => BinaryOp::LtEq,
     };
-    let (start, stop) = (
-        parse_time("start", &spec.start)?,
-        parse_time("stop", &spec.stop)?,
-    );
+    let start = parse_time("start", &spec.start)?;
+    let stop = parse_time("stop", &spec.stop)?;
     let mut conditions = vec![
         comparison("time", None, BinaryOp::GtEq, Expr::Integer(start)),
         comparison("time", None, before_stop, Expr::Integer(stop)),

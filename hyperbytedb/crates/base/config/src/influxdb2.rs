@@ -119,10 +119,15 @@ impl V2Container {
             .collect();
         let own_meta = Path::new(IMAGE_DATA_ROOT).join("meta");
         // A node that has data keeps its directories, wherever the settings point now.
-        let with_data = volumes
+        let mut data_root = volumes
             .iter()
             .find(|volume| has_catalog(&volume.join("meta")));
-        let data_root = with_data.or(volumes.first().filter(|_| !has_catalog(&own_meta)));
+        if data_root.is_none() && !volumes.is_empty() && !has_catalog(&own_meta) {
+            data_root = volumes.first();
+        }
+        if data_root.is_some() && is_on_volume(&own_meta) {
+            data_root = None;
+        }
         let has_init_variables = environment.keys().any(|name| name.starts_with(INIT_PREFIX));
         // The image's own configuration keeps the engine on its volume, also if the Bolt file is moved.
         let usual_engine =
@@ -130,9 +135,7 @@ impl V2Container {
         Self {
             has_init_variables,
             has_volume: !volumes.is_empty(),
-            data_root: data_root
-                .filter(|_| !is_on_volume(&own_meta))
-                .map(PathBuf::from),
+            data_root: data_root.map(PathBuf::from),
             server: V2Server {
                 is_replaced: has_init_variables
                     || !volumes.is_empty()
@@ -204,9 +207,12 @@ impl V2Container {
             let origin = &setting.origin;
             // An address that is followed has become a variable.
             if name == BIND_ADDRESS && setting.is_from_file && setting.value != ":8086" {
-                return Some(format!("{origin}: this node already has data and keeps its port; set {BIND_VARIABLE} to change it"));
+                return Some(format!(
+                    "{origin}: this node already has data and keeps its port; set {BIND_VARIABLE} to change it"
+                ));
             }
-            is_unmet(name, &setting.value).then(|| format!("{origin}: the node does not read this setting of InfluxDB 2.x"))
+            is_unmet(name, &setting.value)
+                .then(|| format!("{origin}: the node does not read this setting of InfluxDB 2.x"))
         });
         warnings.collect()
     }

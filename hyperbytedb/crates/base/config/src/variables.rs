@@ -49,10 +49,10 @@ impl KeyOverride {
     /// `variable` excludes the prefix. Returns `None` if InfluxDB has no such key.
     fn parse(variable: &str, value: &str) -> Option<Self> {
         let mut words: Vec<&str> = variable.split('_').collect();
-        let numbered = words
-            .get(1)
-            .filter(|_| is_listener(&words[0].to_lowercase()));
-        let instance = numbered.and_then(|word| parse_index(word));
+        let instance = match words.get(1) {
+            Some(word) if is_listener(&words[0].to_lowercase()) => parse_index(word),
+            _ => None,
+        };
         if instance.is_some() {
             words.remove(1);
         }

@@ -151,5 +151,8 @@ impl AllowedOrigins {
 fn parse_entry(text: &str) -> Option<Site> {
     let url = Url::parse(text).ok()?;
     let is_bare = matches!(url.path(), "" | "/") && !text.contains(['*', '@', '?', '#', ',']);
-    Site::from_url(&url).filter(|_| is_bare)
+    if !is_bare {
+        return None;
+    }
+    Site::from_url(&url)
 }

@@ -107,7 +107,10 @@ impl QueryContext {
     /// The time left until the deadline, if there is one and the clock is running.
     #[must_use]
     pub fn time_left(&self) -> Option<Duration> {
-        let deadline = self.deadline.filter(|_| !self.scan_budget.is_waiting())?;
+        let deadline = self.deadline?;
+        if self.scan_budget.is_waiting() {
+            return None;
+        }
         Some((deadline + self.scan_budget.wait_time()).saturating_duration_since(Instant::now()))
     }
 }

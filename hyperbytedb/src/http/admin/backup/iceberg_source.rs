@@ -22,7 +22,8 @@ pub fn tables(
 ) -> Result<HttpResponse, HttpError> {
     let mut source = NodeSource::new(engine.clone(), Arc::default());
     let name = parameters.get("db").map(|_| parse_name(parameters));
-    let (name, created) = (name.transpose()?, parse_number(parameters, "created")?);
+    let name = name.transpose()?;
+    let created = parse_number(parameters, "created")?;
     let mark = parse_mark(parameters)?;
     let listing = tokio::task::block_in_place(|| match name {
         Some(name) => source
@@ -39,7 +40,8 @@ pub(super) fn rows(
     engine: &Arc<Engine>,
     parameters: &RequestParameters,
 ) -> Result<Export, HttpError> {
-    let (engine, name) = (engine.clone(), parse_name(parameters)?);
+    let engine = engine.clone();
+    let name = parse_name(parameters)?;
     let day = parse_number(parameters, "day")?.ok_or_else(|| missing("day"))?;
     Ok(Export {
         text: "EXPORT iceberg_rows",

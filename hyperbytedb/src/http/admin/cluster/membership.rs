@@ -74,7 +74,8 @@ pub async fn add_node(cluster: &Cluster, request: &mut HttpRequest) -> Result<Va
 /// for, and the client repeats the request.
 pub async fn remove_node(cluster: &Cluster, request: &mut HttpRequest) -> Result<Value, HttpError> {
     let body = parse_json_body(request).await?;
-    let (node_id, wants_progress) = (parse_node_id(&body)?, parse_flag(&body, "progress")?);
+    let node_id = parse_node_id(&body)?;
+    let wants_progress = parse_flag(&body, "progress")?;
     let request = ChangeMembersRequest {
         change: Some(Change::Remove(node_id)),
         remove_addr: body["addr"].as_str().unwrap_or_default().to_string(),

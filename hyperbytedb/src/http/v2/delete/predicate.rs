@@ -87,9 +87,11 @@ pub fn parse(predicate: &str) -> Result<Vec<Condition>, PredicateError> {
         let closed = count(term, TokenKind::Close).checked_sub(count(term, TokenKind::Open));
         let closed = closed.ok_or(PredicateError::Parentheses)?;
         let (term, end) = term.split_at(term.len() - closed);
+        if count(end, TokenKind::Close) != closed {
+            return Err(PredicateError::Parentheses);
+        }
         depth = (depth + opened)
             .checked_sub(closed)
-            .filter(|_| count(end, TokenKind::Close) == closed)
             .ok_or(PredicateError::Parentheses)?;
         conditions.push(parse_comparison(term, predicate)?);
     }

@@ -59,7 +59,8 @@ macro_rules! element {
                 order(array.value(row), other)
             }
             fn compare_rows(array: &$array, a: usize, b: usize) -> Ordering {
-                let (a, b) = (array.value(a), array.value(b));
+                let a = array.value(a);
+                let b = array.value(b);
                 PartialOrd::partial_cmp(&a, &b).unwrap_or(Ordering::Equal)
             }
             fn compare_items(a: &$item, b: &$item) -> Ordering {

@@ -202,11 +202,10 @@ impl Encode for MsgpackEncoder {
                 self.close_series(false);
             }
         }
-        let max_rows = self
-            .options
-            .chunk_rows
-            .filter(|_| !self.statement.single_document);
-        let max_rows = max_rows.map_or(usize::MAX, |rows| rows.max(1));
+        let max_rows = match self.options.chunk_rows {
+            Some(rows) if !self.statement.single_document => rows.max(1),
+            _ => usize::MAX,
+        };
         if chunk.times.is_none() && chunk.values.is_empty() {
             self.open_series(chunk);
         }

@@ -171,8 +171,11 @@ pub fn binary_type(
             ));
         }
     }
-    let (Some(left), Some(right)) = (left, right) else {
-        return Ok(left.or(right));
+    let Some(left) = left else {
+        return Ok(right);
+    };
+    let Some(right) = right else {
+        return Ok(Some(left));
     };
     match result_type(op, left, right) {
         Some(result) => Ok(Some(result)),

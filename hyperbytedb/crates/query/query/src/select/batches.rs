@@ -54,7 +54,8 @@ fn reverse_groups(
 ) -> Result<impl Iterator<Item = Block>, QueryError> {
     let mut buffered = Vec::new();
     for batch in batches {
-        let (batch, mut memory) = (batch?, Reservation::new(context));
+        let batch = batch?;
+        let mut memory = Reservation::new(context);
         memory.grow(batch.bytes())?;
         buffered.push(memory.attach(batch.into_blocks().rev()));
     }

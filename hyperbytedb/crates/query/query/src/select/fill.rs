@@ -193,9 +193,12 @@ impl FillPlan {
             after = (after.max(*row)..series.times.len())
                 .find(has_value)
                 .unwrap_or(series.times.len());
-            let (Some(before), true) = (before, after < series.times.len()) else {
-                out.push(&Value::Null);
-                continue;
+            let before = match before {
+                Some(before) if after < series.times.len() => before,
+                _ => {
+                    out.push(&Value::Null);
+                    continue;
+                }
             };
             let position = GapPosition {
                 current: buckets.position(*time),

@@ -33,7 +33,10 @@ pub fn compute_groups(
     grouping: &Grouping,
     scans: &ScanContext<'_>,
 ) -> Result<Option<Vec<GroupValues>>, QueryError> {
-    let is_independent = |node: &CallNode| matches!(node, CallNode::Bucket { input, .. } if matches!(**input, CallNode::Leaf(_)));
+    let is_independent = |node: &CallNode| match node {
+        CallNode::Bucket { input, .. } => matches!(**input, CallNode::Leaf(_)),
+        _ => false,
+    };
     let is_table = |source: &PlanSource| matches!(source, PlanSource::Table(_));
     if select.limit == 0
         || !scope.dimensions.is_empty()

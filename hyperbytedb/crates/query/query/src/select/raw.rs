@@ -52,7 +52,7 @@ pub(super) fn run_raw<'a>(
         dimensions: scope.dimensions.clone(),
         time: scope.time,
         ascending: scope.ascending,
-        limit: max_rows.filter(|_| tables_only),
+        limit: if tables_only { max_rows } else { None },
         interval: scope.interval,
         allow_mixed_types: true,
         sorted_by_time: false,

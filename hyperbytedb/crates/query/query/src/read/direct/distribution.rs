@@ -199,7 +199,10 @@ impl<V: NumericValue> ValueDistribution<V> {
         let max_count = runs().map(<[V]>::len).max()?;
         let mut runs = runs().filter(|run| run.len() == max_count);
         let value = runs.next()?.first().copied();
-        value.filter(|_| runs.next().is_none())
+        if runs.next().is_some() {
+            return None;
+        }
+        value
     }
 
     pub fn distinct_count(&mut self) -> usize {

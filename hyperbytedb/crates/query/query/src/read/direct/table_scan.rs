@@ -116,7 +116,8 @@ impl<'a> PointReader<'a> {
         mut view: ReadView,
         mut visit: impl FnMut(&Rows, &ScanUnits) -> Result<bool, QueryError>,
     ) -> Result<bool, QueryError> {
-        let (context, budget) = (self.context, &self.context.scan_budget);
+        let context = self.context;
+        let budget = &context.scan_budget;
         view.keep_points_without_columns();
         let units = ScanUnits::from_view(view, &self.scan, true, 1, context)?;
         for unit in &units.list {

@@ -107,10 +107,10 @@ fn typed_candidate_rows<T: ArrowPrimitiveType<Native: NumericValue>>(
 
 /// `None` if there are at most N rows.
 fn nth_best<V: NumericValue>(rows: &mut [(V, u32)], top_n: TopN) -> Option<V> {
-    let index = top_n
-        .count
-        .checked_sub(1)
-        .filter(|_| rows.len() > top_n.count)?;
+    if rows.len() <= top_n.count {
+        return None;
+    }
+    let index = top_n.count.checked_sub(1)?;
     let compare = |(a, _): &(V, u32), (b, _): &(V, u32)| {
         let order = a.partial_cmp(b).unwrap_or(std::cmp::Ordering::Equal);
         if top_n.bottom { order } else { order.reverse() }

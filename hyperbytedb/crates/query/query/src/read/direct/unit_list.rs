@@ -59,7 +59,9 @@ impl UnitList {
         let mut units = Self::on_demand(plan.run_rows);
         let all_rows: u64 = plan.files.iter().map(|file| file.rows).sum();
         for file in &plan.files {
-            if let Some(threads) = stream_threads.filter(|_| view.is_worth_streaming(file)) {
+            if let Some(threads) = stream_threads
+                && view.is_worth_streaming(file)
+            {
                 // Few sections, because each must decompress the series before it.
                 let sections = (threads as u64 * file.rows).div_ceil(all_rows);
                 units.streamed.extend(FileSection::split(file, sections));

@@ -175,11 +175,19 @@ impl ScanUnits {
         max_threads: usize,
         context: &QueryContext,
     ) -> Result<Self, QueryError> {
-        let filter = scan.filter.as_ref().filter(|_| !fully_filtered);
-        let filter = filter.map(|filter| RowFilter::new(&filter.condition, &layout, context));
-        let end = required_end(&scan.output).filter(|_| filter.is_none());
+        let filter = match &scan.filter {
+            Some(filter) if !fully_filtered => {
+                Some(RowFilter::new(&filter.condition, &layout, context))
+            }
+            _ => None,
+        };
+        let mut end = None;
+        let mut limit_scan = None;
+        if filter.is_none() {
+            end = required_end(&scan.output);
+            limit_scan = LimitScan::for_scan(scan, &view);
+        }
         let thread_count = |rows: u64| thread_count(rows, &layout, max_threads);
-        let limit_scan = LimitScan::for_scan(scan, &view).filter(|_| filter.is_none());
         let may_stream =
             matches!(scan.output, ScanOutput::Aggregates { .. }) && should_stream(&view, context);
         if end.is_none() && limit_scan.is_none() {

@@ -200,8 +200,9 @@ fn push_down_table<'a>(
         TableFilter::Where(expr) => Some(predicate::translate(expr)?),
     };
     let (calls, leaf_columns, value_count_pairs) = plan_reader_calls(table, leaves);
-    let (Some(first), false) = (leaves.first(), calls.is_empty()) else {
-        return Ok(Some(Box::new(std::iter::empty())));
+    let first = match leaves.first() {
+        Some(first) if !calls.is_empty() => first,
+        _ => return Ok(Some(Box::new(std::iter::empty()))),
     };
     let scan = Scan {
         table: table.name.clone(),

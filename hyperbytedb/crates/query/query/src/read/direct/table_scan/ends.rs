@@ -91,8 +91,11 @@ impl<'a> EndSearch<'a> {
                 let positions = self.candidates(rows, units)?;
                 Ok(positions.is_empty() || visit(&rows.take(&positions, None), units)?)
             })?;
-            let (true, Some(remainder)) = (goes_on, remainder) else {
-                return Ok(goes_on);
+            if !goes_on {
+                return Ok(false);
+            }
+            let Some(remainder) = remainder else {
+                return Ok(true);
             };
 
             open_series -= self.finish_window();
