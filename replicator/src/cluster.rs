@@ -150,7 +150,9 @@ async fn supervise(node: Arc<Node>, raft: Raft, raft_id: u64) {
     let error = state.err().unwrap_or(Fatal::Panicked);
     tracing::error!(%error, "Raft has failed, so the replicator restarts");
     node.raft.view.send_modify(|view| {
-        (view.is_leader, view.leader, view.lease_ms) = (false, 0, 0);
+        view.is_leader = false;
+        view.leader = 0;
+        view.lease_ms = 0;
     });
     tokio::time::sleep(RESTART_DELAY).await;
     node.alarms.is_outdated.send_replace(true);

@@ -25,8 +25,8 @@ const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(3600);
 /// Refreshes the state of the database twice a second, and logs problems of this node. Never returns.
 pub async fn watch(node: Arc<Node>) {
     let mut last_response_at = Instant::now();
-    let (mut outage_throttle, mut clock_throttle) =
-        (WarningThrottle::default(), WarningThrottle::default());
+    let mut outage_throttle = WarningThrottle::default();
+    let mut clock_throttle = WarningThrottle::default();
     loop {
         refresh_state(&node).await;
         let last_error = node.database_status.last_error.lock().clone();

@@ -169,7 +169,9 @@ async fn compare_with_peer(
     if below != 0 && peer_filters_versions {
         // The flush has put all earlier writes into files, and later ones do not count.
         for pair in &mut pairs {
-            (pair.below, pair.busy_hours, pair.is_busy) = (below, Vec::new(), false);
+            pair.below = below;
+            pair.busy_hours = Vec::new();
+            pair.is_busy = false;
         }
     }
     let database = request.database.as_str();

@@ -280,7 +280,8 @@ pub(super) fn has_complete_member(node: &Node, departing: &str) -> bool {
 /// # Errors
 /// When it does not.
 pub(super) fn check_remaining(node: &Node, departing: &str) -> Result<(), ClusterError> {
-    let (list, members) = (node.member_list(), node.raft.view.borrow().members.clone());
+    let list = node.member_list();
+    let members = node.raft.view.borrow().members.clone();
     if members.is_empty() {
         return Err(ClusterError::new(
             ErrorCode::NoLeader,

@@ -183,9 +183,12 @@ impl PipelineSet {
 
     /// When this node's cluster was founded, if this is the current WAL and the node is in a cluster.
     fn founded_ms(&self) -> Option<u64> {
-        let is_current = |state: &StateResponse| state.log_id == self.queue.wal_id.0;
-        self.node
-            .read_state(|state| founded_ms(state).filter(|_| is_current(state)))
+        self.node.read_state(|state| {
+            if state.log_id != self.queue.wal_id.0 {
+                return None;
+            }
+            founded_ms(state)
+        })
     }
 
     fn cursors(&self) -> (BTreeMap<String, SavedCursor>, u64) {

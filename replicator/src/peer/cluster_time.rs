@@ -128,8 +128,9 @@ fn estimate_time(
         suspect_since: None,
     };
     let median = median.copied().unwrap_or(0);
-    let Some(previous) = previous.filter(|_| offsets.len() < 3) else {
-        return trust(median);
+    let previous = match previous {
+        Some(previous) if offsets.len() < 3 => previous,
+        _ => return trust(median),
     };
     let distance = |offset: &i64| offset.saturating_sub(previous.offset_ns).saturating_abs();
     let nearest = offsets.iter().copied().min_by_key(distance);

@@ -98,7 +98,11 @@ impl PeerDirectory {
             sockets,
             tls,
             scheme,
-            secret: secret.parse().ok().filter(|_| !secret.is_empty()),
+            secret: if secret.is_empty() {
+                None
+            } else {
+                secret.parse().ok()
+            },
             peers: Mutex::default(),
             cluster_time: ClusterTime::new(clock.now_ns().saturating_sub(clock.monotonic_ns())),
             clock,

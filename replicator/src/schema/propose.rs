@@ -161,7 +161,9 @@ async fn try_commit(
             }
         }
     }
-    if let Some(raft) = raft.filter(|_| view.is_leader) {
+    if let Some(raft) = raft
+        && view.is_leader
+    {
         return commit_as_leader(node, &raft, (node.address(), request)).await;
     }
     if view.leader == 0 || view.leader_addr.is_empty() || view.leader_addr == node.address() {

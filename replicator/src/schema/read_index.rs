@@ -33,7 +33,9 @@ pub async fn read_index(node: &Arc<Node>) -> Result<u64, ClusterError> {
 async fn query_leader(node: &Arc<Node>) -> Result<u64, ClusterError> {
     let raft = node.raft.handle.borrow().clone();
     let view = node.raft.view.borrow().clone();
-    if let Some(raft) = raft.filter(|_| view.is_leader) {
+    if let Some(raft) = raft
+        && view.is_leader
+    {
         return local_read_index(&raft).await;
     }
     if view.leader == 0 || view.leader_addr.is_empty() || view.leader_addr == node.address() {

@@ -64,9 +64,8 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
         let sender = heartbeat
             .as_ref()
             .and_then(|heartbeat| heartbeat.introduction.sender.clone());
-        if let Some(heartbeat) = heartbeat
-            .as_ref()
-            .filter(|_| node.is_same_cluster(sender.as_ref()))
+        if let Some(heartbeat) = &heartbeat
+            && node.is_same_cluster(sender.as_ref())
         {
             let peer = &heartbeat.introduction;
             runs_settled_ns = runs_settled_ns.max(peer.runs_settled_ns);

@@ -280,7 +280,10 @@ fn build_view(node: &Node, phase: RaftPhase, is_rejoining: bool) -> FormationVie
         .filter(|address| !is_known(address))
         .map(|address| {
             let reason = node.directory.block_reason(&address);
-            let reason = reason.unwrap_or_else(|| "only one of its two processes responds, or it runs with cluster.enabled = false".into());
+            let reason = reason.unwrap_or_else(|| {
+                "only one of its two processes responds, or it runs with cluster.enabled = false"
+                    .into()
+            });
             (address, reason)
         });
     let unknown_peers = unknown_peers.collect();
@@ -341,7 +344,10 @@ async fn adopt_identity(
 
 async fn initialize(node: &Node, identity: Option<&RaftIdentity>) {
     let raft = node.raft.handle.borrow().clone();
-    let (Some(raft), Some(identity)) = (raft, identity) else {
+    let Some(raft) = raft else {
+        return;
+    };
+    let Some(identity) = identity else {
         return;
     };
     let members: BTreeMap<u64, RaftNode> = identity

@@ -56,9 +56,12 @@ pub async fn run(node: Arc<Node>) {
         }
         let raft = node.raft.handle.borrow().clone();
         let is_leader = node.raft.view.borrow().is_leader;
-        let Some(raft) = raft.filter(|_| is_leader) else {
-            leader_since = None;
-            continue;
+        let raft = match raft {
+            Some(raft) if is_leader => raft,
+            _ => {
+                leader_since = None;
+                continue;
+            }
         };
         let elected_at = *leader_since.get_or_insert_with(Instant::now);
         let may_hand_over =

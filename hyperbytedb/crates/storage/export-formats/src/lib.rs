@@ -58,7 +58,8 @@ fn selected_tables(
     tables.retain(|(name, _)| request.includes(name));
     // The measurement was renamed. Return an error, since an empty response would make a scheduled export delete the
     // files that it has already exported.
-    if let Some(name) = request.measurement.as_ref().filter(|_| tables.is_empty())
+    if tables.is_empty()
+        && let Some(name) = &request.measurement
         && database.measurement_names.is_old_name(name)
     {
         return Err(StorageError::ConcurrentRename(name.clone()));

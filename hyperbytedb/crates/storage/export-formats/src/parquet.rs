@@ -52,7 +52,10 @@ pub fn write_parquet(
     let mut outcome = Ok(());
     engine.visit_points(&table, time, &mut |points| {
         outcome = write_points(&columns, &mut writer, &points);
-        let Some(writer) = writer.as_mut().filter(|_| outcome.is_ok()) else {
+        if outcome.is_err() {
+            return false;
+        }
+        let Some(writer) = writer.as_mut() else {
             return false;
         };
         send(std::mem::take(writer.inner_mut()).into())

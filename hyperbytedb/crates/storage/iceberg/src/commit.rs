@@ -69,7 +69,8 @@ pub fn read_latest_metadata(
 }
 
 fn find_latest_version(store: &FileStore, directory: &TableDirectory) -> Result<Option<u64>> {
-    let (files, prefix) = (store.list(&directory.key("metadata"))?, directory.key(""));
+    let files = store.list(&directory.key("metadata"))?;
+    let prefix = directory.key("");
     let paths = files.keys().filter_map(|key| key.strip_prefix(&prefix));
     Ok(latest_version(paths))
 }
@@ -317,7 +318,8 @@ impl<'a> StoredTable<'a> {
                 .properties
                 .insert(DATABASE_PROPERTY.to_string(), created);
         }
-        let (number, content) = (self.next_version(), serde_json::to_vec(&metadata)?);
+        let number = self.next_version();
+        let content = serde_json::to_vec(&metadata)?;
         // During a long run, others may have committed the next version and even removed it again.
         let base = self.latest.as_ref().map(|latest| latest.number);
         if find_latest_version(self.store, self.directory)? != base {
@@ -348,7 +350,8 @@ impl<'a> StoredTable<'a> {
             return self.remove_table();
         };
         self.update_hint(latest.number)?;
-        let (state, current) = (&latest.state, latest.state.current_paths());
+        let state = &latest.state;
+        let current = state.current_paths();
         let state_path = latest.metadata.properties.get(STATE_PROPERTY);
         let oldest_version = (latest.number).saturating_sub(latest.metadata.earlier_versions());
         self.remove_files(|path, role| match role {

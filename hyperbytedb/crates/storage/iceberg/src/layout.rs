@@ -172,8 +172,10 @@ fn name_role(directory: &str, name: &str) -> Option<FileRole> {
             .contains(&(label, extension)),
         _ => false,
     };
-    let version = parse_exactly(version).filter(|_| is_id && is_kind);
-    version.map(FileRole::WrittenFor)
+    if !is_id || !is_kind {
+        return None;
+    }
+    parse_exactly(version).map(FileRole::WrittenFor)
 }
 
 /// Parses a text only if the value is written in just this way, for example without leading zeros.

@@ -97,7 +97,9 @@ impl<'a> DayStreamDecoder<'a> {
         let mut buffer = Buffer::from(bytes);
         while !buffer.is_empty() {
             let batch = self.decoder.decode(&mut buffer)?;
-            if let Some(schema) = self.decoder.schema().filter(|_| !self.has_header) {
+            if !self.has_header
+                && let Some(schema) = self.decoder.schema()
+            {
                 let header = schema.metadata().get(HEADER_KEY);
                 let header = serde_json::from_str(header.map_or("", String::as_str))?;
                 self.sink.begin(header)?;

@@ -110,7 +110,11 @@ fn update(
             _ => state.provenance.cutoff_ns(listing.now_ns),
         },
         succession,
-        measurement: listing.measurement.filter(|_| is_allowed),
+        measurement: if is_allowed {
+            listing.measurement
+        } else {
+            None
+        },
         warned_days: listing.warned_days,
         refreshed: BTreeSet::new(),
         source,

@@ -139,9 +139,12 @@ fn quarantine_file(
     let _positions = state.positions.lock();
     let is_listed = table.read().files.iter().any(|other| other.id == file.id);
     let created = creation_version(state, &table.stored_name);
-    let Some(created) = created.filter(|_| is_listed && !table.is_dropped()) else {
+    let Some(created) = created else {
         return Ok(());
     };
+    if !is_listed || table.is_dropped() {
+        return Ok(());
+    }
     let mut changes = CatalogTransaction::default();
     changes.remove_file_entry(&table.stored_name, file);
     let lost = LostPoints {

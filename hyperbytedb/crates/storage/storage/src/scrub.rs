@@ -31,7 +31,8 @@ const HASH_MULTIPLIER: u64 = 0x9E37_79B9_7F4A_7C15;
 
 /// Verifies files when they are due, until stopped.
 pub(crate) fn scrub_loop(state: &EngineState) {
-    let (mut last_poll, mut polled_at) = (state.clock.now_ns(), Instant::now());
+    let mut last_poll = state.clock.now_ns();
+    let mut polled_at = Instant::now();
     let mut listed_at = Instant::now();
     let mut returned_files = ReturnedFiles::default();
     let has_repairs = state.replication.source.is_some() || state.data_files.remote().is_some();

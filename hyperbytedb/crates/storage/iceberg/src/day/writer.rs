@@ -173,9 +173,9 @@ fn to_iceberg_type(values: &ArrayRef) -> std::result::Result<ArrayRef, ArrowErro
 }
 
 fn has_value(column: &Column, values: &ArrayRef) -> bool {
-    match values.as_string_opt::<i32>().filter(|_| column.is_tag()) {
-        Some(tags) => tags.iter().flatten().any(|tag| !tag.is_empty()),
-        None => values.null_count() < values.len(),
+    match values.as_string_opt::<i32>() {
+        Some(tags) if column.is_tag() => tags.iter().flatten().any(|tag| !tag.is_empty()),
+        _ => values.null_count() < values.len(),
     }
 }
 

@@ -131,7 +131,9 @@ fn span_digests(
         Some(stored) => stored,
         None => {
             let hourly = compute_digests(snapshot, files, hours, None)?;
-            if let Some(file) = sole_file.filter(|_| hours == span.hours) {
+            if hours == span.hours
+                && let Some(file) = sole_file
+            {
                 snapshot.store_digests(file, &hourly)?;
             }
             hourly
@@ -146,7 +148,11 @@ fn span_digests(
                 .saturating_sub(RECENT_HOURS_CACHED);
         let cache_entry = SpanDigests {
             total: digests.total,
-            hours: digests.hours.clone().filter(|_| is_recent),
+            hours: if is_recent {
+                digests.hours.clone()
+            } else {
+                None
+            },
         };
         cache.put(key, cache_entry);
     }

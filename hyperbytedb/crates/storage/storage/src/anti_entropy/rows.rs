@@ -30,10 +30,13 @@ pub(crate) fn visit_rows(
     visit: &mut dyn FnMut(Bytes) -> bool,
 ) -> Result<()> {
     let created = policy_creation_version(snapshot.state, &name.database, &name.policy);
-    // After a drop, the policy may belong to a newer table with the same name.
-    let Some(created) = created.filter(|_| !snapshot.table.is_dropped()) else {
+    let Some(created) = created else {
         return Ok(());
     };
+    // After a drop, the policy may belong to a newer table with the same name.
+    if snapshot.table.is_dropped() {
+        return Ok(());
+    }
     let time_range = hours_to_time_range(hours);
     let files = snapshot.files_within(time_range);
     snapshot.verify(&files)?;

@@ -83,7 +83,10 @@ impl CommitCounter {
 
     /// Records that the last transaction is on disk.
     pub fn record_commit(&self) {
-        let (Some(wal), Some(db_id)) = (&self.wal, self.db_id) else {
+        let Some(wal) = &self.wal else {
+            return;
+        };
+        let Some(db_id) = self.db_id else {
             return;
         };
         let checkpoint = CatalogCheckpoint {

@@ -235,8 +235,10 @@ impl Migration {
     #[must_use]
     pub fn live_link(&self, database: &str) -> Option<&SourceLink> {
         let record = self.databases.get(database)?;
-        let link = record.link.as_ref();
-        link.filter(|_| record.ownership != Ownership::Dropped)
+        if record.ownership == Ownership::Dropped {
+            return None;
+        }
+        record.link.as_ref()
     }
 
     /// Returns true if a client has dropped a policy or its database.

@@ -14,8 +14,10 @@ impl ResourceId {
     #[must_use]
     pub fn parse(text: &str) -> Option<Self> {
         let is_id = text.len() == 16 && text.bytes().all(|byte| byte.is_ascii_hexdigit());
-        let number = u64::from_str_radix(text, 16).ok();
-        number.filter(|_| is_id).map(Self)
+        if !is_id {
+            return None;
+        }
+        u64::from_str_radix(text, 16).ok().map(Self)
     }
 
     /// The id of an object that was created without one. `names` and `created` must never change, so that all nodes and

@@ -40,7 +40,10 @@ pub(crate) fn next_action(
         let delete_times = tombstones
             .iter()
             .map(|tombstone| tombstone.tombstone.version.millis());
-        let (Some(first), Some(last)) = (delete_times.clone().min(), delete_times.max()) else {
+        let Some(first) = delete_times.clone().min() else {
+            return false;
+        };
+        let Some(last) = delete_times.max() else {
             return false;
         };
         let since = file.record_delete(first);

@@ -153,8 +153,10 @@ fn attribute_error(
 
 /// Returns the time before which the table's rows have expired. Compaction drops these rows.
 fn retained_since(state: &EngineState, table: &Table) -> i64 {
+    if !state.config.retention.enabled {
+        return i64::MIN;
+    }
     let policy = state.policy_for(&table.stored_name);
-    let policy = policy.filter(|_| state.config.retention.enabled);
     let retained_since =
         policy.and_then(|policy| state.removal_cutoff(&table.stored_name, &policy));
     retained_since.unwrap_or(i64::MIN)

@@ -35,7 +35,8 @@ impl<'a> Throttle<'a> {
 
     /// Waits after a chunk of `rows` rows.
     pub fn wait(&mut self, rows: usize) -> std::result::Result<(), CompactionError> {
-        let (state, chunk_ended_at) = (self.state, self.state.monotonic.now());
+        let state = self.state;
+        let chunk_ended_at = state.monotonic.now();
         let bytes = self.bytes_per_row * rows as u64;
         let rate = state.config.compaction.bytes_per_second_max;
         let resume_at = state

@@ -146,9 +146,10 @@ impl InstallPlan {
                 let is_retained = snapshot_keys.contains(&tombstone_key(database, tombstone))
                     || is_purged(tombstone.version);
                 let is_retained = is_retained && !removed_databases.contains(database);
-                let migration = snapshot.migration.as_ref().filter(|_| is_retained);
-                let successor =
-                    migration.and_then(|migration| exempt_migrated_data(tombstone, migration));
+                let successor = match &snapshot.migration {
+                    Some(migration) if is_retained => exempt_migrated_data(tombstone, migration),
+                    _ => None,
+                };
                 if is_retained && successor.is_none() {
                     present.insert(tombstone_key(database, tombstone));
                     continue;

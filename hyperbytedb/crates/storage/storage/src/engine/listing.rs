@@ -85,7 +85,10 @@ impl Engine {
         let policy = table
             .as_ref()
             .and_then(|table| self.state.policy_for(&table.stored_name));
-        let (Some(table), Some(policy)) = (table, policy) else {
+        let Some(table) = table else {
+            return Vec::new();
+        };
+        let Some(policy) = policy else {
             return Vec::new();
         };
         let retained = TimeSpan::new(

@@ -347,9 +347,10 @@ fn load_or_create_identity(state: &EngineState) -> Result<bool> {
                 );
             }
             // A catalog that lost its WAL keeps its id. It gets a new id if the WAL belongs to another catalog.
-            let db_id = stored
-                .filter(|_| is_wal_empty)
-                .map_or_else(random_id, |stored| stored.db_id);
+            let db_id = match stored {
+                Some(stored) if is_wal_empty => stored.db_id,
+                _ => random_id(),
+            };
             let wal_id = random_id();
             state.wal.set_id(wal_id)?;
             let identity = CatalogIdentity { db_id, wal_id };

@@ -112,7 +112,8 @@ impl Engine {
         }
         target.widen_integers |= options.widen_integers;
         if options.ignores_write_window {
-            (target.policy.past_limit_ns, target.policy.future_limit_ns) = (0, 0);
+            target.policy.past_limit_ns = 0;
+            target.policy.future_limit_ns = 0;
         }
         let rejected = match origin {
             // A migration's names are used as given, without forwarding.

@@ -133,9 +133,10 @@ impl SortedRun {
     /// Returns true if a column has a value with this version or a later one.
     #[must_use]
     pub fn has_later_values(&self, column: ColumnId, version: Version) -> bool {
-        let column = self.rows.column(column);
-        let column = column.filter(|_| self.max_version >= version);
-        column.is_some_and(|column| {
+        if self.max_version < version {
+            return false;
+        }
+        self.rows.column(column).is_some_and(|column| {
             let mut rows = (0..self.rows.len()).filter(|row| !column.values.is_null(*row));
             rows.any(|row| self.rows.value_version(column, row) >= version)
         })
@@ -223,9 +224,10 @@ fn series_offsets(rows: &Rows) -> Option<Arc<[SeriesRows]>> {
 /// are evenly spaced, and continues with an exponential search.
 #[must_use]
 pub fn lower_bound(times: &[i64], time: i64) -> usize {
-    let (Some(first), Some(last)) = (times.first(), times.last()) else {
+    let Some(first) = times.first() else {
         return 0;
     };
+    let last = &times[times.len() - 1];
     if time <= *first {
         return 0;
     }

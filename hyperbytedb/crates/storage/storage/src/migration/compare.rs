@@ -228,13 +228,13 @@ impl ExpectedField<'_> {
     ) {
         let times = &rows.times[range.clone()];
         for (source_row, outcome) in self.range.clone().zip(&mut self.outcomes) {
-            let position = times.binary_search(&self.rows.times[source_row]).ok();
-            let Some(row) = position
-                .filter(|_| outcome.is_some())
-                .map(|offset| range.start + offset)
-            else {
+            if outcome.is_none() {
+                continue;
+            }
+            let Ok(offset) = times.binary_search(&self.rows.times[source_row]) else {
                 continue;
             };
+            let row = range.start + offset;
             let values = columns.iter().filter(|column| column.values.is_valid(row));
             let values = values.map(|column| (rows.value_version(column, row), &column.values));
             for (version, _) in values.clone() {

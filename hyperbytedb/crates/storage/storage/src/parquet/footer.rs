@@ -389,7 +389,10 @@ impl Iterator for SeriesSpans {
     type Item = SeriesSpan;
 
     fn next(&mut self) -> Option<SeriesSpan> {
-        let (key, span) = self.reader.current().filter(|_| !self.is_corrupt)?;
+        if self.is_corrupt {
+            return None;
+        }
+        let (key, span) = self.reader.current()?;
         self.sorted &= span.first_row == 0 || self.last_key.as_slice() < key;
         self.last_key.clear();
         self.last_key.extend_from_slice(key);
@@ -412,7 +415,8 @@ fn time_pages(metadata: &ParquetMetaData) -> Option<Vec<TimePage>> {
         .columns()
         .iter()
         .position(|column| column.name() == "time")?;
-    let (bounds, offset_index) = (metadata.column_index()?, metadata.offset_index()?);
+    let bounds = metadata.column_index()?;
+    let offset_index = metadata.offset_index()?;
     let mut pages = Vec::new();
     let mut group_start = 0_u64;
     for (group, row_group) in metadata.row_groups().iter().enumerate() {

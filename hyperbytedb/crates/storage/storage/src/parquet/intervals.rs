@@ -308,7 +308,10 @@ fn take_series(
         let steps = i64::try_from(rows - 1).ok()?;
         time = time.checked_add(step.checked_mul(steps)?)?;
     }
-    (row == end_row && time == span.max_time).then_some(())
+    if row != end_row || time != span.max_time {
+        return None;
+    }
+    Some(())
 }
 
 fn take_positive(rest: &mut &[u8]) -> Option<i64> {

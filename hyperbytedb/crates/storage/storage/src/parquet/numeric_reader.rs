@@ -59,7 +59,11 @@ pub fn read(
         return Err(PageError::Corrupt(TOO_FEW_ROWS_MESSAGE));
     }
     let mut out = ColumnBuilder::with_capacity(row_count.min(MAX_RESERVED_ROWS) as usize);
-    let rows_key = single_rows_key(footer, leaf, rows).filter(|_| use_cache);
+    let rows_key = if use_cache {
+        single_rows_key(footer, leaf, rows)
+    } else {
+        None
+    };
     if let Some(numbers) = rows_key.and_then(|key| footer.page_cache.get(key))
         && numbers.len() as u64 == row_count
     {
@@ -96,7 +100,9 @@ pub fn read(
     if out.bits.len() as u64 != row_count {
         return Err(PageError::Corrupt(TOO_FEW_ROWS_MESSAGE));
     }
-    if let Some(key) = rows_key.filter(|_| out.validity.is_none()) {
+    if out.validity.is_none()
+        && let Some(key) = rows_key
+    {
         footer.page_cache.insert(key, &out.bits);
     }
     Ok(out.into_array(data_type))
@@ -301,7 +307,10 @@ impl ColumnChunkReader<'_> {
 
     fn read_dictionary(&self, buffers: &mut PageBuffers) -> Result<Arc<[i64]>, PageError> {
         let error = PageError::Corrupt("dictionary page is missing");
-        let (Some(offset), Some(first)) = (self.dictionary_offset, self.locations.first()) else {
+        let Some(offset) = self.dictionary_offset else {
+            return Err(error);
+        };
+        let Some(first) = self.locations.first() else {
             return Err(error);
         };
         let key = (self.footer.cache_id, offset);
@@ -357,7 +366,11 @@ impl ColumnChunkReader<'_> {
         out: &mut ColumnBuilder,
     ) -> Result<(), PageError> {
         let parts = self.ranges_in_page(page, rows, header.value_count)?;
-        let cache = self.cache.filter(|_| header.null_count == 0);
+        let cache = if header.null_count == 0 {
+            self.cache
+        } else {
+            None
+        };
         let decode_count = match cache {
             Some(_) => header.value_count,
             None => parts.last().map_or(0, |part| part.end),
@@ -450,9 +463,13 @@ fn end_offset(page: &PageLocation) -> i64 {
 
 /// Replaces the contents of the buffer with a byte range of a file.
 fn read_at(file: &dyn ReadAt, bytes: Range<i64>, out: &mut Vec<u8>) -> Result<(), PageError> {
+    let error = PageError::Corrupt("page index is corrupt");
+    let Ok(from) = u64::try_from(bytes.start) else {
+        return Err(error);
+    };
     let length = usize::try_from(bytes.end.saturating_sub(bytes.start));
-    let (Ok(from), Ok(length @ ..=MAX_READ_BYTES)) = (u64::try_from(bytes.start), length) else {
-        return Err(PageError::Corrupt("page index is corrupt"));
+    let Ok(length @ ..=MAX_READ_BYTES) = length else {
+        return Err(error);
     };
     out.clear();
     out.resize(length, 0);

@@ -92,10 +92,8 @@ impl SpillFile {
             io::Result::Ok(Buffer::from_vec(bytes))
         };
         let nulls = read_next(location.lengths[0])?;
-        let (values, offsets) = (
-            read_next(location.lengths[1])?,
-            read_next(location.lengths[2])?,
-        );
+        let values = read_next(location.lengths[1])?;
+        let offsets = read_next(location.lengths[2])?;
         let nulls = (location.lengths[0] > 0)
             .then(|| NullBuffer::new(BooleanBuffer::new(nulls, 0, location.rows)));
         Ok(match location.data_type {

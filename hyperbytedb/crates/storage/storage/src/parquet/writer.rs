@@ -283,9 +283,10 @@ impl FileWriter {
 
     /// Records the next rows of a series.
     fn record_series(&mut self, key: Vec<u8>, times: &[i64]) {
-        let (Some(min_time), Some(max_time)) = (times.first(), times.last()) else {
+        let Some(min_time) = times.first() else {
             return;
         };
+        let max_time = &times[times.len() - 1];
         match self.group.ranges.last_mut() {
             Some(range) if range.key == key => {
                 range.rows += times.len() as u64;

@@ -86,7 +86,11 @@ impl FilePart {
                     series: range.series,
                     first_row,
                     rows,
-                    times: range.times.filter(|_| rows == range.rows),
+                    times: if rows == range.rows {
+                        range.times
+                    } else {
+                        None
+                    },
                 };
                 match parts.last_mut() {
                     Some(part) if part.rows + rows <= max_rows => part.push(piece),
@@ -212,7 +216,11 @@ impl FilePart {
                     series: range.series,
                     first_row,
                     rows: count,
-                    times: range.times.filter(|_| count == range.rows),
+                    times: if count == range.rows {
+                        range.times
+                    } else {
+                        None
+                    },
                 });
             }
         }
@@ -339,7 +347,8 @@ impl ReadView {
     /// Like [`ReadView::read_part`], but returns the columns as stored, without casts, and with versions for merging.
     pub(crate) fn read_part_to_merge(&self, part: &FilePart, columns: &[ColumnId]) -> Result<Rows> {
         let footer = self.data_files.footer_for_rows(&part.file)?;
-        let (file, projection) = (&part.file, self.file_projection(&part.file, columns));
+        let file = &part.file;
+        let projection = self.file_projection(file, columns);
         let data = &self.data_files;
         data.read(
             file,

@@ -125,7 +125,8 @@ fn page_bounds(
 ) -> Option<PageBounds> {
     match (index, field_type) {
         (ColumnIndexMetaData::DOUBLE(index), FieldType::Float) => {
-            let (low, high) = (*index.min_value(page)?, *index.max_value(page)?);
+            let low = *index.min_value(page)?;
+            let high = *index.max_value(page)?;
             (low <= high).then_some(PageBounds::Float(low, high))
         }
         (ColumnIndexMetaData::INT64(index), FieldType::Integer | FieldType::Unsigned) => {
@@ -133,7 +134,8 @@ fn page_bounds(
                 FieldType::Unsigned => i128::from(bits.cast_unsigned()),
                 _ => i128::from(*bits),
             };
-            let (low, high) = (widen(index.min_value(page)?), widen(index.max_value(page)?));
+            let low = widen(index.min_value(page)?);
+            let high = widen(index.max_value(page)?);
             (low <= high).then_some(PageBounds::Integer(low, high))
         }
         _ => None,

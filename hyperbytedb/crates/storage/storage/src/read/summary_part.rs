@@ -302,10 +302,8 @@ impl PartReader<'_> {
         field_type: FieldType,
         nulls: Option<NullBuffer>,
     ) -> io::Result<ArrayRef> {
-        let (index, column) = (
-            &self.part.source.index,
-            BlockColumn::Field(field, statistic),
-        );
+        let index = &self.part.source.index;
+        let column = BlockColumn::Field(field, statistic);
         let numbers = self.read_column(column)?;
         let decimals = index
             .chunk(self.part.segment, column)
@@ -335,7 +333,10 @@ impl PartReader<'_> {
                 let strings = &index.fields[field].strings;
                 let text = |(block, number): (usize, &i64)| {
                     let has_value = nulls.as_ref().is_none_or(|nulls| nulls.is_valid(block));
-                    strings.get(*number as usize).filter(|_| has_value)
+                    if !has_value {
+                        return None;
+                    }
+                    strings.get(*number as usize)
                 };
                 Arc::new(
                     numbers

@@ -159,10 +159,12 @@ impl ReadView {
                 .columns
                 .iter()
                 .position(|stored| stored.physical == column.physical);
-            let Some(position) = position.filter(|_| !self.is_field_dropped(file, &column.name))
-            else {
+            let Some(position) = position else {
                 continue;
             };
+            if self.is_field_dropped(file, &column.name) {
+                continue;
+            }
             let is_stored =
                 index.fields[position].has_statistic(call.statistic.into(), call.field_type);
             if !is_stored || file.columns[position].field_type != call.field_type || found.is_some()

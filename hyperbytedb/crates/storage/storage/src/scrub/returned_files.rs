@@ -92,7 +92,8 @@ fn read_series(state: &EngineState, table: &Table, file: &FileEntry) -> Result<V
     }
     data.verify(file)?;
     let footer = data.footer_uncached(file)?;
-    let (mut series, mut keys) = (data.series_reader(file, &footer)?, Vec::new());
+    let mut series = data.series_reader(file, &footer)?;
+    let mut keys = Vec::new();
     while let Some((key, _)) = series.current() {
         keys.push(key.to_vec());
         let advanced = series.advance();

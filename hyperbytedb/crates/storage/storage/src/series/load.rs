@@ -187,7 +187,8 @@ impl TagValuesBuilder {
 
     /// The position of a known value. A new value must be appended to `values` next.
     fn find_or_reserve(&mut self, value: &str, hasher: &RandomState) -> Option<u32> {
-        let (values, count) = (&self.values, self.values.len() as u32);
+        let values = &self.values;
+        let count = values.len() as u32;
         let value_at = |position: &u32| values[*position as usize].0.as_str();
         let hash_at = |position: &u32| hasher.hash_one(value_at(position));
         if self.positions.is_empty() {

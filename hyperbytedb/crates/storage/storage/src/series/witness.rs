@@ -117,10 +117,10 @@ impl<'a> WitnessSearch<'a> {
         groups: impl Iterator<Item = Option<SeriesRef<'g>>>,
         count: usize,
     ) -> Option<Vec<SeriesId>> {
-        let spend = |steps| (self.allowance.spend(steps) && self.budget.spend(steps)).then_some(());
+        let spend = |steps| self.allowance.spend(steps) && self.budget.spend(steps);
         let overlaps = |test: &OverlapTest<'_>, group| {
             let (overlaps, steps) = test.run(group);
-            spend(steps).map(|()| overlaps)
+            spend(steps).then_some(overlaps)
         };
         let candidates = OverlapTest::new(&self.candidates);
         let witnesses = OverlapTest::new(&self.witnesses);
@@ -137,7 +137,9 @@ impl<'a> WitnessSearch<'a> {
             if witnessed + sampled / self.sample_len >= count {
                 break;
             }
-            spend(VALUE_STEPS)?;
+            if !spend(VALUE_STEPS) {
+                return None;
+            }
             let Some(group) = group else {
                 continue;
             };
@@ -151,10 +153,14 @@ impl<'a> WitnessSearch<'a> {
             sampled += 1;
             let end = sample.len() + self.sample_len;
             for id in group.newest_first() {
-                spend(1)?;
+                if !spend(1) {
+                    return None;
+                }
                 if self.candidates.contains(id) {
                     // The test itself charges the budget.
-                    self.allowance.spend(SAMPLE_STEPS).then_some(())?;
+                    if !self.allowance.spend(SAMPLE_STEPS) {
+                        return None;
+                    }
                     sample.push(id);
                 }
                 if sample.len() == end {

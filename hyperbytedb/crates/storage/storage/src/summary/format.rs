@@ -180,7 +180,8 @@ impl SummaryIndex {
         let stored: StoredIndex = serde_json::from_slice(&zstd::decode_all(bytes).ok()?).ok()?;
         let list = series_ranges::decode(&stored.series)?;
         let mut segments = Vec::with_capacity(stored.segments.len());
-        let (mut first_series, mut first_block) = (0_usize, 0);
+        let mut first_series = 0_usize;
+        let mut first_block = 0;
         for count in stored.segments {
             let end = first_series
                 .checked_add(count)
@@ -190,7 +191,8 @@ impl SummaryIndex {
                 series: first_series..end,
                 blocks: first_block..last.first_row + last.rows,
             });
-            (first_series, first_block) = (end, last.first_row + last.rows);
+            first_series = end;
+            first_block = last.first_row + last.rows;
         }
         let mut offset = 0;
         let locate = |(length, checksum, decimals): (u32, u32, Option<u8>)| {

@@ -101,7 +101,8 @@ impl SegmentBlocks {
         for (series, Range { mut start, end }) in rows.by_series() {
             while start < end {
                 let time = rows.times[start];
-                let (number, last) = (time.div_euclid(block_ns), block_last(time, block_ns));
+                let number = time.div_euclid(block_ns);
+                let last = block_last(time, block_ns);
                 let count = rows.times[start..end]
                     .partition_point(|time| *time <= last)
                     .max(1);
@@ -166,7 +167,8 @@ impl<'a> SummaryWriter<'a> {
             ..
         } = *self.job;
         let mut reader = data_files.series_reader(file, self.footer)?;
-        let (mut segment, mut max_blocks) = (Vec::new(), 0);
+        let mut segment = Vec::new();
+        let mut max_blocks = 0;
         while let Some((key, span)) = reader.current() {
             segment.push((key.to_vec(), span));
             let [first, last] =
@@ -250,8 +252,8 @@ impl<'a> SummaryWriter<'a> {
         } = *self.job;
         let project = |field: usize| (field as ColumnId, file.columns[field].physical.clone());
         let projection: Vec<_> = fields.clone().map(project).collect();
-        let (mut blocks, mut statistics) =
-            (SegmentBlocks::default(), vec![Vec::new(); fields.len()]);
+        let mut blocks = SegmentBlocks::default();
+        let mut statistics = vec![Vec::new(); fields.len()];
         for ranges in reads {
             if is_cancelled() {
                 return Err(StorageError::Stopped("the summary was cancelled".into()));

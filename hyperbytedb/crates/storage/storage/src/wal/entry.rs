@@ -409,7 +409,9 @@ fn split_name(bytes: &[u8]) -> Option<(&str, &[u8])> {
 /// # Errors
 /// When the entry is corrupt or of an unknown format.
 pub fn decode_entry(bytes: &[u8]) -> std::result::Result<WalEntry, EntryDecodeError> {
-    if let Some(format) = bytes.first().filter(|_| names_offset(bytes).is_none()) {
+    if let Some(format) = bytes.first()
+        && names_offset(bytes).is_none()
+    {
         return Err(EntryDecodeError::UnknownFormat(*format));
     }
     let header = decode_header(bytes).ok_or(EntryDecodeError::InvalidHeader)?;
@@ -425,7 +427,8 @@ pub fn decode_entry(bytes: &[u8]) -> std::result::Result<WalEntry, EntryDecodeEr
     match (header.is_marker, payload.len()) {
         (false, _) if header.has_versions => {
             let (batch, versions) = decode_rows(payload)?;
-            (entry.batch, entry.versions) = (batch, Some(versions));
+            entry.batch = batch;
+            entry.versions = Some(versions);
         }
         (false, _) => {
             let start = header.migrated_version.map_or(0, |_| size_of::<Version>());
@@ -434,11 +437,8 @@ pub fn decode_entry(bytes: &[u8]) -> std::result::Result<WalEntry, EntryDecodeEr
         }
         (true, 0) => {}
         (true, _) => {
-            let after = read_u64(payload, 0);
-            let through = read_u64(payload, 8);
-            let (Some(after), Some(through)) = (after, through) else {
-                return Err(EntryDecodeError::TruncatedGap);
-            };
+            let after = read_u64(payload, 0).ok_or(EntryDecodeError::TruncatedGap)?;
+            let through = read_u64(payload, 8).ok_or(EntryDecodeError::TruncatedGap)?;
             entry.gap = Some(WalGap { after, through });
         }
     }

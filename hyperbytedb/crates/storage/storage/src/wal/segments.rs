@@ -187,7 +187,9 @@ impl Wal {
     /// The segment for entries from `first` on. Creates one if there is none or the last one is full.
     fn open_segment(&self, segments: &mut Segments, first: u64) -> Result<String> {
         let current = segments.starts.last().copied();
-        if let Some(current) = current.filter(|_| segments.is_open) {
+        if segments.is_open
+            && let Some(current) = current
+        {
             if segments.bytes < SEGMENT_BYTES {
                 return Ok(segment_name(current));
             }

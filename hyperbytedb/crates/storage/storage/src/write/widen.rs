@@ -27,7 +27,8 @@ pub(super) fn widen(table: &mut PointTable, name: &str, rows: &[usize]) {
             let integer_present = field.present.get_or_insert_with(|| vec![true; row_count]);
             for row in rows {
                 if std::mem::take(&mut integer_present[*row]) && !float_present[*row] {
-                    (values[*row], float_present[*row]) = (float_at(*row), true);
+                    values[*row] = float_at(*row);
+                    float_present[*row] = true;
                 }
             }
         }
