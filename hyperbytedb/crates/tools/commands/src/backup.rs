@@ -155,10 +155,11 @@ pub(crate) fn create_backup(
     let path = format!("/api/v1/backup?id={id}&copied={}", result.is_ok());
     // If this fails, the node ends the backup by itself after a while.
     let _ignored = session.send(Method::DELETE, &path, "", Bytes::new(), FILE_TIMEOUT);
-    let ((files_copied, bytes_copied), name) = (result?, &backup.name);
+    let (files_copied, bytes_copied) = result?;
     if let Some(keep) = command.keep {
         prune_backups(store, &backup.manifest, keep.max(1))?;
     }
+    let name = &backup.name;
     let total_bytes: u64 = backup.manifest.files().map(|file| file.bytes).sum();
     if command.json {
         print_json(&serde_json::json!({

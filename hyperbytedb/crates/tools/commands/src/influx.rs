@@ -235,8 +235,12 @@ fn connection_from_flags(flags: &GoFlags) -> Result<Connection, FlagError> {
     };
     let scheme = if flags.is_set("ssl") { "https" } else { "http" };
     let accepts_any_certificate = flags.is_set("unsafeSsl");
-    // Go programs read this variable.
-    let trusted = environment_variable("SSL_CERT_FILE").filter(|_| !accepts_any_certificate);
+    let trusted = if accepts_any_certificate {
+        None
+    } else {
+        // Go programs read this variable.
+        environment_variable("SSL_CERT_FILE")
+    };
     let connection = Connection::from_url(&format!("{scheme}://{host}:{port}/{prefix}"), trusted)
         .map_err(|_| FlagError::InvalidValue("path-prefix", "the path of a URL"))?;
     Ok(connection

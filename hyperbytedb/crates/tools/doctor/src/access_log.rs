@@ -128,9 +128,10 @@ fn record(queries: &mut HashMap<String, LoggedQuery>, request: Request) -> Resul
 
 /// `None` if the line is not about a client's query.
 fn parse_line(line: &[u8]) -> Option<Result<Request, SkipReason>> {
-    let parts = REQUEST_PATTERN
-        .captures(line)
-        .filter(|_| !DOCTOR_PATTERN.is_match(line))?;
+    let parts = REQUEST_PATTERN.captures(line)?;
+    if DOCTOR_PATTERN.is_match(line) {
+        return None;
+    }
     if parts.get(4).is_none() {
         return Some(Err(SkipReason::Truncated));
     }

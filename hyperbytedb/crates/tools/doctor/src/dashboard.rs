@@ -106,15 +106,19 @@ impl Dashboards {
         for element in array_member(content, "elements").iter().chain([content]) {
             has_panel |= self.add_library_panel(element, &DataSources::default());
         }
-        has_panel.then_some(()).ok_or(DashboardError::UnknownFormat)
+        if has_panel {
+            Ok(())
+        } else {
+            Err(DashboardError::UnknownFormat)
+        }
     }
 
     /// Returns false if `element` is not a library panel.
     fn add_library_panel(&mut self, element: &Value, sources: &DataSources) -> bool {
-        let Some(uid) = element["uid"]
-            .as_str()
-            .filter(|_| element["model"].is_object())
-        else {
+        if !element["model"].is_object() {
+            return false;
+        }
+        let Some(uid) = element["uid"].as_str() else {
             return false;
         };
         let panel = Panel::from_classic(&element["model"], sources, &[]);
@@ -203,9 +207,10 @@ fn collect_panels(parent: &Value, sources: &DataSources, repeats: &[String], out
 /// Replaces `${NAME}` by the default of each constant in `__inputs`, as Grafana does when it imports a dashboard.
 fn substitute_inputs(model: &mut Value) {
     let constants = array_member(model, "__inputs").iter().filter_map(|input| {
-        let value = input["value"]
-            .as_str()
-            .filter(|_| input["type"] == "constant")?;
+        if input["type"] != "constant" {
+            return None;
+        }
+        let value = input["value"].as_str()?;
         Some((
             format!("${{{}}}", string_member(input, "name")),
             value.to_string(),

@@ -26,7 +26,10 @@ pub fn cells_equal(old: &Value, new: &Value, is_typed: bool) -> bool {
 /// Compares two numbers as floats.
 #[must_use]
 pub fn is_close(old: &Number, new: &Number) -> bool {
-    let (Some(old), Some(new)) = (old.as_f64(), new.as_f64()) else {
+    let Some(old) = old.as_f64() else {
+        return false;
+    };
+    let Some(new) = new.as_f64() else {
         return false;
     };
     let is_near = (old - new).abs() <= RELATIVE_TOLERANCE * old.abs().max(new.abs());

@@ -88,8 +88,10 @@ impl Request {
     /// The statements of a query.
     #[must_use]
     pub fn statements(&self) -> Option<String> {
+        if !self.path().ends_with("/query") {
+            return None;
+        }
         self.parameter("q")
-            .filter(|_| self.path().ends_with("/query"))
     }
 
     /// The same request with other statements.

@@ -74,7 +74,11 @@ impl PrecisionCheck {
     pub fn new(input: &DetectedInput<'_>, command: &ImportCommand) -> Self {
         // The precision of these files is known.
         let is_known = input.is_own_export || input.plan.is_some();
-        let precision = Precision::parse(input.precision).ok().filter(|_| !is_known);
+        let precision = if is_known {
+            None
+        } else {
+            Precision::parse(input.precision).ok()
+        };
         Self {
             end_of_1970: precision.map(|precision| 365 * DAY_NS / precision.nanoseconds()),
             microseconds: if command.bucket.is_some() { "us" } else { "u" },

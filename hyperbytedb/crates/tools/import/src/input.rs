@@ -111,7 +111,10 @@ impl InputFile {
             || self.path.starts_with("/dev/fd")
             || self.path == Path::new("/dev/stdin")
             || self.path.starts_with("/proc");
-        let stem = self.uncompressed_name().file_stem().filter(|_| !is_pipe)?;
+        if is_pipe {
+            return None;
+        }
+        let stem = self.uncompressed_name().file_stem()?;
         Some(stem.to_string_lossy().into_owned())
     }
 
@@ -159,10 +162,11 @@ impl InputFile {
             .path
             .extension()
             .is_some_and(|extension| extension.eq_ignore_ascii_case("gz"));
-        self.path
-            .file_stem()
-            .filter(|_| is_gzip)
-            .map_or(&self.path, Path::new)
+        if is_gzip && let Some(stem) = self.path.file_stem() {
+            Path::new(stem)
+        } else {
+            &self.path
+        }
     }
 
     /// An error that contains the name of the file.
@@ -189,7 +193,11 @@ impl InputFile {
         if !metadata.is_file() {
             return self.decode(Box::new(PipeReader::new(file)?), None, self.encoding);
         }
-        let length = Some(metadata.len()).filter(|_| !is_standard_input(&self.path));
+        let length = if is_standard_input(&self.path) {
+            None
+        } else {
+            Some(metadata.len())
+        };
         self.decode(Box::new(file), length, self.encoding)
     }
 
@@ -233,7 +241,7 @@ impl InputFile {
             has_points: text.has_points(),
             is_own_export: text.is_own_export(),
             reader: Box::new(BufReader::with_capacity(BUFFER_BYTES, text)),
-            length: length.filter(|_| !is_gzip),
+            length: if is_gzip { None } else { length },
         })
     }
 

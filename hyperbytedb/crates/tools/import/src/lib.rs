@@ -349,8 +349,13 @@ impl ImportCommand {
     }
 
     fn csv_options(&self, input: &InputFile) -> CsvOptions {
+        let default_measurement = if self.bucket.is_none() {
+            input.stem()
+        } else {
+            None
+        };
         CsvOptions {
-            default_measurement: input.stem().filter(|_| self.bucket.is_none()),
+            default_measurement,
             precision: self.precision.clone(),
             ..self.csv.options()
         }
@@ -463,10 +468,8 @@ impl ImportCommand {
         }
         let read_failures = read_failures?;
         // Keep the progress file after a read error, since a truncated input may be complete on the next attempt.
-        if let Some(progress) = shared
-            .completion
-            .into_progress()
-            .filter(|_| read_failures.read_error.is_none())
+        if let Some(progress) = shared.completion.into_progress()
+            && read_failures.read_error.is_none()
         {
             progress.remove()?;
         }

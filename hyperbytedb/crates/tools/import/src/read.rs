@@ -265,8 +265,8 @@ impl BatchReader<'_> {
             Some(mut redirect) => redirect.map_database(name)?,
             None => name.to_string(),
         };
-        (self.checkpoint.database, self.checkpoint.policy) =
-            (Some(database), self.import.retention_policy.clone());
+        self.checkpoint.database = Some(database);
+        self.checkpoint.policy = self.import.retention_policy.clone();
         Ok(())
     }
 

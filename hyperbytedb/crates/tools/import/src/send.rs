@@ -158,9 +158,10 @@ impl BatchSender<'_> {
         lines: &[BatchLine],
         start: usize,
     ) -> Result<(), ConnectionError> {
-        let (Some(first), Some(last)) = (lines.first(), lines.last()) else {
+        let Some(first) = lines.first() else {
             return Ok(());
         };
+        let last = lines.last().unwrap_or(first);
         let body = text.slice(start..last.end);
         let response = (self.post)(path, &body)?;
         let count = lines.len() as u64;

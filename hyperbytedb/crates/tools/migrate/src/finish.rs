@@ -81,7 +81,11 @@ impl FinishCommand {
     /// Every step is idempotent. A failed attempt leaves the migration open, so that it can be retried.
     pub fn run(&self) -> Result<(), CommandError> {
         let last_run = MigrationReport::read_if_exists(&self.file.state)?;
-        let last_run = last_run.filter(|_| self.from.is_none()).unwrap_or_default();
+        let last_run = if self.from.is_none() {
+            last_run.unwrap_or_default()
+        } else {
+            MigrationReport::default()
+        };
         let mut target = self.target.clone();
         if let (None, Some(endpoints)) = (&target.to, &last_run.endpoints) {
             target.to = Some(endpoints.to.parse()?);
@@ -147,11 +151,12 @@ impl FinishCommand {
             });
         }
         // A finished report belongs to an earlier migration.
-        let Some(endpoints) = last_run
-            .endpoints
-            .as_ref()
-            .filter(|_| last_run.finished.is_none())
-        else {
+        let endpoints = if last_run.finished.is_none() {
+            last_run.endpoints.as_ref()
+        } else {
+            None
+        };
+        let Some(endpoints) = endpoints else {
             let path = self.file.state.display();
             return Err(format!(
                 "{path} has no run of this migration: give the stopped InfluxDB's data directory with --from"
@@ -213,7 +218,9 @@ impl FinishCommand {
             ))?;
         }
         selection.notes.extend(self.skip_notes(status));
-        if let Some(source_ns) = source.as_of_ns().filter(|_| !source.is_directory()) {
+        if !source.is_directory()
+            && let Some(source_ns) = source.as_of_ns()
+        {
             selection.notes.push(format!(
                 "the backup is from {}; later changes in InfluxDB are not migrated",
                 format_time(source_ns)

@@ -35,7 +35,8 @@ impl PlanCommand {
     /// # Errors
     /// When the source has no InfluxDB data, or a selected database is missing.
     pub fn show(&self) -> Result<(), CommandError> {
-        let (mut source, status) = (self.migration.source.open()?, MigrationStatus::default());
+        let mut source = self.migration.source.open()?;
+        let status = MigrationStatus::default();
         let selection = source.select(&self.migration.selection, &status)?;
         let schema = source.schema();
         let shards = source.shards();

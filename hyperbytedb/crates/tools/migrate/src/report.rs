@@ -73,7 +73,8 @@ pub fn build_entries(
         let name = &job.scope.policy;
         let shard = job.range.shards.first().map_or(0, |shard| shard.id);
         let policy = policies.entry((database, name)).or_default();
-        (policy.database, policy.policy) = (database.clone(), name.clone());
+        policy.database = database.clone();
+        policy.policy = name.clone();
         add_result(policy, job, result, shard);
         entries.push(ReportEntry::Copied(CopiedShard {
             database: database.clone(),

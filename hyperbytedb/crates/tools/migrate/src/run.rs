@@ -128,7 +128,8 @@ impl MigrationRun<'_> {
             check_time_range(self.source, selection)?;
             let status = api.status(None)?;
             let mut request = schema::sync_request(self.args, selection, self.source, &status);
-            (request.is_forced, request.is_final) = (self.is_forced, self.mode == JobMode::Final);
+            request.is_forced = self.is_forced;
+            request.is_final = self.mode == JobMode::Final;
             request.as_of_ns = self
                 .confirmed_time(selection, &status)?
                 .or(request.as_of_ns);
@@ -197,10 +198,12 @@ impl MigrationRun<'_> {
 
     fn endpoints(&self) -> Endpoints {
         let selection = &self.args.selection;
-        let (start, end) = Some(selection.time_range())
-            .filter(|_| selection.has_time_range())
-            .map(|time| (time.first, time.last))
-            .unzip();
+        let (start, end) = if selection.has_time_range() {
+            let time = selection.time_range();
+            (Some(time.first), Some(time.last))
+        } else {
+            (None, None)
+        };
         Endpoints {
             from: self.args.source.name(),
             to: self.args.target.connection().redacted_url(),
@@ -217,9 +220,10 @@ impl MigrationRun<'_> {
         selection: &MigrationSelection,
         status: &MigrationStatus,
     ) -> Result<Option<i64>, CommandError> {
-        let changed_ns = self.source.as_of_ns();
-        let Some(changed_ns) = changed_ns.filter(|_| self.source.is_directory() && !self.is_forced)
-        else {
+        if !self.source.is_directory() || self.is_forced {
+            return Ok(None);
+        }
+        let Some(changed_ns) = self.source.as_of_ns() else {
             return Ok(None);
         };
         let newer_runs: BTreeMap<_, _> = status
@@ -255,10 +259,10 @@ impl MigrationRun<'_> {
                 _ => matches!(outcome, ValueOutcome::Different | ValueOutcome::Surplus),
             })
         });
-        Ok(runs()
-            .map(|run| run.as_of_ns)
-            .max()
-            .filter(|_| !has_changed))
+        if has_changed {
+            return Ok(None);
+        }
+        Ok(runs().map(|run| run.as_of_ns).max())
     }
 
     /// Processes jobs in parallel, and returns their results in the same order.
@@ -422,12 +426,12 @@ fn plan_jobs(
     let mut jobs = Vec::new();
     let default_status = DatabaseStatus::default();
     for ((source_database, policy), duration_ns) in policies {
-        let Some(name) = selection
-            .target_name(source_database)
-            .filter(|_| selection.includes_policy(policy))
-        else {
+        let Some(name) = selection.target_name(source_database) else {
             continue;
         };
+        if !selection.includes_policy(policy) {
+            continue;
+        }
         let database = status.databases.get(name).unwrap_or(&default_status);
         let is_dropped =
             database.is_dropped_by_client || database.policies_dropped_by_clients.contains(policy);

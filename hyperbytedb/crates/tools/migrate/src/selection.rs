@@ -70,9 +70,11 @@ impl MigrationSelection {
         if given.is_some() || !(self.databases.is_empty() || self.only_renames) {
             return given.map(|(_, new)| new);
         }
+        if database == PROBE_DATABASE {
+            return None;
+        }
         let earlier = self.earlier_names.get(database).map(String::as_str);
-        let name = earlier.or((database != INTERNAL_DATABASE).then_some(database));
-        name.filter(|_| database != PROBE_DATABASE)
+        earlier.or((database != INTERNAL_DATABASE).then_some(database))
     }
 
     fn renames(&self) -> impl Iterator<Item = (&str, &str)> {

@@ -104,7 +104,9 @@ impl SubscribeCommand {
             )
             .into());
         }
-        (request.is_run, request.is_forced, request.users) = (false, self.force, None);
+        request.is_run = false;
+        request.is_forced = self.force;
+        request.users = None;
         let response: SyncResponse = api.call("sync", &request)?;
         response
             .notes
@@ -152,11 +154,12 @@ impl SubscribeCommand {
 
 /// The URL of a subscription. InfluxDB requires the port even if it is the default one, which `Url` leaves out.
 fn subscription_url(url: &Url, password: &str) -> Result<String, CommandError> {
-    let (Some(host), Some(port), "http" | "https") =
-        (url.host_str(), url.port_or_known_default(), url.scheme())
-    else {
-        return Err("the destination must begin with http:// or https://".into());
-    };
+    const NOT_HTTP: &str = "the destination must begin with http:// or https://";
+    if !matches!(url.scheme(), "http" | "https") {
+        return Err(NOT_HTTP.into());
+    }
+    let host = url.host_str().ok_or(NOT_HTTP)?;
+    let port = url.port_or_known_default().ok_or(NOT_HTTP)?;
     Ok(format!(
         "{}://{COPY_USER}:{password}@{host}:{port}{}",
         url.scheme(),
@@ -206,7 +209,8 @@ fn probe_subscription(
     )?;
     let outcome = send_test_point(influxdb, &mut api.session, destination);
     query_rows(influxdb, &drop_statement)?;
-    (request.databases, request.removed_databases) = (Vec::new(), vec![PROBE_DATABASE.to_string()]);
+    request.databases = Vec::new();
+    request.removed_databases = vec![PROBE_DATABASE.to_string()];
     api.call::<SyncResponse>("sync", &request)?;
     outcome
 }
@@ -217,7 +221,8 @@ fn send_test_point(
     destination: &str,
 ) -> Result<(), CommandError> {
     create_subscription(influxdb, PROBE_DATABASE, "probe", destination)?;
-    let (started, path) = (Instant::now(), format!("/write?db={PROBE_DATABASE}"));
+    let started = Instant::now();
+    let path = format!("/write?db={PROBE_DATABASE}");
     // InfluxDB starts a subscription in the background, and does not forward points until then.
     while started.elapsed() < PROBE_TIMEOUT {
         let response = write_with_retry(

@@ -71,7 +71,11 @@ impl V2Source<'_> {
     /// The node's databases that neither come from this source nor were created by its clients during the migration.
     fn foreign_databases(self, status: &MigrationStatus) -> BTreeSet<&str> {
         let names: BTreeSet<&String> = self.places.values().map(|(name, _)| name).collect();
-        let opened_ns = status.opened_ns.filter(|_| status.is_open());
+        let opened_ns = if status.is_open() {
+            status.opened_ns
+        } else {
+            None
+        };
         let foreign = status.databases.iter().filter(|(name, database)| {
             let mut ids = database
                 .policies

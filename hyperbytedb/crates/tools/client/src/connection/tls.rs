@@ -23,8 +23,11 @@ impl Connection {
                 .certificates(path)
                 .ok()
         };
-        let configured = self.configured_certificate.as_deref();
-        let configured = configured.filter(|_| self.ca.is_none()).and_then(read);
+        let configured = if self.ca.is_none() {
+            self.configured_certificate.as_deref().and_then(read)
+        } else {
+            None
+        };
         let mut config =
             files.config_also_trusting(&contents, None, configured.unwrap_or_default())?;
         if self.accepts_any_certificate {

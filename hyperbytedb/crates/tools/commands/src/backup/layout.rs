@@ -104,7 +104,8 @@ impl StoredBackup {
 
 /// The names of all backups in a location, oldest first.
 pub fn list_backup_names(store: &FileStore) -> Result<Vec<String>, CommandError> {
-    let (shared, flat) = (store.list(MANIFESTS_DIR)?, store.list_top(NAME_START)?);
+    let shared = store.list(MANIFESTS_DIR)?;
+    let flat = store.list_top(NAME_START)?;
     let shared = shared.keys().filter_map(|key| {
         let name = key.strip_prefix(MANIFESTS_DIR)?.strip_prefix('/')?;
         name.strip_suffix(".json")

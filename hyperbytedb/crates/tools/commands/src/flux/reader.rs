@@ -141,7 +141,8 @@ impl PageReader {
             self.widest_row_bytes = 0;
         } else if header.is_empty() {
             self.page.head.push(record);
-            (self.page.begins_block, self.page.begins_table) = (true, true);
+            self.page.begins_block = true;
+            self.page.begins_table = true;
         } else if is_error {
             self.failure = Some(cell(&record, 1).to_string());
         } else {
@@ -155,11 +156,9 @@ impl PageReader {
             {
                 on_page(&self.page)?;
                 self.page.rows.clear();
-                (
-                    self.page.begins_block,
-                    self.page.begins_table,
-                    self.widest_row_bytes,
-                ) = (false, begins_table, 0);
+                self.page.begins_block = false;
+                self.page.begins_table = begins_table;
+                self.widest_row_bytes = 0;
             }
             self.widest_row_bytes = self
                 .widest_row_bytes

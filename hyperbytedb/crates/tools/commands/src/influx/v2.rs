@@ -116,11 +116,10 @@ impl Selection {
             Some(command) => command.first_operand_index(&self.arguments),
             None => 0,
         };
-        let Some(word) = self
-            .arguments
-            .get(index)
-            .filter(|_| !subcommands.is_empty())
-        else {
+        if subcommands.is_empty() {
+            return false;
+        }
+        let Some(word) = self.arguments.get(index) else {
             return false;
         };
 

@@ -150,7 +150,7 @@ impl DataSources {
             Some(is_raw) => !is_raw,
             None => !is_flux,
         };
-        if let Some(statement) = builder::build_query(target).filter(|_| uses_builder) {
+        if uses_builder && let Some(statement) = builder::build_query(target) {
             TargetKind::InfluxQl(statement)
         } else if starts_like_influxql(&query) {
             TargetKind::InfluxQl(query)

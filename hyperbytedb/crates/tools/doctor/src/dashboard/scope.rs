@@ -125,7 +125,10 @@ impl VariableSelection {
             Some("sqlstring") => self.join(",", |value| quoted(value, "'", "''")),
             Some(format) => {
                 let (name, pattern) = format.split_once(':').unwrap_or((format, "iso"));
-                let time = self.values.first().filter(|_| name == "date")?;
+                if name != "date" {
+                    return None;
+                }
+                let time = self.values.first()?;
                 format_date(time.parse().ok()?, pattern, timezone)?
             }
         })

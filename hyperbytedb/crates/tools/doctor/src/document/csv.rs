@@ -16,7 +16,8 @@ pub fn read(body: &[u8]) -> Option<ResponseBody> {
         .from_reader(text.as_bytes());
     for record in reader.records() {
         let record = record.ok()?;
-        let (name, tags) = (record.get(0)?, record.get(1)?);
+        let name = record.get(0)?;
+        let tags = record.get(1)?;
         if (name, tags) == ("name", "tags") {
             columns = record.iter().skip(2).map(str::to_string).collect();
             results.push(StatementResult {

@@ -158,7 +158,10 @@ impl Examination<'_> {
         request
             .ignored_databases
             .clone_from(&self.schema.ignored_databases);
-        let Some(text) = request.statements().filter(|_| !request.is_volatile) else {
+        if request.is_volatile {
+            return;
+        }
+        let Some(text) = request.statements() else {
             return;
         };
         if let Some(rewritten) = fixed_time::with_cutoff(&text, self.cutoff) {

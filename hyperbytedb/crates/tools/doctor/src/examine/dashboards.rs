@@ -54,10 +54,11 @@ impl DashboardPlan {
             }
         };
         let candidates = databases_for(schema, &text);
-        let fallback_database = candidates
-            .first()
-            .filter(|_| !candidates.contains(&&*self.database));
-        let request = Request::query(fallback_database.unwrap_or(&&*self.database), "ms", &text);
+        let database = match candidates.first() {
+            Some(fallback) if !candidates.contains(&&*self.database) => *fallback,
+            _ => self.database.as_str(),
+        };
+        let request = Request::query(database, "ms", &text);
         if self.seen.insert((name.to_string(), text)) {
             let name = format!("{} / {name} ({range})", self.title);
             self.checks.push(QueryCheck {

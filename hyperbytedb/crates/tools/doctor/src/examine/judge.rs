@@ -60,7 +60,9 @@ fn refine_verdict(
         .find_map(|((side, response), error)| {
             access_denied_verdict(*side, response.status, error.as_deref()?)
         });
-    if let Some(denied) = denied.filter(|_| !matches!(verdict, Verdict::Harmless(_))) {
+    if let Some(denied) = denied
+        && !matches!(verdict, Verdict::Harmless(_))
+    {
         return denied;
     }
     let all_failed = errors.iter().all(Option::is_some) && !check.expectation.is_error();

@@ -21,8 +21,10 @@ impl Examination<'_> {
             Verdict::Harmless(rules) => rules.iter().any(|rule| rule.assumes_ties()),
             _ => false,
         };
-        let text = check.request.statements().filter(|_| assumes_ties);
-        if let Some(text) = text.and_then(|text| group_by_series(&text)) {
+        if assumes_ties
+            && let Some(text) = check.request.statements()
+            && let Some(text) = group_by_series(&text)
+        {
             let per_series = QueryCheck {
                 request: check.request.with_statements(&text),
                 ..check.clone()

@@ -27,11 +27,16 @@ impl<'a> Accounts<'a> {
         let buckets = installation.buckets.iter().map(|it| it.organization);
         let tokens = installation.tokens.iter().map(|it| it.organization);
         let tasks = installation.tasks.iter().map(|it| it.organization);
-        let mut in_use: BTreeSet<Id> = buckets.chain(tokens).chain(tasks).collect();
+        let in_use: BTreeSet<Id> = buckets.chain(tokens).chain(tasks).collect();
         let is_alone = in_use.len() == 1 && !has_foreign_databases;
+        let sole_organization = if is_alone {
+            in_use.first().copied()
+        } else {
+            None
+        };
         let mut accounts = Self {
             installation,
-            sole_organization: in_use.pop_first().filter(|_| is_alone),
+            sole_organization,
             names: BTreeMap::new(),
             admins: BTreeSet::new(),
         };

@@ -94,7 +94,8 @@ pub fn retain_expired_points(
 }
 
 fn create_writer(path: &Path, schema: &SchemaRef) -> Result<ArrowWriter<File>, RewriteError> {
-    let (file, properties) = (File::create(path)?, Some(writer_properties()));
+    let file = File::create(path)?;
+    let properties = Some(writer_properties());
     Ok(ArrowWriter::try_new(file, schema.clone(), properties)?)
 }
 

@@ -309,7 +309,8 @@ fn format_permission(Permission { action, resource }: &Permission) -> String {
 
 impl Authorizations {
     fn select(&self, call: &Call<'_>) -> Result<Vec<Authorization>> {
-        let (flags, organization) = (&call.flags, call.organization()?);
+        let flags = &call.flags;
+        let organization = call.organization()?;
         let parameters = [
             (self.id_parameter, flags.get("id")),
             ("token", flags.get("username")),

@@ -183,7 +183,8 @@ fn format_seconds(seconds: Option<i64>) -> String {
 /// Parses a duration such as `0`, `1w2d` or `1.5h`.
 pub(super) fn parse_seconds(duration: &str) -> Result<i64> {
     let invalid = || format!("invalid duration {duration:?}: use a number with w, d, h, m or s");
-    let (mut rest, mut seconds) = (if duration == "0" { "" } else { duration }, 0.0);
+    let mut rest = if duration == "0" { "" } else { duration };
+    let mut seconds: f64 = 0.0;
     while !rest.is_empty() {
         let (number, tail) = rest.split_at(rest.find(char::is_alphabetic).ok_or_else(invalid)?);
         let (unit, tail) = tail.split_at(
@@ -202,7 +203,8 @@ pub(super) fn parse_seconds(duration: &str) -> Result<i64> {
             _ => return Err(invalid().into()),
         };
         let number = number.parse::<f64>().ok().filter(|number| *number >= 0.0);
-        (rest, seconds) = (tail, seconds + unit * number.ok_or_else(invalid)?);
+        seconds += unit * number.ok_or_else(invalid)?;
+        rest = tail;
     }
     // A short duration must be refused by the node instead of meaning forever.
     Ok(if seconds > 0.0 {
@@ -285,7 +287,8 @@ fn create_mapping(call: &Call<'_>) -> Result {
 }
 
 fn list_mappings(call: &Call<'_>) -> Result {
-    let (flags, organization) = (&call.flags, call.organization()?);
+    let flags = &call.flags;
+    let organization = call.organization()?;
     let parameters = [
         ("org", organization.as_deref()),
         ("id", flags.get("id")),

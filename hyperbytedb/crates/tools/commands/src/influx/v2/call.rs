@@ -321,10 +321,14 @@ impl<'a> Call<'a> {
             Some(url) => (url, None),
             None => local_endpoint(&config::load(None).unwrap_or_default()),
         };
-        let certificate = environment_variable("SSL_CERT_FILE").or(certificate);
+        let certificate = if self.skips_verification() {
+            None
+        } else {
+            environment_variable("SSL_CERT_FILE").or(certificate)
+        };
         Ok(Address {
             url,
-            certificate: certificate.filter(|_| !self.skips_verification()),
+            certificate,
             is_local,
         })
     }
@@ -378,7 +382,13 @@ impl<'a> Call<'a> {
             return login_from_cookie(&config.cookie);
         }
 
-        let init = |name| init_secret(name).filter(|_| address.is_local);
+        let init = |name| {
+            if address.is_local {
+                init_secret(name)
+            } else {
+                None
+            }
+        };
         Ok(
             match (init("ADMIN_TOKEN"), init("USERNAME").zip(init("PASSWORD"))) {
                 (None, Some((user, password))) => Login::Password(user, password),

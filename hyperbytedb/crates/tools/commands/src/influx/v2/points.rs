@@ -66,7 +66,8 @@ pub(super) fn bucket_query(call: &Call<'_>) -> Result<String> {
 }
 
 fn query(call: &Call<'_>) -> Result {
-    let (script, connection) = (call.script()?, call.api()?);
+    let script = call.script()?;
+    let connection = call.api()?;
     if !call.flags.is_set("raw") {
         let format = FluxFormat::Influx;
         return FluxClient { connection, format }.run(Some(&script));

@@ -255,7 +255,8 @@ fn create(call: &Call<'_>) -> Result {
 }
 
 fn list(call: &Call<'_>) -> Result {
-    let (flags, organization) = (&call.flags, call.organization()?);
+    let flags = &call.flags;
+    let organization = call.organization()?;
     let parameters = [
         ("org", organization.as_deref()),
         ("name", flags.get("name")),

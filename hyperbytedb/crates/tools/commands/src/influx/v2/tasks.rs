@@ -112,7 +112,8 @@ fn list(call: &Call<'_>) -> Result {
 }
 
 fn update(call: &Call<'_>) -> Result {
-    let (path, status) = (call.item_path(TASKS)?, call.text("status"));
+    let path = call.item_path(TASKS)?;
+    let status = call.text("status");
     let has_script = status.is_none() || call.flags.is_set("file") || call.operand()?.is_some();
     let script = has_script.then(|| call.script()).transpose()?;
     // The route takes an empty script for none.

@@ -78,8 +78,9 @@ impl Rewriter<'_> {
                 let is_v = !is_shadowed
                     && matches!(&object.kind, ExprKind::Identifier(name) if &**name == "v");
                 let is_range = is_v && GRAFANA_NAMES[3..].contains(&&*name.text);
-                if let Some(variable) =
-                    (self.grafana_name)(&name.text).filter(|_| is_v && !is_range)
+                if is_v
+                    && !is_range
+                    && let Some(variable) = (self.grafana_name)(&name.text)
                 {
                     self.edits
                         .push((expr.span.range(), format!("\"${{{variable}}}\"")));

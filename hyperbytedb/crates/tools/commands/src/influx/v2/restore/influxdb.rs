@@ -29,7 +29,9 @@ pub(super) fn restore(call: &Call<'_>, request: &RestoreRequest<'_>) -> Result {
     let (buckets, uncovered): (Vec<_>, Vec<_>) = select_buckets(call, installation)?
         .into_iter()
         .partition(|bucket| dataset.is_complete(&bucket.id.to_string(), DEFAULT_POLICY));
-    if let Some(bucket) = uncovered.first().filter(|_| buckets.is_empty()) {
+    if buckets.is_empty()
+        && let Some(bucket) = uncovered.first()
+    {
         let name = &bucket.name;
         return Err(format!(
             "the backup may lack points of the bucket {name}: use one that includes it"
@@ -114,7 +116,8 @@ fn select_buckets<'a>(
     call: &Call<'_>,
     installation: &'a v2::Installation,
 ) -> Result<Vec<&'a v2::Bucket>> {
-    let (flags, wanted) = (&call.flags, call.organization()?);
+    let flags = &call.flags;
+    let wanted = call.organization()?;
     let mut organizations = installation.organizations.iter();
     let organization = organizations.find(|it| {
         wanted
