@@ -130,9 +130,11 @@ pub fn config_xml(start: &Start) -> String {
     let element = |xml: &mut String, name: &str, content: &str| {
         let _ = writeln!(xml, "<{name}>{content}</{name}>");
     };
+
     for (name, value) in DEFAULTS {
         element(&mut profile, name, value);
     }
+
     // Merging what was spilled needs memory, too, and a statement may have several such steps.
     let spill_threshold = (start.memory_bytes_max / 4).to_string();
     for step in ["group_by", "sort", "join"] {
@@ -148,6 +150,7 @@ pub fn config_xml(start: &Start) -> String {
         "prefer_external_sort_block_bytes",
         &(start.memory_bytes_max / 512).to_string(),
     );
+
     for (name, value) in FIXED {
         element(&mut profile, name, value);
         element(&mut constraints, name, "<const/>");
@@ -160,6 +163,7 @@ pub fn config_xml(start: &Start) -> String {
             &format!("<min>1</min><max>{max}</max>"),
         );
     }
+
     let grants = if start.skip_statement_checks {
         "ALL"
     } else {
@@ -168,6 +172,7 @@ pub fn config_xml(start: &Start) -> String {
     };
     // The server's figure includes the pages of the library.
     let server_memory = start.memory_bytes_max.saturating_add(512 << 20);
+
     format!(
         "<clickhouse>
 <users_config>{CONFIG_FILE}</users_config>

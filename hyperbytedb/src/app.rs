@@ -219,6 +219,7 @@ impl App {
         };
         // This blocks the main thread, while the runtime's threads answer for the servers.
         let services = NodeServices::open(config, environment)?;
+
         let NodeServices {
             components,
             write,
@@ -229,13 +230,16 @@ impl App {
         } = &services;
         let engine = &components.engine;
         let statistics = &components.statistics;
+
         let in_flight = InFlightRequests::default();
         let mut workers = Workers::default();
         let mirror = start_mirror(config, &services, &mut workers, recovery).await?;
         let mirror_status = mirror.as_ref().map(Mirror::status).unwrap_or_default();
+
         let routes = services.routes(config, &mut workers, mirror_status)?;
         let gate = services.gate(config);
         let http = HttpService::new(stack(config, in_flight.clone(), gate, routes));
+
         // Before anything writes, so that every point is delivered.
         if let Some(settings) = settings::subscriptions(config) {
             workers.start(DeliveryWorker::new(
@@ -251,12 +255,14 @@ impl App {
         }
         workers.start(MemoryPurger::default());
         workers.start(MemoryWatchdog::new(query.clone(), config.memory().bytes));
+
         let mut replication_server = None;
         if let Some(cluster) = &components.cluster {
             replication_server = Some(tokio::spawn(
                 ReplicationServer::bind(cluster.clone()).await?.run(),
             ));
         }
+
         // Clients must not reach a node that is not set up yet, so the other listeners open after this.
         first_start::run(config, &services, &http, servers, with_users).await?;
         let listeners = ingest::bind_listeners(config, engine, statistics).await?;
@@ -265,6 +271,7 @@ impl App {
             schema_changer: components.schema_changer(),
             write: write.clone(),
         };
+
         Ok(Self {
             engine: engine.clone(),
             http,

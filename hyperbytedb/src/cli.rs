@@ -180,6 +180,7 @@ fn run_subcommand() -> ExitCode {
         Ok(arguments) => arguments,
         Err(error) => return report_outcome(Err(error)),
     };
+
     // These two commands keep the default umask, because other users must be able to read what they write: manual
     // pages, and a configuration file for the account that runs the service.
     if !matches!(
@@ -192,6 +193,7 @@ fn run_subcommand() -> ExitCode {
         // Only the server is ever idle, so other commands keep huge pages on.
         services::huge_pages::resume_huge_pages();
     }
+
     let config = arguments.config.as_deref();
     match &arguments.command {
         Some(Command::Version { json }) => {
@@ -225,11 +227,13 @@ fn run_subcommand() -> ExitCode {
         }
         _ => {}
     }
+
     let loaded = match config::load_with_warnings(config) {
         Ok(loaded) => loaded,
         Err(error) => return report_outcome(Err(error)),
     };
     let config = &loaded.config;
+
     match arguments.command {
         Some(Command::Config { subcommand }) => {
             match subcommand {

@@ -165,6 +165,7 @@ impl Cells {
     pub fn compute(&mut self, action: &Json, arguments: &[&Variation]) -> Option<Variation> {
         let function = text(action, "Function");
         let result_type = text(action, "Result Type");
+
         if kind(action) == "COLUMN" {
             let unit = base_type(result_type).strip_prefix("Interval");
             let constant = match Constant::parse(text(action, "Result Name"), result_type) {
@@ -181,6 +182,7 @@ impl Cells {
             };
             return Some(constant.unwrap_or(Variation::Uniform));
         }
+
         match (function, arguments) {
             (
                 "getSubcolumn",
@@ -196,6 +198,7 @@ impl Cells {
             _ if function.starts_with("sleep") => return None,
             _ => {}
         }
+
         let known = self.compare(function, arguments);
         known
             .or_else(|| self.round(function, arguments, result_type))

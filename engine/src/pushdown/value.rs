@@ -87,10 +87,12 @@ impl Scope {
                 _ => None,
             };
         }
+
         if let Some(positive) = negated_function(function) {
             let value = self.call(positive, arguments, result_type)?;
             return Some(Value::Condition(value.rows().negation()));
         }
+
         match (function, arguments) {
             ("isNull", [Value::Field(column)]) => Some(Value::IsNull(*column)),
             // ClickHouse turns `isNull` into this if nothing else uses the field.

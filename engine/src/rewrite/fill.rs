@@ -147,12 +147,14 @@ fn cast_bounds(
     {
         return Ok(());
     }
+
     // The name of an aggregate's type is not a constant.
     for index in outline.own_tokens(definition.clone()) {
         if rewriter.is_aggregate(index)? {
             return Ok(());
         }
     }
+
     let is_position = outline.is_kind(key.expression.start, TokenKind::Number);
     let value = rewriter.text(if is_position {
         definition
@@ -160,6 +162,7 @@ fn cast_bounds(
         key.expression
     });
     let key_type = format!("toTypeName(assumeNotNull({value}))");
+
     for (bound, rounds_up) in [(key.from, false), (key.to, !key.is_descending)] {
         let Some(bound) = bound else {
             continue;

@@ -51,10 +51,12 @@ pub fn merge_partials(
     let defined = defined_names(outline);
     let mut edits = Edits::default();
     let mut partials = Vec::new();
+
     for select in &outline.selects {
         let Some((table, span, has_alias)) = only_table(outline, select, database, tables) else {
             continue;
         };
+
         let tokens =
             (select.clauses(&AGGREGATING_CLAUSES)).flat_map(|span| outline.own_tokens(span));
         let written: Vec<_> = tokens
@@ -65,6 +67,7 @@ pub fn merge_partials(
         if is_hidden || partials.len() == PARTIAL_TABLES_MAX || !plan.can_merge(table.id, &calls) {
             continue;
         }
+
         let partial = PartialTable::new(ids.next()?, table, &calls, is_standard);
         let mut source = format!("({})", select_from_stream(&partial.table));
         if !has_alias {
@@ -79,6 +82,7 @@ pub fn merge_partials(
                 edits.replace_all(qualifier, QUALIFIER);
             }
         }
+
         edits.replace_all(span, &source);
         for WrittenCall { span, call, name } in written {
             let merge = partial.merge_expression(call);
@@ -86,6 +90,7 @@ pub fn merge_partials(
         }
         partials.push(partial);
     }
+
     (!partials.is_empty()).then(|| (edits.apply(outline, outline.all()), partials))
 }
 

@@ -27,6 +27,7 @@ pub(super) fn rewrite(rewriter: &mut Rewriter<'_>, select: &Select) -> Result<()
     let Some(definition) = definition.or_else(nested) else {
         return Ok(());
     };
+
     if outline.column(definition.clone()).as_deref() == Some("time") {
         return Ok(());
     }
@@ -36,6 +37,7 @@ pub(super) fn rewrite(rewriter: &mut Rewriter<'_>, select: &Select) -> Result<()
     if is_constant && items[0].iter().any(|item| is_time(&item)) {
         return Ok(());
     }
+
     let mut columns = find_columns(rewriter, select)?;
     // An alias does not hide anything from its own definition.
     columns.retain(|index| !definition.contains(index));
@@ -45,6 +47,7 @@ pub(super) fn rewrite(rewriter: &mut Rewriter<'_>, select: &Select) -> Result<()
     let Some(column) = column_expression(rewriter, select, definition)? else {
         return Ok(());
     };
+
     let whole_items: BTreeSet<_> = (items.iter().flatten())
         .filter(|item| item.expression.len() == 1)
         .map(|item| item.expression.start)

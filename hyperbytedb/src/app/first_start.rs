@@ -65,7 +65,8 @@ pub(super) async fn run(
         // The signal handler must be in place before a script starts.
         biased;
         () = daemon::shutdown::wait_for_signal() => Err(FirstStartError::Interrupted),
-        _ = server.run(StartGate::Open(http.clone()), forward_children(listener, server_address)) => Err(FirstStartError::Interrupted),
+        _ = server.run(StartGate::Open(http.clone()), forward_children(listener, server_address)) =>
+            Err(FirstStartError::Interrupted),
         result = first_start.run_standalone(engine, &services.query, meta_dir, address.port()) => result,
     };
     result?;

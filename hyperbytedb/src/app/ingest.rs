@@ -114,6 +114,7 @@ fn settings(
             (ListenerProtocol::Graphite, limits)
         }
     };
+
     ListenerSettings {
         protocol,
         address: keys.bind_address.to_string(),

@@ -89,6 +89,7 @@ impl NodeServices {
         let engine = Arc::new(Engine::open_with(engine_config(config), environment)?);
         // The engine has locked `meta_dir`, so no other process can use a scratch directory inside it.
         remove_old_scratch_dir(&meta_dir.join("chdb"));
+
         let cluster = &config.cluster;
         let cluster = cluster
             .enabled
@@ -103,6 +104,7 @@ impl NodeServices {
             diagnostics: Arc::default(),
             statements: Arc::new(settings::statement_recorder(config)),
         };
+
         let write = WriteService::new(
             components.engine.clone(),
             components.cluster.clone(),
@@ -113,6 +115,7 @@ impl NodeServices {
         let query = build_query_service(config, &components, write.clone());
         // The storage engine has locked `meta_dir`, so no other node uses the pool's directory inside it.
         let engines = settings::sql(config).map(EnginePool::new).map(Arc::new);
+
         Ok(Self {
             authenticator: Arc::new(build_authenticator(config, &components)),
             reads: ReadService::new(query.clone(), engines.clone()),
@@ -165,6 +168,7 @@ impl NodeServices {
             components.cluster.clone(),
         );
         let iceberg_export = exporter.as_ref().map(ExportWorker::status);
+
         let scrape = init_metrics(config, workers, |node_id| MetricSources {
             engine: components.engine.clone(),
             cluster: components.cluster.clone(),
@@ -188,9 +192,11 @@ impl NodeServices {
             .map(|(disk, directory)| (disk, directory.into())),
             disk_free_bytes_min: config.storage.disk_min_free_mb << 20,
         })?;
+
         if let Some(exporter) = exporter {
             workers.start(exporter);
         }
+
         Ok(Dispatcher::new(RouteBackends {
             write: AuthorizeLayer.layer(self.write.clone()),
             query: self.query.clone(),

@@ -104,6 +104,7 @@ pub fn check_head(
     let parameters = &admission.parameters;
     let route = route_table::find(request.uri.path()).ok_or(HttpError::NotFound)?;
     route.check_method(&request.method)?;
+
     if request.method == Method::OPTIONS {
         return Ok(());
     }
@@ -112,9 +113,11 @@ pub fn check_head(
     if route.action == RouteAction::Management || is_list_of_buckets {
         management::require_user(identity)?;
     }
+
     if request.method != Method::POST {
         return Ok(());
     }
+
     match route.action {
         RouteAction::Write if route_table::has_wal_entries(&request.headers) => Ok(()),
         RouteAction::Import if import::is_preview_without_database(parameters, identity) => Ok(()),
@@ -287,9 +290,11 @@ impl RouteBackends {
         let parameters = &request.parameters;
         let queries = &self.query;
         let cluster = self.cluster.as_deref();
+
         if let Some(duty) = route.duty {
             queries.check_duty(duty)?;
         }
+
         match route.action {
             RouteAction::Query => {
                 let service = (&self.reads, engine);

@@ -54,6 +54,7 @@ pub async fn handle(
             message,
         )));
     }
+
     let sender_id = header_number(&request.headers, header::ORIGIN_NODE)?;
     check_sender(cluster, &request.headers, sender_id)?;
     let wal_id: WalId = header_text(&request.headers, header::ORIGIN_WAL)
@@ -62,11 +63,13 @@ pub async fn handle(
     let after = header_number(&request.headers, header::AFTER)?;
     let through = header_number(&request.headers, header::THROUGH)?;
     let gap = header_text(&request.headers, header::GAP) == Some("true");
+
     let body = request.take_body();
     let is_compressed =
         header_text(&request.headers, CONTENT_ENCODING.as_str()) == Some(frame::ZSTD);
     let limit = cluster.config.body_limit_bytes();
     let entries = decode(body, is_compressed, limit).await?;
+
     let outcome = cluster
         .engine
         .replicate(ReplicateRequest {

@@ -148,9 +148,11 @@ pub async fn write(
     )?;
     let body = request.decompressed_body().await?;
     let RequestTarget { database, policy } = parameters.target;
+
     if parameters.creates_database {
         create_database(queries, request.identity.clone(), database.clone()).await?;
     }
+
     let write = service.oneshot(WriteRequest {
         identity: request.identity.clone(),
         origin: if request.replicated {
@@ -168,6 +170,7 @@ pub async fn write(
         format: BodyFormat::LineProtocolV3(parameters.options),
         body: body.clone(),
     });
+
     match write.await {
         Ok(()) => Ok(no_content()),
         Err(WriteError::Lines(lines)) => {

@@ -108,6 +108,7 @@ impl ActiveBackups {
                     active.last_request = Instant::now();
                     active.backup.clone()
                 };
+
                 let file = parameters.get("file").unwrap_or_default();
                 let path = tokio::task::block_in_place(|| backup.fetch_file(file));
                 let path = path.map_err(storage_error)?.ok_or(HttpError::NotFound)?;
@@ -196,6 +197,7 @@ pub async fn export(
         }
         _ => {}
     }
+
     let selection = parse_selection(&request.parameters)?;
     // An incremental Parquet export may ask for a day of a policy that has been dropped. That is not an error: the
     // response just contains no points.
@@ -205,6 +207,7 @@ pub async fn export(
         selection.policy.as_deref()
     };
     check_exists(engine, &selection.database, policy)?;
+
     // A table that has lost all its files would be left out without an error.
     let complete = engine.check_no_lost_file(|table| {
         let is_selected = |filter: &Option<String>, name| filter.as_ref().is_none_or(|f| f == name);
@@ -216,6 +219,7 @@ pub async fn export(
     if selection.time.is_empty() {
         return Err(HttpError::Parameter("start is after end".to_string()));
     }
+
     match format {
         "lines" if is_measurement_unknown(engine, &selection) => {
             let name = selection.measurement.unwrap_or_default();
@@ -252,6 +256,7 @@ pub async fn export(
             return Err(HttpError::Parameter(message));
         }
     }
+
     let engine = engine.clone();
     let export = Export {
         text: "EXPORT lines",

@@ -30,16 +30,19 @@ pub async fn handle(
     if is_preview_without_database(&request.parameters, &request.identity) {
         return preview(read_upload(request).await?).await;
     }
+
     let (target, _, consistency) = write::check(&request.parameters, &request.identity, engine)?;
     let requested = request.parameters.get("db").unwrap_or_default();
     if engine.with_schema(|schema| schema.mappings_for_database(requested).next().is_none()) {
         check_current_name(requested, &target.database)?;
     }
+
     let is_dry_run = request.parameters.flag("dry_run")?;
     let upload = read_upload(request).await?;
     if is_dry_run {
         return preview(upload).await;
     }
+
     let template = WriteRequest {
         migrated: None,
         identity: request.identity.clone(),
@@ -53,6 +56,7 @@ pub async fn handle(
         format: BodyFormat::LineProtocol,
         body: Bytes::new(),
     };
+
     let runtime = Handle::current();
     let task = tokio::task::spawn_blocking(move || {
         upload.write(&mut |precision, is_own_export, lines| {
@@ -69,6 +73,7 @@ pub async fn handle(
             runtime.block_on(store(service.clone(), request))
         })
     });
+
     let report = task.await.map_err(|_| HttpError::Internal)?;
     let report = report.map_err(|error| HttpError::Body(error.to_string()))?;
     Ok(json(StatusCode::OK, &json!(report)))

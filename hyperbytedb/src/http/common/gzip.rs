@@ -35,10 +35,12 @@ pub fn inflate(
     if !body.starts_with(&[0x1f, 0x8b, 8]) {
         return Err(HttpError::Body("gzip: invalid header".to_string()));
     }
+
     let mut decompressed = Vec::with_capacity(body.len().saturating_mul(4).min(INFLATE_STEP_BYTES));
     let mut reservation = memory.map(BodyMemory::empty_reservation);
     let mut decoder = MultiGzDecoder::new(body.as_ref());
     loop {
+        // One byte more than the limit tells a body that exceeds it from one that just fits.
         let step_bytes = (limit - decompressed.len())
             .saturating_add(1)
             .min(INFLATE_STEP_BYTES);
@@ -52,6 +54,7 @@ pub fn inflate(
                 _ => format!("gzip: {error}"),
             })
         })?;
+
         if decompressed.len() > limit {
             return Err(HttpError::BodyOverSetting(
                 "server.max_decompressed_body_size_bytes",
@@ -64,6 +67,7 @@ pub fn inflate(
             break;
         }
     }
+
     let decompressed = Bytes::from(decompressed);
     Ok(match reservation {
         Some(reservation) => reservation.attach_to(decompressed),

@@ -27,6 +27,7 @@ pub fn add_headers(headers: &mut HeaderMap, stats: &ScanStatsSnapshot, elapsed: 
             headers.insert(HeaderName::from_static(name), value);
         }
     };
+
     add(
         "x-grafana-meta-add-hyperbytedb-executor",
         stats.executor.to_string(),
@@ -39,6 +40,7 @@ pub fn add_headers(headers: &mut HeaderMap, stats: &ScanStatsSnapshot, elapsed: 
         "x-grafana-meta-add-hyperbytedb-series",
         stats.series.to_string(),
     );
+
     let mut timing = format!(
         "executor;desc=\"{}\", files;desc=\"{}\", series;desc=\"{}\"",
         stats.executor, stats.files, stats.series
@@ -59,6 +61,7 @@ pub fn add_headers(headers: &mut HeaderMap, stats: &ScanStatsSnapshot, elapsed: 
         );
         add("x-grafana-meta-add-hyperbytedb-milliseconds", milliseconds);
     }
+
     if let Ok(timing) = HeaderValue::try_from(timing) {
         headers.insert(SERVER_TIMING, timing);
     }

@@ -71,6 +71,7 @@ impl HttpGate {
             // Authenticated nodes need no user.
             return Ok(Identity::Server);
         }
+
         let access = required_access(path, &request.method, self.public_routes);
         let action = || route_table::find(path).map(|route| route.action);
         if access == RouteAccess::Public {
@@ -83,6 +84,7 @@ impl HttpGate {
             }
             return Ok(Identity::Anonymous);
         }
+
         let identity = self
             .identify_user(request)
             .await
@@ -95,6 +97,7 @@ impl HttpGate {
                 }
                 other => other,
             })?;
+
         if access == RouteAccess::Users || identity.is_admin() {
             return Ok(identity);
         }
@@ -168,7 +171,10 @@ impl HttpGate {
 fn is_copy_user(request: &Parts) -> bool {
     let query = || query_string(&request.uri, &request.extensions);
     request.headers.contains_key(AUTHORIZATION)
-        && matches!(Credentials::from_request(request, query()), Ok(Credentials::Password { user, .. }) if user == COPY_USER)
+        && matches!(
+            Credentials::from_request(request, query()),
+            Ok(Credentials::Password { user, .. }) if user == COPY_USER
+        )
 }
 
 fn reject(request: &Parts, error: &HttpError, pretty: bool) -> Response<ResponseBody> {

@@ -75,6 +75,7 @@ pub async fn handle_collection(
     if request.method != Method::POST {
         return list(&request.parameters, &request.identity, engine);
     }
+
     let spec = BucketRequest::read(request).await?;
     let (database, policy) = parse_bucket_id(&spec.name)?;
     if !spec.rp.is_empty() && spec.rp != policy {
@@ -84,6 +85,7 @@ pub async fn handle_collection(
         )));
     }
     let options = spec.options()?;
+
     // The authorization error quotes the statement, so the choice of statement must not reveal that a database exists
     // if the user may not see it.
     let exists = request.identity.can_see(&database)
@@ -108,6 +110,7 @@ pub async fn handle_collection(
             }),
         })
     };
+
     check_privileges(&request.identity, &statement)?;
     execute(service, statement).await?;
     let created = find_bucket(engine, &database, &policy)?;
@@ -223,11 +226,13 @@ fn list(
             "list buckets cannot have both \"offset\" and \"after\" arguments".to_owned(),
         ));
     }
+
     let limit = match parse_count(parameters, "limit")? {
         None => DEFAULT_LIMIT,
         Some(0) => usize::MAX,
         Some(limit) => limit,
     };
+
     let buckets: Option<Vec<Value>> = engine.with_schema(|schema| {
         let databases = schema.databases.values();
         let policies = databases.flat_map(|database| {
@@ -239,6 +244,7 @@ fn list(
                 |action| identity.can_use_policy(action, &database.name, Some(&policy.name));
             can_use(Action::Read) || can_use(Action::Write)
         });
+
         if let Some(cursor) = &cursor {
             policies.find(|(database, policy)| matches_target(cursor, database, policy))?;
         }
@@ -254,6 +260,7 @@ fn list(
                 .collect(),
         )
     });
+
     // If the bucket named in `after` no longer exists, the start of the next page is unknown. Return an error, because
     // the client would take an empty page for the end of the list.
     let buckets = buckets.ok_or_else(|| not_found(after.unwrap_or_default()))?;

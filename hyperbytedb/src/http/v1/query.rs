@@ -78,6 +78,7 @@ pub async fn handle(
     if is_post {
         request.parameters.add_form(&request.headers, &body)?;
     }
+
     let parameters = &request.parameters;
     let text = statements_text(request, &body)?.trim();
     if text.is_empty() {
@@ -91,6 +92,7 @@ pub async fn handle(
         .inspect_err(|error| recorder.record_parse_error(error))
         .map_err(|error| HttpError::Parse(error.to_string()))?;
     drop(body);
+
     if parameters.flag("read_only")?
         && let Some(rejection) = read_only::rejection(&query)
     {
@@ -99,6 +101,7 @@ pub async fn handle(
     if unknown_page.is_some() && read_only::rejection(&query).is_some() {
         return Err(OriginError::UnknownPage.into());
     }
+
     let chunked = parameters.get("chunked") == Some("true");
     let chunk_rows = chunked.then(|| {
         let requested = parameters
@@ -114,6 +117,7 @@ pub async fn handle(
         chunk_rows,
     };
     let format = ResponseFormat::from_headers(&request.headers, pretty);
+
     let started = Instant::now();
     let cost = query_cost::is_requested(&request.headers).then(Arc::default);
     let content_type = format.encoder(options).content_type();
@@ -123,6 +127,7 @@ pub async fn handle(
     // Only changes have codes, so a read is spared the allocation.
     let has_change = query.statements.iter().any(read_only::is_change);
     let first_error = has_change.then(|| Arc::new(OnceLock::new()));
+
     let request = QueryRequest {
         identity: request.identity.clone(),
         engine: engine.clone(),
@@ -139,11 +144,13 @@ pub async fn handle(
         scan_stats: cost.clone(),
         first_error: first_error.clone(),
     };
+
     let result = service.read(request).await?;
     if is_async {
         // The query runs to its end, and its result is discarded.
         return Ok(no_content());
     }
+
     let is_complete = matches!(result, ReadResponse::Complete(_));
     let mut response = respond(StatusCode::OK, content_type, result);
     if let Some(error) = first_error.as_deref().and_then(OnceLock::get) {

@@ -206,11 +206,13 @@ async fn store(
         &target.database,
         target.policy.as_deref(),
     )?;
+
     let format = match body_format(&request.headers)? {
         BodyFormat::LineProtocol if request.client == ClientKind::V2 => BodyFormat::LineProtocolV2,
         format => format,
     };
     let body = request.decompressed_body().await?;
+
     let origin = match request.headers.contains_key(IMPORT_HEADER) {
         _ if request.replicated => WriteOrigin::Forwarded,
         true if request.identity.is_admin() => WriteOrigin::Imported,
@@ -227,11 +229,13 @@ async fn store(
         (WriteOrigin::Imported, Some(_)) => RequestTarget::from_db_params(&request.parameters)?,
         _ => target,
     };
+
     let migrated = migration_role(request, origin)?;
     let identity = match migrated {
         Some(MigratedWrite::Forwarded) => Identity::Server,
         _ => request.identity.clone(),
     };
+
     let service = service.ready().await?;
     service
         .call(WriteRequest {
@@ -254,6 +258,7 @@ async fn store(
             }
             other => other.into(),
         })?;
+
     let mut response = no_content();
     if let Some(feeds) = feeds.and_then(|feeds| feeds.try_into().ok()) {
         response.headers_mut().insert(ring::FEEDS_HEADER, feeds);

@@ -225,6 +225,7 @@ fn build_statement(
         comparison("time", None, BinaryOp::GtEq, Expr::Integer(start)),
         comparison("time", None, before_stop, Expr::Integer(stop)),
     ];
+
     let mut measurement = None;
     for condition in predicate::parse(spec.predicate()).map_err(|error| refusal(spec, &error))? {
         match condition {
@@ -248,6 +249,7 @@ fn build_statement(
             }
         }
     }
+
     let name = match measurement {
         Some(name) => MeasurementName::Name(name),
         None => MeasurementName::Regex(MATCH_ALL_REGEX.to_string()),

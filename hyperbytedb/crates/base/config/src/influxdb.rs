@@ -83,6 +83,7 @@ impl InfluxDbSettings {
             native.0.clone_from(file);
             keys.clear();
         }
+
         let variables = InfluxDbVariables::parse(&environment);
         let spellings = KeySpellings::new(&Config::default());
         let unknown_keys = keys.iter().filter(|(key, _)| !is_influxdb_key(key));
@@ -94,21 +95,25 @@ impl InfluxDbSettings {
             spellings.recognize(name, name.strip_prefix(PREFIX)?, environment.get(name)?)
         });
         let unread = unread_keys.chain(unread_variables).collect();
+
         variables.apply(&mut keys);
         if let Some(address) = environment.get(BIND_VARIABLE) {
             keys.insert("http.bind-address".to_string(), address.as_str().into());
         }
+
         let mut inputs = native.conversion_inputs();
         inputs.extend(keys.clone());
         let mut converted = convert_keys(&inputs);
         for (key, directory) in variables.directories {
             set_key(&mut converted.settings, key, directory);
         }
+
         let v2 = V2Container::detect(&environment);
         v2.apply(&mut converted.settings);
         let unknown = variables.unknown.iter();
         let warnings = unknown.map(|name| format!("{name}: InfluxDB has no such variable"));
         converted.unsupported.extend(warnings);
+
         Self {
             converted,
             native,
@@ -169,6 +174,7 @@ impl InfluxDbSettings {
         let min_version = self.keys.get("tls.min-version").and_then(Value::as_str);
         let requires_tls_13 = min_version.is_some_and(|version| version.ends_with("1.3"));
         let requires_tls = self.flag("http.https-enabled") == Some(true);
+
         let checks = [
             (
                 self.flag("http.auth-enabled") == Some(true) && !config.auth.enabled,
@@ -203,6 +209,7 @@ impl InfluxDbSettings {
                  set HYPERBYTEDB__SERVER__BIND_ADDRESS to one address, such as 127.0.0.1, or remove the setting",
             ),
         ];
+
         let failed = checks.into_iter().filter(|(has_failed, _)| *has_failed);
         let failed = failed.map(|(_, message)| format!("InfluxDB's setting {message}"));
         let unread = self

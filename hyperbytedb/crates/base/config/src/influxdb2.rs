@@ -109,6 +109,7 @@ impl V2Container {
                 .get(name)
                 .map(|setting| PathBuf::from(&setting.value))
         };
+
         let is_in_image = has_image_directories(environment);
         let usual = Path::new(IMAGE_VOLUME);
         let bolt_path = path(BOLT_PATH).or_else(|| is_in_image.then(|| usual.join("influxd.bolt")));
@@ -117,6 +118,7 @@ impl V2Container {
         let volumes: Vec<&Path> = candidates
             .filter(|volume| is_in_image && is_on_volume(volume))
             .collect();
+
         let own_meta = Path::new(IMAGE_DATA_ROOT).join("meta");
         // A node that has data keeps its directories, wherever the settings point now.
         let mut data_root = volumes
@@ -128,10 +130,12 @@ impl V2Container {
         if data_root.is_some() && is_on_volume(&own_meta) {
             data_root = None;
         }
+
         let has_init_variables = environment.keys().any(|name| name.starts_with(INIT_PREFIX));
         // The image's own configuration keeps the engine on its volume, also if the Bolt file is moved.
         let usual_engine =
             Some(usual.join("engine")).filter(|engine| is_in_image && engine.exists());
+
         Self {
             has_init_variables,
             has_volume: !volumes.is_empty(),

@@ -111,6 +111,7 @@ pub fn load_with_warnings(file: Option<&Path>) -> Result<LoadedConfig, ConfigErr
     {
         (influxdb, settings, config) = read_sources(file, Some(address))?;
     }
+
     let mut warnings = settings.ignored_key_warnings();
     config.influxdb2 = influxdb.v2.server.clone();
     if config.influxdb2.is_replaced
@@ -121,8 +122,10 @@ pub fn load_with_warnings(file: Option<&Path>) -> Result<LoadedConfig, ConfigErr
     influxdb.bind_listeners_like_http(&mut config, &settings);
     config.has_peer_port =
         !settings.contains("server.bind_address") && peer_port::is_possible(&config);
+
     let machine = config.memory();
     let limits = memory::derive_limits(&mut config, machine, &|key| settings.contains(key));
+
     let mut errors = Vec::new();
     warnings.extend(influxdb.warnings(&config));
     warnings.extend(http::ineffective_key_warnings(&config));
@@ -140,9 +143,11 @@ pub fn load_with_warnings(file: Option<&Path>) -> Result<LoadedConfig, ConfigErr
             "./{USUAL_FILE}: is not read unless you pass --config {USUAL_FILE}"
         ));
     }
+
     if !errors.is_empty() {
         return Err(ConfigError(errors));
     }
+
     let files = influxdb.path().into_iter().chain(file);
     Ok(LoadedConfig {
         config,

@@ -57,6 +57,7 @@ pub fn check_limits(config: &Config, check: &mut impl FnMut(bool, String)) {
     if let Err(error) = AllowedOrigins::parse(&server.allowed_origins) {
         check(false, error.to_string());
     }
+
     for (key, value) in [
         ("max_connections", server.max_connections as u64),
         ("header_timeout_secs", server.header_timeout_secs),
@@ -65,6 +66,7 @@ pub fn check_limits(config: &Config, check: &mut impl FnMut(bool, String)) {
     ] {
         check(value > 0, format!("server.{key}: must be above 0"));
     }
+
     check(
         server.memory_mb == 0 || server.memory_mb >= 128,
         "server.memory_mb: must be 0 or at least 128".into(),
@@ -85,6 +87,7 @@ pub fn check_limits(config: &Config, check: &mut impl FnMut(bool, String)) {
         server.max_concurrent_requests <= 1 << 20,
         "server.max_concurrent_requests: must be at most 1048576".into(),
     );
+
     for (key, path) in [
         ("tls_cert_path", &server.tls_cert_path),
         ("tls_key_path", &server.tls_key_path),
@@ -98,6 +101,7 @@ pub fn check_limits(config: &Config, check: &mut impl FnMut(bool, String)) {
         server.tls_enabled || server.tls_client_ca_path.is_empty(),
         "server.tls_client_ca_path: needs server.tls_enabled = true".into(),
     );
+
     check(
         !config.rate_limit.enabled || config.rate_limit.max_requests_per_second > 0,
         "rate_limit.max_requests_per_second: must be above 0 when rate_limit.enabled is true"

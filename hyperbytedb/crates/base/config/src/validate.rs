@@ -119,6 +119,7 @@ fn check_s3(section: &S3, check: &mut impl FnMut(bool, String)) {
         section.access_key_id.is_empty() == section.secret_access_key.is_empty(),
         "storage.s3.access_key_id and storage.s3.secret_access_key: set both or neither".into(),
     );
+
     for (name, text, allowed) in [
         (
             "addressing",
@@ -140,6 +141,7 @@ fn check_s3(section: &S3, check: &mut impl FnMut(bool, String)) {
         section.kms_key_id.is_empty() || section.sse == "aws:kms",
         "storage.s3.kms_key_id: needs storage.s3.sse = \"aws:kms\"".into(),
     );
+
     for (name, text) in [
         ("delete_after", &section.delete_after),
         ("upload_after", &section.upload_after),
@@ -169,6 +171,7 @@ fn check_storage(config: &Config, check: &mut impl FnMut(bool, String)) {
     if is_mirrored || config.iceberg.bucket_and_prefix().is_some() {
         check_s3(&storage.s3, check);
     }
+
     for (key, value) in [
         ("data_dir", &storage.data_dir),
         ("wal_dir", &storage.wal_dir),
@@ -188,10 +191,12 @@ fn check_storage(config: &Config, check: &mut impl FnMut(bool, String)) {
         storage.wal_dir != storage.meta_dir,
         "storage.wal_dir: must differ from storage.meta_dir".into(),
     );
+
     check(
         config.flush.wal_size_threshold_mb <= storage.cache_max_memory_mb,
         "flush.wal_size_threshold_mb: must not be above storage.cache_max_memory_mb".into(),
     );
+
     check(
         ["always", "interval", "off"].contains(&config.wal.sync.as_str()),
         format!(
@@ -203,6 +208,7 @@ fn check_storage(config: &Config, check: &mut impl FnMut(bool, String)) {
         config.wal.sync_interval_ms > 0,
         "wal.sync_interval_ms: must be above 0".into(),
     );
+
     check(
         config.compaction.interval_secs > 0,
         "compaction.interval_secs: must be above 0".into(),
@@ -223,6 +229,7 @@ fn check_storage(config: &Config, check: &mut impl FnMut(bool, String)) {
         config.compaction.max_threads <= 64,
         "compaction.max_threads: must be 0 to 64".into(),
     );
+
     check(
         parse_positive_duration(&config.retention.interval).is_some(),
         format!(

@@ -270,6 +270,7 @@ impl Bucket {
             if upload.parts.iter().any(is_uploaded) {
                 continue;
             }
+
             let length = PART_BYTES.min(bytes - offset);
             let body = ByteStream::read_from()
                 .path(path)
@@ -277,6 +278,7 @@ impl Bucket {
                 .length(Length::Exact(length));
             let body = body.build().await;
             let body = body.map_err(|error| file_error(path, error))?;
+
             let request = self.client.upload_part().bucket(&self.bucket);
             let request = request.key(self.full_key(key)).upload_id(&upload.id);
             let request = request.set_checksum_algorithm(self.part_checksum.clone());
@@ -287,10 +289,12 @@ impl Bucket {
                 .await;
             let response =
                 response.map_err(|error| request_error("write", self.location(key), error))?;
+
             let part =
                 self.completed_part(Some(number), response.e_tag(), response.checksum_crc32());
             upload.parts.push(part);
         }
+
         upload.parts.sort_by_key(CompletedPart::part_number);
         let parts = CompletedMultipartUpload::builder().set_parts(Some(upload.parts.clone()));
         let request = self.client.complete_multipart_upload().bucket(&self.bucket);

@@ -363,6 +363,7 @@ impl GroupReducer {
         if column.null_count() > 0 {
             return self.push(&rows_with_value(block, column)?);
         }
+
         let aux: Vec<Column> = self
             .aux_columns
             .iter()
@@ -373,6 +374,7 @@ impl GroupReducer {
             values: column,
             aux: &aux,
         };
+
         let mut from = 0;
         while from < rows.times.len() && !self.end_state.has_ended() {
             // The row that opens a bucket always belongs to it. The range check below would miss a row at the latest
@@ -383,6 +385,7 @@ impl GroupReducer {
                 None => self.buckets.window(rows.times[from]),
             };
             self.current_bucket = Some((start, end));
+
             let rest = &rows.times[from..];
             let bucket_rows = if self.buckets.every == 0 {
                 rest.len()
@@ -395,6 +398,7 @@ impl GroupReducer {
             if bucket_rows > 0 {
                 self.reducer.push(&rows, from..from + bucket_rows)?;
             }
+
             from += bucket_rows;
             if from < rows.times.len() {
                 self.close_bucket()?;

@@ -285,6 +285,8 @@ impl<'a> BlockMerger<'a> {
             }
             self.sole_input = None;
         }
+
+        // Find the inputs whose next group comes first.
         let mut first_key: Option<Arc<GroupKey>> = None;
         let mut input_indices = Vec::new();
         for (index, input) in self.inputs.iter_mut().enumerate() {
@@ -303,6 +305,7 @@ impl<'a> BlockMerger<'a> {
                 Ordering::Greater => {}
             }
         }
+
         let Some(key) = first_key else {
             return Ok(None);
         };

@@ -60,6 +60,7 @@ pub fn reads_schema(statement: &Statement) -> bool {
 pub fn statement_kind(statement: &Statement) -> StatementKind {
     use StatementEffect::{Changes, Deletes, Explains, Reads};
     use StatementExecutor::{Change, Kill, Query, Server};
+
     let (name, effect, executor, reads_points) = match statement {
         Statement::AlterMeasurement(_) => ("alter_measurement", Changes, Change, false),
         Statement::AlterRetentionPolicy(_) => ("alter_retention_policy", Changes, Change, false),
@@ -116,6 +117,7 @@ pub fn statement_kind(statement: &Statement) -> StatementKind {
         }
         Statement::ShowUsers => ("show_users", Reads, Server, false),
     };
+
     StatementKind {
         name,
         effect,

@@ -141,6 +141,7 @@ impl Planner<'_> {
         is_outermost: bool,
     ) -> Result<SelectPlan, QueryError> {
         let (mut condition, time) = self.split_time_range(select)?;
+
         let mut statement = select.clone();
         for field in &mut statement.fields {
             field.expr = reduce_field(&field.expr);
@@ -151,6 +152,7 @@ impl Planner<'_> {
             .iter()
             .map(influxql::reduce_dimension)
             .collect();
+
         let sources = self.resolve_sources(&statement.sources)?;
         let source_columns = types::SourceColumns::from_sources(&sources);
         for field in &mut statement.fields {
@@ -161,16 +163,19 @@ impl Planner<'_> {
             source_columns.check_system_names(condition, true)?;
             source_columns.resolve(condition);
         }
+
         fields::expand_wildcards(&mut statement, &source_columns)?;
         let mut dimensions = dimension_keys(&statement);
         dimensions.sort();
         dimensions.dedup();
+
         let mut names = column_names(&statement);
         let time_column = names.remove(0);
         statement
             .fields
             .retain(|field| !matches!(&field.expr, Expr::VarRef { name, .. } if name == "time"));
         let fields = select_items(&statement)?;
+
         Ok(SelectPlan {
             fields,
             columns: names,

@@ -69,6 +69,7 @@ pub fn run_outermost<'a>(
         groups: None,
     };
     let blocks = run(select, scope, &scan_context)?;
+
     let dimensions = select.dimensions.clone();
     let columns = Arc::clone(columns);
     let mut last_key: Option<Arc<SeriesKey>> = None;
@@ -267,6 +268,7 @@ fn run_functions<'a>(
         .collect();
     let mut aux = references(&expressions, true);
     add_top_tags(&calls, &mut aux);
+
     let mut builder = CallBuilder {
         leaves: DistinctList::default(),
         aux: aux.to_vec(),
@@ -280,6 +282,7 @@ fn run_functions<'a>(
         .iter()
         .map(|call| builder.build_call(call, scope.time))
         .collect::<Result<_, _>>()?;
+
     let types: Vec<Option<DataType>> = calls
         .iter()
         .map(result_type)
@@ -297,6 +300,7 @@ fn run_functions<'a>(
             })
         })
         .collect::<Result<_, _>>()?;
+
     let grouping = Grouping {
         dimensions: scope.dimensions.clone(),
         ascending: scope.ascending,
@@ -314,6 +318,7 @@ fn run_functions<'a>(
         Some(groups) => Box::new(groups.into_iter().map(Ok)),
         None => evaluate_leaves(select, leaves, &aux, &grouping, scan_context)?,
     };
+
     let assembler = RowAssembler {
         nodes,
         types,

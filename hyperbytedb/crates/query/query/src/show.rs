@@ -317,6 +317,7 @@ impl ShowContext<'_> {
             .schema
             .policies(&database)
             .ok_or(QueryError::DatabaseNotFound(database))?;
+
         let durations: Vec<String> = policies
             .iter()
             .map(|p| format_go_duration(p.duration_ns))
@@ -333,12 +334,14 @@ impl ShowContext<'_> {
         };
         let future = limits(|p| p.future_limit_ns);
         let past = limits(|p| p.past_limit_ns);
+
         let mut replicas = ColumnBuilder::new(None);
         let mut defaults = ColumnBuilder::new(None);
         for policy in &policies {
             replicas.push(&Value::Integer(policy.replication.cast_signed()));
             defaults.push(&Value::Boolean(policy.default));
         }
+
         Ok(vec![result_chunk(
             "",
             &[

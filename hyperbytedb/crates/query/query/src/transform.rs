@@ -97,6 +97,7 @@ impl Transform {
         budget: &MemoryBudget,
     ) -> Result<GroupSeries, QueryError> {
         let series = series.without_nulls()?;
+
         Ok(match self {
             Transform::Derivative { unit, non_negative } => {
                 derivative(&series, *unit, *non_negative, buckets)

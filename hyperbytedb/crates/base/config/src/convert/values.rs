@@ -55,9 +55,11 @@ pub fn convert_key(
         Value::String(_) if matches!(conversion, Unchanged | Limit | Negated) => coerce(key, value),
         _ => value.clone(),
     };
+
     let duration = || parse_duration(value);
     let in_units =
         |duration: Duration, unit: u128| i64::try_from(duration.as_nanos().div_ceil(unit)).ok();
+
     let converted: Option<Value> = match conversion {
         NonEmpty | SocketAddress if value.as_str() == Some("") => return true,
         Unchanged | NonEmpty => Some(value.clone()),
@@ -109,6 +111,7 @@ pub fn convert_key(
             host.into()
         }),
     };
+
     let is_valid = converted.is_some();
     if let Some(converted) = converted {
         set_key(settings, key, converted);

@@ -138,6 +138,7 @@ fn typed_reducer<E: Element>(
     } else {
         TimeOrder::Descending
     };
+
     match function {
         ReduceFunction::Count => Box::new(CountReducer::default()),
         ReduceFunction::Sum => Box::new(SumReducer::default()),

@@ -176,6 +176,7 @@ impl JsonEncoder {
                 self.open_bracket(b'[', out);
                 self.has_rows = true;
             }
+
             self.open_bracket(b'[', out);
             let mut first = true;
             if let Some(times) = &chunk.times {
@@ -189,6 +190,7 @@ impl JsonEncoder {
                 last_time_range = start..out.len();
                 first = false;
             }
+
             for (column, cells) in chunk.values.iter().zip(&cells) {
                 if !first {
                     self.write_comma(out);

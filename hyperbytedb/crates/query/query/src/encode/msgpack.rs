@@ -119,12 +119,14 @@ impl MsgpackEncoder {
             (begin_array(0, document), 0)
         });
         *count += 1;
+
         if let Some(error) = error {
             begin_map(1, document);
             write_string("error", document);
             write_string(error, document);
             return;
         }
+
         let messages = std::mem::take(&mut self.statement.messages);
         begin_map(
             2 + u8::from(!messages.is_empty()) + u8::from(partial),
@@ -132,6 +134,7 @@ impl MsgpackEncoder {
         );
         write_string("statement_id", document);
         write_integer(i64::try_from(self.statement.id).unwrap_or(0), document);
+
         if !messages.is_empty() {
             write_string("messages", document);
             begin_array(messages.len(), document);
@@ -143,10 +146,12 @@ impl MsgpackEncoder {
                 write_string(&message.text, document);
             }
         }
+
         write_string("series", document);
         begin_array(self.statement.series_count as usize, document);
         document.append(&mut self.statement.series);
         self.statement.series_count = 0;
+
         if partial {
             write_string("partial", document);
             document.push(0xc3);

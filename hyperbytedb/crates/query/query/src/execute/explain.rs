@@ -42,6 +42,7 @@ pub fn explain(
     let start = Instant::now();
     let output = execute_select(select, schema, &recorder, context)?;
     let planning_time = start.elapsed();
+
     let mut rows = 0;
     let mut series = 0;
     let mut last: Option<SeriesChunk> = None;
@@ -51,6 +52,7 @@ pub fn explain(
         series += usize::from(last.as_ref().is_none_or(|last| !last.continues(&chunk)));
         last = Some(chunk);
     }
+
     let mut lines: Vec<String> = Vec::new();
     for scan in recorder.scans.lock().iter() {
         lines.extend(scan.lines(analyze));
@@ -58,6 +60,7 @@ pub fn explain(
     if lines.is_empty() {
         lines.push("no scans".to_owned());
     }
+
     if analyze {
         lines.push(format!(
             "read: {} rows, {} bytes",
@@ -73,6 +76,7 @@ pub fn explain(
             start.elapsed()
         ));
     }
+
     let column = string_column(lines.iter().map(String::as_str));
     let title = if analyze {
         "EXPLAIN ANALYZE"
@@ -157,6 +161,7 @@ impl RecordedScan {
             table.database, table.policy, table.measurement
         )];
         let mut line = |text: String| lines.push(format!("  {text}"));
+
         line(format!(
             "time: {} to {}",
             rfc3339(scan.time.first),
@@ -177,6 +182,7 @@ impl RecordedScan {
             "output: {}, ordered by time {order}",
             describe_output(&scan.output)
         ));
+
         match &self.plan {
             None => line("measurement not found".to_owned()),
             Some(plan) => {
@@ -191,6 +197,7 @@ impl RecordedScan {
                 }
             }
         }
+
         if analyze {
             let get = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
             line(format!(

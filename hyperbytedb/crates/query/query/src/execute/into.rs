@@ -48,12 +48,14 @@ pub fn execute_into(
             widens_integers: false,
         });
     }
+
     for (measurement, single_statement) in split_by_measurement(statement, schema, context)? {
         context.check()?;
         let periods = match plan(&single_statement, schema, context) {
             Ok(single_plan) => type_periods(&single_plan, schema),
             Err(_) => vec![ALL_TIMES],
         };
+
         for period in periods {
             let period_plan = plan_within(&single_statement, schema, context, period);
             let output =

@@ -279,6 +279,7 @@ fn unsigned_op(op: BinaryOp, lhs: &Operand, rhs: &Operand, len: usize) -> Option
         Operand::Scalar(Value::Integer(v)) => *v < 0,
         _ => false,
     };
+
     let compare_with = |f: fn(i128, i128) -> bool| {
         let widen = |operand: &Operand, bits: u64, row: usize| {
             if is_negative(operand, row) {
@@ -296,6 +297,7 @@ fn unsigned_op(op: BinaryOp, lhs: &Operand, rhs: &Operand, len: usize) -> Option
         };
         Column::Boolean(BooleanArray::new(values, None))
     };
+
     let column = match op {
         BinaryOp::Add => Column::Unsigned(arithmetic(&l, &r, len, u64::wrapping_add)),
         BinaryOp::Sub => Column::Unsigned(arithmetic(&l, &r, len, u64::wrapping_sub)),

@@ -35,7 +35,12 @@ pub enum Column {
 
 /// Binds the Arrow array of a typed column to a name and evaluates an expression.
 macro_rules! with_array {
-    ($column:expr, $array:ident => $body:expr, mixed($values:ident) => $mixed:expr, null($count:ident) => $null:expr) => {
+    (
+        $column:expr,
+        $array:ident => $body:expr,
+        mixed($values:ident) => $mixed:expr,
+        null($count:ident) => $null:expr
+    ) => {
         match $column {
             Column::Float($array) => $body,
             Column::Integer($array) => $body,

@@ -154,6 +154,7 @@ pub fn binary_type(
     let mismatch =
         |reason: String| Err(QueryError::Invalid(format!("type error: {expr}: {reason}")));
     let op_text = op.symbol();
+
     let mixed_operands = match (left, right) {
         (Some(Unsigned), Some(Integer)) => Some((lhs, rhs)),
         (Some(Integer), Some(Unsigned)) => Some((rhs, lhs)),
@@ -171,12 +172,14 @@ pub fn binary_type(
             ));
         }
     }
+
     let Some(left) = left else {
         return Ok(right);
     };
     let Some(right) = right else {
         return Ok(Some(left));
     };
+
     match result_type(op, left, right) {
         Some(result) => Ok(Some(result)),
         None => mismatch(format!(

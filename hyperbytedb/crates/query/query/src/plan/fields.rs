@@ -29,6 +29,7 @@ pub(super) fn expand_wildcards(
         }
         select.fields = fields;
     }
+
     for field in select
         .fields
         .iter_mut()
@@ -36,6 +37,7 @@ pub(super) fn expand_wildcards(
     {
         field.alias = first_field_name(&field.expr);
     }
+
     if has_wildcard_dimension {
         let mut dimensions = Vec::new();
         for dimension in &select.dimensions {
@@ -118,6 +120,7 @@ fn expand_field(
         alias: None,
         keep_field_names: false,
     };
+
     match &field.expr {
         Expr::Wildcard(kind) => {
             let matching = columns.iter().filter(|(_, data_type)| match kind {

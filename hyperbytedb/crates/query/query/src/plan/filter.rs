@@ -239,10 +239,12 @@ fn simplify_binary(op: BinaryOp, lhs: TypedExpr, rhs: TypedExpr) -> Result<Typed
     if !is_valid {
         return Ok(TypedExpr::boolean(Expr::Boolean(false)));
     }
+
     if let Expr::Regex(pattern) = &rhs.expr {
         // Report an invalid pattern here, so that readers do not have to.
         compile_regex(pattern)?;
     }
+
     let combined = TypedExpr {
         kind: if op.is_condition() {
             OperandKind::Boolean
@@ -255,6 +257,7 @@ fn simplify_binary(op: BinaryOp, lhs: TypedExpr, rhs: TypedExpr) -> Result<Typed
             rhs: Box::new(rhs.expr),
         },
     };
+
     let is_constant = |expr: &Expr| !expr.any(|part| matches!(part, Expr::VarRef { .. }));
     if combined.kind == OperandKind::Boolean && is_constant(&combined.expr) {
         let constant = Expression::compile_condition(&combined.expr, &mut |_, _| None)?;

@@ -44,6 +44,7 @@ impl<'a> TableSeries<'a> {
             },
         };
         let table = view.as_ref().map_or(table, |view| view.table.clone());
+
         let series = if view.is_none() && matches!(filter, SeriesFilter::Const(true)) {
             None
         } else {
@@ -51,6 +52,7 @@ impl<'a> TableSeries<'a> {
                 Some(_) => table.select_cheaply(filter, budget),
                 None => (table.select_within(filter, budget), None),
             };
+
             let test = |mut series| {
                 if let Some(filter) = &costly_filter {
                     series = table.retain(series, filter, budget);
@@ -60,6 +62,7 @@ impl<'a> TableSeries<'a> {
                     None => Ok(series),
                 }
             };
+
             let samples_save_time = match &view {
                 Some(view) => !view.has_dropped_values_in_files(),
                 None => costly_filter.is_some(),
@@ -71,6 +74,7 @@ impl<'a> TableSeries<'a> {
                 _ => test(candidates)?,
             })
         };
+
         let selected = Self {
             table,
             series,

@@ -95,6 +95,7 @@ impl GroupedBatch {
         if batch.num_columns() <= dimension_count {
             return Err(malformed("too few columns"));
         }
+
         let keys: Vec<&StringArray> = batch.columns()[..dimension_count]
             .iter()
             .map(|column| column.as_string_opt::<i32>())
@@ -110,6 +111,7 @@ impl GroupedBatch {
             .iter()
             .map(Column::from_array)
             .collect::<Result<_, _>>()?;
+
         let is_same_group =
             |a: usize, b: usize| keys.iter().all(|key| key.value(a) == key.value(b));
         let mut starts = Vec::new();
@@ -118,6 +120,7 @@ impl GroupedBatch {
             starts.push(start);
             start = end_of_run(start, times.len(), &is_same_group);
         }
+
         let group_values = |key: &&StringArray| {
             StringArray::from_iter_values(starts.iter().map(|start| key.value(*start)))
         };

@@ -205,6 +205,8 @@ pub fn evaluate_leaves<'a>(
     {
         return top::compute_groups(select, leaf, aux, grouping, scan_context);
     }
+
+    // Leaves that are read in the same way and over the same time range share a scan.
     let mut streams = Vec::new();
     let mut pushdown_sets = Vec::<Vec<usize>>::new();
     let mut scan_sets = Vec::<Vec<usize>>::new();
@@ -225,6 +227,7 @@ pub fn evaluate_leaves<'a>(
             None => sets.push(vec![index]),
         }
     }
+
     for leaf_indices in pushdown_sets {
         let set: Vec<&LeafCall> = leaf_indices.iter().map(|index| &leaves[*index]).collect();
         let groups = pushdown::compute_groups(select, &set, grouping, scan_context)?;
@@ -241,6 +244,7 @@ pub fn evaluate_leaves<'a>(
             groups,
         });
     }
+
     let empty: Vec<GroupSeries> = leaves
         .iter()
         .map(|leaf| GroupSeries::empty(leaf.result_type(), aux.len()))

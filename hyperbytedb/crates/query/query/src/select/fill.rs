@@ -50,6 +50,7 @@ pub fn fill(
     let Some(first) = series.times.first().copied() else {
         return Ok(series);
     };
+
     let (from, to) = if buckets.ascending {
         (buckets.time.first, buckets.time.last)
     } else {
@@ -63,11 +64,13 @@ pub fn fill(
     };
     let is_open_ended = to <= MIN_TIME;
     let end = buckets.window(to).0;
+
     let rows_unchanged = !matches!(fill, Fill::Number(_)) && series.times.len() <= max_rows;
     let has_both_ends = first == bucket && series.times.last() == Some(&end);
     if rows_unchanged && has_both_ends && buckets.are_consecutive(&series.times) {
         return Ok(series);
     }
+
     let mut plan = FillPlan::default();
     let mut memory = budget.reservation();
     let repeated_text_bytes = match (fill, &series.values) {
@@ -77,6 +80,7 @@ pub fn fill(
     let mut next_row = 0;
     // No bucket follows the one at the latest possible time.
     let mut is_last_bucket = false;
+
     while plan.times.len() < max_rows {
         let next_time = series.times.get(next_row).copied();
         let is_gap = match next_time {
@@ -94,6 +98,7 @@ pub fn fill(
             }
             None => break,
         }
+
         let next_bucket = buckets.next(bucket);
         is_last_bucket = next_bucket == bucket;
         bucket = next_bucket;
@@ -139,6 +144,7 @@ impl FillPlan {
             .zip(&self.gaps)
             .map(|(row, gap)| (!gap).then_some(*row as u64))
             .collect();
+
         let values = match fill {
             Fill::Null | Fill::None => series.values.take(&row_indices)?,
             Fill::Number(n) => {
@@ -160,6 +166,7 @@ impl FillPlan {
             }
             Fill::Linear => self.interpolate_linear(&series, buckets),
         };
+
         let aux = series
             .aux
             .iter()

@@ -47,6 +47,7 @@ pub fn compute_groups(
     {
         return Ok(None);
     }
+
     let bucket_count = select.offset.saturating_add(select.limit);
     let Some(buckets) = leaves.first().map(|leaf| &leaf.buckets) else {
         return Ok(None);
@@ -55,6 +56,7 @@ pub fn compute_groups(
     let Some(time) = narrow_time_range(buckets, bucket_count) else {
         return Ok(None);
     };
+
     let narrow = |leaf: &LeafCall| LeafCall {
         buckets: TimeBuckets {
             time,
@@ -65,6 +67,7 @@ pub fn compute_groups(
     let leaves: Vec<LeafCall> = leaves.iter().map(narrow).collect();
     let groups = evaluate_leaves(select, &leaves, &[], grouping, scans)?;
     let groups = groups.collect::<Result<Vec<GroupValues>, _>>()?;
+
     let min_values = match scope.fill {
         Fill::Null | Fill::Number(_) if has_start => 1,
         // Without a lower bound, filling starts at the first point, which may be outside the range read here. With

@@ -93,6 +93,7 @@ impl CallBuilder {
         let Some(first) = args.first() else {
             return Err(invalid(format!("undefined function {name}()")));
         };
+
         match name.as_str() {
             "distinct" => {
                 let input = self.build_leaf(ReduceFunction::Distinct, first, time)?;
@@ -188,6 +189,7 @@ impl CallBuilder {
             Some(Expr::Duration(unit)) => *unit,
             _ => default,
         };
+
         let transform = match name {
             "derivative" | "non_negative_derivative" => Transform::Derivative {
                 unit: match args.get(1) {
@@ -220,6 +222,7 @@ impl CallBuilder {
             },
             _ => Transform::Average(parse_average(name, args)?),
         };
+
         let needs_previous_bucket = !matches!(
             transform,
             Transform::CumulativeSum | Transform::Integral { .. } | Transform::HoltWinters { .. }
@@ -228,6 +231,7 @@ impl CallBuilder {
             Some(_) if needs_previous_bucket => self.buckets(time).with_previous_bucket(),
             _ => time,
         };
+
         let argument = &args[0];
         transform.check_type(argument_type(argument)?)?;
         let input = self.build_call(argument, input_time)?;

@@ -21,11 +21,13 @@ pub(super) fn join_by_time(
         columns.extend(only.aux);
         return Ok((only.times, columns));
     }
+
     if series.windows(2).all(|pair| pair[0].times == pair[1].times) {
         let times = series.first().map(|s| s.times.clone()).unwrap_or_default();
         let columns = series.into_iter().map(|input| input.values).collect();
         return Ok((times, columns));
     }
+
     let mut cursors = vec![0; series.len()];
     let mut rows: Vec<Vec<Option<u64>>> = vec![Vec::new(); series.len()];
     let mut times = Vec::new();
@@ -42,6 +44,7 @@ pub(super) fn join_by_time(
             }
         });
         let Some(time) = next else { break };
+
         times.push(time);
         for ((input, cursor), rows) in series.iter().zip(&mut cursors).zip(&mut rows) {
             if input.times.get(*cursor) == Some(&time) {
@@ -52,6 +55,7 @@ pub(super) fn join_by_time(
             }
         }
     }
+
     let columns = series
         .iter()
         .zip(rows)

@@ -27,6 +27,7 @@ pub(super) fn run_raw<'a>(
     {
         return Ok(Box::new(std::iter::empty()));
     }
+
     let outputs: Vec<Expression> = expressions
         .iter()
         .map(|expr| {
@@ -35,6 +36,7 @@ pub(super) fn run_raw<'a>(
             })
         })
         .collect::<Result<_, _>>()?;
+
     let tables_only = select
         .sources
         .iter()
@@ -60,6 +62,7 @@ pub(super) fn run_raw<'a>(
         bounded_columns: Vec::new(),
     };
     let input = source::read_rows(select, &request, scans)?;
+
     let mut limit = GroupLimit::new(select.limit, select.offset);
     let mut filler = NullFiller::new(scope.fill, types);
     Ok(Box::new(input.filter_map(move |block| {

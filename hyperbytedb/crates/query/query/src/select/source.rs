@@ -206,6 +206,7 @@ fn scan_table<'a>(
         TableFilter::MatchAll => None,
         TableFilter::Where(expr) => Some(predicate::translate(expr)?),
     };
+
     let mut fields = DistinctList::default();
     let mut tags = Vec::<String>::new();
     for column in &request.columns {
@@ -224,6 +225,7 @@ fn scan_table<'a>(
     if fields.is_empty() {
         return Ok(None);
     }
+
     let origins = column_origins(table, request, &fields, &tags);
     let top_n = request.top_n.and_then(|top_n| {
         let column = request.columns.get(top_n.field)?;
@@ -233,6 +235,7 @@ fn scan_table<'a>(
         let field = fields.position(&field)?;
         needs_no_cast.then_some(TopN { field, ..top_n })
     });
+
     let types: Vec<Option<DataType>> = request
         .columns
         .iter()
@@ -251,6 +254,7 @@ fn scan_table<'a>(
             top_n,
         },
     };
+
     let blocks = run_scan(&scan, scans)?;
     Ok(Some(Box::new(blocks.map(move |block| {
         let block = block?;

@@ -254,6 +254,7 @@ fn project_blocks<'a>(
             )
         })
         .collect();
+
     let allow_mixed_types = request.allow_mixed_types;
     Box::new(blocks.map(move |block| {
         let block = block?;

@@ -117,11 +117,13 @@ impl ShowContext<'_> {
         let measurements = MeasurementFilter::new(source_measurements(&statement.sources))?;
         let keys = self.dimensions(&database, &measurements, statement)?;
         let column = count_column_name(target, statement);
+
         let mut out = Vec::new();
         // A count is a single row, so any offset leaves nothing.
         if statement.offset > 0 {
             return Ok(out);
         }
+
         for name in self.matching_measurements(&database, Some(&policy), &measurements) {
             self.check()?;
             let filter = predicate.series_filter(&name);
@@ -130,6 +132,7 @@ impl ShowContext<'_> {
                 policy: Some(&policy),
                 ..SeriesSelection::new(&filter, &self.budget)
             };
+
             let groups = if keys.is_empty() {
                 vec![(
                     Vec::new(),
@@ -224,6 +227,7 @@ impl ShowContext<'_> {
                 vec![count_column(names.len())],
             )]);
         }
+
         let condition = self.condition_without_time(
             statement.condition.as_ref(),
             "SHOW MEASUREMENT EXACT CARDINALITY",
@@ -233,6 +237,7 @@ impl ShowContext<'_> {
         let measurements = MeasurementFilter::new(source_measurements(&statement.sources))?;
         let predicate = TagPredicate::for_count(condition.as_ref())?;
         let keys = self.dimensions(database, &measurements, statement)?;
+
         if !keys.is_empty() {
             let chunks = self.measurements_by_group(&location, &measurements, &predicate, &keys)?;
             return Ok(if statement.offset > 0 {
@@ -241,12 +246,14 @@ impl ShowContext<'_> {
                 chunks
             });
         }
+
         let mut names = Vec::new();
         for name in self.matching_measurements(database, Some(policy), &measurements) {
             if self.has_series(database, &name, &predicate)? {
                 names.push(name);
             }
         }
+
         if names.is_empty() || statement.offset > 0 {
             return Ok(Vec::new());
         }

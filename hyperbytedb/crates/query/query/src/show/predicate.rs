@@ -248,6 +248,7 @@ fn build(expr: &Expr, depth_left: usize) -> Result<SeriesFilter, QueryError> {
         Expr::Binary { op, lhs, rhs } => (*op, lhs, rhs),
         _ => return Err(invalid("invalid condition")),
     };
+
     match op {
         BinaryOp::And => {
             return Ok(SeriesFilter::And(vec![
@@ -259,6 +260,7 @@ fn build(expr: &Expr, depth_left: usize) -> Result<SeriesFilter, QueryError> {
         _ if is_tag_operator(op) => {}
         _ => return Err(invalid("invalid tag comparison operator")),
     }
+
     let positive = matches!(op, BinaryOp::Eq | BinaryOp::EqRegex);
     let (key, other) = match (&**lhs, &**rhs) {
         (Expr::VarRef { name, .. }, other) | (other, Expr::VarRef { name, .. }) => {
@@ -266,6 +268,7 @@ fn build(expr: &Expr, depth_left: usize) -> Result<SeriesFilter, QueryError> {
         }
         _ => return Ok(SeriesFilter::Const(false)),
     };
+
     let comparison = match other {
         Expr::String(value) => SeriesFilter::Equal {
             key,

@@ -32,10 +32,12 @@ impl ShowContext<'_> {
                 "query 'SHOW MEASUREMENTS ON *{policy}' not supported. use 'ON *.*' or specify a database"
             )));
         }
+
         let condition =
             self.condition_without_time(statement.condition.as_ref(), "SHOW MEASUREMENTS")?;
         let predicate = TagPredicate::for_measurements(condition.as_ref())?;
         let measurements = MeasurementFilter::new(statement.source.iter())?;
+
         let mut rows = Vec::new();
         for (database, policy) in self.listed_policies(statement)? {
             self.check()?;
@@ -47,10 +49,12 @@ impl ShowContext<'_> {
                 }
             }
         }
+
         let rows = paginate(rows, statement.limit, statement.offset);
         if rows.is_empty() {
             return Ok(Vec::new());
         }
+
         let names = string_column(rows.iter().map(|(name, ..)| name.as_str()));
         if !statement.wildcard_policy && statement.retention_policy.is_none() {
             return Ok(vec![result_chunk("measurements", &["name"], vec![names])]);

@@ -158,6 +158,7 @@ impl ShowContext<'_> {
         let show = &statement.show;
         let database = self.existing_database(show.database.as_deref())?;
         let measurements = MeasurementFilter::new(source_measurements(&show.sources))?;
+
         let (condition, range) = self.split_time_range(show.condition.as_ref())?;
         check_quotes(condition.as_ref())?;
         let (condition, value_condition) = split_value_conditions(condition);
@@ -167,12 +168,14 @@ impl ShowContext<'_> {
         let value_predicate = TagPredicate::for_count(value_condition.as_ref())?;
         let keys = KeyFilter::new(Some(&statement.key))?;
         let policy = self.named_policy(&database, &show.sources)?;
+
         let mut out = Vec::new();
         for name in self.matching_measurements(&database, policy.as_deref(), &measurements) {
             if !predicate.matches_name(&name) {
                 continue;
             }
             self.check()?;
+
             let filter = self.listing_filter(&series_predicate, &database, &name);
             let request = TagValuesRequest {
                 selection: SeriesSelection {
@@ -186,6 +189,7 @@ impl ShowContext<'_> {
                 offset: usize::try_from(show.offset).unwrap_or(usize::MAX),
                 limit: page_end(show.limit, 0),
             };
+
             // Starts without capacity, because most measurements have few values or none.
             let column = || StringBuilder::with_capacity(0, 0);
             let mut key_column = column();
@@ -195,6 +199,7 @@ impl ShowContext<'_> {
                     key_column.append_value(key);
                     value_column.append_value(value);
                 })?;
+
             let columns = [key_column, value_column];
             let columns = columns.map(|mut texts| Column::String(texts.finish()));
             if !columns[0].is_empty() {

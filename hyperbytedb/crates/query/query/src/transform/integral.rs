@@ -16,6 +16,7 @@ pub(super) fn integral(
     let Some((first, rest)) = points.split_first() else {
         return Vec::new();
     };
+
     let windowed = buckets.every != 0;
     let bucket = |time: i64| -> (i64, i64) {
         let (start, end) = buckets.window(time);
@@ -29,6 +30,7 @@ pub(super) fn integral(
     let area = |from: (i64, f64), to: (i64, f64)| {
         0.5 * (to.1 + from.1) * (to.0.wrapping_sub(from.0) as f64 / unit as f64)
     };
+
     let mut out = Vec::new();
     let (mut start, mut end) = bucket(first.0);
     let mut previous = *first;
@@ -38,6 +40,7 @@ pub(super) fn integral(
             previous = *point;
             continue;
         }
+
         let is_past_end = if buckets.ascending {
             point.0 >= end
         } else {
@@ -60,9 +63,11 @@ pub(super) fn integral(
             (start, end) = bucket(point.0);
             sum = 0.0;
         }
+
         sum += area(previous, to);
         previous = *point;
     }
+
     if previous.0 != start {
         out.push((start, sum));
     }

@@ -75,6 +75,7 @@ pub fn aggregate(
             .layout
             .field_index(&call.field.name, call.field.field_type)
     };
+
     let plan = AggregatePlan {
         scan,
         window,
@@ -89,6 +90,7 @@ pub fn aggregate(
         is_count_only: counts::is_count_only(&scan.output) && !units.has_filter(),
     };
     let new_partial = || plan.empty_partial(context);
+
     if let Some(end) = units.end() {
         let mut total = new_partial();
         first_last::read(units, end, context, |rows| {
@@ -97,6 +99,7 @@ pub fn aggregate(
         })?;
         return plan.finish(total, Vec::new());
     }
+
     let has_constant_state = calls.iter().all(|call| call.function.has_constant_state());
     let mut total = match plan.run_pass(&new_partial, units, context) {
         // Each thread has its own copy of the buckets. A scan of several groups is split instead.
@@ -107,6 +110,7 @@ pub fn aggregate(
         }
         result => result?,
     };
+
     let times = plan.find_result_times(&mut total, units, context)?;
     plan.finish(total, times)
 }
@@ -248,6 +252,7 @@ impl AggregatePlan<'_> {
             }
         };
         let factories: Vec<Option<AccumulatorFactory>> = calls.map(second_pass).collect();
+
         let factory_fields = factories.iter().zip(self.fields.iter());
         let fields: Arc<[_]> = factory_fields
             .filter_map(|(factory, field_index)| factory.as_ref().map(|_| *field_index))
@@ -255,6 +260,7 @@ impl AggregatePlan<'_> {
         if fields.is_empty() {
             return Ok(factories.iter().map(|_| None).collect());
         }
+
         let new_partial = || PartialAggregate {
             slots: total.slots.clone(),
             accumulators: factories
@@ -270,6 +276,7 @@ impl AggregatePlan<'_> {
             .run_pass(&new_partial, units, context)?
             .accumulators
             .into_iter();
+
         let times = factories.iter().map(|factory| match factory {
             Some(_) => accumulators.next(),
             None => None,

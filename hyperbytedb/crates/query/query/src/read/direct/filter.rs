@@ -100,9 +100,12 @@ impl RowFilter {
         if !view.windows.is_empty() || self.terms.first().is_none_or(uses_all_columns) {
             return Ok(None);
         }
+
         let mut part = unit.clone();
         let mut rows: Option<Rows> = None;
         let mut match_mask: Option<BooleanBuffer> = None;
+
+        // Each term reads only the columns that it needs. The last round has no term, and reads the remaining columns.
         for term in self.terms.iter().map(Some).chain([None]) {
             let is_needed = |id: &mut ColumnId| term.is_none_or(|term| term.columns.contains(id));
             let needed_columns: Vec<ColumnId> = unread_columns.extract_if(.., is_needed).collect();
@@ -120,6 +123,7 @@ impl RowFilter {
                     }
                 }
             };
+
             if let Some(term) = term {
                 let tested = TestedRows {
                     rows: &current,
@@ -142,6 +146,7 @@ impl RowFilter {
             }
             rows = Some(current);
         }
+
         Ok(rows.map(|rows| match match_mask {
             Some(mask) if mask.count_set_bits() < rows.len() => {
                 rows.take(&set_indices(&mask), None)

@@ -58,6 +58,7 @@ impl SeriesGroups {
         let selected = selected.unwrap_or(series.live());
         let id_count = series.issued_ids();
         let is_sparse = selected.len() < id_count as u64 / 32;
+
         let mut values = String::new();
         let mut offsets = vec![0];
         let mut members = Vec::new();
@@ -65,6 +66,7 @@ impl SeriesGroups {
         let mut count = 0;
         let mut memory = Reservation::new(context);
         let mut result = Ok(());
+
         series.visit_groups(selected, dimensions, &mut |tag_values, series_ids| {
             if result.is_err() {
                 return;
@@ -84,6 +86,7 @@ impl SeriesGroups {
             result = memory.track(values.len() + size_of_val(&*offsets));
         });
         result?;
+
         let group_by_series = if is_sparse {
             members.sort_unstable();
             GroupMap::Sparse(members)

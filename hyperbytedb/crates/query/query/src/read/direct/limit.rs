@@ -74,6 +74,7 @@ impl LimitScan {
         let mut view = units.view.clone();
         let mut progress = Mutex::new(GroupProgress::new(self, groups));
         let mut total_cost = 0;
+
         for (priority, source) in first_last::sources_by_priority(&units.view, self.end) {
             if progress.get_mut().mark_complete(priority) {
                 let mut remaining = view.series();
@@ -83,12 +84,14 @@ impl LimitScan {
                 }
                 view = view.for_series(remaining);
             }
+
             let source_units = first_last::split_source(units, &view, source, context)?;
             total_cost += source_units
                 .iter()
                 .map(|unit| first_last::unit_cost(&view, unit))
                 .sum::<u64>();
             budget.check(total_cost / VALUES_PER_COST_UNIT)?;
+
             map_units(&source_units, units.threads, context, |unit| {
                 let mut record = |rows: &Rows| {
                     progress.lock().record(rows);

@@ -197,6 +197,7 @@ impl RangeReader {
                 });
             });
         }
+
         let whole = ScanRange {
             groups: 0..offsets.len() - 1,
             time: scan.time,
@@ -207,6 +208,7 @@ impl RangeReader {
                 ScanOutput::Rows { .. } => RANGE_ROWS,
             },
         };
+
         let reader = Self {
             views: views.clone(),
             scan: scan.clone(),
@@ -316,6 +318,7 @@ impl RangeReader {
                 })
                 .collect();
         }
+
         let ScanOutput::Rows { limit, .. } = self.scan.output else {
             return Vec::new();
         };
@@ -329,6 +332,7 @@ impl RangeReader {
         if self.scan.descending {
             slices.reverse();
         }
+
         let new_range = |time: TimeSpan, max_rows| ScanRange {
             groups: range.groups.clone(),
             time,

@@ -101,6 +101,7 @@ pub fn read_sorted_rows(
         max_bytes,
         memory: Reservation::new(context),
     });
+
     let keep = |rows: &Rows| {
         let rows = project_rows(rows, fields, units)?.retain_top_n(&scan.output);
         buffer.lock().push(rows)
@@ -113,9 +114,11 @@ pub fn read_sorted_rows(
             })?;
         }
     }
+
     let buffer = buffer.into_inner();
     let (order, ranks) = buffer.sort()?;
     let RowBuffer { parts, memory, .. } = buffer;
+
     let rows: usize = parts.iter().map(|part| part.times.len()).sum();
     let batch_rows = (BATCH_BYTES * rows / memory.bytes().max(1)).clamp(1, BATCH_ROWS);
     let context = context.clone();

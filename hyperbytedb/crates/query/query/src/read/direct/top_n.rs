@@ -74,6 +74,7 @@ fn typed_candidate_rows<T: ArrowPrimitiveType<Native: NumericValue>>(
             value >= bound
         }
     };
+
     for length in run_lengths {
         let rows = start..start + length;
         start += length;
@@ -83,6 +84,7 @@ fn typed_candidate_rows<T: ArrowPrimitiveType<Native: NumericValue>>(
             (reaches(value, bound.unwrap_or(value)) && array.is_valid(row))
                 .then_some((value, row as u32))
         };
+
         // The Nth best of a sample rules out most rows with one comparison each.
         let mut bound = None;
         if length / SAMPLE_STEP > top_n.count {
@@ -94,6 +96,7 @@ fn typed_candidate_rows<T: ArrowPrimitiveType<Native: NumericValue>>(
             );
             bound = nth_best(&mut bucket_rows, top_n);
         }
+
         bucket_rows.clear();
         bucket_rows.extend(rows.filter_map(|row| select(row, bound)));
         if let Some(worst) = nth_best(&mut bucket_rows, top_n) {

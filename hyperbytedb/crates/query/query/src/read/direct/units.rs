@@ -181,12 +181,14 @@ impl ScanUnits {
             }
             _ => None,
         };
+
         let mut end = None;
         let mut limit_scan = None;
         if filter.is_none() {
             end = required_end(&scan.output);
             limit_scan = LimitScan::for_scan(scan, &view);
         }
+
         let thread_count = |rows: u64| thread_count(rows, &layout, max_threads);
         let may_stream =
             matches!(scan.output, ScanOutput::Aggregates { .. }) && should_stream(&view, context);
@@ -194,6 +196,7 @@ impl ScanUnits {
             examine_overlaps(&view, may_stream, context)?;
         }
         view.skip_duplicate_free_overlaps();
+
         let list_units = |plan: ReadPlan, max_rows: u64| {
             UnitList::new(&view, plan, max_rows, may_stream.then_some(max_threads))
         };
@@ -222,6 +225,7 @@ impl ScanUnits {
                 }
             }
         };
+
         let threads = thread_count(rows);
         Ok(Self {
             view,

@@ -36,6 +36,7 @@ pub(super) fn compute_groups<'a>(
         .map(|(_, index)| *index)
         .collect();
     let aux: Vec<usize> = aux.iter().map(column_index).collect();
+
     let Some(first) = leaves.first() else {
         return Ok(Box::new(std::iter::empty()));
     };
@@ -57,9 +58,11 @@ pub(super) fn compute_groups<'a>(
             _ => None,
         },
     };
+
     if let Some(groups) = fold::compute_groups(select, &inputs, &request, scans)? {
         return Ok(groups);
     }
+
     let allowed_groups = grouping.groups.clone();
     let is_allowed = move |block: &Result<Block, QueryError>| match (&allowed_groups, block) {
         (Some(allowed_groups), Ok(block)) => allowed_groups.contains(&*block.key),

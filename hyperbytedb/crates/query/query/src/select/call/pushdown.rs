@@ -199,11 +199,13 @@ fn push_down_table<'a>(
         TableFilter::MatchAll => None,
         TableFilter::Where(expr) => Some(predicate::translate(expr)?),
     };
+
     let (calls, leaf_columns, value_count_pairs) = plan_reader_calls(table, leaves);
     let first = match leaves.first() {
         Some(first) if !calls.is_empty() => first,
         _ => return Ok(Some(Box::new(std::iter::empty()))),
     };
+
     let scan = Scan {
         table: table.name.clone(),
         time: first.buckets.time,
@@ -216,6 +218,7 @@ fn push_down_table<'a>(
         },
     };
     let mut blocks = source::run_scan(&scan, scans)?;
+
     if !value_count_pairs.is_empty() {
         let (buffered, memory) = read_all(blocks, &scans.budget)?;
         let has_missing_value = |block: &Block| {
@@ -233,6 +236,7 @@ fn push_down_table<'a>(
         }
         blocks = Box::new(memory.attach(buffered.into_iter().map(Ok)));
     }
+
     let mut blocks = PeekableBlocks::new(blocks);
     let unbounded = first.buckets.every == 0 && first.buckets.time.first <= MIN_TIME;
     Ok(Some(Box::new(std::iter::from_fn(move || {
@@ -245,6 +249,7 @@ fn push_down_table<'a>(
             while let Some(block) = blocks.next_in_group(&key)? {
                 group_blocks.push(block);
             }
+
             let block = crate::blocks::concat(&group_blocks)?;
             let Some(block) = block else { return Ok(None) };
             let leaves = leaf_columns
@@ -273,6 +278,7 @@ fn plan_reader_calls(
     let mut offsets = vec![0];
     let mut leaf_columns = Vec::new();
     let mut value_count_pairs = Vec::new();
+
     for leaf in leaves {
         let field = leaf
             .input
@@ -282,6 +288,7 @@ fn plan_reader_calls(
             leaf_columns.push(LeafColumns::Missing(leaf.result_type()));
             continue;
         };
+
         let with_time = needs_time(leaf);
         let mut columns = reader_functions(&leaf.function)
             .into_iter()
@@ -298,6 +305,7 @@ fn plan_reader_calls(
                 }
                 offsets[index]
             });
+
         let first = columns.next();
         let mut second = columns.next();
         if leaf.function != ReduceFunction::Spread

@@ -55,10 +55,12 @@ pub(super) fn compute_groups<'a>(
             finer_grouping.dimensions.push(column.name.clone());
         }
     }
+
     let points = pushdown::compute_groups(select, &[leaf], &finer_grouping, scans)?;
     let points =
         points.map(move |group| Ok(group_to_block(&group?, outer_dimensions, &tag_indices)));
     let mut points = PeekableBlocks::new(Box::new(points));
+
     let ascending = grouping.ascending;
     let budget = scans.budget.clone();
     let group_blocks = std::iter::from_fn(move || {
@@ -66,6 +68,7 @@ pub(super) fn compute_groups<'a>(
         let points = std::slice::from_mut(&mut points);
         Some(key.and_then(|key| merge_group(points, &[0], &key, ascending, &budget)))
     });
+
     let inputs = vec![(leaf.clone(), 0)];
     let aux = (1..=aux.len()).collect();
     Ok(from_rows::reduce_groups(

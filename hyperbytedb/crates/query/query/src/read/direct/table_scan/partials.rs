@@ -62,6 +62,7 @@ pub fn aggregate_table(
         .map(|call| call.field.clone())
         .collect();
     let reader = PointReader::new(view, fields.clone(), context);
+
     for segment in open_segments(view, ranges, context)? {
         let periods = partials.periods.iter();
         for period in periods.filter(|period| period.time.overlaps(segment.time)) {
@@ -70,6 +71,7 @@ pub fn aggregate_table(
                 examine_overlaps(&view, true, context)?;
             }
             view.skip_duplicate_free_overlaps();
+
             for (time, field) in split_by_common_field(&view, &fields)? {
                 context.check()?;
                 let part = Part {
@@ -104,6 +106,7 @@ fn split_by_common_field(
     let Some(extent) = view.split_time_range(1).into_iter().reduce(TimeSpan::hull) else {
         return Ok(Vec::new());
     };
+
     let stored = view.columns.iter().map(|column| FieldRef {
         name: column.name.clone(),
         field_type: column.field_type,
@@ -115,6 +118,7 @@ fn split_by_common_field(
         })
         .take(preferred.len() + CANDIDATES_MAX)
         .collect();
+
     // For each candidate, the rows and the times of the sources in which a point may lack it.
     let mut gaps = vec![(0, view.windows.clone()); candidates.len()];
     for file in &view.files {
@@ -136,6 +140,7 @@ fn split_by_common_field(
             }
         }
     }
+
     let Some(best) = (0..gaps.len()).min_by_key(|index| gaps[*index].0) else {
         return Ok(vec![(extent, None)]);
     };
@@ -180,6 +185,7 @@ impl Part<'_> {
         if self.view.estimated_rows() < self.view.series().len() {
             return Ok(None);
         }
+
         let points = AggregateCall {
             function: AggregateFunction::Count,
             field: common_field,
@@ -191,6 +197,7 @@ impl Part<'_> {
             // The reader leaves out the cells in which no call has a value.
             calls.push(points);
         }
+
         let tags = self.partials.keys.iter().filter_map(|key| match key {
             TableColumn::Tag(key) => Some(key.clone()),
             TableColumn::Time | TableColumn::Field(_) => None,
@@ -207,6 +214,7 @@ impl Part<'_> {
                 calls: calls.clone(),
             },
         };
+
         let view = self.view.clone();
         let threads = self.partials.max_threads;
         let units = ScanUnits::with_summaries(view, &scan, true, threads, context)?;
@@ -215,6 +223,7 @@ impl Part<'_> {
             Err(QueryError::MemoryLimit { .. }) => return Ok(None),
             batches => batches?,
         };
+
         for batch in batches {
             if !visit(self.project(&batch?, scan.dimensions.len())?) {
                 return Ok(Some(false));
