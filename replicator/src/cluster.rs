@@ -167,6 +167,7 @@ async fn publish_raft_view(node: &Node, raft: &Raft) {
         if current.running_state.is_err() {
             return;
         }
+
         let is_leader = current.current_leader == Some(current.id) && current.state.is_leader();
         // The leader's lease is shorter than the time that voters wait before they elect another leader.
         let lease_ms = node.config.cluster.raft_election_timeout_ms * 9 / 10;
@@ -176,12 +177,14 @@ async fn publish_raft_view(node: &Node, raft: &Raft) {
         let elected_ms = u64::try_from(leading_for.as_millis()).unwrap_or(u64::MAX);
         elected_at.take_if(|_| !is_leader);
         let lacks_majority = is_leader && since_quorum_ack_ms.min(elected_ms) > max_silence_ms;
+
         let may_run_queries = is_leader
             && !node.cluster_id().is_empty()
             && caught_up::may_run_continuous_queries(
                 &local_introduction(node),
                 &node.live_cluster_peers(),
             );
+
         let members = to_members(&current.membership_config);
         let leader = current.current_leader.unwrap_or(0);
         let leader_member = members.iter().find(|member| member.raft_id == leader);
@@ -189,9 +192,11 @@ async fn publish_raft_view(node: &Node, raft: &Raft) {
             .map(|member| member.cluster_addr.clone())
             .unwrap_or_default();
         let membership_log_id = current.membership_config.log_id().as_ref();
+
         for member in &members {
             node.directory.add(&member.cluster_addr);
         }
+
         node.raft.view.send_if_modified(|view| {
             let new_view = RaftView {
                 phase: view.phase,
@@ -217,6 +222,7 @@ async fn publish_raft_view(node: &Node, raft: &Raft) {
             *view = new_view;
             has_changed
         });
+
         let changed = tokio::time::timeout(POLL_INTERVAL, metrics.changed());
         if let Ok(Err(_)) = changed.await {
             return;

@@ -75,6 +75,7 @@ pub async fn refresh_state(node: &Node) {
             return;
         }
     };
+
     if state.node_id != node.config.cluster.node_id {
         let message = format!(
             "the database has node id {}, but this replicator has {}: both must use the same configuration file",
@@ -84,8 +85,10 @@ pub async fn refresh_state(node: &Node) {
         node.database_status.state.send_replace(None);
         return;
     }
+
     *node.database_status.last_error.lock() = None;
     node.merge_last_runs(&state.last_runs);
+
     let previous = std::mem::replace(
         &mut *node.database_status.identity.write(),
         DataIdentity {
@@ -95,6 +98,7 @@ pub async fn refresh_state(node: &Node) {
             release: state.release.clone(),
         },
     );
+
     let is_replaced = previous.db_id != 0 && previous.db_id != state.db_id;
     // The disk was rolled back to an earlier state.
     let is_rolled_back = state
@@ -109,6 +113,7 @@ pub async fn refresh_state(node: &Node) {
         );
         node.alarms.is_outdated.send_replace(true);
     }
+
     node.database_status.state.send_replace(Some(state));
     update_directory(node);
 }

@@ -165,6 +165,7 @@ fn handle_response(
     if introduction.check().is_err() {
         return;
     }
+
     let reported_address = sender_address(&introduction);
     if reported_address == peer.address {
         let code = ErrorCode::parse(&response.refused_code);
@@ -174,12 +175,14 @@ fn handle_response(
             refusal: code.map(|code| ClusterError::new(code, response.refused.clone())),
         });
     }
+
     let admission = check_peer(node, &introduction);
     if let Err(error) = &admission {
         node.directory
             .set_block_reason(&peer.address, Some(error.message.clone()));
         return;
     }
+
     if !response.refused_code.is_empty() {
         node.directory.set_block_reason(
             &peer.address,
@@ -187,6 +190,7 @@ fn handle_response(
         );
         return;
     }
+
     if reported_address != peer.address {
         let reason = format!(
             "the node at {} identifies itself as {}: its entry in cluster.peers must match its \
@@ -196,6 +200,7 @@ fn handle_response(
         node.directory.set_block_reason(&peer.address, Some(reason));
         return;
     }
+
     node.directory.set_block_reason(&peer.address, None);
     if node.is_same_cluster(introduction.sender.as_ref()) {
         node.merge_last_runs(&introduction.last_runs);

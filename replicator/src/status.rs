@@ -16,6 +16,7 @@ pub fn status(node: &Node) -> StatusResponse {
         view.leader = 0;
     }
     let queue = node.replication.queue.read().clone();
+
     let leader = view
         .members
         .iter()
@@ -28,6 +29,7 @@ pub fn status(node: &Node) -> StatusResponse {
         address if address == node.address() => node.config.cluster.node_id,
         address => last_sender(node, address).map_or(0, |sender| sender.node_id),
     };
+
     let introduction = local_introduction(node);
     StatusResponse {
         node_id: node.config.cluster.node_id,
@@ -121,6 +123,7 @@ pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
     let queue = node.replication.queue.read().clone();
     let peer_timeout = node.peer_timeout();
     let contacts = node.directory.contacts_within(peer_timeout);
+
     let peer_status = |peer: proto::config::PeerAddress| {
         let address = peer.address;
         let heartbeat = node.directory.last_heartbeat(&address);
@@ -129,6 +132,7 @@ pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
             .map(|heartbeat| heartbeat.introduction.clone());
         let introduction = introduction.unwrap_or_default();
         let sender = introduction.sender.clone().unwrap_or_default();
+
         let outage_reason = node.directory.outage_reason(&address, peer_timeout);
         let is_alive = heartbeat.as_ref().is_some_and(|heartbeat| {
             heartbeat.received_at.elapsed() <= peer_timeout && outage_reason.is_none()
@@ -139,6 +143,7 @@ pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
             (true, NodeState::Unspecified) => NodeState::Active,
             (true, reported_state) => reported_state,
         };
+
         let mut lag = (0, 0, 0);
         let mut oldest_pending_ms = None;
         let mut cursor = None;
@@ -158,10 +163,12 @@ pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
             });
         }
         let cursor = cursor.unwrap_or_default();
+
         let block_reason = node.directory.block_reason(&address);
         let send_error = node.replication.delivery_error(&address);
         let database_error = (is_alive && state == NodeState::Disconnected)
             .then(|| "its replicator runs, but its database does not respond".to_string());
+
         let hint_bytes = match hinted_count {
             0 => 0,
             _ => node.replication.hint_log.bytes.load(Ordering::Relaxed),
@@ -171,9 +178,11 @@ pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
             node.clock.now_ms().saturating_sub(written_ms)
         });
         let lag_seconds = waited_ms.max(lag.2) as f64 / 1000.0;
+
         // A peer that is rejected, perhaps for its version, still introduces itself.
         let contact = contacts.iter().find(|contact| contact.address == address);
         let latest = contact.map_or(&introduction, |contact| &contact.introduction);
+
         PeerStatus {
             replicator_release: latest.replicator_release.clone(),
             database_release: latest.database_release.clone(),
@@ -204,6 +213,7 @@ pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
             cluster_addr: address,
         }
     };
+
     node.directory
         .peers()
         .into_iter()

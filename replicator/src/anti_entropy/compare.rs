@@ -157,11 +157,13 @@ async fn compare_with_peer(
         local_replica.tables(request.flush),
         peer_replica.tables(request.flush)
     )?;
+
     // Stored digests are equal even if their objects are gone.
     check_evicted_files(node.address(), &local)?;
     check_evicted_files(peer, &remote)?;
     let schema_index = local.schema_index;
     check_schema_index(schema_index, remote.schema_index)?;
+
     let below = if request.flush { request.below } else { 0 };
     let peer_filters_versions = remote.version != 0;
     let missing = remote.missing;
@@ -174,8 +176,10 @@ async fn compare_with_peer(
             pair.is_busy = false;
         }
     }
+
     let database = request.database.as_str();
     pairs.retain(|pair| database.is_empty() || pair.id.database == database);
+
     let mut comparison = Comparison {
         tables: pairs.len() as u64,
         missing,
@@ -188,6 +192,7 @@ async fn compare_with_peer(
         // An earlier release cannot compare hours that receive writes, so replication has to vouch for them.
         comparison.busy_hours = 0;
     }
+
     pairs.retain(|pair| !pair.is_busy);
     let scopes: Vec<_> = pairs.iter().map(TablePair::full_scope).collect();
     let (local, remote) =
@@ -201,6 +206,7 @@ async fn compare_with_peer(
         let scope = [pair.scope((pair.from_hour, i64::MAX), HOURS_PER_DAY)];
         let (local, remote) =
             fetch_digests((local_replica, peer_replica), &scope, schema_index).await?;
+
         let cell_at = |cells: &Cells, hour| {
             let mut cells = cells.cells.iter();
             cells
@@ -216,6 +222,7 @@ async fn compare_with_peer(
             .collect();
         hours.sort_unstable();
         hours.dedup();
+
         for hour in hours {
             let local_cell = cell_at(&local[0], hour);
             let remote_cell = cell_at(&remote[0], hour);
@@ -229,5 +236,6 @@ async fn compare_with_peer(
             }
         }
     }
+
     Ok((schema_index, comparison))
 }

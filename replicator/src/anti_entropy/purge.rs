@@ -56,6 +56,7 @@ pub async fn maybe_purge(node: &Arc<Node>) {
     let other_members: Vec<String> = members
         .filter(|address| *address != local_address)
         .collect();
+
     let queue = node.replication.queue.read().clone();
     let Some(queue) =
         queue.filter(|queue| queue.wal_id.0 == state.log_id && !raft.members.is_empty())
@@ -63,6 +64,7 @@ pub async fn maybe_purge(node: &Arc<Node>) {
         node.replicated_version.reset();
         return;
     };
+
     // Do not advance while hints from an earlier WAL are undelivered: they may be older than every entry in this WAL.
     if node
         .replication
@@ -72,6 +74,7 @@ pub async fn maybe_purge(node: &Arc<Node>) {
     {
         return;
     }
+
     let confirmed = queue.read(|queue| {
         let cursors = other_members
             .iter()
@@ -83,9 +86,11 @@ pub async fn maybe_purge(node: &Arc<Node>) {
     let visible = state.positions.map_or(0, |positions| positions.visible);
     let wal_head = (visible, state.version);
     let replicated_version = node.replicated_version.update(wal_head, confirmed);
+
     if state.syncing || !state.gaps.is_empty() {
         return;
     }
+
     let heartbeats = node
         .directory
         .heartbeats_within(node.peer_timeout())
@@ -101,6 +106,8 @@ pub async fn maybe_purge(node: &Arc<Node>) {
     };
     node.replicated_everywhere
         .store(purge_below, Ordering::Relaxed);
+
+    // Every node publishes the version, but only the leader proposes the purge.
     if !raft.is_leader {
         return;
     }
@@ -112,6 +119,7 @@ pub async fn maybe_purge(node: &Arc<Node>) {
     {
         return;
     }
+
     let purge = Kind::PurgeTombstones(PurgeTombstones { below: purge_below });
     if let Err(error) = propose::propose_internal(node, purge).await {
         tracing::debug!(%error, "cannot purge tombstones; will retry");

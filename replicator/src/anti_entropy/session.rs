@@ -58,12 +58,14 @@ impl<'a> RepairSession<'a> {
         let include_busy = kind != SessionKind::Routine;
         // This is judged before the peer flushes.
         let source = include_busy.then(|| SourceStanding::new(node, peer));
+
         let local_replica = Replica::Local(node);
         let peer_replica = Replica::Remote(node, peer);
         let (local, remote) = tokio::try_join!(
             local_replica.tables(include_busy),
             peer_replica.tables(include_busy)
         )?;
+
         let is_syncing = node
             .database_status
             .state
@@ -84,15 +86,18 @@ impl<'a> RepairSession<'a> {
             progress: (0, 0),
         };
         session.wait_for_schema(remote.schema_index).await?;
+
         let mut pairs = plan::pair_tables(local.tables, remote.tables, include_busy);
         session.report.tables = pairs.len() as u64;
         session.report.busy_hours = pairs.iter().map(|pair| pair.busy_hours.len() as u64).sum();
         pairs.retain(|pair| !pair.is_busy);
+
         let differing = session.differing_tables(pairs).await?;
         session.progress.0 = differing.iter().map(|(_, values)| values).sum();
         for (pair, _) in &differing {
             session.repair_table(pair).await?;
         }
+
         // A database of an earlier release reports nothing.
         let is_known = |source: &SourceStanding| source.is_whole || !remote.completeness.is_empty();
         if let Some(source) = source.filter(|it| is_known(it) && !local.completeness.is_empty()) {
@@ -102,6 +107,7 @@ impl<'a> RepairSession<'a> {
                 peer_replica.tables(false).await?.completeness,
             ];
             reports.retain(|report| !report.is_empty());
+
             let request = SettleLossesRequest {
                 local: local.completeness,
                 source: reports.clone(),
@@ -112,6 +118,7 @@ impl<'a> RepairSession<'a> {
                 session.report.damage = reports;
             }
         }
+
         Ok(session.report)
     }
 

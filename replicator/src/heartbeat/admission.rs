@@ -22,6 +22,7 @@ pub fn check_peer(node: &Node, peer: &Introduction) -> Result<(), ClusterError> 
     };
     let local = node.sender();
     let address = &sender.cluster_addr;
+
     let protocol = peer.protocol.unwrap_or_default();
     let own = local_protocol(node);
     if protocol.max < own.min || protocol.min > own.max {
@@ -39,6 +40,7 @@ pub fn check_peer(node: &Node, peer: &Introduction) -> Result<(), ClusterError> 
         );
         return reject(ErrorCode::Protocol, message);
     }
+
     if sender.node_id == local.node_id {
         let message = format!(
             "{address} and {} both have cluster.node_id {}: give one of them a different id",
@@ -46,6 +48,7 @@ pub fn check_peer(node: &Node, peer: &Introduction) -> Result<(), ClusterError> 
         );
         return reject(ErrorCode::SameNodeId, message);
     }
+
     if sender.db_id != 0 && sender.db_id == local.db_id {
         let message = format!(
             "{address} and {} have the same catalog id {:016x}: one data directory is a copy of the other; \
@@ -55,6 +58,7 @@ pub fn check_peer(node: &Node, peer: &Introduction) -> Result<(), ClusterError> 
         return reject(ErrorCode::SameNodeId, message);
     }
     check_duplicate_ids(node, sender)?;
+
     let both_formed = !sender.cluster_id.is_empty() && !local.cluster_id.is_empty();
     if both_formed && sender.cluster_id != local.cluster_id {
         let message = format!(
@@ -63,6 +67,7 @@ pub fn check_peer(node: &Node, peer: &Introduction) -> Result<(), ClusterError> 
         );
         return reject(ErrorCode::OtherCluster, message);
     }
+
     // A departing member is needed until the change that drops it is committed, which may take its own vote.
     let is_departing = node.applied_members().iter().any(|member| {
         member.cluster_addr == *address && [0, member.raft_id].contains(&sender.raft_id)
@@ -75,6 +80,7 @@ pub fn check_peer(node: &Node, peer: &Introduction) -> Result<(), ClusterError> 
         );
         return reject(ErrorCode::Removed, message);
     }
+
     Ok(())
 }
 

@@ -50,6 +50,7 @@ pub fn local_introduction(node: &Node) -> Introduction {
         (false, RaftPhase::Begun) => RaftPhase::Formed,
         (_, phase) => phase,
     };
+
     let state = state.unwrap_or_default();
     let is_complete = has_database && !state.syncing && state.gaps.is_empty();
     let is_in_initial_sync = state.syncing && !state.lacks_only_files;
@@ -58,10 +59,12 @@ pub fn local_introduction(node: &Node) -> Introduction {
     } else {
         without_gaps(&state.watermarks, &state.gaps)
     };
+
     let (behind, backlog_ms) = lagging_peers(node).into_iter().unzip();
     let seen_indexes = node.raft.seen_indexes.lock().clone().into_iter();
     let seen_indexes = seen_indexes.map(|(raft_id, index)| SeenIndex { raft_id, index });
     let database_release = node.database_status.identity.read().release.clone();
+
     Introduction {
         protocol: Some(local_protocol(node)),
         sender: Some(sender),

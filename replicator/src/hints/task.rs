@@ -169,6 +169,7 @@ impl HintTask {
             self.state.bytes.store(bytes, Ordering::Relaxed);
             return Ok(());
         };
+
         let wal_id = self.queue.wal_id;
         let limits = self.limits.clone();
         let now_ms = self.clock.now_ms();
@@ -176,12 +177,14 @@ impl HintTask {
             let bytes = store.size_bytes();
             let is_full = bytes > limits.max_hint_mb << 20;
             let oldest_ms = now_ms.saturating_sub(limits.max_hint_age_secs.saturating_mul(1000));
+
             let mut drop_through = hint_range.from;
             // Drops a sixteenth of the range at a time.
             let step = (hint_range.through - hint_range.from) / 16 + 1;
             if is_full {
                 drop_through = (hint_range.from + step).min(hint_range.through);
             }
+
             loop {
                 let frames = store.read(wal_id, drop_through, MAX_WRITE_BYTES)?;
                 let is_old = |entry: &[u8]| {
@@ -198,6 +201,7 @@ impl HintTask {
         })
         .await?;
         self.state.bytes.store(bytes, Ordering::Relaxed);
+
         if drop_through > hint_range.from {
             // Update the queue before deleting the hints, so that a concurrent reader notices the deletion and retries.
             self.queue
@@ -214,6 +218,7 @@ impl HintTask {
                  to peers that lack them"
             );
         }
+
         Ok(())
     }
 }

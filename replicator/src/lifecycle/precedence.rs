@@ -30,6 +30,7 @@ pub fn yields_to(view: &FenceInputs, contact: &Contact) -> bool {
     let our_id = &view.local.cluster_id;
     let their_id = cluster_id(contact);
     let ours = view.list.founding.clone().unwrap_or_default();
+
     if their_id.is_empty() {
         // The peer has run by itself, and would have founded the cluster had it been up.
         return peer.has_own_schema
@@ -37,14 +38,17 @@ pub fn yields_to(view: &FenceInputs, contact: &Contact) -> bool {
             && ours.unseen.contains(&contact.address)
             && peer.schema_since_ms < ours.founded_ms;
     }
+
     if their_id == our_id {
         return false;
     }
+
     // A decision stands, or the failure of a node could make clients alternate between two sets of data.
     let has_yielded = view.current_fence(FenceKind::Outranked).is_some();
     if has_yielded != is_outranked(peer) {
         return has_yielded;
     }
+
     let theirs = peer.founding.clone().unwrap_or_default();
     let node_count = |id: &[u8]| {
         let peers = view.contacts.iter().filter(|peer| cluster_id(peer) == id);
@@ -60,6 +64,7 @@ pub fn yields_to(view: &FenceInputs, contact: &Contact) -> bool {
         !theirs.is_provisional(),
         node_count(their_id),
     );
+
     match our_rank.cmp(&their_rank) {
         Ordering::Less => true,
         Ordering::Greater => false,

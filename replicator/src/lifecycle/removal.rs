@@ -99,17 +99,20 @@ async fn advance(node: &Arc<Node>, target: &Sender) -> Result<RemovalState, Clus
     if address == node.address() {
         return Ok(RemovalState::from_progress(node.leave.poll()?));
     }
+
     // The last heartbeat may date from before the node joined or stopped.
     heartbeat::contact(node, &node.directory.peer_address(address)).await;
     let contacts = node.directory.contacts_within(node.peer_timeout());
     let Some(contact) = contacts.iter().find(|contact| contact.address == address) else {
         return remove_silent(node, target).await;
     };
+
     let peer = &contact.introduction;
     // A replicator reports no WAL id while its database does not respond.
     if peer.log_id == 0 {
         return Err(half_running_error(address, "replicator", "database"));
     }
+
     if !node.is_same_cluster(peer.sender.as_ref()) {
         let raft_id = peer.sender.as_ref().map_or(0, |sender| sender.raft_id);
         let members = node.raft.view.borrow().members.clone();
@@ -119,6 +122,7 @@ async fn advance(node: &Arc<Node>, target: &Sender) -> Result<RemovalState, Clus
                 "{address} is still joining"
             )));
         }
+
         let serves_our_clients = peer.peers.iter().any(|other| other == node.address())
             && matches!(
                 peer.state(),
@@ -129,10 +133,12 @@ async fn advance(node: &Arc<Node>, target: &Sender) -> Result<RemovalState, Clus
                 "{address} serves another cluster, and would go on doing so: stop it first"
             )));
         }
+
         check_remaining(node, address)?;
         commit(node, address_removal(target)).await?;
         return Ok(RemovalState::Committed);
     }
+
     let message = LeaveRequest {
         sender: Some(node.sender()),
     };
@@ -169,6 +175,7 @@ async fn remove_silent(node: &Arc<Node>, target: &Sender) -> Result<RemovalState
     let has_recent_heartbeat = node.directory.heard_within(timeout).contains(&peer.address);
     let is_silent =
         !has_recent_heartbeat && node.directory.outage_reason(address, timeout).is_some();
+
     if database_responds
         && node
             .directory
@@ -178,6 +185,7 @@ async fn remove_silent(node: &Arc<Node>, target: &Sender) -> Result<RemovalState
         return Err(half_running_error(address, "database", "replicator"));
     }
     check_remaining(node, address)?;
+
     let mut members = live_members(node).into_iter();
     let witness = members.find(|member| member.hears.contains(&peer.address));
     match (is_silent, witness) {
@@ -195,6 +203,7 @@ async fn remove_silent(node: &Arc<Node>, target: &Sender) -> Result<RemovalState
             )));
         }
     }
+
     let members = node.raft.view.borrow().members.clone();
     let member = members.iter().find(|member| member.cluster_addr == address);
     let removed = RemovedMember {
@@ -203,6 +212,7 @@ async fn remove_silent(node: &Arc<Node>, target: &Sender) -> Result<RemovalState
         was_silent: member.is_some(),
         ..address_removal(target)
     };
+
     let has_moved = |peer: &Introduction| {
         let sender = peer.sender.as_ref();
         sender.is_some_and(|sender| sender.db_id == target.db_id)
@@ -343,10 +353,12 @@ fn find_target(node: &Node, node_id: u32, address: &str) -> Result<Sender, Clust
         node_id,
         ..Sender::default()
     };
+
     // The command may be repeated after the node has been forgotten.
     let list = node.member_list();
     let mut removed = list.removed.iter().rev();
     let removed = removed.find(|old| old.node_id == node_id && !old.cluster_addr.is_empty());
+
     let target = if address.is_empty() {
         let is_known = |address: &str| sender_at(node, address).is_some();
         let all_known = members.iter().all(|member| is_known(&member.cluster_addr));
@@ -372,6 +384,7 @@ fn find_target(node: &Node, node_id: u32, address: &str) -> Result<Sender, Clust
             .map_or(is_peer, |(_, id)| id == node_id)
             .then(|| target_at(address))
     };
+
     target.ok_or_else(|| {
         let members: Vec<&str> = members.iter().map(|member| &*member.cluster_addr).collect();
         let location = match address {

@@ -103,6 +103,7 @@ impl PipelineSet {
         let cursor = saved.map_or_else(PeerCursor::default, PeerCursor::from);
         self.queue
             .update(|queue| queue.add_peer(&peer.address, cursor));
+
         let state = Arc::new(PipelineState::default());
         let node = self.node.clone();
         let wal_id = self.queue.wal_id.to_string();
@@ -114,6 +115,7 @@ impl PipelineSet {
                 .map_or_else(String::new, |id| id.to_string()),
             secret: node.config.cluster.secret.clone(),
         };
+
         let node = self.node.clone();
         let address = peer.address.clone();
         let directory = node.directory.clone();
@@ -145,6 +147,7 @@ impl PipelineSet {
             state: state.clone(),
             random: self.node.random.clone(),
         };
+
         RunningPipeline {
             state,
             task: tokio::spawn(pipeline.run()),

@@ -27,6 +27,7 @@ pub async fn run(node: Arc<Node>, store: Arc<dyn HintStore>) {
     let mut tasks = JoinSet::new();
     let mut current_wal: Option<WalId> = None;
     let mut started_wals: Vec<WalId> = Vec::new();
+
     loop {
         // Data written before the node was in a cluster is not replicated until the node bootstraps one.
         let state = node.database_status.state.borrow().clone();
@@ -35,6 +36,7 @@ pub async fn run(node: Arc<Node>, store: Arc<dyn HintStore>) {
         let founded_ms = state.as_ref().and_then(founded_ms);
         let positions = state.and_then(|state| state.positions);
         let wal_end = positions.map_or(0, |positions| positions.visible);
+
         let hinted_wals = store.wals().unwrap_or_else(|error| {
             tracing::error!(%error, "cannot read earlier hints");
             Vec::new()
@@ -43,6 +45,7 @@ pub async fn run(node: Arc<Node>, store: Arc<dyn HintStore>) {
         let has_earlier = other_wals.next().is_some();
         let earlier_flag = &node.replication.hint_log.has_earlier_wals;
         earlier_flag.store(has_earlier, Ordering::Relaxed);
+
         if let Some(wal_id) = wal_id {
             // Hints that remain from an earlier WAL of this node are sent, too.
             for old_wal in hinted_wals.into_iter().filter(|wal| wal.wal_id != wal_id) {
@@ -62,6 +65,7 @@ pub async fn run(node: Arc<Node>, store: Arc<dyn HintStore>) {
                     tasks.spawn(task);
                 }
             }
+
             if current_wal != Some(wal_id) && !started_wals.contains(&wal_id) {
                 current_wal = Some(wal_id);
                 started_wals.push(wal_id);
@@ -70,6 +74,8 @@ pub async fn run(node: Arc<Node>, store: Arc<dyn HintStore>) {
                     .iter()
                     .find(|wal| wal.wal_id == wal_id)
                     .map(|wal| wal.range);
+
+                // A cursor or hint beyond the end of the WAL means that the database was rolled back.
                 let saved_cursors =
                     CursorFile::load(&PathBuf::from(node.config.cluster.state_dir()))
                         .for_wal(wal_id);
@@ -85,6 +91,7 @@ pub async fn run(node: Arc<Node>, store: Arc<dyn HintStore>) {
                     node.alarms.is_rolled_back.send_replace(true);
                     continue;
                 }
+
                 let peers = node.directory.peers().into_iter();
                 let peer_positions =
                     peers.map(|peer| saved_cursors.get(&peer.address).map_or(0, cursor_position));
@@ -99,6 +106,7 @@ pub async fn run(node: Arc<Node>, store: Arc<dyn HintStore>) {
                 ));
             }
         }
+
         tokio::time::sleep(POLL_INTERVAL).await;
         while let Some(result) = tasks.try_join_next() {
             if let Err(error) = result {
@@ -146,6 +154,7 @@ fn replicate_wal(
         let mut queue = ReplicationQueue::new(limits, after, hint_range);
         queue.record_wal_end(wal_end.unwrap_or(u64::MAX));
         let shared_queue = SharedQueue::new(wal_id, node_id, queue, wal_end.is_some());
+
         let directory = PathBuf::from(node.config.cluster.state_dir());
         let saved_cursors = CursorFile::load(&directory).for_wal(wal_id);
         let pipelines = PipelineSet::new(
@@ -154,6 +163,7 @@ fn replicate_wal(
             store.clone(),
             saved_cursors,
         );
+
         let mut tasks = JoinSet::new();
         tasks.spawn(pipelines.clone().run(directory));
         let hint_task = HintTask {
@@ -165,15 +175,18 @@ fn replicate_wal(
             fatal: node.alarms.fatal.clone(),
         };
         tasks.spawn(hint_task.run());
+
         if wal_end.is_none() {
             wait_until_sent(&shared_queue).await;
             return;
         }
+
         *node.replication.queue.write() = Some(shared_queue.clone());
         tasks.spawn(publish_pipeline_states(node.clone(), pipelines));
         let consumed = Arc::new(AtomicU64::new(0));
         let progress_task = progress::run(node.clone(), shared_queue.clone(), consumed.clone());
         tasks.spawn(progress_task);
+
         let follow::FollowEnd::WalReplaced =
             follow::run(&node.database, &shared_queue, &consumed).await;
         tracing::error!(log = %wal_id, "the database has a new WAL: sending the rest of the old one first");

@@ -164,6 +164,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
         let log_entries = log_entries
             .collect::<std::result::Result<Vec<_>, _>>()
             .map_err(|error| corruption_error(&error))?;
+
         let mut outcomes = Vec::with_capacity(log_entries.len());
         let mut rest = log_entries.as_slice();
         while !rest.is_empty() {
@@ -179,6 +180,7 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 .count()
                 .max(1);
             let (batch, remaining) = rest.split_at(count);
+
             let request = ApplyRequest {
                 entries: batch.to_vec(),
             };
@@ -195,12 +197,14 @@ impl RaftStateMachine<TypeConfig> for StateMachine {
                 }
             })
             .await;
+
             outcomes.extend(results.into_iter().map(ProposalOutcome::from));
             if let Some(position) = batch.last().and_then(|entry| entry.at.as_ref()) {
                 self.applied.send_replace(position.index);
             }
             rest = remaining;
         }
+
         Ok(outcomes)
     }
 

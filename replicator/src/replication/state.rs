@@ -277,6 +277,7 @@ impl ReplicationQueue {
         let Some(cursor) = self.peers.get_mut(peer) else {
             return PipelineStep::Wait;
         };
+
         let first = self.ring.get(first_above(&self.ring, cursor.position()));
         // The hint log may still have entries that the WAL has lost.
         let is_gap = first.is_some_and(|item| item.content == WalItem::Gap);
@@ -299,6 +300,7 @@ impl ReplicationQueue {
                 _ => cursor.skip_to(self.floor),
             }
         }
+
         let mut index = first_above(&self.ring, cursor.position());
         while let Some(item) = self.ring.get(index)
             && item.content == WalItem::Gap
@@ -306,6 +308,7 @@ impl ReplicationQueue {
             cursor.skip_to(item.through);
             index += 1;
         }
+
         let mut batch = cursor.empty_batch();
         let mut bytes = 0;
         while let Some(item) = self.ring.get(index)

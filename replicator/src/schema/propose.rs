@@ -270,9 +270,11 @@ pub async fn commit_as_leader(
         );
         return Err(ClusterError::new(ErrorCode::ClockWrong, message));
     }
+
     let now_ms = node.clock.now_ms().saturating_add_signed(offset_ms);
     let max_skew_ms = node.config.cluster.max_clock_skew_ms;
     check_version(request.version, origin, now_ms, max_skew_ms)?;
+
     let kind = request
         .change
         .as_ref()
@@ -286,6 +288,7 @@ pub async fn commit_as_leader(
         let message = "the cluster is still being formed";
         return Err(ClusterError::new(ErrorCode::NotReady, message));
     }
+
     match kind {
         Some(Kind::Organization(_)) => {
             check_members_know(node, ORGANIZATION_PROTOCOL, "tokens and 2.x buckets")?
@@ -293,6 +296,7 @@ pub async fn commit_as_leader(
         Some(Kind::Stream(_)) => check_members_know(node, STREAMS_PROTOCOL, "remotes")?,
         _ => {}
     }
+
     let change = request.change.as_ref().map(Message::encode_to_vec);
     let proposal = Proposal {
         request_id: request.request_id.to_vec(),

@@ -308,6 +308,7 @@ fn metrics(node: &Node) -> String {
         .borrow()
         .as_ref()
         .map_or(0, |state| state.gaps.len());
+
     let node_values = [
         ("up", 1.0),
         (
@@ -352,6 +353,7 @@ fn metrics(node: &Node) -> String {
         ("raft_applied_index", status.applied_index as f64),
         ("raft_members", view.members.len() as f64),
     ];
+
     let mut samples: Vec<(String, String)> = node_values
         .into_iter()
         .map(|(name, value)| {
@@ -362,6 +364,7 @@ fn metrics(node: &Node) -> String {
         })
         .collect();
     samples.extend(peer_samples(node, &status.peers));
+
     let mut text = String::new();
     for (name, kind, help) in METRICS {
         // Writing to a string cannot fail.

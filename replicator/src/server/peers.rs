@@ -108,12 +108,14 @@ impl Peer for PeerService {
         let malformed = || ClusterError::new(ErrorCode::Malformed, "the heartbeat has no sender");
         let peer_introduction = request.into_inner().me.ok_or_else(malformed)?;
         peer_introduction.check()?;
+
         let admission = check_peer(&self.node, &peer_introduction);
         let address = peer_introduction
             .sender
             .as_ref()
             .map(|sender| sender.cluster_addr.clone());
         let address = address.unwrap_or_default();
+
         let (rejection_code, rejection) = match admission {
             Ok(()) => {
                 if self.node.is_same_cluster(peer_introduction.sender.as_ref()) {
@@ -137,6 +139,7 @@ impl Peer for PeerService {
                 (error.code.text().to_string(), error.message)
             }
         };
+
         Ok(Response::new(HelloResponse {
             me: Some(local_introduction(&self.node)),
             received_at_ns,

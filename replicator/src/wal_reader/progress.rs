@@ -58,12 +58,14 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
     let acknowledged = queue.acknowledged.load(Ordering::Acquire);
     let mut runs_settled_ns = 0;
     let mut backlog_ms = 0;
+
     let peer_progress = |(address, cursor): (String, PeerCursor)| {
         let state = node.replication.pipeline(&address);
         let heartbeat = node.directory.last_heartbeat(&address);
         let sender = heartbeat
             .as_ref()
             .and_then(|heartbeat| heartbeat.introduction.sender.clone());
+
         if let Some(heartbeat) = &heartbeat
             && node.is_same_cluster(sender.as_ref())
         {
@@ -76,6 +78,7 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
                 backlog_ms = (*age_ms).max(backlog_ms);
             }
         }
+
         let choose_id = |heartbeat_id: Option<u64>, response_id: u64| match response_id {
             0 => heartbeat_id.unwrap_or(0),
             response_id => response_id,
@@ -87,6 +90,7 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
             )
         });
         let node_id = choose_id(sender.as_ref().map(|sender| sender.node_id.into()), node_id);
+
         PeerProgress {
             node_id: u32::try_from(node_id).unwrap_or(0),
             db_id: choose_id(sender.as_ref().map(|sender| sender.db_id), db_id),
@@ -113,13 +117,16 @@ fn build_update(node: &Node, queue: &SharedQueue, consumed_bytes: &AtomicU64) ->
             cluster_addr: address,
         }
     };
+
     let peers = cursors.into_iter().map(peer_progress);
     let peers = peers.take(proto::limits::MAX_MEMBERS).collect();
+
     let view = node.raft.view.borrow();
     let member_count = match view.members.len() {
         0 => node.seeds.addresses.len(),
         member_count => member_count,
     };
+
     ProgressUpdate {
         log_id: queue.wal_id.0,
         acknowledged,

@@ -44,11 +44,14 @@ pub async fn bootstrap(
         Some(applied) => applied,
         None => apply_first_entry(node, raft_id, state.purged_below).await?,
     };
+
     let vote = raft_log.vote()?.unwrap_or_default();
     let term = applied.leader_id.term.max(vote.leader_id.term) + 1;
+
     // Discard the identity before the Raft log. If only the identity survived a crash, this node would resume under
     // its old id without remembering its votes.
     RaftIdentity::discard(directory).map_err(RaftStoreError::Disk)?;
+
     let member = RaftNode {
         addr: node.address().to_string(),
     };
@@ -67,6 +70,7 @@ pub async fn bootstrap(
         cluster_id: cluster_id.concat().into(),
         replaces: state.cluster_id,
     };
+
     let proposal = |kind| {
         EntryPayload::Normal(Proposal {
             request_id: new_request_id(node),
@@ -74,6 +78,7 @@ pub async fn bootstrap(
             change: change(kind).encode_to_vec(),
         })
     };
+
     // The new cluster id comes before the membership entry, so that any node that knows the new members already rejects
     // the nodes of the old cluster.
     let payloads = [
@@ -90,6 +95,7 @@ pub async fn bootstrap(
         });
     let entries: Vec<Entry> = entries.collect();
     raft_log.reset_after(applied, &Vote::new(term, raft_id), &entries)?;
+
     let identity = RaftIdentity::new(raft_id, "");
     identity
         .save(directory)
@@ -97,6 +103,7 @@ pub async fn bootstrap(
             directory: directory.to_owned(),
             error,
         })?;
+
     let lifted = node.database.set_fence(None).await;
     lifted.map_err(RaftStartError::Database)?;
     Ok(identity)

@@ -82,6 +82,7 @@ pub async fn run(
     let mut identity = RaftIdentity::load(&directory)?;
     let applied = state.applied.map_or(0, |applied| applied.index);
     let mut is_rejoining = !state.cluster_id.is_empty();
+
     if identity.is_some() && applied == 0 && state.has_own_schema {
         tracing::warn!(
             "the database was restored from a backup, so the Raft log no longer describes it"
@@ -89,6 +90,7 @@ pub async fn run(
         discard_identity(&directory, &raft_log)?;
         identity = None;
     }
+
     if identity.is_some() && applied < raft_log.purged_index()? {
         tracing::error!(
             "the database has lost schema changes that are no longer in the Raft log: this node joins the \
@@ -98,11 +100,13 @@ pub async fn run(
         identity = None;
         is_rejoining = true;
     }
+
     let is_empty = state.cluster_id.is_empty() && !state.has_own_schema;
     if is_empty && applied == 0 && identity.is_some() && raft_log.is_initialized()? {
         // The Raft log restores the schema, but only other nodes have the points.
         start_initial_sync(&node).await;
     }
+
     if let Some(identity) = &identity {
         // Publish the phase before starting Raft. Otherwise, other nodes might bootstrap a new cluster in the meantime.
         publish_phase(
@@ -120,6 +124,7 @@ pub async fn run(
         }
         restart(&node, identity, &raft_log).await?;
     }
+
     take_steps(
         &node,
         (&directory, &raft_log),
@@ -141,8 +146,10 @@ async fn take_steps(
     let mut throttle = WarningThrottle::default();
     let started_at = Instant::now();
     let mut lost_majority = LostMajorityMonitor::default();
+
     loop {
         lost_majority.update(node);
+
         // A virtual machine may be reset together with its memory, or while its peers are out of reach.
         if let Some(identity) = &identity
             && has_lost_raft_entries(node, identity.raft_id(), raft_log).await?
@@ -150,6 +157,7 @@ async fn take_steps(
             node.alarms.is_rolled_back.send_replace(true);
             return std::future::pending().await;
         }
+
         let phase = current_phase(identity.as_ref(), raft_log)?;
         publish_phase(node, identity.as_ref(), phase, is_rejoining);
         let mut view = build_view(node, phase, is_rejoining);
@@ -159,6 +167,7 @@ async fn take_steps(
             FormationStep::Blocked(messages) => messages.clone(),
             _ => Vec::new(),
         };
+
         match step {
             FormationStep::Wait => {}
             // The database may be restored, or emptied, while it is down.
@@ -208,6 +217,7 @@ async fn take_steps(
                 }
             }
         }
+
         tokio::time::sleep(POLL_INTERVAL).await;
     }
 }
@@ -271,6 +281,7 @@ fn build_view(node: &Node, phase: RaftPhase, is_rejoining: bool) -> FormationVie
         .filter(|peer| peer.log_id != 0)
         .filter(|peer| node.directory.block_reason(&sender_address(peer)).is_none())
         .collect();
+
     let is_known = |address: &String| {
         let mut peers = introductions.iter();
         peers.any(|peer| sender_address(peer) == *address)
@@ -287,6 +298,7 @@ fn build_view(node: &Node, phase: RaftPhase, is_rejoining: bool) -> FormationVie
             (address, reason)
         });
     let unknown_peers = unknown_peers.collect();
+
     let peers = introductions.into_iter().filter_map(|peer| {
         let address = peer.sender.as_ref()?.cluster_addr.clone();
         Some(PeerView {
@@ -300,6 +312,7 @@ fn build_view(node: &Node, phase: RaftPhase, is_rejoining: bool) -> FormationVie
             address,
         })
     });
+
     let local = local_introduction(node);
     FormationView {
         address: node.address(),

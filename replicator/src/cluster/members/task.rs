@@ -44,16 +44,19 @@ pub async fn run(node: Arc<Node>) {
     let mut last_response_at = Instant::now();
     let mut last_handover_at: Option<Instant> = None;
     let mut views = node.raft.view.subscribe();
+
     loop {
         // Wake up early if this node leads a cluster that has no id yet, so that the id is assigned at once.
         let needs_cluster_id = |view: &RaftView| view.is_leader && node.cluster_id().is_empty();
         drop(tokio::time::timeout(POLL_INTERVAL, views.wait_for(needs_cluster_id)).await);
+
         if node.database_status.state.borrow().is_some() {
             last_response_at = Instant::now();
         }
         for heartbeat in node.directory.heartbeats_within(Duration::from_secs(3600)) {
             seen_raft_ids.extend(heartbeat.introduction.sender.map(|sender| sender.raft_id));
         }
+
         let raft = node.raft.handle.borrow().clone();
         let is_leader = node.raft.view.borrow().is_leader;
         let raft = match raft {
@@ -63,6 +66,7 @@ pub async fn run(node: Arc<Node>) {
                 continue;
             }
         };
+
         let elected_at = *leader_since.get_or_insert_with(Instant::now);
         let may_hand_over =
             last_handover_at.is_none_or(|time| time.elapsed() >= MIN_HANDOVER_INTERVAL);
@@ -72,13 +76,16 @@ pub async fn run(node: Arc<Node>) {
             hand_over(&node).await;
             continue;
         }
+
         if node.cluster_id().is_empty() {
             assign_cluster_id(&node).await;
             continue;
         }
+
         // Refresh the state, because the cached one may date from before the cluster id was assigned.
         refresh_state(&node).await;
         update_member_list(&node).await;
+
         let view = build_view(&node, &raft, elected_at, &seen_raft_ids);
         let result = tokio::time::timeout(
             MEMBERSHIP_CHANGE_TIMEOUT,
@@ -224,6 +231,7 @@ fn build_view(
     let metrics = raft.metrics().borrow().clone();
     let stored_membership = metrics.membership_config.clone();
     let membership = stored_membership.membership();
+
     let member_list = node.member_list();
     let removed = member_list
         .removed
@@ -234,6 +242,7 @@ fn build_view(
         .added
         .iter()
         .map(|added| added.cluster_addr.clone());
+
     let is_founding = membership
         .nodes()
         .all(|(id, node)| *id == founding_id(&node.addr));
@@ -244,6 +253,7 @@ fn build_view(
         .unwrap_or_default();
     let last_log_index = metrics.last_log_index.unwrap_or(0);
     let matched_log_ids = metrics.replication.clone().unwrap_or_default();
+
     let mut live_nodes = live_peers(node);
     if node.fence_kind() == Some(FenceKind::Outranked) {
         // Nodes that have started over are on their way to the older cluster, and must not be added again.
@@ -254,6 +264,7 @@ fn build_view(
         raft_id: metrics.id,
         has_started_raft: true,
     });
+
     let may_drop_founders =
         is_founding && elected_at.elapsed() >= FOUNDER_GRACE_PERIOD && node.is_founder();
     if may_drop_founders {
@@ -272,6 +283,7 @@ fn build_view(
             has_started_raft: false,
         }));
     }
+
     MembershipView {
         leader: metrics.id,
         is_committed: *stored_membership.log_id() <= metrics.last_applied
@@ -404,6 +416,7 @@ async fn request_election(node: &Arc<Node>, attempt: usize) {
                 .then_some((heartbeat, member.cluster_addr.clone()))
         })
         .collect();
+
     let mut introductions = node.live_cluster_peers();
     introductions.push(local_introduction(node));
     candidates.sort_by_key(|(heartbeat, _)| {
@@ -415,12 +428,14 @@ async fn request_election(node: &Arc<Node>, attempt: usize) {
             peer.applied_index,
         ))
     });
+
     let first = attempt.checked_rem(candidates.len()).unwrap_or(0);
     candidates.rotate_left(first);
     for (_, address) in candidates {
         let Some(mut client) = node.directory.client(&address) else {
             continue;
         };
+
         let request = CampaignRequest {
             sender: Some(node.sender()),
             term: view.term,

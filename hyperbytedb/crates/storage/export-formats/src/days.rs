@@ -96,6 +96,7 @@ pub fn expired_before(
 pub fn list_days(engine: &Engine, request: &ExportRequest) -> Result<ExportDays, StorageError> {
     engine.flush()?;
     let (database, tables) = selected_tables(engine, request)?;
+
     let format_date = |ns| {
         DateTime::from_timestamp_nanos(ns)
             .format("%Y-%m-%d")
@@ -108,6 +109,7 @@ pub fn list_days(engine: &Engine, request: &ExportRequest) -> Result<ExportDays,
             (cutoff > i64::MIN).then(|| format_date(cutoff)),
         )
     });
+
     let table_days = |(name, _): super::ExportedTable| {
         let days = engine.day_fingerprints(&name, request.time).into_iter();
         days.map(move |day| ExportDay {
@@ -117,11 +119,13 @@ pub fn list_days(engine: &Engine, request: &ExportRequest) -> Result<ExportDays,
             state: day.fingerprint,
         })
     };
+
     let measurements = tables.iter().map(|(name, table)| MeasurementColumns {
         policy: name.policy.clone(),
         measurement: name.measurement.clone(),
         columns: name_columns(&table.tag_keys(), &table.fields(), FileContext::Partitioned),
     });
+
     let policies = database.policies.iter().map(|policy| {
         let lifetime = PolicyLifetime {
             created: policy.created.0,
@@ -129,6 +133,7 @@ pub fn list_days(engine: &Engine, request: &ExportRequest) -> Result<ExportDays,
         };
         (policy.name.clone(), lifetime)
     });
+
     Ok(ExportDays {
         policies: policies.collect(),
         created: database.created.0,

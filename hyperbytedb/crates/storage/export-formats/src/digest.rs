@@ -33,15 +33,18 @@ pub fn write_digests(
 ) -> Result<(), StorageError> {
     engine.flush()?;
     let (_, tables) = selected_tables(engine, request)?;
+
     let mut lines = LineBuffer {
         send,
         text: Vec::new(),
         is_connected: true,
     };
+
     for (name, stored_table) in &tables {
         let mut total = ValueDigest::default();
         let mut series = TagSet::default();
         let mut fields = FieldDigests::new();
+
         engine.visit_points(stored_table, request.time, &mut |table| {
             visit_digests(&table, &mut |series_index, field, digest| {
                 total.add(digest);
@@ -58,6 +61,7 @@ pub fn write_digests(
             lines.is_connected = lines.is_connected && (lines.send)(Bytes::new());
             lines.is_connected
         })?;
+
         match granularity {
             DigestGranularity::Field => lines.push_series(name, &series, &fields),
             DigestGranularity::Measurement if total.values > 0 => {
@@ -69,6 +73,7 @@ pub fn write_digests(
             return Ok(());
         }
     }
+
     (lines.send)(lines.text.into());
     Ok(())
 }

@@ -151,6 +151,7 @@ fn select_tables(
 ) -> Result<Selection> {
     let mut selected_databases = node.databases.clone();
     selected_databases.retain(|database| options.selects_database(&encode_name(&database.name)));
+
     let mut selection = Selection::new();
     let mut skipped = BTreeSet::new();
     for database in list_directories(store, "")? {
@@ -176,6 +177,7 @@ fn select_tables(
         }
         selection.extend(index.into_keys().map(|directory| (directory, None)));
     }
+
     for name in &node.tables {
         let directory = TableDirectory::new(name);
         if options.selects_database(&directory.database) {
@@ -185,6 +187,7 @@ fn select_tables(
             selection.remove(&directory);
         }
     }
+
     selection.retain(|directory, _| {
         options.selects_policy_and_measurement(directory) && !skipped.contains(&directory.database)
     });
@@ -237,6 +240,7 @@ fn check_names(
         kind,
         name: name.clone(),
     };
+
     let with_tables: BTreeSet<_> = selection.keys().map(|table| &table.database).collect();
     for name in &options.databases {
         let is_reported = |failure: &TableFailure| failure.table == encode_name(name);
@@ -254,9 +258,11 @@ fn check_names(
             report.add_failure(encode_name(name), not_found("database", name))?;
         }
     }
+
     if !selection.is_empty() || !report.failures.is_empty() {
         return Ok(());
     }
+
     let databases = node.databases.iter();
     let databases = databases.filter(|info| options.selects_database(&encode_name(&info.name)));
     let mut policies = databases.flat_map(|database| &database.policies);

@@ -281,10 +281,12 @@ impl TableExport<'_, '_> {
         let store = self.table.store;
         let directory = self.table.directory;
         let staged = store.stage(&directory.key(&path))?;
+
         let old_state = self.state.days.remove(&day).unwrap_or_default();
         let cutoff_ns = old_state.cutoff_ns(self.cutoff_ns(day));
         let previous = old_state.file;
         let is_on_node = self.node_fingerprint(day).is_some();
+
         let mut builder = DayBuilder::new(
             &mut self.state.columns,
             &staged,
@@ -299,6 +301,7 @@ impl TableExport<'_, '_> {
         if is_on_node {
             self.source.scan(&self.state.name, day, &mut builder)?;
         }
+
         let BuiltDay {
             content,
             columns,
@@ -308,6 +311,7 @@ impl TableExport<'_, '_> {
         if let (Some(measurement), Some(scanned)) = (&mut self.measurement, node_columns) {
             measurement.columns = scanned;
         }
+
         let field_types = self.field_types().hash(&content.used_columns);
         let fits_columns = self.state.columns.file_check();
         let file = match previous {
@@ -324,6 +328,7 @@ impl TableExport<'_, '_> {
                 })
             }
         };
+
         let state = DayState {
             fingerprint,
             field_types,

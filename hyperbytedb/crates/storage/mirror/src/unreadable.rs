@@ -11,6 +11,7 @@ pub fn leave_out(manifest: &mut Manifest, unreadable: &HashSet<&str>, previous: 
     for table in &mut manifest.tables {
         let is_unreadable = |file: &mut FileEntry| unreadable.contains(file.path.as_str());
         let left_out: Vec<FileEntry> = table.files.extract_if(.., is_unreadable).collect();
+
         // The files of a dropped database must not reappear in a new one of the same name.
         let created = |databases: &[Database]| {
             let mut databases = databases.iter();
@@ -23,6 +24,7 @@ pub fn leave_out(manifest: &mut Manifest, unreadable: &HashSet<&str>, previous: 
         let Some(previous) = previous.filter(has_inputs) else {
             continue;
         };
+
         let listed: HashSet<&str> = table.files.iter().map(|file| file.path.as_str()).collect();
         let is_input = |file: &&FileEntry| {
             let is_replaced_by = |output: &FileEntry| output.time_span().overlaps(file.time_span());
@@ -37,6 +39,7 @@ pub fn leave_out(manifest: &mut Manifest, unreadable: &HashSet<&str>, previous: 
             .filter(|other| other.name == table.name);
         let previous_files = previous_tables.flat_map(|other| &other.files);
         let inputs: Vec<FileEntry> = previous_files.filter(is_input).cloned().collect();
+
         // The node discards a tombstone once its own files are free of what it hides.
         let clean_seq = inputs.iter().map(|file| file.clean_seq).min();
         for entry @ (database, tombstone) in &previous.tombstones {
@@ -48,7 +51,9 @@ pub fn leave_out(manifest: &mut Manifest, unreadable: &HashSet<&str>, previous: 
                 manifest.tombstones.push(entry.clone());
             }
         }
+
         table.files.extend(inputs);
     }
+
     manifest.tables.retain(|table| !table.files.is_empty());
 }

@@ -50,6 +50,7 @@ pub fn engine_config(config: &Config) -> EngineConfig {
     engine.wal_dir = config.storage.wal_dir.clone().into();
     engine.meta_dir = config.storage.meta_dir.clone().into();
     engine.node_id = config.cluster.node_id.into();
+
     engine.sync = match config.wal.sync.as_str() {
         "interval" => SyncPolicy::Interval(Duration::from_millis(config.wal.sync_interval_ms)),
         "off" => SyncPolicy::Off,
@@ -57,22 +58,26 @@ pub fn engine_config(config: &Config) -> EngineConfig {
     };
     let wal_buffer_bytes_max = config.memory().wal_buffer_bytes_max();
     engine.wal_buffer_bytes = engine.wal_buffer_bytes.min(wal_buffer_bytes_max);
+
     engine.cache_bytes_max = config.storage.cache_max_memory_mb << 20;
     engine.flush_bytes = config.flush.wal_size_threshold_mb << 20;
     engine.flush_age = Duration::from_secs(config.flush.interval_secs);
     engine.write_timeout = Duration::from_millis(config.flush.wal_enqueue_timeout_ms);
     engine.delete_timeout = DELETE_TIMEOUT;
+
     engine.measurements_max = config.cardinality.max_measurements_per_database;
     engine.tag_values_max = config.cardinality.max_tag_values_per_measurement;
     engine.string_bytes_max = config.write.max_string_bytes;
     engine.widen_integers = config.write.widen_integers;
     engine.series_max = config.cardinality.max_series_per_database;
+
     engine.disk_free_bytes_min = config.storage.disk_min_free_mb << 20;
     engine.ballast_bytes = BALLAST_BYTES;
     engine.footer_cache_bytes = config.query.footer_cache_mb << 20;
     engine.summary_cache_bytes = config.query.summary_cache_bytes();
     engine.page_cache_bytes = config.query.page_cache_mb << 20;
     engine.summary_percent_max = config.storage.summary_max_percent;
+
     engine.layout = FileLayout {
         partition_ns: match config.flush.time_bucket_duration.as_str() {
             "1h" => 3_600_000_000_000,
@@ -81,6 +86,7 @@ pub fn engine_config(config: &Config) -> EngineConfig {
         // A cluster node must keep versions, because its peers may send older writes at any time.
         keep_versions: config.cluster.enabled,
     };
+
     engine.replication = config.cluster.enabled.then(|| ReplicationConfig {
         retain_bytes_max: config.cluster.feed_retain_max_mb << 20,
         retain_age_max: Duration::from_secs(config.cluster.feed_retain_max_age_secs),
@@ -88,6 +94,7 @@ pub fn engine_config(config: &Config) -> EngineConfig {
         reads_incomplete_tables: config.cluster.read_while_syncing,
         ..ReplicationConfig::default()
     });
+
     let compaction = &config.compaction;
     engine.compaction = CompactionConfig {
         enabled: compaction.enabled,
@@ -102,11 +109,13 @@ pub fn engine_config(config: &Config) -> EngineConfig {
         },
         bytes_per_second_max: compaction.max_mb_per_sec << 20,
     };
+
     engine.retention = RetentionConfig {
         enabled: config.retention.enabled,
         interval: parse_positive_duration(&config.retention.interval)
             .unwrap_or(RetentionConfig::default().interval),
     };
+
     engine
 }
 

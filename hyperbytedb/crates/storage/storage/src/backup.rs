@@ -200,6 +200,7 @@ impl Engine {
         if let Some(name) = database {
             schema.database(name)?;
         }
+
         let mut files = Vec::new();
         let tables = schema.tables(database).into_iter().map(|table| {
             let inner = table.read();
@@ -211,12 +212,14 @@ impl Engine {
             }
         });
         let tables = tables.filter(|table| !table.files.is_empty()).collect();
+
         let is_selected = |name: &str| database.is_none_or(|selected| selected == name);
         let databases = selected_databases(&schema, is_selected);
         let organization = match database {
             None => schema.organization.clone(),
             Some(_) => Organization::default(),
         };
+
         let manifest = Manifest {
             format: if organization.streams.is_some() {
                 MANIFEST_FORMAT_STREAMS
@@ -245,6 +248,7 @@ impl Engine {
             last_runs: last_runs(&schema, is_selected),
             tables,
         };
+
         Ok(Backup {
             manifest,
             data: state.data_files.clone(),

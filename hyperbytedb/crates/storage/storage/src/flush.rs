@@ -101,6 +101,7 @@ fn write_all(
     let has_failed = AtomicBool::new(false);
     let results: Vec<Mutex<Result<Vec<FileEntry>>>> =
         frozen.iter().map(|_| Mutex::new(Ok(Vec::new()))).collect();
+
     let write_tables = || {
         while !has_failed.load(Ordering::Relaxed) {
             let index = next_index.fetch_add(1, Ordering::Relaxed);
@@ -112,6 +113,7 @@ fn write_all(
             *results[index].lock() = result;
         }
     };
+
     // Use several threads, since writing many small files mostly waits for the disk.
     if frozen.len() >= MIN_TABLES_FOR_PARALLEL_FLUSH {
         std::thread::scope(|scope| {
@@ -122,6 +124,7 @@ fn write_all(
     } else {
         write_tables();
     }
+
     let results = results.into_iter().map(Mutex::into_inner);
     let mut written = Vec::with_capacity(frozen.len());
     let mut outcome = Ok(());
@@ -131,6 +134,7 @@ fn write_all(
             Err(error) => outcome = Err(error),
         }
     }
+
     match outcome {
         Ok(()) => Ok(written),
         Err(error) => {

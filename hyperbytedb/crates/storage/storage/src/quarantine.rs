@@ -126,6 +126,7 @@ fn quarantine_file(
         reason,
         "file quarantined; its data will be fetched from other nodes"
     );
+
     let path = state.data_files.local_path(file);
     let mut quarantine_path = path.clone().into_os_string();
     quarantine_path.push(QUARANTINE_SUFFIX);
@@ -136,6 +137,7 @@ fn quarantine_file(
         // If the process crashes after the rename, the next startup finds the file missing and quarantines it then.
         _ => {}
     }
+
     let _positions = state.positions.lock();
     let is_listed = table.read().files.iter().any(|other| other.id == file.id);
     let created = creation_version(state, &table.stored_name);
@@ -145,6 +147,7 @@ fn quarantine_file(
     if !is_listed || table.is_dropped() {
         return Ok(());
     }
+
     let mut changes = CatalogTransaction::default();
     changes.remove_file_entry(&table.stored_name, file);
     let lost = LostPoints {
@@ -162,6 +165,7 @@ fn quarantine_file(
         .commit_loss(&state.catalog, changes, |missing| {
             missing.lost.insert(Arc::new(lost), Some(Arc::new(entry)));
         })?;
+
     table.write().files.retain(|other| other.id != file.id);
     state.data_files.release(file);
     state.data_files.forget_eviction(file);

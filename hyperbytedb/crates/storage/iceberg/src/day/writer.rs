@@ -194,6 +194,7 @@ fn add_hashes(column: &Column, values: &ArrayRef, hashes: &mut [u64]) {
             }
         }
     }
+
     let id = column.id;
     match values.data_type() {
         DataType::Timestamp(TimeUnit::Microsecond, _) => {

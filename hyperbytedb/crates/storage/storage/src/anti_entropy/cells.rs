@@ -55,6 +55,7 @@ pub(crate) fn digest_cells(
         0 => query.hours.0,
         length => hour.div_euclid(length) * length,
     };
+
     let mut digests: BTreeMap<i64, Digest> = BTreeMap::new();
     for span in split_into_spans(&file_hours) {
         let hours = (
@@ -64,11 +65,13 @@ pub(crate) fn digest_cells(
         if hours.0 > hours.1 {
             continue;
         }
+
         let is_within = |hour: &i64| hours.0 <= *hour && *hour <= hours.1;
         let is_excluded = |hour: i64| query.excluded_hours.contains(&hour);
         let is_single_cell = cell_start(hours.0) == cell_start(hours.1)
             && hours == span.hours
             && !query.excluded_hours.iter().any(&is_within);
+
         let files = span.files.iter().map(|file| snapshot.files[*file].clone());
         let files: Vec<Arc<FileHandle>> = files.collect();
         let span_digest = match query.below {
@@ -79,6 +82,7 @@ pub(crate) fn digest_cells(
             }
             _ => span_digests(snapshot, cache, (&span, &files), hours, !is_single_cell)?,
         };
+
         match &span_digest.hours {
             Some(by_hour) if !is_single_cell => {
                 let included = by_hour.iter();
@@ -93,6 +97,7 @@ pub(crate) fn digest_cells(
                 .add(span_digest.total),
         }
     }
+
     let non_empty = digests.into_iter().filter(|(_, digest)| digest.values > 0);
     Ok(non_empty
         .map(|(hour, digest)| DigestCell { hour, digest })
@@ -113,6 +118,7 @@ fn span_digests(
     {
         return Ok(cached);
     }
+
     // Set if a single file covers exactly this span.
     let sole_file = match files {
         [file] if span.hours == hour_range(file) => Some(file),
@@ -121,12 +127,14 @@ fn span_digests(
     let stored = sole_file
         .map(|file| snapshot.load_digests(file))
         .transpose()?;
+
     // Verify local files even if their digests are stored, since they may have been corrupted later. Evicted files
     // need no check, because S3 verifies its own data.
     let is_evicted = |file: &Arc<FileHandle>| snapshot.state.data_files.is_evicted(file);
     if stored.as_ref().is_none_or(Option::is_none) || !files.iter().all(is_evicted) {
         snapshot.verify(files)?;
     }
+
     let hourly = match stored.flatten() {
         Some(stored) => stored,
         None => {
@@ -140,6 +148,7 @@ fn span_digests(
         }
     };
     let digests = from_hourly(hourly);
+
     if hours == span.hours {
         let newest = snapshot.files.iter().map(|file| hour_range(file).1).max();
         let is_recent = hours.1
@@ -156,6 +165,7 @@ fn span_digests(
         };
         cache.put(key, cache_entry);
     }
+
     Ok(digests)
 }
 

@@ -35,6 +35,7 @@ impl Manifest {
     ) -> Result<(Self, Vec<(String, String)>)> {
         let mut policies = policies_in_wal(&config.wal_dir)?;
         let data = DataFiles::new(LocalStore::open_read_only(&config.data_dir)?, 0, 0);
+
         let mut files = Vec::new();
         let mut unreadable = Vec::new();
         for path in data.store().list()? {
@@ -48,6 +49,7 @@ impl Manifest {
                 Err(reason) => unreadable.push((path, reason)),
             }
         }
+
         // If files have no row versions, the later file wins.
         files.sort_by(|(_, a), (_, b)| (a.max_version, &a.path).cmp(&(b.max_version, &b.path)));
         let mut tables: BTreeMap<TableName, ManifestTable> = BTreeMap::new();
@@ -66,6 +68,7 @@ impl Manifest {
             }
             table.files.push(FileEntry { id, ..file });
         }
+
         let table_names = tables.keys();
         policies.extend(table_names.map(|name| (name.database.clone(), name.policy.clone())));
         let manifest = Self {

@@ -99,6 +99,7 @@ pub fn restore_from(
     remote: Option<Arc<dyn RemoteStore>>,
 ) -> Result<()> {
     manifest.validate()?;
+
     let catalog = Catalog::open(&config.meta_dir, Arc::new(NoFaults))?;
     if !catalog.databases()?.is_empty() {
         return Err(StorageError::DirectoryNotEmpty {
@@ -106,6 +107,7 @@ pub fn restore_from(
         });
     }
     catalog.upgrade(0)?;
+
     let store = LocalStore::open_read_only(&config.data_dir)?;
     if remote.is_some() {
         let files: Vec<&str> = manifest.files().map(|file| file.path.as_str()).collect();
@@ -113,6 +115,7 @@ pub fn restore_from(
     }
     let data = DataFiles::new(store, 0, 0).with_remote(remote);
     data.set_evicted(data.store().evicted_files()?)?;
+
     let mut transaction = CatalogTransaction::default();
     for table in &manifest.tables {
         transaction.put_table(
@@ -124,6 +127,7 @@ pub fn restore_from(
         transaction.replace_files(&table.name, std::iter::empty(), table.files.iter());
         write_if_full(&catalog, &mut transaction)?;
     }
+
     let tables = manifest.tables.iter();
     let files = tables.flat_map(|table| table.files.iter().map(|file| (&table.name, file)));
     let files: Vec<(&TableName, &FileEntry)> = files.collect();
@@ -139,6 +143,7 @@ pub fn restore_from(
             }
         }
     }
+
     for (database, tombstone) in &manifest.tombstones {
         // The position referred to the previous WAL.
         let tombstone = Tombstone {
@@ -147,6 +152,7 @@ pub fn restore_from(
         };
         transaction.put_tombstone(database, &tombstone);
     }
+
     transaction.put_migration(manifest.migration.as_ref());
     let mut organization = manifest.organization.clone();
     organization.streams.iter_mut().for_each(Streams::pause);
@@ -157,11 +163,13 @@ pub fn restore_from(
     for run in &manifest.last_runs {
         transaction.put_last_run(run);
     }
+
     transaction.put_flush_position(&FlushPosition {
         flushed: 0,
         version: manifest.version,
         file_id: last_file_id(manifest),
     });
+
     // Databases are written last, so that a failed attempt can be retried.
     for database in &manifest.databases {
         transaction.put_database(database);

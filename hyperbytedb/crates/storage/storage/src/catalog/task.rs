@@ -150,6 +150,7 @@ impl TaskChange {
                 _ => refused(TaskRefusal::NotFound),
             };
         };
+
         match self {
             Self::Create { .. } => return refused(TaskRefusal::Exists),
             Self::Update { revision, .. } if *revision != task.revision => {
@@ -167,6 +168,7 @@ impl TaskChange {
             Self::RequestRun(run) => task.requested.push(run.clone()),
             Self::FinishRuns { runs, completed_ns } => task.finish_runs(runs, *completed_ns),
         }
+
         Ok(Some(task))
     }
 }

@@ -317,11 +317,13 @@ impl CompactionPicker<'_> {
             .filter(|group| group.files.len() >= min_files)
             .collect();
         candidates.sort_by_key(|group| std::cmp::Reverse(group.files.len()));
+
         for group in candidates {
             if self.is_idle(group) && group.files.len() <= MAX_INPUT_FILES {
                 // `pick_final` compacts all of them at once.
                 continue;
             }
+
             let mut classes: Vec<u32> = group.files.iter().map(FileInfo::size_class).collect();
             classes.sort_unstable();
             classes.dedup();
@@ -336,6 +338,7 @@ impl CompactionPicker<'_> {
                     if !is_eligible(&run[0]) {
                         continue;
                     }
+
                     let mut bytes = 0;
                     let fits = |file: &&FileInfo| {
                         bytes += file.bytes;
@@ -347,6 +350,7 @@ impl CompactionPicker<'_> {
                         .take_while(fits)
                         .count();
                     let inputs = &run[..fitting_count];
+
                     let count_in_class = inputs
                         .iter()
                         .filter(|file| file.size_class() == size_class)
@@ -354,6 +358,7 @@ impl CompactionPicker<'_> {
                     if count_in_class < min_files {
                         continue;
                     }
+
                     let job = self.build_job(CompactionKind::Tier, group.slot, inputs);
                     if job.is_some() {
                         return job;
@@ -361,6 +366,7 @@ impl CompactionPicker<'_> {
                 }
             }
         }
+
         None
     }
 
@@ -439,6 +445,7 @@ impl CompactionPicker<'_> {
         wide.rev().find_map(|group| {
             let partition_ns = self.limits.partition_ns;
             let span = TimeSpan::new(group.slot.start(partition_ns), group.slot.end(partition_ns));
+
             let is_within = |file: &FileInfo| span.covers(file.time_span());
             let is_wide = |file: &FileInfo| group.files.iter().any(|other| other.id == file.id);
             let is_late = |file: &&FileInfo| {
@@ -448,6 +455,7 @@ impl CompactionPicker<'_> {
                     && wide_files.any(|wide| file.overlaps(wide.time_span()))
             };
             let late_files: Vec<FileInfo> = self.files.iter().filter(is_late).copied().collect();
+
             let mut inputs = group.files.clone();
             if late_files.is_empty() && self.is_fully_compacted(group) {
                 return None;
@@ -460,23 +468,27 @@ impl CompactionPicker<'_> {
                 });
             }
             inputs.extend(late_files);
+
             while let Some(file) = self.find_interleaved(&inputs) {
                 if !is_within(file) {
                     return None;
                 }
                 inputs.push(*file);
             }
+
             let (wide_files, late_files): (Vec<FileInfo>, Vec<FileInfo>) =
                 inputs.iter().partition(|f| is_wide(f));
             if !self.is_worth_compacting(&late_files, total_rows(&wide_files)) {
                 return None;
             }
+
             if total_rows(&wide_files) < total_rows(&late_files)
                 && total_bytes(&inputs) > self.target_bytes() / 2
             {
                 let layout = OutputLayout::by_child_slots(group.slot, partition_ns);
                 return wide_files.iter().find_map(|file| Self::split(file, layout));
             }
+
             self.build_job(CompactionKind::LateRows, group.slot, &inputs)
         })
     }
@@ -500,6 +512,7 @@ impl CompactionPicker<'_> {
         if self.limits.is_forced {
             return None;
         }
+
         let partition_ns = self.limits.partition_ns;
         let mut groups_by_slot: BTreeMap<TimeSlot, Vec<&SlotFiles>> = BTreeMap::new();
         let mut parents = BTreeSet::new();
@@ -511,6 +524,7 @@ impl CompactionPicker<'_> {
                 slot = current.wider();
             }
         }
+
         parents.into_iter().find_map(|parent| {
             let end_ms = parent.end(partition_ns) / 1_000_000;
             let has_ended = i64::try_from(self.now_ms.saturating_sub(WIDEN_AFTER_MS))
@@ -519,11 +533,13 @@ impl CompactionPicker<'_> {
             if !has_ended || is_too_long {
                 return None;
             }
+
             let children = groups_by_slot.get(&parent)?;
             let bytes: u64 = children.iter().map(|child| child.bytes()).sum();
             if bytes > self.target_bytes() / 2 {
                 return None;
             }
+
             let is_ready =
                 |child: &&SlotFiles| self.is_idle(child) && self.is_fully_compacted(child);
             let (wide, late_files): (Vec<&SlotFiles>, Vec<&SlotFiles>) =
@@ -539,6 +555,7 @@ impl CompactionPicker<'_> {
             if !children.iter().all(is_ready) {
                 return None;
             }
+
             let files = children
                 .iter()
                 .flat_map(|child| child.files.iter().copied());

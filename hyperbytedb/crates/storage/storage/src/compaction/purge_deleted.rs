@@ -36,6 +36,7 @@ pub(crate) fn next_action(
 ) -> std::result::Result<Option<PurgeAction>, CompactionError> {
     let corrupt_paths = state.compaction.excluded_files(state.monotonic.now());
     let now_ms = state.clock.now_ms();
+
     let is_due = |file: &FileHandle, tombstones: &[Arc<DatabaseTombstone>]| {
         let delete_times = tombstones
             .iter()
@@ -51,6 +52,7 @@ pub(crate) fn next_action(
             || now_ms.saturating_sub(last) >= PURGE_DELAY_MS
             || now_ms.saturating_sub(since) >= MAX_PURGE_DELAY_MS
     };
+
     let (file, tombstones, newest_seq) = {
         let inner = table.read();
         let tombstones_for = |file: &Arc<FileHandle>| -> Vec<Arc<DatabaseTombstone>> {
@@ -69,6 +71,7 @@ pub(crate) fn next_action(
         };
         (file, tombstones, inner.tombstones.newest_seq())
     };
+
     let has_deleted_points = has_deleted_points(state, &file, &tombstones);
     let has_deleted_points = has_deleted_points.map_err(|error| CompactionError::CorruptInput {
         files: vec![file.path.clone()],

@@ -324,6 +324,7 @@ impl<'a> OutputWriters<'a> {
         let versions = Version::bounds(files.iter().map(|file| file.versions()));
         let keep_versions =
             self.keeps_versions || self.state.needs_versions(&self.table.stored_name, versions);
+
         let lookup_count = self.inputs.columns.len();
         let lookups: Vec<_> = files
             .iter()
@@ -339,12 +340,14 @@ impl<'a> OutputWriters<'a> {
                 has_column(&definition.physical) && !is_dropped(file.versions())
             })
         };
+
         let columns = (0..).zip(&self.inputs.columns);
         let fields = columns.filter(|(_, definition)| is_in_inputs(definition));
         let keys: BTreeSet<String> = files
             .iter()
             .flat_map(|file| file.tag_keys.clone())
             .collect();
+
         let id = self.state.next_file_id();
         let start = self.layout.start_time(index as u64);
         FileSpec {

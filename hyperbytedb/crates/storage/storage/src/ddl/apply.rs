@@ -201,6 +201,7 @@ fn apply_once(state: &EngineState, entry: &RaftEntry) -> Result<Option<ChangeRej
         let result = state.applied.result(&entry.request_id);
         return Ok(result.and_then(|result| result.rejection));
     }
+
     // Versions increase with the Raft index, identically on all nodes.
     let min_version = Version(previous.version.0.saturating_add(Version::STEP));
     let mut next = LastApplied {
@@ -209,12 +210,14 @@ fn apply_once(state: &EngineState, entry: &RaftEntry) -> Result<Option<ChangeRej
         leader: entry.leader,
         ..previous
     };
+
     // Entries without a request come from the consensus layer itself.
     let earlier_result = if entry.request_id.is_empty() {
         None
     } else {
         state.applied.result(&entry.request_id)
     };
+
     let change = match &entry.content {
         _ if earlier_result.is_some() => None,
         RaftEntryContent::Blank => None,
@@ -245,6 +248,7 @@ fn apply_once(state: &EngineState, entry: &RaftEntry) -> Result<Option<ChangeRej
             Some(change)
         }
     };
+
     let result = AppliedResult {
         index: entry.index,
         request_id: entry.request_id.clone(),
@@ -256,11 +260,13 @@ fn apply_once(state: &EngineState, entry: &RaftEntry) -> Result<Option<ChangeRej
         pins: &entry.pins,
         change: None,
     };
+
     let rejection = match change.map(|change| perform(state, &context, change)) {
         None => result.rejection.clone(),
         Some(Ok(())) => None,
         Some(Err(error)) => Some(rejection_from_error(&error).ok_or(error)?),
     };
+
     if state.applied.index() < entry.index {
         // The entry has not changed the schema, so only its index and result remain to be recorded.
         let _positions = state.positions.lock();
@@ -279,6 +285,7 @@ fn apply_once(state: &EngineState, entry: &RaftEntry) -> Result<Option<ChangeRej
         };
         context.commit(state, CatalogTransaction::default())?;
     }
+
     Ok(rejection)
 }
 

@@ -27,6 +27,7 @@ pub(crate) fn change_backfill(
         }
         backfills.find(|backfill| backfill.query == query).cloned()
     };
+
     let is_running = |backfill: &Backfill| backfill.progress.state == BackfillState::Running;
     let updated = match (step, current) {
         (BackfillStep::Start { if_never_run, .. }, Some(_)) if *if_never_run => return Ok(()),
@@ -56,9 +57,11 @@ pub(crate) fn change_backfill(
             return Err(StorageError::BackfillNotFound(query.to_string()));
         }
     };
+
     let mut transaction = CatalogTransaction::default();
     transaction.put_backfill(database, &updated);
     context.commit(state, transaction)?;
+
     if let Some(record) = state.schema.write().databases.get_mut(database) {
         replace_backfill(&mut record.backfills, updated);
     }

@@ -50,6 +50,7 @@ pub(crate) fn delete(
     request: &DeleteRequest<'_>,
 ) -> Result<()> {
     let mut tombstone = draft_tombstone(request)?;
+
     // Match the series before taking the lock that blocks writes, since this is slow for large tables.
     let (_, tables) = bind_tombstone(state, request.database, &mut tombstone)?;
     let mut matches: Vec<(Arc<Table>, MatchedSeries)> = tables
@@ -59,6 +60,7 @@ pub(crate) fn delete(
             (table, matched)
         })
         .collect();
+
     let (tombstone, tables) = {
         let positions = state.positions.lock();
         // Bind again under the lock, since the names may refer to other tables by now.
@@ -68,6 +70,7 @@ pub(crate) fn delete(
             table.stored_name.database == *database
                 && tombstone.applies_to_table(&table.stored_name)
         });
+
         let record = match request.measurements {
             MeasurementScope::Fields(measurement, fields) => {
                 record.remove_declared_types(measurement, |field| fields.contains(field));
@@ -75,6 +78,7 @@ pub(crate) fn delete(
             }
             _ => None,
         };
+
         let mut has_matching_series = |table: &Arc<Table>| {
             let inner = table.read();
             let existing = matches
@@ -89,14 +93,17 @@ pub(crate) fn delete(
         if !state.expects_late_writes() && !tables.iter().any(&mut has_matching_series) {
             return record.map_or(Ok(()), |record| save_database(state, context, record));
         }
+
         stamp_tombstone(state, &mut tombstone, request.version, positions.visible);
         let tombstone = Arc::new(tombstone);
+
         let mut transaction = CatalogTransaction::default();
         let covered = add_tombstone(state, &mut transaction, database, &tombstone);
         if let Some(record) = &record {
             transaction.update_database(record);
         }
         context.commit(state, transaction)?;
+
         let mut schema = state.schema.write();
         for (table, matched) in matches {
             table
@@ -109,9 +116,11 @@ pub(crate) fn delete(
         }
         // Remove the covered tombstones last, so that a concurrent reader always sees the old or the new one.
         schema.forget_tombstones(database, &covered);
+
         let tables = watch_tables(&tombstone, tables);
         (tombstone, tables)
     };
+
     request_flush(state, request.database);
     state
         .deletes

@@ -31,25 +31,30 @@ pub(crate) fn drop_measurement(
         version: context.version,
     };
     let mut tombstone = draft_tombstone(&request)?;
+
     let (tombstone, surviving) = {
         let positions = state.positions.lock();
         let (mut record, tables) = bind_tombstone(state, database, &mut tombstone)?;
+
         let mut transaction = CatalogTransaction::default();
         if let Some(index) = record.measurement_names.stop_forwarding(measurement) {
             transaction.put_rename(&record, index);
         }
         record.remove_declared_types(measurement, |_| true);
+
         let database = &record.stored_name().to_string();
         stamp_tombstone(state, &mut tombstone, context.version, positions.visible);
         let tombstone = Arc::new(tombstone);
         if tables.is_empty() && !state.expects_late_writes() {
             return save_database_with(state, context, record, transaction);
         }
+
         // Keep the tables that already have newer writes from another node.
         let version = tombstone.tombstone.version;
         let (surviving, dropped): (Vec<Arc<Table>>, Vec<Arc<Table>>) = tables
             .into_iter()
             .partition(|table| table.read().max_version() >= version);
+
         transaction.update_database(&record);
         let covered = add_tombstone(state, &mut transaction, database, &tombstone);
         for table in &dropped {
@@ -57,6 +62,7 @@ pub(crate) fn drop_measurement(
         }
         mark_files_as_garbage(&mut transaction, &dropped);
         context.commit(state, transaction)?;
+
         let removed = {
             let mut schema = state.schema.write();
             let is_dropped =
@@ -67,10 +73,12 @@ pub(crate) fn drop_measurement(
             schema.forget_tombstones(database, &covered);
             removed
         };
+
         discard_tables(state, &removed);
         let surviving = watch_tables(&tombstone, surviving);
         (tombstone, surviving)
     };
+
     state
         .deletes
         .schedule_cleanup(tombstone, surviving, state.config.delete_timeout)?;

@@ -150,11 +150,13 @@ fn open(
             .extend(source_fingerprints.iter().cloned());
         return save_migration(state, context, migration, CatalogTransaction::default());
     }
+
     let mut previous = previous.unwrap_or_default();
     if previous.number >= MigrationVersions::MAX_MIGRATIONS {
         return Err(MigrationError::TooManyMigrations(previous.number).into());
     }
     prepare_inherited(&mut previous);
+
     // Keep client versions above the migrated ones. This only matters if the wall clock was never set.
     state.clock.observe(Version::ABOVE_MIGRATED);
     let migration = Migration {
@@ -166,10 +168,12 @@ fn open(
         finished_databases: previous.finished_databases,
         ..Migration::default()
     };
+
     let mut transaction = CatalogTransaction::default();
     transaction.remove_verified_ranges();
     let renewed = renew_tombstones(state, &migration, &mut transaction)?;
     save_migration(state, context, migration, transaction)?;
+
     let mut schema = state.schema.write();
     for (database, old_seq, tombstone) in renewed {
         // Add the new tombstone before removing the old one, so that readers always see one of them.
@@ -285,6 +289,7 @@ fn replace_range(
                 extend_over_adjacent(tombstones, policy, time_range, run),
             )
         };
+
         let mut tombstone = draft_tombstone(&DeleteRequest {
             database,
             policy: Some(policy),
@@ -297,12 +302,15 @@ fn replace_range(
         let (record, mut tables) = bind_tombstone(state, database, &mut tombstone)?;
         stamp_tombstone(state, &mut tombstone, Some(run), positions.visible);
         let tombstone = Arc::new(tombstone);
+
         let mut transaction = CatalogTransaction::default();
         let covered = add_tombstone(state, &mut transaction, record.stored_name(), &tombstone);
         context.commit(state, transaction)?;
+
         let mut schema = state.schema.write();
         schema.push_tombstone(record.stored_name(), &tombstone);
         schema.forget_tombstones(record.stored_name(), &covered);
+
         tables.retain(|table| has_older_rows(table, time_range, run));
         if !tables.is_empty() {
             // Replaced values still determine field types until they are gone from memory and files.
@@ -311,6 +319,7 @@ fn replace_range(
         let tables = watch_tables(&tombstone, tables);
         (tombstone, tables)
     };
+
     state
         .deletes
         .schedule_cleanup(tombstone, tables, state.config.delete_timeout)

@@ -153,6 +153,7 @@ fn plan(schema: &Schema, change: &OrganizationChange, version: Version) -> Resul
         let token = schema.organization.token(*id);
         token.ok_or(OrganizationError::TokenNotFound)
     };
+
     Ok(match change {
         OrganizationChange::SetUp {
             name,

@@ -70,10 +70,12 @@ pub(crate) fn drop_policy(
         Some(record) => record.clone(),
         None => return Ok(()),
     };
+
     record.policies.retain(|policy| policy.name != name);
     record
         .subscriptions
         .retain(|subscription| subscription.policy != name);
+
     let mut transaction = CatalogTransaction::default();
     transaction.update_database(&record);
     let stored_name = &record.stored_name().to_string();
@@ -94,6 +96,7 @@ pub(crate) fn drop_policy(
         }
     }
     context.commit(state, transaction)?;
+
     let removed = {
         let mut schema = state.schema.write();
         schema.set_database(record);

@@ -104,6 +104,7 @@ pub(crate) fn rename_measurement(
     let MeasurementRename { database, name, .. } = change;
     let _positions = state.positions.lock();
     let version = state.assign_version(context.version);
+
     let schema = state.schema.read();
     let renames = &schema.database(database)?.measurement_names;
     let unseen = renames.renames_from(change.renames_seen as usize);
@@ -119,6 +120,7 @@ pub(crate) fn rename_measurement(
             limit: MAX_RENAMES,
         });
     }
+
     let index = renames.len();
     let is_affected = |record: &Database| record.name == *database;
     let databases = edited_databases(&schema, name, is_affected, |record| {
@@ -130,6 +132,7 @@ pub(crate) fn rename_measurement(
         });
     })?;
     drop(schema);
+
     let mut transaction = CatalogTransaction::default();
     for record in &databases {
         transaction.update_database(record);
@@ -138,6 +141,7 @@ pub(crate) fn rename_measurement(
         }
     }
     context.commit(state, transaction)?;
+
     let mut schema = state.schema.write();
     for database in databases {
         schema.set_database(database);

@@ -121,6 +121,7 @@ impl InstallPlan {
             .filter(|database| is_removed(database.stored_name(), database.created))
             .map(|database| database.stored_name().to_string())
             .collect();
+
         let retained = retained_policies(&schema, snapshot);
         let mut removed_tables = schema.tables(None);
         removed_tables.retain(|table| {
@@ -130,6 +131,7 @@ impl InstallPlan {
             );
             removed_databases.contains(&table.stored_name.database) || !retained.contains(&policy)
         });
+
         // The snapshot lacks the tombstones that its sender has purged. This node may still have points that they hide,
         // so it keeps them and lets the next flush decide.
         let is_purged = |version| version < snapshot.applied.purged_below;
@@ -137,6 +139,7 @@ impl InstallPlan {
         let snapshot_keys: HashSet<_> = snapshot_tombstones
             .map(|(database, tombstone)| tombstone_key(database, tombstone))
             .collect();
+
         let mut renewed = Vec::new();
         let mut removed_tombstones: BTreeMap<String, Vec<u64>> = BTreeMap::new();
         let mut present = HashSet::new();
@@ -161,6 +164,7 @@ impl InstallPlan {
                     .push(tombstone.seq);
             }
         }
+
         let mut added_tombstones = Vec::new();
         for (database, source) in snapshot.tombstones.iter().chain(&renewed) {
             if !present.insert(tombstone_key(database, source)) {
@@ -178,6 +182,7 @@ impl InstallPlan {
             let tombstone = Arc::new(DatabaseTombstone::new(tombstone)?);
             added_tombstones.push((database.clone(), tombstone));
         }
+
         Ok(Self {
             removed_databases,
             removed_tables,
@@ -206,6 +211,7 @@ impl InstallPlan {
                 transaction.remove_database_name(&local.name);
             }
         }
+
         for table in &self.removed_tables {
             transaction.remove_table(&table.stored_name);
         }
@@ -215,23 +221,27 @@ impl InstallPlan {
                 transaction.remove_tombstone(database, *seq);
             }
         }
+
         for (database, query) in schema.last_runs.keys() {
             if !has_query(snapshot, database, query) {
                 transaction.remove_last_run(database, query);
             }
         }
+
         for user in &schema.users {
             transaction.remove_user(&user.name);
         }
         for user in &snapshot.users {
             transaction.put_user(user);
         }
+
         for database in &snapshot.databases {
             transaction.put_database(database);
         }
         for (database, tombstone) in &self.added_tombstones {
             transaction.put_tombstone(database, &tombstone.tombstone);
         }
+
         transaction.put_migration(snapshot.migration.as_ref());
         transaction.put_organization(&snapshot.organization);
         transaction.remove_verified_ranges();

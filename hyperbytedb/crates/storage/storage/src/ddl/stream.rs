@@ -15,6 +15,7 @@ pub(crate) fn plan(schema: &Schema, change: &StreamChange, version: Version) -> 
     let mut all = schema.organization.streams.clone().unwrap_or_default();
     all.streams
         .retain(|_, stream| schema.bucket_by_id(stream.definition.bucket).is_some());
+
     match change {
         StreamChange::PutRemote(remote) => put_remote(&mut all, remote)?,
         StreamChange::DropRemote(id) => {
@@ -78,6 +79,7 @@ pub(crate) fn plan(schema: &Schema, change: &StreamChange, version: Version) -> 
             }
         }
     }
+
     Ok(all)
 }
 

@@ -91,11 +91,13 @@ impl Engine {
         let Some(policy) = policy else {
             return Vec::new();
         };
+
         let retained = TimeSpan::new(
             time_range.first.max(policy.cutoff(self.now_ns())),
             time_range.last,
         );
         let warned_times = self.warned_times(name);
+
         let inner = table.read();
         let mut days: BTreeMap<i64, String> = BTreeMap::new();
         let mut append = |span: TimeSpan, text: &str| {
@@ -106,6 +108,7 @@ impl Engine {
                 }
             }
         };
+
         let overlaps = |file: &&Arc<FileHandle>| file.time_span().overlaps(retained);
         let mut files: Vec<&Arc<FileHandle>> = inner.files.iter().filter(overlaps).collect();
         files.sort_by_key(|file| file.id);
@@ -119,6 +122,7 @@ impl Engine {
             {
                 file_key += &format!("{}::{} ", column.name, inner.read_type(column));
             }
+
             let times = file.time_ranges().into_iter();
             times.for_each(|time| append(time, &file_key));
             for resolved in inner
@@ -133,6 +137,7 @@ impl Engine {
                 times.for_each(|time| append(time, &tombstone_key));
             }
         }
+
         let days = days.into_iter().map(|(day, mut fingerprint)| {
             let start = day.saturating_mul(DAY_NS);
             // A longer policy shows points again that the same files had hidden. The duration is needed too, because

@@ -29,6 +29,7 @@ impl Engine {
         // Waiting for it under a table's lock would stall writes.
         data.store().await_sweep();
         let started = self.state.monotonic.now();
+
         let mut local_files: Vec<(Arc<Table>, Arc<FileHandle>)> = Vec::new();
         for table in self.state.tables() {
             let files = table.read().files.clone().into_iter();
@@ -37,6 +38,7 @@ impl Engine {
         }
         local_files.sort_by_key(|(_, file)| (file.max_time, file.id));
         let mut bytes: u64 = local_files.iter().map(|(_, file)| file.bytes).sum();
+
         let mut failures = Vec::new();
         for (table, file) in local_files {
             if bytes <= max_bytes {
@@ -47,6 +49,7 @@ impl Engine {
             if !is_unused() {
                 continue;
             }
+
             // Summarizing the file later would mean downloading it.
             if self.state.summaries.status(&file).is_pending()
                 && data.corruption(&file.path).is_none()
@@ -60,10 +63,12 @@ impl Engine {
                     file.set_summary(SummaryStatus::Missing);
                 }
             }
+
             // The copy in the bucket may be corrupt too, if an earlier version has uploaded it.
             if data.corruption(&file.path).is_some() {
                 continue;
             }
+
             data.store().write_eviction_markers(&[&file.path])?;
             let inner = table.write();
             if is_unused() && inner.files.iter().any(|other| other.id == file.id) {
@@ -71,6 +76,7 @@ impl Engine {
                 bytes -= file.bytes;
             }
         }
+
         let _logged = report_failures(&self.state, failures);
         Ok(bytes)
     }

@@ -50,6 +50,7 @@ pub(crate) fn recover(
 ) -> Result<Option<DeferredSweep>> {
     let position = state.catalog.flush_position()?;
     check_catalog_not_lost(state)?;
+
     let early_listing = if state.catalog.is_complete() {
         None
     } else {
@@ -58,15 +59,18 @@ pub(crate) fn recover(
         state.data_files.set_evicted(listing.evicted_files())?;
         Some(listing)
     };
+
     let is_matching_wal = load_or_create_identity(state)?;
     let mut cataloged = load_catalog(state, position, progress)?;
     // A lost file that was put back is no orphan.
     cataloged.extend(quarantine::load_missing_points(state)?);
+
     let mut files = Vec::new();
     for table in state.tables() {
         files.extend_from_slice(&table.read().files);
     }
     warn_of_missing_checksums(&files);
+
     let listing = std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().spawn_scoped(scope, || match early_listing {
             Some(listing) => Ok(Some(listing)),
@@ -81,6 +85,7 @@ pub(crate) fn recover(
         thread.join().unwrap_or_else(|panic| resume_unwind(panic))
     })?;
     state.resume_clock()?;
+
     if let Some(listing) = &listing {
         state.data_files.set_evicted(listing.evicted_files())?;
         if !files.is_empty() {
@@ -89,6 +94,7 @@ pub(crate) fn recover(
         orphans::sweep(state, listing, &cataloged)?;
         quarantine::check_lengths(state, listing)?;
     }
+
     clean_up_deletes(state);
     Ok(listing
         .is_none()
@@ -391,6 +397,7 @@ fn replay(
     let mut last_local = 0;
     let mut entries = 0_u64;
     let mut missing = MissingEntries::default();
+
     // If the WAL retains no flushed entry, its first entry may have any position without indicating a loss.
     let has_earlier_entry = state
         .wal
@@ -400,6 +407,7 @@ fn replay(
         sequence: flushed,
         millis: 0,
     });
+
     let unflushed = state.wal.last().unwrap_or(0).saturating_sub(flushed);
     state.wal.replay(flushed + 1, |sequence, entry| {
         progress.set(StartupStep::ReplayingWal {
@@ -408,6 +416,7 @@ fn replay(
         });
         last = sequence;
         entries += 1;
+
         let header = entry.header;
         let current = EntryPosition {
             sequence,
@@ -416,6 +425,7 @@ fn replay(
         if let Some(previous) = previous.replace(current) {
             missing.record_step(previous, current);
         }
+
         if !header.replicated {
             last_local = sequence;
         } else if is_matching_wal {
@@ -425,19 +435,23 @@ fn replay(
                 .lock()
                 .replay(header.origin, entry.gap);
         }
+
         if header.replicated {
             state.observe_remote_version(header.stamp.version);
         } else {
             state.clock.observe(header.stamp.version);
         }
+
         replay_entry(state, entry);
         Ok(())
     })?;
+
     let last = last.max(state.wal.last().unwrap_or(0));
     if state.replication.source.is_none() {
         // The previous process may have stopped before it removed all flushed entries.
         state.wal.truncate(flushed)?;
     }
+
     let first = state.wal.first_retained()?;
     let mut positions = state.positions.lock();
     positions.visible = last;
@@ -449,6 +463,7 @@ fn replay(
         *stream.ring.lock() = EntryRing::new(stream.config.ring_bytes_max, last);
     }
     state.positions_sender.send_replace(*positions);
+
     if entries > 0 {
         tracing::info!(entries, "WAL replayed");
     }

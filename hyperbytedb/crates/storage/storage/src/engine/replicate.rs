@@ -164,12 +164,14 @@ fn build_pending(
         position,
     };
     let mut pending = Vec::with_capacity(entries.len() + 1);
+
     // A marker's version determines how long the WAL retains it. Take the version from the entries, since this node's
     // clock may not be trusted yet.
     let first_version = entries
         .first()
         .map(|(_, _, entry)| entry.header.stamp.version);
     let mut version = first_version.unwrap_or_else(|| state.clock.next());
+
     if request.after > watermark {
         let gap = WalGap {
             after: watermark,
@@ -181,6 +183,7 @@ fn build_pending(
             Some(gap),
         ));
     }
+
     let mut last_position = 0;
     let mut dropped = None;
     let mut previous = request.after.max(watermark);
@@ -199,6 +202,7 @@ fn build_pending(
             last_position = position;
             continue;
         }
+
         let copy = to_replicated(&bytes, wal_position(position)).ok_or(
             StorageError::CorruptReplicatedEntry {
                 node: request.node,
@@ -214,6 +218,7 @@ fn build_pending(
             },
             ..entry
         };
+
         let admitted = admit_replicated(state, copy, entry);
         // A dropped entry only needs a marker if no later entry covers its position.
         if admitted.is_marker() {
@@ -223,6 +228,7 @@ fn build_pending(
             pending.push(admitted);
         }
     }
+
     if last_position < request.through {
         pending.push(marker_entry(wal_position(request.through), version, None));
     }

@@ -157,6 +157,7 @@ impl Engine {
             let tombstones = schema.tombstone_count() as u64;
             (schema.databases.len(), schema.tables(None), tombstones)
         };
+
         let mut contents = ContentStats {
             databases,
             tombstones,
@@ -171,6 +172,7 @@ impl Engine {
             *series_by_database
                 .entry(&table.stored_name.database)
                 .or_default() += series;
+
             contents.files += inner.files.len() as u64;
             contents.file_bytes += inner.files.iter().map(|file| file.bytes).sum::<u64>();
             for file in inner
@@ -188,6 +190,7 @@ impl Engine {
                 contents.tombstone_file_bytes += file.bytes;
             }
         }
+
         contents.max_series_per_database =
             series_by_database.into_values().max().unwrap_or_default();
         Some(contents)

@@ -119,10 +119,12 @@ impl StreamReader {
             {
                 continue;
             }
+
             let mut position = self
                 .position
                 .clone()
                 .filter(|position| position.measurement == *name);
+
             if self
                 .marks
                 .get(name)
@@ -133,6 +135,7 @@ impl StreamReader {
             let Some(mark) = self.marks.get_mut(name) else {
                 continue;
             };
+
             let cursor = mark.lowest_version(position.is_none()).max(unsent.cursor);
             if cursor.0 != u64::MAX {
                 let outcome = read_table(
@@ -150,6 +153,7 @@ impl StreamReader {
             }
             mark.reading = None;
         }
+
         self.marks.retain(|_, mark| mark.table.strong_count() > 0);
         self.position = None;
         Ok(true)
@@ -194,6 +198,7 @@ fn read_table(
                 .checked_add(1)
                 .map(|next| next.max(unsent.times.first));
         }
+
         let times = table
             .sources_from(unsent.cursor)
             .into_iter()
@@ -212,6 +217,7 @@ fn read_table(
             });
             return Ok(true);
         };
+
         *position = Some(StreamPosition {
             measurement: table.stored_name.measurement.clone(),
             window,

@@ -21,6 +21,7 @@ impl Engine {
             });
             (databases.collect::<Vec<_>>(), schema.tables(None))
         });
+
         let now_ns = self.now_ns();
         let max_partition_ns = self.state.config.layout.partition_ns;
         let usages = databases.into_iter().map(|(database, tombstones)| {
@@ -30,6 +31,7 @@ impl Engine {
                 let mut by_measurement = Vec::new();
                 let mut unflushed_rows = 0;
                 let mut unflushed_bytes = 0;
+
                 let policy_tables = tables.iter().filter(|table| {
                     table.stored_name.database == database.stored_name()
                         && table.policy() == policy.name
@@ -39,6 +41,7 @@ impl Engine {
                     measurements += usize::from(!inner.series.is_empty());
                     unflushed_rows += inner.unflushed_rows() as u64;
                     unflushed_bytes += inner.unflushed_bytes() as u64;
+
                     let files = inner.files.iter();
                     let files = files.map(|file| (&***file, inner.has_deletes_in(file)));
                     let before = usage;
@@ -50,6 +53,7 @@ impl Engine {
                         rows: usage.rows - before.rows,
                     });
                 }
+
                 PolicyUsage {
                     policy: policy.name.clone(),
                     measurements,
@@ -59,6 +63,7 @@ impl Engine {
                     largest: largest_measurements(by_measurement),
                 }
             });
+
             DatabaseUsage {
                 policies: policies.collect(),
                 tombstones,

@@ -195,6 +195,7 @@ impl RemoteFile {
             .position(|prefetch| covers(prefetch, index));
         let prefetch = prefetch.and_then(|position| prefetches.remove(position));
         let was_prefetched = prefetch.is_some();
+
         let are_present =
             |states: &[BlockState]| states.iter().all(|state| *state == BlockState::Present);
         let (range, response) = match prefetch {
@@ -210,6 +211,7 @@ impl RemoteFile {
             }
         };
         blocks.states[range.clone()].fill(BlockState::InFlight);
+
         let is_long_scan = index >= READ_AHEAD_BLOCKS
             && are_present(&blocks.states[index - READ_AHEAD_BLOCKS..index]);
         let is_next_missing = blocks.states.get(range.end) == Some(&BlockState::Missing);
@@ -230,6 +232,7 @@ impl RemoteFile {
                 response,
             });
         }
+
         (range, response, was_prefetched)
     }
 

@@ -35,12 +35,14 @@ impl SplitRules {
                 index: time.div_euclid(length),
             }
         };
+
         let needs_own_file = |partition: i64, rows: usize| {
             let start = partition.saturating_mul(self.partition_ns);
             let end = start.saturating_add(self.partition_ns);
             let is_active = end > self.active_range.first && start <= self.active_range.last;
             rows >= MIN_ROWS_FOR_OWN_FILE || is_active
         };
+
         let group_at_level = |level: u32| {
             let mut small_files = 0;
             let mut files: Vec<RangeInclusive<i64>> = Vec::new();
@@ -61,6 +63,7 @@ impl SplitRules {
             }
             (files, small_files)
         };
+
         let mut widest = TimeSlot { level: 0, index: 0 };
         loop {
             let (files, small_files) = group_at_level(widest.level);

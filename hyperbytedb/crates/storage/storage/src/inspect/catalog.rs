@@ -110,10 +110,12 @@ impl Inspector {
         let records = CatalogRecords::load(&catalog)?;
         let identity = catalog.identity()?.unwrap_or_default();
         let now_ns = SystemClock.now_ns();
+
         let last_runs = catalog.last_runs()?.into_iter();
         let last_runs: BTreeMap<(String, String), i64> = last_runs
             .map(|run| ((run.database, run.name), run.at_ns))
             .collect();
+
         let mut databases = Vec::new();
         for database in catalog.databases()? {
             let tombstones = database_tombstones(&records, database.stored_name())?;
@@ -121,6 +123,7 @@ impl Inspector {
                 let target = (&database, policy);
                 self.policy_report(&records, target, &tombstones, now_ns)
             });
+
             let queries = database.continuous_queries.iter().map(|query| {
                 let key = (database.name.clone(), query.name.clone());
                 ContinuousQueryReport {
@@ -129,6 +132,7 @@ impl Inspector {
                     last_run_ns: last_runs.get(&key).copied(),
                 }
             });
+
             databases.push(DatabaseReport {
                 name: database.name.clone(),
                 policies: policies.collect(),
@@ -139,6 +143,7 @@ impl Inspector {
                 continuous_queries: queries.collect(),
             });
         }
+
         Ok(CatalogReport {
             db_id: format!("{:016x}", identity.db_id),
             wal_id: format!("{:016x}", identity.wal_id),

@@ -66,6 +66,7 @@ pub fn inspect_file(path: &Path) -> Result<FileReport> {
         path: name.into_owned(),
         ..FileEntry::default()
     };
+
     let footer = data_files.footer_uncached(&entry)?;
     let metadata = footer.metadata.metadata();
     let mut report = FileReport {
@@ -76,6 +77,7 @@ pub fn inspect_file(path: &Path) -> Result<FileReport> {
         max_time: i64::MIN,
         ..FileReport::default()
     };
+
     for group in metadata.row_groups() {
         for (index, chunk) in group.columns().iter().enumerate() {
             if report.columns.len() <= index {
@@ -96,6 +98,7 @@ pub fn inspect_file(path: &Path) -> Result<FileReport> {
             column.uncompressed_bytes += u64::try_from(chunk.uncompressed_size()).unwrap_or(0);
         }
     }
+
     let mut series = data_files.series_reader(&entry, &footer)?;
     while let Some((key, span)) = series.current() {
         report.series += 1;
@@ -114,6 +117,7 @@ pub fn inspect_file(path: &Path) -> Result<FileReport> {
             .advance()
             .ok_or_else(|| data_files.corrupt_series_error(&entry))?;
     }
+
     for key in [crate::parquet::COLUMNS_KEY, crate::parquet::VERSIONS_KEY] {
         if let Some(text) = footer.metadata_value(key) {
             report.metadata.insert(key.to_string(), text.to_string());

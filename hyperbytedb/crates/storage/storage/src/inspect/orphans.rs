@@ -40,6 +40,7 @@ impl Inspector {
         let records = CatalogRecords::load(&self.open_catalog()?)?;
         let cataloged: HashSet<&str> = records.paths().collect();
         let garbage: HashSet<&str> = records.garbage.iter().map(String::as_str).collect();
+
         let mut report = OrphanReport::default();
         for path in on_disk {
             if path.ends_with(ORPHAN_SUFFIX) {
@@ -50,6 +51,7 @@ impl Inspector {
             if !is_data || cataloged.contains(path.as_str()) || garbage.contains(path.as_str()) {
                 continue;
             }
+
             // The file may have been removed meanwhile.
             let Ok(metadata) = std::fs::metadata(self.store.path(&path)) else {
                 continue;
@@ -63,6 +65,7 @@ impl Inspector {
                 report.recent.push(path);
             }
         }
+
         let exists =
             |path: &&str| self.store.path(path).is_file() || self.store.has_eviction_marker(path);
         let missing: Vec<&str> = cataloged
@@ -77,6 +80,7 @@ impl Inspector {
             let missing = missing.into_iter().filter(|path| cataloged.contains(path));
             report.missing = missing.map(ToString::to_string).collect();
         }
+
         report.orphans.sort_unstable();
         report.renamed.sort_unstable();
         report.missing.sort_unstable();

@@ -95,6 +95,7 @@ pub(crate) fn compare(
         let time = times.fold(TimeSpan::new(i64::MAX, i64::MIN), |span, time| {
             span.hull(TimeSpan::new(*time, *time))
         });
+
         if let Some(table) = table {
             let keys: HashSet<Vec<u8>> = series.keys().cloned().collect();
             let key_filter = |key: &[u8]| keys.contains(key);
@@ -108,12 +109,14 @@ pub(crate) fn compare(
                 },
             )?;
         }
+
         // Without a migration, any version that is older than the deletes will do.
         let version = scope.source.unwrap_or(Version(1));
         let matches = comparison
             .matches
             .entry(measurement.to_string())
             .or_default();
+
         for (key, fields) in series {
             let deletes = deletes
                 .iter()
@@ -134,6 +137,7 @@ pub(crate) fn compare(
             }
         }
     }
+
     Ok(comparison)
 }
 
@@ -235,6 +239,7 @@ impl ExpectedField<'_> {
                 continue;
             };
             let row = range.start + offset;
+
             let values = columns.iter().filter(|column| column.values.is_valid(row));
             let values = values.map(|column| (rows.value_version(column, row), &column.values));
             for (version, _) in values.clone() {
@@ -244,6 +249,7 @@ impl ExpectedField<'_> {
                     ValueOrigin::LaterCopy => {}
                 }
             }
+
             let values = values.map(|(version, array)| {
                 (
                     version,
@@ -332,6 +338,7 @@ pub(crate) fn find_surplus(
     let Some(table) = table_and_deletes(state, scope, measurement)?.0 else {
         return Ok(Vec::new());
     };
+
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
     visit_batches(state, &table, scope.time, None, &mut |batch, columns| {
         let rows = &batch.rows;
@@ -347,6 +354,7 @@ pub(crate) fn find_surplus(
                 let ColumnDef {
                     name, field_type, ..
                 } = &columns[column.id as usize];
+
                 let mut zero = 0;
                 let remaining_matches = matched.get_mut(&field_id(key, name)).unwrap_or(&mut zero);
                 let extra = stored.saturating_sub(*remaining_matches);
@@ -359,6 +367,7 @@ pub(crate) fn find_surplus(
             }
         }
     })?;
+
     let finding = |(field, values)| FieldFinding {
         field,
         outcome: ValueOutcome::Surplus,

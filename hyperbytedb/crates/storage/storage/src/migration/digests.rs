@@ -62,9 +62,11 @@ fn table_digests(
         let Some(mut rows) = batch.tables.pop() else {
             return;
         };
+
         if oldest == newest || !oldest.is_migrated() {
             return digests.add(classifier.classify(oldest), &rows);
         }
+
         let present: Vec<_> = rows
             .fields
             .iter_mut()
@@ -87,5 +89,6 @@ fn table_digests(
             digests.add(origin, &rows);
         }
     })?;
+
     Ok(digests)
 }

@@ -307,6 +307,7 @@ fn read_footer(
 ) -> Result<Footer> {
     let file =
         FileChunkReader::new(file).map_err(|error| StorageError::io("cannot read", path, error))?;
+
     // Skips the Arrow schema that is stored for other readers: Parquet's own types suffice, and the library panics on a
     // corrupt schema.
     let options = ArrowReaderOptions::new()
@@ -314,6 +315,7 @@ fn read_footer(
         .with_page_index_policy(PageIndexPolicy::Optional);
     let metadata = ArrowReaderMetadata::load(&file, options)
         .map_err(|error| file.read_error().to_storage_error(path, error))?;
+
     let text = find_metadata_value(&metadata, SERIES_KEY);
     let intervals = find_metadata_value(&metadata, INTERVALS_KEY);
     let decoded = if with_series {
@@ -332,6 +334,7 @@ fn read_footer(
             (!spans.is_corrupt).then(|| (SeriesList::default(), spans.sorted, intervals))
         })
     };
+
     let (series, sorted, intervals) = decoded.ok_or_else(|| {
         corruption_error(path, "series list in the footer is missing or unreadable")
     })?;
@@ -341,16 +344,19 @@ fn read_footer(
         // Older files have none.
         None => RegularIntervals::default(),
     };
+
     let pages = time_pages(metadata.metadata()).unwrap_or_default();
     let leaves = metadata.parquet_schema().columns();
     let mut leaves_by_name: Vec<usize> = (0..leaves.len()).collect();
     leaves_by_name.sort_by_key(|leaf| leaves[*leaf].name());
     let series = FileSeries::new(series, sorted);
+
     let bytes = metadata.metadata().memory_size()
         + size_of_val(leaves_by_name.as_slice())
         + series.bytes()
         + intervals.bytes()
         + pages.len() * size_of::<TimePage>();
+
     Ok(Footer {
         metadata,
         leaves_by_name,

@@ -46,6 +46,7 @@ pub fn read(
     let Some(offsets) = metadata.offset_index() else {
         return Ok(None);
     };
+
     let row_count: u64 = rows.iter().map(|rows| rows.end - rows.start).sum();
     let file_rows: i64 = metadata
         .row_groups()
@@ -58,6 +59,7 @@ pub fn read(
     {
         return Err(PageError::Corrupt(TOO_FEW_ROWS_MESSAGE));
     }
+
     let mut out = ColumnBuilder::with_capacity(row_count.min(MAX_RESERVED_ROWS) as usize);
     let rows_key = if use_cache {
         single_rows_key(footer, leaf, rows)
@@ -70,6 +72,7 @@ pub fn read(
         numbers.append(0..numbers.len(), &mut out.bits);
         return Ok(out.into_array(data_type));
     }
+
     let mut start = 0_u64;
     let mut rest = rows;
     for (group, offset_indexes) in metadata.row_groups().iter().zip(offsets) {
@@ -97,9 +100,11 @@ pub fn read(
         }
         start = end;
     }
+
     if out.bits.len() as u64 != row_count {
         return Err(PageError::Corrupt(TOO_FEW_ROWS_MESSAGE));
     }
+
     if out.validity.is_none()
         && let Some(key) = rows_key
     {
@@ -222,6 +227,7 @@ impl ColumnChunkReader<'_> {
         let mut dictionary: Option<Arc<[i64]>> = None;
         let mut buffer = std::mem::take(&mut buffers.file_bytes);
         let mut rest = pages.as_slice();
+
         while let [first, ..] = rest {
             long_work::yield_if_due();
             let key = self.cache_key(&self.locations[*first]);
@@ -233,10 +239,12 @@ impl ColumnChunkReader<'_> {
                 rest = &rest[1..];
                 continue;
             }
+
             let count = self.adjacent_page_count(rest);
             let from = self.locations[*first].offset;
             let to = end_offset(&self.locations[rest[count - 1]]);
             read_at(self.file, from..to, &mut buffer)?;
+
             for page in &rest[..count] {
                 let location = &self.locations[*page];
                 let offset = (location.offset - from) as usize;
@@ -253,6 +261,7 @@ impl ColumnChunkReader<'_> {
             }
             rest = &rest[count..];
         }
+
         buffers.file_bytes = buffer;
         Ok(true)
     }
@@ -366,6 +375,7 @@ impl ColumnChunkReader<'_> {
         out: &mut ColumnBuilder,
     ) -> Result<(), PageError> {
         let parts = self.ranges_in_page(page, rows, header.value_count)?;
+
         let cache = if header.null_count == 0 {
             self.cache
         } else {
@@ -377,6 +387,7 @@ impl ColumnChunkReader<'_> {
         };
         let key = self.cache_key(&self.locations[page]);
         let is_single_prefix = matches!(parts.as_slice(), [part] if *part == (0..decode_count));
+
         if header.null_count == 0 && is_single_prefix {
             // Decodes directly into the result.
             let from = out.bits.len();
@@ -387,6 +398,7 @@ impl ColumnChunkReader<'_> {
             }
             return Ok(());
         }
+
         let mut values = std::mem::take(&mut buffers.values);
         values.clear();
         let levels = buffers
@@ -400,6 +412,7 @@ impl ColumnChunkReader<'_> {
         if let Some(cache) = cache {
             cache.insert(key, &values);
         }
+
         match &levels {
             None => {
                 for part in parts {
@@ -409,6 +422,7 @@ impl ColumnChunkReader<'_> {
             }
             Some(levels) => append_nullable(&parts, levels, &values, out),
         }
+
         buffers.values = values;
         Ok(())
     }

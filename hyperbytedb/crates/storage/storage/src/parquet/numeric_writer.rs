@@ -315,6 +315,7 @@ impl ChunkWriter<'_> {
         if self.nullable {
             self.encode_levels(rows, &mut levels);
         }
+
         let mut plain = Vec::new();
         match encoder {
             PageEncoder::Dictionary(codes) => {
@@ -330,6 +331,7 @@ impl ChunkWriter<'_> {
             }
             PageEncoder::Delta(widths) => delta::encode(&values, *widths, &mut plain),
         }
+
         let compressed = self.compress(&plain)?;
         let nulls = rows.len() - values.len();
         self.pages.write_data_page(&DataPage {
@@ -343,6 +345,7 @@ impl ChunkWriter<'_> {
             plain: &plain,
             compressed: &compressed,
         })?;
+
         self.nulls += nulls as u64;
         self.record_page_bounds(&values, nulls);
         Ok(())

@@ -186,6 +186,7 @@ impl FileReader<'_> {
         for range in &ranges {
             series.extend(std::iter::repeat_n(range.series, range.rows as usize));
         }
+
         let mut names: Vec<String> = projection.iter().map(|(_, name)| name.clone()).collect();
         if self.with_versions {
             names.push(VERSION_COLUMN.to_string());
@@ -197,6 +198,7 @@ impl FileReader<'_> {
         }
         let arrays = self.read_columns(&names, &ranges)?;
         let (values, versions) = arrays.split_at(projection.len());
+
         let read_versions =
             |index: usize| versions.get(index)?.as_ref().and_then(versions_from_array);
         let mut columns = Vec::with_capacity(projection.len());
@@ -210,6 +212,7 @@ impl FileReader<'_> {
         let versions =
             read_versions(0).map_or(Versions::Uniform(entry.max_version), Versions::PerRow);
         columns.sort_by_key(|column| column.id);
+
         Ok(Rows {
             series,
             times,
@@ -314,6 +317,7 @@ impl FileReader<'_> {
         if rows.is_empty() {
             return Ok(vec![None; names.len()]);
         }
+
         let mut arrays = Vec::with_capacity(names.len());
         let mut fallback_columns = Vec::new();
         for (position, name) in names.iter().enumerate() {
@@ -321,6 +325,7 @@ impl FileReader<'_> {
             let Some(leaf) = self.footer.column_index(name) else {
                 continue;
             };
+
             let result = numeric_reader::read(
                 self.file.as_ref(),
                 self.footer,
@@ -338,6 +343,7 @@ impl FileReader<'_> {
                 None => fallback_columns.push((position, leaf)),
             }
         }
+
         if !fallback_columns.is_empty() {
             // The batches have their columns in the order of the file.
             fallback_columns.sort_unstable_by_key(|(_, leaf)| *leaf);
@@ -350,6 +356,7 @@ impl FileReader<'_> {
                 }
             }
         }
+
         Ok(arrays)
     }
 

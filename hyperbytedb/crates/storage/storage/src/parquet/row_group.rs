@@ -68,6 +68,7 @@ pub fn write<W: Write + Send>(
         let values = get_column(index)?;
         let numbers = NumericColumn::from_array(&values);
         let encoding = choose_encoding(&descriptor, &values, numbers.as_ref(), pages)?;
+
         if let ColumnEncoding::Numbers(encoding) = encoding
             && let Some(numbers) = &numbers
         {
@@ -75,6 +76,7 @@ pub fn write<W: Write + Send>(
             group.append_column(&chunk.bytes, chunk.close_result)?;
             continue;
         }
+
         let page_rows = if schemas.tags.contains(&index) {
             TAG_PAGE_ROWS
         } else {
@@ -84,6 +86,8 @@ pub fn write<W: Write + Send>(
             group.append_column(&chunk.bytes, chunk.close_result)?;
             continue;
         }
+
+        // The Parquet library writes the columns that our own encoders do not handle.
         let field = schemas.arrow.field(index);
         let mut writer = column_writer(field, encoding, page_rows)?;
         // Write in batches, because the library allocates memory for all the rows passed in one call.
@@ -95,6 +99,7 @@ pub fn write<W: Write + Send>(
         }
         writer.close()?.append_to_row_group(&mut group)?;
     }
+
     group.close()?;
     Ok(())
 }

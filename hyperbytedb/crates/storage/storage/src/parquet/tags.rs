@@ -40,6 +40,7 @@ pub fn write(
     if bytes > MAX_DICTIONARY_BYTES || column.max_def_level() > 0 || tags.null_count() > 0 {
         return Ok(None);
     }
+
     let mut plain = Vec::with_capacity(bytes);
     for value in dictionary.iter().flatten() {
         plain.extend_from_slice(&(value.len() as u32).to_le_bytes());
@@ -47,12 +48,14 @@ pub fn write(
     }
     let mut pages = ChunkPageWriter::default();
     pages.write_dictionary(&plain, dictionary.len())?;
+
     let last = dictionary.len().saturating_sub(1);
     let width = (usize::BITS - last.leading_zeros()).max(1) as usize;
     let mut compressor = Compressor::new(ZSTD_LEVEL)?;
     let mut index = ColumnIndexBuilder::new(Type::BYTE_ARRAY);
     let keys = tags.keys().values();
     let mut chunk_bounds: Option<Range<&str>> = None;
+
     for keys in keys.chunks(page_rows) {
         let codes: Vec<u32> = keys.iter().map(|key| key.cast_unsigned()).collect();
         let mut plain = vec![width as u8];
@@ -65,6 +68,7 @@ pub fn write(
             plain: &plain,
             compressed: &compressor.compress(&plain)?,
         })?;
+
         let runs = codes.chunk_by(|a, b| a == b);
         let mut page_values = runs.map(|run| dictionary.value(run[0] as usize));
         let first = page_values.next().unwrap_or_default();
@@ -81,6 +85,7 @@ pub fn write(
             None => bounds,
         });
     }
+
     let short_bounds =
         chunk_bounds.filter(|bounds| bounds.start.len().max(bounds.end.len()) <= MAX_BOUND_BYTES);
     let statistics = short_bounds.map(|bounds| {

@@ -423,12 +423,14 @@ fn column_roles_json(spec: &FileSpec, summary: &FileSummary) -> Result<String> {
 fn build_entry(spec: FileSpec, summary: FileSummary, bytes: u64) -> FileEntry {
     let (min_time, max_time) = summary.times.map_or((0, 0), Into::into);
     let (min_version, max_version) = summary.versions.unwrap_or_default();
+
     let tags = spec.tags.into_iter();
     let tags: Vec<TagColumn> = tags.filter(|tag| summary.tags.contains(&tag.key)).collect();
     let renamed = tags.iter().filter(|tag| tag.column != tag_column(&tag.key));
     let tag_columns: BTreeMap<String, String> = renamed
         .map(|tag| (tag.key.clone(), tag.column.clone()))
         .collect();
+
     let presence = summary.presence.as_ref();
     let row_spans = presence
         .map(PartitionPresence::row_spans)
@@ -441,8 +443,10 @@ fn build_entry(spec: FileSpec, summary: FileSummary, bytes: u64) -> FileEntry {
         Some((field.definition.physical.clone(), spans.clone()))
     };
     let column_spans = spec.fields.iter().filter_map(named_spans).collect();
+
     let fields = spec.fields.into_iter();
     let fields = fields.filter(|field| summary.fields.contains(&field.id));
+
     FileEntry {
         column_spans,
         row_spans,

@@ -59,11 +59,13 @@ impl CastReport {
             target: view.find_column(name, field_type).unwrap_or(ColumnId::MAX),
             sources: sources.collect(),
         };
+
         let mut add = |rows: Rows| {
             self.add_rows(&rows, &field, &view);
             check()
         };
         let columns = &field.sources;
+
         for file in &view.separate_read_plan().files {
             if view
                 .file_projection(file, columns)
@@ -76,6 +78,7 @@ impl CastReport {
                 add(view.outside_windows(view.read_part_to_merge(&part, columns)?))?;
             }
         }
+
         for part in view
             .runs
             .iter()
@@ -83,6 +86,7 @@ impl CastReport {
         {
             add(part.read(columns))?;
         }
+
         view.merged_rows(columns).try_for_each(|rows| add(rows?))
     }
 

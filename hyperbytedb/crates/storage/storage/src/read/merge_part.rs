@@ -189,6 +189,7 @@ impl ReadView {
         let by_series = || entries.chunk_by(|a, b| a.rank == b.rank);
         let count_rows =
             |entries: &[FileRowRange]| entries.iter().map(|entry| entry.range.rows).sum::<u64>();
+
         // With many small files, each part would read pages for only a few of their rows.
         let part_count = count_rows(&entries) / max_rows.max(1);
         let is_wasteful =
@@ -199,12 +200,14 @@ impl ReadView {
             plan.windows.extend(windows);
             return Ok(());
         }
+
         let run_rows: u64 = windows
             .iter()
             .map(|window| self.estimate_memory_rows(*window))
             .sum();
         let run_rows_per_series = run_rows / series.len().max(1);
         plan.run_rows += run_rows;
+
         let mut start = 0;
         let mut end = 0;
         let mut part_rows = 0;
@@ -223,6 +226,8 @@ impl ReadView {
             let part = build_merge_part(&entries[start..end], &files, &windows);
             plan.parts.push(part);
         }
+
+        // Series that are in none of the files may still have rows in memory.
         let run_only_series = self.series() - series;
         if run_rows > 0 && !run_only_series.is_empty() {
             let slices = self.split_windows(&windows).into_iter();
@@ -273,6 +278,7 @@ impl ReadView {
         let columns = &self.multi_type_fields.source_columns(requested_columns);
         let mut results = Vec::new();
         let mut merge_inputs = Vec::new();
+
         for file in &part.files {
             let rows = self.read_part_to_merge(file, columns)?;
             let window_ranges = ranges_within(&rows, &part.windows);
@@ -281,6 +287,7 @@ impl ReadView {
             }
             results.push(self.outside_windows(rows));
         }
+
         let runs = self.runs.iter();
         for run in runs.filter(|run| overlaps_any_window(&part.windows, run.min_time, run.max_time))
         {
@@ -292,6 +299,7 @@ impl ReadView {
             }
             merge_inputs.push(run.rows.take_ranges(&ranges, Some(columns)));
         }
+
         let sources: Vec<&Rows> = merge_inputs
             .iter()
             .filter(|rows| !rows.is_empty())
@@ -308,6 +316,7 @@ impl ReadView {
                 },
             ));
         }
+
         results.retain(|rows| !rows.is_empty());
         Ok(results
             .into_iter()

@@ -162,6 +162,7 @@ impl<'a> SeriesMerger<'a> {
             }
             self.split = None;
         }
+
         let mut keys = Vec::new();
         let mut spans = Vec::new();
         let mut rows = 0;
@@ -173,10 +174,12 @@ impl<'a> SeriesMerger<'a> {
                 }
                 continue;
             }
+
             let series_rows: u64 = key_spans.iter().map(|entry| entry.span.rows).sum();
             if !keys.is_empty() && rows + series_rows > self.spec.max_rows {
                 break;
             }
+
             for entry in &key_spans {
                 self.sources[entry.source].advance(self.spec.data_files)?;
             }
@@ -189,11 +192,13 @@ impl<'a> SeriesMerger<'a> {
                 });
                 return self.plan_next_batch();
             }
+
             let id = keys.len() as SeriesId;
             spans.extend(key_spans.into_iter().map(|entry| (id, entry)));
             keys.push(key);
             rows += series_rows;
         }
+
         Ok((!keys.is_empty()).then_some((keys, spans, self.spec.time)))
     }
 

@@ -108,6 +108,7 @@ impl PointSources<'_> {
         if !budget.require(series.len().min(in_files)) {
             return Ok(result);
         }
+
         let series_count = self.table.series_count() as u64;
         for run in self.runs {
             if result.len() == series.len() {
@@ -123,6 +124,7 @@ impl PointSources<'_> {
                 self.add_run(run, &candidates, &mut result);
             }
         }
+
         for file in self.files {
             if result.len() == series.len() {
                 break;
@@ -138,6 +140,7 @@ impl PointSources<'_> {
                 self.add_file(file, &candidates, budget, &mut result)?;
             }
         }
+
         Ok(result)
     }
 
@@ -247,6 +250,7 @@ impl PointSources<'_> {
         let dropped = dropped
             .filter(|tombstone| tombstone.fields().is_some() && tombstone.applies_to_file(file));
         let dropped: Vec<&Arc<DatabaseTombstone>> = dropped.collect();
+
         // If a remaining field has no nulls, every row has a visible value.
         let has_dense_field = file.columns.iter().any(|column| {
             !dropped
@@ -259,6 +263,7 @@ impl PointSources<'_> {
         } else {
             candidates.clone()
         };
+
         let read_steps = if dropped.is_empty() {
             (undecided.len() * READ_SERIES_STEPS).min(file.rows)
         } else {
@@ -270,6 +275,7 @@ impl PointSources<'_> {
         if !dropped.is_empty() {
             return self.add_by_values(file, &undecided, result);
         }
+
         let ranges = select_rows(
             &footer,
             self.time,
@@ -300,6 +306,7 @@ impl PointSources<'_> {
             .tombstones
             .iter()
             .any(|tombstone| tombstone.applies_to_file(file));
+
         // If the file stores no versions, all rows have its highest version. Otherwise, assume the lowest: a row that
         // is visible at that version is also visible at any higher one.
         let version = if file.has_versions {
@@ -307,10 +314,12 @@ impl PointSources<'_> {
         } else {
             file.max_version
         };
+
         // Where the whole footer is read, the time rules out series faster than the set of candidates does.
         let checks_time_first =
             candidates.len() >= file.series / LOOKUP_RATIO && !self.time.covers(file.time_span());
         let selection = (!checks_time_first).then_some(candidates);
+
         let mut present = Vec::new();
         let mut undecided = Vec::new();
         let inner = self.table.read();
@@ -322,6 +331,7 @@ impl PointSources<'_> {
             {
                 return;
             }
+
             let is_visible_at = |time: i64| {
                 self.time.contains(time)
                     && !(has_tombstones && self.tombstones.hides(id, time, version))
@@ -333,6 +343,7 @@ impl PointSources<'_> {
             }
         });
         drop(inner);
+
         *result |= collect_series(present);
         collect_series(undecided)
     }

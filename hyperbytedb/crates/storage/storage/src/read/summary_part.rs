@@ -164,6 +164,7 @@ impl PartReader<'_> {
         } = &*self.part.source;
         let series = self.select_blocks()?;
         let rows: ScalarBuffer<i64> = self.read_column(BlockColumn::Rows)?.into();
+
         let mut values = Vec::with_capacity(calls.len());
         for call in calls {
             let counts =
@@ -187,6 +188,7 @@ impl PartReader<'_> {
                 },
             );
         }
+
         let mut starts = self.block_numbers;
         let first_block = file.min_time.div_euclid(index.block_ns);
         for start in &mut starts {
@@ -196,6 +198,7 @@ impl PartReader<'_> {
                 *start * index.block_ns
             };
         }
+
         Ok(SummaryBlocks {
             series,
             starts,
@@ -308,6 +311,7 @@ impl PartReader<'_> {
         let decimals = index
             .chunk(self.part.segment, column)
             .and_then(|chunk| chunk.decimals);
+
         let reinterpret = |numbers: Vec<i64>| ScalarBuffer::from(numbers).into_inner();
         Ok(match (field_type, decimals) {
             (FieldType::Float, Some(decimals)) => {

@@ -95,6 +95,7 @@ impl ReadView {
     ) -> Option<SummarizedFile> {
         let bounds = file.time_span();
         let needed = file.time_span().intersect(self.time);
+
         let block_ns = match self.summaries.status(file) {
             SummaryStatus::Ready { block_ns, .. } if block_ns <= query.bucket_ns => block_ns,
             SummaryStatus::Missing
@@ -105,6 +106,7 @@ impl ReadView {
             }
             _ => return None,
         };
+
         let mut times = Vec::new();
         for unmerged in needed.subtract(&self.windows) {
             add_whole_blocks(&mut times, (unmerged, bounds), block_ns, query.bucket_last);
@@ -114,6 +116,7 @@ impl ReadView {
         if times.is_empty() || !saves_work(share, gap_count, file.rows / file.series.max(1)) {
             return None;
         }
+
         let index = self
             .summaries
             .index(file)
@@ -124,12 +127,14 @@ impl ReadView {
             .map(|call| self.resolve_call(file, &index, call));
         let calls: Vec<Option<ResolvedCall>> = calls.collect::<Option<_>>()?;
         let has_no_nulls = |call: &ResolvedCall| index.fields[call.field].value_count == file.rows;
+
         if query.counts_from_footers
             && calls.iter().flatten().all(has_no_nulls)
             && !self.data_files.is_evicted(file)
         {
             return None;
         }
+
         Some(SummarizedFile {
             file: file.clone(),
             index,
@@ -149,6 +154,7 @@ impl ReadView {
         if self.needs_cast(file, call.columns) {
             return None;
         }
+
         let mut found = None;
         for column in call
             .columns
@@ -165,12 +171,14 @@ impl ReadView {
             if self.is_field_dropped(file, &column.name) {
                 continue;
             }
+
             let is_stored =
                 index.fields[position].has_statistic(call.statistic.into(), call.field_type);
             if !is_stored || file.columns[position].field_type != call.field_type || found.is_some()
             {
                 return None;
             }
+
             let is_integer = matches!(call.field_type, FieldType::Integer | FieldType::Unsigned);
             if call.statistic == Statistic::ExactSum && is_integer {
                 match index.fields[position].has_exact_sums {
@@ -182,6 +190,7 @@ impl ReadView {
                     }
                 }
             }
+
             found = Some(ResolvedCall {
                 field: position,
                 statistic: call.statistic,
@@ -189,6 +198,7 @@ impl ReadView {
                 with_time: call.with_time,
             });
         }
+
         Some(found)
     }
 }

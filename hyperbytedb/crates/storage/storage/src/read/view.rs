@@ -78,6 +78,7 @@ impl ReadView {
             .filter(|run| run.time_span().overlaps(time))
             .cloned()
             .collect();
+
         let (columns, multi_type_fields) = inner.read_columns();
         let mut view = Self {
             columns,
@@ -97,6 +98,7 @@ impl ReadView {
             table: table.clone(),
         };
         drop(inner);
+
         view.overlaps = source_overlaps(&view.files, &view.runs, time);
         view.windows = view.find_windows();
         view

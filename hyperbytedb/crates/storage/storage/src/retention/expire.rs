@@ -77,9 +77,11 @@ fn remove_files(
             affected_tables.push(table);
         }
     }
+
     if affected_tables.is_empty() {
         return Ok((expired, FileHandles::new()));
     }
+
     // Under this lock no policy can be changed, no table dropped and no file compacted between the check and the
     // commit.
     let _positions = state.positions.lock();
@@ -95,12 +97,14 @@ fn remove_files(
         removed.push((table, files));
     }
     state.catalog.commit(changes)?;
+
     for (table, files) in &removed {
         let ids: Vec<u64> = files.iter().map(|file| file.id).collect();
         table.write().replace_files(&ids, Vec::new());
         table.mark_rows_expired();
         log_removal(table, files);
     }
+
     let files: FileHandles = removed.into_iter().flat_map(|(_, files)| files).collect();
     expired.files = files.len() as u64;
     expired.bytes = files.iter().map(|file| file.bytes).sum();

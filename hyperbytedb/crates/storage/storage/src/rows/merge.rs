@@ -215,6 +215,7 @@ fn gather(sources: &[&Rows], row_refs: &[RowRef], ids: &[ColumnId]) -> Rows {
         .iter()
         .map(|row_ref| (row_ref.source as usize, row_ref.row as usize))
         .collect();
+
     let mut columns = Vec::with_capacity(ids.len());
     for id in ids {
         long_work::yield_if_due();
@@ -225,6 +226,7 @@ fn gather(sources: &[&Rows], row_refs: &[RowRef], ids: &[ColumnId]) -> Rows {
         if values.null_count() == values.len() {
             continue;
         }
+
         let has_value_versions = sources.iter().any(|rows| {
             rows.column(*id)
                 .is_some_and(|column| column.value_versions.is_some())
@@ -240,12 +242,14 @@ fn gather(sources: &[&Rows], row_refs: &[RowRef], ids: &[ColumnId]) -> Rows {
                 })
                 .collect()
         });
+
         columns.push(Column {
             id: *id,
             values,
             value_versions,
         });
     }
+
     Rows {
         series: row_refs
             .iter()
@@ -276,6 +280,7 @@ fn resolve(
 ) -> Rows {
     let row_count = starts.len() - 1;
     let mut row_versions = vec![Version::ZERO; row_count];
+
     // The winners of each column: their positions and versions.
     let mut winners: Vec<Vec<Option<(usize, usize, Version)>>> = vec![Vec::new(); ids.len()];
     for (index, id) in ids.iter().enumerate() {
@@ -294,6 +299,7 @@ fn resolve(
             })
             .collect();
     }
+
     let live_rows: Vec<usize> = (0..row_count)
         .filter(|row| {
             options.keep_empty_rows || winners.iter().any(|winners| winners[*row].is_some())
@@ -304,6 +310,7 @@ fn resolve(
         .zip(&winners)
         .filter_map(|(id, winners)| build_column(sources, *id, winners, &live_rows, &row_versions))
         .collect();
+
     let first = |row: &usize| &row_refs[starts[*row]];
     Rows {
         series: live_rows

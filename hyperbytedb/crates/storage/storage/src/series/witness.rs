@@ -122,12 +122,14 @@ impl<'a> WitnessSearch<'a> {
             let (overlaps, steps) = test.run(group);
             spend(steps).then_some(overlaps)
         };
+
         let candidates = OverlapTest::new(&self.candidates);
         let witnesses = OverlapTest::new(&self.witnesses);
         let mut witnessed = 0;
         let mut sampled = 0;
         let mut sample = Vec::new();
         let started = Instant::now();
+
         for (turn, group) in groups.enumerate() {
             // The statement's filter of values runs under the table's lock here, and may be very long.
             if turn % 64 == 63 && started.elapsed() > MAX_SAMPLE_TIME {
@@ -137,6 +139,7 @@ impl<'a> WitnessSearch<'a> {
             if witnessed + sampled / self.sample_len >= count {
                 break;
             }
+
             if !spend(VALUE_STEPS) {
                 return None;
             }
@@ -150,6 +153,7 @@ impl<'a> WitnessSearch<'a> {
                 witnessed += 1;
                 continue;
             }
+
             sampled += 1;
             let end = sample.len() + self.sample_len;
             for id in group.newest_first() {
@@ -168,6 +172,7 @@ impl<'a> WitnessSearch<'a> {
                 }
             }
         }
+
         // Give up early if so few series have passed that the missing witnesses are out of reach.
         let missing_count = sampled.min(count - witnessed) as u64;
         let tests_per_witness = self.tested_count / (self.witnesses.len() + 1);

@@ -179,6 +179,7 @@ impl SummaryIndex {
         }
         let stored: StoredIndex = serde_json::from_slice(&zstd::decode_all(bytes).ok()?).ok()?;
         let list = series_ranges::decode(&stored.series)?;
+
         let mut segments = Vec::with_capacity(stored.segments.len());
         let mut first_series = 0_usize;
         let mut first_block = 0;
@@ -194,6 +195,7 @@ impl SummaryIndex {
             first_series = end;
             first_block = last.first_row + last.rows;
         }
+
         let mut offset = 0;
         let locate = |(length, checksum, decimals): (u32, u32, Option<u8>)| {
             offset += u64::from(length);
@@ -205,6 +207,7 @@ impl SummaryIndex {
             }
         };
         let chunks: Vec<ChunkLocation> = stored.chunks.into_iter().map(locate).collect();
+
         let is_consistent = first_series == list.count()
             && stored.fields.len() == field_count
             && chunks.len() == segments.len() * BlockColumn::count(field_count)

@@ -267,10 +267,12 @@ pub fn into_columns(
     if field.has_exact_sums != Some(false) {
         field.has_exact_sums = has_exact_sums;
     }
+
     let counts: Vec<i64> = blocks.iter().map(|block| block.count).collect();
     let Some(mut previous) = blocks.iter().find(|block| block.count > 0).copied() else {
         return Default::default();
     };
+
     // Repeating a neighbour costs an empty block almost no space.
     for block in &mut blocks {
         if block.count == 0 {
@@ -278,10 +280,12 @@ pub fn into_columns(
         }
         previous = *block;
     }
+
     let decimals = match field_type {
         FieldType::Float => inspect_floats(&blocks, field),
         _ => None,
     };
+
     FieldStatistic::ALL.map(|statistic| {
         use FieldStatistic::{Count, First, Last, Max, Min, Sum};
         let decimals = decimals.filter(|decimals| match statistic {

@@ -212,11 +212,13 @@ impl SummaryStore {
         if !status.is_pending() {
             return Ok(());
         }
+
         // A summary of corrupt rows would look valid, and would outlast the repair of the file. Reads from a bucket
         // are verified anyway.
         if !self.data_files.is_evicted(file) {
             self.data_files.verify(file)?;
         }
+
         let path = self.path(file.id);
         let temp_path = path.with_extension("summary.tmp");
         let io_error = |error| StorageError::io("cannot write summary", &path, error);
@@ -226,6 +228,7 @@ impl SummaryStore {
             }
             _ => {}
         }
+
         let job = SummaryJob {
             data_files: &self.data_files,
             file,
@@ -239,6 +242,7 @@ impl SummaryStore {
             .and_then(|()| fs::rename(&temp_path, &path).map_err(io_error));
         // If the removal fails too, the next sweep tries again.
         written.inspect_err(|_| _ = fs::remove_file(&temp_path))?;
+
         self.indexes.remove(&file.id);
         match self.probe(file) {
             status if status.is_pending() => Err(io_error(corrupt("it cannot be read back"))),

@@ -340,6 +340,7 @@ fn names_offset(entry: &[u8]) -> Option<usize> {
 pub fn decode_header(entry: &[u8]) -> Option<EntryHeader> {
     let version = Version(read_u64(entry, VERSION_OFFSET)?);
     let replicated = entry.get(FLAGS_OFFSET)? & FLAG_REPLICATED != 0;
+
     if *entry.first()? == LEGACY_FORMAT {
         let node = read_u64(entry, FLAGS_OFFSET + 1)?;
         return Some(EntryHeader {
@@ -357,6 +358,7 @@ pub fn decode_header(entry: &[u8]) -> Option<EntryHeader> {
             },
         });
     }
+
     let kind = *entry.get(KIND_OFFSET)?;
     if !(KIND_BATCH..=KIND_MIGRATED).contains(&kind) {
         return None;
@@ -365,6 +367,7 @@ pub fn decode_header(entry: &[u8]) -> Option<EntryHeader> {
         KIND_MIGRATED => Some(Version(read_u64(split_names(entry)?.2, 0)?)),
         _ => None,
     };
+
     Some(EntryHeader {
         stamp: EntryStamp {
             version,

@@ -77,6 +77,7 @@ pub(crate) fn admit(
         WriteOrigin::Replicated { version, .. } => Some(version),
         WriteOrigin::Local | WriteOrigin::Imported | WriteOrigin::Forwarded => target.migrated,
     };
+
     let now_ns = target.now_ns;
     if matches!(origin, WriteOrigin::Local | WriteOrigin::Imported) {
         drop_expired(&mut batch, policy.cutoff(now_ns), &mut rejected);
@@ -89,9 +90,11 @@ pub(crate) fn admit(
         register_empty_series(state, target, &mut batch);
         resolve_type_conflicts(state, target, &mut batch, &mut rejected);
     }
+
     if batch.tables.iter().all(|table| table.times.is_empty()) {
         return Ok(Admission::Rejected(rejected));
     }
+
     let stored = return_stored.then(|| batch.clone());
     let names = target.use_stored_names(&mut batch);
     let encode = |chunk: &Batch| encode_entry(names.0, names.1, origin, target.migrated, chunk);
@@ -101,6 +104,8 @@ pub(crate) fn admit(
         created,
         rows: prepare(state, names, chunk, version),
     };
+
+    // Entries that are replicated have a size limit, so a large batch becomes several of them.
     let pending = if state.replication.source.is_some() {
         let chunks = batch.split(ENTRY_BYTES);
         let entries: Vec<Vec<u8>> = chunks.iter().map(encode).collect();
@@ -114,6 +119,7 @@ pub(crate) fn admit(
     } else {
         vec![prepare_entry((encode(&batch), batch))]
     };
+
     Ok(Admission::Accepted {
         pending,
         rejected,

@@ -210,10 +210,12 @@ fn commit_group(state: &EngineState, group: Vec<CommitRequest>) -> bool {
             Err(reply) => replies.push(reply),
         }
     }
+
     let last_local = stamp_all(state, &positions, &mut commits);
     let sync =
         state.config.sync == SyncPolicy::Always || commits.iter().any(|commit| commit.force_sync);
     let result = append(state, positions.visible + 1, &commits, sync);
+
     let mut position = positions.visible;
     let mut mergeable = Vec::new();
     if result.is_ok() {
@@ -226,6 +228,7 @@ fn commit_group(state: &EngineState, group: Vec<CommitRequest>) -> bool {
             positions.durable = positions.visible;
         }
     }
+
     for commit in commits {
         let mut report = WriteReport {
             rows: commit.row_count(),
@@ -245,8 +248,10 @@ fn commit_group(state: &EngineState, group: Vec<CommitRequest>) -> bool {
         }
         replies.push((commit.reply, result.clone().map(|()| report)));
     }
+
     state.positions_sender.send_replace(*positions);
     drop(positions);
+
     for (reply, response) in replies {
         // The caller may no longer wait for the response.
         let _ignored = reply.send(response);
@@ -339,6 +344,7 @@ fn revalidate(
     {
         return Ok(commit);
     }
+
     let CommitRequest {
         entries,
         force_sync,
@@ -356,6 +362,7 @@ fn revalidate(
             Err(error) => return Err((reply, Err(error))),
         }
     }
+
     if valid_entries.is_empty() {
         let report = WriteReport {
             rejected,
@@ -363,6 +370,7 @@ fn revalidate(
         };
         return Err((reply, Ok(report)));
     }
+
     Ok(CommitRequest {
         entries: valid_entries,
         force_sync,

@@ -141,6 +141,7 @@ fn enforce_cardinality_limits<'a>(
     let batch_series = batch.tables.iter().map(|part| part.series.len()).sum();
     let needs_series_check = limits.max_series > 0
         && !bounds.has_capacity(schema, database, batch_series, limits.max_series);
+
     let mut additions = BatchAdditions {
         limits,
         series_count: if needs_series_check {
@@ -151,6 +152,7 @@ fn enforce_cardinality_limits<'a>(
         keys: HashSet::new(),
         values: BTreeMap::new(),
     };
+
     let empty_table = LazyCell::new(TableInner::default);
     for part in &mut batch.tables {
         let table = find_table(&part.measurement);
@@ -161,6 +163,7 @@ fn enforce_cardinality_limits<'a>(
         if within_tag_limit && !needs_series_check {
             continue;
         }
+
         let inner = guard.as_deref().unwrap_or_else(|| &empty_table);
         let rejections: Vec<Option<String>> = part
             .series
@@ -171,6 +174,7 @@ fn enforce_cardinality_limits<'a>(
             remove_rejected_series(part, &rejections, rejected);
         }
     }
+
     batch.tables.retain(|part| !part.series.is_empty());
 }
 

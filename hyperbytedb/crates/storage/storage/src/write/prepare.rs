@@ -109,17 +109,20 @@ pub(crate) fn prepare_rows(
     let Some(mut part) = batch.tables.pop() else {
         return Vec::new();
     };
+
     let name = TableName {
         database: database.to_string(),
         policy: policy.to_string(),
         measurement: part.measurement.clone(),
     };
     let table = state.get_or_create_table(&name);
+
     remove_dropped_values(&table.read(), &mut part, &mut versions);
     let visible = visible_rows(&table.read(), &part, &versions, created);
     let Some(first) = visible.first() else {
         return Vec::new();
     };
+
     let all_visible = visible.len() == part.times.len();
     if !all_visible {
         let series = part.series_indexes[*first as usize];
@@ -129,6 +132,7 @@ pub(crate) fn prepare_rows(
         }
         part.series_indexes = visible_series;
     }
+
     // Series without a row must not enter the index: the other node may have sent them because its files still contain
     // their deleted points.
     remove_unused_series(&mut part);
@@ -136,6 +140,7 @@ pub(crate) fn prepare_rows(
     if !all_visible {
         rows = rows.take(&visible, None);
     }
+
     vec![PreparedRows {
         table,
         rows: merge_sorted(rows, &[]),

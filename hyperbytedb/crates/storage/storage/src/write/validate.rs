@@ -140,6 +140,7 @@ pub fn drop_conflicts(
     if ambiguous.is_empty() {
         return;
     }
+
     let mut types = ShardGroupTypes {
         inner,
         rules,
@@ -151,6 +152,7 @@ pub fn drop_conflicts(
         cache: BTreeMap::new(),
         last_lookup: None,
     };
+
     for table in tables {
         let mut keep = vec![true; table.times.len()];
         let mut by_name: BTreeMap<&String, Vec<&FieldColumn>> = BTreeMap::new();
@@ -159,6 +161,7 @@ pub fn drop_conflicts(
                 by_name.entry(name).or_default().push(field);
             }
         }
+
         let widenings: Vec<(&String, Vec<usize>)> = by_name
             .into_iter()
             .map(|(name, fields)| {
@@ -168,6 +171,7 @@ pub fn drop_conflicts(
                 )
             })
             .collect();
+
         for (name, rows) in widenings.iter().filter(|(_, rows)| !rows.is_empty()) {
             widen(table, name, rows);
         }

@@ -204,6 +204,7 @@ impl Migration {
             SchemaChange::RenameMeasurement(rename) => self.check_rename(&rename.database)?,
             _ => {}
         }
+
         self.record_client_user_change(change);
         self.record_client_resource_change(change);
         Ok(())
@@ -300,6 +301,7 @@ impl Migration {
             };
             self.resources.insert(id, ownership);
         }
+
         match change {
             SchemaChange::CreateDatabase { name, policy } => {
                 let database = self.database(name);
