@@ -301,7 +301,12 @@ impl Machine<'_> {
         }
         // The function would not see a vector inside a record.
         let holds_vector = |value: &Value| matches!(value, Value::Vector(_) | Value::Record(_));
-        if given.iter().any(|value| matches!(value, Value::Record(record) if record.values().iter().any(holds_vector))) {
+        if given.iter().any(|value| {
+            matches!(
+                value,
+                Value::Record(record) if record.values().iter().any(holds_vector)
+            )
+        }) {
             return Err(vectors::needs_row_by_row());
         }
         self.for_each_row(&given, |row| {

@@ -266,7 +266,12 @@ fn member_type(name: &str, value: &Value) -> Result<Option<Type>> {
 
 /// Returns true for a function that only builds a record with operators and `float`.
 fn is_simple(lambda: &Lambda) -> bool {
-    let is_float = |callee: &Expr| matches!(callee.kind, Kind::Constant(Value::Function(Callable::Builtin(function))) if function.name == "float");
+    let is_float = |callee: &Expr| {
+        matches!(
+            callee.kind,
+            Kind::Constant(Value::Function(Callable::Builtin(function))) if function.name == "float"
+        )
+    };
     lambda.statements.is_empty()
         && !lambda.result.contains(&mut |expr| match &expr.kind {
             Kind::Calls { calls, .. } => !calls.iter().all(|call| is_float(&call.callee)),
