@@ -332,8 +332,10 @@ fn duration(node: &Value) -> Option<ExprKind> {
         .any(|term| integer(&term["magnitude"]).is_some_and(i64::is_negative));
     let length = terms.iter().try_fold(Duration::default(), |sum, term| {
         let count = integer(&term["magnitude"])?.checked_mul(if is_negative { -1 } else { 1 })?;
+        if count < 0 {
+            return None;
+        }
         sum.plus(count, term["unit"].as_str()?)
-            .filter(|_| count >= 0)
     })?;
     let kind = ExprKind::Duration(length);
     if !is_negative {

@@ -233,9 +233,10 @@ pub(crate) fn regex_text(source: &str, opening: Span) -> Result<TextRun> {
 /// The byte that a `\x41` at the offset `at` stands for.
 fn hex_escape(source: &str, at: usize) -> Option<u8> {
     let digits = source.get(at..at + 4)?.strip_prefix("\\x")?;
-    u8::from_str_radix(digits, 16)
-        .ok()
-        .filter(|_| !digits.starts_with('+'))
+    if digits.starts_with('+') {
+        return None;
+    }
+    u8::from_str_radix(digits, 16).ok()
 }
 
 fn text(bytes: Vec<u8>, opening: Span, end: usize, interpolates: bool) -> Result<TextRun> {

@@ -84,7 +84,10 @@ impl FieldPoints {
 
     /// Removes the points in the given time ranges, which are inclusive and sorted by start.
     pub fn delete(&mut self, ranges: &[(i64, i64)]) {
-        let (Some(first), Some(last)) = (self.times.first(), self.times.last()) else {
+        let Some(first) = self.times.first() else {
+            return;
+        };
+        let Some(last) = self.times.last() else {
             return;
         };
         if !ranges.iter().any(|(min, max)| min <= last && max >= first) {

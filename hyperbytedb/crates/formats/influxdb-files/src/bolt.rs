@@ -130,7 +130,8 @@ impl<'a> Pages<'a> {
         let mut pending = vec![root];
         let mut unread_bytes = self.bytes.len();
         while let Some(page) = pending.pop() {
-            let (kind, count) = (number(page, 8, 2)?, number(page, 10, 2)?);
+            let kind = number(page, 8, 2)?;
+            let count = number(page, 10, 2)?;
             if kind != LEAF_PAGE && (kind != BRANCH_PAGE || count == 0) {
                 return Err(BoltError::InvalidPage(number(page, 0, 8)?));
             }
@@ -158,7 +159,8 @@ impl<'a> Pages<'a> {
 
 fn read_row(page: &[u8], offset: u64) -> Result<Row<'_>> {
     let field = |index: u64| number(page, offset + 4 * index, 4);
-    let (key_start, key_bytes) = (offset + field(1)?, field(2)?);
+    let key_start = offset + field(1)?;
+    let key_bytes = field(2)?;
     Ok(Row {
         key: slice(page, key_start, key_bytes)?,
         value: slice(page, key_start + key_bytes, field(3)?)?,

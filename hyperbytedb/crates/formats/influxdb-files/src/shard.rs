@@ -109,7 +109,10 @@ impl ShardBatches {
     /// Reports points outside the shard's time range. The range could be corrupt, since `meta.db` has no checksum, and
     /// replacing a shard at the destination relies on it.
     fn check_times(&mut self, rows: &SeriesRows) {
-        let (Some(first), Some(last)) = (rows.times.first(), rows.times.last()) else {
+        let Some(first) = rows.times.first() else {
+            return;
+        };
+        let Some(last) = rows.times.last() else {
             return;
         };
         let is_outside = |range: &mut Range<i64>| !range.contains(first) || !range.contains(last);

@@ -68,8 +68,10 @@ impl Translator<'_> {
 
     /// Reads `[:alpha:]` or a similar class, if one is at the cursor.
     fn read_posix_class(&mut self) -> Result<Option<String>> {
-        let tail = self.rest.strip_prefix("[:");
-        let Some(tail) = tail.filter(|_| self.may_have_posix_class) else {
+        if !self.may_have_posix_class {
+            return Ok(None);
+        }
+        let Some(tail) = self.rest.strip_prefix("[:") else {
             return Ok(None);
         };
         let Some((name, after)) = tail.split_once(":]") else {

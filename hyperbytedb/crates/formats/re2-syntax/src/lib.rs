@@ -270,10 +270,14 @@ impl<'a> Translator<'a> {
             flags,
             ..Group::default()
         };
-        let capture = capture.filter(|_| self.is_for_search);
-        self.out
-            .push_str(if capture.is_some() { "(" } else { "(?:" });
-        self.group_names.extend(capture.map(str::to_string));
+        if self.is_for_search
+            && let Some(name) = capture
+        {
+            self.out.push('(');
+            self.group_names.push(name.to_string());
+        } else {
+            self.out.push_str("(?:");
+        }
         Ok(())
     }
 
@@ -365,7 +369,8 @@ fn parse_repeat(text: &str) -> Option<(Repeat, &str)> {
         "?" => (0, Some(1), tail),
         "{" => {
             let end = tail.find(|c: char| !c.is_ascii_digit() && c != ',')?;
-            let (bounds, after) = (&tail[..end], tail[end..].strip_prefix('}')?);
+            let bounds = &tail[..end];
+            let after = tail[end..].strip_prefix('}')?;
             let (min, max) = bounds.split_once(',').unwrap_or((bounds, bounds));
             let max = match max {
                 "" => None,

@@ -110,7 +110,8 @@ fn find<'a>(
 
 /// As in InfluxDB, the list has no pages.
 pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
-    let (id, owner_id) = (request.id_parameter("id")?, request.id_parameter("userID")?);
+    let id = request.id_parameter("id")?;
+    let owner_id = request.id_parameter("userID")?;
     let owner = request.parameter("user");
     let hash = request.parameter("token").map(hash_token);
     node.read(request, |schema, identity| {

@@ -100,7 +100,8 @@ fn find_by_name<'a>(name: &str, schema: &'a Schema) -> Option<Bucket<'a>> {
 }
 
 pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
-    let (page, id) = (Page::parse(request)?, request.id_parameter("id")?);
+    let page = Page::parse(request)?;
+    let id = request.id_parameter("id")?;
     let name = request.parameter("name");
     node.read(request, |schema, identity| {
         let names_organization = check_organization_parameters(request, schema)?;
@@ -114,7 +115,11 @@ pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiRespons
         buckets.retain(|bucket| {
             identity.can_use_bucket(Action::Read, bucket) && id.is_none_or(|id| id == bucket.id())
         });
-        if let Some(name) = name.filter(|_| names_organization && buckets.is_empty() && !exists) {
+        if let Some(name) = name
+            && names_organization
+            && buckets.is_empty()
+            && !exists
+        {
             let message = format!("bucket {name:?} not found");
             return Err(ApiError::new(ErrorCode::NotFound, message));
         }
@@ -200,7 +205,8 @@ pub(crate) fn update(
     request: &ApiRequest,
     id: ResourceId,
 ) -> Result<ApiResponse, ApiError> {
-    let (body, now_ns) = (parse_body(request)?, node.engine.now_ns());
+    let body = parse_body(request)?;
+    let now_ns = node.engine.now_ns();
     let plan = node.engine.with_schema(|schema| {
         let bucket = find(id, schema)?;
         let plan = plan_update(&bucket, &body, schema, now_ns)?;

@@ -95,10 +95,8 @@ fn find<'a>(
 }
 
 pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiResponse> {
-    let (id, owner_id) = (
-        request.id_parameter("authID")?,
-        request.id_parameter("userID")?,
-    );
+    let id = request.id_parameter("authID")?;
+    let owner_id = request.id_parameter("userID")?;
     let name = request.parameter("token");
     let owner = request.parameter("user");
     node.read(request, |schema, identity| {

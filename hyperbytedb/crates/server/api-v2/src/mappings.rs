@@ -77,10 +77,8 @@ impl MappingEntry<'_> {
 }
 
 pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
-    let (id, bucket) = (
-        request.id_parameter("id")?,
-        request.id_parameter("bucketID")?,
-    );
+    let id = request.id_parameter("id")?;
+    let bucket = request.id_parameter("bucketID")?;
     let database = request.parameter("db");
     let policy = request.parameter("rp");
     let is_default = request.flag("default")?;

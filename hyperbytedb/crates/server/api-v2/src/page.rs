@@ -70,7 +70,7 @@ impl Page {
             None => format!("{}offset={}", self.link, self.offset),
         };
         let mut links = Links::new(self_link);
-        if let Some(last) = items.last().filter(|_| has_next) {
+        if has_next && let Some(last) = items.last() {
             links.next = Some(format!("{}after={}", self.link, id(last)));
         }
         (items, links)

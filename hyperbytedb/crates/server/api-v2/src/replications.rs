@@ -90,7 +90,8 @@ fn optional_id(member: &str, text: Option<&String>) -> Result<Option<ResourceId>
 fn to_json(node: &Management, stream: &Stream) -> api_types::Stream {
     let definition = &stream.definition;
     let status = node.streams.status(stream);
-    let (progress, refusals) = (&status.progress, status.progress.refusals.as_ref());
+    let progress = &status.progress;
+    let refusals = progress.refusals.as_ref();
     let (bucket_name, bucket_id) = match &definition.remote_bucket {
         RemoteBucket::Name(name) => (name.as_str(), None),
         RemoteBucket::Id(id) => ("", Some(id)),
@@ -132,10 +133,8 @@ fn find(node: &Management, id: ResourceId) -> Result<Stream, ApiError> {
 }
 
 pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiResponse, ApiError> {
-    let (remote, bucket) = (
-        request.id_parameter("remoteID")?,
-        request.id_parameter("localBucketID")?,
-    );
+    let remote = request.id_parameter("remoteID")?;
+    let bucket = request.id_parameter("localBucketID")?;
     let mut streams: Vec<Stream> = node.engine.with_schema(|schema| {
         check_organization_parameters(request, schema)
             .map(|_| schema.streams().map(|(stream, _)| stream.clone()).collect())
@@ -192,7 +191,8 @@ pub(crate) fn update(
     request: &ApiRequest,
     id: ResourceId,
 ) -> Result<ApiResponse, ApiError> {
-    let (stream, body) = (find(node, id)?, request.json::<StreamBody>()?);
+    let stream = find(node, id)?;
+    let body = request.json::<StreamBody>()?;
     let sends_history = body.send_history == Some(true);
     let definition = apply_body(body, node, stream.definition)?;
     if request.flag("validate")? == Some(true) {

@@ -169,7 +169,8 @@ pub(crate) fn list_runs(
 ) -> Result<ApiResponse> {
     let task = &service.get(id.0)?;
     let time = |name| parse_time(name, request.parameter(name));
-    let (after_ns, before_ns) = (time("afterTime")?, time("beforeTime")?);
+    let after_ns = time("afterTime")?;
+    let before_ns = time("beforeTime")?;
     let mut runs = runs(task);
     if let Some(after) = request.id_parameter("after")? {
         let index = runs.iter().position(|run| run.id == after);

@@ -73,7 +73,8 @@ fn is_visible(user: &User, identity: &Identity) -> bool {
 }
 
 pub(crate) fn list(node: &Management, request: &ApiRequest) -> Result<ApiResponse> {
-    let (page, id) = (Page::parse(request)?, request.id_parameter("id")?);
+    let page = Page::parse(request)?;
+    let id = request.id_parameter("id")?;
     let name = request.parameter("name");
     node.read(request, |schema, identity| {
         let mut users = regular_users(schema);

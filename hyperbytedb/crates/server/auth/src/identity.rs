@@ -86,7 +86,10 @@ impl AuthenticatedUser {
 
     /// Returns `None` if the token is inactive. Only an admin's operator token counts as an admin.
     pub(crate) fn for_token(token: &Token, schema: &Schema) -> Option<Self> {
-        let user = schema.user(&token.user).ok().filter(|_| token.is_active)?;
+        if !token.is_active {
+            return None;
+        }
+        let user = schema.user(&token.user).ok()?;
         let rights = Rights::for_token(token, user, schema);
         Some(Self {
             name: user.name.clone(),

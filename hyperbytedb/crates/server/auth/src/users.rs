@@ -143,7 +143,11 @@ impl Authenticator {
     /// When there is none with this key.
     pub fn sign_out(&self, key: &str) -> Result<(), AuthError> {
         let was_open = self.sessions.close(key);
-        was_open.then_some(()).ok_or(AuthError::UnknownToken)
+        if was_open {
+            Ok(())
+        } else {
+            Err(AuthError::UnknownToken)
+        }
     }
 
     /// The identity of a user by name, for work done later on behalf of that user.
@@ -246,7 +250,10 @@ impl Authenticator {
         let account = self.find_user(user);
         let hash = account.as_ref().map(|(hash, _)| hash.as_str());
         let is_valid = self.passwords.check(user, password, hash).await?;
-        let Some((hash, authenticated)) = account.filter(|_| is_valid) else {
+        if !is_valid {
+            return Err(AuthError::Failed);
+        }
+        let Some((hash, authenticated)) = account else {
             return Err(AuthError::Failed);
         };
         if self.passwords.try_begin_rehash(user, password, &hash) {

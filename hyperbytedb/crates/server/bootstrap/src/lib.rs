@@ -176,8 +176,12 @@ impl FirstStart {
         let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let v2_setup = V2Setup::read(&variable)?;
         // Compose files for 2.x often have such variables left over. Its image creates no user from them.
-        let get_variable =
-            |name: &str| variable(&format!("INFLUXDB_{name}")).filter(|_| v2_setup.is_none());
+        let get_variable = |name: &str| {
+            if v2_setup.is_some() {
+                return None;
+            }
+            variable(&format!("INFLUXDB_{name}"))
+        };
         let missing_password = |variable: &str| {
             if in_cluster {
                 Err(FirstStartError::NoPassword(variable.to_string()))

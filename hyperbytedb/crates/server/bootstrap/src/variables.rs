@@ -48,7 +48,10 @@ pub(super) fn read(
         };
         push(variable, format!("CREATE DATABASE {database} {policy}"));
     }
-    let Some(admin) = get_variable("ADMIN_USER").filter(|_| with_users) else {
+    if !with_users {
+        return Ok((sources, credentials));
+    }
+    let Some(admin) = get_variable("ADMIN_USER") else {
         return Ok((sources, credentials));
     };
     let password = read_password("ADMIN_PASSWORD", get_variable, missing_password)?;

@@ -87,7 +87,7 @@ impl NodeSource {
             if columns_before.iter().all(|column| columns.contains(column)) {
                 let is_covered = view.runs.is_empty() && fingerprint() == fingerprint_before;
                 return Ok(DayView {
-                    fingerprint: fingerprint_before.filter(|_| is_covered),
+                    fingerprint: if is_covered { fingerprint_before } else { None },
                     columns,
                     view,
                 });

@@ -31,7 +31,8 @@ impl LazyStore {
         if let Some(store) = self.store.get() {
             return Ok(store);
         }
-        let (config, path) = (&self.config, scratch_dir(&self.config));
+        let config = &self.config;
+        let path = scratch_dir(config);
         if let Err(error) = std::fs::create_dir_all(&path) {
             return Err(StoreError::Io { path, error });
         }

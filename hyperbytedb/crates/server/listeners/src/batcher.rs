@@ -104,7 +104,8 @@ impl Batcher {
         if points - group.full_points >= self.batch_points
             || bytes.saturating_sub(group.full_bytes) >= MAX_BATCH_BYTES
         {
-            (group.full_points, group.full_bytes) = (points, bytes);
+            group.full_points = points;
+            group.full_bytes = bytes;
             group.full_batches += 1;
             self.set_pending_batches(self.pending_batches + 1);
         }

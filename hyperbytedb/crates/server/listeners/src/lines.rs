@@ -34,10 +34,11 @@ impl LineSplitter {
         let mut lines = Lines::default();
         // A line that lies within one piece cannot be too long, so only the ends of the pieces need a check.
         for piece in input.chunks(self.max_line_bytes + 1) {
-            let (Some(first), Some(last)) = (memchr(b'\n', piece), memrchr(b'\n', piece)) else {
+            let Some(first) = memchr(b'\n', piece) else {
                 self.extend_line(piece, &mut lines);
                 continue;
             };
+            let last = memrchr(b'\n', piece).unwrap_or(first);
             self.extend_line(&piece[..first], &mut lines);
             if !std::mem::take(&mut self.is_skipping) {
                 lines.text.extend(std::mem::take(&mut self.partial_line));

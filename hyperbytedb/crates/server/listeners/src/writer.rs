@@ -147,8 +147,11 @@ impl BatchWriter {
     /// The change that creates the database or the policy, if one is missing.
     fn missing_schema(&self) -> Option<SchemaChange> {
         let destination = &self.destination;
-        let policy = destination.policy.as_ref();
-        let policy = policy.filter(|_| destination.creates_policy);
+        let policy = if destination.creates_policy {
+            destination.policy.as_ref()
+        } else {
+            None
+        };
         let now_ns = self.backend.engine.now_ns();
         self.backend.engine.with_schema(|schema| {
             let Ok(database) = schema.write_target(&destination.database, now_ns) else {

@@ -274,7 +274,8 @@ impl DatabasePlanner<'_> {
                 _ => record.subscriptions.get(name).copied().unwrap_or_default(),
             }
         };
-        let (database, existing) = (&self.database.name, &self.database.subscriptions);
+        let database = &self.database.name;
+        let existing = &self.database.subscriptions;
         let outdated = existing.iter().filter(|subscription| {
             self.is_selected(&subscription.policy)
                 && ownership(&subscription.policy, &subscription.name) == Ownership::Migration

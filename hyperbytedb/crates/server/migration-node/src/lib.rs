@@ -75,7 +75,12 @@ impl MigrationService {
     /// When applying the source would undo the work of an earlier run, or a change is refused.
     pub fn sync(&self, request: &SyncRequest) -> Result<SyncResponse, ReplicationError> {
         self.schema_changer.catch_up_for_change()?;
-        let as_of_ns = self.source_time(request.as_of_ns.filter(|_| !request.is_forced));
+        let requested_ns = if request.is_forced {
+            None
+        } else {
+            request.as_of_ns
+        };
+        let as_of_ns = self.source_time(requested_ns);
         self.engine
             .with_schema(|schema| source::check(schema, request, as_of_ns))
             .map_err(|error| ReplicationError::Rejected(error.to_string()))?;
@@ -108,7 +113,9 @@ impl MigrationService {
         }
         let mut plan = self.converge(|schema, has_client_points| {
             let mut plan = databases::plan(schema, request, as_of_ns, has_client_points)?;
-            if let Some(source) = request.users.as_ref().filter(|_| plan.changes.is_empty()) {
+            if plan.changes.is_empty()
+                && let Some(source) = request.users.as_ref()
+            {
                 users::plan(schema, source, as_of_ns, &mut plan)?;
             }
             if plan.changes.is_empty() {

@@ -87,10 +87,12 @@ impl OrganizationPlanner<'_> {
         let label = &source.label;
         let database = schema.databases.get(&source.database);
         let bucket = database.and_then(|database| database.bucket(Some(&source.policy)));
-        let is_dropped = self.migration.is_dropped(&source.database, &source.policy);
-        let Some(bucket) = bucket.filter(|_| !is_dropped) else {
+        let Some(bucket) = bucket else {
             return;
         };
+        if self.migration.is_dropped(&source.database, &source.policy) {
+            return;
+        }
         if bucket.id() == label.id {
             let is_edited = self.ownership(label.id) == Ownership::Client;
             if !is_edited && bucket.policy.bucket.as_ref() != Some(label) {
@@ -181,7 +183,8 @@ impl OrganizationPlanner<'_> {
     }
 
     fn sync_tokens(&mut self, source: &[Token]) {
-        let (schema, tokens) = (self.schema, &self.schema.organization.tokens);
+        let schema = self.schema;
+        let tokens = &schema.organization.tokens;
         let existing: HashMap<ResourceId, &Token> =
             tokens.values().map(|token| (token.id, token)).collect();
         let ids = source.iter().map(|token| token.id);
@@ -244,7 +247,8 @@ fn is_referenced(schema: &Schema, id: ResourceId) -> bool {
 /// # Errors
 /// When no migration is open.
 pub fn plan_tasks(schema: &Schema, tasks: &[SourceTask]) -> Result<SchemaPlan, StorageError> {
-    let (migration, mut plan) = (schema.open_migration()?, SchemaPlan::default());
+    let migration = schema.open_migration()?;
+    let mut plan = SchemaPlan::default();
     let new_tasks = tasks.iter().filter(|task| {
         migration.resource_ownership(task.id) == Ownership::Unclaimed
             && !schema.organization.tasks.contains_key(&task.id.0)

@@ -68,7 +68,10 @@ pub fn check(schema: &Schema, request: &SyncRequest, as_of_ns: i64) -> Result<()
             });
         }
     }
-    let Some(migration) = schema.migration.as_ref().filter(|_| !request.is_forced) else {
+    if request.is_forced {
+        return Ok(());
+    }
+    let Some(migration) = schema.migration.as_ref() else {
         return Ok(());
     };
     if open_migration.is_some()

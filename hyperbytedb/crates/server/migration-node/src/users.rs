@@ -39,14 +39,8 @@ pub fn plan(
     let mut demotions = Vec::new();
     let mut logins = Vec::new();
     for source in source.iter().filter(|user| user.name != COPY_USER) {
-        let (name, record) = (
-            &source.name,
-            migration
-                .users
-                .get(&source.name)
-                .cloned()
-                .unwrap_or_default(),
-        );
+        let name = &source.name;
+        let record = migration.users.get(name).cloned().unwrap_or_default();
         match (existing.get(name.as_str()), record.ownership) {
             (None, Ownership::Unclaimed | Ownership::Migration) if !is_outdated(&record) => {
                 create(source, &record, plan);

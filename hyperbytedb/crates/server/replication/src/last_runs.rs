@@ -106,7 +106,8 @@ pub fn collect(cluster: &Cluster) -> Vec<v1::LastRun> {
 /// # Errors
 /// When the catalog cannot be written.
 pub fn merge_reported(cluster: &Cluster, reported: &[v1::LastRun]) -> Result<()> {
-    let (engine, skew_ms) = (&cluster.engine, cluster.config.max_clock_skew_ms);
+    let engine = &cluster.engine;
+    let skew_ms = cluster.config.max_clock_skew_ms;
     let local_runs = engine.last_runs();
     let local_runs: HashMap<(&str, &str), i64> = local_runs
         .iter()

@@ -99,9 +99,11 @@ impl Cluster {
         let progress = self.progress.borrow();
         let has_better_peer = progress.peers.iter().any(|it| it.alive && it.is_whole);
         drop(progress);
-        let gap = self.engine.check_no_gap().err();
-        gap.filter(|_| has_better_peer && !self.config.read_while_syncing)
-            .map(|error| error.to_string())
+        let gap = self.engine.check_no_gap().err()?;
+        if !has_better_peer || self.config.read_while_syncing {
+            return None;
+        }
+        Some(gap.to_string())
     }
 
     /// Records that this node cannot get past a change, and returns the error for its replicator.

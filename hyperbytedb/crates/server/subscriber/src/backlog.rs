@@ -134,7 +134,8 @@ impl Backlog {
             && now.saturating_duration_since(page.first_write) < PAGE_SPAN
         {
             page_lines.extend_from_slice(&lines);
-            (page.end, page.last_write) = (end, now);
+            page.end = end;
+            page.last_write = now;
         } else {
             if let Some(page) = state.pages.back_mut() {
                 page.seal();

@@ -80,7 +80,7 @@ impl SubscriptionDestination {
     #[must_use]
     pub fn new(url: Url, tls: Option<Arc<ClientConfig>>, timeout: Duration) -> Self {
         Self {
-            tls: tls.filter(|_| url.scheme() == "https"),
+            tls: if url.scheme() == "https" { tls } else { None },
             url,
             timeout,
             connection: KeptConnection::default(),

@@ -216,12 +216,11 @@ impl Annotations {
         for (index, cell) in header.iter().enumerate() {
             let annotation = |cells: &[String]| cells.get(index).cloned().unwrap_or_default();
             let datatype = annotation(&self.datatypes);
-            let mut column = match cell
-                .split_once('|')
-                .filter(|_| datatype.is_empty() && !is_flux)
-            {
-                Some((name, datatype)) => parse_column_declaration(name, datatype)?,
-                None => parse_column_declaration(cell, &datatype)?,
+            let mut column = match cell.split_once('|') {
+                Some((name, inline_datatype)) if datatype.is_empty() && !is_flux => {
+                    parse_column_declaration(name, inline_datatype)?
+                }
+                _ => parse_column_declaration(cell, &datatype)?,
             };
             if !annotation(&self.defaults).is_empty() {
                 column.default = annotation(&self.defaults);
@@ -295,9 +294,11 @@ fn parse_column_declaration(name: &str, datatype: &str) -> Result<CsvColumn, Str
     let invalid =
         |reason: &str| format!("column {name:?}: {datatype:?} is not a valid data type: {reason}");
     let number_column = |field_type: FieldType| {
-        let strict_format = format
-            .strip_prefix("strict")
-            .filter(|_| field_type != FieldType::Float);
+        let strict_format = if field_type == FieldType::Float {
+            None
+        } else {
+            format.strip_prefix("strict")
+        };
         let format = NumberFormat {
             separators: strict_format.unwrap_or(format).to_string(),
             is_strict: strict_format.is_some(),

@@ -110,8 +110,10 @@ impl FieldProfile {
 
     /// Returns an example value if the field contains only text and the options give it no type.
     pub(super) fn untyped_text(&self) -> Option<&ExampleCell> {
-        let text = self.word.as_ref().or(self.other_text.as_ref());
-        text.filter(|_| !self.has_numbers && self.field_type.is_none())
+        if self.has_numbers || self.field_type.is_some() {
+            return None;
+        }
+        self.word.as_ref().or(self.other_text.as_ref())
     }
 
     /// The type that fits all values; `None` if there were none to infer it from.
@@ -136,7 +138,11 @@ impl FieldProfile {
             .first()
             .or(self.ambiguous.first())
             .is_some();
-        let possible_code = self.leading_zero.as_ref().filter(|_| !has_fractions);
+        let possible_code = if has_fractions {
+            None
+        } else {
+            self.leading_zero.as_ref()
+        };
         match self
             .exceeds_float
             .as_ref()
@@ -160,11 +166,15 @@ impl FieldProfile {
             .requires_mark
             .get(opposite_mark)
             .or(self.three_groups.get(opposite_mark));
-        let unsupported = self
-            .three_groups
-            .get(mark)
-            .or(self.grouped_number(mark).filter(|_| self.integer.is_none()));
-        contradicting.or(unsupported.filter(|_| !self.has_thousands_grouping))
+        if contradicting.is_some() || self.has_thousands_grouping {
+            return contradicting;
+        }
+        let grouped = if self.integer.is_none() {
+            self.grouped_number(mark)
+        } else {
+            None
+        };
+        self.three_groups.get(mark).or(grouped)
     }
 
     /// Returns an ambiguous number in this field, and how its separator is read (as marking decimals or thousands) if
@@ -174,7 +184,11 @@ impl FieldProfile {
         mark: DecimalMark,
     ) -> Option<(&ExampleCell, &'static str)> {
         let is_unproven = self.integer.is_some() && self.requires_mark.first().is_none();
-        let decimal = self.ambiguous.get(mark).filter(|_| is_unproven);
+        let decimal = if is_unproven {
+            self.ambiguous.get(mark)
+        } else {
+            None
+        };
         let grouped = self.grouped_number(mark).map(|cell| (cell, "thousands"));
         grouped.or(decimal.map(|cell| (cell, "decimals")))
     }
@@ -182,9 +196,10 @@ impl FieldProfile {
     /// Returns a number such as `1,234` whose separator is assumed to mark thousands if `mark` is the decimal
     /// separator. Returns `None` if another number proves that the field uses thousands separators.
     fn grouped_number(&self, mark: DecimalMark) -> Option<&ExampleCell> {
-        self.ambiguous
-            .get(mark.opposite())
-            .filter(|_| !self.has_thousands_grouping)
+        if self.has_thousands_grouping {
+            return None;
+        }
+        self.ambiguous.get(mark.opposite())
     }
 }
 

@@ -266,9 +266,11 @@ fn time_column(row: &Record, options: &CsvOptions) -> Option<usize> {
         return names.iter().position(|name| is_time_name(name));
     }
     let mut positions = options.time.iter().map(|name| find_column(&names, name));
-    positions
-        .next()?
-        .filter(|_| positions.all(|position| position.is_some()))
+    let first = positions.next().flatten()?;
+    if positions.any(|position| position.is_none()) {
+        return None;
+    }
+    Some(first)
 }
 
 fn delimiter_for_columns(samples: &[RowSample], columns: &[String]) -> Result<u8, CsvError> {

@@ -126,10 +126,10 @@ pub(super) fn parse_float(text: &str, mark: DecimalMark) -> Option<f64> {
 pub(super) fn parse_integer(text: &str, mark: DecimalMark) -> Option<i128> {
     let text = normalize(text, mark)?;
     let (integer_part, fraction) = text.split_once('.').unwrap_or((&text, ""));
-    integer_part
-        .parse()
-        .ok()
-        .filter(|_| fraction.bytes().all(|digit| digit == b'0'))
+    if fraction.bytes().any(|digit| digit != b'0') {
+        return None;
+    }
+    integer_part.parse().ok()
 }
 
 /// Removes thousands separators and replaces the decimal separator by a point.

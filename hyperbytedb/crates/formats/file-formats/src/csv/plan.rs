@@ -158,11 +158,10 @@ impl CsvPlan {
 
     /// Tells the user how an ambiguous separator was interpreted, since a wrong guess is off by a factor of 1,000.
     fn separator_note(&self) -> Option<String> {
-        let mut fields = self
-            .survey
-            .fields
-            .numeric()
-            .filter(|_| self.options.decimal.is_none());
+        if self.options.decimal.is_some() {
+            return None;
+        }
+        let mut fields = self.survey.fields.numeric();
         fields.find_map(|field| {
             let (cell, meaning) = field.inferred_separator(self.notation.mark)?;
             Some(format!("column {:?}: the separator in {cell} is assumed to mark {meaning}; use --decimal to override", field.name))

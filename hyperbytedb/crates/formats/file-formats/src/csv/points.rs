@@ -226,9 +226,10 @@ impl RowConverter<'_> {
                 syntax => syntax,
             };
             // A file may hold several tables. A type inferred from one must not override a type annotation in another.
-            let field_type = field
-                .and_then(|field| field.field_type)
-                .filter(|_| has_explicit_type || syntax.is_inferred(cell.text));
+            let mut field_type = field.and_then(|field| field.field_type);
+            if field_type.is_some() && !has_explicit_type && !syntax.is_inferred(cell.text) {
+                field_type = None;
+            }
             match syntax.parse(cell.text, field_type, self.plan.notation) {
                 Ok(Some(value)) => values.stored.push((cell.name, value)),
                 Ok(None) => values.missing_count += 1,

@@ -114,7 +114,8 @@ impl<'a> RecordReader<'a> {
         record.spans.clear();
         record.line = self.line + 1;
         record.has_stray_quote = false;
-        (record.follows_zero_bytes, record.contains_zero_bytes) = (false, false);
+        record.follows_zero_bytes = false;
+        record.contains_zero_bytes = false;
         if !self.append_line(record)? {
             return Ok(false);
         }
@@ -164,7 +165,10 @@ impl<'a> RecordReader<'a> {
             });
             start = cell_end + 1;
         }
-        for index in (0..record.len()).filter(|_| has_quotes) {
+        if !has_quotes {
+            return Ok(());
+        }
+        for index in 0..record.len() {
             if record.is_quoted(index) && record.cell(index).contains('"') {
                 let unescaped = record.cell(index).replace("\"\"", "\"");
                 record.set(index, &unescaped);

@@ -141,9 +141,10 @@ impl<'a> RowReader<'a> {
     fn read_comment(&mut self) -> Result<bool, CsvError> {
         let record = &self.row.record;
         let first_cell = record.cell(0);
-        let comment = first_cell
-            .strip_prefix("# ")
-            .filter(|_| !record.is_quoted(0));
+        let comment = match first_cell.strip_prefix("# ") {
+            Some(_) if record.is_quoted(0) => None,
+            comment => comment,
+        };
         match (self.dialect, comment) {
             (CsvDialect::QueryOutput, Some(series)) => {
                 self.row.table_series = Some(parse_series(series));
@@ -229,13 +230,10 @@ impl<'a> RowReader<'a> {
 
     /// Returns true if one of the record's cells is the name of a time column. Every header has such a cell.
     fn has_time_column_name(&self, record: &Record) -> bool {
-        let Some(time_index) = self
-            .row
-            .table
-            .time_columns
-            .first()
-            .filter(|_| self.options.columns.is_empty())
-        else {
+        if !self.options.columns.is_empty() {
+            return false;
+        }
+        let Some(time_index) = self.row.table.time_columns.first() else {
             return false;
         };
         let current_time_name = self.row.table.columns[*time_index].name.to_lowercase();
@@ -369,9 +367,13 @@ impl<'a> RowReader<'a> {
     fn add_column_notes(&mut self) {
         let row = &self.row;
         self.state.pending_notes.retain(|index| {
-            let note = row.table.columns[*index].note.as_ref();
-            let due_note = note.filter(|_| !row.record.cell(*index).is_empty());
-            due_note.map(|note| self.notes.add(note.clone())).is_none()
+            if let Some(note) = &row.table.columns[*index].note
+                && !row.record.cell(*index).is_empty()
+            {
+                self.notes.add(note.clone());
+                return false;
+            }
+            true
         });
     }
 }

@@ -63,7 +63,7 @@ impl FileSurvey {
         }
         let mut fields = field_survey.fields;
         check_option_names(reader, &fields)?;
-        if let Some((line, error)) = first_invalid.filter(|_| !has_data) {
+        if !has_data && let Some((line, error)) = first_invalid {
             return Err(CsvError::NoValidRow { line, error });
         }
         let (time_parser, timeline) = detector.finish(reader.row.table.time_name())?;
@@ -75,10 +75,8 @@ impl FileSurvey {
             check_untyped_text(&fields)?;
         }
         fields.infer_types()?;
-        if let Some(line) = timeline
-            .repeated_hours
-            .first_unresolved_line()
-            .filter(|_| options.ambiguous_time.is_none())
+        if options.ambiguous_time.is_none()
+            && let Some(line) = timeline.repeated_hours.first_unresolved_line()
         {
             return Err(CsvError::RepeatedHour { line });
         }

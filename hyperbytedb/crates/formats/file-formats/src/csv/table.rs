@@ -136,7 +136,8 @@ impl CsvTable {
         }
         for (index, column) in columns.iter_mut().enumerate() {
             if time_indexes.contains(&index) {
-                (column.role, column.note) = (ColumnRole::Time, None);
+                column.role = ColumnRole::Time;
+                column.note = None;
             } else if column.role == ColumnRole::Time {
                 column.role = ColumnRole::Field;
             }
@@ -293,7 +294,11 @@ pub(super) fn find_column(names: &[String], target: &str) -> Option<usize> {
     let case_insensitive_match = || {
         let target = target.to_lowercase();
         let mut matches = (0..names.len()).filter(|index| names[*index].to_lowercase() == target);
-        matches.next().filter(|_| matches.next().is_none())
+        let first = matches.next()?;
+        if matches.next().is_some() {
+            return None;
+        }
+        Some(first)
     };
     names
         .iter()

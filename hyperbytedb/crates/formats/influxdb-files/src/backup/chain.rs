@@ -71,7 +71,9 @@ impl ArchiveChain {
     /// Unpacks the shard `DATABASE/POLICY/ID`.
     pub fn unpack(&self, shard: &Path) -> Result<ShardFiles, Error> {
         let mut state = ShardState::default();
-        if let Some(first) = self.archives.first().filter(|_| self.lacks_base) {
+        if self.lacks_base
+            && let Some(first) = self.archives.first()
+        {
             state.report(&first.path, CorruptionKind::BaseMissing);
         }
         for archive in &self.archives {

@@ -19,7 +19,8 @@ pub(super) struct Overlap {
 /// Compares the points of `input` with those of `outputs`. Returns `None` if a file cannot be opened. Corruption within
 /// a file is reported later, when the shard is read.
 pub(super) fn measure(input: &UnpackedTsm, outputs: &[&UnpackedTsm]) -> Option<Overlap> {
-    let (mut old_files, mut new_files) = (open(&[input])?, open(outputs)?);
+    let mut old_files = open(&[input])?;
+    let mut new_files = open(outputs)?;
     let mut overlap = Overlap::default();
     while let Some(key) = old_files.current_key().map(<[u8]>::to_vec) {
         while let Some(skipped) = new_files
@@ -55,7 +56,8 @@ pub(super) fn measure(input: &UnpackedTsm, outputs: &[&UnpackedTsm]) -> Option<O
 
 fn open(members: &[&UnpackedTsm]) -> Option<ShardFiles> {
     let open = |member: &&UnpackedTsm| {
-        let (path, file) = (member.path.clone(), member.file.try_clone().ok()?);
+        let path = member.path.clone();
+        let file = member.file.try_clone().ok()?;
         TsmFile::new(path, file, member.tombstones.clone()).ok()
     };
     let files = members.iter().map(open).collect::<Option<_>>()?;

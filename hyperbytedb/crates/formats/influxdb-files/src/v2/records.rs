@@ -17,7 +17,10 @@ impl Id {
     #[must_use]
     pub fn parse(text: &[u8]) -> Option<Self> {
         let is_valid = text.len() == 16 && text.iter().all(u8::is_ascii_hexdigit);
-        let text = str::from_utf8(text).ok().filter(|_| is_valid)?;
+        if !is_valid {
+            return None;
+        }
+        let text = str::from_utf8(text).ok()?;
         u64::from_str_radix(text, 16).ok().map(Self)
     }
 }

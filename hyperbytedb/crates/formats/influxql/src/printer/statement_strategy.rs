@@ -79,7 +79,7 @@ fn show_measurements() -> impl Strategy<Value = ShowMeasurements> {
         .prop_map(|(database, policy, source, show)| {
             let has_on_clause = database != (None, false);
             ShowMeasurements {
-                retention_policy: policy.0.filter(|_| has_on_clause),
+                retention_policy: if has_on_clause { policy.0 } else { None },
                 wildcard_policy: policy.1 && has_on_clause,
                 database: database.0,
                 wildcard_database: database.1,

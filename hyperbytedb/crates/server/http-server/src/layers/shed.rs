@@ -155,7 +155,7 @@ where
         let mut inner = self.inner.clone();
         let limiters = self.settings.limiters.clone();
         StagedFuture::waiting(async move {
-            if let Some(limiter) = limiters.get(class).filter(|_| !is_admitted) {
+            if !is_admitted && let Some(limiter) = limiters.get(class) {
                 permit = Some(limiter.acquire().await.map_err(|error| Err(error.into()))?);
             }
             let inner = inner.ready().await.map_err(|error| Err(error.into()))?;

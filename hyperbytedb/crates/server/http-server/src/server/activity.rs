@@ -154,7 +154,10 @@ impl ConnectionActivity {
     #[must_use]
     pub fn on_departure(&self, waker: &Waker) -> Departure {
         let mut state = self.state.lock();
-        let departure = match state.latest_request.filter(|_| state.running_requests > 0) {
+        if state.running_requests == 0 {
+            return Departure::Close;
+        }
+        let departure = match state.latest_request {
             None | Some((RequestKind::Multiplexed, _)) => return Departure::Close,
             Some((RequestKind::Write, _)) => Departure::Finish,
             Some((RequestKind::Other, started)) => Departure::CancelAt(started + HALF_CLOSE_PERIOD),

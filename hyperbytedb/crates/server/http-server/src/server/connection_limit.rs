@@ -75,7 +75,8 @@ impl ConnectionLimit {
 
     /// Asks the longest-idle connections to close.
     pub fn close_idle(&self) {
-        let (open, now) = (self.open.lock(), Instant::now());
+        let open = self.open.lock();
+        let now = Instant::now();
         let mut idle: Vec<(Instant, &Arc<ConnectionActivity>)> = open
             .values()
             .filter(|activity| !activity.is_new(now))

@@ -141,7 +141,11 @@ fn resolve<'a, T>(
 }
 
 fn only<T>(mut items: impl Iterator<Item = T>) -> Option<T> {
-    items.next().filter(|_| items.next().is_none())
+    let first = items.next()?;
+    if items.next().is_some() {
+        return None;
+    }
+    Some(first)
 }
 
 #[cfg(test)]

@@ -73,7 +73,11 @@ impl ReadPrivileges {
             return current;
         }
         let mut renamed = self.databases.iter().filter(has_version);
-        renamed.next().filter(|_| renamed.next().is_none())
+        let first = renamed.next()?;
+        if renamed.next().is_some() {
+            return None;
+        }
+        Some(first)
     }
 
     fn named(&self, name: &str) -> Option<&DatabaseAccess> {

@@ -85,7 +85,10 @@ fn chunk_labels(chunk: &SeriesChunk) -> Vec<Label> {
 }
 
 fn add_samples(chunk: &SeriesChunk, samples: &mut Vec<Sample>) {
-    let (Some(times), Some(values)) = (&chunk.times, chunk.values.first()) else {
+    let Some(times) = &chunk.times else {
+        return;
+    };
+    let Some(values) = chunk.values.first() else {
         return;
     };
     let Column::Float(values) = values.cast(DataType::Float) else {
@@ -117,7 +120,9 @@ pub(super) fn build_select(
         time_condition(BinaryOp::LtEq, query.end_timestamp_ms),
     ];
     for (index, matcher) in matchers.iter().enumerate() {
-        conditions.extend(matcher.condition().filter(|_| source_index != Some(index)));
+        if source_index != Some(index) {
+            conditions.extend(matcher.condition());
+        }
     }
     let combined = conditions.into_iter().reduce(|lhs, rhs| Expr::Binary {
         op: BinaryOp::And,

@@ -87,7 +87,8 @@ impl SymbolRequest {
             }
             let mut labels = Vec::new();
             for [name, value] in pairs {
-                let (name, value) = (symbol(*name)?, symbol(*value)?);
+                let name = symbol(*name)?;
+                let value = symbol(*value)?;
                 label_bytes += name.len() + value.len() + LABEL_OVERHEAD_BYTES;
                 if label_bytes > limit {
                     return Err(PrometheusError::TooLarge(limit));

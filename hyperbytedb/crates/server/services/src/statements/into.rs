@@ -135,7 +135,10 @@ impl<'a> IntoWriter<'a> {
     fn write(&mut self) -> Result<(), QueryError> {
         let batch = std::mem::take(&mut self.pending);
         let rows = std::mem::take(&mut self.pending_rows);
-        let Some(destination) = self.destination.clone().filter(|_| rows > 0) else {
+        if rows == 0 {
+            return Ok(());
+        }
+        let Some(destination) = self.destination.clone() else {
             return Ok(());
         };
         // The permit was already checked against the pinned database.

@@ -80,7 +80,8 @@ fn alter_field(
     (engine, changes): (&Engine, &SchemaChanger),
     context: &QueryContext,
 ) -> Result<CastReport, QueryError> {
-    let (name, type_name) = (&field.name, field.data_type.name());
+    let name = &field.name;
+    let type_name = field.data_type.name();
     let field_type = FieldType::from_name(type_name)
         .ok_or_else(|| QueryError::Invalid(format!("{type_name} is not a field type")))?;
     changes.check_duty(replication::Duty::ReadPoints)?;

@@ -110,7 +110,8 @@ fn run(
     service: &QueryService,
     mut stream: ResultStream,
 ) -> Result<(), SqlError> {
-    let (request, statement) = (&running.request, &running.request.statement);
+    let request = &running.request;
+    let statement = &request.statement;
     let context = QueryContext {
         deadline: running.deadline,
         scan_budget: Arc::new(ScanBudget::new(None).with_stats(request.scan_stats.clone())),

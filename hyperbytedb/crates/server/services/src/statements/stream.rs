@@ -182,7 +182,10 @@ impl ResultStream {
     }
 
     fn send(&mut self, chunk: ResponseChunk) {
-        let Some(sender) = self.sender.clone().filter(|_| !self.is_abandoned) else {
+        if self.is_abandoned {
+            return;
+        }
+        let Some(sender) = self.sender.clone() else {
             return;
         };
         let Err(mpsc::error::TrySendError::Full(chunk)) = sender.try_send(chunk) else {

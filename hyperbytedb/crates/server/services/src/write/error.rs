@@ -19,7 +19,8 @@ impl DropCause {
     pub(super) fn from_report(report: &WriteReport) -> Vec<Self> {
         let mut unexpired = report.rejected.clone();
         let mut expired = report.rejected.clone();
-        (unexpired.expired, expired.points) = (0, 0);
+        unexpired.expired = 0;
+        expired.points = 0;
         let reports = [unexpired.client_report(), expired.client_report()];
         let causes = reports.into_iter().flatten().map(|(reason, points)| Self {
             reason: reason.to_string(),

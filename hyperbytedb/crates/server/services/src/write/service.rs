@@ -219,10 +219,10 @@ impl WriteState {
         self.engine.with_schema(|schema| {
             destination.authorize(identity, schema, now_ns)?;
             // Imports and migrations use their names literally, without forwarding.
-            let renames = destination.measurement_renames(schema, now_ns);
-            Ok(renames.filter(|_| {
-                origin != WriteOrigin::Imported && destination.options.migrated.is_none()
-            }))
+            if origin == WriteOrigin::Imported || destination.options.migrated.is_some() {
+                return Ok(None);
+            }
+            Ok(destination.measurement_renames(schema, now_ns))
         })
     }
 
@@ -367,10 +367,8 @@ impl WriteState {
         let report = self
             .write_to_engine(destination, batch, request.origin, &request.delivered_by)
             .await?;
-        if let Some(cluster) = self
-            .cluster
-            .as_ref()
-            .filter(|_| is_new_to_cluster(request.origin))
+        if let Some(cluster) = self.cluster.as_ref()
+            && is_new_to_cluster(request.origin)
         {
             cluster
                 .wait_for_nodes(report.position, request.consistency)

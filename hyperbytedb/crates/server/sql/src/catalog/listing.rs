@@ -38,7 +38,13 @@ impl ListingFilter {
                 .iter()
                 .find_map(|term| statement.values(term, columns))
         };
-        let by_name = || values(&["name"]).filter(|_| is_any(listing, &["tables"]));
+        let by_name = || {
+            if is_any(listing, &["tables"]) {
+                values(&["name"])
+            } else {
+                None
+            }
+        };
         Some(Self {
             databases: values(&DATABASE_COLUMNS)?,
             names_tables: values(&TABLE_COLUMNS).or_else(by_name).is_some(),
@@ -85,9 +91,11 @@ impl<'a> Statement<'a> {
             [open, list @ .., close] if open.is_symbol('(') && close.is_symbol(')') => list,
             _ => return None,
         };
+        if !operator.is_keyword("in") {
+            return None;
+        }
         let values = list.split(|token| token.is_symbol(','));
-        let values: Option<_> = values.map(|value| self.value(value)).collect();
-        values.filter(|_| operator.is_keyword("in"))
+        values.map(|value| self.value(value)).collect()
     }
 
     fn value(&self, tokens: &[Token<'_>]) -> Option<String> {

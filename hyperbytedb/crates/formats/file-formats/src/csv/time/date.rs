@@ -68,9 +68,10 @@ pub(super) fn parse_compact(text: &str) -> Option<NaiveDateTime> {
         return None;
     }
     // A number that starts with 17 or 18 is a recent Unix time in seconds, so require a year of 1900 or later.
-    let date = TimeScanner(&text[..8])
-        .date(DateOrder::Ymd)
-        .filter(|_| text >= "19")?;
+    if text < "19" {
+        return None;
+    }
+    let date = TimeScanner(&text[..8]).date(DateOrder::Ymd)?;
     let two_digits_at = |start: usize| {
         text.get(start..start + 2)
             .and_then(|digits| digits.parse().ok())
@@ -200,10 +201,13 @@ impl<'a> TimeScanner<'a> {
         if let Number { value, digits: 8 } = first {
             let year = i32::try_from(value / 10_000).ok()?;
             let is_date = order == DateOrder::Ymd && (1700..2200).contains(&year);
-            return NaiveDate::from_ymd_opt(year, value / 100 % 100, value % 100)
-                .filter(|_| is_date);
+            if !is_date {
+                return None;
+            }
+            return NaiveDate::from_ymd_opt(year, value / 100 % 100, value % 100);
         }
-        let (second, third) = (self.next_date_part()?, self.next_date_part()?);
+        let second = self.next_date_part()?;
+        let third = self.next_date_part()?;
         // The name of a month determines the order.
         let (year, month, day) = match (first, second, order) {
             (MonthName(_), ..) => (third, first, second),

@@ -27,7 +27,10 @@ pub struct TimeParser {
 impl TimeParser {
     /// The format that an annotation declares for a table, unless the options override it.
     fn declared_format<'a>(&'a self, table: &'a CsvTable) -> Option<&'a TimeFormat> {
-        match table.time_format().filter(|_| !self.is_from_options)? {
+        if self.is_from_options {
+            return None;
+        }
+        match table.time_format()? {
             TimeFormat::DateOrUnix(_) => Some(&self.annotated_default),
             format => Some(format),
         }
@@ -247,7 +250,7 @@ impl TimeDetector {
         }
         let is_unknown = self.supporting_rows == 0
             || self.candidates[0].parser.format == TimeFormat::CompactShortYear;
-        if let Some(cell) = self.first_time.filter(|_| is_unknown) {
+        if is_unknown && let Some(cell) = self.first_time {
             return Err(CsvError::UnreadableTime { column, cell });
         }
         // Column names such as `year` and `month` are stronger evidence than the digits.
@@ -257,9 +260,9 @@ impl TimeDetector {
             .candidates
             .windows(2)
             .any(|pair| pair[0].timeline.digest != pair[1].timeline.digest);
-        if let Some(cell) = self
-            .first_disagreement
-            .filter(|_| formats_disagree && !is_from_column_names)
+        if formats_disagree
+            && !is_from_column_names
+            && let Some(cell) = self.first_disagreement
         {
             let choice = |candidate: &FormatCandidate| {
                 format!(
@@ -286,7 +289,11 @@ impl TimeDetector {
             ..
         } = self.candidates.swap_remove(0);
         // If only some values are plausible as spreadsheet dates, the column is more likely a counter.
-        let implausible = implausible.filter(|_| parser.format == TimeFormat::SpreadsheetDays);
+        let implausible = if parser.format == TimeFormat::SpreadsheetDays {
+            implausible
+        } else {
+            None
+        };
         if let Some(cell) = self.first_contradiction.or(implausible) {
             return Err(CsvError::MixedTimes { column, cell });
         }

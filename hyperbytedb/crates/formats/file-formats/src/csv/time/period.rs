@@ -36,8 +36,10 @@ impl PeriodDetector {
 
     /// Returns an example cell if the times may be periods.
     pub(super) fn finish(self) -> Option<ExampleCell> {
+        if self.offset_votes >= MIN_OFFSET_VOTES {
+            return None;
+        }
         self.first_example
-            .filter(|_| self.offset_votes < MIN_OFFSET_VOTES)
     }
 }
 
@@ -97,7 +99,10 @@ pub fn period_start(text: &str) -> Option<String> {
     let unspaced_split = || {
         let start = PeriodBound::parse(text)?;
         let is_timestamp = start.time.contains('T') && start.time.matches(':').count() > 1;
-        let end = start.rest.strip_prefix('-').filter(|_| !is_timestamp)?;
+        if is_timestamp {
+            return None;
+        }
+        let end = start.rest.strip_prefix('-')?;
         Some((&text[..text.len() - start.rest.len()], end))
     };
     let (start_text, end_text) = spaced_split.or_else(unspaced_split)?;

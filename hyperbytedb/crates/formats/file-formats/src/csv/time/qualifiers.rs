@@ -166,9 +166,12 @@ impl QualifierCheck {
             None => options.time_format.as_ref().is_some_and(is_local_pattern),
         };
         self.may_be_local = lacks_zone && options.zone.is_none() && row.zone == TimeZoneSpec::UTC;
-        let Some((_, zone)) = time.filter(|_| row.time().contains(':')) else {
+        let Some((_, zone)) = time else {
             return;
         };
+        if !row.time().contains(':') {
+            return;
+        }
         self.ends_with_zone = zone.is_some();
         self.assumes_utc = self.may_be_local;
         // A complete timestamp or a pattern leaves no doubt about the hour.

@@ -95,7 +95,10 @@ impl RepeatedHours {
             .current_hour
             .insert(ongoing_hour.unwrap_or((day, line)));
         let hour = self.hours.entry((series, first_line)).or_default();
-        match step.filter(|_| ongoing_hour.is_some()) {
+        if ongoing_hour.is_none() {
+            return;
+        }
+        match step {
             Some(Ordering::Greater) => hour.rises.record(line),
             Some(Ordering::Less) => hour.falls.record(line),
             Some(Ordering::Equal) => hour.duplicates.record(line),
@@ -108,7 +111,10 @@ impl RepeatedHours {
         let is_tracked = self
             .first_untracked_line
             .is_none_or(|untracked| line < untracked);
-        let trend = self.trends.get(&series).filter(|_| is_tracked)?;
+        if !is_tracked {
+            return None;
+        }
+        let trend = self.trends.get(&series)?;
         let (_, hour) = self.hours.range((series, 0)..=(series, line)).next_back()?;
         // Require a clear sort direction. A few out-of-order rows, such as the jump back itself, are tolerated, but
         // shuffled rows are not.

@@ -59,11 +59,13 @@ impl<'a> ZoneSuffix<'a> {
     pub fn parse(text: &'a str) -> Option<Self> {
         // Go prints the abbreviation after the offset: `+0100 CET`.
         let named_offset = || {
-            let (offset, name) = text
-                .split_once(' ')
-                .filter(|_| text.starts_with(['+', '-']))?;
+            let (offset, name) = text.split_once(' ')?;
+            let is_abbreviation =
+                name.bytes().all(|byte| byte.is_ascii_uppercase()) && name.len() > 2;
+            if !text.starts_with(['+', '-']) || !is_abbreviation {
+                return None;
+            }
             parse_offset(offset)
-                .filter(|_| name.bytes().all(|byte| byte.is_ascii_uppercase()) && name.len() > 2)
         };
         if let Some(offset) = parse_offset(text).or_else(named_offset) {
             return Some(Self::Zone(TimeZoneSpec::Fixed(offset)));
@@ -173,6 +175,7 @@ fn parse_offset(text: &str) -> Option<i32> {
     if !(is_digits(hours) && is_digits(minutes) && hours.len() <= 2 && minutes.len() == 2) {
         return None;
     }
-    let (hours, minutes): (i32, i32) = (hours.parse().ok()?, minutes.parse().ok()?);
+    let hours: i32 = hours.parse().ok()?;
+    let minutes: i32 = minutes.parse().ok()?;
     (hours <= 14 && minutes < 60).then_some(sign * (hours * 3600 + minutes * 60))
 }

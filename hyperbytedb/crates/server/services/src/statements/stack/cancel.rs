@@ -71,9 +71,12 @@ impl<E> Future for CancelFuture<E> {
 
 impl<E> Drop for CancelFuture<E> {
     fn drop(&mut self) {
-        let Some(inner) = self.inner.take().filter(|_| self.guard.is_none()) else {
+        let Some(inner) = self.inner.take() else {
             return;
         };
+        if self.guard.is_some() {
+            return;
+        }
         let (Ok(permit), Ok(runtime)) = (DETACHED_REQUESTS.try_acquire(), Handle::try_current())
         else {
             tracing::warn!(
