@@ -48,7 +48,10 @@ pub fn print_raw(text: &str) {
 
 /// Returns true if a character can manipulate a terminal: control codes, and marks that reverse the direction of text.
 fn is_terminal_control(character: char) -> bool {
-    let is_bidi_mark = matches!(character, '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
+    let is_bidi_mark = matches!(
+        character,
+        '\u{61c}' | '\u{200e}' | '\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}'
+    );
     character.is_control() || is_bidi_mark
 }
 

@@ -47,6 +47,7 @@ pub fn write_with_retry(
             body.clone(),
             WRITE_TIMEOUT,
         );
+
         match response {
             Ok(response) if response.status == 503 && attempts < MAX_ATTEMPTS => {
                 let delay = Duration::from_secs(response.retry_after.unwrap_or(1).clamp(1, 60));
@@ -62,6 +63,7 @@ pub fn write_with_retry(
                     &response.headers,
                     &response_body,
                 );
+
                 let message = classified.message;
                 if is_access_denied(status) {
                     return Err(session.rejection_error(status, &message));

@@ -134,13 +134,16 @@ pub(crate) fn create_backup(
         manifest,
         warning,
     } = serde_json::from_slice(&session.read_to_end(body)?)?;
+
     if let Some(warning) = &warning {
         warn(&format!(
             "warning: the backup may lack recent writes and changes, because {warning}"
         ));
     }
+
     manifest.validate()?;
     let backup = StoredBackup::new(manifest, layout);
+
     // If this fails, copying gets its normal share of CPU time, which is harmless.
     let _ignored = rustix::process::nice(NICENESS);
     let result = copy_missing_files(command, &id, &backup, store).and_then(|copied| {
@@ -148,17 +151,21 @@ pub(crate) fn create_backup(
         backup.write_manifest(store)?;
         Ok(copied)
     });
+
     if result.is_err() && layout == BackupLayout::Flat {
         // No later backup can use these files, and they may be what has filled the disk.
         let _ignored = backup.file_keys().try_for_each(|key| store.remove(&key));
     }
+
     let path = format!("/api/v1/backup?id={id}&copied={}", result.is_ok());
     // If this fails, the node ends the backup by itself after a while.
     let _ignored = session.send(Method::DELETE, &path, "", Bytes::new(), FILE_TIMEOUT);
+
     let (files_copied, bytes_copied) = result?;
     if let Some(keep) = command.keep {
         prune_backups(store, &backup.manifest, keep.max(1))?;
     }
+
     let name = &backup.name;
     let total_bytes: u64 = backup.manifest.files().map(|file| file.bytes).sum();
     if command.json {
@@ -191,6 +198,7 @@ fn copy_missing_files(
         file_sender.send(*file).map_err(|error| error.to_string())?;
     }
     drop(file_sender);
+
     let rate_limit = RateLimit::new(command.max_mb_per_sec);
     let (size_sender, size_receiver) = crossbeam_channel::unbounded();
     let run_worker = |size_sender: Sender<u64>| -> Result<(), CommandError> {
@@ -207,6 +215,7 @@ fn copy_missing_files(
         }
         Ok(())
     };
+
     std::thread::scope(|scope| {
         let workers = (0..CONCURRENT_COPIES.min(missing.len())).map(|_| {
             let size_sender = size_sender.clone();
@@ -214,6 +223,7 @@ fn copy_missing_files(
             scope.spawn(move || run_worker(size_sender))
         });
         let workers: Vec<_> = workers.collect();
+        // The progress loop ends only when every sender is gone.
         drop(size_sender);
         let mut progress = ProgressDisplay::new(Some(bytes_missing));
         size_receiver.iter().for_each(|bytes| progress.add(bytes));
@@ -222,6 +232,7 @@ fn copy_missing_files(
             result.unwrap_or_else(|_| Err("a copy thread panicked".into()))
         })
     })?;
+
     Ok((missing.len() as u64, bytes_missing))
 }
 

@@ -118,6 +118,7 @@ fn check_access(connection: &Connection) -> Result<(), ConnectionError> {
 
 fn execute(command: &ClusterCommand) -> Result<String, ConnectionError> {
     check_access(&command.connection)?;
+
     let get = |path| {
         command
             .connection
@@ -127,6 +128,7 @@ fn execute(command: &ClusterCommand) -> Result<String, ConnectionError> {
         let connection = &command.connection;
         connection.request_json(Method::POST, path, Some(&body), REQUEST_TIMEOUT)
     };
+
     let (response, text) = match &command.subcommand {
         ClusterSubcommand::Status {
             digests,
@@ -143,6 +145,7 @@ fn execute(command: &ClusterCommand) -> Result<String, ConnectionError> {
                 "leader": get("/cluster/leader").unwrap_or(Value::Null),
                 "metrics": get("/cluster/metrics")?,
             });
+
             let mut text = format_status(&response);
             if let Some(comparison) = comparison {
                 text.push_str(&format_differences(&comparison));
@@ -181,6 +184,7 @@ fn execute(command: &ClusterCommand) -> Result<String, ConnectionError> {
             measurement,
         } => accept_loss(&command.connection, database, measurement)?,
     };
+
     Ok(if command.json {
         format!("{response}\n")
     } else {
@@ -323,6 +327,7 @@ fn format_differences(comparison: &Value) -> String {
     if let Some(missing) = missing_points(comparison) {
         let _written = writeln!(text, "this node is incomplete: {missing}");
     }
+
     for peer in peers(comparison) {
         let addr = format_value(&peer["addr"]);
         let state = format_value(&peer["state"]);
@@ -337,6 +342,7 @@ fn format_differences(comparison: &Value) -> String {
             ),
             _ => writeln!(text, "{addr}: {state}"),
         };
+
         if let Some(error) = delivery_error(peer) {
             let _written = writeln!(text, "  {error}");
         }
@@ -418,6 +424,7 @@ fn format_status(status: &Value) -> String {
             format_version(&metrics["replicator_version"]),
         ],
     ];
+
     for peer in metrics["peers"].as_array().into_iter().flatten() {
         rows.push(vec![
             format_node_id(&peer["node_id"]),
@@ -431,6 +438,7 @@ fn format_status(status: &Value) -> String {
             format_version(&peer["replicator_version"]),
         ]);
     }
+
     let mut text = format_table(&rows);
     let leader_line = match leader["leader_addr"].as_str() {
         Some(leader) => format!("{leader} is the leader\n"),

@@ -75,6 +75,7 @@ pub fn run(command: &FilesCommand) -> ExitCode {
             path.push_str(&format!("&{name}={}", encode_parameter(value)));
         }
     }
+
     let listing = match command
         .connection
         .request_json(Method::GET, &path, None, REQUEST_TIMEOUT)
@@ -86,6 +87,7 @@ pub fn run(command: &FilesCommand) -> ExitCode {
         print_json(&listing);
         return ExitCode::SUCCESS;
     }
+
     let time_bounds = match covered_bounds(&listing, command) {
         Ok(time_bounds) => time_bounds,
         Err(error) => return fail(&error),
@@ -98,6 +100,7 @@ pub fn run(command: &FilesCommand) -> ExitCode {
              --format, or read a copy made with `hyperbytedb export --parquet`"
         ));
     }
+
     match reader_code(
         &listing,
         command.format,
@@ -107,6 +110,7 @@ pub fn run(command: &FilesCommand) -> ExitCode {
         Some(text) => print(&text),
         None => return fail(&"there are no files yet"),
     }
+
     if let Some(until) = listing["exact_until"].as_str() {
         warn(&format!(
             "points from {until} on are omitted, because not all of them are in data files yet. Run \
@@ -227,12 +231,14 @@ fn reader_code(
     if paths.is_empty() {
         return None;
     }
+
     let path_list = |quote: &dyn Fn(String) -> String| {
         let quoted = paths.iter().map(|path| quote(format!("{root}/{path}")));
         quoted.collect::<Vec<_>>().join(",\n  ")
     };
     // A JSON string is also a Python string.
     let python_list = || path_list(&|path| Value::from(path).to_string());
+
     // Each program has its own syntax for times.
     let time_filter = |format_time: &dyn Fn(i64) -> String, column: &str, separator: &str| {
         let limits = [
@@ -252,6 +258,7 @@ fn reader_code(
             format!("\nWHERE {text}")
         }
     };
+
     let fill = fill_missing_tags(listing, format);
     Some(match format {
         FilesFormat::Json => return None,

@@ -89,14 +89,17 @@ impl GoFlags {
     ) -> Result<Self, FlagError> {
         let find = |name: &str| known.iter().find(|(known, _)| *known == name).copied();
         let is_flag = |text: &str| text.starts_with('-') && text != "-";
+
         let arguments: Option<Vec<&str>> = arguments.iter().map(|text| text.to_str()).collect();
         let mut arguments = arguments.ok_or(FlagError::NotUtf8)?.into_iter().peekable();
+
         let mut flags = Self::default();
         while let Some(argument) = arguments.next_if(|text| is_mixed || is_flag(text)) {
             if !is_flag(argument) {
                 flags.operands.push(argument.to_string());
                 continue;
             }
+
             let text = argument.strip_prefix("--").unwrap_or(&argument[1..]);
             if text.is_empty() {
                 break;
@@ -111,6 +114,7 @@ impl GoFlags {
                 None if matches!(name, "h" | "help") => return Err(FlagError::Help),
                 None => return Err(FlagError::Unknown(name.to_string())),
             };
+
             match (kind, value) {
                 (FlagKind::Unsupported(reason), _) => {
                     return Err(FlagError::Unsupported(name, reason));
@@ -136,6 +140,7 @@ impl GoFlags {
                 }
             }
         }
+
         flags.operands.extend(arguments.map(str::to_string));
         Ok(flags)
     }

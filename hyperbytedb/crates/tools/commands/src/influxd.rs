@@ -145,6 +145,7 @@ fn parse(arguments: &[OsString]) -> Result<(InfluxdCommand, GoFlags), FlagError>
         Some((name, rest)) if !name.as_encoded_bytes().starts_with(b"-") => (name.to_str(), rest),
         _ => (Some("run"), arguments),
     };
+
     let with_directory = |specific: &[(&'static str, FlagKind)]| {
         let flags = GoFlags::parse(&[&TRANSFER_FLAGS, specific].concat(), arguments)?;
         match &flags.operands[..] {
@@ -153,6 +154,7 @@ fn parse(arguments: &[OsString]) -> Result<(InfluxdCommand, GoFlags), FlagError>
         }
     };
     let only_flags = |known| GoFlags::parse(known, arguments)?.without_operands();
+
     Ok(match name {
         Some("run") => (
             InfluxdCommand::Run(RunMode::Serve),

@@ -144,6 +144,7 @@ fn verify(command: &InspectCommand, inspector: &Inspector) -> Result<ExitCode, S
     let mut bytes_read = 0;
     let mut bad_files = Vec::new();
     let mut evicted_count = 0_u64;
+
     inspector.verify(&mut |verification: FileVerification| {
         let problem = match &verification.verdict {
             FileVerdict::Evicted => {
@@ -154,11 +155,13 @@ fn verify(command: &InspectCommand, inspector: &Inspector) -> Result<ExitCode, S
             FileVerdict::Corrupt { message } => Some(message.as_str()),
             FileVerdict::Missing => Some("missing"),
         };
+
         file_count += 1;
         bytes_read += verification.bytes;
         let Some(problem) = problem else {
             return true;
         };
+
         if !command.json {
             // Printed immediately, because reading everything may take hours.
             print(&format!("{}: {problem}\n", verification.path));
@@ -166,6 +169,7 @@ fn verify(command: &InspectCommand, inspector: &Inspector) -> Result<ExitCode, S
         bad_files.push(verification);
         true
     })?;
+
     let is_intact = bad_files.is_empty();
     if command.json {
         print_json(&serde_json::json!({
@@ -185,6 +189,7 @@ fn verify(command: &InspectCommand, inspector: &Inspector) -> Result<ExitCode, S
             ));
         }
     }
+
     if is_intact && evicted_count > 0 {
         return Ok(ExitCode::from(EXIT_PARTIAL));
     }
@@ -278,6 +283,7 @@ fn format_policy(policy: &PolicyReport, text: &mut String) {
         format_bytes(usage.bytes),
         format_count(usage.rows, "row")
     );
+
     for (size, label) in [
         (usage.expired_bytes, "past the retention period"),
         (usage.expiring_bytes, "that expire within a day"),
@@ -290,6 +296,7 @@ fn format_policy(policy: &PolicyReport, text: &mut String) {
             line!(text, "    {} {label}", format_bytes(size));
         }
     }
+
     for measurement in &policy.measurements {
         line!(
             text,

@@ -148,10 +148,12 @@ fn execute(command: &QueryCommand) -> Result<Option<String>, ConnectionError> {
             text
         }
     };
+
     if command.policy.is_some() {
         check_policy_applies(&text)
             .map_err(|message| with_language_hint(ConnectionError::Rejected(message), &text))?;
     }
+
     let mut form = format!("q={}", encode_parameter(&text));
     let epoch = match command.output {
         Some(OutputFormat::Chart) => &Some("ms".to_string()),
@@ -166,9 +168,11 @@ fn execute(command: &QueryCommand) -> Result<Option<String>, ConnectionError> {
             form.push_str(&format!("&{name}={}", encode_parameter(value)));
         }
     }
+
     let response = command.connection.session()?.query(form, QUERY_TIMEOUT);
     let response = response.map_err(|error| with_language_hint(error, &text))?;
     let document: Value = serde_json::from_slice(&response).unwrap_or_default();
+
     let output = output_format(command);
     match output {
         OutputFormat::Json => print(&String::from_utf8_lossy(&response)),
@@ -176,6 +180,7 @@ fn execute(command: &QueryCommand) -> Result<Option<String>, ConnectionError> {
         OutputFormat::Table => print(&fit_to_terminal(format_results(&document, output))),
         OutputFormat::Csv | OutputFormat::Spreadsheet => print(&format_results(&document, output)),
     }
+
     let results = document["results"].as_array().into_iter().flatten();
     let messages = results
         .clone()
@@ -186,6 +191,7 @@ fn execute(command: &QueryCommand) -> Result<Option<String>, ConnectionError> {
     {
         client::output::warn(text);
     }
+
     let error = results.filter_map(|result| result["error"].as_str()).next();
     Ok(error.map(str::to_string))
 }
@@ -284,6 +290,7 @@ fn format_results(document: &Value, output: OutputFormat) -> String {
         let cells = |row: &Value| -> Vec<String> {
             row.as_array().into_iter().flatten().map(cell).collect()
         };
+
         let header = cells(&series["columns"]);
         let rows = series["values"].as_array().into_iter().flatten().map(cells);
         let rows: Vec<Vec<String>> = std::iter::once(header).chain(rows).collect();
@@ -291,6 +298,7 @@ fn format_results(document: &Value, output: OutputFormat) -> String {
         let tags: Vec<(String, String)> = tags
             .map(|(key, value)| (key.clone(), format_value(value)))
             .collect();
+
         match output {
             OutputFormat::Table => {
                 let tags: Vec<String> = tags
@@ -314,6 +322,7 @@ fn format_results(document: &Value, output: OutputFormat) -> String {
             }
         }
     }
+
     text
 }
 

@@ -286,6 +286,7 @@ pub(crate) fn write_database(
     let Some(source_database) = stored.manifest.databases.first().cloned() else {
         return Err(format!("the backup has no database {database}").into());
     };
+
     let (_scratch, engine) = open_backup(store, &stored)?;
     let mut session = connection.session()?;
     for statement in create_statements(&source_database) {
@@ -296,7 +297,9 @@ pub(crate) fn write_database(
             "not restored: the names and descriptions of the buckets: {error}"
         ));
     }
+
     let rejected_count = copy::copy_points(&engine, name, None, connection)?;
+
     for query in &source_database.continuous_queries {
         match new_name {
             None => import::execute(&mut session, &query.text)?,
@@ -304,6 +307,7 @@ pub(crate) fn write_database(
             Some(_) => warn(&format!("not restored: {}", query.text)),
         }
     }
+
     for subscription in &source_database.subscriptions {
         warn_of_subscription(&subscription.name, database, &subscription.policy);
     }
@@ -319,6 +323,7 @@ pub(crate) fn write_database(
     for grant in grants {
         warn(&format!("not restored: {grant}"));
     }
+
     check_rejected(rejected_count)
 }
 

@@ -67,6 +67,7 @@ pub fn read_access_log(mut input: impl BufRead) -> io::Result<AccessLog> {
     // Maps each skip reason to the first line that it applied to and the number of such lines.
     let mut skipped: HashMap<SkipReason, (u64, u64)> = HashMap::new();
     let mut line = Vec::new();
+
     for line_number in 1.. {
         line.clear();
         if input
@@ -80,6 +81,7 @@ pub fn read_access_log(mut input: impl BufRead) -> io::Result<AccessLog> {
         if !line.ends_with(b"\n") {
             input.skip_until(b'\n')?;
         }
+
         let outcome = match parse_line(&line) {
             None => Ok(()),
             Some(Ok(request)) if request.is_read_only() => record(&mut queries, request),
@@ -94,10 +96,12 @@ pub fn read_access_log(mut input: impl BufRead) -> io::Result<AccessLog> {
             skipped.entry(reason).or_insert((line_number, 0)).1 += 1;
         }
     }
+
     log.queries = queries.into_values().collect();
     log.queries.sort_by(|left, right| {
         (right.count, &left.request.target).cmp(&(left.count, &right.request.target))
     });
+
     let mut skipped: Vec<_> = skipped.into_iter().collect();
     skipped.sort_unstable();
     for (reason, (first_line, count)) in skipped {

@@ -53,6 +53,7 @@ pub fn compare_series(
             .or_default()
             .push_back(index);
     }
+
     let mut last_index = 0;
     let mut is_ordered = true;
     for series in old {
@@ -75,6 +76,7 @@ pub fn compare_series(
         last_index = index;
         compare_tables(collector, context, &path, series, &new[index]);
     }
+
     let mut extra: Vec<usize> = unmatched.into_values().flatten().collect();
     extra.sort_unstable();
     for series in extra.into_iter().map(|index| &new[index]) {
@@ -87,6 +89,7 @@ pub fn compare_series(
             rows.into(),
         ));
     }
+
     if !is_ordered {
         let labels = |series: &[Series]| {
             series
@@ -146,6 +149,7 @@ fn compare_tables(
             new.partial.into(),
         ));
     }
+
     let has_time = old.columns.first().is_some_and(|name| name == "time");
     let comparer = RowComparer {
         context,
@@ -155,6 +159,7 @@ fn compare_tables(
     if old.columns == new.columns {
         return comparer.compare(collector, &old.values, &new.values);
     }
+
     // Cells are compared by the names of their columns from here on.
     let mut unmatched: HashMap<&str, VecDeque<usize>> = HashMap::new();
     for (index, name) in new.columns.iter().enumerate() {
@@ -175,6 +180,7 @@ fn compare_tables(
             }
         }
     }
+
     for index in unmatched.into_values().flatten() {
         let path = format!("{path}.columns[{index}]");
         let name = new.columns[index].as_str().into();
@@ -184,12 +190,14 @@ fn compare_tables(
             ..context.difference(DifferenceKind::ExtraColumn, &path, Value::Null, name)
         });
     }
+
     if !common_columns.is_sorted_by_key(|(_, new)| *new) {
         let path = format!("{path}.columns");
         let old = old.columns.clone().into();
         let new = new.columns.clone().into();
         collector.add(context.difference(DifferenceKind::ColumnOrder, &path, old, new));
     }
+
     let project =
         |rows: &[Vec<Value>], column_index: fn(&(usize, usize)) -> usize| -> Vec<Vec<Value>> {
             let cell = |row: &[Value], index: usize| row.get(index).cloned().unwrap_or_default();
@@ -230,12 +238,14 @@ impl RowComparer<'_> {
         if let ([old], [new]) = (old, new) {
             return self.compare_cells(collector, (0, old), new);
         }
+
         let old_groups = group_by_first_cell(old);
         let new_groups = group_by_first_cell(new);
         let mut unmatched: HashMap<String, usize> = HashMap::new();
         for (index, (key, _)) in new_groups.iter().enumerate() {
             unmatched.insert(key.to_string(), index);
         }
+
         let mut matched_indexes = Vec::new();
         for (key, rows) in &old_groups {
             match unmatched.remove(&key.to_string()) {
@@ -248,11 +258,13 @@ impl RowComparer<'_> {
                     .for_each(|row| self.add_missing_row(collector, *row, &old[*row])),
             }
         }
+
         let mut extra: Vec<usize> = unmatched.into_values().collect();
         extra.sort_unstable();
         for row in extra.into_iter().flat_map(|index| &new_groups[index].1) {
             self.add_extra_row(collector, *row, &new[*row]);
         }
+
         if !matched_indexes.is_sorted() {
             self.add(
                 collector,
@@ -273,6 +285,7 @@ impl RowComparer<'_> {
     ) {
         let (old, old_rows) = old;
         let (new, new_rows) = new;
+
         let mut unmatched: HashMap<String, Vec<usize>> = HashMap::new();
         for row in new_rows.iter().rev() {
             unmatched
@@ -280,6 +293,7 @@ impl RowComparer<'_> {
                 .or_default()
                 .push(*row);
         }
+
         let mut is_reordered = false;
         let mut old_unmatched = Vec::new();
         for (index, row) in old_rows.iter().enumerate() {
@@ -293,6 +307,7 @@ impl RowComparer<'_> {
         }
         let mut new_unmatched: Vec<usize> = unmatched.into_values().flatten().collect();
         new_unmatched.sort_unstable();
+
         // Floats that differ only in the last digits have different keys, so compare the leftover rows pairwise.
         if old_unmatched.len().max(new_unmatched.len()) <= MAX_PAIRWISE_ROWS {
             old_unmatched.retain(|row| {
@@ -303,6 +318,7 @@ impl RowComparer<'_> {
                     .is_none()
             });
         }
+
         let key = &old[old_rows[0]][0];
         if is_reordered
             && old_unmatched.is_empty()
@@ -324,6 +340,7 @@ impl RowComparer<'_> {
                 (sample_rows(old, old_rows), sample_rows(new, new_rows)),
             );
         }
+
         let pair_count = old_unmatched.len().min(new_unmatched.len());
         for (old_row, new_row) in old_unmatched.iter().zip(&new_unmatched) {
             self.compare_cells(collector, (*old_row, &old[*old_row]), &new[*new_row]);

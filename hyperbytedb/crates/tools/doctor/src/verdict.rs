@@ -239,6 +239,7 @@ fn compare_results(
             new.len().into(),
         ));
     }
+
     let has_typed_numbers = collector
         .exchange
         .old
@@ -252,6 +253,7 @@ fn compare_results(
                 series.values.retain(|row| !row.iter().any(is_ignored));
             }
         }
+
         let path = format!("results[{index}]");
         if collector
             .exchange
@@ -272,6 +274,7 @@ fn compare_results(
             );
             continue;
         }
+
         let mut compare_member = |kind, member: &str, old: Value, new: Value| {
             if old != new {
                 let path = format!("{path}.{member}");
@@ -294,6 +297,7 @@ fn compare_results(
             old.messages.into(),
             new.messages.into(),
         );
+
         let context = table::TableContext {
             path,
             statement_index: index,

@@ -384,7 +384,9 @@ impl ImportCommand {
             return Err(input.error("the input is CSV; use `hyperbytedb import`"));
         }
         if !is_csv && !self.csv.is_empty() {
-            return Err(input.error("the input looks like line protocol, so CSV options do not apply; add --csv if it is CSV"));
+            return Err(input.error(
+                "the input looks like line protocol, so CSV options do not apply; add --csv if it is CSV"
+            ));
         }
         Ok(is_csv)
     }
@@ -443,6 +445,7 @@ impl ImportCommand {
             self.open_rejected_lines()?,
             CompletionTracker::new(progress),
         );
+
         let started_at = Instant::now();
         let (batches, queue) = bounded(self.workers.max(1));
         let media_type = if input.is_own_export {
@@ -460,6 +463,7 @@ impl ImportCommand {
             // The workers end when all senders are dropped.
             read_all(self, input, checkpoint, batches, &shared)
         });
+
         let rejected = shared.rejected.into_inner();
         let rejected_lines = rejected.print_reasons(self.rejected_option());
         let error = shared.fatal_error.into_inner();
@@ -467,12 +471,14 @@ impl ImportCommand {
             return Err(error.into());
         }
         let read_failures = read_failures?;
+
         // Keep the progress file after a read error, since a truncated input may be complete on the next attempt.
         if let Some(progress) = shared.completion.into_progress()
             && read_failures.read_error.is_none()
         {
             progress.remove()?;
         }
+
         let written = shared.written.into_inner();
         let report = |text: &str| {
             if self.bucket.is_none() {
@@ -484,6 +490,7 @@ impl ImportCommand {
             format_count(written, "line"),
             started_at.elapsed().as_secs_f64()
         ));
+
         let counts = if read_failures.read_error.is_none() {
             input.records.finish_csv()?
         } else {
@@ -500,6 +507,7 @@ impl ImportCommand {
                 (None, _) => {}
             }
         }
+
         Ok(ImportOutcome {
             rejected_lines,
             read_failures,

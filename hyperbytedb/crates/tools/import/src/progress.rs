@@ -110,6 +110,7 @@ impl ProgressFile {
         if file.to_str() == Some("-") {
             return Ok((None, Checkpoint::default()));
         }
+
         let mut path = file.to_path_buf();
         path.as_mut_os_string().push(".progress");
         let fingerprint = FileFingerprint::from_file(file)?;
@@ -120,6 +121,7 @@ impl ProgressFile {
             Err(error) if error.kind() == io::ErrorKind::NotFound => None,
             Err(error) => return Err(error),
         };
+
         if saved
             .as_ref()
             .is_some_and(|saved| saved.fingerprint != fingerprint)
@@ -129,6 +131,7 @@ impl ProgressFile {
                 path.display()
             )));
         }
+
         let database_option = database.map(str::to_string);
         if let Some(saved) = saved
             .as_ref()
@@ -143,6 +146,7 @@ impl ProgressFile {
                 ))
             )));
         }
+
         let mut crc = Crc::new();
         crc.update(options.as_bytes());
         let options_crc = crc.sum();
@@ -156,6 +160,7 @@ impl ProgressFile {
                 path.display()
             )));
         }
+
         let checkpoint = saved.map(|saved| saved.checkpoint).unwrap_or_default();
         let progress = Self {
             path,

@@ -88,8 +88,10 @@ pub fn read_all(
         .as_ref()
         .map_or(BATCH_BYTES, Throttle::request_bytes);
     let default_time_ns = checkpoint.default_time_ns.unwrap_or_else(now_ns);
+
     let records = &mut *input.records;
     records.skip_to(checkpoint.position)?;
+
     let mut reader = BatchReader {
         import,
         shared,
@@ -120,6 +122,7 @@ pub fn read_all(
         started_at: Instant::now(),
         queued_lines: 0,
     };
+
     loop {
         let start = reader.text.len();
         match records.next(&mut reader.text) {
@@ -144,6 +147,7 @@ pub fn read_all(
             break;
         }
     }
+
     reader.queue_batch()?;
     Ok(reader.failures)
 }

@@ -162,8 +162,10 @@ impl BatchSender<'_> {
             return Ok(());
         };
         let last = lines.last().unwrap_or(first);
+
         let body = text.slice(start..last.end);
         let response = (self.post)(path, &body)?;
+
         let count = lines.len() as u64;
         let is_v1 = !path.starts_with(BUCKET_PATH);
         let rejected_count = match response.status {
@@ -187,6 +189,7 @@ impl BatchSender<'_> {
                 return Err(ConnectionError::Rejected(format!("{status}: {message}")));
             }
         };
+
         // Split even if all lines were rejected with parse errors, since each line has its own reason.
         let is_mixed = rejected_count < count || response.code == FailureCode::Malformed;
         let should_split = rejected_count > 0
@@ -198,12 +201,14 @@ impl BatchSender<'_> {
             self.write_lines(path, text, first_half, start)?;
             return self.write_lines(path, text, second_half, middle);
         }
+
         self.shared
             .written
             .fetch_add(count - rejected_count, Ordering::Relaxed);
         if rejected_count == 0 {
             return Ok(());
         }
+
         self.shared.rejections.lock().add(rejected_count, &body);
         self.shared.reject(
             extract_reason(&response.message),

@@ -157,6 +157,7 @@ impl FileUpload {
         let (import, mut input) = self.open()?;
         let clock = ImportClock::new(import.precision(), now_ns());
         let mut duplicates = BatchDuplicates::default();
+
         let mut result = read(&import, &mut input, &mut |detected, result| {
             let shared = ImportState::new(RejectedLines::default(), CompletionTracker::new(None));
             let is_csv = detected.plan.is_some();
@@ -179,6 +180,7 @@ impl FileUpload {
                 &mut observe,
                 &mut result.warnings,
             )?;
+
             let rejections = shared.rejections.into_inner();
             if let Some(counts) = detected.records.finish_csv()? {
                 result.csv = Some(CsvSummary::new(&counts, &rejections));
@@ -196,6 +198,7 @@ impl FileUpload {
                     .and_then(CsvSummary::advice)
                     .map(str::to_string),
             );
+
             result.written = shared.written.into_inner();
             let rejected = shared.rejected.into_inner();
             result.rejected = rejected.count();
@@ -208,6 +211,7 @@ impl FileUpload {
             result.reasons = reasons.collect();
             Ok(())
         })?;
+
         if result.csv.is_none() {
             // The points are stored, so a failure to compare them must not fail the upload.
             match self.count_overlap(duplicates, &clock) {
@@ -312,6 +316,7 @@ fn preview_points(
             Some((_, record)) => warn_ignored_directives(&record, &mut preview.warnings),
         }
     }
+
     preview.warnings.extend(
         detected
             .records
@@ -350,6 +355,7 @@ fn write_all(
         post: &mut post,
         shared,
     };
+
     loop {
         let start = text.len();
         let next = detected.records.next(&mut text)?;
@@ -372,6 +378,7 @@ fn write_all(
                 Record::Pause | Record::PipeStart => {}
             }
         }
+
         if next.is_none() || text.len() >= BATCH_BYTES {
             let body = Bytes::from(std::mem::take(&mut text));
             sender.write_lines("", &body, &lines, 0)?;

@@ -119,6 +119,7 @@ fn first_client_points<'a>(
                 _ => None,
             });
     }
+
     let mut times = BTreeMap::new();
     for ((name, policy), names) in read_names {
         let database = status.databases.get(name);
@@ -126,6 +127,7 @@ fn first_client_points<'a>(
         else {
             continue;
         };
+
         // Clients may have moved as soon as the database existed.
         let since_ns = database
             .created_ns
@@ -152,6 +154,7 @@ fn first_client_points<'a>(
         )?;
         times.extend(first.map(|first| ((name, policy), first)));
     }
+
     Ok(times)
 }
 

@@ -188,6 +188,7 @@ fn split_by_type<'a>(
             CellValue::Boolean(_) => FieldType::Boolean,
             CellValue::String(_) => FieldType::String,
         };
+
         let position = columns
             .iter()
             .position(|column| column.field_type() == field_type);
@@ -201,6 +202,7 @@ fn split_by_type<'a>(
         });
         push_cell(&mut columns[index], row, cell);
     }
+
     for column in &mut columns {
         column.values.pad(rows);
         if let Some(present) = &mut column.present {
@@ -214,6 +216,7 @@ fn split_by_type<'a>(
             column.present = None;
         }
     }
+
     columns
 }
 

@@ -86,10 +86,12 @@ impl FinishCommand {
         } else {
             MigrationReport::default()
         };
+
         let mut target = self.target.clone();
         if let (None, Some(endpoints)) = (&target.to, &last_run.endpoints) {
             target.to = Some(endpoints.to.parse()?);
         }
+
         let mut api = NodeApi::new(&target.connection())?;
         let status = api.status(None)?;
         if self.from.is_none() && !status.is_open() {
@@ -114,6 +116,7 @@ impl FinishCommand {
                 }
             }
         }
+
         let args = self.final_args(&last_run, target, &status);
         // The last run's source may be gone for good.
         let may_close_unchecked = self.force
@@ -184,6 +187,7 @@ impl FinishCommand {
         if args.source.connection().is_some() {
             self.refuse_unless_forced(&format!("{name} is not a directory, and {STILL_RUNNING}"))?;
         }
+
         let mut source = args.source.open()?;
         args.check_source_is_not_target(status)?;
         if source.is_in_use() {
@@ -197,6 +201,7 @@ impl FinishCommand {
                 "the last run read the backup {name} while InfluxDB was in use, and {STILL_RUNNING}"
             ))?;
         }
+
         let selection = source.select(&args.selection, status)?;
         let mut selection = selection.widen(source.schema(), status);
         if !selection.left_out.is_empty() {
@@ -206,6 +211,7 @@ impl FinishCommand {
                 selection.left_out
             ))?;
         }
+
         let databases = source.schema().databases.iter();
         let targets = databases.flat_map(|database| {
             let parts = selection.parts.iter();
@@ -217,6 +223,7 @@ impl FinishCommand {
                 report::START_OVER
             ))?;
         }
+
         selection.notes.extend(self.skip_notes(status));
         if !source.is_directory()
             && let Some(source_ns) = source.as_of_ns()
@@ -226,6 +233,7 @@ impl FinishCommand {
                 format_time(source_ns)
             ));
         }
+
         let run = MigrationRun {
             args,
             source: &source,

@@ -40,6 +40,7 @@ impl PlanCommand {
         let selection = source.select(&self.migration.selection, &status)?;
         let schema = source.schema();
         let shards = source.shards();
+
         let mut rows = vec![
             [
                 "DATABASE", "POLICY", "KEEPS", "SHARDS", "SIZE", "FROM", "TO",
@@ -55,6 +56,7 @@ impl PlanCommand {
             }
         }
         let mut text = format_table(&rows);
+
         let (mut notes, problems) = source.notes_and_problems();
         let (contents, postponed) = match source.v2() {
             Some(v2) => summarize_v2(v2, &selection, &mut notes),
@@ -66,12 +68,14 @@ impl PlanCommand {
                 },
             ),
         };
+
         if let Some(directory) = &self.save_extras {
             let v2 = source
                 .v2()
                 .ok_or("--save-extras applies only to InfluxDB 2.x")?;
             notes.extend(v2.save_extras(directory, &selection)?);
         }
+
         text.push_str(&format!(
             "{contents}; {postponed}, to be created by `hyperbytedb migrate finish`\n"
         ));
@@ -80,6 +84,7 @@ impl PlanCommand {
             text.push('\n');
         }
         print(&text);
+
         Self::estimate(&source, &selection, &shards)?;
         arguments::print_run_command(&self.migration, &source);
         Ok(())

@@ -37,6 +37,8 @@ pub fn split_into_ranges(
             }),
         }
     }
+
+    // A complete source has no points outside its shards, so the ranges are widened to cover all of time.
     if is_complete {
         let mut start = i64::MIN;
         for range in &mut ranges {
@@ -50,6 +52,7 @@ pub fn split_into_ranges(
             }),
         }
     }
+
     ranges.retain_mut(|range| {
         range.time = range.time.intersect(selected);
         range

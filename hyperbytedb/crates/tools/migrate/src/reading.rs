@@ -104,6 +104,7 @@ fn split_into_writable(mut table: Table, losses: &mut LossSummary) -> Vec<Table>
             });
         }
     }
+
     let mut names = HashSet::new();
     let is_first: Vec<bool> = table
         .fields
@@ -113,6 +114,7 @@ fn split_into_writable(mut table: Table, losses: &mut LossSummary) -> Vec<Table>
     if !has_gaps && !is_first.contains(&false) {
         return vec![table];
     }
+
     let mut is_first = is_first.into_iter();
     let (first, second) = std::mem::take(&mut table.fields)
         .into_iter()
@@ -122,6 +124,7 @@ fn split_into_writable(mut table: Table, losses: &mut LossSummary) -> Vec<Table>
         table.fields = fields;
         tables.extend(rows_with_fields(&table));
     }
+
     // The recursion ends, because there are only five field types.
     if tables.iter().any(has_mixed_types) {
         tables

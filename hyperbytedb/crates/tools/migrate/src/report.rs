@@ -274,6 +274,7 @@ fn detail_lines(report: &MigrationReport) -> Vec<String> {
     if differences.len() > MAX_PRINTED_DIFFERENCES {
         lines.push("more differences are counted in the table".to_string());
     }
+
     let mut losses = LossSummary::default();
     report
         .shards
@@ -286,6 +287,7 @@ fn detail_lines(report: &MigrationReport) -> Vec<String> {
             loss.count, loss.location
         )
     }));
+
     lines.extend(
         report
             .problems
@@ -293,6 +295,7 @@ fn detail_lines(report: &MigrationReport) -> Vec<String> {
             .map(|problem| format!("error: {problem}")),
     );
     lines.extend(report.notes.iter().map(|note| format!("note: {note}")));
+
     let unchanged: usize = report
         .policies
         .iter()

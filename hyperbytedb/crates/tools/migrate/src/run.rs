@@ -226,6 +226,7 @@ impl MigrationRun<'_> {
         let Some(changed_ns) = self.source.as_of_ns() else {
             return Ok(None);
         };
+
         let newer_runs: BTreeMap<_, _> = status
             .linked_databases()
             .filter(|(source_name, name, _)| selection.target_name(source_name) == Some(*name))
@@ -235,6 +236,7 @@ impl MigrationRun<'_> {
         if newer_runs.is_empty() {
             return Ok(None);
         }
+
         let runs = || {
             status
                 .linked_databases()
@@ -250,6 +252,7 @@ impl MigrationRun<'_> {
             ..*self
         }
         .process(&jobs)?;
+
         let has_changed = jobs.iter().zip(&results).any(|(job, result)| {
             let run = newer_runs.get(job.scope.database.as_str());
             // A missing value shows a later delete only if that run had copied everything.
@@ -259,6 +262,7 @@ impl MigrationRun<'_> {
                 _ => matches!(outcome, ValueOutcome::Different | ValueOutcome::Surplus),
             })
         });
+
         if has_changed {
             return Ok(None);
         }
@@ -317,16 +321,19 @@ impl VerifyCommand {
             }
             .show();
         }
+
         let mut source = args.source.open()?;
         let status = NodeApi::new(&args.target.connection())?.status(source.as_of_ns())?;
         args.check_source_is_not_target(&status)?;
         let selection = source.select(&args.selection, &status)?;
         check_time_range(&source, &selection)?;
+
         let (mut notes, mut problems) = source.notes_and_problems();
         let jobs = plan_jobs(&source, &selection, &status, &mut problems);
         if jobs.is_empty() && problems.is_empty() {
             return Err("the source has no database to compare".into());
         }
+
         let run = MigrationRun {
             args,
             source: &source,
@@ -335,6 +342,7 @@ impl VerifyCommand {
             is_forced: false,
         };
         let results = run.process(&jobs)?;
+
         notes.extend(report::explain_overlaps(&jobs, &results));
         let is_missing =
             |result: &JobResult| result.findings.totals.contains_key(&ValueOutcome::Missing);
@@ -344,6 +352,7 @@ impl VerifyCommand {
                     .to_string(),
             );
         }
+
         let mut report = MigrationReport::default();
         report::build_entries(&jobs, &results, notes, problems)
             .into_iter()
@@ -416,6 +425,7 @@ fn plan_jobs(
             durations.map(|policy| ((&*database.name, &*policy.name), Some(policy.duration))),
         );
     }
+
     let mut shards: BTreeMap<(String, String), Vec<SourceShard>> = BTreeMap::new();
     for shard in source.shards() {
         shards
@@ -423,6 +433,7 @@ fn plan_jobs(
             .or_default()
             .push(shard);
     }
+
     let mut jobs = Vec::new();
     let default_status = DatabaseStatus::default();
     for ((source_database, policy), duration_ns) in policies {
@@ -440,6 +451,7 @@ fn plan_jobs(
         {
             continue;
         }
+
         let is_complete = duration_ns.is_none() || source.is_complete(source_database, policy);
         if !is_complete {
             problems.push(format!(
@@ -447,6 +459,7 @@ fn plan_jobs(
                  the --db and --rp of `hyperbytedb migrate`"
             ));
         }
+
         let shards = shards
             .remove(&(source_database.to_string(), policy.to_string()))
             .unwrap_or_default();
@@ -472,6 +485,7 @@ fn plan_jobs(
                 }),
         );
     }
+
     jobs.sort_by_key(|job| std::cmp::Reverse(job.range.time.last));
     jobs
 }

@@ -35,6 +35,7 @@ pub fn sync_request(
         );
         Some(description)
     });
+
     let names: BTreeSet<&str> = schema
         .databases
         .iter()
@@ -44,10 +45,12 @@ pub fn sync_request(
         *source_name == PROBE_DATABASE
             || !names.contains(source_name) && selection.target_name(source_name) == Some(*name)
     });
+
     let (users, organization) = match source.v2().map(|v2| v2.describe(selection, status)) {
         Some(v2) => (v2.users, Some(v2.organization)),
         None => (schema.users.iter().map(describe_user).collect(), None),
     };
+
     SyncRequest {
         source_marks: source.identity_markers(),
         as_of_ns: source.as_of_ns(),

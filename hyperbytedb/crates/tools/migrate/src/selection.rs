@@ -109,6 +109,7 @@ impl MigrationSelection {
             earlier_names: earlier.collect(),
             ..self.clone()
         };
+
         let names: Vec<&str> = schema
             .databases
             .iter()
@@ -128,6 +129,7 @@ impl MigrationSelection {
             )
             .into());
         }
+
         let mut targets: Vec<&str> = names
             .iter()
             .filter_map(|name| selection.target_name(name))
@@ -140,6 +142,7 @@ impl MigrationSelection {
             )
             .into());
         }
+
         let selected = schema
             .databases
             .iter()
@@ -155,6 +158,7 @@ impl MigrationSelection {
             )
             .into());
         }
+
         if self.time_range().is_empty() {
             return Err("--start is after --end".into());
         }
@@ -183,6 +187,7 @@ impl MigrationSelection {
                 left_out.push(source.to_string());
             }
         }
+
         for source in schema
             .databases
             .iter()
@@ -198,6 +203,7 @@ impl MigrationSelection {
                 notes.push(format!("{source:?} is not selected, and not migrated"));
             }
         }
+
         let mut groups: Vec<(bool, BTreeMap<String, String>)> = vec![(false, BTreeMap::new())];
         for ((source, target), is_partial) in databases {
             if is_partial {
@@ -218,6 +224,7 @@ impl MigrationSelection {
         if groups.len() > 1 {
             groups.retain(|(_, names)| !names.is_empty());
         }
+
         let parts = groups.into_iter().map(|(is_partial, names)| Self {
             exact_names: Some(names),
             ..if is_partial {

@@ -74,6 +74,7 @@ impl InfluxServer {
         let mut msgpack_session = connection
             .with_header("accept", "application/x-msgpack")
             .session()?;
+
         let database = quote_ident(&shard.database);
         let measurements =
             query_chunked(&mut session, &format!("SHOW MEASUREMENTS ON {database}"))?;
@@ -89,6 +90,7 @@ impl InfluxServer {
                 shard.start.max(TIME_MIN),
                 shard.end.saturating_sub(1).min(TIME_MAX)
             );
+
             let form = format!(
                 "epoch=ns&chunked=true&chunk_size={CHUNK_ROWS}&q={}",
                 encode_parameter(&statement)
@@ -102,6 +104,7 @@ impl InfluxServer {
                 QUERY_TIMEOUT,
             )?;
             let body = msgpack_session.check_status(response)?;
+
             read_chunks(&mut msgpack_session, body, &unsigned, &mut |table| {
                 on_table(Ok(table))
             })

@@ -188,6 +188,7 @@ impl SourceOptions {
                 &connection?,
             )?)));
         }
+
         let path = self.path();
         if self.from.contains('@') && !path.exists() {
             // It may be a URL with a password, which a file error would reveal.
@@ -197,6 +198,7 @@ impl SourceOptions {
             )
             .into());
         }
+
         let options = influxdb_files::FindOptions {
             wal_dir: self.reading.wal_dir.clone(),
             engine_dir: self.reading.engine_path.clone(),
@@ -209,6 +211,7 @@ impl SourceOptions {
         } else {
             influxdb_files::open(&location)?
         };
+
         let as_of_ns = match &location {
             influxdb_files::InfluxSource::Directories { meta, data, wal }
             | influxdb_files::InfluxSource::V2Directories {
@@ -219,6 +222,7 @@ impl SourceOptions {
             influxdb_files::InfluxSource::Backup { .. }
             | influxdb_files::InfluxSource::V2Backup { .. } => dataset.taken_at,
         };
+
         Ok(MigrationSource::Files(Box::new(FileSource {
             dataset,
             as_of_ns,

@@ -167,10 +167,12 @@ impl V2Source<'_> {
                 users.insert(bucket.organization);
             }
         }
+
         let main = self.main_organization().map(|(id, _)| id);
         let mut candidates: Vec<_> = self.installation.mappings.iter().collect();
         candidates.retain(|mapping| self.places.contains_key(&mapping.bucket));
         candidates.sort_by_key(|mapping| Some(mapping.organization) != main);
+
         let mut mappings = Vec::new();
         for mapping in candidates {
             let users = users_of_name.entry(&mapping.database).or_default();
@@ -184,6 +186,7 @@ impl V2Source<'_> {
                 ));
                 continue;
             }
+
             users.insert(mapping.organization);
             mappings.push(Mapping {
                 id: ResourceId(mapping.id.0),
@@ -193,6 +196,7 @@ impl V2Source<'_> {
                 bucket: ResourceId(mapping.bucket.0),
             });
         }
+
         mappings
     }
 }

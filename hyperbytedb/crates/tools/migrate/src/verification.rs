@@ -178,11 +178,13 @@ pub fn verify(
     if differing.is_empty() {
         return Ok(findings);
     }
+
     let mut differing: BTreeMap<&str, MatchCounts> = differing
         .into_iter()
         .map(|name| (name, MatchCounts::default()))
         .collect();
     compare_values(api, scope, reread_source, &mut differing, &mut findings)?;
+
     let has_field_details = differing
         .values()
         .map(|matched| matched.by_field.len())
@@ -195,6 +197,7 @@ pub fn verify(
             ValueOutcome::AddedByClient,
             digests.client.values.saturating_sub(matched.client),
         );
+
         if digests.migrated.values <= matched.migrated {
             continue;
         }
@@ -206,6 +209,7 @@ pub fn verify(
             );
             continue;
         }
+
         let request = SurplusRequest {
             scope: scope.clone(),
             measurement: name.to_string(),
@@ -221,6 +225,7 @@ pub fn verify(
             .into_iter()
             .for_each(|finding| findings.add_example(finding));
     }
+
     Ok(findings)
 }
 
@@ -237,6 +242,7 @@ fn compare_values(
         "compare?scope={}",
         encode_parameter(&serde_json::to_string(scope)?)
     );
+
     let produce = |sink: TableSink<'_>| {
         reread_source(
             &mut |table| match rows_between(table, scope.time.first, scope.time.last) {
@@ -247,6 +253,7 @@ fn compare_values(
             },
         )
     };
+
     let mut field_count = 0;
     encode_and_send(produce, |body| {
         let comparison: BatchComparison = api.post(&operation, &body)?;
@@ -258,6 +265,7 @@ fn compare_values(
         {
             findings.add(&field, outcome, values);
         }
+
         for (name, matches) in comparison.matches {
             let matched = differing
                 .get_mut(name.as_str())

@@ -193,6 +193,7 @@ impl<'a> MigrationWorker<'a> {
                 ..job.scope.clone()
             },
         };
+
         let RangeSummary {
             digests,
             losses,
@@ -210,6 +211,7 @@ impl<'a> MigrationWorker<'a> {
                 }
             }
         };
+
         let is_unchanged = findings.is_some();
         let mut findings = match (&job.target, findings) {
             (_, Some(findings)) => findings,
@@ -221,12 +223,14 @@ impl<'a> MigrationWorker<'a> {
                 findings
             }
         };
+
         if !reader.is_complete(&losses) {
             findings.remove(ValueOutcome::Surplus);
         }
         if self.mode == JobMode::Final && findings.totals.contains_key(&ValueOutcome::LaterCopy) {
             self.recount_forwarded(&reader, &digests, &mut findings)?;
         }
+
         self.progress.lock().add(job.bytes());
         Ok(JobResult {
             digest: digests.total(),
@@ -262,6 +266,7 @@ impl<'a> MigrationWorker<'a> {
             }
             Err(error) => return Err(error),
         };
+
         let earlier_copy = stored.as_ref().filter(|stored| has_copied_values(stored));
         if let Some(stored) = earlier_copy {
             let (digests, losses) = reader.digest(&mut |_| Ok(()))?;
@@ -275,6 +280,7 @@ impl<'a> MigrationWorker<'a> {
                 });
             }
         }
+
         let scope = &reader.job.scope;
         let mut rejected = LossSummary::default();
         let (digests, mut losses) = encode_and_send(
@@ -282,6 +288,7 @@ impl<'a> MigrationWorker<'a> {
             |body| write_body(&mut self.api.session, (scope, run), &body, &mut rejected),
         )?;
         losses.extend(&rejected);
+
         // Replace only if necessary. A node that is behind learns of the replacement before it gets the new points, and
         // shows the range as empty in between.
         if reader.is_complete(&losses)
@@ -289,6 +296,7 @@ impl<'a> MigrationWorker<'a> {
         {
             self.api.call::<()>("replace", scope)?;
         }
+
         Ok(RangeSummary {
             digests,
             losses,

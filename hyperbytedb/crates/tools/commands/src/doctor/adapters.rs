@@ -43,6 +43,7 @@ impl HttpServer {
         if request.header(USER_AGENT.as_str()).is_empty() {
             headers.push((USER_AGENT.to_string(), DOCTOR_USER_AGENT.to_string()));
         }
+
         let started_at = Instant::now();
         let body = request.body.clone().into();
         let response = self.session.send_with_headers(
@@ -52,6 +53,7 @@ impl HttpServer {
             body,
             RESPONSE_TIMEOUT,
         )?;
+
         let (head, content) = response.into_parts();
         let mut body = Vec::new();
         let read_result = self.session.read_body(content, &mut |bytes| {
@@ -68,6 +70,7 @@ impl HttpServer {
             return Ok(None);
         }
         read_result?;
+
         let text = |value: &[u8]| String::from_utf8_lossy(value).into_owned();
         let headers = head.headers.iter();
         Ok(Some(Response {

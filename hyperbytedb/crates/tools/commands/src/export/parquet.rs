@@ -186,10 +186,12 @@ impl<'a> ExportRun<'a> {
             let keys = store.list(directory)?.into_keys();
             files.extend(keys.filter_map(|key| DayFile::from_key(&key).map(|file| (key, file))));
         }
+
         // Days whose files were removed are downloaded again, if the node still has them.
         state.retain(|key| {
             files.contains_key(key) || !directories.iter().any(|name| key.starts_with(name))
         });
+
         let now_ns = Utc::now().timestamp_nanos_opt().unwrap_or(i64::MAX);
         for file in files.values() {
             let lifetime = state.policies.get(&file.database);
@@ -200,12 +202,14 @@ impl<'a> ExportRun<'a> {
                 state.record_expiry(file, before_ns);
             }
         }
+
         for file in files.values() {
             state.policies.remove(&file.database);
         }
         state
             .policies
             .insert(command.database().to_string(), listing.policies.clone());
+
         let node_columns = listing.measurements.iter().map(|measurement| {
             let directory = directory_key(&[
                 command.database(),
@@ -214,6 +218,7 @@ impl<'a> ExportRun<'a> {
             ]);
             (directory, measurement.columns.clone())
         });
+
         Ok(Self {
             command,
             listing,
@@ -380,10 +385,12 @@ impl<'a> ExportRun<'a> {
         let mut has_points = false;
         let mut retained = RetainedRows::Nothing;
         let mut written = None;
+
         self.store.put(key, &mut |path| {
             has_points = file.database == self.command.database()
                 && file.download(session, &self.command.timestamps, path)? > 0;
             self.claim.renew(session, &mut self.state, &self.store)?;
+
             if self.files.contains_key(key) {
                 // Fetch the cutoff after the download, because more points may have expired since the listing.
                 if let Some(before_ns) =
@@ -402,11 +409,13 @@ impl<'a> ExportRun<'a> {
                     })?;
                 }
             }
+
             if has_points || retained == RetainedRows::Partial {
                 written = Some((path.metadata()?.len(), read_columns(path, &current)?));
             }
             Ok(written.is_some())
         })?;
+
         if retained != RetainedRows::Nothing {
             self.retained.insert(key.to_string());
         }

@@ -80,10 +80,12 @@ impl Printer {
         else {
             return;
         };
+
         let is_number = |column: &&Column<'_>| {
             !column.is_key && matches!(column.data_type, "double" | "long" | "unsignedLong")
         };
         let numbers = columns.iter().filter(is_number);
+
         if page.begins_table {
             self.first_line = self.lines.len();
             let key = columns
@@ -102,6 +104,7 @@ impl Printer {
                         }),
                 );
         }
+
         for (line, column) in self.lines[self.first_line..].iter_mut().zip(numbers) {
             line.points.extend(page.rows.iter().filter_map(|row| {
                 let time = DateTime::parse_from_rfc3339(time.value(row)).ok()?;

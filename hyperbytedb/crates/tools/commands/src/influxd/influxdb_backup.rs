@@ -32,10 +32,12 @@ pub(super) fn restore(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandE
         }
         Err(error) => return Err(error.into()),
     };
+
     let dataset = influxdb_files::open_for_restore(&source)?;
     let databases = select_databases(request, &dataset)?;
     let names: Vec<&str> = databases.iter().map(|database| &*database.name).collect();
     request.check_databases(&names)?;
+
     let selection = names.iter().map(|name| match request.new_name {
         Some(new_name) => format!("--db={name}:{new_name}"),
         None => format!("--db={name}"),
@@ -45,6 +47,7 @@ pub(super) fn restore(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandE
     if !is_finished && status != ExitCode::from(EXIT_PARTIAL) {
         return Ok(status);
     }
+
     for database in &databases {
         restore_queries(request, database)?;
         for policy in &database.policies {
@@ -53,6 +56,7 @@ pub(super) fn restore(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandE
             }
         }
     }
+
     if !is_finished {
         let names = names.iter().map(|name| request.new_name.unwrap_or(name));
         warn(&format!(
@@ -65,6 +69,7 @@ pub(super) fn restore(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandE
     if unread.any(|unread| unread.reason == UnreadReason::Superseded) {
         return Err(PartialFailure(SUPERSEDED_MESSAGE.into()).into());
     }
+
     print(&format!("restored {}\n", names.join(", ")));
     Ok(status)
 }

@@ -78,10 +78,12 @@ pub fn inspect_bucket(
     let runtime = tokio::runtime::Runtime::new()?;
     let remote = runtime.block_on(mirror::find_mirrored_node(&settings))?;
     let mut remote_files = runtime.block_on(remote.files())?;
+
     let keeps_versions = runtime.block_on(async {
         let bucket = Bucket::open(&settings.bucket).await?;
         bucket.is_versioning_enabled().await
     });
+
     let location = format!("s3://{}/{}", settings.bucket.bucket, settings.bucket.prefix);
     let store = open_store_with_config(&location, config)?;
     let manifest = remote.manifest();
@@ -102,6 +104,7 @@ pub fn inspect_bucket(
             message,
         }));
     }
+
     Ok(BucketReport {
         taken_ns: manifest.taken_ns,
         databases: manifest.databases.len(),

@@ -148,6 +148,7 @@ impl PointSender {
             &body,
             &on_backoff,
         )?;
+
         let status = response.status;
         let message = response.message;
         let is_malformed = status == 400 && response.code == FailureCode::Malformed;

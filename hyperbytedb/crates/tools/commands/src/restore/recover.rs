@@ -100,6 +100,7 @@ fn recover_from_files(config: &EngineConfig, has_bucket: bool) -> Result<(), Com
             return Err(format!("there is no node in these directories: {advice}").into());
         }
     }
+
     let _lock = DirectoryLock::acquire(config)?;
     let recovered = match backup::recover(config) {
         Err(StorageError::EvictedFiles { files }) => {
@@ -111,6 +112,7 @@ fn recover_from_files(config: &EngineConfig, has_bucket: bool) -> Result<(), Com
         }
         recovered => recovered?,
     };
+
     for (path, reason) in &recovered.unreadable {
         print(&format!("skipped {}: {reason}\n", path.display()));
     }
@@ -118,6 +120,7 @@ fn recover_from_files(config: &EngineConfig, has_bucket: bool) -> Result<(), Com
         "warning: the checksums of the data files were lost with the catalog, and are computed from the files as they \
          are now. Earlier damage to them can give wrong values; if the disk is faulty, restore a backup instead",
     );
+
     let schema_advice = match &recovered.corrupt_catalog {
         None => {
             "retention policies now have infinite durations and there are no users: set both, then start the node".to_string()
@@ -133,6 +136,7 @@ fn recover_from_files(config: &EngineConfig, has_bucket: bool) -> Result<(), Com
         format_count(recovered.files as u64, "file"),
         format_count(recovered.databases as u64, "database"),
     ));
+
     if has_bucket {
         // Do not take over the bucket: that would delete the copies of any files this disk lost along with its catalog.
         warn(

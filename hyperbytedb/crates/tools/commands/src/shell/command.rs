@@ -44,6 +44,7 @@ impl<'a> ShellCommand<'a> {
         let set = |change: Option<SettingChange>, usage: &'static str| {
             change.map(Self::Set).ok_or(ShellError::Usage(usage))
         };
+
         match word.trim_end_matches(';').to_ascii_lowercase().as_str() {
             "exit" | "quit" => Ok(Self::Exit),
             "help" => Ok(Self::Help),

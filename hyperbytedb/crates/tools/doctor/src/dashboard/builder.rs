@@ -26,6 +26,7 @@ pub fn build_query(target: &Value) -> Option<String> {
         columns.join(", ")
     };
     let mut query = format!("SELECT {columns} FROM {} WHERE ", render_source(target)?);
+
     let conditions: Vec<String> = array_member(target, "tags")
         .iter()
         .enumerate()
@@ -35,6 +36,7 @@ pub fn build_query(target: &Value) -> Option<String> {
         query.push_str(&format!("({}) AND ", conditions.join(" ")));
     }
     query.push_str("$timeFilter");
+
     for (index, part) in array_member(target, "groupBy").iter().enumerate() {
         query.push_str(match (index, part["type"].as_str()) {
             (0, _) => " GROUP BY ",
@@ -43,6 +45,7 @@ pub fn build_query(target: &Value) -> Option<String> {
         });
         query.push_str(&render_part(part, ""));
     }
+
     if target["orderByTime"] == "DESC" {
         query.push_str(" ORDER BY time DESC");
     }

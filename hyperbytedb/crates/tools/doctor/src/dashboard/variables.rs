@@ -80,6 +80,7 @@ impl Variable {
         let saved_values: Vec<String> = saved_values.filter_map(scalar_to_string).collect();
         let query = string_member(definition, "query");
         let filter = string_member(definition, "regex");
+
         let mut skipped = None;
         let mut flux_script = None;
         let source = match definition["type"].as_str().unwrap_or("query") {
@@ -117,6 +118,7 @@ impl Variable {
             }
             _ => OptionSource::Unknown,
         };
+
         Some(Self {
             name,
             skipped,

@@ -14,6 +14,7 @@ pub fn read(body: &[u8]) -> Option<ResponseBody> {
         .has_headers(false)
         .flexible(true)
         .from_reader(text.as_bytes());
+
     for record in reader.records() {
         let record = record.ok()?;
         let name = record.get(0)?;
@@ -26,6 +27,7 @@ pub fn read(body: &[u8]) -> Option<ResponseBody> {
             });
             continue;
         }
+
         let series = &mut results.last_mut()?.series;
         let tags: BTreeMap<String, String> = tags
             .split(',')
@@ -47,6 +49,7 @@ pub fn read(body: &[u8]) -> Option<ResponseBody> {
             }),
         }
     }
+
     Some(ResponseBody::Results(results))
 }
 

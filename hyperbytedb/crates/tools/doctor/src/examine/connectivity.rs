@@ -27,11 +27,13 @@ impl Examination<'_> {
                 .map(|server_time| server_time - self.servers.environment.now() / 1_000_000_000);
             responses.push(Some((response, clock_offset)));
         }
+
         // Fail early on rejected credentials, instead of reporting a difference for every later query.
         if self.servers.has_old() {
             self.query_required_rows(Side::Old, "SHOW DATABASES")?;
         }
         self.query_required_rows(Side::New, "SHOW DATABASES")?;
+
         let version = |index: usize| {
             let response = responses[index].as_ref().map(|(response, _)| response);
             response.map_or_else(String::new, |response| {
@@ -42,6 +44,7 @@ impl Examination<'_> {
             old: version(0),
             new: version(1),
         };
+
         if let [Some((_, Some(old))), Some((_, Some(new)))] = responses[..]
             && old.abs_diff(new) > MAX_CLOCK_SKEW.as_secs()
         {
@@ -51,6 +54,7 @@ impl Examination<'_> {
                 old.abs_diff(new)
             ));
         }
+
         let mut check = QueryCheck::new(Stage::Connectivity, "ping", ping);
         check.expectation = crate::probe::Expectation::from_status(204);
         check.impact = "Clients that check the version will not connect.".to_string();

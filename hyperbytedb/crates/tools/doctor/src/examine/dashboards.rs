@@ -134,6 +134,7 @@ impl Examination<'_> {
             database: main_database(&self.schema, dashboard, panels, end),
             ..DashboardPlan::default()
         };
+
         let mut variable_checks = Vec::new();
         let mut panel_checks = Vec::new();
         for (range, length) in RANGES {
@@ -154,12 +155,15 @@ impl Examination<'_> {
             }
             panel_checks.append(&mut plan.checks);
         }
+
         for skipped in plan.skipped {
             self.skip(Stage::Dashboards, skipped);
         }
+
         self.replay(variable_checks)?;
         let start_index = self.findings.len();
         self.replay(panel_checks)?;
+
         let has_data = self.findings.len() == start_index || self.has_compared_since(start_index);
         if !has_data {
             let title = &dashboard.title;

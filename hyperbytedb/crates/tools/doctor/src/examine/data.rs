@@ -19,6 +19,7 @@ impl Examination<'_> {
         if !self.servers.has_old() {
             return Ok(());
         }
+
         let mut checks = Vec::new();
         let mut omitted_count = 0_usize;
         for (database, database_schema) in &self.schema.databases {
@@ -33,16 +34,19 @@ impl Examination<'_> {
                         omitted_count += 1;
                         continue;
                     }
+
                     let request = Request::query(database, "ns", &statements);
                     let name = format!("{database}.{}.{name}", policy.name);
                     checks.push(QueryCheck {
                         impact: "The servers have different points.".to_string(),
-                        advice: "Copy them with `hyperbytedb migrate run`; `migrate verify` lists what is missing.".to_string(),
+                        advice: "Copy them with `hyperbytedb migrate run`; `migrate verify` lists what is missing."
+                            .to_string(),
                         ..QueryCheck::new(Stage::Data, name, request)
                     });
                 }
             }
         }
+
         if omitted_count > 0 {
             let reason = format!("the limit is {MAX_TABLES}; select fewer databases with --db");
             self.skip(
@@ -50,6 +54,7 @@ impl Examination<'_> {
                 SkippedInput::new(format!("{omitted_count} more measurements"), "", reason),
             );
         }
+
         let start_index = self.findings.len();
         self.run_checks(checks)?;
         self.require_comparison(start_index, "no points were compared");

@@ -261,6 +261,7 @@ impl Examination<'_> {
         if !self.servers.has_old() {
             return Ok(());
         }
+
         let names: Vec<String> = self.schema.databases.keys().cloned().collect();
         let databases = SchemaListing {
             name: "databases",
@@ -272,6 +273,7 @@ impl Examination<'_> {
         self.compare_sets(&databases, |row| {
             names.iter().any(|name| name == row.text("name"))
         })?;
+
         for database in &names {
             let policies = SchemaListing {
                 name: &format!("retention policies of {database}"),
@@ -281,6 +283,7 @@ impl Examination<'_> {
             };
             self.compare_sets(&policies, |_| true)?;
         }
+
         let users = SchemaListing {
             name: "users",
             statement: "SHOW USERS",
@@ -289,6 +292,7 @@ impl Examination<'_> {
             advice: "Copy them with `hyperbytedb migrate run` from a backup, which contains the password hashes.",
         };
         self.compare_sets(&users, |_| true)?;
+
         let old = self
             .query_rows(Side::Old, "", users.statement)?
             .unwrap_or_default();
@@ -309,6 +313,7 @@ impl Examination<'_> {
                 names.iter().any(|name| name == row.text("database"))
             })?;
         }
+
         self.report_deferred_objects()
     }
 
@@ -329,6 +334,7 @@ impl Examination<'_> {
                 schema.ignored_databases.push(name.to_string());
             }
         }
+
         // Ignore databases that exist only on the new server, as the schema comparison does.
         for row in self.query_required_rows(Side::New, "SHOW DATABASES")? {
             let name = row.text("name").to_string();
@@ -336,11 +342,13 @@ impl Examination<'_> {
                 schema.ignored_databases.push(name);
             }
         }
+
         let mut selected = options.databases.iter();
         if let Some(name) = selected.find(|name| !schema.databases.contains_key(*name)) {
             let name = name.clone();
             return Err(ExamineError::DatabaseNotFound { side, name });
         }
+
         let queries = self
             .query_rows(side, "", "SHOW CONTINUOUS QUERIES")?
             .unwrap_or_default();

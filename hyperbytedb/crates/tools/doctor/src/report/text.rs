@@ -131,11 +131,13 @@ impl Report {
             };
             groups.entry(key).or_default().push(finding);
         }
+
         let mut groups: Vec<_> = groups.into_iter().collect();
         groups.sort_by_key(|((label, reason), findings)| {
             let fails = *label != "skipped" || crate::skipped::predicts_failure(reason);
             std::cmp::Reverse((fails, findings.len()))
         });
+
         for ((label, reason), findings) in groups.iter().take(MAX_PRINTED_REASONS) {
             let reason = truncated(&collapse_whitespace(reason), 4 * MAX_VALUE_CHARS);
             writeln!(
@@ -155,6 +157,7 @@ impl Report {
             }
             write_remainder(out, "  ", findings.len(), MAX_PRINTED_EXAMPLES)?;
         }
+
         write_remainder(out, "\n", groups.len(), MAX_PRINTED_REASONS)
     }
 

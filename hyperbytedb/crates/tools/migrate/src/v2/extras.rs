@@ -58,10 +58,12 @@ impl V2Source<'_> {
         let mut notes = Vec::new();
         let variables = parse_rows(&extras.variables, "variable", &mut notes);
         let dashboards = parse_rows(&extras.dashboards, "dashboard", &mut notes);
+
         for (id, row) in &dashboards {
             let own_variables = variables.iter().map(|(_, variable)| variable);
             let own_variables = own_variables.filter(|variable| variable["orgID"] == row["orgID"]);
             let mut converted = dashboard::convert(id, row, &extras.views, own_variables);
+
             let moved = self.installation.buckets.iter().filter(|bucket| {
                 row["orgID"] == bucket.organization.to_string()
                     && converted.literals.contains(&bucket.name)
@@ -73,6 +75,7 @@ impl V2Source<'_> {
                 .map(|bucket| format!("it uses the old name of the bucket {:?}", bucket.name))
                 .collect();
             converted.notes.extend(moved);
+
             let name = text(&row["name"]);
             notes.extend(
                 converted
@@ -86,6 +89,7 @@ impl V2Source<'_> {
                 &format!("{:#}\n", converted.json),
             )?;
         }
+
         let mut config_count = 0;
         for (id, row) in parse_rows(
             &extras.telegraf_configs,
@@ -102,6 +106,7 @@ impl V2Source<'_> {
             save(&directory.join("telegraf"), (name, id, "conf"), config)?;
             config_count += 1;
         }
+
         notes.push(format!(
             "saved {} for Grafana and {} in {}",
             format_count(dashboards.len() as u64, "dashboard"),

@@ -121,6 +121,7 @@ impl<'a> Accounts<'a> {
                     user.name
                 ));
             }
+
             let hash = self.installation.passwords.get(&user.id);
             let roles = self.installation.roles.iter();
             let roles = roles.filter(|role| role.user == user.id && !is_admin);
@@ -133,6 +134,7 @@ impl<'a> Accounts<'a> {
                 ..SourceUser::default()
             });
         }
+
         let usable: BTreeMap<Id, &String> = self
             .v1_users()
             .map(|(user, hash)| (user.id, hash))
@@ -157,6 +159,7 @@ impl<'a> Accounts<'a> {
                 ..SourceUser::default()
             });
         }
+
         if self.admins.is_empty() {
             notes.push(
                 "nobody becomes an administrator, because no active user owns the server. Unless the node has one, \
@@ -171,6 +174,7 @@ impl<'a> Accounts<'a> {
                     .to_string(),
             );
         }
+
         users
     }
 

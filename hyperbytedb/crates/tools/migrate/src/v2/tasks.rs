@@ -20,6 +20,7 @@ impl V2Source<'_> {
                 Some((status.bucket_id?.0, (name.as_str(), policy.as_str())))
             }));
         }
+
         let accounts = Accounts::new(self.installation, false);
         let mut tasks = Vec::new();
         let mut notes = Vec::new();
@@ -32,6 +33,7 @@ impl V2Source<'_> {
             let is_named = |bucket: &Bucket| {
                 organizations.contains(&bucket.organization) && mentions(&bucket.name)
             };
+
             let buckets = || self.installation.buckets.iter();
             let absent = buckets().find(|bucket| {
                 !on_node.contains_key(&bucket.id.0)
@@ -44,6 +46,7 @@ impl V2Source<'_> {
                 ));
                 continue;
             }
+
             let moved = buckets().find(|bucket| {
                 is_named(bucket) && on_node.get(&bucket.id.0) != Some(&natural_place(bucket))
             });
@@ -54,6 +57,7 @@ impl V2Source<'_> {
                     task.name, bucket.name
                 )
             }));
+
             let fault = script_note(task, now_ns);
             tasks.push(describe_task(
                 task,
@@ -62,6 +66,7 @@ impl V2Source<'_> {
             ));
             notes.extend(fault);
         }
+
         (tasks, notes)
     }
 }

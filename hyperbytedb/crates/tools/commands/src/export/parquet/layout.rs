@@ -39,11 +39,13 @@ impl ColumnLayout {
             newest.insert(&column.source, column);
             all_types.insert((&column.source, column.column_type));
         }
+
         let mut used_names = UsedNames::new(current.iter().map(|column| column.name.as_str()));
         let mut main_columns: BTreeMap<_, _> = current
             .iter()
             .map(|column| (column.source.clone(), column.clone()))
             .collect();
+
         newest.retain(|source, _| !main_columns.contains_key(*source));
         let (same_name, displaced): (Vec<_>, Vec<_>) = newest
             .into_values()
@@ -55,6 +57,7 @@ impl ColumnLayout {
         });
         let remaining = same_name.into_iter().chain(renamed);
         main_columns.extend(remaining.map(|column| (column.source.clone(), column)));
+
         let mut fallback_names = BTreeMap::new();
         for (source, column_type) in all_types {
             // `time` never gets a fallback column, because every row must have its timestamp in `time`.
@@ -64,6 +67,7 @@ impl ColumnLayout {
                 fallback_names.insert((source.clone(), column_type), name);
             }
         }
+
         Self {
             case_variants: case_variants(&current),
             current,

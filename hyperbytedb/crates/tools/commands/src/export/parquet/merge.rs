@@ -155,6 +155,7 @@ impl FileMerge<'_> {
                 }
             }
         }
+
         let mut writer = create_writer(to, &self.schema)?;
         // The values that only the exported file has, indexed by column and then by row position in the node's file.
         let mut additions = vec![HashMap::new(); self.columns.len()];
@@ -175,6 +176,7 @@ impl FileMerge<'_> {
                             .nth(matches.unvisited_copy_rows)
                             .copied()
                     });
+
                 is_only_in_copy.push(position.is_none());
                 let Some(position) = position else {
                     retained = RetainedRows::Partial;
@@ -190,6 +192,7 @@ impl FileMerge<'_> {
             }
             writer.write(&filter_record_batch(&batch, &is_only_in_copy.into())?)?;
         }
+
         let mut first_row = 0;
         for batch in open_reader(self.node_file)?.build()? {
             let batch = self.widen(&batch?)?;
@@ -199,6 +202,7 @@ impl FileMerge<'_> {
             writer.write(&RecordBatch::try_new(self.schema.clone(), arrays)?)?;
             first_row += batch.num_rows();
         }
+
         writer.close()?;
         Ok(retained)
     }

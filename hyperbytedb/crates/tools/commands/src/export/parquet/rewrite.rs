@@ -132,10 +132,12 @@ fn map_columns(
             *target = target.filter(|main| convert_exactly(values, main.column_type).is_some());
         }
     }
+
     let current = layout.current().iter();
     let mut mappings: Vec<ColumnMapping> =
         current.map(|column| (column.clone(), Vec::new())).collect();
     let mut new_fallbacks = Vec::new();
+
     for (index, column) in columns.iter().enumerate() {
         if !has_values[index] {
             continue;
@@ -153,6 +155,7 @@ fn map_columns(
             None => mappings.push((target, vec![index])),
         }
     }
+
     // Keep a main column even if it is empty, because it may be the only record of a dropped field's type. Without it,
     // the next export would compute a different layout.
     for column in columns {
@@ -163,6 +166,7 @@ fn map_columns(
             mappings.push((main.clone(), Vec::new()));
         }
     }
+
     // Sort main columns last, because the next export takes a dropped field's last column to be its main column.
     mappings[layout.current().len()..]
         .sort_by_key(|(column, _)| layout.main_column(&column.source) == Some(column));

@@ -153,6 +153,7 @@ fn set_up(call: &Call<'_>) -> Result {
         call.config()?
     };
     let address = call.address(&current)?;
+
     let connection = call.connect(&address)?;
     let status: SetupStatus = request(&connection, Method::GET, SETUP_PATH, None)?;
     if !status.is_allowed {
@@ -162,12 +163,14 @@ fn set_up(call: &Call<'_>) -> Result {
         )
         .into());
     }
+
     let name = call.flags.get("name").unwrap_or(DEFAULT_NAME);
     if configs.0.contains_key(name) {
         return Err(
             format!("config name {name:?} already exists: choose another with --name").into(),
         );
     }
+
     let organization = call.required_setting("org")?;
     let bucket = call.required_setting("bucket")?;
     let user = call.required("username")?.to_string();
@@ -180,9 +183,11 @@ fn set_up(call: &Call<'_>) -> Result {
         retention_period_seconds: call.flags.get("retention").map(parse_seconds).transpose()?,
         retention_period_hrs: None,
     })?;
+
     // A generated token exists nowhere else, so the file must be known to be writable.
     save(call, &configs)?;
     let outcome: SetupResponse = request(&connection, Method::POST, SETUP_PATH, Some(&body))?;
+
     let config = ClientConfig {
         url: address.url,
         token: outcome.auth.token,
@@ -192,6 +197,7 @@ fn set_up(call: &Call<'_>) -> Result {
     };
     configs.put(name, config);
     save(call, &configs)?;
+
     SETUP.print(
         call,
         &SetupSummary {

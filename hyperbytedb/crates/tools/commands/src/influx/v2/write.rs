@@ -130,7 +130,10 @@ fn list_inputs(
         Some(text) if text.starts_with('@') => paths.push(&text[1..]),
         // Otherwise a misspelt `dryrun` or a file name would be one bad row, which `--skipRowOnError` forgives.
         Some(text) if is_single_word(text) || Path::new(text).exists() => {
-            return Err("the argument is neither a point nor a row: use `dryrun` for a dry run, or @FILE for a file".into());
+            return Err(
+                "the argument is neither a point nor a row: use `dryrun` for a dry run, or @FILE for a file"
+                    .into()
+            );
         }
         Some(text) if files.is_empty() => {
             let line_count = usize::try_from(skipped_count).unwrap_or(usize::MAX);

@@ -37,6 +37,7 @@ pub fn convert<'a>(
                 text(&cell["id"])
             ));
         }
+
         let mut panel = convert_view(&view.unwrap_or_default(), &mut variables);
         panel["id"] = json!(number);
         for (key, factor) in GRID_FACTORS {
@@ -48,6 +49,7 @@ pub fn convert<'a>(
         }
         panels.push(panel);
     }
+
     Converted {
         json: json!({
             "uid": id,
@@ -118,6 +120,7 @@ fn field_defaults(kind: &str, properties: &Value) -> Value {
             .unwrap_or(0)
             .into();
     }
+
     let colors = |wanted: &'static str| {
         list(&properties["colors"])
             .iter()
@@ -132,6 +135,7 @@ fn field_defaults(kind: &str, properties: &Value) -> Value {
             defaults[key] = bound.into();
         }
     }
+
     if let Some(base) = colors("min").next() {
         let mut thresholds: Vec<_> = colors("threshold")
             .filter_map(|color| Some((color["value"].as_f64()?, &color["hex"])))
@@ -146,6 +150,7 @@ fn field_defaults(kind: &str, properties: &Value) -> Value {
             .collect();
         defaults["thresholds"] = json!({"mode": "absolute", "steps": steps});
     }
+
     match text(&properties["geom"]) {
         "bar" => defaults["custom"] = json!({"drawStyle": "bars", "fillOpacity": 80}),
         "step" | "stepAfter" => defaults["custom"] = json!({"lineInterpolation": "stepAfter"}),

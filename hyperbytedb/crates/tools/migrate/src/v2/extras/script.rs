@@ -87,6 +87,7 @@ impl Rewriter<'_> {
                     self.result.variables.insert(name.text.to_string());
                     return;
                 }
+
                 let name_range = name.span.range();
                 if !is_range
                     && self.source[..name_range.start].ends_with('.')
@@ -116,6 +117,7 @@ impl Rewriter<'_> {
             }
             _ => {}
         }
+
         expr.for_each_child(&mut |child| self.visit(child, is_shadowed));
     }
 

@@ -72,6 +72,7 @@ impl<'a> Variables<'a> {
         let selected = row["selected"][0].as_str();
         let mut variable =
             json!({"name": name, "label": row["name"], "description": text(&row["description"])});
+
         let choices: Vec<(&str, &str)> = match text(&row["arguments"]["type"]) {
             "query" => {
                 variable["type"] = "query".into();
@@ -96,8 +97,10 @@ impl<'a> Variables<'a> {
                 .map(|value| (text(value), text(value)))
                 .collect(),
         };
+
         self.literals
             .extend(choices.iter().map(|(_, value)| (*value).to_string()));
+
         let current = choices
             .iter()
             .find(|(key, _)| Some(*key) == selected)
@@ -111,6 +114,7 @@ impl<'a> Variables<'a> {
             };
             choice.replace(',', r"\,")
         });
+
         variable["type"] = "custom".into();
         variable["query"] = query.collect::<Vec<_>>().join(",").into();
         variable["options"] = choices.iter().map(option).collect();

@@ -98,7 +98,10 @@ fn check_flags(call: &Call<'_>, request: &RestoreRequest<'_>) -> Result {
         return Err("for a backup of InfluxDB, set SSL_CERT_FILE instead of --skip-verify".into());
     }
     if call.setting("extra-http-header").is_some() {
-        return Err("for a backup of InfluxDB, --extra-http-header is not supported: give the node's own address".into());
+        return Err(
+            "for a backup of InfluxDB, --extra-http-header is not supported: give the node's own address"
+                .into()
+        );
     }
     if call
         .flags
