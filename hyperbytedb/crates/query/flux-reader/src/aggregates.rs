@@ -217,6 +217,7 @@ fn outputs(fields: &[SelectedField], aggregate: &Aggregate) -> Vec<(Range<usize>
             return fields.iter().enumerate().map(output).collect();
         }
     };
+
     let calls = fields.iter().flat_map(|selected| {
         let call = |function, with_time| AggregateCall {
             function,
@@ -234,6 +235,7 @@ fn outputs(fields: &[SelectedField], aggregate: &Aggregate) -> Vec<(Range<usize>
             offset: window.offset_ns,
         })
     });
+
     vec![(
         0..fields.len(),
         ScanOutput::Aggregates {

@@ -92,6 +92,7 @@ impl BucketReader<'_> {
             policy: Some(&self.policy),
             budget: &budget,
         };
+
         let database = &self.database;
         let measurement = &table.name.measurement;
         let mut names = Vec::new();
@@ -120,6 +121,7 @@ impl BucketReader<'_> {
                 }
             }
         }
+
         self.context.check_search(&budget)?;
         Ok(names)
     }

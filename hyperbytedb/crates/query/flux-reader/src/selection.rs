@@ -106,12 +106,14 @@ impl BucketReader<'_> {
         let Some(info) = self.schema.table(&name) else {
             return Ok(None);
         };
+
         // The type of a field may differ between shard groups, and only those of the range count.
         let all_fields = if info.other_types.is_empty() {
             info.fields
         } else {
             self.schema.fields_in(&name, time)
         };
+
         let (tags, predicate) = predicate.split_by_fields();
         let mut fields = Vec::new();
         let mut memory = Reservation::new(self.context);
@@ -133,6 +135,7 @@ impl BucketReader<'_> {
         if fields.is_empty() {
             return Ok(None);
         }
+
         let tags = match previous.filter(|previous| previous.tags.predicate == tags) {
             Some(previous) => previous.tags.clone(),
             None => {
@@ -143,6 +146,7 @@ impl BucketReader<'_> {
                 })
             }
         };
+
         Ok(Some(TableSelection {
             name,
             time,

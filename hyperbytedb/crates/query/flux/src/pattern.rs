@@ -49,6 +49,7 @@ impl Pattern {
         let translated = re2_syntax::translate_regex_for_search(source)
             .map_err(|error| Error::script(error.to_string()))?;
         charge(class_steps(&translated.pattern))?;
+
         let groups = translated.group_names.len();
         // Of groups with the same name, the first counts.
         let group_numbers = translated
@@ -58,6 +59,7 @@ impl Pattern {
             .rev()
             .map(|(index, name)| (name, index + 1))
             .collect();
+
         for (size_bytes, steps) in ATTEMPTS {
             if groups.saturating_mul(size_bytes) > MAX_GROUPS_TIMES_BYTES {
                 break;
@@ -92,6 +94,7 @@ impl Pattern {
                 }
             }
         }
+
         Err(Error::limit(
             "the regular expression is too large, or has too many groups for its size",
         ))

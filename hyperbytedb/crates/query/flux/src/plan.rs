@@ -177,12 +177,14 @@ impl Graph {
         )?;
         let mut candidates = machine.effects.take();
         candidates.extend(standalone);
+
         let all = topological_order(&candidates);
         let used: BTreeSet<_> = all
             .iter()
             .flat_map(|stream| &stream.inputs)
             .map(Stream::id)
             .collect();
+
         let mut names = Vec::new();
         let mut roots = Vec::new();
         let mut used_names = BTreeSet::new();
@@ -205,13 +207,18 @@ impl Graph {
             names.push(name);
             roots.push(stream.clone());
         }
+
         if roots.is_empty() {
             let last = program
                 .statements
                 .last()
                 .map_or(flux_syntax::Span::NONE, |statement| statement.value.span);
-            return Err(Error::script("the script returns no tables; end it with a stream that is not assigned to a variable").at(last));
+            return Err(Error::script(
+                "the script returns no tables; end it with a stream that is not assigned to a variable"
+            )
+            .at(last));
         }
+
         let settings = machine.settings();
         Ok(Self {
             settings,
@@ -287,6 +294,7 @@ impl Plan {
                 settings: &self.settings,
                 call_depth: 0,
             };
+
             let built;
             let graph = match &self.graph {
                 Some(graph) => graph,
@@ -296,6 +304,7 @@ impl Plan {
                     &built
                 }
             };
+
             let executor = Executor::new(
                 &graph.streams,
                 RunContext {
@@ -303,6 +312,7 @@ impl Plan {
                     ..run
                 },
             );
+
             let results = graph.names.iter().zip(&graph.streams);
             let mut rows = 0;
             for (number, (name, stream)) in results.enumerate() {
@@ -311,6 +321,7 @@ impl Plan {
             }
             Ok(rows)
         };
+
         memory::with_limit(budget.memory(), || crate::with_stack(executed))
             .map_err(|error: Error| error.with_position(&self.source))
     }

@@ -55,6 +55,7 @@ pub(crate) fn plan(roots: &[Stream], settings: &Settings) -> Result<Vec<Stream>>
     let mut planned: HashMap<usize, Stream> = HashMap::new();
     // The size of the largest predicate behind each stream. A rewrite may copy it.
     let mut predicate_sizes: HashMap<usize, usize> = HashMap::new();
+
     for stream in topological_order(roots) {
         let inputs = stream
             .inputs
@@ -66,6 +67,7 @@ pub(crate) fn plan(roots: &[Stream], settings: &Settings) -> Result<Vec<Stream>>
             .rewrite(&copy)
             .map_err(|error| error.in_call(stream.function, stream.span))?
             .unwrap_or(copy);
+
         if uses[&stream.id()] > 1 || stream.operation::<Yield>().is_some() {
             if let Some(scan) = result.operation::<Scan>() {
                 result = source(
@@ -78,6 +80,7 @@ pub(crate) fn plan(roots: &[Stream], settings: &Settings) -> Result<Vec<Stream>>
             }
             planner.shared.insert(result.id());
         }
+
         let predicate_size = result
             .operation::<Scan>()
             .map_or(0, |scan| scan.read.predicate.size());
@@ -90,9 +93,11 @@ pub(crate) fn plan(roots: &[Stream], settings: &Settings) -> Result<Vec<Stream>>
             .machine
             .charge_steps(largest_size / 4)
             .map_err(|error| error.at(stream.span))?;
+
         predicate_sizes.insert(stream.id(), largest_size);
         planned.insert(stream.id(), result);
     }
+
     let roots: Vec<_> = roots
         .iter()
         .map(|root| planned[&root.id()].clone())
@@ -177,6 +182,7 @@ impl Planner<'_> {
         let Some(input) = stream.inputs.first() else {
             return Ok(None);
         };
+
         if let (Some(Range(bounds)), Some(FromBucket(bucket))) =
             (stream.operation(), input.operation())
         {
@@ -196,6 +202,7 @@ impl Planner<'_> {
             };
             return Ok(Some(source(input, Scan::new(input.id(), read))));
         }
+
         Ok(if stream.operation::<Yield>().is_some() {
             Some(input.clone())
         } else if let Some(filter) = stream.operation() {
@@ -231,6 +238,7 @@ impl Planner<'_> {
         if filter.keeps_empty {
             return None;
         }
+
         let is_behind_storage = scan.rules <= StorageRules::OnlyFilters && scan.group.is_none();
         let may_optimize = self.settings.optimize && between.is_empty() && scan.group.is_none();
         let split = conditions::split(
@@ -239,11 +247,13 @@ impl Planner<'_> {
             may_optimize,
             &self.machine,
         )?;
+
         let mut scan = scan.clone();
         scan.read.predicate = Predicate::all([scan.read.predicate, split.predicate]);
         if split.is_beyond_influxdb {
             scan.rules = scan.rules.max(StorageRules::OnlyFilters);
         }
+
         let below = between
             .into_iter()
             .rev()
@@ -337,6 +347,7 @@ impl Planner<'_> {
         let reduced = mapped.map_or(last_step, |(_, below)| below);
         let (reduce, windowed) = self.unshared::<Reduce>(reduced)?;
         let (inner, below) = self.unshared::<Windowing>(windowed)?;
+
         let fits = outer.grid.is_infinite()
             && !outer.creates_empty
             && outer.has_default_bounds()
@@ -351,10 +362,12 @@ impl Planner<'_> {
         if !fits {
             return None;
         }
+
         let below = match below.operation::<Scan>() {
             Some(_) => below.clone(),
             None => stream.replaced(Arc::new(WholeRange), vec![below.clone()]),
         };
+
         // `map` drops the empty table of a window in which a selector finds nothing.
         let drops_empty =
             mapped.is_some() && reduce.reducer.is_selector() && !reduce.always_has_row();
@@ -365,6 +378,7 @@ impl Planner<'_> {
             stamps_start: &*duplicate.from == START,
             is_part_of_pipeline: mapped.is_some(),
         };
+
         let result = stream.replaced(Arc::new(operation), vec![below]);
         Some(if mapped.is_some() {
             // Like the last `window`, this sorts the tables by their keys.

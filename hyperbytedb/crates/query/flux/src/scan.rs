@@ -145,11 +145,13 @@ impl Scan {
                 .map(|&time| time.max(self.read.start_ns));
             times = Vector::new(Type::Time, clamped.collect(), None)?;
         }
+
         let mut values = Vector::from_arrow(&series.values)?;
         if rows == 1 {
             times = times.take(&[0])?;
             values = values.take(&[0])?;
         }
+
         let function = match &self.aggregate {
             Some(aggregate) if is_aggregated => Some(aggregate.function),
             _ => None,
@@ -167,6 +169,7 @@ impl Scan {
         if !partials.is_empty() {
             values = Vector::Constant(Value::TypedNull(column_type(series.field_type)));
         }
+
         let mut columns = Vec::with_capacity(6 + series.tags.len() + partials.len());
         columns.push(Column::key(
             names.start.clone(),
@@ -185,6 +188,7 @@ impl Scan {
                 values
             },
         ));
+
         let is_hidden = |key: &str| {
             is_time_or_value(key) || is_bound(key) || key == FIELD || key == MEASUREMENT
         };
@@ -211,6 +215,7 @@ impl Scan {
         }
         sort_tags(&mut columns);
         columns.extend(partials);
+
         let mut table = Table::new(columns, rows);
         let absent = self
             .group
@@ -317,16 +322,19 @@ fn matching(series: Series, predicate: &Predicate) -> Result<Option<Series>> {
             _ => false,
         }
     }
+
     let predicate = predicate
         .for_field(&series.field, series.field_type)
         .with_tags(|key| Some(tag(&series, key)));
     if let Predicate::Constant(matches) = predicate {
         return Ok(matches.then_some(series));
     }
+
     let values = Vector::from_arrow(&series.values)?;
     let rows: Vec<Row> = (0..series.times.len() as Row)
         .filter(|&row| accepts(&predicate, values.cell(row as usize)))
         .collect();
+
     let times = rows
         .iter()
         .map(|&row| series.times.value(row as usize))

@@ -205,6 +205,7 @@ impl WindowGrid {
                 is_exact: true,
             });
         }
+
         let fixed = |step: u64, boundary: i64| {
             let every_ns = i64::try_from(step).ok()?;
             Some(FixedWindow {
@@ -212,6 +213,7 @@ impl WindowGrid {
                 offset_ns: boundary.rem_euclid(every_ns),
             })
         };
+
         if let (Some(ahead), 0, 0) = (
             self.location.fixed_offset_ns(),
             self.every.months,
@@ -227,6 +229,7 @@ impl WindowGrid {
                 is_exact: self.every == self.period,
             });
         }
+
         let first = self.first_ending_after(bounds.start);
         let mut anchor = None;
         let mut step = 0;
@@ -278,6 +281,7 @@ impl WindowGrid {
                 (self.period.approximate_ns() / self.every.approximate_ns()).into(),
             )?;
         }
+
         let mut windows: Vec<Window> = Vec::new();
         let mut previous_start = i64::MIN;
         let mut first = 0;
@@ -286,6 +290,7 @@ impl WindowGrid {
                 counter.run.check()?;
                 counter.check_additional_except(windows.len() as i128, exempt)?;
             }
+
             let Bounds { start, stop } = self.at(index);
             if start >= bounds.stop {
                 break;
@@ -297,6 +302,7 @@ impl WindowGrid {
             );
             previous_start = start;
             let rows = first..lower_bound(times, first, stop);
+
             index += 1;
             if start == stop {
                 // The clocks skipped this window.
@@ -314,6 +320,7 @@ impl WindowGrid {
                 break;
             }
         }
+
         counter.check_additional_except(windows.len() as i128, exempt)?;
         counter.add(windows.len() - exempt);
         Ok(windows)

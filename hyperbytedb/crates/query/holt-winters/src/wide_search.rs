@@ -68,6 +68,7 @@ fn simplex_step<E>(
             second_worst = index;
         }
     }
+
     let n = vertices[0].len();
     let centroid: Vec<f64> = (0..n)
         .map(|axis| {
@@ -85,6 +86,7 @@ fn simplex_step<E>(
             .map(|(m, v)| m + factor * (v - m))
             .collect()
     };
+
     let mut reflected: Vec<f64> = centroid
         .iter()
         .zip(&vertices[worst])
@@ -95,6 +97,7 @@ fn simplex_step<E>(
         vertices[worst].clone_from(&reflected);
         values[worst] = reflected_value;
     }
+
     if reflected_value < values[best] {
         let mut expanded = step_towards(&reflected, 2.0);
         let expanded_value = f(&mut expanded)?;
@@ -106,6 +109,7 @@ fn simplex_step<E>(
             values[worst] = reflected_value;
         }
     }
+
     if reflected_value >= values[second_worst] {
         let mut contracted = if reflected_value < values[worst] {
             step_towards(&reflected, 0.5)

@@ -128,12 +128,14 @@ pub fn schedule_repeats<J: Job>(
     let late_points = &round.context.late_points;
     let arrivals = late_points.take(J::NAME, engine);
     let settled_ns = engine.runs_settled_ns();
+
     // Going back further would report runs as skipped that were never missed.
     let limit_ns = round.now_ns.saturating_sub(round.catch_up_ns / 2);
     let takeover_ns = (is_new_leader && settled_ns != 0).then(|| limit_ns.max(settled_ns));
     let mut missed: Vec<Option<i64>> = (jobs.entries.iter())
         .map(|entry| takeover_ns.or_else(|| entry.job.missed_since(&arrivals, engine)))
         .collect();
+
     while missed.iter().any(Option::is_some) {
         for (entry, written_ns) in jobs.entries.iter_mut().zip(&missed) {
             if let Some(written_ns) = written_ns {
@@ -147,6 +149,7 @@ pub fn schedule_repeats<J: Job>(
         }
         missed = jobs.order.min_over_writers(&missed);
     }
+
     let unsettled = jobs
         .entries
         .iter()
@@ -158,6 +161,7 @@ pub fn schedule_repeats<J: Job>(
         Some(all_until_ns) => all_until_ns,
         None => return,
     };
+
     if next_settled_ns >= settled_ns.saturating_add(SETTLE_STEP_NS)
         && let Err(error) = engine.settle_runs(next_settled_ns)
     {

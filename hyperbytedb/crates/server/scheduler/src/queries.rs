@@ -259,6 +259,7 @@ impl Job for QueryJob {
         } else {
             context.statistics.continuous_succeeded.add(1);
         }
+
         // A run that overlapped a rename may have missed points, so its result is discarded and the run is repeated.
         if !context
             .engine
@@ -266,6 +267,7 @@ impl Job for QueryJob {
         {
             return RunVerdict::Inconclusive;
         }
+
         if let (Ok(points), Some(times)) = (&result, run.times.clone()) {
             self.last_success = Some(CompletedRun {
                 times,
@@ -273,6 +275,7 @@ impl Job for QueryJob {
                 duration,
             });
         }
+
         let is_retried = result
             .as_ref()
             .is_err_and(|failure| !failure.is_permanent());
@@ -283,6 +286,7 @@ impl Job for QueryJob {
             self.complete(&run, context);
             (RunVerdict::Advance, 0)
         };
+
         if let Some(cluster) = &context.cluster {
             let outcome = (failures, self.error.as_deref());
             let now = context.engine.now_ns();

@@ -77,6 +77,7 @@ impl<J: Job> Scheduler<J> {
             self.step_down(jobs);
             return;
         }
+
         for (run_id, ended) in std::mem::take(&mut self.ended) {
             // A run that was stopped at a loss of leadership may have ended just before. Its outcome is ignored.
             if let Some(entry) = jobs.get_mut(&ended.job_id)
@@ -90,11 +91,13 @@ impl<J: Job> Scheduler<J> {
                 entry.attempts.record(verdict);
             }
         }
+
         let start = Instant::now();
         if self.planned.is_empty() || start >= self.plan_expires {
             self.plan(jobs);
             self.plan_expires = Instant::now() + start.elapsed() * PLAN_LIFETIME_FACTOR;
         }
+
         while self.running.len() < self.context.settings.max_concurrent.min(J::MAX_SLOTS)
             && let Some((id, run)) = self.planned.pop_front()
         {
@@ -135,6 +138,7 @@ impl<J: Job> Scheduler<J> {
         let context = &*self.context;
         let engine = &context.engine;
         jobs.reload(engine);
+
         let now_ns = engine.now_ns();
         // This is read before the arrivals are taken, so that they include every point written before it.
         let replicated_ns = context
@@ -153,6 +157,7 @@ impl<J: Job> Scheduler<J> {
         if let Some(replicated_ns) = replicated_ns {
             late_points::schedule_repeats(jobs, &round, replicated_ns, self.lag_ns.is_none());
         }
+
         let entries = jobs.entries.iter_mut();
         let pending: Vec<PendingWork> = entries
             .map(|entry| entry.job.pending(&entry.attempts, &round))
@@ -160,6 +165,7 @@ impl<J: Job> Scheduler<J> {
         let first_due_ns = pending.iter().filter_map(|pending| pending.due_ns).min();
         let lag_ns = now_ns.saturating_sub(first_due_ns.unwrap_or(now_ns));
         self.lag_ns = Some(u64::try_from(lag_ns).unwrap_or(0));
+
         let mut runs = Vec::new();
         let waits = jobs.order.wait_times(&pending).into_iter().zip(&pending);
         for (entry, (wait_from_ns, pending)) in jobs.entries.iter_mut().zip(waits) {
@@ -177,6 +183,7 @@ impl<J: Job> Scheduler<J> {
                 None => self.clock.mark_idle(&mut entry.slot_usage),
             }
         }
+
         runs.sort_by_key(|(rank, _)| *rank);
         self.planned = runs.into_iter().map(|(_, run)| run).collect();
     }

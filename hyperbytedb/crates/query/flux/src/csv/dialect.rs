@@ -48,11 +48,13 @@ impl Dialect {
         if !json.is_null() && !json.is_object() {
             return Err(invalid("", "an object"));
         }
+
         let member = |name: &str| {
             json.get(name)
                 .filter(|value| !value.is_null() && value.as_str() != Some(""))
         };
         let letter = |value: &Json| value.as_str()?.parse::<char>().ok();
+
         let mut dialect = Self::default();
         if let Some(header) = member("header") {
             dialect.header = header
@@ -66,6 +68,7 @@ impl Dialect {
                 invalid(".delimiter", "one character, but no quote or line break")
             })?;
         }
+
         if member("commentPrefix").is_some_and(|prefix| letter(prefix).is_none()) {
             return Err(invalid(".commentPrefix", "one character"));
         }
@@ -74,6 +77,7 @@ impl Dialect {
         {
             return Err(invalid(".dateTimeFormat", "RFC3339 or RFC3339Nano"));
         }
+
         if let Some(names) = member("annotations") {
             let wrong = || invalid(".annotations", "an array of datatype, group and default");
             for name in names.as_array().ok_or_else(wrong)? {
@@ -88,6 +92,7 @@ impl Dialect {
                 }
             }
         }
+
         Ok(dialect)
     }
 }

@@ -73,6 +73,7 @@ impl AggregateWindow {
             rules,
             counter,
         )?;
+
         let is_selector = self.reduce.reducer.is_selector();
         let mut timestamps = Vec::new();
         let mut rows = Vec::new();
@@ -87,6 +88,7 @@ impl AggregateWindow {
                     window.stop
                 }
             }));
+
             let ranges: Vec<_> = windows.into_iter().map(|window| window.rows).collect();
             let operands = self.reduce.operands(&table, order.as_deref())?;
             if is_selector {
@@ -107,6 +109,7 @@ impl AggregateWindow {
                 ));
             }
         }
+
         if as_tables {
             table.absent_key.clear();
             if timestamps.is_empty() {
@@ -116,12 +119,15 @@ impl AggregateWindow {
         if is_selector {
             return self.selected(&table, rows, timestamps);
         }
+
+        // Even without a window, the result needs a column of the right type.
         if values.is_empty() {
             values.push(Table::new(
                 vec![self.reduce.aggregate(&table, &[], run)?],
                 0,
             ));
         }
+
         let Table {
             mut columns, rows, ..
         } = concat_with_nulls(values, run)?;

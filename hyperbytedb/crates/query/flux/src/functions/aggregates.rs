@@ -27,7 +27,8 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     /// Averages the values.
     tables: Stream |> "mean"(column: Name = "_value") => call.then(tables, Reduce { reducer: Reducer::Mean, column });
     /// Subtracts the smallest value from the largest.
-    tables: Stream |> "spread"(column: Name = "_value") => call.then(tables, Reduce { reducer: Reducer::Spread, column });
+    tables: Stream |> "spread"(column: Name = "_value") =>
+        call.then(tables, Reduce { reducer: Reducer::Spread, column });
     /// Computes the skewness of the values.
     tables: Stream |> "skew"(column: Name = "_value") => call.then(tables, Reduce { reducer: Reducer::Skew, column });
     /// Selects the row with the smallest value.
@@ -44,13 +45,16 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
         call.then(tables, Reduce { reducer: Reducer::Stddev { is_sample }, column })
     };
     /// Computes a quantile. No method estimates, so `compression` has no effect.
-    tables: Stream |> "quantile"(q: f64, column: Name = "_value", method: Text = "estimate_tdigest", compression: f64 = 0.0) =>
-        call.then(tables, Reduce { reducer: quantile(q, method, compression)?, column });
+    tables: Stream |> "quantile"(
+        q: f64, column: Name = "_value", method: Text = "estimate_tdigest", compression: f64 = 0.0
+    ) => call.then(tables, Reduce { reducer: quantile(q, method, compression)?, column });
     /// Computes the quantile 0.5.
     tables: Stream |> "median"(column: Name = "_value", method: Text = "estimate_tdigest", compression: f64 = 0.0) =>
         call.then(tables, Reduce { reducer: quantile(0.5, method, compression)?, column });
     /// Computes the area under the values. With `interpolate: "linear"`, it extends them to `_start` and `_stop`.
-    tables: Stream |> "integral"(unit: PositiveDuration = 1s, column: Name = "_value", timeColumn: Name = "_time", interpolate: Option<Text>) => {
+    tables: Stream |> "integral"(
+        unit: PositiveDuration = 1s, column: Name = "_value", timeColumn: Name = "_time", interpolate: Option<Text>
+    ) => {
         let extends = interpolate == Some("linear");
         call.then(tables, each_table(move |table, _| {
             let (area, _) = integral(&table, &column, &timeColumn, unit as f64, extends)?;
@@ -64,7 +68,8 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     }));
     /// Computes the covariance of two float columns or, with `pearsonr`, their correlation.
     tables: Stream |> "covariance"(columns: List<Name>, pearsonr: bool = false, valueDst: Name = "_value") => {
-        let columns = <[Name; 2]>::try_from(columns).map_err(|_| Error::script("the argument columns must name two columns"))?;
+        let columns = <[Name; 2]>::try_from(columns)
+            .map_err(|_| Error::script("the argument columns must name two columns"))?;
         call.then(tables, each_table(move |table, _| {
             let value = covariance(&table, &columns, pearsonr)?;
             Ok(with_float(table.into_aggregate(Vec::new(), 1), valueDst.clone(), value))
@@ -165,6 +170,7 @@ fn integral(
         return Err(Error::script("_start and _stop must be in the group key"));
     };
     let points = integral_points(table, &column.values, times)?;
+
     let between = |from: i64, to: i64| (i128::from(to) - i128::from(from)) as f64;
     let area =
         |from: (i64, f64), to: (i64, f64)| 0.5 * (from.1 + to.1) * between(from.0, to.0) / unit;
@@ -175,6 +181,7 @@ fn integral(
             near.1 + (far.1 - near.1) / between(near.0, far.0) * between(near.0, time),
         )
     };
+
     let mut sum = points
         .windows(2)
         .fold(0.0, |sum, pair| sum + area(pair[0], pair[1]));

@@ -102,7 +102,8 @@ checked! {
     Any as &'a Value = |value, name, call| Ok(value);
     /// An int that is not negative.
     Count as usize = |value, name, call| {
-        usize::try_from(i64::read(value, name, call)?).map_err(|_| Error::script(format!("the argument {name} must not be negative")))
+        usize::try_from(i64::read(value, name, call)?)
+            .map_err(|_| Error::script(format!("the argument {name} must not be negative")))
     };
     /// An int above 0.
     PositiveCount as usize = |value, name, call| {
@@ -127,7 +128,9 @@ checked! {
         Value::Time(time) => Ok(*time),
         Value::Duration(duration) => Ok(call.now().saturating_add(duration.approximate_ns())),
         Value::Int(seconds) => seconds.checked_mul(SECOND_NS).ok_or_else(|| {
-            Error::script(format!("the argument {name} counts seconds and is too large; for nanoseconds use time(v: …)"))
+            Error::script(format!(
+                "the argument {name} counts seconds and is too large; for nanoseconds use time(v: …)"
+            ))
         }),
         other => Err(wrong_type(name, "a time, a duration or an int", other)),
     };

@@ -35,7 +35,8 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
 pub(super) const HIGHER_ORDER_FUNCTIONS: &[Function] = declare! {
     Tables, call;
     /// The results of `fn: (x) => …` for all elements.
-    arr: Array |> "array.map"(r#fn: Any) => call.new_array(arr.iter().map(|element| call.invoke(r#fn, &mut [("x", element.clone())], None)));
+    arr: Array |> "array.map"(r#fn: Any) =>
+        call.new_array(arr.iter().map(|element| call.invoke(r#fn, &mut [("x", element.clone())], None)));
     /// The elements for which `fn: (x) => …` is true.
     arr: Array |> "array.filter"(r#fn: Any) => call.new_array(arr.iter().filter_map(|element| {
         match call.invoke(r#fn, &mut [("x", element.clone())], None) {

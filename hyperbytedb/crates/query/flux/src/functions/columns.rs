@@ -26,15 +26,19 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     /// Replaces each row by the record that `fn` returns. As in InfluxDB 2.9, `mergeKey` has no effect.
     tables: Stream |> "map"(r#fn: RowFn, mergeKey: Option<Any>) => call.then(tables, Map(r#fn));
     /// Keeps only the columns that are named, or for which `fn` is true.
-    tables: Stream |> "keep"(columns: Option<ColumnNames>, r#fn: Option<ColumnFn>) => keep_or_drop(call, tables, ColumnSelector::new(columns, r#fn)?, true);
+    tables: Stream |> "keep"(columns: Option<ColumnNames>, r#fn: Option<ColumnFn>) =>
+        keep_or_drop(call, tables, ColumnSelector::new(columns, r#fn)?, true);
     /// Removes the columns that are named, or for which `fn` is true.
-    tables: Stream |> "drop"(columns: Option<ColumnNames>, r#fn: Option<ColumnFn>) => keep_or_drop(call, tables, ColumnSelector::new(columns, r#fn)?, false);
+    tables: Stream |> "drop"(columns: Option<ColumnNames>, r#fn: Option<ColumnFn>) =>
+        keep_or_drop(call, tables, ColumnSelector::new(columns, r#fn)?, false);
     /// Renames columns by a record of new names, or by `fn`.
-    tables: Stream |> "rename"(columns: Option<Record>, r#fn: Option<ColumnFn>) => rename(call, tables, ColumnSelector::new(columns.cloned(), r#fn)?);
+    tables: Stream |> "rename"(columns: Option<Record>, r#fn: Option<ColumnFn>) =>
+        rename(call, tables, ColumnSelector::new(columns.cloned(), r#fn)?);
     /// Copies a column.
     tables: Stream |> "duplicate"(column: Name, r#as: Name) => call.then(tables, Duplicate { from: column, to: r#as });
     /// Sets a column to a string.
-    tables: Stream |> "set"(key: Name, value: Name) => set(call, tables, &Record::from_pairs([(key, Value::String(value))]));
+    tables: Stream |> "set"(key: Name, value: Name) =>
+        set(call, tables, &Record::from_pairs([(key, Value::String(value))]));
     /// Sets a column for each member of a record.
     tables: Stream |> "experimental.set"(o: Record) => set(call, tables, o);
     /// Replaces the nulls of a column by `value`, or by the previous value.
@@ -48,7 +52,8 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     tables: Stream |> "timeShift"(duration: Duration, columns: ColumnNames = ["_start", "_stop", "_time"]) =>
         call.then(tables, TimeShift { duration, columns });
     /// Rounds times down to a unit.
-    tables: Stream |> "truncateTimeColumn"(unit: Duration, timeColumn: Name = "_time") => truncate(call, tables, timeColumn, unit);
+    tables: Stream |> "truncateTimeColumn"(unit: Duration, timeColumn: Name = "_time") =>
+        truncate(call, tables, timeColumn, unit);
     /// Converts `_value` to bool.
     tables: Stream |> "toBool"() => convert(call, tables, Type::Bool);
     /// Converts `_value` to float.
@@ -271,9 +276,11 @@ fn keep_or_drop(
             );
         }
     };
+
     if keeps_selected {
         return call.then(tables, Keep(names));
     }
+
     let touches_only_values = names.iter().all(|name| is_time_or_value(name));
     let keeps_time = !names.iter().any(|name| &**name == TIME);
     let effects = ColumnEffects {
@@ -331,6 +338,7 @@ fn rename(call: &Call<'_>, tables: Stream, selector: ColumnSelector<Record>) -> 
             );
         }
     };
+
     if let Some(other) = names
         .values()
         .iter()
@@ -338,6 +346,7 @@ fn rename(call: &Call<'_>, tables: Stream, selector: ColumnSelector<Record>) -> 
     {
         return Err(expected("a string as the new name", other));
     }
+
     let new_names = names.values().iter().filter_map(|name| match name {
         Value::String(name) => Some(name),
         _ => None,
@@ -348,6 +357,7 @@ fn rename(call: &Call<'_>, tables: Stream, selector: ColumnSelector<Record>) -> 
         points: Some(PointUse::for_columns(names.names().iter().chain(new_names))),
         is_repeatable: true,
     };
+
     rewrite(call, tables, effects, move |table, _| {
         names
             .names()
@@ -438,6 +448,7 @@ fn fill_column(table: &Table, name: &str, value: Option<&Value>) -> Result<Optio
             old.take(&previous.collect::<Vec<_>>())?
         }));
     };
+
     let filler = Vector::Constant(value.clone());
     let Some(Column { values: old, .. }) = table.find(name) else {
         return Ok(Some(filler));
@@ -449,6 +460,7 @@ fn fill_column(table: &Table, name: &str, value: Option<&Value>) -> Result<Optio
             "the column {name:?} is of type {column}, but the value is of type {given}"
         )));
     }
+
     Ok(Some(match old {
         _ if old.nulls(table.rows).is_none() => old.clone(),
         Vector::Constant(_) => filler.clone(),

@@ -191,6 +191,7 @@ fn annotated(call: &Call<'_>, lines: &[StringRecord]) -> Result<Vec<Table>> {
             )
         };
         let (header, rows) = rest.split_first().ok_or_else(missing)?;
+
         let annotation = |name: &str| {
             annotations
                 .iter()
@@ -200,6 +201,7 @@ fn annotated(call: &Call<'_>, lines: &[StringRecord]) -> Result<Vec<Table>> {
             .zip(annotation("group"))
             .ok_or_else(missing)?;
         let defaults = annotation("default");
+
         check_shape(
             header,
             FIRST_COLUMN,
@@ -208,6 +210,7 @@ fn annotated(call: &Call<'_>, lines: &[StringRecord]) -> Result<Vec<Table>> {
         if header.get(1) != Some("result") || header.get(TABLE_COLUMN) != Some("table") {
             return Err(line_error(header, "must begin with \",result,table\""));
         }
+
         let spec = |field_index: usize| {
             let kind = column_type(&types[field_index]).ok_or_else(|| {
                 line_error(
@@ -227,8 +230,10 @@ fn annotated(call: &Call<'_>, lines: &[StringRecord]) -> Result<Vec<Table>> {
         let specs = (FIRST_COLUMN..header.len())
             .map(spec)
             .collect::<Result<Vec<_>>>()?;
+
         let same_table =
             |row: &StringRecord, next: &StringRecord| row[TABLE_COLUMN] == next[TABLE_COLUMN];
+        // A block without rows still yields a table.
         for rows in rows
             .chunk_by(same_table)
             .chain(rows.is_empty().then_some(rows))

@@ -13,14 +13,19 @@
 macro_rules! declare {
     ($kind:ident, $call:ident; $(
         $(#[doc = $summary:literal])+
-        $($piped:ident: $piped_type:ty |>)? $name:literal($($parameter:ident: $type:ty $(= $default:tt)?),*) => $body:expr;
+        $($piped:ident: $piped_type:ty |>)? $name:literal($($parameter:ident: $type:ty $(= $default:tt)?),*) =>
+            $body:expr;
     )*) => {&[$(
         $crate::functions::Function {
             name: $name,
             summary: concat!($($summary),+),
             parameters: &[
                 $($crate::functions::Parameter::new::<$piped_type>(stringify!($piped), true, &[]),)?
-                $($crate::functions::Parameter::new::<$type>(stringify!($parameter), false, &[$(stringify!($default))?]),)*
+                $($crate::functions::Parameter::new::<$type>(
+                    stringify!($parameter),
+                    false,
+                    &[$(stringify!($default))?]
+                ),)*
             ],
             // Parameters have the names that scripts use, and some are accepted without having an effect.
             #[allow(non_snake_case, unused_variables, unused_mut)]

@@ -15,8 +15,9 @@ use crate::vector::{Cell, Row, Vector};
 pub(super) const FUNCTIONS: &[Function] = declare! {
     Tables, call;
     /// Returns the rows that differ at the same place of tables with the same key. `_diff` is `-` for `want` and `+` for `got`.
-    got: Stream |> "testing.diff"(want: Stream, verbose: bool = false, epsilon: f64 = 0.000001, nansEqual: bool = false) =>
-        call.combine(vec![want, got], Diff { epsilon, nans_equal: nansEqual }).map(Value::Stream);
+    got: Stream |> "testing.diff"(
+        want: Stream, verbose: bool = false, epsilon: f64 = 0.000001, nansEqual: bool = false
+    ) => call.combine(vec![want, got], Diff { epsilon, nans_equal: nansEqual }).map(Value::Stream);
 };
 
 /// The first input is `want`, and the second `got`. An empty table equals a missing one, and so does a column of nulls.

@@ -113,6 +113,7 @@ fn show_parts(
             };
         }
     };
+
     let has_lines = parts.len() > MAX_ON_ONE_LINE;
     let line = |depth: usize| {
         if has_lines {
@@ -121,6 +122,7 @@ fn show_parts(
             String::new()
         }
     };
+
     out.push(brackets[0])?;
     for (index, (label, part)) in parts.iter().enumerate() {
         out.push(match index {

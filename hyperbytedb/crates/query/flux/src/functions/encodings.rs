@@ -43,7 +43,8 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     "contrib/bonitoo-io/hex.bytes"(v: Text) => call.new_bytes(hex::decode(v).map_err(not_hex)?);
     /// Like `string`, but writes ints, uints and bytes in hexadecimal digits.
     "contrib/bonitoo-io/hex.string"(v: Any) => match v {
-        Value::Int(number) => call.new_string(format!("{}{:x}", if *number < 0 { "-" } else { "" }, number.unsigned_abs())),
+        Value::Int(number) =>
+            call.new_string(format!("{}{:x}", if *number < 0 { "-" } else { "" }, number.unsigned_abs())),
         Value::UInt(number) => call.new_string(format!("{number:x}")),
         Value::Bytes(bytes) => call.new_string(hex::encode(bytes)),
         other => convert(other, Type::String),

@@ -19,10 +19,16 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     Tables, call;
     /// Predicts `n` values that are `interval` apart, after the last row, even if that is null. A season has `seasonality` values. `withFit` also returns the fitted past.
     tables: Stream |> "holtWinters"(
-        n: Count, interval: PositiveDuration, withFit: bool = false, column: Name = "_value", timeColumn: Name = "_time",
-        seasonality: Count = 0, withMinSSE: bool = false
+        n: Count, interval: PositiveDuration, withFit: bool = false, column: Name = "_value",
+        timeColumn: Name = "_time", seasonality: Count = 0, withMinSSE: bool = false
     ) => {
-        let request = Request { language: Language::Flux, horizon: n, season: seasonality, with_fit: withFit, every: interval };
+        let request = Request {
+            language: Language::Flux,
+            horizon: n,
+            season: seasonality,
+            with_fit: withFit,
+            every: interval
+        };
         call.then(tables, each_table(move |table, run| {
             let forecast = forecast(&timed_values(&table, &timeColumn, &column)?, request, run)?;
             let (times, values): (Vec<_>, Vec<_>) = forecast.points.into_iter().unzip();
@@ -31,7 +37,9 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
                 Column::new(TIME, Vector::new(Type::Time, times, None)?),
                 Column::new(VALUE, Vector::new(Type::Float, values, None)?),
             ];
-            columns.extend(withMinSSE.then(|| Column::new("minSSE", Vector::Constant(Value::Float(forecast.squared_error)))));
+            columns.extend(
+                withMinSSE.then(|| Column::new("minSSE", Vector::Constant(Value::Float(forecast.squared_error))))
+            );
             Ok(table.into_aggregate(columns, rows))
         }))
     };

@@ -24,14 +24,19 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     Tables, call;
     /// Counts the floats up to each of the upper bounds `bins`, or gives their share.
     tables: Stream |> "histogram"(
-        column: Name = "_value", upperBoundColumn: Name = "le", countColumn: Name = "_value", bins: List<f64>, normalize: bool = false
+        column: Name = "_value", upperBoundColumn: Name = "le", countColumn: Name = "_value", bins: List<f64>,
+        normalize: bool = false
     ) => {
         let mut bounds = bins;
         bounds.sort_by(f64::total_cmp);
         call.then(tables, each_table(move |table, _| {
             let counts = counts(&table, &column, &bounds, normalize)?;
-            let floats = |name: &Name, values| Vector::new(Type::Float, values, None).map(|values| Column::new(name.clone(), values));
-            Ok(table.into_aggregate(vec![floats(&upperBoundColumn, bounds.clone())?, floats(&countColumn, counts)?], bounds.len()))
+            let floats = |name: &Name, values|
+                Vector::new(Type::Float, values, None).map(|values| Column::new(name.clone(), values));
+            Ok(table.into_aggregate(
+                vec![floats(&upperBoundColumn, bounds.clone())?, floats(&countColumn, counts)?],
+                bounds.len()
+            ))
         }))
     };
     /// Estimates a quantile of each histogram. If counts decrease, `onNonmonotonic` is `error`, `force` or `drop`.

@@ -281,7 +281,10 @@ impl Join {
             cells[0] == cells[1] && cells[0] != Some(Cell::Null)
         };
         self.on.iter().all(is_equal)
-            && matches!((left.times(name), right.times(name)), (Ok(one), Ok(other)) if one == other && one.is_sorted_by(|time, next| time < next))
+            && matches!(
+                (left.times(name), right.times(name)),
+                (Ok(one), Ok(other)) if one == other && one.is_sorted_by(|time, next| time < next)
+            )
     }
 
     /// Passes on the joined rows of each pair of tables that has any, with the numbers of the two.
@@ -299,6 +302,7 @@ impl Join {
                 self.combine(&[left.table.clone(), right.table.clone()])?,
             );
         }
+
         let tables: Vec<_> = lefts.iter().chain(rights).collect();
         let inputs: Vec<_> = tables
             .iter()
@@ -309,6 +313,8 @@ impl Join {
             .collect();
         let matches = JoinIndex::new(&inputs, lefts.iter().map(|left| left.table.rows).sum())?;
         let mut reservation = matches.reserve_pairs()?;
+
+        // The index numbers the rows of all tables consecutively.
         let starts = tables.iter().scan(0, |end, side| {
             Some(std::mem::replace(end, *end + side.table.rows as Row))
         });
@@ -317,6 +323,7 @@ impl Join {
             let table = starts.partition_point(|&start| start <= row) - 1;
             (table, row - starts[table])
         };
+
         let mut pairs: BTreeMap<[usize; 2], [Vec<Row>; 2]> = BTreeMap::new();
         let mut unchecked = 0;
         for class in matches.classes().filter(|class| class.can_match) {
@@ -336,6 +343,7 @@ impl Join {
                 }
             }
         }
+
         for (indexes, [left_rows, right_rows]) in pairs {
             let [left, right] = indexes.map(|index| tables[index]);
             emit(

@@ -171,6 +171,7 @@ fn series_tables(call: &Call<'_>, series: &Json) -> Result<Vec<Table>> {
     let names = elements(&series["columns"]);
     let rows = elements(&series["values"]);
     let time_index = names.iter().position(|name| name == "time");
+
     let time = |row: &Json| {
         let time = &row[time_index?];
         time.as_i64()
@@ -182,6 +183,7 @@ fn series_tables(call: &Call<'_>, series: &Json) -> Result<Vec<Table>> {
         times.ok_or_else(|| Error::script("a row of the JSON has no time"))?,
         None,
     )?;
+
     let text = |json: &Json| call.new_string(json.as_str().unwrap_or_default());
     let mut tables = Vec::new();
     for (index, name) in names
@@ -191,6 +193,7 @@ fn series_tables(call: &Call<'_>, series: &Json) -> Result<Vec<Table>> {
     {
         let tags = series["tags"].as_object().into_iter().flatten();
         call.charge_steps(rows.len() + tags.clone().count())?;
+
         let cells = rows.iter().map(|row| cell(&row[index]));
         let kind = cells.clone().find_map(Cell::kind).unwrap_or(Type::Float);
         if cells
@@ -201,6 +204,7 @@ fn series_tables(call: &Call<'_>, series: &Json) -> Result<Vec<Table>> {
                 "the column {name} of the JSON has values of several types"
             )));
         }
+
         let mut table = Table::new(
             vec![
                 Column::new(TIME, times.clone()),
@@ -216,6 +220,7 @@ fn series_tables(call: &Call<'_>, series: &Json) -> Result<Vec<Table>> {
             Column::key(FIELD, text(name)?),
             Column::new(VALUE, Vector::from_cells(kind, cells)?),
         ]);
+
         call.reserve(table.overhead_bytes())?;
         tables.push(table);
     }

@@ -29,7 +29,8 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
         call.then(tables, Pivot { row_key: rowKey, column_key: columnKey, value: valueColumn })
     };
     /// Makes a table with `_field` and `_value` of each column that is neither in the key nor among `otherColumns`.
-    tables: Stream |> "experimental.unpivot"(otherColumns: ColumnNames = ["_time"]) => call.then(tables, Unpivot(otherColumns));
+    tables: Stream |> "experimental.unpivot"(otherColumns: ColumnNames = ["_time"]) =>
+        call.then(tables, Unpivot(otherColumns));
 };
 
 /// Values, and the rows of the result that they go to.

@@ -22,14 +22,22 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
             (None, None) => Threshold::Automatic,
             (Some(epsilon), None) if epsilon > 0.0 => Threshold::Distance(epsilon),
             (None, Some(percent)) if percent > 0.0 && percent <= 100.0 => Threshold::Share(percent / 100.0),
-            _ => return Err(Error::script("give either an epsilon above 0.0, or a retention above 0.0 and up to 100.0")),
+            _ => return Err(Error::script(
+                "give either an epsilon above 0.0, or a retention above 0.0 and up to 100.0"
+            )),
         };
         call.then(tables, each_table(move |table, run| {
-            let points: Vec<_> = timed_values(&table, &timeColumn, &valColumn)?.into_iter().filter_map(|(time, value)| Some((time, value?))).collect();
+            let points: Vec<_> = timed_values(&table, &timeColumn, &valColumn)?
+                .into_iter()
+                .filter_map(|(time, value)| Some((time, value?)))
+                .collect();
             let (times, values): (Vec<_>, Vec<_>) = rule.apply(&points, run)?.into_iter().unzip();
             let rows = times.len();
             let times = Column::new(timeColumn.clone(), Vector::new(Type::Time, times, None)?);
-            Ok(table.into_aggregate(vec![times, Column::new(valColumn.clone(), Vector::new(Type::Float, values, None)?)], rows))
+            Ok(table.into_aggregate(
+                vec![times, Column::new(valColumn.clone(), Vector::new(Type::Float, values, None)?)],
+                rows
+            ))
         }))
     };
 };

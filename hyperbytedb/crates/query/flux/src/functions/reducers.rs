@@ -288,6 +288,7 @@ impl Reduce {
             values,
             run,
         };
+
         let rows = match self.reducer {
             Reducer::First => ranges.map(|mut rows| rows.next()),
             Reducer::Last => ranges.map(|rows| rows.0.rev().find(|&row| values.is_valid(row))),
@@ -315,6 +316,7 @@ impl Reduce {
                 ranges.map(|rows| best(rows, |row, other| ranks[row] ^ flip > ranks[other] ^ flip))
             }
         };
+
         Ok(rows?
             .into_iter()
             .map(|row| row.map_or(NO_ROW, |row| row as Row))
@@ -337,6 +339,7 @@ impl Reduce {
                 column.name
             )));
         }
+
         let is_supported = match self.reducer {
             Reducer::Count => kind != Type::Time,
             Reducer::ExactMean(_) => kind == Type::Float,
@@ -345,6 +348,7 @@ impl Reduce {
         if !is_supported {
             return Err(column.unsupported());
         }
+
         let values = &mean_operands(table, values)?;
         let ranges = RowRanges {
             ranges,
@@ -352,6 +356,7 @@ impl Reduce {
             run,
         };
         let weights = weights(table);
+
         let result = match (self.reducer, kind) {
             (Reducer::Count, _) => {
                 let count = |rows: ValidRows<'_>| match &weights {
@@ -398,6 +403,7 @@ impl Reduce {
             );
             interpolated(&mut scratch, position).or(Some(f64::NAN))
         };
+
         match self.reducer {
             Reducer::Mean => ranges.floats(|mut rows| {
                 if rows.0.len() == 1 {

@@ -97,6 +97,7 @@ fn parse_template<'a>(
     let mut parts = Vec::new();
     while let Some((before, after)) = template.split_once('$') {
         parts.push(TemplatePart::Text(before));
+
         let braced = after.strip_prefix('{');
         let start = braced.unwrap_or(after);
         let (name, rest) = start.split_at(
@@ -109,6 +110,7 @@ fn parse_template<'a>(
         } else {
             Some(rest)
         };
+
         if let Some(rest) = rest
             && !name.is_empty()
         {
@@ -128,6 +130,7 @@ fn parse_template<'a>(
             template = after.strip_prefix('$').unwrap_or(after);
         }
     }
+
     parts.push(TemplatePart::Text(template));
     parts
 }

@@ -33,11 +33,14 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
         if ![start, stop].iter().all(|hour| (0..24).contains(hour)) {
             return Err(Error::script("start and stop must be hours from 0 to 23"));
         }
-        let is_kept = move |time| (location.clock_at(time).div_euclid(3600 * SECOND_NS) - start).rem_euclid(24) <= (stop - start).rem_euclid(24);
+        let is_kept = move |time|
+            (location.clock_at(time).div_euclid(3600 * SECOND_NS) - start).rem_euclid(24)
+                <= (stop - start).rem_euclid(24);
         call.then(tables, each_table(move |table, _| with_times(table, &timeColumn, is_kept)))
     };
     /// Sorts the rows of each table. Nulls come first, and NaN last.
-    tables: Stream |> "sort"(columns: ColumnNames = ["_value"], desc: bool = false) => call.then(tables, Sort { columns, descending: desc });
+    tables: Stream |> "sort"(columns: ColumnNames = ["_value"], desc: bool = false) =>
+        call.then(tables, Sort { columns, descending: desc });
     /// Keeps the first `n` rows of each table.
     tables: Stream |> "limit"(n: Count, offset: Count = 0) => {
         let drops_empty = offset == 0 && tables.operation::<Sort>().is_some();

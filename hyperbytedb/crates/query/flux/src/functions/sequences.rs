@@ -19,8 +19,15 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     Tables, call;
     /// Computes the change from the previous value per `unit`.
     tables: Stream |> "derivative"(
-        unit: Duration = 1s, nonNegative: bool = false, columns: ColumnNames = ["_value"], timeColumn: Name = "_time", initialZero: bool = false
-    ) => call.then(tables, Derivative { unit, non_negative: nonNegative, initial_zero: initialZero, columns, times: timeColumn });
+        unit: Duration = 1s, nonNegative: bool = false, columns: ColumnNames = ["_value"], timeColumn: Name = "_time",
+        initialZero: bool = false
+    ) => call.then(tables, Derivative {
+        unit,
+        non_negative: nonNegative,
+        initial_zero: initialZero,
+        columns,
+        times: timeColumn
+    });
     /// Subtracts the previous value.
     tables: Stream |> "difference"(
         nonNegative: bool = false, columns: ColumnNames = ["_value"], keepFirst: bool = false, initialZero: bool = false
@@ -34,7 +41,9 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     /// Averages the values of the last `n` rows.
     tables: Stream |> "movingAverage"(n: PositiveCount) => call.then(tables, MovingAverage(n));
     /// Adds the time since the previous row, in whole units.
-    tables: Stream |> "elapsed"(unit: PositiveDuration = 1s, timeColumn: Name = "_time", columnName: Name = "elapsed") =>
+    tables: Stream |> "elapsed"(
+        unit: PositiveDuration = 1s, timeColumn: Name = "_time", columnName: Name = "elapsed"
+    ) =>
         call.then(tables, each_table(move |table, _| {
             let times = table.times(&timeColumn)?;
             let gaps = times.windows(2).map(|pair| pair[1].saturating_sub(pair[0]) / unit);
@@ -333,6 +342,7 @@ impl Interpolate {
                 column.name
             )));
         }
+
         let column = table.typed_column(VALUE, Type::Float)?;
         let times = table.ascending_times(TIME)?;
         if column.nulls(table.rows).is_some() {
@@ -341,11 +351,13 @@ impl Interpolate {
             ));
         }
         let values = column.floats(table.rows);
+
         let span = times
             .first()
             .zip(times.last())
             .map_or(0, |(first, last)| first.abs_diff(*last));
         counter.check_additional((span / self.0.unsigned_abs()).into())?;
+
         let mut new_times = Vec::new();
         let mut new_values = Vec::new();
         for (row, (&time, &value)) in times.iter().zip(&*values).enumerate() {
@@ -362,6 +374,7 @@ impl Interpolate {
                 step = step.saturating_add(self.0);
             }
         }
+
         let rows = new_times.len();
         counter.add(rows - table.rows);
         let times = Column::new(TIME, Vector::new(Type::Time, new_times, None)?);

@@ -16,11 +16,19 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     Tables, call;
     /// Counts the consecutive rows for which `fn` is true, and measures their time, in the columns that are named. Other rows get -1.
     tables: Stream |> "stateTracking"(
-        r#fn: RowFn, countColumn: Option<Name>, durationColumn: Option<Name>, durationUnit: PositiveDuration = 1s, timeColumn: Name = "_time"
-    ) => call.then(tables, StateTracking { condition: r#fn, count: countColumn, duration: durationColumn, unit_ns: durationUnit, times: timeColumn });
+        r#fn: RowFn, countColumn: Option<Name>, durationColumn: Option<Name>, durationUnit: PositiveDuration = 1s,
+        timeColumn: Name = "_time"
+    ) => call.then(tables, StateTracking {
+        condition: r#fn,
+        count: countColumn,
+        duration: durationColumn,
+        unit_ns: durationUnit,
+        times: timeColumn
+    });
     /// Adds the time until the next row, in whole units. The last row lasts until `stop`, or else until its `stopColumn`.
     tables: Stream |> "contrib/tomhollingworth/events.duration"(
-        unit: PositiveDuration = 1s, timeColumn: Name = "_time", columnName: Name = "duration", stopColumn: Name = "_stop", stop: Option<Time>
+        unit: PositiveDuration = 1s, timeColumn: Name = "_time", columnName: Name = "duration",
+        stopColumn: Name = "_stop", stop: Option<Time>
     ) => call.then(tables, each_table(move |mut table, _| {
         let end = match stop {
             Some(stop) => Some(stop),

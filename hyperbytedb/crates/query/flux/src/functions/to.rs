@@ -32,12 +32,19 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
         measurementColumn: Name = "_measurement", tagColumns: Option<ColumnNames>, fieldFn: Option<RowFn>
     ) => {
         let field_sources = fieldFn.iter().flat_map(|closure| closure.lambda.row_uses().members).collect();
-        let layout = Layout { time: timeColumn, measurement: measurementColumn, tags: tagColumns, fields: fieldFn, field_sources };
+        let layout = Layout {
+            time: timeColumn,
+            measurement: measurementColumn,
+            tags: tagColumns,
+            fields: fieldFn,
+            field_sources
+        };
         add(call, tables, To { bucket: bucket_ref(bucket, bucketID)?, layout: Some(layout) })
     };
     /// Writes pivoted tables: the key gives the tags, and the other columns are fields.
-    tables: Stream |> "experimental.to"(bucket: Option<Text>, bucketID: Option<Text>, org: Option<Any>, orgID: Option<Any>) =>
-        add(call, tables, To { bucket: bucket_ref(bucket, bucketID)?, layout: None });
+    tables: Stream |> "experimental.to"(
+        bucket: Option<Text>, bucketID: Option<Text>, org: Option<Any>, orgID: Option<Any>
+    ) => add(call, tables, To { bucket: bucket_ref(bucket, bucketID)?, layout: None });
 };
 
 /// Adds the operation, and registers it as an effect so that it runs in any case.
@@ -168,6 +175,7 @@ impl PointColumns<'_> {
             Some(name) if !name.is_empty() => Ok(Name::from(name)),
             _ => Err(Error::script(format!("a row has no {what}"))),
         };
+
         let tags = self.tags.iter().filter_map(|tag| {
             Some((
                 tag.name.clone(),
@@ -179,6 +187,7 @@ impl PointColumns<'_> {
         });
         let mut tags: Vec<_> = tags.collect();
         tags.sort_unstable();
+
         let mut fields = Vec::new();
         for field in &self.fields {
             let stored: Vec<_> = rows
@@ -198,6 +207,7 @@ impl PointColumns<'_> {
                 fields.push((name, field.values.take(&stored)?.to_arrow(rows.len())));
             }
         }
+
         let times = Int64Array::from_iter_values(rows.iter().map(|&row| times[row as usize]));
         Ok(Points {
             measurement: name(self.measurement, "measurement")?,
@@ -229,6 +239,7 @@ impl WriteBatch<'_> {
                 tag.name
             )));
         }
+
         let times = table.typed_column(parts.time, Type::Time)?.ints(table.rows);
         let series: Vec<_> = parts
             .tags
@@ -237,6 +248,7 @@ impl WriteBatch<'_> {
             .chain([parts.measurement])
             .chain(parts.field_names)
             .collect();
+
         for rows in RowClasses::new(&series, table.rows, self.run.budget)?
             .members()?
             .iter()
@@ -248,6 +260,7 @@ impl WriteBatch<'_> {
                     .iter()
                     .any(|field| is_stored(&field.values, row))
             });
+
             self.bytes += 64 * series.len();
             let mut start = 0;
             for (index, &row) in rows.iter().enumerate() {

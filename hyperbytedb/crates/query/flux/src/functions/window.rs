@@ -21,21 +21,27 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     Tables, call;
     /// Makes a table of each window of time.
     tables: Stream |> "window"(
-        every: Duration = 0s, period: Duration = 0s, offset: Duration = 0s, location: Location, timeColumn: Name = "_time",
-        startColumn: Name = "_start", stopColumn: Name = "_stop", createEmpty: bool = false
+        every: Duration = 0s, period: Duration = 0s, offset: Duration = 0s, location: Location,
+        timeColumn: Name = "_time", startColumn: Name = "_start", stopColumn: Name = "_stop", createEmpty: bool = false
     ) => {
         let grid = WindowGrid::new(every, period, offset, location)?;
-        call.then(tables, Windowing { grid, creates_empty: createEmpty, time_column: timeColumn, bounds: [startColumn, stopColumn] })
+        call.then(tables, Windowing {
+            grid,
+            creates_empty: createEmpty,
+            time_column: timeColumn,
+            bounds: [startColumn, stopColumn]
+        })
     };
     /// Applies `fn` to each window, and stamps the result with the window's end.
     tables: Stream |> "aggregateWindow"(
-        every: Duration, r#fn: Any, period: Duration = 0s, offset: Duration = 0s, location: Location, column: Name = "_value",
-        timeSrc: Name = "_stop", timeDst: Name = "_time", createEmpty: bool = true
+        every: Duration, r#fn: Any, period: Duration = 0s, offset: Duration = 0s, location: Location,
+        column: Name = "_value", timeSrc: Name = "_stop", timeDst: Name = "_time", createEmpty: bool = true
     ) => {
         let windowing = Windowing::new(WindowGrid::new(every, period, offset, location)?, createEmpty, TIME.into());
         let windows = Value::Stream(call.append(tables, windowing)?);
         match call.invoke(r#fn, &mut [("column", Value::String(column))], Some(windows))? {
-            Value::Stream(reduced) => join_windows(call, reduced, createEmpty, Duplicate { from: timeSrc, to: timeDst }),
+            Value::Stream(reduced) =>
+                join_windows(call, reduced, createEmpty, Duplicate { from: timeSrc, to: timeDst }),
             other => Err(expected("fn to return a stream", &other)),
         }
     };

@@ -218,6 +218,7 @@ impl Machine<'_> {
             parameters.iter().position(|parameter| parameter.is_piped),
             piped,
         )?;
+
         for (slot, parameter) in slots.iter_mut().zip(parameters) {
             if slot.is_none() {
                 if parameter.is_required(false) {
@@ -226,6 +227,7 @@ impl Machine<'_> {
                 *slot = parameter.default_value();
             }
         }
+
         let result = match function.body {
             Body::Scalar(body) => self.call_scalar(function, body, slots, call_site)?,
             // A table function could keep a vector beyond the rows that it belongs to.
@@ -242,6 +244,7 @@ impl Machine<'_> {
                 return Err(Error::script("this is no native function"));
             }
         };
+
         self.check_depth(result.depth())?;
         Ok(result)
     }
@@ -268,6 +271,7 @@ impl Machine<'_> {
                     _ => {}
                 }
             }
+
             Ok(
                 match (
                     body(&Call {
@@ -283,9 +287,11 @@ impl Machine<'_> {
                 },
             )
         };
+
         if self.rows.get().is_none() {
             return apply(&mut slots);
         }
+
         // The rows of a column without nulls all have one type.
         if function.name.starts_with("types.")
             && let Some(Some(tested)) = slots.first_mut()
@@ -295,10 +301,12 @@ impl Machine<'_> {
         {
             *tested = vector.value(0);
         }
+
         let given: Vec<Value> = slots.iter().flatten().cloned().collect();
         if let Some(converted) = self.convert_vector(function.name, &given) {
             return converted;
         }
+
         // The function would not see a vector inside a record.
         let holds_vector = |value: &Value| matches!(value, Value::Vector(_) | Value::Record(_));
         if given.iter().any(|value| {
@@ -309,6 +317,7 @@ impl Machine<'_> {
         }) {
             return Err(vectors::needs_row_by_row());
         }
+
         self.for_each_row(&given, |row| {
             slots
                 .iter_mut()

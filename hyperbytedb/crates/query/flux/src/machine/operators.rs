@@ -63,6 +63,7 @@ pub(super) fn result_type(
             refuse()
         };
     }
+
     let comparison = comparison(operator);
     let (one, other) = match (left.column_type(), right.column_type()) {
         (Some(one), Some(other)) => (one, other),
@@ -73,6 +74,7 @@ pub(super) fn result_type(
         }
         _ => return refuse(),
     };
+
     match comparison {
         Some(Comparison::Equal | Comparison::NotEqual) if one == other => Ok(Some(Type::Bool)),
         Some(_)
@@ -157,18 +159,21 @@ pub(super) fn binary(
     {
         return equal(machine, left, right).map(Value::Bool);
     }
+
     let Some(kind) = result_type(operator, left, right)? else {
         return Ok(Value::Null);
     };
     if left.is_null() || right.is_null() {
         return Ok(Value::TypedNull(kind));
     }
+
     if let Value::String(text) = left {
         machine.charge_steps(match right {
             Value::Regex(pattern) => pattern.search_steps(text.len()),
             _ => text.len() / 256,
         })?;
     }
+
     let cells = (
         left.cell().unwrap_or(Cell::Null),
         right.cell().unwrap_or(Cell::Null),

@@ -67,6 +67,7 @@ impl Machine<'_> {
         if vectors.is_empty() {
             return compute(operands);
         }
+
         let rows = self.row_count();
         let usage = self.usage.get();
         let max_bytes = self.settings().limits.max_value_bytes;
@@ -92,6 +93,7 @@ impl Machine<'_> {
                 }
                 result = compute(&current)?;
             }
+
             let kind = result.column_type().ok_or_else(needs_row_by_row)?;
             let cell = result.cell().ok_or_else(needs_row_by_row)?;
             let builder = match &mut builder {
@@ -103,6 +105,7 @@ impl Machine<'_> {
             }
             builder.push(cell)?;
         }
+
         self.usage.set(usage);
         self.new_vector(
             builder
@@ -120,6 +123,7 @@ impl Machine<'_> {
         if !matches!(left, Value::Vector(_)) && !matches!(right, Value::Vector(_)) {
             return operators::binary(self, operator, &left, &right);
         }
+
         let Some(kind) = operators::result_type(operator, &left, &right)? else {
             return Ok(Value::Null);
         };
@@ -131,12 +135,14 @@ impl Machine<'_> {
                 operators::binary(self, operator, &row[0], &row[1])
             });
         }
+
         let rows = self.row_count();
         let left = vector(&left, kind)?;
         let right = vector(&right, kind)?;
         let nulls = NullBuffer::union(left.nulls(rows).as_ref(), right.nulls(rows).as_ref());
         let has_float =
             kind == Type::Float || left.kind() == Type::Float || right.kind() == Type::Float;
+
         self.new_vector(match operators::comparison(operator) {
             Some(comparison) if has_float => {
                 let left = left.floats(rows);

@@ -47,17 +47,20 @@ pub(super) fn split(
     if !lambda.statements.is_empty() || lambda.parameters.len() != 1 {
         return None;
     }
+
     let mut size = condition.captured.len();
     lambda.result.contains(&mut |_| {
         size += 1;
         false
     });
     machine.charge_steps(size / 2).ok()?;
+
     let frame = Frame {
         locals: vec![Value::Null],
         captured: &condition.captured,
     };
     let translator = Translator { machine, frame };
+
     let mut pushed = Vec::new();
     let mut remaining = Vec::new();
     let mut is_beyond_influxdb = false;
@@ -78,6 +81,7 @@ pub(super) fn split(
             remaining.push(conjunct.clone());
         }
     }
+
     let rest = (!remaining.is_empty()).then(|| conjunction(condition, remaining));
     (!pushed.is_empty()).then(|| SplitCondition {
         predicate: Predicate::all(pushed),
@@ -175,6 +179,7 @@ impl Translator<'_> {
                 None
             };
         }
+
         let exists = |expr: &Expr, test: fn(Arc<str>) -> TextTest| match &expr.kind {
             Kind::Unary {
                 operator: UnaryOperator::Exists,
@@ -185,6 +190,7 @@ impl Translator<'_> {
             }),
             _ => None,
         };
+
         match &expr.kind {
             Kind::Logical { operator, operands } => {
                 let operands = operands
@@ -229,6 +235,7 @@ impl Translator<'_> {
                 if function.name != "contains" {
                     return None;
                 }
+
                 let argument = |name: &str| {
                     call.arguments
                         .iter()
@@ -239,6 +246,7 @@ impl Translator<'_> {
                 let Value::Array(set) = self.constant(argument("set")?)? else {
                     return None;
                 };
+
                 self.machine.charge_steps(set.len()).ok()?;
                 let tests = set.iter().map(|member| match member {
                     Value::String(text) if !text.is_empty() => Some(Predicate::Tag {
@@ -268,6 +276,7 @@ impl Translator<'_> {
         let is_value = &**member.local_member()?.1 == VALUE && semantics == Semantics::Storage;
         let literal = self.constant(literal)?;
         let is_equality = matches!(comparison, Some(Comparison::Equal | Comparison::NotEqual));
+
         let test = match (comparison, literal) {
             (Some(Comparison::Equal), Value::String(text)) if is_value || !text.is_empty() => {
                 TextTest::Equal(text)
@@ -291,9 +300,11 @@ impl Translator<'_> {
             }
             _ => return None,
         };
+
         if is_value {
             return Some(Predicate::Text(test));
         }
+
         let key = tag(member)?;
         let must_exist = semantics == Semantics::Interpreter && test.accepts("");
         let exists = must_exist.then(|| Predicate::Tag {

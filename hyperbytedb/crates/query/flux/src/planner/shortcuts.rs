@@ -172,6 +172,7 @@ impl Shortcuts {
                 with_input(input, self.condensed(&input.inputs[0], &requirement)),
             ))
         };
+
         if let Some(reduce) = stream
             .operation::<Reduce>()
             .filter(|reduce| reduce.reducer.can_condense())
@@ -263,6 +264,7 @@ impl Shortcuts {
     fn condensed(&self, stream: &Stream, requirement: &Requirement) -> Stream {
         let steps = self.row_wise_steps(stream);
         let below = steps.first().map_or(stream, |first| &first.inputs[0]);
+
         if let Some((union, rest)) = steps
             .split_first()
             .filter(|(first, _)| first.operation::<Union>().is_some())
@@ -285,6 +287,7 @@ impl Shortcuts {
                     .iter()
                     .fold(union, |input, step| with_input(step, input));
             }
+
             let inputs = union
                 .inputs
                 .iter()
@@ -297,6 +300,7 @@ impl Shortcuts {
                 requirement,
             );
         }
+
         let first_merge = steps
             .iter()
             .position(|step| step.row_wise().is_some_and(|step| step.merges));
@@ -321,6 +325,7 @@ impl Shortcuts {
                 requirement,
             );
         }
+
         let (leading, merging) = steps.split_at(first_merge.unwrap_or(steps.len()));
         let input = match scan {
             Some(scan) => source(below, scan),
@@ -330,6 +335,7 @@ impl Shortcuts {
         let input = leading
             .iter()
             .fold(input, |input, step| with_input(step, input));
+
         if merging.is_empty() {
             return input;
         }
@@ -361,12 +367,14 @@ impl Shortcuts {
             }
             _ => false,
         };
+
         let ends_in_range = steps.len() > 1 && stream.operation::<WholeRange>().is_some();
         let checked_steps =
             steps.len() + usize::from(splits_by_time) - 1 - usize::from(ends_in_range);
         if checked_steps > 0 && self.writing.contains(&stream.id()) {
             return self.replacement(stream);
         }
+
         let is_storage_group = steps.len() == 1 && steps[0].operation::<DeferredMerge>().is_some();
         let concat: Concat = if is_storage_group {
             concat_series
@@ -382,6 +390,7 @@ impl Shortcuts {
             condenser,
             fallback: stream.clone(),
         };
+
         let merged = stream.replaced(Arc::new(operation), inputs);
         if splits_by_time {
             with_input(stream, merged)

@@ -322,6 +322,7 @@ impl<'a> Resolver<'a> {
     /// Resolves a call. If it names a built-in function, the names of its arguments are checked now.
     fn invocation(&mut self, call: &ast::Call, is_piped: bool) -> Result<Invocation> {
         let callee = self.callee(&call.callee)?;
+
         let named = self
             .names
             .function(&call.callee)
@@ -336,6 +337,7 @@ impl<'a> Resolver<'a> {
                     )?;
                 }
             }
+
             let is_given = |name: &str| {
                 call.arguments
                     .iter()
@@ -356,6 +358,7 @@ impl<'a> Resolver<'a> {
                 )?;
             }
         }
+
         let span = self.names.error_span(call.span);
         let arguments = call.arguments.iter().map(|ast::Property { name, value }| {
             Ok((

@@ -46,6 +46,7 @@ impl IndexScan {
                 Some(key) => run.storage.tag_values(&self.read, key),
             };
         }
+
         let scan = Scan {
             aggregate: Some(
                 Aggregate::whole(AggregateFunction::Any)
@@ -53,6 +54,7 @@ impl IndexScan {
             ),
             ..Scan::new(0, self.read.clone())
         };
+
         let mut names = BTreeSet::new();
         let mut reservation = Reservation::new();
         for series in scan.series(&self.read, run)?.0 {

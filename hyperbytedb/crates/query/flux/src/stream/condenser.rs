@@ -192,6 +192,7 @@ impl Condenser {
             },
             Self::Columns => vec![0],
         };
+
         rows.sort_unstable();
         table.clone().select(&rows)
     }
@@ -224,6 +225,7 @@ fn reduced(
     if ranges.len() == table.rows {
         return Ok(table.clone());
     }
+
     let needed = reduce.operands(table, order.as_deref())?;
     let original = |row: Row| order.as_ref().map_or(row, |order| order[row as usize]);
     if reduce.reducer.is_additive() {
@@ -238,6 +240,7 @@ fn reduced(
             .for_each(|column| condensed.put(column));
         return Ok(condensed);
     }
+
     let mut rows = Vec::new();
     let reducers = match reduce.reducer {
         Reducer::Spread => vec![Reducer::Min, Reducer::Max],
@@ -254,6 +257,7 @@ fn reduced(
                 .map(original),
         );
     }
+
     rows.sort_unstable();
     rows.dedup();
     table.take(&rows)

@@ -177,6 +177,7 @@ impl<'a> FusedRun<'a, '_> {
         {
             return Ok(());
         }
+
         let plan = self.plan;
         let Some(step) = plan.steps.get(step_index) else {
             table
@@ -193,6 +194,7 @@ impl<'a> FusedRun<'a, '_> {
                 .push_after(table, earlier_keys)
                 .map_err(|error| error.in_call(last.function, last.span));
         };
+
         // An empty table gets a key of its own from `group`, which it would not if it were merged with others. Without
         // columns, it has the empty key either way.
         let is_last = step_index + 1 == plan.steps.len();
@@ -204,6 +206,7 @@ impl<'a> FusedRun<'a, '_> {
             self.has_diverged = true;
             return Ok(());
         }
+
         let parts = step.operation.open(Input {
             run: self.run,
             tables: Box::new(std::iter::once(Ok(table))),
@@ -220,6 +223,7 @@ impl<'a> FusedRun<'a, '_> {
                 }
                 part => part?,
             };
+
             let is_ordered = !is_last && !plan.condenser.ignores_order();
             let key = (is_ordered || step_index < plan.checked_steps)
                 .then(|| GroupKey::from_table(&part));
@@ -228,6 +232,7 @@ impl<'a> FusedRun<'a, '_> {
             {
                 self.check_columns(step_index, key, &mut part)?;
             }
+
             if !is_last {
                 self.keys.extend(key);
             }

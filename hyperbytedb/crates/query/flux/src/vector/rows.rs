@@ -31,6 +31,7 @@ impl RowClasses {
             .iter()
             .filter(|column| column.constant().is_none())
             .collect();
+
         let state = foldhash::fast::RandomState::default();
         let hash = |row: usize| {
             let mut hasher = state.build_hasher();
@@ -44,6 +45,7 @@ impl RowClasses {
                 .iter()
                 .all(|column| column.cell(left) == column.cell(right))
         };
+
         let mut memory = Reservation::with_bytes(rows * size_of::<Row>())?;
         let mut seen: HashTable<Row> = HashTable::new();
         let mut class_ids: Vec<Row> = Vec::with_capacity(rows);
@@ -53,12 +55,14 @@ impl RowClasses {
             .map(|column| column.longest_string() >> 10)
             .sum::<usize>();
         let mut unchecked = 0;
+
         for row in 0..rows {
             unchecked += row_cost;
             if unchecked >= CHECK_ROWS {
                 unchecked = 0;
                 budget.check()?;
             }
+
             let class = match class_ids.last() {
                 Some(&previous) if same(row - 1, row) => previous,
                 _ => {
@@ -71,6 +75,7 @@ impl RowClasses {
                     *entry.or_insert(first_rows.len() as Row).get()
                 }
             };
+
             if class as usize == first_rows.len() {
                 if first_rows.len() == first_rows.capacity() {
                     // The list and the hash table double.
@@ -80,6 +85,7 @@ impl RowClasses {
             }
             class_ids.push(class);
         }
+
         Ok(Self {
             class_ids,
             first_rows,

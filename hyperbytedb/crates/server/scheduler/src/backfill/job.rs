@@ -84,7 +84,9 @@ impl BackfillJob {
             progress: backfill.progress,
         };
         let saved = backfills::apply_step(database, query, step, &context.changes);
-        saved.inspect_err(|error| tracing::warn!(database, query, %error, "cannot save the progress of a backfill")).is_ok()
+        saved
+            .inspect_err(|error| tracing::warn!(database, query, %error, "cannot save the progress of a backfill"))
+            .is_ok()
     }
 }
 
@@ -237,6 +239,7 @@ impl Job for BackfillJob {
                     .map(|failure| failure.message)
                     .or(step.skip_reason);
                 progress.rejection = progress.rejection.take().or(rejection);
+
                 let end = progress.times.map_or(progress.done_ns, |(_, end)| end);
                 progress.done_ns = step.times.map_or(end, |times| times.end);
                 if progress.done_ns >= end {
@@ -257,6 +260,7 @@ impl Job for BackfillJob {
                 RunVerdict::Retry
             }
         };
+
         // A step whose progress is lost is repeated, which writes the same points again.
         if self.save_progress(backfill, context) {
             verdict

@@ -44,6 +44,7 @@ pub fn prepare(
     let now = engine.now_ns();
     let schedule = &definition.schedule;
     let sources = SourceTables::new(definition, engine);
+
     let progress = &mut backfill.progress;
     let is_first_step = progress.times.is_none();
     let (_, end) = *progress.times.get_or_insert_with(|| {
@@ -53,6 +54,7 @@ pub fn prepare(
     });
     // Align the range, because older releases recorded progress times that are not on interval boundaries.
     let remaining = schedule.interval_start(progress.done_ns)..schedule.interval_start(end);
+
     let retention = SourceRetention::new(definition, engine);
     // Skip results that would expire while the step runs, because the target would reject them.
     let writable_from =
@@ -60,6 +62,7 @@ pub fn prepare(
     let readable_from = schedule.first_complete_from(retention.retained_since);
     let writable_from = schedule.first_start_from(writable_from);
     let allowed_from = readable_from.max(writable_from);
+
     let next_point = |time| sources.next_time(time);
     let step_from = |from| next_step(schedule, &remaining, from, next_point, interval_count);
     let Some(mut times) = step_from(allowed_from) else {
@@ -75,6 +78,7 @@ pub fn prepare(
         progress.times = Some((writable_from, end));
         progress.done_ns = writable_from;
     }
+
     let intact_from = schedule.first_complete_from(retention.expired_before);
     let (ranges, skip_reason) = if times.start < intact_from {
         // These intervals may have lost source points to expiry. Compute only those that have no result yet, so that a
@@ -95,6 +99,7 @@ pub fn prepare(
             .max(intact_from);
         (std::iter::once(from..times.end).collect(), None)
     };
+
     let parts = ranges
         .into_iter()
         .flat_map(|times| sources.split_by_types(schedule, times));

@@ -234,7 +234,9 @@ impl TaskJob {
             runs: vec![run],
         };
         let saved = apply(self.id, change, &context.engine, &context.changes);
-        saved.inspect_err(|error| tracing::warn!(%task, %error, "cannot save the run of a task; it will be repeated")).is_ok()
+        saved
+            .inspect_err(|error| tracing::warn!(%task, %error, "cannot save the run of a task; it will be repeated"))
+            .is_ok()
     }
 }
 
@@ -283,11 +285,13 @@ impl Job for TaskJob {
         let Some((completed_ns, is_active, has_failed, changed)) = stored else {
             return false;
         };
+
         if let Some(task) = &changed {
             self.load_revision(task, now_ns);
             // The change may have removed the cause of the failures, so a retry is due at once.
             attempts.record(RunVerdict::Advance);
         }
+
         if self
             .progress
             .is_none_or(|progress| progress.completed_ns != completed_ns)
@@ -300,6 +304,7 @@ impl Job for TaskJob {
             });
             self.latest_started_ns = self.latest_started_ns.max(completed_ns);
         }
+
         self.is_failing = is_active && (has_failed || self.times.is_none());
         changed.is_some()
     }
@@ -417,6 +422,7 @@ impl Job for TaskJob {
         {
             repeating.after_ns = due_ns;
         }
+
         let Some(Execution {
             mut footprint,
             result,
@@ -424,6 +430,7 @@ impl Job for TaskJob {
         else {
             return RunVerdict::Advance;
         };
+
         let mut record = FinishedRun {
             id: auth::generate_id().0,
             scheduled_for_ns: run.scheduled_for_ns,
@@ -435,6 +442,7 @@ impl Job for TaskJob {
                 failure.message[..failure.message.floor_char_boundary(MAX_ERROR_BYTES)].to_string()
             }),
         };
+
         let writes = std::mem::take(&mut footprint.writes);
         match &run.cause {
             // The retry skips the same runs.
@@ -450,6 +458,7 @@ impl Job for TaskJob {
                 .report_writes::<Self>(writes.into_iter(), due_ns),
         }
         self.footprint = record.error.is_none().then_some(footprint);
+
         let completes = matches!(run.cause, RunCause::Schedule { .. }) && !is_retried;
         self.is_unsaved = !self.save(record, completes, context);
         match run.cause {

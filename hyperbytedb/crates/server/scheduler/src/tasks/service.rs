@@ -208,6 +208,7 @@ impl TaskService {
         let is_only_script =
             patch.flux.is_some() && patch.is_active.is_none() && patch.description.is_none();
         let takes_over = patch.takes_over || new_script.is_some();
+
         let mut task = TaskDefinition {
             flux: new_script.unwrap_or(&old.flux).clone(),
             description: patch.description.unwrap_or_else(|| old.description.clone()),
@@ -217,11 +218,13 @@ impl TaskService {
         if patch.option != OptionPatch::default() {
             task.flux = patch.option.apply(&task.flux).map_err(ScriptError::from)?;
         }
+
         let needs_rights = takes_over || is_only_script || task.flux != old.flux;
         // It must be possible to describe and to turn off a task that cannot run.
         if !needs_rights && (old.is_active || !task.is_active) {
             return Ok(task);
         }
+
         let (option, buckets) = task_script::check(&task.flux, self.engine.now_ns())?;
         let client = identity.task_owner().ok_or(TaskError::NoOwner)?;
         if takes_over || needs_rights && client == old.owner {
@@ -236,6 +239,7 @@ impl TaskService {
         } else if needs_rights {
             self.check_editor(identity, &old.flux, &buckets)?;
         }
+
         Ok(TaskDefinition {
             name: option.name,
             schedule: option.schedule,

@@ -124,6 +124,7 @@ impl JoinTables {
         let matches = JoinIndex::new(&sides, left.rows)?;
         let mut reservation = matches.reserve_pairs()?;
         reservation.add(4 * size_of::<Row>() * (left.rows + right.rows))?;
+
         let mut pairs: (Vec<Row>, Vec<Row>) = Default::default();
         for MatchingRows {
             left: lefts,
@@ -155,10 +156,12 @@ impl JoinTables {
         if pairs.0.is_empty() {
             return Ok(None);
         }
+
         let mut joined = function.records(&[
             RowSource::new(self.parameters[0], &left.take(&pairs.0)?),
             RowSource::new(self.parameters[1], &right.take(&pairs.1)?),
         ])?;
+
         let indexes = joined.column_indexes();
         for key in left.key_columns() {
             let is_kept = |column: &Column| {
@@ -174,6 +177,7 @@ impl JoinTables {
                 )));
             }
         }
+
         joined.put_all(left.key_columns().cloned());
         Ok(Some(joined))
     }
@@ -199,6 +203,7 @@ impl Operation for JoinTables {
                 "cannot join on an empty table: the {side} stream has no tables"
             )));
         };
+
         // Only regular expressions and functions have interior state, and no key holds one.
         #[allow(clippy::mutable_key_type)]
         let mut pairs: BTreeMap<GroupKey, [Option<&Table>; 2]> = BTreeMap::new();
@@ -207,6 +212,7 @@ impl Operation for JoinTables {
                 pairs.entry(GroupKey::from_table(table)).or_default()[side] = Some(table)
             });
         }
+
         let function = RowFunction::new(&self.build, run);
         let mut merger = Merger::new(run);
         for pair in pairs.into_values() {

@@ -42,6 +42,7 @@ pub(super) fn with_aggregate(
             _ => return scan.clone(),
         }
     }
+
     let aggregate = storage_function(&requirement.condenser, keeps_time).map(|function| {
         let can_combine = is_additive || function == AggregateFunction::Any;
         let tags = if can_combine {
@@ -61,6 +62,7 @@ pub(super) fn with_aggregate(
             ..Aggregate::whole(function).by_tags(tags)
         }
     });
+
     let key_only = is_additive && steps.is_empty() && aggregate.is_some();
     Scan {
         aggregate,
@@ -78,6 +80,7 @@ fn storage_function(condenser: &Condenser, keeps_time: bool) -> Option<Aggregate
         (..=MAX_PUSHED_ROWS, true) => Some(AggregateFunction::Tail(count)),
         _ => None,
     };
+
     match condenser {
         Condenser::Reduce(Reduce { reducer, column }, _) => match (reducer, &**column) {
             // Any column has a value in all rows of a series or in none.
