@@ -140,6 +140,7 @@ fn number(text: &str) -> std::result::Result<(TokenKind, usize), &'static str> {
             .ok_or("the integer does not fit in 64 bits")?;
         (TokenKind::Int(value), digits.len())
     };
+
     // Statements have no separator, so `1e3` or `1.5h` would otherwise be two of them, and fail for an obscure reason.
     let attached = leading_word(&text[length..]);
     if attached.is_empty() || KEYWORDS.contains(&attached) {

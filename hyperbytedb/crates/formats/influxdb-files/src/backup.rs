@@ -133,6 +133,7 @@ impl BackupContents {
         let mut shards = Vec::new();
         let mut incomplete = HashSet::new();
         let mut omitted = BTreeSet::new();
+
         for policy_shards in live.chunk_by(|a, b| a.policy_key() == b.policy_key()) {
             let ids = policy_shards.iter().map(|shard| shard.id);
             let activity = PolicyActivity {
@@ -158,12 +159,14 @@ impl BackupContents {
                         (0, ShardLocation::Missing(path.to_path_buf()))
                     }
                 };
+
                 if !is_complete {
                     incomplete.insert((shard.database.clone(), shard.policy.clone()));
                 }
                 shards.push(Shard::new(shard, bytes, location));
             }
         }
+
         if !omitted.is_empty() {
             let names = Vec::from_iter(omitted).join(", ");
             self.warnings.push(format!(

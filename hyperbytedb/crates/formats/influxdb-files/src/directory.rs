@@ -91,17 +91,20 @@ fn find_shards(
             }
         }
     }
+
     // A directory is modified when an entry is added to it or removed.
     for mut parent in policy_shards.first().map(directories).into_iter().flatten() {
         parent.pop();
         let changed_at = metadata(&parent)?.map_or(i64::MAX, |parent| modified_at(&parent));
         shards_changed_at = shards_changed_at.max(changed_at);
     }
+
     let activity = PolicyActivity {
         meta_changed_at,
         shards_changed_at,
         last_written_id: written_ids.iter().max().copied(),
     };
+
     let mut shards = Vec::new();
     for shard in policy_shards.iter().filter(|shard| !shard.is_deleted) {
         let [data, wal] = directories(shard);
@@ -109,6 +112,7 @@ fn find_shards(
         let files = files
             .iter()
             .filter(|file| file.has_extension("tsm") || file.has_extension("wal"));
+
         let location = if written_ids.contains(&shard.id) {
             ShardLocation::Directories { data, wal }
         } else if was_never_written(shard, activity) {

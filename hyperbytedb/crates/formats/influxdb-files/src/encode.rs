@@ -108,6 +108,7 @@ pub fn floats(values: &[f64]) -> Vec<u8> {
     let mut write = |value: u64, count: u32| {
         bits.extend((0..count).rev().map(|bit| value >> bit & 1 == 1));
     };
+
     let end_marker = 0x7ff8_0000_0000_0001;
     let mut words = values
         .iter()
@@ -115,6 +116,7 @@ pub fn floats(values: &[f64]) -> Vec<u8> {
         .chain([end_marker]);
     let mut previous = words.next().expect("a value");
     write(previous, 64);
+
     let mut window = None;
     for value in words {
         let xor = value ^ std::mem::replace(&mut previous, value);
@@ -122,6 +124,7 @@ pub fn floats(values: &[f64]) -> Vec<u8> {
             write(0, 1);
             continue;
         }
+
         let leading = xor.leading_zeros() & 31;
         let trailing = xor.trailing_zeros();
         match window {
@@ -144,6 +147,7 @@ pub fn floats(values: &[f64]) -> Vec<u8> {
             }
         }
     }
+
     let byte = |bits: &[bool]| {
         let indexed_bits = bits.iter().enumerate();
         indexed_bits

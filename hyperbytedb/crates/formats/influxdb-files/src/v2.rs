@@ -235,6 +235,7 @@ impl Dataset {
         let mut stored: HashMap<String, Vec<RetentionPolicy>> = stored
             .map(|database| (database.name, database.policies))
             .collect();
+
         let mut databases = BTreeMap::new();
         let mut names = HashMap::new();
         for (bucket, database, policy) in places {
@@ -247,6 +248,7 @@ impl Dataset {
                 policies: Vec::new(),
                 continuous_queries: Vec::new(),
             });
+
             entry.policies.push(RetentionPolicy {
                 name: policy.clone(),
                 duration: bucket.retention_ns,
@@ -258,7 +260,9 @@ impl Dataset {
             });
             names.insert(id, (database.clone(), policy.clone()));
         }
+
         self.schema.databases = databases.into_values().collect();
+
         self.shards.retain_mut(|shard| {
             let Some(place) = names.get(&shard.database) else {
                 return false;
@@ -266,6 +270,7 @@ impl Dataset {
             (shard.database, shard.policy) = place.clone();
             true
         });
+
         let incomplete = self.incomplete_policies.iter();
         self.incomplete_policies = incomplete
             .filter_map(|(id, _)| names.get(id).cloned())

@@ -186,6 +186,7 @@ impl CollectdParser {
         if list.security_level < self.security_level {
             return Err(ListError::SecurityLevelTooLow);
         }
+
         let names = list.identifier;
         let plugin = check_name("plugin", names.plugin)?;
         let type_name = check_name("type", names.type_name)?;
@@ -198,8 +199,10 @@ impl CollectdParser {
             ("type_instance", type_instance),
         ];
         tags.retain(|(_, value)| !value.is_empty());
+
         let time_ns = list.time_ns.map_or(Ok(now_ns), i64::try_from);
         let time_ns = time_ns.map_err(|_| PointError::TimeOutOfRange)?;
+
         let sources = self.types.sources(type_name);
         let sources = sources.ok_or_else(|| ListError::UnknownType(excerpt(names.type_name)))?;
         if sources.len() != list.values.len() {
@@ -209,6 +212,7 @@ impl CollectdParser {
                 declared: sources.len(),
             });
         }
+
         let fields: Vec<(&str, f64)> = (sources.iter().zip(&list.values))
             .filter_map(|(source, value)| Some((source.name.as_str(), source.kind.cast(*value)?)))
             .collect();

@@ -236,6 +236,7 @@ fn plan_update(
     let database = &bucket.database.name;
     let policy = &bucket.policy.name;
     let mut changes = Vec::new();
+
     let mut options = body_options(body)?;
     if !bucket.policy.matches(&options) {
         // A shard group must not outlast the retention period. With 0, the server chooses a new duration.
@@ -251,10 +252,12 @@ fn plan_update(
             policy: options,
         });
     }
+
     let new_name = non_empty(body.name.as_ref()).filter(|name| *name != bucket.name());
     let new_database = new_name
         .map(|name| check_rename(bucket, name, schema, now_ns))
         .transpose()?;
+
     let label = BucketLabel {
         id: bucket.id(),
         has_plain_name: new_name.map_or(bucket.has_plain_name(), |name| !name.contains('/')),
@@ -275,6 +278,7 @@ fn plan_update(
             },
         ));
     }
+
     Ok(UpdatePlan {
         pin: schema.pin(database),
         changes,

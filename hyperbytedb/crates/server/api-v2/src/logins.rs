@@ -152,11 +152,14 @@ fn resolve(body: &AuthorizationBody, creator: &Identity, schema: &Schema) -> Res
         let message = "only an admin, or an admin's token, may create a login for 1.x clients";
         return Err(ApiError::new(ErrorCode::Unauthorized, message));
     }
+
     check_organization(&schema.organization, non_empty(body.org_id.as_ref()))?;
     check_length("description", body.description.as_ref())?;
+
     let owner = non_empty(body.user_id.as_ref()).map_or(Ok(requester.id()), parse_id)?;
     require_owner(creator, Action::Write, owner)?;
     schema.user_by_id(owner).ok_or(StorageError::UserNotFound)?;
+
     let permissions = body.permissions.iter().flatten().take(MAX_PERMISSIONS + 1);
     let permissions = permissions.map(|permission| grant(permission, creator, schema));
     let permissions: Vec<Permission> = permissions.collect::<Result<_>>()?;
@@ -167,6 +170,7 @@ fn resolve(body: &AuthorizationBody, creator: &Identity, schema: &Schema) -> Res
             format!("a login needs permissions, at most {MAX_PERMISSIONS}, each for one bucket");
         return Err(ApiError::invalid(message));
     }
+
     let name = users::valid_name("token", body.token.as_ref())?;
     if schema.user_by_login_name(name).is_some() {
         let message = format!("authorization with username {name:?} already exists");
@@ -180,6 +184,7 @@ fn resolve(body: &AuthorizationBody, creator: &Identity, schema: &Schema) -> Res
         );
         return Err(ApiError::new(ErrorCode::Conflict, message));
     }
+
     Ok(V1Login {
         name: name.to_string(),
         owner,

@@ -17,6 +17,7 @@ pub(crate) fn grant(
     let resource = &wanted.resource;
     let organization = non_empty(resource.org_id.as_ref()).or(non_empty(resource.org.as_ref()));
     check_organization(&schema.organization, organization)?;
+
     let not_found =
         |name: &str| ApiError::new(ErrorCode::NotFound, format!("bucket {name:?} not found"));
     let is_bucket = resource.kind == ResourceType::Buckets;
@@ -35,6 +36,7 @@ pub(crate) fn grant(
         }
         (None, None) => None,
     };
+
     let permission = Permission {
         action,
         resource: resource.kind,
@@ -44,6 +46,7 @@ pub(crate) fn grant(
             (None, None) => PermissionScope::All,
         },
     };
+
     require_right_to_grant(grantor, &permission)?;
     match id {
         Some(id) if is_bucket && schema.bucket_by_id(id).is_none() => {

@@ -50,12 +50,14 @@ fn apply_body(
             "localBucketID cannot be changed: create another replication",
         ));
     }
+
     definition.remote =
         optional_id("remoteID", body.remote_id.as_ref())?.unwrap_or(definition.remote);
     definition.remote_bucket = remote_bucket(&body)?.unwrap_or(definition.remote_bucket);
     definition.drops_refused = body
         .drop_non_retryable_data
         .unwrap_or(definition.drops_refused);
+
     definition.queue_bytes_max = body
         .max_queue_size_bytes
         .unwrap_or(definition.queue_bytes_max);
@@ -64,6 +66,7 @@ fn apply_body(
             "maxQueueSizeBytes must be at least {MIN_QUEUE_BYTES}"
         )));
     }
+
     definition.age_ns_max = match body.max_age_seconds {
         None => definition.age_ns_max,
         Some(0) => DEFAULT_AGE_SECONDS * SECOND_NS,
@@ -75,6 +78,7 @@ fn apply_body(
             )));
         }
     };
+
     set_text(&mut definition.name, "name", body.name)?;
     set_text(&mut definition.description, "description", body.description)?;
     check_name(&definition.name)?;

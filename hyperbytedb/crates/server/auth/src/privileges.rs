@@ -25,6 +25,7 @@ pub fn required_privileges(statement: &Statement, database: &str) -> Vec<Require
         add_read_privileges(sources, &resolve(name), &mut required);
         required
     };
+
     match statement {
         Statement::Select(select) | Statement::Explain { select, .. } => {
             let mut required = Vec::new();

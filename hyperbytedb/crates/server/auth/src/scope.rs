@@ -232,6 +232,7 @@ impl<'a> ScopeBuilder<'a> {
             self.scope.databases.insert(database.to_string());
             return Ok(unchanged());
         }
+
         let everything = [Source::Measurement(Measurement {
             name: MeasurementName::Regex("^".to_string()),
             ..Measurement::default()
@@ -241,12 +242,14 @@ impl<'a> ScopeBuilder<'a> {
         } else {
             &delete.sources
         };
+
         let denied = || (Action::Write, database.to_string());
         let mut deletes = Vec::new();
         for source in sources {
             let Source::Measurement(source) = source else {
                 return Err(denied());
             };
+
             let mut policies = self.policies(database);
             policies.retain(|(name, _)| {
                 source
@@ -257,6 +260,7 @@ impl<'a> ScopeBuilder<'a> {
             if policies.is_empty() && !self.identity.can_write(database) {
                 return Err(denied());
             }
+
             for (_, bucket) in policies {
                 if !self.identity.can_use_bucket(Action::Write, &bucket) {
                     return Err(denied());

@@ -238,9 +238,12 @@ impl FirstStart {
         } else if self.is_empty() {
             return Ok(engine.finish_first_start()?);
         }
+
+        // If this start is interrupted, the file tells the next one to undo it.
         File::create(&attempt_file)
             .and_then(|_| File::open(meta_dir)?.sync_all())
             .map_err(FirstStartError::io(&attempt_file))?;
+
         let credentials = match &self.v2_setup {
             Some(setup) => {
                 let changes = SchemaChanger::new(engine.clone(), None);
@@ -249,6 +252,7 @@ impl FirstStart {
             }
             None => self.credentials,
         };
+
         let mut runner = ScriptRunner::new(&credentials, script_port);
         for step in &self.steps {
             match step {
@@ -260,6 +264,7 @@ impl FirstStart {
                 SetupStep::InfluxScript { path, input } => runner.run_influx(path, input).await?,
             }
         }
+
         runner.finish().await;
         engine.finish_first_start()?;
         // The file has no meaning once the catalog is no longer new.

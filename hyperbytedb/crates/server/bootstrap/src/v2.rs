@@ -40,6 +40,7 @@ impl V2Setup {
         };
         let required =
             |name, value: Option<String>| value.ok_or_else(|| invalid(name, "must be set"));
+
         match plain("MODE").as_deref() {
             None => return Ok(None),
             Some("setup") => {}
@@ -49,6 +50,7 @@ impl V2Setup {
             }
             Some(_) => return Err(invalid("MODE", "must be `setup`")),
         }
+
         let duration_ns = match plain("RETENTION").as_deref() {
             None | Some("0") => Some(0),
             Some(text) => influxql::parse_duration(text).ok().filter(|ns| *ns >= 0),
@@ -60,6 +62,7 @@ impl V2Setup {
             ..PolicyChange::default()
         };
         let bucket = new_bucket(&required("BUCKET", plain("BUCKET"))?, options);
+
         Ok(Some(Self {
             user: required("USERNAME", secret("USERNAME")?)?,
             password: required("PASSWORD", secret("PASSWORD")?)?,
@@ -102,12 +105,14 @@ impl V2Setup {
             bucket: self.bucket.clone(),
             token: self.token.clone(),
         };
+
         let owned_engine = engine.clone();
         let changes = changes.clone();
         let task = tokio::task::spawn_blocking(move || set_up(setup, &owned_engine, &changes));
         let outcome = task.await;
         let outcome = outcome.map_err(|error| ReplicationError::Rejected(error.to_string()))??;
         tracing::info!("first start: created the admin, the operator token and the bucket");
+
         if let Some((path, name)) = &self.client_config
             && let Err(error) = self.save_client_config(path, name, &outcome.token)
         {
@@ -117,10 +122,12 @@ impl V2Setup {
             // Only its hash is stored, and the configs file of `influx` is often lost with the container.
             tracing::warn!("{INIT_PREFIX}ADMIN_TOKEN:{}", outcome.token);
         }
+
         let (organization_id, user_id) = engine.with_schema(|schema| {
             let user = schema.user(&self.user).ok();
             (schema.organization.id(), user.map(storage::User::id))
         });
+
         let mut credentials = Credentials::default();
         for (name, id) in [
             ("USER_ID", user_id),
@@ -130,6 +137,7 @@ impl V2Setup {
             let id = id.map(|id| id.to_string()).unwrap_or_default();
             credentials.add(&format!("{INIT_PREFIX}{name}"), &id);
         }
+
         credentials.add("INFLUX_TOKEN", &outcome.token);
         credentials.add("INFLUX_ORG", &self.organization);
         credentials.add("INFLUX_USERNAME", &self.user);

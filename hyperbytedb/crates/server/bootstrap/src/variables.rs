@@ -39,6 +39,7 @@ pub(super) fn read(
     let mut push = |variable: &str, text: String| {
         sources.push((format!("INFLUXDB_{variable}"), text));
     };
+
     if let Some(database) = &database {
         let policy = get_variable("DB_RETENTION_POLICY").unwrap_or_default();
         let variable = if policy.is_empty() {
@@ -48,23 +49,27 @@ pub(super) fn read(
         };
         push(variable, format!("CREATE DATABASE {database} {policy}"));
     }
+
     if !with_users {
         return Ok((sources, credentials));
     }
     let Some(admin) = get_variable("ADMIN_USER") else {
         return Ok((sources, credentials));
     };
+
     let password = read_password("ADMIN_PASSWORD", get_variable, missing_password)?;
     credentials.add("INFLUXDB_ADMIN_PASSWORD", &password);
     // The `influx` program logs in with these two.
     credentials.add("INFLUX_USERNAME", &admin);
     credentials.add("INFLUX_PASSWORD", &password);
+
     let admin = quote_ident(&admin);
     let secret = quote_string(&password);
     push(
         "ADMIN_USER",
         format!("CREATE USER {admin} WITH PASSWORD {secret} WITH ALL PRIVILEGES"),
     );
+
     for (variable, privilege) in USERS {
         let Some(user) = get_variable(variable).map(|name| quote_ident(&name)) else {
             continue;
@@ -75,6 +80,7 @@ pub(super) fn read(
             missing_password,
         )?;
         credentials.add(&format!("INFLUXDB_{variable}_PASSWORD"), &password);
+
         let secret = quote_string(&password);
         push(
             variable,

@@ -174,6 +174,7 @@ impl Source for NodeSource {
         let name = storage_name(name);
         let table = self.engine.with_schema(|schema| find_table(schema, &name));
         let (table, identity) = table.ok_or(IcebergError::MeasurementChanged)?;
+
         let day_view = self.view_day(&name, &table, day)?;
         let first_ns = Some(day_view.view.time.first).filter(|ns| *ns > day_span(day).first);
         sink.begin(DayHeader {
@@ -182,12 +183,14 @@ impl Source for NodeSource {
             fingerprint: day_view.fingerprint,
             expired_before_ns: first_ns.unwrap_or(i64::MIN),
         })?;
+
         let columns = day_view.columns.into_iter();
         let columns: Vec<TableColumn> = columns.map(|column| column.source).collect();
         let ranges = [TableRange {
             time: day_span(day),
             series: None,
         }];
+
         let context = self.scan_context();
         let mut written = Ok(());
         let scanned = scan_table(
@@ -205,6 +208,7 @@ impl Source for NodeSource {
                 written.is_ok()
             },
         );
+
         match scanned {
             Ok(()) => written,
             Err(QueryError::Killed) => Err(IcebergError::Cancelled),

@@ -160,7 +160,10 @@ impl Batcher {
         let listener = &self.statistics;
         listener.points_dropped.add(points);
         if points > 0 && self.overflow_warnings.is_due() {
-            tracing::warn!(%listener, "dropping points, because storage is behind; raise batch_pending to absorb bursts");
+            tracing::warn!(
+                %listener,
+                "dropping points, because storage is behind; raise batch_pending to absorb bursts"
+            );
         }
     }
 

@@ -26,6 +26,7 @@ pub fn plan(
         name: name.clone(),
         ..SourceDatabase::default()
     });
+
     for source in request.databases.iter().cloned().chain(removed) {
         let Some(record) = migration.databases.get(&source.name) else {
             continue;
@@ -34,11 +35,13 @@ pub fn plan(
         let Some(link) = link.filter(|link| !is_older(as_of_ns, link.schema_as_of_ns)) else {
             continue;
         };
+
         let Some(database) = schema.databases.get(&source.name) else {
             plan.changes
                 .extend((!link.is_removed).then(|| create_database(&source, record)));
             continue;
         };
+
         let planner = DatabasePlanner {
             schema,
             request,
@@ -175,12 +178,14 @@ impl DatabasePlanner<'_> {
             policy.shard_duration_ns = policy.shard_duration_ns.map(|shard| shard.min(duration));
         }
         let desired = Policy::new(name, &policy, Version::ZERO)?;
+
         let existing = self
             .database
             .policies
             .iter()
             .find(|policy| policy.name == name);
         let name = name.to_string();
+
         match (existing, record.ownership) {
             (_, Ownership::Dropped) => {}
             (None, _) => plan.changes.push(SchemaChange::CreatePolicy { database, name, policy }),

@@ -75,6 +75,7 @@ impl MigrationService {
     /// When applying the source would undo the work of an earlier run, or a change is refused.
     pub fn sync(&self, request: &SyncRequest) -> Result<SyncResponse, ReplicationError> {
         self.schema_changer.catch_up_for_change()?;
+
         let requested_ns = if request.is_forced {
             None
         } else {
@@ -84,6 +85,7 @@ impl MigrationService {
         self.engine
             .with_schema(|schema| source::check(schema, request, as_of_ns))
             .map_err(|error| ReplicationError::Rejected(error.to_string()))?;
+
         let was_open = self
             .engine
             .with_schema(|schema| schema.open_migration().is_ok());
@@ -95,6 +97,7 @@ impl MigrationService {
                 .engine
                 .with_schema(|schema| source::is_last_server(schema, request)),
         })?;
+
         let mut run = None;
         if request.is_run {
             self.apply_step(MigrationStep::BeginRun { as_of_ns })?;
@@ -102,6 +105,7 @@ impl MigrationService {
                 .engine
                 .with_schema(|schema| schema.open_migration().map(|open| open.last_run))?;
         }
+
         let links = self
             .engine
             .with_schema(|schema| source_links(schema, request, as_of_ns, run))?;
@@ -111,6 +115,7 @@ impl MigrationService {
         if request.users.is_some() {
             self.apply_step(MigrationStep::SyncUsers { as_of_ns })?;
         }
+
         let mut plan = self.converge(|schema, has_client_points| {
             let mut plan = databases::plan(schema, request, as_of_ns, has_client_points)?;
             if plan.changes.is_empty()
@@ -123,12 +128,14 @@ impl MigrationService {
             }
             Ok(plan)
         })?;
+
         plan.notes.extend(undelivered.flatten().map(|nodes| {
             format!(
                 "points that were written to {nodes} may not have arrived here yet: run `hyperbytedb migrate verify` \
                  when `hyperbytedb cluster status --wait-equal` succeeds"
             )
         }));
+
         Ok(SyncResponse {
             run,
             notes: plan.notes,
@@ -275,17 +282,20 @@ fn source_links(
     run: Option<Version>,
 ) -> Result<Vec<(String, SourceLink)>, StorageError> {
     let migration = schema.open_migration()?;
+
     let present = request
         .databases
         .iter()
         .map(|database| (&database.name, Some(database)));
     let removed = request.removed_databases.iter().map(|name| (name, None));
+
     let links = present.chain(removed).filter_map(|(name, source)| {
         let existing = migration
             .databases
             .get(name)
             .and_then(|database| database.link.clone());
         let mut link = existing.or_else(|| source.map(|_| SourceLink::default()))?;
+
         if !is_older(as_of_ns, link.schema_as_of_ns) {
             link.schema_as_of_ns = link.schema_as_of_ns.max(as_of_ns);
             link.is_removed = source.is_none();
@@ -295,10 +305,12 @@ fn source_links(
                 link.queries.clone_from(queries);
             }
         }
+
         if let Some(source) = source {
             link.source_name.clone_from(&source.source_name);
         }
         link.was_fully_selected |= !request.is_partial;
+
         if let Some(version) = run {
             link.run = Some(RunRecord {
                 version,

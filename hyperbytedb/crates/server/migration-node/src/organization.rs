@@ -93,6 +93,7 @@ impl OrganizationPlanner<'_> {
         if self.migration.is_dropped(&source.database, &source.policy) {
             return;
         }
+
         if bucket.id() == label.id {
             let is_edited = self.ownership(label.id) == Ownership::Client;
             if !is_edited && bucket.policy.bucket.as_ref() != Some(label) {
@@ -100,6 +101,7 @@ impl OrganizationPlanner<'_> {
             }
             return;
         }
+
         if self.ownership(bucket.id()) == Ownership::Unclaimed && is_referenced(schema, bucket.id())
         {
             return self.plan.problems.push(format!(
@@ -109,9 +111,11 @@ impl OrganizationPlanner<'_> {
                 label.id
             ));
         }
+
         let Some(holder) = schema.bucket_by_id(label.id) else {
             return self.label(&bucket, label.clone());
         };
+
         let is_holder = |other: &SourceBucket| {
             other.database == holder.database.name && other.policy == holder.policy.name
         };
@@ -126,6 +130,7 @@ impl OrganizationPlanner<'_> {
                 },
             );
         }
+
         self.plan.problems.push(format!(
             "bucket {:?} cannot get its id {}, which {:?} has on this node: drop that bucket and run again",
             bucket.name(),
@@ -139,16 +144,19 @@ impl OrganizationPlanner<'_> {
         let schema = self.schema;
         let existing = schema.mappings().map(|(mapping, _)| (mapping.id, mapping));
         let existing: HashMap<ResourceId, &Mapping> = existing.collect();
+
         if !is_outdated {
             let ids = source.iter().map(|mapping| mapping.id);
             for id in self.deleted_in_source(existing.keys().copied(), ids) {
                 self.push(OrganizationChange::DropMapping(id));
             }
         }
+
         // The names of a dropped mapping are free only in the next round.
         if !self.plan.changes.is_empty() {
             return;
         }
+
         for mapping in source {
             let may_change = match (existing.get(&mapping.id), self.ownership(mapping.id)) {
                 (None, Ownership::Unclaimed | Ownership::Migration) => true,
@@ -158,6 +166,7 @@ impl OrganizationPlanner<'_> {
             if !may_change || schema.bucket_by_id(mapping.bucket).is_none() {
                 continue;
             }
+
             let others = schema
                 .mappings_for_database(&mapping.database)
                 .map(|(other, _)| other);
@@ -169,6 +178,7 @@ impl OrganizationPlanner<'_> {
                 ));
                 continue;
             }
+
             let has_own_default = others
                 .iter()
                 .any(|other| other.is_default && self.ownership(other.id) != Ownership::Migration);

@@ -48,6 +48,7 @@ pub enum SourceError {
 pub fn check(schema: &Schema, request: &SyncRequest, as_of_ns: i64) -> Result<(), SourceError> {
     let open_migration = schema.open_migration().ok();
     let link = |name: &str| open_migration?.databases.get(name)?.link.as_ref();
+
     for database in &request.databases {
         let name = &database.name;
         if let Some(target) = schema
@@ -68,6 +69,7 @@ pub fn check(schema: &Schema, request: &SyncRequest, as_of_ns: i64) -> Result<()
             });
         }
     }
+
     if request.is_forced {
         return Ok(());
     }
@@ -79,11 +81,13 @@ pub fn check(schema: &Schema, request: &SyncRequest, as_of_ns: i64) -> Result<()
     {
         return Err(SourceError::OtherServer);
     }
+
     let names = request.databases.iter().map(|database| &database.name);
     for name in names.chain(&request.removed_databases) {
         if link(name).is_none() && migration.finished_databases.contains(name) {
             return Err(SourceError::Finished(name.clone()));
         }
+
         let applied_ns = link(name).and_then(|link| {
             // Other runs skip a schema that is older than the node's. The final run cannot, because it must compare it.
             let schema_ns = request.is_final.then_some(link.schema_as_of_ns);

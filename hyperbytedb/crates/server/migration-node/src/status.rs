@@ -14,6 +14,7 @@ pub fn describe(engine: &Engine, schema: &Schema, as_of_ns: i64) -> MigrationSta
         knows_organization: true,
         ..MigrationStatus::default()
     };
+
     let latest_backfills = backfills::by_query(schema);
     for database in schema.databases.values() {
         let policies = database.buckets().map(|bucket| {
@@ -28,6 +29,7 @@ pub fn describe(engine: &Engine, schema: &Schema, as_of_ns: i64) -> MigrationSta
             };
             (policy.name.clone(), status)
         });
+
         let queries = database.continuous_queries.iter().map(|query| {
             let backfill = latest_backfills.get(&(database.name.as_str(), query.name.as_str()));
             let status = QueryStatus {
@@ -36,6 +38,7 @@ pub fn describe(engine: &Engine, schema: &Schema, as_of_ns: i64) -> MigrationSta
             };
             (query.name.clone(), status)
         });
+
         let database_status = DatabaseStatus {
             created_ns: Some(database.created.time_ns()),
             policies: policies.collect(),
@@ -46,6 +49,7 @@ pub fn describe(engine: &Engine, schema: &Schema, as_of_ns: i64) -> MigrationSta
             .databases
             .insert(database.name.clone(), database_status);
     }
+
     let Some(migration) = &schema.migration else {
         return status;
     };
@@ -53,10 +57,12 @@ pub fn describe(engine: &Engine, schema: &Schema, as_of_ns: i64) -> MigrationSta
     status.closed_ns = migration.closed.map(storage::Version::time_ns);
     status.includes_users = migration.users_as_of_ns != 0;
     status.is_subscribed = schema.user(migration_protocol::COPY_USER).is_ok();
+
     for (name, record) in &migration.databases {
         let Some(link) = &record.link else {
             continue;
         };
+
         let database = status.databases.entry(name.clone()).or_default();
         let snapshot_version = migration.versions().for_snapshot(as_of_ns);
         database.source_version = Some(
@@ -68,6 +74,7 @@ pub fn describe(engine: &Engine, schema: &Schema, as_of_ns: i64) -> MigrationSta
         database.was_fully_selected = link.was_fully_selected;
         database.queries.clone_from(&link.queries);
         database.is_dropped_by_client = record.ownership == Ownership::Dropped;
+
         for (name, record) in &record.policies {
             if record.ownership == Ownership::Dropped {
                 database.policies_dropped_by_clients.insert(name.clone());

@@ -25,6 +25,7 @@ pub fn plan(
         );
         return Ok(());
     }
+
     let existing: HashMap<&str, &User> = schema
         .users
         .iter()
@@ -35,6 +36,7 @@ pub fn plan(
         let finished_ns = record.finished_as_of_ns;
         finished_ns.is_some_and(|finished_ns| is_older(as_of_ns, finished_ns))
     };
+
     // Demotions come last, after all new admins exist.
     let mut demotions = Vec::new();
     let mut logins = Vec::new();
@@ -84,12 +86,14 @@ pub fn plan(
             )),
         }
     }
+
     // A login names its owner by id, which is final only after the changes above.
     if plan.changes.is_empty() {
         for login in logins {
             sync_permissions(schema, migration, login, plan);
         }
     }
+
     let names: HashSet<&str> = source
         .iter()
         .map(|user| user.name.as_str())
@@ -111,6 +115,7 @@ pub fn plan(
             },
         )
     }));
+
     if plan.changes.is_empty() {
         demote(schema, demotions, plan);
     }

@@ -29,6 +29,7 @@ fn apply_entry(cluster: &Cluster, entry: LogEntry) -> Result<ApplyResult, Status
         .ok_or_else(|| Status::invalid_argument("Raft log entry is missing its position"))?;
     let applied_index = engine.last_applied().index;
     check_no_gap(applied_index, position.index)?;
+
     let pins = match &entry.payload {
         Some(Payload::Change(change)) => change.pins.iter().map(decode_pin).collect(),
         _ => Vec::new(),
@@ -47,6 +48,7 @@ fn apply_entry(cluster: &Cluster, entry: LogEntry) -> Result<ApplyResult, Status
                 .into());
         }
     };
+
     let dropped = dropped_name(&content);
     let raft_entry = RaftEntry {
         index: position.index,
@@ -57,6 +59,7 @@ fn apply_entry(cluster: &Cluster, entry: LogEntry) -> Result<ApplyResult, Status
         content,
         pins,
     };
+
     let outcome = engine.apply(&raft_entry).map_err(|error| {
         tracing::error!(%error, index = position.index, "cannot apply a schema change now");
         storage_status(&error)
@@ -64,6 +67,7 @@ fn apply_entry(cluster: &Cluster, entry: LogEntry) -> Result<ApplyResult, Status
     if let Some(name) = dropped {
         cluster.record_dropped(&name);
     }
+
     let (code, message) = match (rejection, outcome) {
         (Some((code, message)), _) => (code.text().to_string(), message),
         (None, Some(ChangeRejection { message, .. })) => {

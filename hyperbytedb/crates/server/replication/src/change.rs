@@ -217,6 +217,7 @@ impl Cluster {
             everywhere: self.waits_for_all_nodes(change),
         });
         request.set_timeout(CALL_TIMEOUT);
+
         let mut replicator = self.replicator.clone();
         let response = tokio::time::timeout(CALL_TIMEOUT, replicator.propose(request)).await;
         let response = match response {
@@ -229,12 +230,14 @@ impl Cluster {
                 )));
             }
         };
+
         if !response.not_applied.is_empty() {
             tracing::warn!(
                 nodes = response.not_applied.join(", "),
                 "schema change committed, but not applied on all nodes yet"
             );
         }
+
         match response.result {
             Some(result) if !result.code.is_empty() => {
                 // The replicator's code is the same for every rejection, but this node has applied the change too.

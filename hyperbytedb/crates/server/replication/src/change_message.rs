@@ -96,6 +96,7 @@ pub(super) fn encode_change(change: &SchemaChange) -> Result<v1::Change, Replica
             name,
         } => encode_drop_subscription(database, policy, name),
     };
+
     Ok(v1::Change {
         pins: Vec::new(),
         kind: Some(kind),

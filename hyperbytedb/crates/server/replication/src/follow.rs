@@ -37,6 +37,7 @@ pub fn follow(
         );
         return Err(ClusterError::new(ErrorCode::OtherLog, message).into());
     }
+
     cluster
         .follow_generation
         .send_modify(|generation| *generation += 1);
@@ -45,6 +46,7 @@ pub fn follow(
     cluster
         .progress
         .send_modify(|progress| progress.consumed_bytes = 0);
+
     let (sender, receiver) = mpsc::channel(ITEM_QUEUE_CAPACITY);
     tokio::spawn(async move {
         let mut generations = cluster.follow_generation.subscribe();
@@ -54,17 +56,20 @@ pub fn follow(
                 .await
                 .map(drop)
         };
+
         let result = tokio::select! {
             _ = superseded => {
                 Err(ClusterError::new(ErrorCode::Superseded, "superseded by a newer Follow stream").into())
             }
             result = stream_entries(&cluster, &request, &sender) => result,
         };
+
         if let Err(status) = result {
             // The receiver may be gone.
             let _ignored = sender.send(Err(status)).await;
         }
     });
+
     Ok(ReceiverStream::new(receiver))
 }
 
@@ -78,6 +83,7 @@ async fn stream_entries(
     let mut sent_bytes = 0_u64;
     let mut positions = cluster.engine.watch_positions();
     let mut progress = cluster.progress.subscribe();
+
     loop {
         let engine = cluster.engine.clone();
         let batch = run_blocking(move || {
@@ -86,6 +92,7 @@ async fn stream_entries(
                 .map_err(|error| storage_status(&error))
         })
         .await?;
+
         let mut items = Vec::new();
         if let Some(gap) = batch.gap {
             items.push(Item::Gap(FollowGap {
@@ -107,12 +114,15 @@ async fn stream_entries(
             items.push(Item::Advance(batch.through));
         }
         after = batch.through;
+
         for item in items {
             let item = FollowItem { item: Some(item) };
             if sender.send(Ok(item)).await.is_err() {
                 return Ok(());
             }
         }
+
+        // Stay at most one window ahead of what the replicator has consumed.
         let window = request.window_bytes.max(CHUNK_BYTES as u64);
         if sent_bytes >= window {
             let window_open = async {
@@ -125,6 +135,7 @@ async fn stream_entries(
                 () = sender.closed() => return Ok(()),
             }
         }
+
         if is_idle {
             let new_entries = async {
                 let changed =

@@ -41,6 +41,7 @@ async fn apply_update(cluster: &Arc<Cluster>, update: ProgressUpdate) -> Result<
     if let Some(clock) = update.clock.filter(|clock| clock.now_ns > 0) {
         engine.set_cluster_time(clock.now_ns, clock.bound_ms);
     }
+
     let lease = update.role.filter(|role| role.leads);
     let lease_until = lease.map(|role| Instant::now() + Duration::from_millis(role.lease_ms));
     // Positions in the report are meaningless if they refer to a different WAL.
@@ -57,6 +58,7 @@ async fn apply_update(cluster: &Arc<Cluster>, update: ProgressUpdate) -> Result<
             progress.peers = update.peers;
         }
     });
+
     if !update.last_runs.is_empty() {
         let cluster = cluster.clone();
         run_blocking(move || {
@@ -65,6 +67,7 @@ async fn apply_update(cluster: &Arc<Cluster>, update: ProgressUpdate) -> Result<
         })
         .await?;
     }
+
     if update.runs_settled_ns > engine.runs_settled_ns() {
         let engine = engine.clone();
         run_blocking(move || {
@@ -75,6 +78,7 @@ async fn apply_update(cluster: &Arc<Cluster>, update: ProgressUpdate) -> Result<
         })
         .await?;
     }
+
     if is_current_wal && update.acknowledged > engine.replication_position().acknowledged {
         let engine = engine.clone();
         run_blocking(move || {
@@ -84,5 +88,6 @@ async fn apply_update(cluster: &Arc<Cluster>, update: ProgressUpdate) -> Result<
         })
         .await?;
     }
+
     Ok(())
 }

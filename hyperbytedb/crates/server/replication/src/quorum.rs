@@ -86,6 +86,7 @@ impl Cluster {
     ) -> Result<(), ReplicationError> {
         // A node that was fenced during the write may already have handed over its points.
         self.check_duty(Duty::WritePoints)?;
+
         let replication = &self.config.replication;
         let mode = replication.mode;
         let min_acks = replication.sync_quorum.min_acks;
@@ -93,6 +94,7 @@ impl Cluster {
         if position == 0 || required_acks(level, mode, min_acks, self.member_count()) <= 1 {
             return Ok(());
         }
+
         let mut progress = self.progress.subscribe();
         let decided = progress.wait_for(|progress| {
             let members = progress.members.max(self.member_count());
@@ -102,6 +104,7 @@ impl Cluster {
         });
         // Whether or not the wait timed out, the result is decided by the current progress below.
         let _timeout = tokio::time::timeout(timeout, decided).await;
+
         let progress = self.progress.borrow();
         let members = progress.members.max(1);
         let stored = stored_count(&progress, position);
@@ -110,6 +113,7 @@ impl Cluster {
             1 => self.member_count(),
             reported => reported,
         };
+
         if stored >= required_acks(level, mode, min_acks, members) {
             Ok(())
         } else {

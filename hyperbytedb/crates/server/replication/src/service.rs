@@ -52,6 +52,7 @@ impl DatabaseService {
     fn state_response(&self) -> Result<StateResponse, Status> {
         let engine = &self.cluster.engine;
         let applied = engine.last_applied();
+
         // Every later write gets a higher version than the one taken here, so take one only after the clock has been
         // synchronized.
         let has_cluster_time = self.cluster.progress.borrow().has_cluster_time;
@@ -59,12 +60,14 @@ impl DatabaseService {
         // clock, and no cursor could move anyway. The earlier promises still hold.
         let has_streams = engine.with_schema(|schema| schema.streams().next().is_some());
         let may_promise = has_cluster_time && (!has_streams || self.cluster.reaches_majority());
+
         // Read this before the WAL position, so that any concurrent write has both a higher position and a higher
         // version than those reported.
         let write_position = may_promise.then(|| engine.promise_write_position());
         let wal_state = engine.replication_position();
         let (visible, version) =
             write_position.unwrap_or((wal_state.positions.visible, Version::ZERO));
+
         let identity = engine.identity();
         let watermarks = engine.watermarks();
         let (membership, membership_at) = membership(&applied)?;
@@ -77,12 +80,14 @@ impl DatabaseService {
         let syncing_round = engine.syncing_round();
         let facts = engine.member_facts();
         let purged_below = engine.purged_below();
+
         let gaps = engine.gaps().into_iter().map(|(origin, gap)| Gap {
             origin_node: origin.node as u32,
             log_id: origin.wal_id,
             after: gap.after,
             through: gap.through,
         });
+
         Ok(StateResponse {
             node_id: self.cluster.config.node_id,
             db_id: identity.db_id,

@@ -91,6 +91,7 @@ pub fn set_up(
     let password_hash = hash_password(&password).map_err(|error| {
         ReplicationError::Unavailable(format!("cannot hash the password: {error}"))
     })?;
+
     let token_id = generate_id();
     let now_ns = engine.now_ns();
     let token = Token {
@@ -104,6 +105,7 @@ pub fn set_up(
         created_ns: now_ns,
         updated_ns: now_ns,
     };
+
     let new = setup.bucket;
     let existing = engine.with_schema(|schema| {
         let mut buckets = schema.databases.get(&new.database)?.buckets();
@@ -114,6 +116,7 @@ pub fn set_up(
         Some(bucket?.id())
     });
     let bucket_id = existing.unwrap_or(new.label.id);
+
     let change = OrganizationChange::SetUp {
         name: setup.organization,
         password_hash,
@@ -122,6 +125,7 @@ pub fn set_up(
     };
     engine.check_change(&change)?;
     changes.apply(&SchemaChange::Organization(change))?;
+
     Ok(SetupOutcome {
         token: text,
         token_id,

@@ -75,6 +75,7 @@ pub fn execute(
         &statement.parameters,
         &statement.database,
     )?;
+
     let mut session = slot.check_out(&visible.user)?;
     let run = Run {
         changes: Some(session.catalog.update(&visible)),
@@ -86,6 +87,7 @@ pub fn execute(
         skip_pushdown: statement.skip_pushdown,
         cast_to_timestamps: statement.cast_to_timestamps,
     };
+
     let source = ScanSource::new(
         storage,
         &visible.user,
@@ -99,12 +101,14 @@ pub fn execute(
         ended: Condvar::new(),
         scan_sockets: Mutex::default(),
     };
+
     let done = execution.run(run, source, output).inspect_err(|error| {
         if matches!(error, SqlError::EngineFailed(_)) {
             counter!(ENGINE_FAILURES).increment(1);
             tracing::warn!(%error, "SQL statement failed");
         }
     })?;
+
     if !done.must_restart {
         slot.check_in(session);
     }

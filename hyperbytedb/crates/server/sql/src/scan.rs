@@ -118,15 +118,18 @@ impl TableScan {
                 .pushdown()
                 .for_each(|kind| stats.record_pushdown(kind));
         }
+
         let mut ranges = request.ranges.clone();
         for newest in &request.newest {
             ranges.extend(newest.narrow(view, context)?);
         }
+
         let schema = Arc::new(request.schema());
         let mut writer = match StreamWriter::try_new(BufWriter::new(socket), &schema) {
             Ok(writer) => writer,
             Err(error) => return ignore_closed_socket(error),
         };
+
         let mut written = Ok(());
         let mut write = |arrays| {
             if written.is_ok() {
@@ -135,6 +138,7 @@ impl TableScan {
             }
             written.is_ok()
         };
+
         let columns = &request.columns;
         match &request.partials {
             Some(partials) => aggregate_table(view, partials, &ranges, context, write)?,
@@ -147,6 +151,7 @@ impl TableScan {
                 }
             }
         }
+
         written
             .and_then(|()| writer.finish())
             .and_then(|()| writer.flush())

@@ -82,8 +82,10 @@ impl DeliveryTask {
             lines: chunk.lines.clone(),
             delivered_by: &chunk.delivered_by,
         };
+
         let counters = &self.statistics;
         let result = self.destinations.send(&request, &self.statistics).await;
+        // The cursor stays where it is, so these points are sent again in smaller requests.
         if matches!(result, Err(DeliveryError::TooLarge(_))) && chunk.truncate(request_bytes / 2) {
             size_limit.record_too_large(request_bytes);
             return Ok(());
@@ -91,6 +93,7 @@ impl DeliveryTask {
         if result.is_ok() && is_truncated {
             size_limit.grow();
         }
+
         let (lost, reason) = match result {
             Ok(oversized) => (oversized, Cow::from("they are too long for a UDP datagram")),
             Err(DeliveryError::Temporary(cause)) => {
@@ -105,6 +108,7 @@ impl DeliveryTask {
             }) => (rejected, format!("rejected: {cause}").into()),
             Err(error) => (chunk.points, format!("rejected: {error}").into()),
         };
+
         let lost = lost.min(chunk.points);
         counters.points_written.add(chunk.points - lost);
         self.record_lost(lost, &reason);

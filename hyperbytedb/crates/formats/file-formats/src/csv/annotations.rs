@@ -78,9 +78,11 @@ impl Annotations {
         let cells: Vec<String> = cells.map(str::to_string).collect();
         let arguments = &cells[usize::from(first_argument.trim().is_empty())..];
         let name = name.to_ascii_lowercase();
+
         if !is_above_header && matches!(name.as_str(), "#datatype" | "#group" | "#default") {
             self.reset_columns();
         }
+
         match name.as_str() {
             "#datatype" => self.datatypes = cells,
             "#group" => self.groups = cells,
@@ -100,6 +102,7 @@ impl Annotations {
                 ));
             }
         }
+
         self.added_columns
             .drain(..std::mem::take(&mut self.used_count));
         Ok(AnnotationScope::NewTable)
@@ -206,12 +209,14 @@ impl Annotations {
                 ));
             }
         }
+
         let first_index = usize::from(header.first().is_some_and(String::is_empty));
         let is_flux = header
             .get(first_index..first_index + 2)
             .is_some_and(|names| names == ["result", "table"]);
         let is_unannotated = self.datatypes.is_empty() && self.groups.is_empty();
         let has_value_column = header.iter().any(|name| name == "_value");
+
         let mut columns = Vec::with_capacity(header.len());
         for (index, cell) in header.iter().enumerate() {
             let annotation = |cells: &[String]| cells.get(index).cloned().unwrap_or_default();
@@ -222,6 +227,7 @@ impl Annotations {
                 }
                 _ => parse_column_declaration(cell, &datatype)?,
             };
+
             if !annotation(&self.defaults).is_empty() {
                 column.default = annotation(&self.defaults);
             }
@@ -231,9 +237,11 @@ impl Annotations {
             if is_tag && matches!(column.role, ColumnRole::Field | ColumnRole::Time) {
                 column.role = ColumnRole::Tag;
             }
+
             if (is_flux || has_value_column) && column.syntax == CellSyntax::LineProtocol {
                 column.syntax = CellSyntax::Inferred;
             }
+
             let is_range_bound = matches!(cell.as_str(), "_start" | "_stop") && datatype != "tag";
             if is_range_bound
                 || is_flux && (first_index..first_index + 2).contains(&index) && datatype != "tag"
@@ -247,9 +255,11 @@ impl Annotations {
                     index + 1
                 ));
             }
+
             column.apply_flux_name();
             columns.push(column);
         }
+
         columns.extend(self.added_columns.iter().cloned());
         keep_single_role(&mut columns, ColumnRole::Time, "_time");
         keep_single_role(&mut columns, ColumnRole::Measurement, "_measurement");
@@ -305,6 +315,7 @@ fn parse_column_declaration(name: &str, datatype: &str) -> Result<CsvColumn, Str
         };
         (ColumnRole::Field, CellSyntax::Number(field_type, format))
     };
+
     let mut time_format = None;
     let (role, syntax) = match (kind, format) {
         ("measurement", "") => (ColumnRole::Measurement, CellSyntax::String),
@@ -353,6 +364,7 @@ fn parse_column_declaration(name: &str, datatype: &str) -> Result<CsvColumn, Str
             ));
         }
     };
+
     Ok(CsvColumn {
         syntax,
         default: default.to_string(),

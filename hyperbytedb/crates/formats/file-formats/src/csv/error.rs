@@ -122,7 +122,10 @@ pub enum CsvError {
     UnknownPlaceholder { name: String, columns: String },
     #[error("the table has a _field column but no _value column")]
     NoValueColumn,
-    #[error("the rows above the header in line {line} look like data; import them from a separate file, or skip them with --skip-rows {}", line - 1)]
+    #[error(
+        "the rows above the header in line {line} look like data; import them from a separate file, or skip them with --skip-rows {}",
+        line - 1
+    )]
     DataAboveHeader { line: u64 },
     #[error("use --measurement to name the measurement")]
     NoMeasurement,

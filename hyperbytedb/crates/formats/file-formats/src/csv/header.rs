@@ -50,11 +50,13 @@ impl CsvLayout {
                 ..layout
             });
         }
+
         let detected = CsvDialect::detect(&text);
         let layout = Self {
             has_resaved_header: detected == CsvDialect::InfluxV1 && !has_verbatim_v1_header(&text),
             ..layout
         };
+
         // A user who names the tags describes a plain table, unless `name` is said to be the measurement.
         let is_described_as_plain =
             options.tags.is_some() && options.measurement_column.as_deref() != Some("name");
@@ -70,6 +72,7 @@ impl CsvLayout {
             }
             dialect => dialect,
         };
+
         if dialect != CsvDialect::Plain {
             // In these dialects, a pipe separates a column name from its type.
             let usable = samples
@@ -83,6 +86,7 @@ impl CsvLayout {
                 ..layout
             });
         }
+
         let headers = samples
             .iter()
             .filter_map(|sample| Some((sample, sample.find_header(options)?)));
@@ -92,6 +96,7 @@ impl CsvLayout {
         let Some((sample, (header, _))) = headers.max_by_key(rank) else {
             return Err(missing_header_error(&samples, options));
         };
+
         if samples.iter().any(|sample| sample.has_data_above(header)) {
             return Err(CsvError::DataAboveHeader {
                 line: skipped_lines + header.line,

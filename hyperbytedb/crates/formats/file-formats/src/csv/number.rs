@@ -141,6 +141,7 @@ fn normalize(text: &str, mark: DecimalMark) -> Option<Cow<'_, str>> {
     {
         return Some(text.into());
     }
+
     let (sign, digits) = match text.strip_prefix(['-', '\u{2212}']) {
         Some(digits) => ("-", digits),
         None => ("", text.strip_prefix('+').unwrap_or(text)),
@@ -149,6 +150,7 @@ fn normalize(text: &str, mark: DecimalMark) -> Option<Cow<'_, str>> {
         .find(['e', 'E', mark.symbol()])
         .unwrap_or(digits.len());
     let (integer_part, rest) = digits.split_at(end);
+
     let separators = [
         mark.opposite().symbol(),
         ' ',
@@ -167,10 +169,12 @@ fn normalize(text: &str, mark: DecimalMark) -> Option<Cow<'_, str>> {
         }
         normalized.push_str(group);
     }
+
     match rest.strip_prefix(mark.symbol()) {
         Some(fraction) => normalized.extend([".", fraction]),
         None => normalized.push_str(rest),
     }
+
     normalized
         .bytes()
         .all(is_plain)

@@ -43,11 +43,13 @@ impl CsvPlan {
             })
         };
         let explicit_zone = options.zone.as_deref().map(find_zone).transpose()?;
+
         let mut source = open()?;
         let mut head = Vec::new();
         source.by_ref().take(HEAD_BYTES).read_to_end(&mut head)?;
         let layout = CsvLayout::detect(&head, options)?;
         let source = BufReader::with_capacity(64 << 10, Cursor::new(head).chain(source));
+
         let new_reader = |source: CsvSource<'a>| {
             RowReader::new(source, layout, options, explicit_zone, CsvTable::new)
         };
@@ -61,6 +63,7 @@ impl CsvPlan {
             survey = FileSurvey::run(&mut reader, options);
         }
         let survey = survey?;
+
         // The other dialects are machine-generated and use a decimal point regardless of the user's locale. But if the
         // output of InfluxDB 1.x has another delimiter, a spreadsheet has saved it.
         let is_resaved = layout.dialect == CsvDialect::InfluxV1 && layout.delimiter != b',';
@@ -69,6 +72,7 @@ impl CsvPlan {
         let mark = options
             .decimal
             .map_or_else(|| survey.fields.infer_mark(default_mark), Ok)?;
+
         let plan = Self {
             options: options.clone(),
             layout,
@@ -164,7 +168,10 @@ impl CsvPlan {
         let mut fields = self.survey.fields.numeric();
         fields.find_map(|field| {
             let (cell, meaning) = field.inferred_separator(self.notation.mark)?;
-            Some(format!("column {:?}: the separator in {cell} is assumed to mark {meaning}; use --decimal to override", field.name))
+            Some(format!(
+                "column {:?}: the separator in {cell} is assumed to mark {meaning}; use --decimal to override",
+                field.name
+            ))
         })
     }
 

@@ -71,6 +71,7 @@ impl<'a> PointReader<'a> {
                 .remaining_rows
                 .checked_sub(1)
                 .ok_or(CsvError::FileChanged)?;
+
             let row = &self.reader.row;
             let time = match kind {
                 RowKind::Data => self.converter.time(row),
@@ -78,17 +79,20 @@ impl<'a> PointReader<'a> {
                 RowKind::Units => Err(RowError::NoTime),
                 RowKind::Invalid(error) => Err(error),
             };
+
             self.counts.rows += 1;
             let (time, values) =
                 match time.and_then(|time| Ok((time, self.converter.write(row, time, out)?))) {
                     Ok(converted) => converted,
                     Err(error) => return Ok(Some((row.record.line, Err(error)))),
                 };
+
             self.counts.missing_values += values.missing_count;
             if values.stored.is_empty() {
                 self.counts.empty_rows += 1;
                 continue;
             }
+
             if self
                 .converter
                 .plan
@@ -100,6 +104,7 @@ impl<'a> PointReader<'a> {
                 self.overwrites
                     .push(row.series.hash, time, row.record.line, &values.stored)?;
             }
+
             self.counts.converted_rows += 1;
             self.counts.values += values.stored.len() as u64;
             self.counts.has_unsigned_values |= values
@@ -108,6 +113,7 @@ impl<'a> PointReader<'a> {
                 .any(|(_, value)| matches!(value, FieldValue::Unsigned(_)));
             return Ok(Some((row.record.line, Ok(()))));
         }
+
         if self.remaining_rows > 0 {
             Err(CsvError::FileChanged)
         } else {
@@ -209,6 +215,7 @@ impl RowConverter<'_> {
             stored: Vec::with_capacity(row.table.fields.len()),
             missing_count: row.missing_tags,
         };
+
         for cell in row.field_cells() {
             if row.is_missing(cell.text) {
                 values.missing_count += 1;
@@ -217,6 +224,7 @@ impl RowConverter<'_> {
             if cell.name.is_empty() {
                 return Err(RowError::NoFieldName);
             }
+
             let field = fields
                 .find(&mut self.cache, cell.index, &series.measurement, cell.name)
                 .map(|index| &fields.profiles[index]);
@@ -225,11 +233,13 @@ impl RowConverter<'_> {
                 CellSyntax::LineProtocol if has_explicit_type => &CellSyntax::Inferred,
                 syntax => syntax,
             };
+
             // A file may hold several tables. A type inferred from one must not override a type annotation in another.
             let mut field_type = field.and_then(|field| field.field_type);
             if field_type.is_some() && !has_explicit_type && !syntax.is_inferred(cell.text) {
                 field_type = None;
             }
+
             match syntax.parse(cell.text, field_type, self.plan.notation) {
                 Ok(Some(value)) => values.stored.push((cell.name, value)),
                 Ok(None) => values.missing_count += 1,
@@ -244,6 +254,7 @@ impl RowConverter<'_> {
                 }
             }
         }
+
         if !values.stored.is_empty() {
             write_line(
                 out,

@@ -74,6 +74,7 @@ impl TablePreview {
         let head = read_head(source)?;
         let mut options = options.clone();
         options.default_measurement.get_or_insert_default();
+
         let mut suggested = SuggestedOptions::default();
         let layout = match CsvLayout::detect(head.as_bytes(), &options) {
             Ok(layout) => layout,
@@ -89,10 +90,12 @@ impl TablePreview {
                 layout
             }
         };
+
         let mut sample = TableSample::read(&head, layout, &options)?;
         if sample.columns.is_empty() {
             return Ok(None);
         }
+
         let has_time = sample
             .columns
             .iter()
@@ -103,6 +106,7 @@ impl TablePreview {
         if !sample.has_declared_tags {
             suggested.add_tags(&sample.columns, &sample.rows, &options);
         }
+
         let columns = (0..sample.columns.len())
             .map(|index| sample.describe_column(index, &options))
             .collect();

@@ -159,10 +159,13 @@ impl<'a> RowBuffer<'a> {
             };
             self.scratch.extend([self.record.cell(*index), terminator]);
         }
+
+        // The series depends only on these cells, so it is built again only when they change.
         if self.scratch == self.series_cells {
             return Ok(());
         }
         std::mem::swap(&mut self.scratch, &mut self.series_cells);
+
         let mut series = std::mem::take(&mut self.series);
         self.check_replaced_measurement()?;
         let default = self.options.default_measurement.as_deref();
@@ -174,13 +177,16 @@ impl<'a> RowBuffer<'a> {
                 .or(default)
                 .unwrap_or_default(),
         );
+
         for (key, value) in self.table_series.iter().flat_map(|(_, tags)| tags) {
             series.push_tag(key, value);
         }
+
         let tags = self.table.tags.iter();
         self.missing_tags = tags
             .filter(|index| self.is_missing(self.record.cell(**index)))
             .count() as u64;
+
         for &index in &self.table.tags {
             let Some(text) = self
                 .present_cell(index)
@@ -195,6 +201,7 @@ impl<'a> RowBuffer<'a> {
                     .for_each(|(key, value)| series.push_tag(key, value)),
             }
         }
+
         series.finish();
         self.series = series;
         Ok(())

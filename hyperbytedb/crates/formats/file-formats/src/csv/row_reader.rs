@@ -83,6 +83,7 @@ impl<'a> RowReader<'a> {
     ) -> Result<Self, CsvError> {
         let mut records = RecordReader::new(source, layout.delimiter, layout.dialect);
         records.skip_lines(layout.skipped_lines)?;
+
         let roles = options
             .assigned_roles()
             .map(|(option, name, _)| (option, name));
@@ -105,6 +106,7 @@ impl<'a> RowReader<'a> {
             has_declared_tags: true,
             unmatched_names: roles.chain(types).collect(),
         };
+
         if !options.columns.is_empty() {
             reader.start_table(
                 options
@@ -194,6 +196,7 @@ impl<'a> RowReader<'a> {
         if !self.expects_header && time_index.is_some_and(has_time) {
             return Ok(false);
         }
+
         let cells = || record.cells().take(record.width()).map(str::trim);
         if !self.expects_header {
             let matches_row = |names: &Vec<String>| {
@@ -205,6 +208,7 @@ impl<'a> RowReader<'a> {
                 self.lengths.start_below(record.line);
                 return Ok(true);
             }
+
             if time_index.is_none() || !self.has_time_column_name(record) {
                 return Ok(false);
             }
@@ -216,6 +220,7 @@ impl<'a> RowReader<'a> {
                 ));
             }
         }
+
         // Do not trim a cell that declares a type: its format may end with a space, as in `v|double:,. `.
         let column_name = |cell: &str| {
             if cell.contains('|') {
@@ -257,11 +262,13 @@ impl<'a> RowReader<'a> {
             dialect => plain_columns(&header, dialect, self.options),
         };
         let table = (self.build_table)(columns, header.len(), self.options)?;
+
         if !self.unmatched_names.is_empty() {
             let names = table.names();
             self.unmatched_names
                 .retain(|(_, name)| find_column(&names, name).is_none());
         }
+
         self.has_declared_tags &= self.options.tags.is_some()
             || match self.dialect {
                 CsvDialect::Plain => false,
@@ -276,6 +283,7 @@ impl<'a> RowReader<'a> {
                     .as_ref()
                     .is_some_and(|(_, tags)| !tags.is_empty()),
             };
+
         let columns_with_notes =
             (0..table.columns.len()).filter(|index| table.columns[*index].note.is_some());
         self.state = TableState {
@@ -302,6 +310,7 @@ impl<'a> RowReader<'a> {
         let columns = self.row.table.width;
         let is_short = cells < self.state.named_width;
         let is_terminated = record.is_terminated;
+
         let mut format_error = if record.has_stray_quote {
             Some(RowError::StrayQuote)
         } else if cells > columns && width > self.state.named_width {
@@ -311,6 +320,7 @@ impl<'a> RowReader<'a> {
         } else {
             None
         };
+
         let prepare_result = self.row.prepare()?;
         if !self.row.time().bytes().any(|byte| byte.is_ascii_digit()) {
             if self.handle_row_without_time(width) {
@@ -328,13 +338,16 @@ impl<'a> RowReader<'a> {
         if let Some(error) = format_error.or(prepare_result.err()) {
             return Ok(RowKind::Invalid(error));
         }
+
         self.state.has_data = true;
         self.annotations.mark_used();
         if is_short
             && resembles_time(self.row.time())
             && !std::mem::replace(&mut self.state.has_short_rows, true)
         {
-            self.notes.add(format!("line {line} has fewer cells than the header; missing trailing columns are treated as empty"));
+            self.notes.add(format!(
+                "line {line} has fewer cells than the header; missing trailing columns are treated as empty"
+            ));
         }
         self.add_column_notes();
         Ok(RowKind::Data)

@@ -59,12 +59,14 @@ impl SuggestedOptions {
             let column = &columns[*index];
             column.role == ColumnRole::Field && column.field_type.is_none() && !is_time(index)
         };
+
         let fields: Vec<usize> = (0..columns.len()).filter(is_field).collect();
         let mut key: Vec<usize> = (0..columns.len()).filter(is_time).collect();
         let has_time = !key.is_empty();
         key.extend(
             (0..columns.len()).filter(|index| columns[*index].role == ColumnRole::Measurement),
         );
+
         let is_unique = |key: &[usize]| count_distinct(rows, key) == rows.len();
         let repeats = |index: usize| count_distinct(rows, &[index]) * 2 <= rows.len();
         let labels: Vec<usize> = fields
@@ -78,6 +80,7 @@ impl SuggestedOptions {
             .filter(|index| rows.len() <= FEW_ROWS || repeats(*index))
             .collect();
         key.extend(&tags);
+
         // Rows with the same time and tags would overwrite each other, so look for a column that tells them apart.
         if has_time && !is_unique(&key) {
             let is_id = |index: &usize| repeats(*index) && cells(rows, *index).all(is_digits);
@@ -85,10 +88,12 @@ impl SuggestedOptions {
             let mut candidates = labels.iter().copied().chain(ids);
             tags.extend(candidates.find(|index| is_unique(&[key.as_slice(), &[*index]].concat())));
         }
+
         // A point needs a field.
         if tags.len() == fields.len() {
             tags.pop();
         }
+
         tags.sort_unstable();
         self.tags = Some(names(columns, &tags));
     }

@@ -43,6 +43,7 @@ impl FileSurvey {
         let mut has_data = false;
         let mut first_invalid: Option<(u64, RowError)> = None;
         let mut unit_notes = ImportNotes::default();
+
         while let Some(kind) = reader.next()? {
             let row = &reader.row;
             rows += 1;
@@ -61,25 +62,30 @@ impl FileSurvey {
                 }
             }
         }
+
         let mut fields = field_survey.fields;
         check_option_names(reader, &fields)?;
         if !has_data && let Some((line, error)) = first_invalid {
             return Err(CsvError::NoValidRow { line, error });
         }
+
         let (time_parser, timeline) = detector.finish(reader.row.table.time_name())?;
         if fields.profiles.is_empty() {
             return Err(CsvError::NoRows);
         }
+
         let zone_note = qualifiers.finish()?;
         if !reader.has_declared_tags {
             check_untyped_text(&fields)?;
         }
         fields.infer_types()?;
+
         if options.ambiguous_time.is_none()
             && let Some(line) = timeline.repeated_hours.first_unresolved_line()
         {
             return Err(CsvError::RepeatedHour { line });
         }
+
         let skips_units = fields.numeric().next().is_some() || !options.columns.is_empty();
         let mut notes = std::mem::take(&mut reader.notes);
         unit_notes
@@ -88,6 +94,7 @@ impl FileSurvey {
             .filter(|_| skips_units)
             .chain(zone_note)
             .for_each(|note| notes.add(note));
+
         Ok(Self {
             rows,
             time_parser,

@@ -124,6 +124,7 @@ impl CsvTable {
         let original_names: Vec<String> =
             columns.iter().map(|column| column.name.clone()).collect();
         let names = assign_unique_names(&mut columns);
+
         let time_indexes = find_time_columns(&columns, &names, options)?;
         if let Some(index) = time_indexes.iter().find(|index| {
             original_names
@@ -134,6 +135,7 @@ impl CsvTable {
         }) {
             return Err(CsvError::RepeatedTimeColumn(original_names[*index].clone()));
         }
+
         for (index, column) in columns.iter_mut().enumerate() {
             if time_indexes.contains(&index) {
                 column.role = ColumnRole::Time;
@@ -144,11 +146,13 @@ impl CsvTable {
         }
         apply_roles(&mut columns, &names, options)?;
         apply_types(&mut columns, &names, options)?;
+
         if columns.iter().any(|column| {
             column.name == "time" && matches!(column.role, ColumnRole::Tag | ColumnRole::Field)
         }) {
             return Err(CsvError::ReservedName);
         }
+
         let with_role = |roles: &[ColumnRole]| -> Vec<usize> {
             (0..columns.len())
                 .filter(|index| roles.contains(&columns[*index].role))
@@ -159,6 +163,7 @@ impl CsvTable {
         if field_name.is_some() && !has_value_column {
             return Err(CsvError::NoValueColumn);
         }
+
         let templates = columns.iter().enumerate().filter_map(|(index, column)| {
             Some(parse_template(column.template.as_ref()?, &names).map(|parts| (index, parts)))
         });
@@ -352,6 +357,7 @@ fn apply_roles(
         let Some(index) = find_column(names, name) else {
             continue;
         };
+
         if columns[index].role == ColumnRole::Time {
             return Err(CsvError::invalid_option(
                 option,
@@ -369,12 +375,14 @@ fn apply_roles(
                 "the column is given two roles",
             ));
         }
+
         if role == ColumnRole::Measurement {
             // A point has only one measurement, so the one that the file declares becomes a field.
             for column in columns.iter_mut().filter(|column| column.role == role) {
                 column.role = ColumnRole::Field;
             }
         }
+
         let column = &mut columns[index];
         if column.role == ColumnRole::Skipped || role == ColumnRole::Skipped {
             column.note = None;

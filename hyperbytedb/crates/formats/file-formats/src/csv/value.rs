@@ -115,6 +115,7 @@ impl NumberFormat {
         let mut separators = separators.chars();
         let mark = separators.next().unwrap_or('.');
         let ignored = separators.as_str();
+
         // Require three digits after the last thousands separator. Otherwise, `double:,.` would read `21.5` as 215.
         let integer_part = text.split(mark).next().unwrap_or_default();
         let last_group =
@@ -124,6 +125,7 @@ impl NumberFormat {
         {
             return Err("a number in the format of its column");
         }
+
         let mut normalized = String::with_capacity(text.len());
         for ch in text.chars().filter(|ch| !ignored.contains(*ch)) {
             match ch {
@@ -133,6 +135,7 @@ impl NumberFormat {
                 _ => normalized.push(ch),
             }
         }
+
         let negative_form = notation
             .accounting
             .then(|| normalize_accounting(&normalized))

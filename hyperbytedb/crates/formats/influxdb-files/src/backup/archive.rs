@@ -150,6 +150,7 @@ impl ShardArchive {
             ErrorKind::NotFound => Error::ArchiveMissing { path: path.clone() },
             _ => Error::read(&path)(error),
         })?;
+
         let mut tar = tar::Archive::new(stream);
         let mut unpacked = UnpackedArchive::default();
         let mut offset = 0;
@@ -163,6 +164,7 @@ impl ShardArchive {
                     unpacked.add(&mut entry, &path, shard, scratch_dir)
                 })
             });
+
         let mut stream = tar.into_inner();
         let reason = match result.and_then(|()| Ok(stream.read_tar_end()?)) {
             Ok(()) if [stream.position, stream.file_bytes].contains(&self.bytes) => {
@@ -218,6 +220,7 @@ impl UnpackedArchive {
             let directory = name.parent().unwrap_or(&name);
             return Err(UnpackError::OtherShard(directory.to_path_buf()));
         };
+
         let path = archive.join(name);
         match (
             TsmId::parse(name),

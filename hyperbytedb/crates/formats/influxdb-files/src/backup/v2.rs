@@ -83,6 +83,7 @@ pub(crate) fn open(directory: &Path, scratch_dir: &Path) -> Result<Dataset, Erro
     let manifest = read_manifest(&directory.join(name))?;
     let (installation, meta) = read_file(&manifest.kv.path(directory))?;
     let taken_at = taken_at(directory, name)?;
+
     let buckets = &manifest.buckets;
     let policies = buckets.iter().flat_map(|bucket| &bucket.retention_policies);
     let groups = policies.flat_map(|policy| &policy.shard_groups);
@@ -100,6 +101,7 @@ pub(crate) fn open(directory: &Path, scratch_dir: &Path) -> Result<Dataset, Erro
         };
         (file.id, vec![archive])
     });
+
     let mut contents = BackupContents {
         unread: Vec::from_iter(meta.report_unknown_fields(&manifest.kv.path(directory))),
         meta,
@@ -110,6 +112,7 @@ pub(crate) fn open(directory: &Path, scratch_dir: &Path) -> Result<Dataset, Erro
         })),
     };
     contents.discard_dropped_shards();
+
     let listed: HashSet<String> = buckets.iter().map(|bucket| bucket.id.to_string()).collect();
     let mut shards = Vec::new();
     let mut incomplete_policies = HashSet::new();
@@ -125,6 +128,7 @@ pub(crate) fn open(directory: &Path, scratch_dir: &Path) -> Result<Dataset, Erro
         };
         shards.push(Shard::new(shard, bytes, location));
     }
+
     Ok(Dataset {
         schema: contents.meta.schema,
         shards,

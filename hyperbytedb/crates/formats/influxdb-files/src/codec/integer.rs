@@ -20,6 +20,7 @@ pub(crate) fn decode(
             if deltas.len() != count {
                 return Err(CorruptionKind::CountMismatch);
             }
+
             let mut value = 0_i64;
             values.extend(deltas.map(|delta| {
                 value = value.wrapping_add(zigzag_decode(delta));
@@ -31,6 +32,7 @@ pub(crate) fn decode(
             if simple8b::count(rest)? + 1 != count {
                 return Err(CorruptionKind::CountMismatch);
             }
+
             values.resize(count, first);
             simple8b::unpack(rest, &mut values[1..])?;
             let mut value = first;
@@ -46,6 +48,7 @@ pub(crate) fn decode(
             if take_varint(&mut rest)?.checked_add(1) != Some(count as u64) {
                 return Err(CorruptionKind::CountMismatch);
             }
+
             let value = |index| first.wrapping_add(delta.wrapping_mul(index));
             values.extend((0..count as i64).map(value));
         }

@@ -12,12 +12,14 @@ pub(crate) fn decode(bytes: &[u8], times: &mut Vec<i64>) -> Result<(), Corruptio
     let (encoding, mut rest) = split_header(bytes)?;
     // The exponent has four bits, so the scale is at most 10^15.
     let scale = 10_u64.pow(u32::from(encoding & 15));
+
     match encoding >> 4 {
         RAW => {
             let deltas = words(rest)?;
             if deltas.len() > MAX_BLOCK_VALUES {
                 return Err(CorruptionKind::TooLarge);
             }
+
             let mut time = 0_u64;
             times.extend(deltas.map(|delta| {
                 time = time.wrapping_add(delta);
@@ -41,6 +43,7 @@ pub(crate) fn decode(bytes: &[u8], times: &mut Vec<i64>) -> Result<(), Corruptio
             if count > MAX_BLOCK_VALUES as u64 {
                 return Err(CorruptionKind::TooLarge);
             }
+
             let time = |index| first.wrapping_add(delta.wrapping_mul(index)) as i64;
             times.extend((0..count).map(time));
         }

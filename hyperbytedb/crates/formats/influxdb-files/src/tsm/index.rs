@@ -101,6 +101,7 @@ impl IndexCursor {
                 Err(CorruptionKind::IndexMismatch)
             };
         }
+
         let length = self.buffer.get(file, self.start, 2, self.end)?;
         let length = length
             .iter()
@@ -112,6 +113,7 @@ impl IndexCursor {
         let is_ordered = self.key.as_slice() < key;
         self.key.clear();
         self.key.extend_from_slice(key);
+
         let field_type = FieldType::ALL.get(usize::from(type_and_count[0]));
         let field_type = *field_type.ok_or(CorruptionKind::TypeMismatch)?;
         let count = u16::from_be_bytes([type_and_count[1], type_and_count[2]]);
@@ -122,6 +124,7 @@ impl IndexCursor {
             entries_offset + size(buffered_count),
             count - buffered_count,
         );
+
         let next = entries_offset + size(count);
         if next > self.end {
             return Err(CorruptionKind::Truncated);
@@ -129,6 +132,7 @@ impl IndexCursor {
         if !is_ordered {
             return Err(CorruptionKind::KeysOutOfOrder);
         }
+
         let entries = self
             .buffer
             .get(file, entries_offset, size(count), self.end)?;
@@ -138,6 +142,7 @@ impl IndexCursor {
         let weights =
             IndexEntry::read_all(entries).map(|entry| weight(entry.offset, entry.size.into()));
         self.unindexed_weight = weights.fold(unindexed_weight, u64::wrapping_sub);
+
         self.field_type = Some(field_type);
         self.next = next;
         Ok(())

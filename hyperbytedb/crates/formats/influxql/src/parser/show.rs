@@ -31,10 +31,12 @@ impl Parser<'_> {
         if self.accept_unreserved("BACKFILLS") {
             return Ok(Statement::ShowBackfills);
         }
+
         let lexeme = self.next_significant();
         let Token::Word(word) = lexeme.token else {
             return Err(ParseError::unexpected(&lexeme, SHOW_KEYWORDS));
         };
+
         Ok(match word {
             Keyword::Continuous => {
                 self.require(Keyword::Queries)?;

@@ -215,6 +215,7 @@ impl SelectValidator {
         if let Some(other) = &self.top_or_bottom {
             return Err(ValidateError::SelectorCombined(other.clone()));
         }
+
         let [field, tags @ .., count] = args else {
             return arg_count_error(name, args, "at least 2".to_string());
         };
@@ -234,6 +235,7 @@ impl SelectValidator {
                 self.limit
             ));
         }
+
         if !matches!(field, Expr::VarRef { .. }) {
             return argument_error(format!(
                 "expected first argument to be a field in {name}(), found {field}"
@@ -251,6 +253,7 @@ impl SelectValidator {
                 self.has_columns = true;
             }
         }
+
         self.top_or_bottom = Some(name.to_string());
         Ok(())
     }

@@ -105,17 +105,20 @@ impl<'a> DatagramDecoder<'a, '_> {
         if depth > MAX_NESTING {
             return Err(DatagramError::NestedTooDeeply);
         }
+
         let mut identifier = Identifier::default();
         let mut time_ns = None;
         while !rest.is_empty() {
             let (part_type, content);
             (part_type, content, rest) = split_part(rest).ok_or(DatagramError::InvalidLength)?;
+
             let malformed = || DatagramError::MalformedPart(part_type);
             let name = |content: &'a [u8]| content.strip_suffix(&[0]).ok_or_else(malformed);
             let number = |content: &[u8]| {
                 let bytes = content.try_into().ok().ok_or_else(malformed);
                 bytes.map(u64::from_be_bytes)
             };
+
             match part_type {
                 HOST => identifier.host = name(content)?,
                 PLUGIN => identifier.plugin = name(content)?,

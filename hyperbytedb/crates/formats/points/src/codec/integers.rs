@@ -28,12 +28,14 @@ pub(super) fn put_integers(out: &mut Vec<u8>, values: &[i64]) {
         min = 0;
         max = 0;
     }
+
     let width = match max.wrapping_sub(min).cast_unsigned() {
         0..=0xff => 1,
         0x100..=0xffff => 2,
         0x1_0000..=0xffff_ffff => 4,
         _ => PLAIN,
     };
+
     let base_bytes = varint_length(zigzag(min));
     if delta_bytes < usize::from(width) * values.len() + base_bytes {
         out.push(DELTAS);
@@ -45,6 +47,7 @@ pub(super) fn put_integers(out: &mut Vec<u8>, values: &[i64]) {
         }
         return;
     }
+
     out.push(width);
     let offset = |value: &i64| value.wrapping_sub(min);
     match width {

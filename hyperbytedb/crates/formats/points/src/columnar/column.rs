@@ -140,9 +140,11 @@ fn read_typed_column(mut reader: MsgpackReader<'_>, key_count: usize) -> Result<
             other => return Err(ColumnarError::new(format!("unknown key {other:?}"))),
         }
     }
+
     let (Some(field_type), Some(mut data)) = (field_type, data) else {
         return Err(ColumnarError::new("the keys type and data are required"));
     };
+
     let data_start = data.clone();
     let (mut values, mut present) = match data.read_item()? {
         MsgpackItem::Bytes(bytes) => (unpack(bytes, field_type)?, None),
@@ -155,6 +157,7 @@ fn read_typed_column(mut reader: MsgpackReader<'_>, key_count: usize) -> Result<
                 .with_context("data"));
         }
     };
+
     if let Some(bits) = valid {
         if bits.len() * 8 < values.len() {
             let message = format!("{} bits for {} rows", bits.len() * 8, values.len());
@@ -167,6 +170,7 @@ fn read_typed_column(mut reader: MsgpackReader<'_>, key_count: usize) -> Result<
         });
         present = Some(flags.collect());
     }
+
     if let Values::Float(values) = &mut values {
         for (row, value) in values.iter_mut().enumerate() {
             match &present {
@@ -179,6 +183,7 @@ fn read_typed_column(mut reader: MsgpackReader<'_>, key_count: usize) -> Result<
             }
         }
     }
+
     Ok((values, present))
 }
 

@@ -85,6 +85,7 @@ fn write_column(out: &mut Vec<u8>, field: &FieldColumn) {
             Values::String(_) => "str",
         },
     );
+
     write_string(out, "data");
     match &field.values {
         Values::Float(values) => write_packed(out, values.iter().map(|value| value.to_le_bytes())),
@@ -102,6 +103,7 @@ fn write_column(out: &mut Vec<u8>, field: &FieldColumn) {
             }
         }
     }
+
     if let Some(present) = &field.present {
         write_string(out, "valid");
         let bitmap = present.chunks(8).map(|chunk| {

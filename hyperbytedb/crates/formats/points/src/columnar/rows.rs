@@ -58,6 +58,7 @@ fn write_point(
     let mut tags = TagSet::default();
     let mut fields = Vec::new();
     let mut time = None;
+
     for_each_entry(reader, |key, value| {
         match key {
             "measurement" => measurement = value.read_string()?,
@@ -87,6 +88,7 @@ fn write_point(
         }
         Ok(())
     })?;
+
     tags.0.sort();
     write_line(out, measurement, &tags, fields, time)
         .map_err(|error| ColumnarError::new(error.to_string()))

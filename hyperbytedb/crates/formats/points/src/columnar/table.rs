@@ -50,10 +50,12 @@ pub fn read_table(
             other => return Err(ColumnarError::new(format!("unknown key {other:?}"))),
         }
     }
+
     let measurement = parts
         .measurement
         .filter(|name| options.allow_stored_names || !name.is_empty());
     let measurement = measurement.ok_or_else(|| ColumnarError::new("missing measurement"))?;
+
     let fields = read_fields(&parts, options)?;
     let rows = fields.first().map_or(0, |field| field.values.len());
     let times = match &parts.timestamps {
@@ -65,12 +67,14 @@ pub fn read_table(
     if rows > options.max_points {
         return Err(ColumnarError::TooManyPoints(options.max_points));
     }
+
     let tags = read_tags(&parts, rows, options)?;
     let (series, series_indexes) = build_series(&tags, rows, budget)?;
     if parts.timestamps.is_none() && series.len() < rows {
         let message = "several rows of a series without timestamps would overwrite each other";
         return Err(ColumnarError::new(message));
     }
+
     Ok(Table {
         measurement: measurement.to_owned(),
         series,
@@ -103,6 +107,7 @@ fn read_fields(parts: &TableParts<'_>, options: &ColumnarOptions) -> Result<Vec<
         fields.push(column.map_err(|error| error.with_context(&path))?);
         Ok(())
     };
+
     match (&parts.fields, parts.field, &parts.values) {
         (Some(reader), None, None) => {
             let mut reader = reader.clone();
@@ -123,6 +128,7 @@ fn read_fields(parts: &TableParts<'_>, options: &ColumnarOptions) -> Result<Vec<
             return Err(ColumnarError::new(message));
         }
     }
+
     let has_value = |field: &FieldColumn| {
         let present = field.present.as_ref();
         present.is_none_or(|present| present.contains(&true))

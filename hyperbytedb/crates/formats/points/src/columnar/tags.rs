@@ -79,10 +79,12 @@ fn read_dictionary_tag(
             other => return Err(ColumnarError::new(format!("unknown key {other:?}"))),
         }
     }
+
     let (Some(values), Some(index)) = (values, index) else {
         return Err(ColumnarError::new("the keys values and index are required"));
     };
     check_row_count(rows, index.len())?;
+
     let check_index = |(row, value_index): (usize, i64)| {
         let valid_index = usize::try_from(value_index)
             .ok()
@@ -95,6 +97,7 @@ fn read_dictionary_tag(
             ColumnarError::new(message).with_context("index")
         })
     };
+
     let value_indexes: Result<Vec<u32>> = index.into_iter().enumerate().map(check_index).collect();
     Ok(TagColumn::PerRow {
         value_indexes: value_indexes?,

@@ -211,6 +211,7 @@ impl<'a> LineDecoder<'a> {
                 return Err(LineErrorKind::KeyTooLong(key.len()));
             }
         }
+
         let scanner = FieldScanner {
             line,
             key_end: key.len(),
@@ -222,6 +223,7 @@ impl<'a> LineDecoder<'a> {
             }
             None => scanner.scan(std::iter::empty(), fields)?,
         };
+
         let time = scan_time(line, fields_end, self.options.precision)?;
         if let Some(value_error) = value_error {
             return Err(value_error);
@@ -229,9 +231,11 @@ impl<'a> LineDecoder<'a> {
         if !self.is_utf8 && str::from_utf8(line).is_err() {
             return Err(LineErrorKind::InvalidUtf8);
         }
+
         if self.decoded.points == self.options.max_points {
             return Ok(false);
         }
+
         let row = Row {
             key,
             time: time.unwrap_or(self.default_time),
@@ -245,6 +249,7 @@ impl<'a> LineDecoder<'a> {
             split_key(key, true, &mut self.key)?;
             location = None;
         }
+
         self.store(&row, location, fields)?;
         self.decoded.points += 1;
         Ok(true)
@@ -277,6 +282,7 @@ impl<'a> LineDecoder<'a> {
             Some(location) => location.table,
             None => self.get_or_create_table()?,
         };
+
         if location.is_none() && self.key.tags.iter().any(|(key, _)| *key == b"time") {
             let measurement = &self.tables[table as usize].measurement;
             self.decoded.dropped.points += 1;
@@ -284,6 +290,7 @@ impl<'a> LineDecoder<'a> {
                 .get_or_insert_with(|| measurement.clone());
             return Ok(());
         }
+
         let field_count = fields.len();
         fields.retain(|field| !is_time(field));
         if fields.is_empty() {
@@ -299,6 +306,7 @@ impl<'a> LineDecoder<'a> {
             }
             return Ok(());
         }
+
         let series = match location {
             Some(location) => location.series,
             None => {
@@ -306,6 +314,7 @@ impl<'a> LineDecoder<'a> {
                 self.get_or_create_series(table, row.key)?
             }
         };
+
         let builder = &mut self.tables[table as usize];
         for (position, field) in fields.iter().enumerate() {
             let column = resolve_column(builder, field, &self.hasher)?;

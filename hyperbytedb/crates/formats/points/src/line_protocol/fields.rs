@@ -95,6 +95,7 @@ impl<'a> FieldScanner<'a> {
                     )
                 }
             };
+
             let (end, value) = match line.get(value_start)? {
                 b'0'..=b'9' | b'.' | b'-' => {
                     scan_number(line, value_start, self.allow_unsigned).ok()?
@@ -103,6 +104,7 @@ impl<'a> FieldScanner<'a> {
                 _ => scan_boolean(line, value_start).ok()?,
             };
             fields.push(ParsedField { key, value });
+
             match line.get(end) {
                 None | Some(b' ') => return Some(end),
                 Some(b',') => position = end + 1,

@@ -53,6 +53,7 @@ pub(super) fn scan_number(
     while let Some(b'0'..=b'9') = line.get(position) {
         position += 1;
     }
+
     // Plain integers are recognised without reading any byte twice.
     if position > digits_start
         && line.get(position) == Some(&b'i')
@@ -65,6 +66,7 @@ pub(super) fn scan_number(
             ))),
         };
     }
+
     let mut syntax = NumberSyntax::default();
     while let Some(&byte) = line.get(position) {
         match byte {
@@ -80,6 +82,7 @@ pub(super) fn scan_number(
         }
         position += 1;
     }
+
     let value = parse_typed_number(&line[start..position], negative, &syntax, allow_unsigned)?;
     Ok((position, value))
 }

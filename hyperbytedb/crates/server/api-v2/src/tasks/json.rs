@@ -30,14 +30,17 @@ pub fn task_json(engine: &Engine, task: &Task) -> api_types::Task {
         let owner = owner_id(&definition.owner, schema);
         (organization.id(), organization.name().to_string(), owner)
     });
+
     let (every, cron) = match &definition.schedule {
         TaskSchedule::Every(text) => (Some(text.clone()), None),
         TaskSchedule::Cron(text) => (None, Some(text.clone())),
     };
+
     let error = last_error(task);
     let last_run = task.finished.last();
     let has_status = error.is_some() || last_run.is_some();
     let next_run_ns = next_run_ns(task).map(|ns| ns.saturating_add(definition.offset_ns));
+
     api_types::Task {
         links: Links {
             runs: Some(format!("{path}/runs")),

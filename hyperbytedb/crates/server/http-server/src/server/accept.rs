@@ -156,6 +156,7 @@ impl Server {
         B::Error: Into<BoxError>,
     {
         let reload_task = tokio::spawn(tls::watch(self.tls.clone()));
+
         let plain = ConnectionService {
             handler: self.handler.clone(),
             requests: service,
@@ -167,12 +168,14 @@ impl Server {
         let tcp = ServiceBuilder::new()
             .option_layer(tls)
             .service(plain.clone());
+
         let mut stop = std::pin::pin!(stop);
         loop {
             let permit = tokio::select! {
                 permit = self.limit.acquire() => permit,
                 () = &mut stop => break,
             };
+
             let accepted = tokio::select! {
                 accepted = self.listeners.tcp.accept() => accepted.map(|(stream, client)| {
                     tokio::spawn(tcp.clone().oneshot(self.tcp_connection(stream, client, permit)));
@@ -184,6 +187,7 @@ impl Server {
                 }),
                 () = &mut stop => break,
             };
+
             if let Err(error) = accepted {
                 // This happens, for example, when the process has run out of file descriptors.
                 tracing::warn!(%error, "cannot accept connection");
@@ -191,6 +195,7 @@ impl Server {
                 tokio::time::sleep(SOCKET_ERROR_PAUSE).await;
             }
         }
+
         reload_task.abort();
         // Every connection task holds a receiver. Sending fails only if there are no connections.
         let _sent = self.stop.send(true);

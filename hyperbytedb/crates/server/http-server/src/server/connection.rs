@@ -129,6 +129,7 @@ impl ConnectionHandler {
             annotations.clone(),
         );
         let stream = Transport::new(stream, activity.clone());
+
         let service = TrackedService {
             classify: self.classify,
             inner: Mutex::new(service),
@@ -137,10 +138,12 @@ impl ConnectionHandler {
             certificate,
             client_address,
         };
+
         let connection = self
             .protocol
             .serve_connection(TokioIo::new(stream), service);
         let mut connection = std::pin::pin!(connection);
+
         let mut closing_since: Option<Instant> = None;
         let mut connection_filter = WakeFilter::new();
         let mut event_filter = WakeFilter::new();
@@ -169,6 +172,7 @@ impl ConnectionHandler {
                 (_, Some(_)) => CLOSE_GRACE_PERIOD,
                 (TimeoutCheck::Wait(wait), None) => wait,
             };
+
             let event = next_event(wait, closing_since.is_some(), &activity, &mut self.stopping);
             let event = tokio::select! {
                 result = connection_filter.run(connection.as_mut()) => {
@@ -179,6 +183,7 @@ impl ConnectionHandler {
                 }
                 event = event_filter.run(event) => event,
             };
+
             if event == ConnectionEvent::Close {
                 connection.as_mut().graceful_shutdown();
                 closing_since = Some(Instant::now());

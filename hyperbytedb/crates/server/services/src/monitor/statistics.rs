@@ -146,7 +146,9 @@ pub fn collect(statistics: &Statistics, engine: &Engine) -> Vec<StatisticsGroup>
             ],
         ),
     ];
+
     groups.extend(database_groups(engine));
+
     let points = stats.points_written.get();
     let dropped = stats.points_dropped.get();
     groups.push(StatisticsGroup::new(
@@ -166,6 +168,7 @@ pub fn collect(statistics: &Statistics, engine: &Engine) -> Vec<StatisticsGroup>
             ("writeTimeout", 0),
         ],
     ));
+
     groups.push(StatisticsGroup::new(
         "subscriber",
         vec![
@@ -174,6 +177,7 @@ pub fn collect(statistics: &Statistics, engine: &Engine) -> Vec<StatisticsGroup>
             ("writeFailures", stats.subscriptions.failures.get()),
         ],
     ));
+
     groups.push(StatisticsGroup::new(
         "cq",
         vec![
@@ -181,6 +185,7 @@ pub fn collect(statistics: &Statistics, engine: &Engine) -> Vec<StatisticsGroup>
             ("queryOk", stats.continuous_succeeded.get()),
         ],
     ));
+
     groups.extend(background_groups(&engine.status()));
     groups.push(StatisticsGroup::new("httpd", http_values(stats)));
     groups.extend(stats.listeners().iter().map(|listener| listener.group()));

@@ -31,23 +31,27 @@ pub fn execute_read(
         ..
     } = &running.request;
     let policy = policy.as_deref();
+
     let mut results = Vec::new();
     let mut sample_count = 0;
     for query in &request.queries {
         let matchers = Matcher::compile_all(&query.matchers)?;
         let select = build_select(query, &matchers, database, policy);
+
         let mut timeseries: Vec<TimeSeries> = Vec::new();
         let mut last_chunk: Option<SeriesChunk> = None;
         service.select(&select, running, &mut |chunk| {
             if !matchers.iter().all(|matcher| matcher.accepts(&chunk.key)) {
                 return Ok(());
             }
+
             sample_count += chunk.rows();
             if sample_count > MAX_SAMPLES {
                 return Err(QueryError::Invalid(format!(
                     "the response has more than {MAX_SAMPLES} samples; narrow the query"
                 )));
             }
+
             if !last_chunk
                 .as_ref()
                 .is_some_and(|last| chunk.continues(last))
@@ -63,6 +67,7 @@ pub fn execute_read(
             last_chunk = Some(chunk);
             Ok(())
         })?;
+
         timeseries.retain(|series| !series.samples.is_empty());
         results.push(QueryResult { timeseries });
     }
@@ -115,6 +120,7 @@ pub(super) fn build_select(
     let source = sources.min_by_key(|(_, name)| matches!(name, MeasurementName::Regex(_)));
     let (source_index, name) = source.unzip();
     let name = name.unwrap_or_else(|| MeasurementName::Regex(".+".to_string()));
+
     let mut conditions = vec![
         time_condition(BinaryOp::GtEq, query.start_timestamp_ms),
         time_condition(BinaryOp::LtEq, query.end_timestamp_ms),
@@ -129,6 +135,7 @@ pub(super) fn build_select(
         lhs: Box::new(lhs),
         rhs: Box::new(rhs),
     });
+
     SelectStatement {
         fields: vec![Field {
             expr: var_ref(VALUE_FIELD),

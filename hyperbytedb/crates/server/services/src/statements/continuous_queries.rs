@@ -36,6 +36,7 @@ pub fn create(
         )?),
         None => None,
     };
+
     let database = create.database.clone();
     let create = schema_changer.resolve(|schema| {
         check_count(schema, &database, &create.name)?;
@@ -48,6 +49,7 @@ pub fn create(
         create.backfill = None;
         Ok(create)
     })?;
+
     let name = create.name.clone();
     let text = Statement::CreateContinuousQuery(create).to_string();
     let owner = identity.name().map(str::to_string);
@@ -62,9 +64,11 @@ pub fn create(
         database: database.clone(),
         query,
     })?;
+
     let Some(range) = backfill else {
         return Ok(());
     };
+
     // An existing query may have been kept because its text differs only in case. Its names could then refer to other
     // databases, so authorize the stored query too.
     backfills::authorized_query((&database, &name), identity, schema_changer)?;

@@ -39,6 +39,7 @@ pub(super) fn delete_series(
         ..
     } = schema_context;
     let database = current_database(changes, context)?;
+
     let (condition, time_range) = split_condition(delete.condition.as_ref(), context.now_ns, None)
         .map_err(|error| QueryError::Invalid(error.to_string()))?;
     if drop_series && (time_range.has_min || time_range.has_max) {
@@ -46,6 +47,7 @@ pub(super) fn delete_series(
             "DROP SERIES doesn't support time in WHERE clause".to_string(),
         ));
     }
+
     let scopes = delete_scopes(&delete.sources)?;
     for (_, scope) in &scopes {
         if let MeasurementScope::One(name) = scope {
@@ -54,6 +56,7 @@ pub(super) fn delete_series(
             })?;
         }
     }
+
     let deletes = match &condition {
         Some(condition) => split_by_condition(condition, scopes, engine, shards, &database)?,
         None => with_series(scopes, &SeriesPredicate::All),
@@ -122,6 +125,7 @@ fn split_by_condition(
         Ok(predicate) => NameCondition::new(predicate)?,
         Err(_) => None,
     };
+
     let is_excluded = |table: &Table| {
         let measurement = &table.name().measurement;
         (name_condition.as_ref()).is_some_and(|condition| condition.bind(measurement).is_none())
@@ -136,6 +140,7 @@ fn split_by_condition(
         let message = format!("shard {shard}: {FIELDS_UNSUPPORTED}");
         return Err(QueryError::Invalid(message));
     }
+
     let predicate = match predicate {
         Ok(predicate) => predicate,
         Err(_) if tables.is_empty() => return Ok(Vec::new()),
@@ -144,6 +149,7 @@ fn split_by_condition(
     let Some(name_condition) = name_condition else {
         return Ok(with_series(scopes, &predicate));
     };
+
     let mut deletes = Vec::new();
     for scope in &scopes {
         let tables = tables_in_scopes(std::slice::from_ref(scope), engine, database)?;
@@ -217,6 +223,7 @@ fn to_predicate(condition: &Expr, depth_left: usize) -> Result<SeriesPredicate, 
                     "the condition has more than {MAX_CONDITION_DEPTH} levels of nested AND and OR"
                 )));
             };
+
             let operands = vec![
                 to_predicate(lhs, depth_left)?,
                 to_predicate(rhs, depth_left)?,
@@ -235,6 +242,7 @@ fn to_predicate(condition: &Expr, depth_left: usize) -> Result<SeriesPredicate, 
                 }
                 _ => return Err(invalid()),
             };
+
             Ok(match (op, value) {
                 (BinaryOp::Eq, Expr::String(value)) => SeriesPredicate::Equal(key, value.clone()),
                 (BinaryOp::NotEq, Expr::String(value)) => {

@@ -164,6 +164,7 @@ fn write_results(
         scan_budget: Arc::new(budget.with_stats(request.scan_stats.clone())),
         ..context
     };
+
     let mut send = |chunk: Vec<u8>| {
         if stream.buffer.is_empty() {
             stream.buffer = chunk;
@@ -174,11 +175,13 @@ fn write_results(
             context.scan_budget.mark_exceeded();
             return Err(error::to_flux(QueryError::ScanLimit));
         }
+
         let is_due = stream.buffer.len() >= CHUNK_BYTES;
         context.scan_budget.exclude_wait(|| stream.send_if(is_due));
         // A cancelled stream drops chunks.
         context.check().map_err(error::to_flux)
     };
+
     let execution = Execution {
         service,
         identity: &request.identity,

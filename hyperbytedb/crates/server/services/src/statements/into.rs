@@ -90,10 +90,12 @@ impl<'a> IntoWriter<'a> {
             None if context.database.is_empty() => return Err(QueryError::DatabaseRequired),
             None => &context.database,
         };
+
         self.destination.get_or_insert_with(|| {
             let pin = service.engine.with_schema(|schema| schema.pin(database));
             WriteDestination::pinned(pin, target.retention_policy.clone())
         });
+
         let schema = self.permit.map_or_else(
             || service.schema.clone(),
             |permit| service.schema_for(permit),
@@ -107,6 +109,7 @@ impl<'a> IntoWriter<'a> {
                 if let Some(destination) = &mut self.destination {
                     destination.options.widen_integers |= part.widens_integers;
                 }
+
                 let output = part.output.with_row_counter(row_counter.clone());
                 for chunk in output.chunks {
                     context.check()?;

@@ -85,11 +85,13 @@ fn alter_field(
     let field_type = FieldType::from_name(type_name)
         .ok_or_else(|| QueryError::Invalid(format!("{type_name} is not a field type")))?;
     changes.check_duty(replication::Duty::ReadPoints)?;
+
     let started = Instant::now();
     let tables = changes.resolve(|schema| {
         check_fields_exist(schema, (database, measurement), std::slice::from_ref(name))?;
         Ok(schema.measurement_tables(database, measurement))
     })?;
+
     // Ignore the query timeout: scanning a field with years of values would always exceed it.
     let context = QueryContext {
         deadline: None,
@@ -101,9 +103,11 @@ fn alter_field(
             report.add(view, (name, field_type), || context.check())?;
         }
     }
+
     for table in &tables {
         engine.with_schema(|schema| schema.check_not_renamed(&table.name(), started))?;
     }
+
     if !field.force && !report.examples.is_empty() {
         let examples: Vec<String> = report.examples.iter().map(format_lossy_value).collect();
         return Err(QueryError::Invalid(format!(
@@ -114,6 +118,7 @@ fn alter_field(
             examples.join(", ")
         )));
     }
+
     changes.apply(&SchemaChange::AlterField(FieldChange {
         database: database.to_string(),
         measurement: measurement.to_string(),

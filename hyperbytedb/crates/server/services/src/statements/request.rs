@@ -258,12 +258,14 @@ impl<'a> RequestExecution<'a> {
         let context = self.context();
         let running = self.running;
         let mut has_result = false;
+
         let result = running.statement(StatementText::InfluxQl(statement), &context, |report| {
             let result = authorized.and_then(|()| {
                 let result = self.execute(id, statement, &context);
                 // Verify the permit first: if the database name was reused, the error may describe the new database.
                 result.or_else(|error| self.permit.verify(&self.service.engine).and(Err(error)))
             });
+
             let outcome = std::mem::take(&mut self.outcome);
             has_result = result.is_ok();
             report.rows = outcome.rows;
@@ -273,12 +275,14 @@ impl<'a> RequestExecution<'a> {
                 Err(StatementFailure { error, message })
             })
         });
+
         if context.scan_budget.is_exceeded() {
             return Err(BudgetExceeded);
         }
         let Err(StatementFailure { error, message }) = result else {
             return Ok(true);
         };
+
         if let Some(first_error) = &self.request.first_error {
             first_error.get_or_init(|| error.clone());
         }
@@ -293,6 +297,7 @@ impl<'a> RequestExecution<'a> {
                 self.end_statement(Some(&message));
             }
         }
+
         if !self.encoder.shows_errors() {
             self.fail_response(&error, message);
         }
@@ -341,6 +346,7 @@ impl<'a> RequestExecution<'a> {
     ) -> Result<(), QueryError> {
         let service = self.service;
         context.check()?;
+
         let schema = service.schema_for(&self.permit);
         let scope = self.permit.scope.clone();
         let statement = scope
@@ -348,6 +354,7 @@ impl<'a> RequestExecution<'a> {
             .map_or(statement, |scope| scope.to_run(statement));
         let qualified = self.qualify_statement(statement, context)?;
         let statement = qualified.as_ref();
+
         let messages = &self.messages(statement);
         let identity = &self.permit.identity;
         let output = match statement_kind(statement).executor {
@@ -370,6 +377,7 @@ impl<'a> RequestExecution<'a> {
                 }
             },
         };
+
         let is_splittable = matches!(
             statement,
             Statement::Select(_) | Statement::ShowSeries(_) | Statement::ShowFieldKeys(_)
@@ -391,6 +399,7 @@ impl<'a> RequestExecution<'a> {
         if single_chunk {
             self.encoder.disable_chunking();
         }
+
         let mut error = None;
         for chunk in output.into_chunks() {
             long_work::yield_if_due();
@@ -418,6 +427,7 @@ impl<'a> RequestExecution<'a> {
                 }
             }
         }
+
         let is_last = id + 1 == self.request.query.statements.len();
         if self.row_limit.is_exceeded() || (self.row_limit.is_reached() && !is_last) {
             self.encoder.mark_partial();

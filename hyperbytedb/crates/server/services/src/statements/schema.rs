@@ -44,6 +44,7 @@ pub fn apply(
     {
         changes.resolve(|schema| check_not_old_database(database, schema, context.now_ns))?;
     }
+
     match statement {
         Statement::AlterMeasurement(alter) => {
             check_writable_type(alter, schema_context.accepts_unsigned)?;

@@ -297,6 +297,7 @@ impl WriteState {
             allow_unsigned: self.accepts_unsigned || request.origin == WriteOrigin::Imported,
             allow_stored_names: request.origin == WriteOrigin::Imported,
         };
+
         let batch = match request.format {
             BodyFormat::LineProtocol | BodyFormat::LineProtocolV2 | BodyFormat::ExportedLines => {
                 let options = DecodeOptions {
@@ -323,6 +324,7 @@ impl WriteState {
             BodyFormat::Columns => columnar::decode(&request.body, &columnar_options),
             BodyFormat::Rows => columnar::decode_rows(&request.body, &columnar_options, &aliases),
         };
+
         let batch = batch.map_err(|error| match error {
             ColumnarError::TooManyPoints(limit) => WriteError::TooManyPoints(limit),
             malformed => WriteError::Parse {

@@ -109,6 +109,7 @@ impl TimeDetector {
             .as_deref()
             .map(parse_precision)
             .transpose()?;
+
         let explicit_format = options
             .time_format
             .as_deref()
@@ -124,6 +125,7 @@ impl TimeDetector {
                 "--time-format specifies another unit",
             ));
         }
+
         let formats = explicit_format
             .clone()
             .map(|format| vec![format])
@@ -136,6 +138,7 @@ impl TimeDetector {
                     .chain(TimeFormat::detectable(unit))
                     .collect()
             });
+
         let candidate = |format: &TimeFormat| FormatCandidate {
             parser: TimeParser {
                 format: format.clone(),
@@ -147,6 +150,7 @@ impl TimeDetector {
             is_supported: false,
             implausible: None,
         };
+
         Ok(Self {
             candidates: formats.iter().map(candidate).collect(),
             formats,
@@ -171,6 +175,7 @@ impl TimeDetector {
                 self.candidates.truncate(1);
             }
         }
+
         let declared = self.candidates[0].parser.declared_format(&row.table);
         if !self.has_precision
             && matches!(declared, Some(TimeFormat::DateOrUnix(_)))
@@ -183,10 +188,12 @@ impl TimeDetector {
                 choices,
             });
         }
+
         let is_declared = declared.is_some();
         if self.checks_periods && !matches!(declared, Some(TimeFormat::Pattern(_))) {
             self.periods.observe(row.record.line, row.time());
         }
+
         for candidate in &mut self.candidates {
             let parser = &candidate.parser;
             candidate.parsed = parser.parse(row);
@@ -196,10 +203,12 @@ impl TimeDetector {
             candidate.is_supported = candidate.parsed != Err(TimeError::Unreadable)
                 && (is_trusted || parser.format.is_supported_by(row.time(), &candidate.parsed));
         }
+
         self.eliminate(row);
         for candidate in &mut self.candidates {
             candidate.timeline.record(row, candidate.parsed);
         }
+
         Ok(self
             .candidates
             .iter()
@@ -248,11 +257,13 @@ impl TimeDetector {
         if let Some(cell) = self.periods.finish() {
             return Err(CsvError::LooksLikePeriod { column, cell });
         }
+
         let is_unknown = self.supporting_rows == 0
             || self.candidates[0].parser.format == TimeFormat::CompactShortYear;
         if is_unknown && let Some(cell) = self.first_time {
             return Err(CsvError::UnreadableTime { column, cell });
         }
+
         // Column names such as `year` and `month` are stronger evidence than the digits.
         let is_from_column_names =
             matches!(self.candidates[0].parser.format, TimeFormat::Pattern(_));
@@ -282,6 +293,7 @@ impl TimeDetector {
                 choices,
             });
         }
+
         let FormatCandidate {
             parser,
             mut timeline,

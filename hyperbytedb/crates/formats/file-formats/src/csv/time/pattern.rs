@@ -92,6 +92,7 @@ impl TimePattern {
             Day, Hour, Hour12, IsoWeek, IsoYear, Minute, Month, Ordinal, Second, Timestamp, Year,
             YearMod100,
         };
+
         let has_numeric = |parts: &[Numeric]| {
             self.0
                 .iter()
@@ -102,12 +103,14 @@ impl TimePattern {
                 .iter()
                 .any(|item| matches!(item, Item::Fixed(part) if parts.contains(part)))
         };
+
         let has_month =
             has_numeric(&[Month]) || has_fixed(&[Fixed::ShortMonthName, Fixed::LongMonthName]);
         let has_week = has_numeric(&[IsoWeek, Numeric::WeekFromSun, Numeric::WeekFromMon]);
         let has_am_pm = has_fixed(&[Fixed::LowerAmPm, Fixed::UpperAmPm]);
         let has_hour = has_numeric(&[Hour, Hour12]);
         let has_year = has_numeric(&[Year, YearMod100, IsoYear, Numeric::IsoYearMod100]);
+
         if has_fixed(&[Fixed::RFC3339, Fixed::RFC2822]) {
             Ok(())
         } else if has_numeric(&[Timestamp]) {
@@ -143,6 +146,7 @@ impl TimePattern {
         let mut items = self.0.as_slice();
         let mut is_hour_24 = false;
         let mut suffix = None;
+
         while let [item, rest @ ..] = items {
             let follows_digit =
                 text[..text.len() - scanner.0.len()].ends_with(|ch: char| ch.is_ascii_digit());
@@ -154,6 +158,7 @@ impl TimePattern {
             {
                 return None;
             }
+
             items = rest;
             match item {
                 Item::Numeric(Numeric::Hour, _) => {
@@ -186,15 +191,18 @@ impl TimePattern {
         if !scanner.0.is_empty() {
             return None;
         }
+
         let nanosecond = parsed.nanosecond().unwrap_or(0);
         if let Some(seconds) = parsed.timestamp() {
             let utc = DateTime::from_timestamp(seconds, nanosecond)?.naive_utc();
             return Some((utc, Some(ZoneSuffix::Zone(TimeZoneSpec::UTC))));
         }
+
         // A fraction without seconds would be a fraction of a minute or an hour, which is not supported.
         if nanosecond > 0 && parsed.second().is_none() {
             return None;
         }
+
         let hour = parsed.hour_div_12().unwrap_or(0) * 12 + parsed.hour_mod_12().unwrap_or(0);
         let time = TimeOfDay {
             hour: if is_hour_24 { 24 } else { hour },
@@ -284,11 +292,13 @@ fn translate_letters(pattern: &str) -> String {
     let has_am_pm = unquoted().any(|part| part.contains(['a', 'A']) || part.contains("tt"));
     let mut out = String::new();
     let mut previous = "";
+
     for (index, mut rest) in pattern.split('\'').enumerate() {
         if index % 2 == 1 {
             out.push_str(if rest.is_empty() { "'" } else { rest });
             continue;
         }
+
         while let Some(letter) = rest.chars().next() {
             let (run, tail) = rest.split_at(rest.len() - rest.trim_start_matches(letter).len());
             rest = tail;

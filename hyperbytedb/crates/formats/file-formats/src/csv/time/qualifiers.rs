@@ -158,6 +158,7 @@ impl QualifierCheck {
         self.time_columns = names
             .map(|index| table.columns[*index].name.clone())
             .collect();
+
         let time = parse_any_order(row.time());
         let is_local_pattern =
             |format: &String| format.contains(['%', 'H']) && !format.contains(['z', 'Z', 'X']);
@@ -166,14 +167,17 @@ impl QualifierCheck {
             None => options.time_format.as_ref().is_some_and(is_local_pattern),
         };
         self.may_be_local = lacks_zone && options.zone.is_none() && row.zone == TimeZoneSpec::UTC;
+
         let Some((_, zone)) = time else {
             return;
         };
         if !row.time().contains(':') {
             return;
         }
+
         self.ends_with_zone = zone.is_some();
         self.assumes_utc = self.may_be_local;
+
         // A complete timestamp or a pattern leaves no doubt about the hour.
         let has_pattern = options
             .time_format
@@ -182,6 +186,7 @@ impl QualifierCheck {
         if has_pattern || zone.is_some() && table.time_columns.len() == 1 {
             return;
         }
+
         let stored = table.columns.iter().enumerate();
         self.candidates = stored
             .filter(|(_, column)| matches!(column.role, ColumnRole::Tag | ColumnRole::Field))

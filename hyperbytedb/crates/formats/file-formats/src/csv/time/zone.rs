@@ -110,6 +110,7 @@ impl TimeZoneSpec {
                 return time.map(ParsedTime::Exact).ok_or(TimeError::Unreadable);
             }
         };
+
         let nanoseconds =
             |time: DateTime<Tz>| time.timestamp_nanos_opt().ok_or(TimeError::Unreadable);
         let (earlier, later) = match zone.from_local_datetime(&local) {
@@ -126,6 +127,7 @@ impl TimeZoneSpec {
             }
             LocalResult::None => return Err(TimeError::Nonexistent),
         };
+
         let matches_abbreviation = |time: DateTime<Tz>| {
             abbreviation.is_none_or(|name| time.offset().abbreviation() == Some(name))
         };

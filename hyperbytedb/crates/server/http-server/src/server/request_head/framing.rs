@@ -129,6 +129,7 @@ impl FramingTracker {
             if rest.is_empty() && self.state != FramingState::Ended {
                 break StopReason::Incomplete;
             }
+
             match &mut self.state {
                 FramingState::Passthrough => offset = bytes.len(),
                 FramingState::Ended => break StopReason::Incomplete,
@@ -173,6 +174,7 @@ impl FramingTracker {
                 }
             }
         };
+
         ScanResult {
             bytes: offset,
             stop,
@@ -184,6 +186,7 @@ impl FramingTracker {
         if self.is_closing {
             return Err(StopReason::Skipped(rest.len()));
         }
+
         let line_ends = rest.iter().take_while(|byte| matches!(byte, b'\r' | b'\n'));
         let stray_bytes = line_ends.count();
         if stray_bytes > 0 {
@@ -196,6 +199,7 @@ impl FramingTracker {
                 StopReason::Skipped(stray_bytes)
             });
         }
+
         let Some(length) = parse::find_end(rest, searched_bytes) else {
             if rest.len() >= self.limits.max_bytes {
                 return Err(StopReason::Rejected(HeadError::TooLarge(
@@ -205,9 +209,11 @@ impl FramingTracker {
             self.state = FramingState::Head(rest.len());
             return Err(StopReason::Incomplete);
         };
+
         let (head, target) = self
             .parse_head(&rest[..length])
             .map_err(StopReason::Rejected)?;
+
         self.head_count += 1;
         self.stray_bytes = 0;
         self.is_closing = head.has_bare_line_feed;
@@ -216,12 +222,14 @@ impl FramingTracker {
             BodyFraming::Length(length) => FramingState::FixedBody(length),
             BodyFraming::Chunked => FramingState::ChunkedBody(ChunkScanner::default()),
         };
+
         let (target, query) = match target {
             RequestTarget::Unchanged if !self.is_closing => return Ok(length),
             RequestTarget::Unchanged => (rest[head.target.clone()].to_vec(), None),
             RequestTarget::Encoded(target) => (target, None),
             RequestTarget::Split(path, query) => (path, Some(query.into())),
         };
+
         let mut replacement = rest[..head.target.start].to_vec();
         replacement.extend(target);
         replacement.extend_from_slice(&rest[head.target.end..length]);

@@ -260,6 +260,7 @@ fn update_engine_metrics(status: &EngineStatus) {
         names::HEALTHY,
         u64::from(!status.flush_failed && !status.store_failed),
     );
+
     set_gauge(names::MEMTABLE_BYTES, status.unflushed_bytes as u64);
     set_gauge(names::MEMTABLE_BYTES_MAX, status.unflushed_bytes_max as u64);
     set_gauge(names::COMMITS_WAITING, status.commits_waiting as u64);
@@ -272,11 +273,13 @@ fn update_engine_metrics(status: &EngineStatus) {
         names::COMPACTIONS_RUNNING,
         status.running_compactions as u64,
     );
+
     set_gauge(names::FILES_CORRUPT, status.corrupt_files as u64);
     set_gauge(names::WAL_ENTRIES_LOST, status.wal_entries_lost);
     set_gauge(names::FILES_ORPHANED, status.orphaned_files as u64);
     set_gauge(names::CLOCK_SUSPECT, u64::from(status.clock_suspect));
     set_gauge(names::SERIES_MAX, status.series_max as u64);
+
     set_gauge(names::FOOTERS, status.cached_footers as u64);
     set_gauge(names::FOOTER_BYTES_MAX, status.footer_bytes_max as u64);
     set_gauge(names::FOOTER_BYTES, status.footer_bytes as u64);
@@ -285,17 +288,20 @@ fn update_engine_metrics(status: &EngineStatus) {
         status.summary_cache_bytes_max as u64,
     );
     set_gauge(names::SUMMARY_CACHE_BYTES, status.summary_cache_bytes);
+
     let pages = status.page_cache;
     set_gauge(names::PAGE_BYTES_MAX, pages.bytes_max);
     set_gauge(names::PAGE_BYTES, pages.bytes);
     counter!(names::PAGE_HITS).absolute(pages.hits);
     counter!(names::PAGE_MISSES).absolute(pages.misses);
+
     if let Some(positions) = status.positions {
         set_gauge(names::WAL_LAST_SEQUENCE, positions.visible);
         set_gauge(names::WAL_FLUSHED_SEQUENCE, positions.flushed);
         let backlog = positions.visible.saturating_sub(positions.flushed);
         set_gauge(names::WAL_BACKLOG, backlog);
     }
+
     if let Some(contents) = &status.content_stats {
         update_data_metrics(contents);
     }

@@ -640,6 +640,7 @@ pub fn render_documentation() -> String {
          that the page matches both that file and the metrics that a running node returns.\n\n\
          | Name | Type | Labels | Description |\n|---|---|---|---|\n",
     );
+
     for metric in all_metrics() {
         let kind = match metric.kind {
             MetricKind::Counter => "counter",
@@ -660,6 +661,7 @@ pub fn render_documentation() -> String {
             metric.help
         );
     }
+
     text.push_str("\n## Histogram buckets\n\n");
     for metric in all_metrics() {
         if let MetricKind::Histogram(buckets) = metric.kind {
