@@ -58,25 +58,7 @@ pub fn plan(
                     sync_permissions(schema, migration, (source, user), plan);
                 }
                 sync_privileges(schema, migration, (source, &record, user), plan);
-                let user_name = name.clone();
-                let privilege = Privilege::All;
-                match (user.admin, record.admin.unwrap_or(source.is_admin)) {
-                    (false, true) => plan.changes.push(SchemaChange::Grant {
-                        user: user_name,
-                        database: None,
-                        privilege,
-                    }),
-                    (true, false) => demotions.push((
-                        *user,
-                        SchemaChange::Revoke {
-                            keeps_admin: false,
-                            user: user_name,
-                            database: None,
-                            privilege,
-                        },
-                    )),
-                    _ => {}
-                }
+                sync_admin((source, &record, *user), &mut demotions, plan);
             }
             (Some(_), _) => plan.notes.push(format!(
                 "user {name:?} keeps the password and privileges that were set on this server"
@@ -154,6 +136,31 @@ fn sync_password(source: &SourceUser, record: &MigratedUser, plan: &mut SchemaPl
             "the password of user {:?} is unchanged since the last run from files: a running InfluxDB does not reveal passwords",
             source.name
         )),
+    }
+}
+
+/// Plans a promotion to admin at once, and adds a demotion to `demotions`.
+fn sync_admin<'a>(
+    (source, record, user): (&SourceUser, &MigratedUser, &'a User),
+    demotions: &mut Vec<(&'a User, SchemaChange)>,
+    plan: &mut SchemaPlan,
+) {
+    match (user.admin, record.admin.unwrap_or(source.is_admin)) {
+        (false, true) => plan.changes.push(SchemaChange::Grant {
+            user: source.name.clone(),
+            database: None,
+            privilege: Privilege::All,
+        }),
+        (true, false) => demotions.push((
+            user,
+            SchemaChange::Revoke {
+                keeps_admin: false,
+                user: source.name.clone(),
+                database: None,
+                privilege: Privilege::All,
+            },
+        )),
+        _ => {}
     }
 }
 
