@@ -221,7 +221,7 @@ pub fn format_bytes(bytes: u64) -> String {
         if size < 1024.0 {
             break;
         }
-        size = size / 1024.0;
+        size /= 1024.0;
         unit = next;
     }
     match unit {

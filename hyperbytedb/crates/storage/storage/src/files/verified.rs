@@ -136,7 +136,7 @@ impl ReadAt for VerifiedFile {
             let (head, tail) = out.split_at_mut(count);
             self.read_in_block(block, from, head)?;
             out = tail;
-            offset = offset + count as u64;
+            offset += count as u64;
         }
         Ok(())
     }

@@ -244,8 +244,8 @@ fn tombstone_report(
         }
         for file in &table.files {
             if tombstone.applies_to_entry(file, file.clean_seq) {
-                files = files + 1;
-                bytes = bytes + file.bytes;
+                files += 1;
+                bytes += file.bytes;
             }
         }
     }

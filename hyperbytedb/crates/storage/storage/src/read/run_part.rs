@@ -76,8 +76,8 @@ impl RunPart {
                 seen += range.len() as u64;
                 let skip = to_skip.min(range.len() as u64);
                 let count = remaining.min(range.len() as u64 - skip);
-                to_skip = to_skip - skip;
-                remaining = remaining - count;
+                to_skip -= skip;
+                remaining -= count;
                 let start = range.start + skip as usize;
                 part.push(start..start + count as usize);
             }
