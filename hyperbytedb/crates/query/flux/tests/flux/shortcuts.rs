@@ -208,6 +208,36 @@ fn series_with_a_further_tag_causes_no_read_of_points() {
     }
 }
 
+fn assert_same_without_shortcuts(storage: &MemoryStorage, script: &str) {
+    let [fast, plain] = [true, false].map(|optimize| {
+        let options = Options {
+            optimize,
+            ..Options::new(NOW_NS)
+        };
+        storage.answer(script, &options)
+    });
+    assert!(
+        plain.as_ref().is_ok_and(|tables| !tables.is_empty()),
+        "{script}"
+    );
+    assert_eq!(difference(&plain, &fast), None, "{script}");
+}
+
+#[test]
+fn unique_of_a_label_that_is_nan_keeps_all_rows() {
+    let storage = storage(&mut Random::new());
+    for step in [
+        "map(fn: (r) => ({r with label: 0.0 / 0.0}))",
+        "experimental.set(o: {label: 0.0 / 0.0})",
+    ] {
+        let script = format!(
+            "import \"experimental\"\n{} |> {step} |> unique(column: \"label\")",
+            read(r#"r._field == "f""#)
+        );
+        assert_same_without_shortcuts(&storage, &script);
+    }
+}
+
 #[test]
 fn shared_steps_are_repeated_on_one_snapshot_unless_they_write_or_read_the_clock() {
     let points = read(r#"r._field == "f""#);

@@ -5,6 +5,7 @@ use crate::functions::aggregate_window::WholeRange;
 use crate::functions::columns::Keep;
 use crate::functions::group::{Group, Grouping};
 use crate::functions::reducers::{Reduce, Reducer};
+use crate::functions::rows::Filter;
 use crate::scan::Scan;
 use crate::storage::{Aggregate, AggregateFunction, PivotedRow};
 use crate::stream::{Condenser, PointUse, Stream};
@@ -21,6 +22,13 @@ pub(super) fn with_aggregate(
     has_merge: bool,
     requirement: &Requirement,
 ) -> Scan {
+    // `unique` keeps every row with NaN, which a step that sets a column could give to all rows of a series.
+    if matches!(requirement.condenser, Condenser::Unique(_))
+        && !steps.iter().copied().all(sets_no_column)
+    {
+        return scan.clone();
+    }
+
     let is_additive = requirement.condenser.ignores_order();
     let mut keeps_time = true;
     for step in steps {
@@ -69,6 +77,13 @@ pub(super) fn with_aggregate(
         key_only,
         ..scan.clone()
     }
+}
+
+/// Returns false if that is not certain.
+fn sets_no_column(step: &Stream) -> bool {
+    step.operation::<Keep>().is_some()
+        || step.operation::<Group>().is_some()
+        || step.operation::<Filter>().is_some()
 }
 
 /// The aggregate of storage that leaves enough rows for the condenser, if there is one.
