@@ -25,8 +25,8 @@ use crate::functions::reducers::is_partial;
 use crate::table::{Column, GroupKey, Table};
 use crate::vector::Type;
 
-/// The most steps whose parts are padded. Each costs a further reading of the input.
-const MAX_PADDED_STEPS: usize = 3;
+/// The most further readings of the input. Each step whose parts are padded costs one or two.
+const MAX_FURTHER_RUNS: usize = 3;
 
 /// A step that stands for the merge that a scan has left undone; see
 /// [`Scan::defers_merge`](crate::scan::Scan::defers_merge).
@@ -95,7 +95,7 @@ impl Operation for FusedSteps {
         } = input;
         let mut tables: Tables<'a> = Box::new(tables.chain(others.into_iter().flatten()));
         let mut layouts = Layouts::new();
-        for _ in 0..=MAX_PADDED_STEPS {
+        for _ in 0..=MAX_FURTHER_RUNS {
             let fused = FusedRun {
                 plan: self,
                 run,

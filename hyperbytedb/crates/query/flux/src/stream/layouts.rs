@@ -2,11 +2,14 @@
 //!
 //! Which columns those are is known only when all parts have been seen. A run therefore records the layout of each part
 //! after each step. If parts with one key differ, the next run pads them to the layout of their merged table.
+//!
+//! A step may have a table for each of a million series, and their parts rarely differ. Of most tables, a run therefore
+//! keeps only a hash. If the parts of such a table do differ, the next run records them, and the one after that pads them.
 
 use std::hash::{BuildHasher, Hash, Hasher};
 
 use foldhash::fast::RandomState;
-use foldhash::{HashMap, HashMapExt};
+use foldhash::{HashMap, HashMapExt, HashSet};
 
 use crate::error::Result;
 use crate::memory::Reservation;
@@ -17,6 +20,10 @@ use crate::vector::{Type, Vector};
 
 /// The memory of a [`Variant`], with its entry in the map and without its key.
 const VARIANT_BYTES: usize = 96;
+/// The memory of an entry of [`Layouts::first_layouts`] or [`Layouts::uneven_tables`].
+const ENTRY_BYTES: usize = 40;
+/// The number of tables of each step whose variants are recorded before they are known to have several.
+const MAX_RECORDED_TABLES: usize = 256;
 
 /// The table that a merge would build: the index of the step, and the hash of the key.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
@@ -42,11 +49,17 @@ struct Variant {
 pub(super) struct Layouts {
     hasher: RandomState,
     by_hash: HashMap<u64, Layout>,
-    /// In the order of their arrival.
+    /// The hash of the layout of the first part, by the hash of its table.
+    first_layouts: HashMap<u64, u64>,
+    /// The number of tables so far, by the index of the step.
+    table_counts: HashMap<usize, usize>,
+    /// In the order of their arrival. A table has all its variants here, or none.
     variants: HashMap<MergedTable, Vec<Variant>>,
     run_memory: Reservation,
     /// The columns of a merged table, with the values for the parts that lack them.
     paddings: HashMap<MergedTable, Vec<Column>>,
+    /// The tables whose parts have differed in a run that did not record their variants.
+    uneven_tables: HashSet<MergedTable>,
     padding_memory: Reservation,
 }
 
@@ -55,9 +68,12 @@ impl Layouts {
         Self {
             hasher: RandomState::default(),
             by_hash: HashMap::new(),
+            first_layouts: HashMap::new(),
+            table_counts: HashMap::new(),
             variants: HashMap::new(),
             run_memory: Reservation::new(),
             paddings: HashMap::new(),
+            uneven_tables: HashSet::default(),
             padding_memory: Reservation::new(),
         }
     }
@@ -107,10 +123,14 @@ impl Layouts {
             self.by_hash.insert(layout_hash, layout);
         }
 
-        let variants = self
-            .variants
-            .entry(table)
-            .or_insert_with(|| Vec::with_capacity(1));
+        let first_layout = self.first_layout(table, layout_hash)?;
+        let Some(variants) = self.variants.get_mut(&table) else {
+            let is_even = layout_hash == first_layout;
+            if !is_even && self.uneven_tables.insert(table) {
+                self.padding_memory.add(ENTRY_BYTES)?;
+            }
+            return Ok(is_even);
+        };
         match variants
             .iter_mut()
             .find(|variant| variant.layout_hash == layout_hash)
@@ -129,6 +149,24 @@ impl Layouts {
             }
         }
         Ok(variants.len() == 1)
+    }
+
+    /// The layout of a table's first part. If the part with `layout_hash` is the first, this also decides whether the
+    /// table's variants are recorded.
+    fn first_layout(&mut self, table: MergedTable, layout_hash: u64) -> Result<u64> {
+        let table_hash = self.hasher.hash_one(table);
+        if let Some(first) = self.first_layouts.get(&table_hash) {
+            return Ok(*first);
+        }
+        self.run_memory.add(ENTRY_BYTES)?;
+        self.first_layouts.insert(table_hash, layout_hash);
+
+        let count = self.table_counts.entry(table.step_index).or_default();
+        *count += 1;
+        if *count <= MAX_RECORDED_TABLES || self.uneven_tables.contains(&table) {
+            self.variants.insert(table, Vec::with_capacity(1));
+        }
+        Ok(layout_hash)
     }
 
     /// Ends a run that has seen all parts after this step, and derives their paddings. Returns false if some cannot be
@@ -159,6 +197,8 @@ impl Layouts {
                 .add(VARIANT_BYTES + size_of_val(&*columns))?;
             self.paddings.insert(table, columns);
         }
+        self.first_layouts = HashMap::new();
+        self.table_counts.clear();
         self.run_memory = Reservation::new();
         Ok(true)
     }

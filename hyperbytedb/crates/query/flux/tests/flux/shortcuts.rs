@@ -238,6 +238,45 @@ fn unique_of_a_label_that_is_nan_keeps_all_rows() {
     }
 }
 
+/// One point for each host. The last host has a second series, with a further tag.
+fn many_hosts(count: usize) -> MemoryStorage {
+    let time = NOW_NS - 1;
+    let mut lines = format!("m,host={:05},rack=x,zone=1 f=2 {time}\n", count - 1);
+    for host in 0..count {
+        lines += &format!("m,host={host:05},rack=x f=1 {time}\n");
+    }
+    MemoryStorage::with_points(&lines)
+}
+
+#[test]
+fn steps_with_a_table_for_each_series_take_little_memory_before_a_sum() {
+    let mut storage = many_hosts(5000);
+    let script = format!(
+        r#"{} |> drop(columns: ["rack"]) |> set(key: "unit", value: "W") |> group() |> sum()"#,
+        read("true")
+    );
+    let expected = storage.answer(&script, &Options::new(NOW_NS));
+    assert!(expected.is_ok());
+
+    storage.max_bytes = Some(1_500_000);
+    let limited = storage.answer(&script, &Options::new(NOW_NS));
+    assert_eq!(difference(&expected, &limited), None);
+}
+
+#[test]
+fn further_tag_in_the_last_of_many_groups_causes_no_read_of_points() {
+    let storage = many_hosts(1000);
+    let script = format!(
+        r#"{} |> group(columns: ["host"]) |> map(fn: (r) => ({{r with known: exists r.zone}})) |> min()"#,
+        read("true")
+    );
+    storage.answer(&script, &Options::new(NOW_NS)).unwrap();
+    let calls = storage.calls.take();
+    let kinds: Vec<_> = calls.iter().map(|call| call.0).collect();
+    assert_eq!(kinds, ["aggregate"; 3]);
+    assert_same_without_shortcuts(&storage, &script);
+}
+
 #[test]
 fn shared_steps_are_repeated_on_one_snapshot_unless_they_write_or_read_the_clock() {
     let points = read(r#"r._field == "f""#);
