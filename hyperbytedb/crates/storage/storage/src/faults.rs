@@ -46,11 +46,11 @@ pub enum Invariant {
 }
 
 impl Invariant {
-    /// Returns true if a test enables the violation. Without the feature `injected-bugs` this is a constant, so the
+    /// Returns true if a test enables the violation. Without the feature `test-hooks` this is a constant, so the
     /// compiler removes the faulty branches.
     #[inline(always)]
     pub(crate) fn is_broken_by(self, faults: &dyn FaultInjector) -> bool {
-        cfg!(feature = "injected-bugs") && faults.violates(self)
+        cfg!(feature = "test-hooks") && faults.violates(self)
     }
 }
 
