@@ -7,8 +7,12 @@ TARGET := $(or $(CARGO_TARGET_DIR),target)
 # rustup's cargo may not be on the PATH of the shell that installed it.
 export PATH := $(HOME)/.cargo/bin:$(PATH)
 
+# A line that begins with `##@` is a heading for the targets below it.
 help: ## list these targets
-	@awk -F ':.* ## ' '/^[a-z0-9-]+:.* ## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.* ## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } \
+		/^[a-z0-9-]+:.* ## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+
+##@ Build and run
 
 setup: ## install what a build needs
 	@scripts/setup
@@ -35,6 +39,12 @@ build: setup ## build the database, its SQL engine and the replicator; FAST=1 wi
 run: setup ## build and start a node
 	$(BUILD:--bins=--bin hyperbytedb) $(or $(WITHOUT_ENGINE),--bin hyperbytedb-engine)
 	@scripts/run $(TARGET)/release/hyperbytedb
+
+# Build output and nothing else: data, and what scripts/setup fetched, stay.
+clean: ## remove build output
+	cargo clean
+
+##@ Test and check
 
 # Compares a node that has summaries with one that has none.
 FUZZ_SUMMARIES := python3 -B tests/compat/fuzz_summaries.py --node $(or $(HYPERBYTEDB_BIN),$(TARGET)/release/hyperbytedb)
@@ -70,6 +80,8 @@ audit: ## known vulnerabilities of dependencies; needs the network
 	@scripts/setup deny
 	@scripts/deny advisories
 
+##@ Measure speed
+
 bench: ## speed, disk space and memory beside InfluxDB 1.x and VictoriaMetrics (over an hour)
 	@scripts/setup tests
 	@$(MAKE) --no-print-directory dist PGO=1
@@ -83,6 +95,8 @@ bench-sql: ## only SQL, beside DuckDB (minutes); HYPERBYTEDB_BIN measures given 
 tune: ## measure which code runs often, for `make dist PGO=1` to optimize
 	@PGO=1 scripts/setup dist
 	@scripts/tune
+
+##@ Long test suites (see docs/testing.md)
 
 # Against a real InfluxDB; COMPAT_QUERIES and COMPAT_SEEDS make it large.
 compat: ## send the same statements to InfluxDB 1.x and to HyperbyteDB
@@ -175,6 +189,8 @@ installs: ## every way of installing, each from a fresh clone (over an hour); ne
 installed: setup ## check that `cargo install` gives a working program
 	@scripts/installed
 
+##@ Package and release
+
 # The three programs with the engine library; ARCH=arm64 makes them for such machines. PGO=1 takes a second build,
 # which a profile of the first one optimizes; the packages, the tarball and the images take it too.
 dist: ## the programs and the chDB library for other machines; ARCH=arm64 for arm64
@@ -227,7 +243,3 @@ sbom: ## software bills of materials
 # Of what is given to others.
 checksums: ## checksums of the release files
 	cd dist && sha256sum *.deb *.tar.gz *.cdx.json >SHA256SUMS
-
-# Build output and nothing else: data, and what scripts/setup fetched, stay.
-clean: ## remove build output
-	cargo clean
