@@ -62,6 +62,9 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
         status is 400, the body identifies the rejected lines, and the `X-Hyperbytedb-Refused` header gives the number \
         of rejected lines. `X-Hyperbytedb-Code` classifies the error: `malformed`, `expired`, `partial_write` (another \
         reason for rejecting points) or `other`.\n\n\
+        A request with a token [follows InfluxDB 2.x](tokens.md#what-a-token-changes) instead. If one of its lines \
+        cannot be parsed, the status is 400 and nothing is written. After a type conflict or an expired point, the \
+        status is 422 and the other lines are written.\n\n\
         To import historical data from another database, an admin can add the `X-Hyperbytedb-Import` header. With this \
         header, the node rejects a point only if it has expired, and sends no points to subscriptions.\n\n\
         `hyperbytedb import` sends the lines of [an export](import.md#exports) with the `Content-Type` \

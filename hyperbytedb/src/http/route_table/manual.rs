@@ -12,6 +12,9 @@ of `user:password`, or of the password. Errors are JSON objects with an `error` 
 [may have `code` and `message`](tokens.md#what-a-token-changes).
 Browser requests from [other web origins](security.md#web-pages) get 403.
 
+The column Access says who may reach a route while authentication is on. Most routes for users also check a
+[right](tokens.md#rights), and those of remotes and replications serve only admins.
+
 This page is generated from `hyperbytedb/src/http/route_table/entries.rs`.
 
 | Path | Methods | Access |

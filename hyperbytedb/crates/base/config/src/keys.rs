@@ -287,18 +287,18 @@ section! {
 }
 
 section! {
-    /// Continuous queries.
+    /// Continuous queries and Flux tasks.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct ContinuousQueries {
         /// Run continuous queries and Flux tasks.
         pub enabled: bool = true,
         /// Interval between checks for queries that are due. InfluxDB checks every second.
         pub run_interval: String = "10s".into(),
-        /// Maximum number of queries that run concurrently (1 to 64).
+        /// Maximum number of continuous queries that run concurrently (1 to 64). As many tasks may run beside them.
         pub max_concurrent: usize = 2,
-        /// Maximum run time of a query. `0s` = no limit.
+        /// Maximum run time of a continuous query or a task. `0s` = no limit.
         pub timeout: String = "0s".into(),
-        /// How far back to compute missed intervals, for example after the node was down.
+        /// How far back to compute missed intervals and missed runs of tasks, for example after the node was down.
         pub catch_up_max: String = "1d".into(),
     }
 }
@@ -367,9 +367,10 @@ section! {
         pub buffer_max_mb: usize = 64,
         /// How long to buffer points for an unreachable destination.
         pub buffer_max_age: String = "10m".into(),
-        /// How long to wait for a destination's response.
+        /// How long a subscription or a [replication stream](streams.md) waits for its destination's response.
         pub timeout: String = "30s".into(),
-        /// PEM file with the CA certificates for `https` destinations. Empty = the system's CA certificates.
+        /// PEM file with the CA certificates for the `https` destinations of subscriptions and replication streams.
+        /// Empty = the system's CA certificates.
         pub ca_path: String = String::new(),
     }
 }
@@ -456,7 +457,7 @@ section! {
     pub struct Auth {
         /// Require credentials. Until an admin user exists, a request without credentials may create one.
         pub enabled: bool = false,
-        /// Shared secret for JSON web tokens (HS256, HS384 or HS512). Empty = tokens are rejected.
+        /// Shared secret for JSON web tokens (HS256, HS384 or HS512). Empty = JSON web tokens are rejected.
         pub jwt_secret: String = String::new(),
     }
 }
