@@ -400,6 +400,7 @@ fn start_scheduler(config: &Config, services: &NodeServices, workers: &mut Worke
         authenticator: services.authenticator.clone(),
         statistics: components.statistics.clone(),
         settings,
+        notifications: Arc::new(settings::notifications(config)),
         late_points: Arc::default(),
     };
     scheduler::start(context, &components.continuous_queries, workers);

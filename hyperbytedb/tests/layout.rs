@@ -126,8 +126,8 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("clickhouse-http", &[]),
     ("subscriber", &["http-common", "points", "storage"]),
     ("services", &[
-        "auth", "flux", "flux-reader", "flux-syntax", "http-server", "influxql", "mirror", "points", "query",
-        "re2-syntax", "replication", "sql", "storage", "subscriber",
+        "auth", "flux", "flux-reader", "flux-syntax", "http-common", "http-server", "influxql", "mirror", "points",
+        "query", "re2-syntax", "replication", "sql", "storage", "subscriber",
     ]),
     ("bootstrap", &["auth", "config", "influxql", "query", "replication", "services", "storage"]),
     ("migration-node", &["auth", "migration-protocol", "replication", "services", "storage"]),
@@ -153,7 +153,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("commands", &[
         "api-types", "client", "config", "doctor", "export-formats", "file-formats", "file-store", "iceberg", "import",
         "influxdb-files", "influxql", "migrate", "migration-protocol", "mirror", "ownership", "points", "s3",
-        "storage", "storage-settings",
+        "storage", "storage-settings", "task-script",
     ]),
 ];
 

@@ -15,26 +15,35 @@ pub use error::{ClusterError, ErrorCode};
 pub use ids::{ClusterId, DbId, NodeId, RaftId, WalId, WalPosition};
 
 /// The lowest and highest version of the protocol between replicators that this build supports.
-pub const PROTOCOL_VERSIONS: (u32, u32) = (1, 3);
+pub const PROTOCOL_VERSIONS: (u32, u32) = (1, 4);
 /// The first version of the protocol whose nodes know tokens, bucket ids, mappings and tasks.
 pub const ORGANIZATION_PROTOCOL: u32 = 2;
 /// The first version whose nodes know replication streams.
 pub const STREAMS_PROTOCOL: u32 = 3;
+/// The first version whose nodes know secrets.
+pub const SECRETS_PROTOCOL: u32 = 4;
 
 impl v1::StateResponse {
     /// The highest version of the protocol whose changes the database is known to understand.
     #[must_use]
     pub fn known_protocol(&self) -> u32 {
         // Earlier releases do not report it.
-        self.protocol
-            .max(required_protocol(self.uses_organization, self.uses_streams))
+        self.protocol.max(self.required_protocol())
+    }
+
+    /// The lowest version of the protocol whose nodes understand the database's schema.
+    #[must_use]
+    pub fn required_protocol(&self) -> u32 {
+        required_protocol(self.uses_organization, self.uses_streams, self.uses_secrets)
     }
 }
 
 /// The lowest version of the protocol whose nodes understand a schema.
 #[must_use]
-pub fn required_protocol(uses_organization: bool, uses_streams: bool) -> u32 {
-    if uses_streams {
+pub fn required_protocol(uses_organization: bool, uses_streams: bool, uses_secrets: bool) -> u32 {
+    if uses_secrets {
+        SECRETS_PROTOCOL
+    } else if uses_streams {
         STREAMS_PROTOCOL
     } else if uses_organization {
         ORGANIZATION_PROTOCOL

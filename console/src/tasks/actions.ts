@@ -30,7 +30,7 @@ export async function saveTask(id: string, edits: Edits): Promise<TaskWithScript
 export const askToRunNow = ({ id, flux }: TaskWithScript): Promise<boolean> =>
   ask({
     action: 'Run now',
-    lead: 'This is no trial: the saved script runs, and really writes its points.',
+    lead: 'This is no trial: the saved script runs, and really writes its points and sends its notifications.',
     statement: flux,
     run: () => requestRun(id),
   })
@@ -38,7 +38,7 @@ export const askToRunNow = ({ id, flux }: TaskWithScript): Promise<boolean> =>
 export const askToRetry = ({ id, flux }: TaskWithScript, run: TaskRun): Promise<boolean> =>
   ask({
     action: 'Run again',
-    lead: `The saved script runs with ${run.scheduledFor} as now(), and really writes its points.`,
+    lead: `The saved script runs with ${run.scheduledFor} as now(), and really writes its points and sends its notifications.`,
     statement: flux,
     run: () => retryRun(id, run.id),
   })

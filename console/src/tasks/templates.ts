@@ -35,7 +35,8 @@ import "influxdata/influxdb/monitor"
 
 option task = {name: "Threshold alert", every: 1m, offset: 10s}
 
-// Each run writes the level of each series to the measurement "statuses". It notifies nobody.
+// Each run writes the level of each series to the measurement "statuses".
+// To tell somebody, add monitor.notify; see docs/alerts.md.
 option monitor.write = (tables=<-) => tables |> experimental.to(bucket: ${fluxString(bucket)})
 
 // Put in your measurement, field and thresholds.

@@ -92,6 +92,20 @@ pub fn scheduler(config: &Config) -> Option<scheduler::SchedulerSettings> {
     })
 }
 
+/// Where and how late tasks may send.
+#[must_use]
+pub fn notifications(config: &Config) -> services::statements::NotificationSettings {
+    let section = &config.notifications;
+    let origins = section.allowed_origins.iter();
+    services::statements::NotificationSettings {
+        allowed_origins: origins
+            .filter_map(|text| config::notifications::parse_origin(text))
+            .collect(),
+        max_delay: config::parse_positive_duration(&section.max_delay).unwrap_or_default(),
+        ca_file: streams(config).ca_file,
+    }
+}
+
 /// The recorder for the statement summary and the slow query log.
 #[must_use]
 pub fn statement_recorder(config: &Config) -> StatementRecorder {

@@ -1,8 +1,8 @@
 //! Builds the `Introduction`: the state that a node sends with every heartbeat.
 
+use proto::PROTOCOL_VERSIONS;
 use proto::limits::MAX_MEMBERS;
 use proto::v1::{ElectionState, FenceKind, Introduction, Protocol, RaftPhase, SeenIndex};
-use proto::{PROTOCOL_VERSIONS, required_protocol};
 
 use super::undelivered::without_gaps;
 use crate::node::Node;
@@ -16,8 +16,7 @@ pub const RELEASE: &str = env!("CARGO_PKG_VERSION");
 pub fn local_protocol(node: &Node) -> Protocol {
     let database_protocol = node.database_status.identity.read().protocol;
     Protocol {
-        min: node
-            .read_state(|state| required_protocol(state.uses_organization, state.uses_streams)),
+        min: node.read_state(proto::v1::StateResponse::required_protocol),
         max: match database_protocol {
             0 => PROTOCOL_VERSIONS.1,
             known => known.min(PROTOCOL_VERSIONS.1),

@@ -17,7 +17,10 @@ use proto::limits::MAX_APPLY_ENTRIES;
 use proto::v1::change::Kind;
 use proto::v1::log_entry::Payload;
 use proto::v1::{ApplyRequest, Blank, Change, LogEntry, Membership, SnapshotHeader};
-use proto::{ClusterError, ErrorCode, ORGANIZATION_PROTOCOL, PROTOCOL_VERSIONS, STREAMS_PROTOCOL};
+use proto::{
+    ClusterError, ErrorCode, ORGANIZATION_PROTOCOL, PROTOCOL_VERSIONS, SECRETS_PROTOCOL,
+    STREAMS_PROTOCOL,
+};
 use tokio::sync::watch;
 
 use super::types::{
@@ -60,6 +63,7 @@ impl StateMachine {
             match change.kind {
                 Some(Kind::Organization(_)) => self.check_protocol(ORGANIZATION_PROTOCOL).await?,
                 Some(Kind::Stream(_)) => self.check_protocol(STREAMS_PROTOCOL).await?,
+                Some(Kind::Secret(_)) => self.check_protocol(SECRETS_PROTOCOL).await?,
                 // A database that reports its protocol stops at the change by itself, and tells clients.
                 None if self.database.state().await?.protocol == 0 => return Err(too_old_error()),
                 _ => {}

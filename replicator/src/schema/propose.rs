@@ -17,7 +17,7 @@ use proto::v1::{
     ApplyResult, Change, Introduction, PeerProposeRequest, ProposeRequest, ProposeResponse, Sender,
     WaitAppliedRequest,
 };
-use proto::{ClusterError, ErrorCode, ORGANIZATION_PROTOCOL, STREAMS_PROTOCOL};
+use proto::{ClusterError, ErrorCode, ORGANIZATION_PROTOCOL, SECRETS_PROTOCOL, STREAMS_PROTOCOL};
 use tokio::time::Instant;
 
 use super::no_leader::no_leader_message;
@@ -294,6 +294,7 @@ pub async fn commit_as_leader(
             check_members_know(node, ORGANIZATION_PROTOCOL, "tokens and 2.x buckets")?
         }
         Some(Kind::Stream(_)) => check_members_know(node, STREAMS_PROTOCOL, "remotes")?,
+        Some(Kind::Secret(_)) => check_members_know(node, SECRETS_PROTOCOL, "secrets")?,
         _ => {}
     }
 

@@ -62,6 +62,7 @@ fn run_cluster_operation(
         }
         "sync" => return Ok(json!(service.sync(&parse_json(body)?)?)),
         "tasks" => return Ok(json!(service.create_tasks(&parse_json::<Vec<_>>(body)?)?)),
+        "secrets" => return Ok(json!(service.create_secrets(parse_json(body)?)?)),
         "copy-user" => service.set_copy_password(&parse_json::<CopyUserRequest>(body)?.password)?,
         "replace" => {
             let VerifyScope {

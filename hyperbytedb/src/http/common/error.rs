@@ -451,10 +451,14 @@ fn write_status(error: &WriteError) -> StatusCode {
 fn flux_status(error: &FluxError) -> StatusCode {
     match error {
         FluxError::Script(_)
+        | FluxError::OnlyInTasks
+        | FluxError::Post(_)
+        | FluxError::SecretNotFound(_)
+        | FluxError::Masked { .. }
         | FluxError::Query(QueryError::Invalid(_) | QueryError::MemoryLimit { .. }) => {
             StatusCode::BAD_REQUEST
         }
-        FluxError::Forbidden(_) => StatusCode::FORBIDDEN,
+        FluxError::Forbidden(_) | FluxError::SecretsForbidden(_) => StatusCode::FORBIDDEN,
         FluxError::BucketNotFound(_)
         | FluxError::Query(QueryError::DatabaseNotFound(_) | QueryError::PolicyNotFound(_)) => {
             StatusCode::NOT_FOUND

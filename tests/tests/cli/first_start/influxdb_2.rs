@@ -76,11 +76,11 @@ fn init_variables_set_up_once_require_credentials_and_reach_scripts() {
     assert_eq!(tools::run(&mut sandbox.command(&ping)).trim(), "OK");
     let mut by_variable = sandbox.command(&["influx", "ping"]);
     tools::run(by_variable.env("INFLUX_HOST", node.url()));
-    let mut other = sandbox.command(&["influx", "secret", "list", "--org", "home"]);
+    let mut other = sandbox.command(&["influx", "scripts", "list", "--org", "home"]);
     assert_failure(
         &mut other,
         2,
-        "`influx secret list` is not among the commands of InfluxDB 2.x",
+        "`influx scripts list` is not among the commands of InfluxDB 2.x",
     );
     by_variable.env("INFLUX_HOST", format!("{}/elsewhere", node.url()));
     assert_eq!(by_variable.output().unwrap().status.code(), Some(1));

@@ -539,6 +539,52 @@ fn task_that_cannot_run_is_named_and_arrives_inactive() {
 }
 
 #[test]
+fn rule_arrives_inactive_and_its_owner_gets_monitoring_but_no_secret_of_another_organization() {
+    let mut files = V2Files::new();
+    let target = start_target();
+    let flux = "import \"influxdata/influxdb/monitor\"\nimport \"influxdata/influxdb/secrets\"\nimport \"slack\"\n\
+        option task = {name: \"rule\", every: 1h}\n\
+        chat = slack.endpoint(url: \"http://127.0.0.1:9/key\", token: secrets.get(key: \"own\"))\n\
+        monitor.from(start: -1h) |> chat(mapFn: (r) => ({channel: \"\", text: \"\", color: \"good\"}))()";
+    let rule =
+        json!({"name": "rule", "type": "slack", "flux": flux, "every": "1h", "ownerID": id(BERT)});
+    files.put_record("tasksv1", 0xf1, rule);
+    for (organization, name, base64) in [
+        (HOME, "own", "YQ=="),
+        (HOME, "both", "YQ=="),
+        (NEXT_DOOR, "both", "Yg=="),
+    ] {
+        files.put("secretsv1", &(id(organization) + name), base64.as_bytes());
+    }
+    files.save();
+
+    for step in ["plan", "finish"] {
+        let output = migrate(&target, step, path_str(files.path()), &[RENAME]);
+        output.assert(0, "add http://127.0.0.1:9 to notifications.allowed_origins");
+        output.assert(0, "secret \"both\" stays behind");
+    }
+    let (_, tasks) = api(&target, "GET", "tasks?status=inactive", "operator", "");
+    assert!(tasks.contains("\"rule\""), "{tasks}");
+    let secrets = format!("orgs/{}/secrets", id(HOME));
+    let (_, names) = api(&target, "GET", &secrets, "operator", "");
+    let names: Value = serde_json::from_str(&names).unwrap();
+    assert_eq!(names["secrets"], json!(["own"]));
+
+    // The base64 of `bert:secret`.
+    let bert = [("authorization", "Basic YmVydDpzZWNyZXQ=")];
+    let status = |path: &str| {
+        target
+            .node
+            .client()
+            .send("GET", path, &bert, ())
+            .unwrap()
+            .status
+    };
+    assert_eq!(status("/query?db=_monitoring&q=SHOW+MEASUREMENTS"), 200);
+    assert_eq!(status(&format!("/api/v2/{secrets}")), 401);
+}
+
+#[test]
 fn finish_notices_the_lock_of_a_running_server_and_an_open_node() {
     let (files, target) = (V2Files::new(), TargetNode::start_in(Sandbox::new()));
     // The layout of InfluxDB's Helm chart.

@@ -24,7 +24,7 @@ fn start(buckets: &[&str]) -> (Sandbox, Node) {
 }
 
 /// Returns the text and the path of a new token. A right is `ACTION TYPE` or `ACTION buckets NAME`.
-fn token(client: &Client, rights: &[&str]) -> (String, String) {
+pub(super) fn token(client: &Client, rights: &[&str]) -> (String, String) {
     let permissions = rights.iter().map(|right| {
         let words: Vec<&str> = right.split(' ').collect();
         json!({"action": words[0], "resource": {"type": words[1], "name": words.get(2)}})

@@ -29,6 +29,7 @@ pub struct Config {
     #[serde(serialize_with = "repeated::serialize")]
     pub collectd: Vec<Collectd>,
     pub subscriptions: Subscriptions,
+    pub notifications: Notifications,
     pub query: Query,
     pub sql: Sql,
     pub chdb: Chdb,
@@ -65,6 +66,7 @@ impl Default for Config {
             graphite: vec![Graphite::default()],
             collectd: vec![Collectd::default()],
             subscriptions: Subscriptions::default(),
+            notifications: Notifications::default(),
             query: Query::default(),
             sql: Sql::default(),
             chdb: Chdb::default(),
@@ -369,9 +371,22 @@ section! {
         pub buffer_max_age: String = "10m".into(),
         /// How long a subscription or a [replication stream](streams.md) waits for its destination's response.
         pub timeout: String = "30s".into(),
-        /// PEM file with the CA certificates for the `https` destinations of subscriptions and replication streams.
-        /// Empty = the system's CA certificates.
+        /// PEM file with the CA certificates for the `https` destinations of subscriptions, replication streams and
+        /// notifications. Empty = the system's CA certificates.
         pub ca_path: String = String::new(),
+    }
+}
+
+section! {
+    /// The requests that [tasks send](alerts.md).
+    #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+    pub struct Notifications {
+        /// The only servers that tasks may send to, each as scheme, host and optional port, such as
+        /// `https://hooks.slack.com`. An entry opens all paths of its server to everybody who may create a task. In the
+        /// environment variable, separate entries with commas.
+        pub allowed_origins: Vec<String> = Vec::new(),
+        /// A run that is later than this sends nothing, if a newer one is due.
+        pub max_delay: String = "1h".into(),
     }
 }
 

@@ -16,6 +16,7 @@ mod listeners;
 mod memory;
 mod monitoring;
 mod native_file;
+pub mod notifications;
 mod peer_port;
 pub mod reference;
 mod repeated;

@@ -5,6 +5,7 @@ use std::fmt::Write;
 use proto::config::{ConfigSection, Replication, SyncQuorum};
 use toml::{Table, Value};
 
+use super::keys::Notifications;
 use super::keys::{Compaction, Retention};
 use super::{
     Auth, Cardinality, Chdb, Cluster, Collectd, Config, Console, ContinuousQueries, Flush,
@@ -26,6 +27,7 @@ const SECTIONS: &[(&str, ConfigSection)] = &[
     ("graphite", Graphite::SECTION),
     ("collectd", Collectd::SECTION),
     ("subscriptions", Subscriptions::SECTION),
+    ("notifications", Notifications::SECTION),
     ("query", Query::SECTION),
     ("sql", Sql::SECTION),
     ("chdb", Chdb::SECTION),

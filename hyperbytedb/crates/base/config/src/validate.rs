@@ -6,7 +6,7 @@ use observability::secrets::redact_url;
 use observability::tracing::{check_endpoint, check_level};
 
 use super::keys::{Config, ContinuousQueries, S3, Subscriptions};
-use super::{http, iceberg, limits, listeners};
+use super::{http, iceberg, limits, listeners, notifications};
 use proto::config::SecuritySettings;
 
 /// The maximum number of statement summary entries, each of which takes at most a few KiB.
@@ -288,6 +288,7 @@ pub fn check_values(config: &Config, errors: &mut Vec<String>) {
     http::check_http(config, &mut check);
     listeners::check_listeners(config, &mut check);
     check_subscriptions(&config.subscriptions, &mut check);
+    notifications::check_notifications(config, &mut check);
     check_continuous_queries(&config.continuous_queries, &mut check);
     check_storage(config, &mut check);
     check_query(config, &mut check);

@@ -15,8 +15,8 @@ use serde::de::DeserializeOwned;
 
 pub(crate) use self::records::list;
 pub use self::records::{
-    Action, Authorization, Bucket, Id, Mapping, Organization, Permission, Resource, Role, Task,
-    User,
+    Action, Authorization, Bucket, Id, Mapping, Organization, Permission, Resource, Role, Secret,
+    Task, User,
 };
 use crate::bolt::{BoltError, BoltFile};
 use crate::dataset::{metadata_corrupt, modified_at};
@@ -31,17 +31,14 @@ pub const BUCKET_POLICY: &str = "autogen";
 const MAX_BOLT_BYTES: u64 = 2 << 30;
 
 /// The tables that have no equivalent, each with the name of a row.
-const UNUSED_TABLES: [(&str, &str); 9] = [
+const UNUSED_TABLES: [(&str, &str); 5] = [
     ("dashboardsv2", "dashboard"),
     ("variablesv1", "variable"),
     ("labelsv1", "label"),
-    ("checksv1", "check"),
-    ("notificationRulev1", "notification rule"),
-    ("notificationEndpointv1", "notification endpoint"),
     ("scraperv2", "scraper"),
-    ("secretsv1", "secret"),
     ("telegrafv1", "Telegraf configuration"),
 ];
+const SECRETS_TABLE: &str = "secretsv1";
 /// Has a row for each organization, with the number of its replication streams as 8 bytes in big-endian order.
 const STREAM_COUNTS_TABLE: &str = "replicationsv2";
 
@@ -59,8 +56,9 @@ pub struct Installation {
     /// The bcrypt hashes of `users` and `v1_users`, by id.
     pub passwords: BTreeMap<Id, String>,
     pub mappings: Vec<Mapping>,
-    /// Without those that run checks and notification rules.
+    /// With those that run checks and notification rules.
     pub tasks: Vec<Task>,
+    pub secrets: Vec<Secret>,
     /// The number of things of each kind that are not read, such as `dashboard`. No number is 0.
     pub unused: Vec<(&'static str, usize)>,
     pub extras: Extras,
@@ -127,7 +125,12 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<(Installation, MetaDb), ContentError
         ..Installation::default()
     };
     installation.buckets.retain(|bucket| !bucket.is_system());
-    installation.tasks.retain(Task::is_script);
+    for row in file.table(SECRETS_TABLE)?.into_iter().flatten() {
+        let secret = Secret::parse(row.key, row.value);
+        installation
+            .secrets
+            .push(secret.ok_or(ContentError::InvalidRow(SECRETS_TABLE))?);
+    }
     for table in ["userspasswordv1", "legacy/authorizationPasswordv1"] {
         for row in rows(&file, table)? {
             let entry = Id::parse(row.key).zip(String::from_utf8(row.value.to_vec()).ok());

@@ -29,6 +29,7 @@ mod library;
 pub(crate) mod listings;
 pub(crate) mod map;
 mod math;
+pub(crate) mod notifications;
 pub(crate) mod pivot;
 mod polyline;
 pub(crate) mod reducers;
@@ -87,6 +88,7 @@ const PACKAGES: &[&[Function]] = &[
     listings::FUNCTIONS,
     math::CONSTANTS,
     math::FUNCTIONS,
+    notifications::FUNCTIONS,
     pivot::FUNCTIONS,
     polyline::FUNCTIONS,
     regexp::FUNCTIONS,

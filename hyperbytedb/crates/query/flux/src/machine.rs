@@ -78,6 +78,9 @@ pub(crate) struct Machine<'a> {
     patterns: RefCell<HashMap<String, Arc<Pattern>>>,
     /// The streams that run even if no statement has them as its value: those of `yield` and `to`.
     pub effects: RefCell<Vec<Stream>>,
+    /// Whether `http.post` and `secrets.get` return made-up results if there is no `run`.
+    pub allows_placeholders: bool,
+    pub has_used_placeholder: Cell<bool>,
 }
 
 impl<'a> Machine<'a> {
@@ -93,6 +96,8 @@ impl<'a> Machine<'a> {
             has_three_valued_logic: false,
             patterns: RefCell::new(HashMap::new()),
             effects: RefCell::new(Vec::new()),
+            allows_placeholders: false,
+            has_used_placeholder: Cell::new(false),
         }
     }
 

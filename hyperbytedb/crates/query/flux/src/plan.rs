@@ -5,6 +5,9 @@
 //! compilation stops at that call with [`NeedsStorage`], and the script is evaluated again from the start when the plan
 //! runs.
 //!
+//! `http.post` and `secrets.get` return placeholders while a script is compiled, so that its buckets become known. Such
+//! a script is evaluated again too.
+//!
 //! The results run one after another, on the calling thread.
 
 use std::collections::BTreeSet;
@@ -20,7 +23,7 @@ use crate::limits::Limits;
 use crate::machine::{Frame, Machine};
 use crate::memory;
 use crate::planner;
-use crate::program::Program;
+use crate::program::{Program, TaskFeatures};
 use crate::storage::{Access, BucketRef, Budget, Storage};
 use crate::stream::{Executor, RunContext, Settings, Stream, Tables, topological_order};
 use crate::time::Location;
@@ -85,7 +88,7 @@ pub struct Plan {
     source: String,
     program: Program,
     settings: Settings,
-    /// `None` if the script must read tables to build its graph.
+    /// `None` if the script needs the node to build its graph.
     graph: Option<Graph>,
     buckets: UsedBuckets,
 }
@@ -120,12 +123,18 @@ pub fn compile(source: &str, options: &Options) -> Result<Plan> {
             location: Location::default(),
             limits,
             optimize,
+            may_send: program.task_features.sends,
         };
-        let machine = Machine::new(settings, None);
+        let mut machine = Machine::new(settings, None);
+        machine.allows_placeholders = true;
         let (buckets, graph) = match Graph::new(&program, &machine) {
+            Ok(graph) if program.task_features.any() => (graph.buckets, None),
             Ok(graph) => (graph.buckets.clone(), Some(graph)),
             Err(error) => {
-                error.into_cause::<NeedsStorage>()?;
+                // A placeholder may have caused the error.
+                if !machine.has_used_placeholder.get() {
+                    error.into_cause::<NeedsStorage>()?;
+                }
                 (UsedBuckets::used_by(&machine.effects.borrow()), None)
             }
         };
@@ -246,6 +255,11 @@ impl Plan {
     #[must_use]
     pub fn may_write(&self) -> bool {
         self.program.may_write
+    }
+
+    #[must_use]
+    pub fn task_features(&self) -> TaskFeatures {
+        self.program.task_features
     }
 
     /// Runs the script, and passes its results to `send` as CSV, in chunks that end with a row. Returns the number of rows.

@@ -7,6 +7,7 @@
 mod names;
 mod purity;
 mod resolve;
+mod senders;
 mod uses;
 
 use std::sync::Arc;
@@ -24,6 +25,37 @@ pub(crate) struct Program {
     pub statements: Vec<Statement>,
     /// Whether the script mentions a function that writes.
     pub may_write: bool,
+    pub task_features: TaskFeatures,
+}
+
+/// What a script mentions, also through the library, of that which only the run of a task may do.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct TaskFeatures {
+    /// `http.post`.
+    pub sends: bool,
+    /// `secrets.get`.
+    pub reads_secrets: bool,
+}
+
+impl TaskFeatures {
+    /// Finds none in a script whose syntax is invalid.
+    #[must_use]
+    pub fn find(source: &str) -> Self {
+        flux_syntax::parse(source).map_or_else(|_| Self::default(), |script| Self::of(&script))
+    }
+
+    #[must_use]
+    pub fn of(script: &Script) -> Self {
+        let mut resolver = Resolver::new(None);
+        // Without limits, the resolver only takes notes and cannot fail.
+        let _ = crate::with_stack(|| resolver.program([script].into_iter()));
+        resolver.task_features
+    }
+
+    #[must_use]
+    pub fn any(self) -> bool {
+        self.sends || self.reads_secrets
+    }
 }
 
 #[derive(Clone)]
@@ -207,7 +239,7 @@ impl Program {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MissingFeature {
     pub span: Span,
-    /// Such as `geo.filterRows`, `http.post` or `from(host:)`.
+    /// Such as `geo.filterRows` or `from(host:)`.
     pub name: String,
     /// The error that the script would get.
     pub message: String,

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use arrow_array::{ArrayRef, Int64Array};
 
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::table::{is_bound, is_time_or_value};
 
 pub use predicate::{Comparison, FieldType, FieldValue, Predicate, TextTest};
@@ -195,6 +195,13 @@ pub struct Points {
     pub fields: Vec<(Arc<str>, ArrayRef)>,
 }
 
+/// A request of `http.post`, as the script has given it. Any part may hold a secret, so it cannot be printed.
+pub struct Post<'a> {
+    pub url: &'a str,
+    pub headers: Vec<(&'a str, &'a str)>,
+    pub data: &'a [u8],
+}
+
 /// The node, as one client sees it.
 ///
 /// Every method fails if the bucket is missing or the client lacks the right. Several streams may be open at once.
@@ -229,6 +236,16 @@ pub trait Storage {
 
     /// Returns when the points are stored. A partial write is an error.
     fn write(&self, bucket: &BucketRef, points: &[Points]) -> Result<()>;
+
+    /// Sends a request, and returns the status of the response; 0 if the node has chosen not to send it.
+    fn post(&self, _request: &Post<'_>) -> Result<u16> {
+        Err(Error::script("this storage sends no requests"))
+    }
+
+    /// The value of a secret.
+    fn secret(&self, _name: &str) -> Result<String> {
+        Err(Error::script("this storage has no secrets"))
+    }
 }
 
 /// The memory and the time that a running script may use.

@@ -20,6 +20,7 @@ mod execute;
 mod fused;
 mod layouts;
 mod merge;
+mod sending;
 mod snapshots;
 
 use std::any::Any;
@@ -41,6 +42,7 @@ pub(crate) use condenser::{Condenser, Spans};
 pub(crate) use execute::{Executor, count_uses, topological_order};
 pub(crate) use fused::{DeferredMerge, FusedSteps};
 pub(crate) use merge::{Concat, Merger, concat_with_nulls};
+pub(crate) use sending::Sending;
 pub(crate) use snapshots::Snapshots;
 
 /// The tables of a stream. No two have the same group key.
@@ -54,6 +56,8 @@ pub(crate) struct Settings {
     pub limits: Limits,
     /// See [`Options::optimize`](crate::Options::optimize).
     pub optimize: bool,
+    /// Whether the script mentions `http.post`.
+    pub may_send: bool,
 }
 
 /// What a running operation can use: the node's storage and budget, and the script's settings.

@@ -7,8 +7,9 @@ mod option;
 mod times;
 
 use flux::BucketRef;
+pub use flux::TaskFeatures;
 use flux_syntax::Statement;
-use storage::Task;
+use storage::{Organization, Task};
 
 pub use option::{OptionError, OptionPatch, TaskOption, format_offset};
 pub use times::{CatchUp, RunTimes, SECOND_NS};
@@ -107,6 +108,15 @@ pub fn run_times(task: &Task) -> Result<Option<RunTimes>, OptionError> {
 #[must_use]
 pub fn next_run_ns(task: &Task) -> Option<i64> {
     run_times(task).ok()??.after(task.latest_completed_ns)
+}
+
+/// Makes the tasks that send inactive. A restored node may be a copy, which must not notify anybody.
+pub fn deactivate_senders(organization: &mut Organization) {
+    for task in organization.tasks.values_mut() {
+        if TaskFeatures::find(&task.definition.flux).sends {
+            task.definition.is_active = false;
+        }
+    }
 }
 
 /// Why a task's last run failed, or why it cannot run.

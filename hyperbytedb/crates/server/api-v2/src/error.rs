@@ -122,6 +122,9 @@ impl From<OrganizationError> for ApiError {
             | OrganizationError::RemoteNotFound
             | OrganizationError::StreamNotFound
             | OrganizationError::MappingNotFound => ErrorCode::NotFound,
+            OrganizationError::InvalidSecretName(_) | OrganizationError::SecretTooLong(..) => {
+                ErrorCode::Invalid
+            }
             OrganizationError::TooMany(..) => ErrorCode::Unprocessable,
             _ => ErrorCode::Conflict,
         };

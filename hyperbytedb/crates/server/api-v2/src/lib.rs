@@ -23,6 +23,7 @@ mod remotes;
 mod replications;
 mod request;
 mod routes;
+mod secrets;
 mod tasks;
 mod users;
 

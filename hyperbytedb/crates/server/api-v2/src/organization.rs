@@ -206,7 +206,7 @@ pub(crate) fn require_organization_access(
 pub(crate) fn resource_types() -> ApiResponse {
     let types = ResourceType::EFFECTIVE
         .into_iter()
-        .chain(ResourceType::INEFFECTIVE);
+        .chain(ResourceType::OTHERS);
     ApiResponse::ok(types.collect::<Vec<_>>())
 }
 

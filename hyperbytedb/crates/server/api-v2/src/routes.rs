@@ -5,11 +5,11 @@
 
 use storage::{Action, ResourceId, ResourceType};
 
-use self::RequiredRight::{Admin, Create, Nothing, Password, Read, Write};
+use self::RequiredRight::{Admin, Create, Nothing, Password, Read, ReadAll, Write};
 use crate::users::Role;
 use crate::{
     ApiError, ApiRequest, ApiResponse, ErrorCode, Management, authorizations, buckets, logins,
-    mappings, organization, parse_id, passwords, remotes, replications, tasks, users,
+    mappings, organization, parse_id, passwords, remotes, replications, secrets, tasks, users,
 };
 
 /// What the sender must be allowed to do.
@@ -22,6 +22,8 @@ enum RequiredRight {
     Password,
     /// Read the resource with the first id in the path.
     Read(ResourceType),
+    /// Read resources of this type, not just a single one.
+    ReadAll(ResourceType),
     /// Change the resource with the first id in the path.
     Write(ResourceType),
     /// Write resources of this type, not just a single one.
@@ -33,10 +35,10 @@ enum RequiredRight {
 /// Serves a route. It gets one id for each `*` in the route's path.
 type Handler = fn(&Management, &ApiRequest, &[ResourceId]) -> Result<ApiResponse, ApiError>;
 
-/// The method, the path with `*` for each id, the right and the handler of each route.
+/// The method, the path with `*` for each id and `?` for a name, the right and the handler of each route.
 #[rustfmt::skip]
 const ROUTES: &[(&str, &str, RequiredRight, Handler)] = {
-    use ResourceType::{Authorizations, Buckets, Dbrp, Orgs, Tasks, Users};
+    use ResourceType::{Authorizations, Buckets, Dbrp, Orgs, Secrets, Tasks, Users};
     &[
         ("GET", "setup", Nothing, |node, _, _| Ok(organization::setup_status(node))),
         // The one change that needs no right. It is refused once there is an admin.
@@ -54,6 +56,10 @@ const ROUTES: &[(&str, &str, RequiredRight, Handler)] = {
         ("GET", "orgs/*/owners", Nothing, |node, request, ids| users::list_role(node, request, ids[0], Role::Owner)),
         ("POST", "orgs/*/owners", Write(Orgs), |node, request, ids| users::add_role(node, request, ids[0], Role::Owner)),
         ("DELETE", "orgs/*/owners/*", Write(Orgs), |node, request, ids| users::remove_role(node, request, ids[0], ids[1], Role::Owner)),
+        ("GET", "orgs/*/secrets", ReadAll(Secrets), |node, _, ids| secrets::list(node, ids[0])),
+        ("PATCH", "orgs/*/secrets", Create(Secrets), |node, request, ids| secrets::put(node, request, ids[0])),
+        ("POST", "orgs/*/secrets/delete", Create(Secrets), |node, request, ids| secrets::delete_listed(node, request, ids[0])),
+        ("DELETE", "orgs/*/secrets/?", Create(Secrets), |node, request, ids| secrets::delete(node, request, ids[0])),
         ("GET", "users", Nothing, |node, request, _| users::list(node, request)),
         ("POST", "users", Create(Users), |node, request, _| users::create(node, request)),
         ("GET", "users/*", Nothing, |node, request, ids| users::get(node, request, ids[0])),
@@ -113,7 +119,7 @@ fn match_path<'a>(pattern: &str, path: &'a str) -> Option<Vec<&'a str>> {
     for expected in pattern.split('/') {
         match segments.next()? {
             id if expected == "*" => ids.push(id),
-            segment if segment == expected => {}
+            segment if segment == expected || expected == "?" => {}
             _ => return None,
         }
     }
@@ -142,6 +148,7 @@ pub(crate) fn serve(node: &Management, request: &ApiRequest) -> Result<ApiRespon
                 ));
             }
             Read(resource) => request.require(Action::Read, resource, Some(ids[0]))?,
+            ReadAll(resource) => request.require(Action::Read, resource, None)?,
             Write(resource) => request.require(Action::Write, resource, Some(ids[0]))?,
             Create(resource) => request.require(Action::Write, resource, None)?,
         }

@@ -253,10 +253,12 @@ impl From<TaskError> for ApiError {
             TaskError::NotFound | TaskError::Bucket(FluxError::BucketNotFound(_)) => {
                 ErrorCode::NotFound
             }
-            TaskError::Bucket(_) | TaskError::UnknownBuckets => ErrorCode::Forbidden,
+            TaskError::Bucket(_) | TaskError::UnknownBuckets | TaskError::OnlyOwner => {
+                ErrorCode::Forbidden
+            }
             TaskError::NoOwner => ErrorCode::Unauthorized,
             TaskError::Disabled => ErrorCode::NotImplemented,
-            TaskError::Script(_) | TaskError::Inactive => ErrorCode::Invalid,
+            TaskError::Script(_) | TaskError::Inactive | TaskError::NoOrigins => ErrorCode::Invalid,
         };
         Self::new(code, error.to_string())
     }

@@ -19,7 +19,9 @@ use migration_protocol::{
 };
 use replication::{Cluster, ReplicationError, SchemaChanger};
 use storage::migration::{MigrationStep, RunRecord, SourceLink};
-use storage::{Engine, MigrationError, Schema, SchemaChange, StorageError, Version};
+use storage::{
+    Engine, MigrationError, Schema, SchemaChange, SecretChange, Secrets, StorageError, Version,
+};
 
 /// The maximum number of planning rounds. A new round starts for each stage, and whenever a client changes the schema.
 const MAX_PLAN_ROUNDS: usize = 200;
@@ -194,6 +196,39 @@ impl MigrationService {
             notes,
             ..SyncResponse::default()
         })
+    }
+
+    /// Stores the secrets that the node lacks. One that it refuses becomes a note.
+    ///
+    /// # Errors
+    /// When no migration is open, or the cluster cannot agree on a change.
+    pub fn create_secrets(&self, secrets: Secrets) -> Result<SyncResponse, ReplicationError> {
+        self.schema_changer.catch_up_for_change()?;
+        self.engine
+            .with_schema(|schema| schema.open_migration().map(drop))?;
+
+        let mut response = SyncResponse::default();
+        for (name, value) in secrets {
+            let change = SecretChange::Put([(name.clone(), value.clone())].into());
+            let (existing, dry_run) = self.engine.with_schema(|schema| {
+                let stored = schema.organization.secrets.as_ref();
+                (
+                    stored.and_then(|stored| stored.get(&name).cloned()),
+                    change.apply(stored),
+                )
+            });
+            match (existing, dry_run) {
+                (Some(existing), _) if existing == value => {}
+                (Some(_), _) => response.notes.push(format!(
+                    "secret {name:?} keeps the value that it has on this node"
+                )),
+                (None, Err(error)) => response
+                    .notes
+                    .push(format!("secret {name:?} stays behind: {error}")),
+                (None, Ok(_)) => self.schema_changer.apply(&SchemaChange::Secret(change))?,
+            }
+        }
+        Ok(response)
     }
 
     /// Removes the objects that only the migration needed, and closes the migration.

@@ -3,14 +3,20 @@
 
 use std::collections::{HashMap, HashSet};
 
-use migration_protocol::{SourceBucket, SourceTask, SyncRequest, is_older};
+use migration_protocol::{
+    MONITORING_BUCKET, MONITORING_BUCKET_ID, SourceBucket, SourceTask, SyncRequest, is_older,
+};
 use storage::migration::{Migration, Ownership};
 use storage::{
-    Bucket, BucketLabel, Mapping, OrganizationChange, OrganizationProfile, PermissionScope,
-    ResourceId, Schema, SchemaChange, StorageError, TaskChange, TaskOwner, Token,
+    Bucket, BucketLabel, Mapping, NewBucket, OrganizationChange, OrganizationProfile,
+    PermissionScope, PolicyChange, ResourceId, Schema, SchemaChange, StorageError, TaskChange,
+    TaskOwner, Token,
 };
 
 use super::SchemaPlan;
+
+/// As in InfluxDB, seven days.
+const MONITORING_RETENTION_NS: i64 = 7 * 24 * 3600 * 1_000_000_000;
 
 /// # Errors
 /// When no migration is open.
@@ -263,6 +269,9 @@ pub fn plan_tasks(schema: &Schema, tasks: &[SourceTask]) -> Result<SchemaPlan, S
         migration.resource_ownership(task.id) == Ownership::Unclaimed
             && !schema.organization.tasks.contains_key(&task.id.0)
     });
+    if new_tasks.clone().any(|task| task.uses_monitoring) {
+        plan_monitoring(schema, &mut plan);
+    }
     for task in new_tasks {
         let mut definition = task.definition.clone();
         if let TaskOwner::User { name, created } = &mut definition.owner {
@@ -291,4 +300,38 @@ pub fn plan_tasks(schema: &Schema, tasks: &[SourceTask]) -> Result<SchemaPlan, S
         });
     }
     Ok(plan)
+}
+
+/// Creates the bucket that checks and notification rules need, unless the node has it.
+fn plan_monitoring(schema: &Schema, plan: &mut SchemaPlan) {
+    let existing = schema
+        .bucket_by_name(MONITORING_BUCKET)
+        .map(|bucket| bucket.id());
+    if existing == Some(MONITORING_BUCKET_ID) {
+        return;
+    }
+    if existing.is_some() || schema.bucket_by_id(MONITORING_BUCKET_ID).is_some() {
+        plan.notes.push(format!(
+            "{MONITORING_BUCKET} stays as it is on this node; owners of checks and rules who are no administrators \
+             need GRANT ALL ON {MONITORING_BUCKET}"
+        ));
+        return;
+    }
+
+    let bucket = NewBucket {
+        database: MONITORING_BUCKET.to_string(),
+        policy: "autogen".to_string(),
+        options: PolicyChange {
+            duration_ns: Some(MONITORING_RETENTION_NS),
+            ..PolicyChange::default()
+        },
+        label: BucketLabel {
+            id: MONITORING_BUCKET_ID,
+            has_plain_name: true,
+            description: String::new(),
+        },
+    };
+    plan.changes.push(SchemaChange::Organization(
+        OrganizationChange::CreateBucket(Box::new(bucket)),
+    ));
 }

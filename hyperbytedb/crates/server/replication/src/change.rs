@@ -301,6 +301,8 @@ impl Cluster {
             SchemaChange::CreateSubscription { .. } | SchemaChange::DropSubscription { .. } => true,
             // Each node checks tokens and resolves bucket ids and mappings by itself.
             SchemaChange::Organization(_) => true,
+            // Any node may become the leader, and must not send a secret that was replaced.
+            SchemaChange::Secret(_) => true,
             // A write to any node after a stream's creation must get a higher version than its cursor.
             SchemaChange::Stream(change) => {
                 !matches!(change, storage::StreamChange::Progress { .. })

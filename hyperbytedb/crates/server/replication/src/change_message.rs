@@ -13,7 +13,9 @@ use super::{alter_message, backfill};
 pub(super) fn encode_change(change: &SchemaChange) -> Result<v1::Change, ReplicationError> {
     let kind = match change.clone() {
         SchemaChange::Migration(_) | SchemaChange::Organization(_) => encode_json(change)?,
-        SchemaChange::Task { .. } | SchemaChange::Stream(_) => encode_json(change)?,
+        SchemaChange::Task { .. } | SchemaChange::Stream(_) | SchemaChange::Secret(_) => {
+            encode_json(change)?
+        }
         SchemaChange::CreateDatabase { name, policy } => encode_create_database(name, policy),
         SchemaChange::DropDatabase { name } => Kind::DropDatabase(v1::DropDatabase { name }),
         SchemaChange::CreatePolicy {
@@ -125,6 +127,7 @@ fn encode_json(change: &SchemaChange) -> Result<Kind, ReplicationError> {
             serde_json::to_vec(step).map(|json| Kind::Migration(json.into()))
         }
         SchemaChange::Stream(_) => serde_json::to_vec(change).map(|json| Kind::Stream(json.into())),
+        SchemaChange::Secret(_) => serde_json::to_vec(change).map(|json| Kind::Secret(json.into())),
         _ => serde_json::to_vec(change).map(|json| Kind::Organization(json.into())),
     };
     kind.map_err(|error| {
@@ -305,7 +308,9 @@ pub(super) fn decode_change(kind: Option<Kind>) -> Result<SchemaChange, ChangeDe
                 .map(|policy| (policy.name, decode_policy(policy.change))),
         },
         Kind::Migration(json) => decode_migration(&json)?,
-        Kind::Organization(json) | Kind::Stream(json) => decode_organization(&json)?,
+        Kind::Organization(json) | Kind::Stream(json) | Kind::Secret(json) => {
+            decode_organization(&json)?
+        }
         Kind::DropDatabase(drop) => SchemaChange::DropDatabase { name: drop.name },
         Kind::CreatePolicy(create) => SchemaChange::CreatePolicy {
             database: create.database,

@@ -131,6 +131,10 @@ impl DatabaseService {
                 .cluster
                 .engine
                 .with_schema(|schema| schema.organization.streams.is_some()),
+            uses_secrets: self
+                .cluster
+                .engine
+                .with_schema(|schema| schema.organization.secrets.is_some()),
             lacks_only_files: facts.is_some_and(|facts| !facts.is_in_initial_sync),
             protocol: proto::PROTOCOL_VERSIONS.1,
             release: env!("CARGO_PKG_VERSION").to_string(),

@@ -28,6 +28,7 @@ pub fn to_chunks(engine: &Engine) -> Result<Vec<SnapshotChunk>, Status> {
         min_protocol: proto::required_protocol(
             !snapshot.organization.is_unused(),
             snapshot.organization.streams.is_some(),
+            snapshot.organization.secrets.is_some(),
         ),
     };
     let first = SnapshotChunk {

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use auth::Authenticator;
 use replication::{Cluster, SchemaChanger};
 use services::monitor::Statistics;
-use services::statements::ReadService;
+use services::statements::{NotificationSettings, ReadService};
 use storage::{Engine, Schema};
 
 use crate::late_points::{Arrivals, LatePoints};
@@ -53,6 +53,7 @@ pub struct JobContext {
     pub authenticator: Arc<Authenticator>,
     pub statistics: Arc<Statistics>,
     pub settings: SchedulerSettings,
+    pub notifications: Arc<NotificationSettings>,
     pub late_points: Arc<LatePoints>,
 }
 

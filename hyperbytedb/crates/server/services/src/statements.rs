@@ -30,7 +30,10 @@ mod stream;
 mod subscriptions;
 mod users;
 
-pub use self::flux::{FluxError, FluxRequest, FluxScript, Footprint, TaskRun};
+pub use self::flux::{
+    FluxError, FluxRequest, FluxScript, Footprint, NotificationSettings, Notifier, PostError,
+    RequestCounts, TaskRun, check_secret_right,
+};
 pub use self::sql::{EngineReaper, SqlRequest};
 pub(crate) use admission::QueryPermit;
 pub use continuous_run::ContinuousRun;

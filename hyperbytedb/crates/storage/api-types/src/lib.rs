@@ -10,6 +10,7 @@
 mod authorizations;
 mod buckets;
 mod organization;
+mod secrets;
 mod streams;
 mod tasks;
 
@@ -29,6 +30,7 @@ pub use self::organization::{
     Label, LabelList, Organization, OrganizationBody, OrganizationList, PasswordBody, SetupBody,
     SetupResponse, SetupStatus, User, UserBody, UserList,
 };
+pub use self::secrets::{SecretList, SecretNamesBody};
 pub use self::streams::{Remote, RemoteBody, RemoteList, Stream, StreamBody, StreamList};
 pub use self::tasks::{LogEvent, LogList, Run, RunBody, RunList, Task, TaskBody, TaskList};
 

@@ -83,6 +83,12 @@ pub struct SourceBucket {
     pub label: BucketLabel,
 }
 
+/// The bucket in which checks and notification rules keep their statuses.
+pub const MONITORING_BUCKET: &str = "_monitoring";
+/// The id that it has if a migration has created it. Rights can thus precede it, and never reach a bucket of that name
+/// which the node had before.
+pub const MONITORING_BUCKET_ID: ResourceId = ResourceId(0x5f6d_6f6e_6974_6f72);
+
 /// A task to create. Its owner is a user, whose creation version the node fills in.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct SourceTask {
@@ -90,6 +96,9 @@ pub struct SourceTask {
     pub definition: TaskDefinition,
     /// Whether the owner had all rights in InfluxDB.
     pub is_owned_by_admin: bool,
+    /// Whether it needs the bucket [`MONITORING_BUCKET`].
+    #[serde(default)]
+    pub uses_monitoring: bool,
     /// Nanoseconds since 1970.
     pub created_ns: i64,
     pub latest_completed_ns: i64,

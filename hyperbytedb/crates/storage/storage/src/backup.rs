@@ -35,7 +35,9 @@ const MANIFEST_FORMAT_MIGRATION: u32 = 3;
 /// The manifest format used if the organization is in use. Older releases would drop its tokens, mappings and tasks.
 const MANIFEST_FORMAT_ORGANIZATION: u32 = 4;
 /// The manifest format used once there has been a remote. Older releases would drop the streams.
-pub(crate) const MANIFEST_FORMAT_STREAMS: u32 = 5;
+const MANIFEST_FORMAT_STREAMS: u32 = 5;
+/// The manifest format used once there has been a secret. Older releases would drop the secrets.
+pub(crate) const MANIFEST_FORMAT_SECRETS: u32 = 6;
 
 /// The contents of a backup, with the files that hold them.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -104,12 +106,12 @@ impl Manifest {
                 message: format!("{:?} is not a valid data file path", file.path),
             });
         }
-        if self.format <= MANIFEST_FORMAT_STREAMS {
+        if self.format <= MANIFEST_FORMAT_SECRETS {
             Ok(())
         } else {
             Err(StorageError::NewerFormat {
                 format: self.format.into(),
-                supported: MANIFEST_FORMAT_STREAMS.into(),
+                supported: MANIFEST_FORMAT_SECRETS.into(),
             })
         }
     }
@@ -221,7 +223,9 @@ impl Engine {
         };
 
         let manifest = Manifest {
-            format: if organization.streams.is_some() {
+            format: if organization.secrets.is_some() {
+                MANIFEST_FORMAT_SECRETS
+            } else if organization.streams.is_some() {
                 MANIFEST_FORMAT_STREAMS
             } else if !organization.is_unused() {
                 MANIFEST_FORMAT_ORGANIZATION

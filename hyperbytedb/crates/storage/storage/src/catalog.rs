@@ -44,6 +44,7 @@ pub mod permission;
 pub mod pin;
 pub mod record;
 pub mod refused_spans;
+pub mod secret;
 mod series;
 pub mod snapshot;
 pub mod stream;
@@ -86,6 +87,7 @@ const TOKEN: u8 = b'T';
 const MAPPING: u8 = b'M';
 const TASK: u8 = b'K';
 const STREAMS: u8 = b'S';
+const SECRETS: u8 = b'X';
 const LOST_FILE: u8 = b'L';
 const UNDELIVERED: u8 = b'U';
 const UNTRUSTED: u8 = b'R';
@@ -116,7 +118,9 @@ const FORMAT_MIGRATION: u64 = 6;
 const FORMAT_ORGANIZATION: u64 = 7;
 /// Version 7 plus replication streams, whose unsent points an older release would remove. Set by the first remote.
 const FORMAT_STREAMS: u64 = 8;
-pub(crate) const FORMAT_LATEST: u64 = FORMAT_STREAMS;
+/// Version 8 plus secrets, which an older release would leave out of backups and snapshots. Set by the first one.
+const FORMAT_SECRETS: u64 = 9;
+pub(crate) const FORMAT_LATEST: u64 = FORMAT_SECRETS;
 
 /// The position up to which the WAL is flushed, and the state of the clock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -205,6 +205,10 @@ pub enum OrganizationError {
     NameTaken(&'static str, String),
     #[error("the limit of {1} {0} is reached: delete some")]
     TooMany(&'static str, usize),
+    #[error("the name of a secret must have 1 to {0} bytes, and no control characters")]
+    InvalidSecretName(usize),
+    #[error("the secret {0:?} has more than {1} bytes")]
+    SecretTooLong(String, usize),
 }
 
 /// Why a task cannot be changed.

@@ -78,6 +78,7 @@ pub use catalog::record::{
     Tombstone, User, V1Login,
 };
 pub use catalog::refused_spans::{RefusedSpan, RefusedSpans};
+pub use catalog::secret::{SecretChange, Secrets};
 pub use catalog::snapshot::SchemaSnapshot;
 pub use catalog::stream::{
     Refusals, Remote, RemoteBucket, Secret, SeenRetention, Stream, StreamChange, StreamDefinition,

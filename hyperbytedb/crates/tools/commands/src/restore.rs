@@ -20,8 +20,11 @@ use influxql::quote_ident;
 use mirror::{MirrorError, Predecessors};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use storage::backup::{self, Manifest, ReplacedCatalog, verify_copy};
-use storage::{Database, DeclaredType, DirectoryLock, Engine, EngineConfig, Privilege, Streams};
+use storage::{
+    Database, DeclaredType, DirectoryLock, Engine, EngineConfig, Privilege, ResourceId, Streams,
+};
 use storage_settings::{MirrorSettings, mirror_settings};
+use task_script::{TaskFeatures, deactivate_senders};
 use tempfile::TempDir;
 
 pub use self::recover::{RecoverCommand, run_recover};
@@ -130,7 +133,8 @@ fn select_backup(
 
 fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), CommandError> {
     let store = open_store_with_config(&command.from, config)?;
-    let stored = select_backup(command, &store, |manifest| manifest.database.is_none())?;
+    let mut stored = select_backup(command, &store, |manifest| manifest.database.is_none())?;
+    deactivate_senders(&mut stored.manifest.organization);
     let name = &stored.name;
     let manifest = &stored.manifest;
     print(&format!("{}\n", describe_directories(config)));
@@ -173,6 +177,16 @@ fn print_destinations(manifest: &Manifest) {
             print(&format!(
                 "paused: stream {:?}, until `influx replication update --id {}`\n",
                 stream.definition.name, stream.id
+            ));
+        }
+    }
+
+    for task in manifest.organization.tasks.values() {
+        if TaskFeatures::find(&task.definition.flux).sends {
+            print(&format!(
+                "inactive: task {:?}, which sends, until `influx task update --id {} --status active`\n",
+                task.definition.name,
+                ResourceId(task.id)
             ));
         }
     }

@@ -12,7 +12,7 @@ use super::run::{MigrationRun, now_ns};
 use super::selection::MigrationSelection;
 use super::source::{MigrationSource, ReadOptions, SourceOptions};
 use super::state::{MigrationReport, ReportEntry, StateWriter};
-use super::v2::V2Source;
+use super::v2::{V2Source, merge_secrets};
 use super::worker::JobMode;
 use super::{
     MigrationArgs, SchemaPart, StateFileArgs, TargetOptions, backfills, continuous_queries, report,
@@ -356,7 +356,13 @@ fn are_all_dropped<'a>(names: impl Iterator<Item = &'a str>, status: &MigrationS
 }
 
 fn start_tasks(api: &mut NodeApi, source: V2Source<'_>) -> Result<(), CommandError> {
-    let (tasks, notes) = source.tasks(&api.status(None)?, now_ns());
+    let (tasks, mut notes) = source.tasks(&api.status(None)?, now_ns());
+    // One at a time, since all together may exceed the limit of a request.
+    for secret in merge_secrets(source.installation, &mut notes) {
+        let response: SyncResponse = api.call("secrets", &storage::Secrets::from([secret]))?;
+        notes.extend(response.notes);
+    }
+
     let response: SyncResponse = api.call("tasks", &tasks)?;
     for note in notes.iter().chain(&response.notes) {
         print(&format!("note: {}\n", escape_line(note)));

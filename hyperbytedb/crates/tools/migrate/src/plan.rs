@@ -14,7 +14,7 @@ use migration_protocol::describe_duration;
 use super::run::now_ns;
 use super::selection::MigrationSelection;
 use super::source::{MigrationSource, SourceShard};
-use super::v2::{V2Source, script_note};
+use super::v2::{V2Source, merge_secrets, script_note};
 use super::{MigrationArgs, arguments};
 
 /// The preferred maximum size of the sampled shard, so that it is read within seconds.
@@ -141,6 +141,8 @@ fn summarize_v2(
         let state = if task.is_active { "active" } else { "inactive" };
         script_note(task, now_ns()).unwrap_or_else(|| format!("task {:?} ({state})", task.name))
     }));
+    let secrets = merge_secrets(source.installation, notes);
+    notes.extend(secrets.keys().map(|name| format!("secret {name:?}")));
     notes.extend(description.notes);
     let counts = [
         (description.users.len(), "user"),

@@ -2,8 +2,10 @@
 //!
 //! Each bucket first gets the database and the policy that its name stands for (`places`), and is then copied and compared
 //! like a policy of 1.x. The organizations become one, in which nobody may gain a right (`rights`). Tasks come last
-//! (`tasks`). Dashboards and Telegraf configurations are handed over as files (`extras`).
+//! (`tasks`), with what checks and rules need (`alerts`).
+//! Dashboards and Telegraf configurations are handed over as files (`extras`).
 
+mod alerts;
 mod extras;
 mod places;
 mod rights;
@@ -14,9 +16,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use client::output::format_count;
 use influxdb_files::v2::{Bucket, Id, Installation};
-use migration_protocol::{MigrationStatus, SourceBucket, SourceOrganization, SourceUser};
+use migration_protocol::{
+    MONITORING_BUCKET_ID, MigrationStatus, SourceBucket, SourceOrganization, SourceUser,
+};
 use storage::{BucketLabel, Mapping, OrganizationProfile, ResourceId};
 
+pub use self::alerts::merge_secrets;
 use self::places::natural_place;
 pub use self::places::{Places, place_buckets};
 use self::rights::Accounts;
@@ -83,7 +88,7 @@ impl V2Source<'_> {
                 .filter_map(|policy| policy.bucket_id);
             let is_own = names.contains(name)
                 || opened_ns.is_some() && database.source_name.is_some()
-                || ids.any(|id| self.places.contains_key(&Id(id.0)));
+                || ids.any(|id| id == MONITORING_BUCKET_ID || self.places.contains_key(&Id(id.0)));
             let is_earlier = |created_ns| opened_ns.is_none_or(|opened_ns| created_ns < opened_ns);
             !is_own && *name != "_internal" && database.created_ns.is_some_and(is_earlier)
         });

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use base64::Engine as _;
-use base64::prelude::BASE64_URL_SAFE;
+use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE};
 use chrono::DateTime;
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
@@ -212,9 +212,38 @@ pub struct Task {
 }
 
 impl Task {
-    /// Returns false if InfluxDB has generated the task for a check or a notification rule.
-    pub(super) fn is_script(&self) -> bool {
-        matches!(self.kind.as_str(), "" | "system")
+    /// Returns true if InfluxDB has generated the task for a check or a notification rule.
+    #[must_use]
+    pub fn is_generated(&self) -> bool {
+        !matches!(self.kind.as_str(), "" | "system")
+    }
+}
+
+/// A value that scripts read with `secrets.get`.
+#[derive(Clone, PartialEq, Eq)]
+pub struct Secret {
+    pub organization: Id,
+    pub name: String,
+    /// `None` if it is not a text.
+    pub value: Option<String>,
+}
+
+impl Secret {
+    /// The key is the organization's id followed by the name, and the value is in base64.
+    pub(super) fn parse(key: &[u8], value: &[u8]) -> Option<Self> {
+        let (organization, name) = key.split_at_checked(16)?;
+        let value = BASE64_STANDARD.decode(value).ok();
+        Some(Self {
+            organization: Id::parse(organization)?,
+            name: String::from_utf8_lossy(name).into_owned(),
+            value: value.and_then(|bytes| String::from_utf8(bytes).ok()),
+        })
+    }
+}
+
+impl fmt::Debug for Secret {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "Secret({:?})", self.name)
     }
 }
 

@@ -57,13 +57,13 @@ pub(crate) fn sample_tables() -> Tables {
 }
 
 #[test]
-fn system_buckets_generated_tasks_and_stale_defaults_are_left_out() {
+fn system_buckets_and_stale_defaults_are_left_out() {
     let (installation, _) = parse(&encode(&sample_tables())).unwrap();
     let defaults = installation.mappings.iter().map(|it| it.is_default);
     assert_eq!(defaults.collect::<Vec<_>>(), [false, true]);
     assert_eq!(
         (installation.buckets.len(), installation.tasks.len()),
-        (2, 1)
+        (2, 2)
     );
     assert_eq!(installation.unused, [("dashboard", 1)]);
 }

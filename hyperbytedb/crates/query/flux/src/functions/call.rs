@@ -8,7 +8,7 @@ use super::Function;
 use super::arguments::Argument;
 use crate::error::Result;
 use crate::machine::{CallSite, Machine};
-use crate::stream::{Operation, Stream};
+use crate::stream::{Operation, Sending, Stream};
 use crate::time::Location;
 use crate::value::{Array, Value, depth_above};
 
@@ -94,12 +94,19 @@ impl<'a> Call<'a> {
             .iter()
             .map(|input| input.depth + 1)
             .fold(depth_above(self.arguments.iter().flatten()), usize::max);
-        Ok(Stream::new(
-            Arc::new(operation),
-            inputs,
-            self.call_site,
-            depth,
-        ))
+
+        let mut operation: Arc<dyn Operation> = Arc::new(operation);
+        if self.has_sending_argument() {
+            operation = Arc::new(Sending::new(operation));
+        }
+        Ok(Stream::new(operation, inputs, self.call_site, depth))
+    }
+
+    /// `to` is exempt: it runs once anyway, and must stay visible to name its bucket.
+    fn has_sending_argument(&self) -> bool {
+        self.machine.settings().may_send
+            && !self.function.writes()
+            && self.arguments.iter().flatten().any(Value::may_send)
     }
 
     /// Adds an operation with one input.

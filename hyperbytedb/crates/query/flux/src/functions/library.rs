@@ -20,6 +20,7 @@ const SOURCES: &[(&str, &str)] = sources! {
     "contrib/anaisdg/statsmodels"
     "contrib/bonitoo-io/tickscript"
     "contrib/jsternberg/influxdb"
+    "contrib/sranka/telegram"
     "date/boundaries"
     "experimental"
     "experimental/aggregate"
@@ -29,6 +30,7 @@ const SOURCES: &[(&str, &str)] = sources! {
     "experimental/oee"
     "experimental/prometheus"
     "experimental/query"
+    "http"
     "influxdata/influxdb"
     "influxdata/influxdb/monitor"
     "influxdata/influxdb/sample"
@@ -40,6 +42,7 @@ const SOURCES: &[(&str, &str)] = sources! {
     "pagerduty"
     "planner"
     "sampledata"
+    "slack"
     "testing"
     "universe"
 };

@@ -133,6 +133,8 @@ pub(super) struct ParsedTables(pub Vec<Table>);
 impl Operation for ParsedTables {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         // Unlike `Merger`, this keeps the order of the text.
+        // Only the cache of a pattern is mutable, and no comparison reads it.
+        #[allow(clippy::mutable_key_type)]
         let mut indexes = foldhash::HashMap::default();
         let mut groups = Vec::<Vec<Table>>::new();
         let mut reservation = Reservation::new();

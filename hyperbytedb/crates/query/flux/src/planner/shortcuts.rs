@@ -87,6 +87,7 @@ pub(super) fn apply(roots: &[Stream]) -> Vec<Stream> {
     };
     for stream in topological_order(roots) {
         if stream.operation::<To>().is_some()
+            || stream.operation::<crate::stream::Sending>().is_some()
             || stream
                 .inputs
                 .iter()

@@ -12,6 +12,7 @@ use foldhash::{HashMap, HashSet};
 use super::resolve::Resolver;
 use super::{Effect, Expr, Kind, Statement};
 use crate::error::Result;
+use crate::functions::notifications::{GET_SECRET, POST};
 use crate::functions::{self, Body, Definition, Function, UNIVERSE};
 use crate::value::{Callable, Name, Value};
 
@@ -218,6 +219,8 @@ impl Resolver<'_> {
             Body::Constant(value) => return Ok(Kind::Constant(value())),
             Body::Scalar(_) | Body::Tables(_) => {
                 self.may_write |= function.writes();
+                self.task_features.sends |= function.name == POST;
+                self.task_features.reads_secrets |= function.name == GET_SECRET;
                 return Ok(Kind::Constant(Value::Function(Callable::Builtin(function))));
             }
         };

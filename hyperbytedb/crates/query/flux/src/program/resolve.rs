@@ -11,6 +11,7 @@ use foldhash::{HashMap, HashMapExt, HashSet, HashSetExt};
 use super::names::{NameTable, Scope};
 use super::{
     Effect, Expr, Invocation, Kind, Lambda, MissingFeature, ParameterMode, Program, Statement,
+    TaskFeatures,
 };
 use crate::error::{Error, Result};
 use crate::functions::{self, Function};
@@ -29,6 +30,7 @@ pub(super) struct Resolver<'a> {
     /// What compiling them has cost. It is limited like the steps of an evaluation.
     pattern_steps: usize,
     pub(super) may_write: bool,
+    pub(super) task_features: TaskFeatures,
     pub missing: Vec<MissingFeature>,
 }
 
@@ -41,6 +43,7 @@ impl<'a> Resolver<'a> {
             patterns: HashMap::new(),
             pattern_steps: 0,
             may_write: false,
+            task_features: TaskFeatures::default(),
             missing: Vec::new(),
         }
     }
@@ -93,6 +96,7 @@ impl<'a> Resolver<'a> {
         Ok(Program {
             statements: std::mem::take(&mut self.statements),
             may_write: self.may_write,
+            task_features: self.task_features,
         })
     }
 

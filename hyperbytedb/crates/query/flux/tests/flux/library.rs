@@ -146,8 +146,8 @@ fn option_of_a_package_replaces_its_default_or_is_refused() {
             "cannot reach files",
         ),
         (
-            "http.post(url: \"a\")".to_string(),
-            "http.post is unknown or not supported",
+            "http.get(url: \"a\")".to_string(),
+            "http.get is unknown or not supported",
         ),
     ] {
         assert!(

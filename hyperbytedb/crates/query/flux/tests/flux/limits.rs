@@ -85,12 +85,12 @@ fn error_in_the_data_names_the_position_of_its_cause() {
 #[test]
 fn missing_lists_unknown_functions_and_parameters_but_no_variables() {
     let script = r#"import "http"
-        from(bucket: v.bucket, host: "h") |> aggregateWindow(every: v.period, fn: kurtosis) |> map(fn: (r) => http.post(url: r.url))"#;
+        from(bucket: v.bucket, host: "h") |> aggregateWindow(every: v.period, fn: kurtosis) |> map(fn: (r) => http.get(url: r.url))"#;
     let names: Vec<_> = flux::missing(&flux_syntax::parse(script).unwrap())
         .into_iter()
         .map(|missing| missing.name)
         .collect();
-    assert_eq!(names, ["from(host:)", "kurtosis", "http.post"]);
+    assert_eq!(names, ["from(host:)", "kurtosis", "http.get"]);
 }
 
 #[test]

@@ -144,9 +144,13 @@ impl RunView<'_> {
             "Skipped {} earlier runs that were older than continuous_queries.catch_up_max",
             run.skipped
         );
+        let stale = run.stale_requests.map(|count| {
+            format!("Did not send {count} requests, because the run was later than notifications.max_delay")
+        });
         let events = [
             (run.started_ns, (run.skipped > 0).then_some(skipped)),
             (run.started_ns, Some("Started task".to_string())),
+            (run.finished_ns, stale),
             (run.finished_ns, run.error.clone()),
             (
                 run.finished_ns,

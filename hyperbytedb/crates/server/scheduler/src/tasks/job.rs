@@ -2,7 +2,8 @@
 //!
 //! A task has three sources of runs: its schedule, the requests of clients, and repeats for late points. Only runs of
 //! the schedule advance the stored `latest_completed_ns`. Repeats precede them, so that the result of a later run is
-//! written last. Requested runs alternate with the other two, so that neither side starves.
+//! written last. Requested runs alternate with the other two, so that neither side starves. A task
+//! that sends notifications has no repeats.
 //!
 //! Dependencies are known only by bucket, and many tasks read and write the same one, so cycles are normal. A run
 //! therefore waits only for the runs of its writers that were due strictly earlier, which cannot deadlock. It does not
@@ -18,7 +19,7 @@ use services::statements::Footprint;
 use storage::{
     Engine, FinishedRun, RequestedRun, ResourceId, Schema, Task, TaskChange, TaskDefinition,
 };
-use task_script::{CatchUp, RunTimes, ScriptBuckets};
+use task_script::{CatchUp, RunTimes, ScriptBuckets, TaskFeatures};
 
 use super::runner::{self, Execution, PlannedRun, RunCause};
 use super::service::{CANCELED, apply};
@@ -43,6 +44,9 @@ pub struct TaskJob {
     offset_ns: i64,
     read_buckets: Vec<Measurement>,
     written_buckets: Vec<Measurement>,
+    features: TaskFeatures,
+    /// A run that has sent requests, and could not be stored. Its retry only stores it.
+    unsaved_sender: Option<TaskOutcome>,
     /// `None` until it has been computed for the current revision.
     progress: Option<ScheduleProgress>,
     /// The oldest run that a client has requested and that has not ended.
@@ -143,6 +147,7 @@ impl TaskJob {
             let buckets = ScriptBuckets::find(&new.flux, now_ns).unwrap_or_default();
             self.read_buckets = buckets.reads.into_iter().map(as_measurement).collect();
             self.written_buckets = buckets.writes.into_iter().map(as_measurement).collect();
+            self.features = TaskFeatures::find(&new.flux);
             (self.footprint, self.lag) = Default::default();
         }
         self.revision = Some(TaskRevision {
@@ -160,6 +165,10 @@ impl TaskJob {
 
     /// The scheduled time of the next run to repeat.
     fn next_repeat_ns(&self, round: &PlanningRound<'_>) -> Option<i64> {
+        if self.features.sends {
+            return None;
+        }
+
         let oldest_due_ns = round.now_ns.saturating_sub(round.catch_up_ns);
         let after_ns = self
             .repeating
@@ -195,6 +204,18 @@ impl TaskJob {
             scheduled_for_ns,
             cause,
         })
+    }
+
+    /// Returns true for a run of the schedule that is too late to notify anybody, because a newer one is due.
+    fn is_stale(&self, run: &PlannedRun, now_ns: i64, max_delay: Duration) -> bool {
+        let delay_ns = now_ns.saturating_sub(self.due_ns(run.scheduled_for_ns));
+        let next_ns = self
+            .times
+            .as_ref()
+            .and_then(|times| times.after(run.scheduled_for_ns));
+        matches!(run.cause, RunCause::Schedule { .. })
+            && u64::try_from(delay_ns).is_ok_and(|ns| Duration::from_nanos(ns) > max_delay)
+            && next_ns.is_some_and(|ns| self.due_ns(ns) <= now_ns)
     }
 
     /// Records whether the task is falling further behind its schedule with a run that starts now.
@@ -393,8 +414,16 @@ impl Job for TaskJob {
             self.latest_started_ns = self.latest_started_ns.max(run.scheduled_for_ns);
             self.track_lag(run.scheduled_for_ns, skipped > 0, now_ns);
         }
+
+        let is_stale = self.is_stale(&run, now_ns, context.notifications.max_delay);
+        let unsaved = self
+            .unsaved_sender
+            .take_if(|unsaved| unsaved.run.is_same(&run));
         Some(async move {
-            let execution = runner::run(&revision.definition, &run, &context).await;
+            if let Some(outcome) = unsaved {
+                return outcome;
+            }
+            let execution = runner::run(&revision.definition, &run, is_stale, &context).await;
             TaskOutcome {
                 run,
                 started_ns: now_ns,
@@ -426,6 +455,7 @@ impl Job for TaskJob {
         let Some(Execution {
             mut footprint,
             result,
+            requests,
         }) = execution
         else {
             return RunVerdict::Advance;
@@ -438,7 +468,8 @@ impl Job for TaskJob {
             started_ns,
             finished_ns: context.engine.now_ns(),
             skipped: 0,
-            error: result.err().map(|failure| {
+            stale_requests: (requests.stale > 0).then_some(requests.stale),
+            error: result.as_ref().err().map(|failure| {
                 failure.message[..failure.message.floor_char_boundary(MAX_ERROR_BYTES)].to_string()
             }),
         };
@@ -461,6 +492,19 @@ impl Job for TaskJob {
 
         let completes = matches!(run.cause, RunCause::Schedule { .. }) && !is_retried;
         self.is_unsaved = !self.save(record, completes, context);
+        if self.is_unsaved && requests.sent > 0 && !is_retried {
+            let execution = Execution {
+                footprint: Footprint::default(),
+                result,
+                requests,
+            };
+            self.unsaved_sender = Some(TaskOutcome {
+                run,
+                started_ns,
+                execution: Some(execution),
+            });
+            return RunVerdict::Retry;
+        }
         match run.cause {
             _ if self.is_unsaved => RunVerdict::Retry,
             RunCause::Request(_) => RunVerdict::Inconclusive,
@@ -470,6 +514,10 @@ impl Job for TaskJob {
     }
 
     fn missed_since(&self, arrivals: &Arrivals, _engine: &Engine) -> Option<i64> {
+        if self.features.sends {
+            return None;
+        }
+
         let missed = arrivals.iter().filter(|(table, arrival)| {
             arrival.written_ns < self.due_ns(self.latest_started_ns)
                 && (self.footprint.as_ref())

@@ -2,13 +2,17 @@
 //!
 //! A script can do anything with its results, so a run is not repeated blindly for late points. A *trial* first
 //! executes it without storing points, to find its *footprint*: the tables and time ranges that it reads and writes.
+//!
+//! A request cannot be taken back, so a run that has sent one is not retried.
 
 use std::sync::Arc;
 
 use auth::Identity;
 use parking_lot::Mutex;
 use query::error::QueryError;
-use services::statements::{FluxError, FluxScript, Footprint, TaskRun};
+use services::statements::{
+    FluxError, FluxScript, Footprint, Notifier, PostError, RequestCounts, TaskRun,
+};
 use storage::{RequestedRun, TaskDefinition, TaskOwner};
 
 use crate::job::JobContext;
@@ -31,6 +35,19 @@ pub struct PlannedRun {
     pub cause: RunCause,
 }
 
+impl PlannedRun {
+    /// Returns true if both are attempts at the same run.
+    pub fn is_same(&self, other: &Self) -> bool {
+        match (&self.cause, &other.cause) {
+            (RunCause::Request(own), RunCause::Request(other)) => own.id == other.id,
+            (RunCause::Schedule { .. }, RunCause::Schedule { .. }) => {
+                self.scheduled_for_ns == other.scheduled_for_ns
+            }
+            _ => false,
+        }
+    }
+}
+
 pub struct RunFailure {
     pub message: String,
     /// True if the cause may go away without a change to the script.
@@ -42,30 +59,33 @@ pub struct Execution {
     /// What it read and wrote, up to its failure if it failed.
     pub footprint: Footprint,
     pub result: Result<(), RunFailure>,
+    pub requests: RequestCounts,
 }
 
 /// Executes a run. Returns `None` if it is a repeat for late points that its trial shows to be needless, harmful or
-/// bound to fail.
+/// bound to fail. If it `is_stale`, it sends no requests.
 pub async fn run(
     task: &TaskDefinition,
     run: &PlannedRun,
+    is_stale: bool,
     context: &JobContext,
 ) -> Option<Execution> {
     if let RunCause::LatePoints(arrivals) = &run.cause {
         // The first run may have been made by another node, so a trial finds out what it read and wrote.
-        let trial = execute(task, run, true, context).await;
+        let trial = execute(task, run, true, is_stale, context).await;
         match trial.result {
             Ok(()) if is_worth_repeating(&trial.footprint, arrivals.as_ref(), context) => {}
             Err(failure) if failure.may_succeed_later => {
                 return Some(Execution {
                     footprint: Footprint::default(),
                     result: Err(failure),
+                    requests: RequestCounts::default(),
                 });
             }
             _ => return None,
         }
     }
-    Some(execute(task, run, false, context).await)
+    Some(execute(task, run, false, is_stale, context).await)
 }
 
 /// Returns true if the run reads some of the late points, and can safely be repeated. A run that reads its own results
@@ -95,9 +115,15 @@ async fn execute(
     task: &TaskDefinition,
     run: &PlannedRun,
     is_trial: bool,
+    is_stale: bool,
     context: &JobContext,
 ) -> Execution {
     let footprint = Arc::<Mutex<Footprint>>::default();
+    let notifier = Arc::new(Notifier::new(
+        context.notifications.clone(),
+        context.cluster.clone(),
+        is_stale,
+    ));
     let requester = match &run.cause {
         RunCause::Request(request) => request.requester.as_ref(),
         _ => None,
@@ -114,13 +140,20 @@ async fn execute(
             timeout: context.settings.timeout,
             is_trial,
             footprint: footprint.clone(),
+            notifier: notifier.clone(),
         };
-        context.reads.read(request).await?;
-        Ok(())
+        match context.reads.read(request).await {
+            Ok(_) => Ok(()),
+            Err(error) => Err(RunFailure::after_requests(error, notifier.counts())),
+        }
     };
     let result = result.await;
     let footprint = std::mem::take(&mut *footprint.lock());
-    Execution { footprint, result }
+    Execution {
+        footprint,
+        result,
+        requests: notifier.counts(),
+    }
 }
 
 /// The current rights of a task's owner or a run's requester; `role` ends the error message. The failure is retried,
@@ -141,6 +174,16 @@ fn find_identity(
             message: format!("{cause}, so the run lacks the rights of {role}"),
             may_succeed_later: true,
         })
+}
+
+impl RunFailure {
+    /// A retry would send the same requests again. Only a loss of leadership is worth that, as a crash is.
+    fn after_requests(error: FluxError, requests: RequestCounts) -> Self {
+        let is_final = requests.sent > 0 && !matches!(error, FluxError::Post(PostError::NotLeader));
+        let mut failure = Self::from(error);
+        failure.may_succeed_later &= !is_final;
+        failure
+    }
 }
 
 impl From<FluxError> for RunFailure {

@@ -4,6 +4,7 @@
 //!
 //! - A client that sends a new script becomes the owner.
 //! - A client that changes the name or the schedule of another owner's task needs the rights on the script's buckets.
+//!   If the script sends or reads secrets, it must be an admin.
 //! - A requested run has only the rights that the requester shares with the owner.
 
 use std::sync::Arc;
@@ -11,12 +12,12 @@ use std::sync::Arc;
 use auth::{Authenticator, Identity, generate_id};
 use flux::Access;
 use replication::{ReplicationError, SchemaChanger};
-use services::statements::{FluxError, QueryService};
+use services::statements::{FluxError, QueryService, check_secret_right};
 use storage::{
     Action, Engine, FinishedRun, RequestedRun, ResourceType, SchemaChange, Task, TaskChange,
     TaskDefinition, TaskOwner, TaskSchedule,
 };
-use task_script::{OptionPatch, SECOND_NS, ScriptBuckets, ScriptError};
+use task_script::{OptionPatch, SECOND_NS, ScriptBuckets, ScriptError, TaskFeatures};
 
 /// The error of a run that a client has canceled.
 pub const CANCELED: &str = "the run was canceled";
@@ -40,6 +41,14 @@ pub enum TaskError {
         "the script finds buckets while it runs, so only its owner or a client with rights on all buckets may change its name or schedule"
     )]
     UnknownBuckets,
+    #[error(
+        "the script sends requests or reads secrets, so only its owner or an administrator may change its name or schedule"
+    )]
+    OnlyOwner,
+    #[error(
+        "the script sends requests, but this node allows none: add the receiver to notifications.allowed_origins"
+    )]
+    NoOrigins,
     #[error("{0}")]
     Change(#[from] ReplicationError),
 }
@@ -64,6 +73,8 @@ pub struct TaskService {
     pub authenticator: Arc<Authenticator>,
     /// `continuous_queries.enabled`.
     pub is_enabled: bool,
+    /// False if `notifications.allowed_origins` is empty.
+    pub allows_senders: bool,
 }
 
 impl TaskService {
@@ -158,6 +169,9 @@ impl TaskService {
             identity,
             &ScriptBuckets::find(&task.definition.flux, run.scheduled_for_ns)?,
         )?;
+        if TaskFeatures::find(&task.definition.flux).reads_secrets {
+            check_secret_right(identity)?;
+        }
         self.apply(task.id, TaskChange::RequestRun(run.clone()))?;
         Ok(run)
     }
@@ -175,6 +189,7 @@ impl TaskService {
             started_ns: now_ns,
             finished_ns: now_ns,
             skipped: 0,
+            stale_requests: None,
             error: Some(CANCELED.to_string()),
         };
         let change = TaskChange::FinishRuns {
@@ -226,6 +241,12 @@ impl TaskService {
         }
 
         let (option, buckets) = task_script::check(&task.flux, self.engine.now_ns())?;
+        let features = TaskFeatures::find(&task.flux);
+        let is_new = old.flux.is_empty();
+        if features.sends && !self.allows_senders && (is_new || task.is_active) {
+            return Err(TaskError::NoOrigins);
+        }
+
         let client = identity.task_owner().ok_or(TaskError::NoOwner)?;
         if takes_over || needs_rights && client == old.owner {
             // Only for the stored script, so that a client cannot probe for buckets with the rights of the previous owner.
@@ -235,8 +256,14 @@ impl TaskService {
                 None
             };
             self.check_owner(identity, previous, &buckets)?;
+            if features.reads_secrets {
+                check_secret_right(identity)?;
+            }
             task.owner = client;
         } else if needs_rights {
+            if features.any() && task.flux != old.flux && !identity.is_admin() {
+                return Err(TaskError::OnlyOwner);
+            }
             self.check_editor(identity, &old.flux, &buckets)?;
         }
 

@@ -68,6 +68,11 @@ pub struct TaskStatistics {
     pub failed: Counter,
     /// Runs that were left out because they were too old.
     pub skipped: Counter,
+    /// The requests of `http.post` that got a 2xx status, another one, or none, and those that were too late to send.
+    pub requests_delivered: Counter,
+    pub requests_rejected: Counter,
+    pub requests_failed: Counter,
+    pub requests_stale: Counter,
     /// The active tasks whose last run failed.
     pub failing: Counter,
     /// The time since the oldest unfinished run became due, in nanoseconds.

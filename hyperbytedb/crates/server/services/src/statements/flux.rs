@@ -1,7 +1,8 @@
 //! Flux as a request to the read service, from a client or for a `task`.
 //!
 //! The crate `flux` interprets a script. `script` is what the layers must know before that, `storage` is the node as
-//! the script's user may see it, and `batch` turns the rows of `to` into points.
+//! the script's user may see it, and `batch` turns the rows of `to` into points. For tasks only, `post` checks
+//! the requests of `http.post`, `notifier` sends them, and `secrets` serves `secrets.get`.
 //!
 //! Like InfluxQL, a script that writes nothing is first tried on the thread that received it. If it exceeds the budget
 //! of that attempt, it starts again on a query thread.
@@ -9,7 +10,10 @@
 mod batch;
 mod error;
 mod footprint;
+mod notifier;
+mod post;
 mod script;
+mod secrets;
 mod storage;
 mod task;
 
@@ -29,7 +33,10 @@ use replication::Duty;
 
 pub use self::error::FluxError;
 pub use self::footprint::Footprint;
+pub use self::notifier::{NotificationSettings, Notifier, RequestCounts};
+pub use self::post::PostError;
 pub use self::script::FluxScript;
+pub use self::secrets::check_secret_right;
 use self::storage::{NodeBudget, NodeStorage};
 pub use self::task::TaskRun;
 use super::admission::QueryPermit;
@@ -222,6 +229,10 @@ impl<R: Read> Execution<'_, R> {
         self.running.statement(text, context, |report| {
             let plan =
                 compile(script, context, optimize).inspect_err(|_| report.is_invalid = true)?;
+            if self.task.is_none() && plan.task_features().any() {
+                return Err(FluxError::OnlyInTasks);
+            }
+
             let storage = NodeStorage::new(service, self.identity, context, script.may_write());
             let storage = storage.for_task(self.task);
             report.database = plan
@@ -229,7 +240,9 @@ impl<R: Read> Execution<'_, R> {
                 .first()
                 .and_then(|bucket| storage.database_of(bucket));
             report.rows = execute(&plan, &storage, &NodeBudget::new(context)).map_err(|error| {
-                FluxError::from(error).with_reason_of_kill(&service.running, &context.cancelled)
+                let error = FluxError::from(error)
+                    .with_reason_of_kill(&service.running, &context.cancelled);
+                storage.secrets.mask(error)
             })?;
             Ok(())
         })

@@ -9,6 +9,7 @@ use crate::catalog::record::{
     BackfillProgress, BackfillRange, ContinuousQuery, DeclaredType, MeasurementScope, Privilege,
     SeriesPredicate, Subscription,
 };
+use crate::catalog::secret::SecretChange;
 use crate::catalog::stream::StreamChange;
 use crate::catalog::task::TaskChange;
 use crate::clock::Version;
@@ -128,6 +129,7 @@ pub enum SchemaChange {
         change: TaskChange,
     },
     Stream(StreamChange),
+    Secret(SecretChange),
 }
 
 impl SchemaChange {
@@ -136,7 +138,10 @@ impl SchemaChange {
     pub fn affects_points(&self) -> bool {
         !matches!(
             self,
-            SchemaChange::Backfill { .. } | SchemaChange::Task { .. } | SchemaChange::Stream(_)
+            SchemaChange::Backfill { .. }
+                | SchemaChange::Task { .. }
+                | SchemaChange::Stream(_)
+                | SchemaChange::Secret(_)
         )
     }
 
@@ -144,9 +149,10 @@ impl SchemaChange {
     #[must_use]
     pub fn concerns_organization(&self) -> bool {
         match self {
-            SchemaChange::Organization(_) | SchemaChange::Task { .. } | SchemaChange::Stream(_) => {
-                true
-            }
+            SchemaChange::Organization(_)
+            | SchemaChange::Task { .. }
+            | SchemaChange::Stream(_)
+            | SchemaChange::Secret(_) => true,
             SchemaChange::Migration(MigrationStep::Apply { change, .. }) => {
                 change.concerns_organization()
             }

@@ -1,4 +1,4 @@
-//! What InfluxDB 2.x adds to the schema: one organization with its tokens, mappings, tasks and streams.
+//! What InfluxDB 2.x adds to the schema: one organization with its tokens, mappings, tasks, streams and secrets.
 //!
 //! The first change of any of it stores the organization's profile. That raises the formats of the catalog and of
 //! backups, and the lowest protocol version of the cluster. Until then, an older release can take over.
@@ -11,12 +11,13 @@ use serde::{Deserialize, Serialize};
 use super::bucket::{BucketLabel, NewBucket};
 use super::permission::{Permission, ResourceId};
 use super::record::V1Login;
+use super::secret::Secrets;
 use super::stream::Streams;
 use super::task::Task;
 use super::transaction::{encode, with_number};
 use super::{
-    Catalog, CatalogTransaction, FORMAT_ORGANIZATION, FORMAT_STREAMS, MAPPING, ORGANIZATION,
-    STREAMS, TASK, TOKEN, decode,
+    Catalog, CatalogTransaction, FORMAT_ORGANIZATION, FORMAT_SECRETS, FORMAT_STREAMS, MAPPING,
+    ORGANIZATION, SECRETS, STREAMS, TASK, TOKEN, decode,
 };
 use crate::error::Result;
 
@@ -87,6 +88,9 @@ pub struct Organization {
     /// `None` until the first remote, which raises the formats and the protocol once more.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub streams: Option<Streams>,
+    /// `None` until the first secret, which raises them too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub secrets: Option<Secrets>,
 }
 
 /// A change of the organization. The caller supplies all ids, hashes and times.
@@ -187,6 +191,7 @@ impl Catalog {
         let mut organization = Organization {
             profile: self.records(ORGANIZATION, "the organization")?.pop(),
             streams: self.records(STREAMS, "the replication streams")?.pop(),
+            secrets: self.records(SECRETS, "the secrets")?.pop(),
             ..Organization::default()
         };
         for token in self.records::<Token>(TOKEN, "a token")? {
@@ -214,7 +219,7 @@ impl Catalog {
 impl CatalogTransaction {
     /// Replaces all records of the organization.
     pub fn put_organization(&mut self, organization: &Organization) {
-        for kind in [ORGANIZATION, TOKEN, MAPPING, TASK, STREAMS] {
+        for kind in [ORGANIZATION, TOKEN, MAPPING, TASK, STREAMS, SECRETS] {
             self.remove_prefix(&[kind]);
         }
         if let Some(profile) = &organization.profile {
@@ -232,6 +237,14 @@ impl CatalogTransaction {
         if let Some(streams) = &organization.streams {
             self.put_streams(streams);
         }
+        if let Some(secrets) = &organization.secrets {
+            self.put_secrets(secrets);
+        }
+    }
+
+    pub fn put_secrets(&mut self, secrets: &Secrets) {
+        self.batch.put([SECRETS], encode(secrets));
+        self.format = self.format.max(FORMAT_SECRETS);
     }
 
     pub fn put_streams(&mut self, streams: &Streams) {

@@ -58,8 +58,8 @@ pub enum Action {
     Write,
 }
 
-/// InfluxDB's types of resources, serialized under its names. Only those in [`ResourceType::EFFECTIVE`] exist here.
-/// Permissions for the others are kept, because clients ask for them and expect them back.
+/// InfluxDB's types of resources, serialized under its names. Only secrets and those in
+/// [`ResourceType::EFFECTIVE`] exist here. Permissions for the others are kept, because clients ask for them and expect them back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ResourceType {
@@ -89,7 +89,8 @@ pub enum ResourceType {
 }
 
 impl ResourceType {
-    /// The types on which a permission has an effect.
+    /// The types that make up an operator token and the roles. `Secrets` has an effect too, but if it were listed,
+    /// the operator tokens that exist would no longer count as admins.
     pub const EFFECTIVE: [Self; 6] = [
         Self::Authorizations,
         Self::Buckets,
@@ -98,8 +99,8 @@ impl ResourceType {
         Self::Tasks,
         Self::Users,
     ];
-    /// The types on which a permission has none.
-    pub const INEFFECTIVE: [Self; 17] = [
+    /// All other types.
+    pub const OTHERS: [Self; 17] = [
         Self::Annotations,
         Self::Checks,
         Self::Dashboards,

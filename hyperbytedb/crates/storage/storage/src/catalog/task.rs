@@ -90,6 +90,9 @@ pub struct FinishedRun {
     pub finished_ns: i64,
     /// The earlier runs that were left out because they were too old.
     pub skipped: u64,
+    /// The notifications that were not sent, because the run was too late. Earlier versions neither write nor read it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stale_requests: Option<u64>,
     /// `None` after a success.
     pub error: Option<String>,
 }

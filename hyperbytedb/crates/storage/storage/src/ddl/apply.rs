@@ -64,6 +64,7 @@ fn dispatch(state: &EngineState, context: &ChangeContext<'_>, change: &SchemaCha
         Migration(step) => migration::apply_step(state, context, step),
         Organization(change) => organization::change_organization(state, context, change),
         Stream(change) => organization::change_streams(state, context, change),
+        Secret(change) => organization::change_secrets(state, context, change),
         Task { id, change } => organization::change_task(state, context, *id, change),
         CreateDatabase { name, policy } => create_database(state, context, name, policy.as_ref()),
         DropDatabase { name } => database::drop_database(state, context, name),

@@ -1,4 +1,4 @@
-//! Changes of the organization: its buckets, tokens, mappings, tasks and streams.
+//! Changes of the organization: its buckets, tokens, mappings, tasks, streams and secrets.
 
 use crate::catalog::CatalogTransaction;
 use crate::catalog::bucket::{BucketLabel, NewBucket};
@@ -6,6 +6,7 @@ use crate::catalog::database::{Database, Policy};
 use crate::catalog::organization::{Mapping, OrganizationChange, OrganizationProfile, Token};
 use crate::catalog::permission::ResourceId;
 use crate::catalog::record::User;
+use crate::catalog::secret::{SecretChange, Secrets};
 use crate::catalog::stream::{StreamChange, Streams};
 use crate::catalog::task::{Task, TaskChange};
 use crate::clock::Version;
@@ -30,6 +31,7 @@ enum Edit {
     Task(Box<Task>),
     RemoveTask(u64),
     Streams(Streams),
+    Secrets(Secrets),
 }
 
 pub(crate) fn change_organization(
@@ -66,6 +68,17 @@ pub(crate) fn change_streams(
         Ok(vec![Edit::Streams(super::stream::plan(
             schema, change, version,
         )?)])
+    })
+}
+
+pub(crate) fn change_secrets(
+    state: &EngineState,
+    context: &ChangeContext<'_>,
+    change: &SecretChange,
+) -> Result<()> {
+    commit(state, context, |schema, _| {
+        let secrets = change.apply(schema.organization.secrets.as_ref())?;
+        Ok(vec![Edit::Secrets(secrets)])
     })
 }
 
@@ -115,6 +128,7 @@ impl Edit {
             Edit::Task(task) => transaction.put_task(task),
             Edit::RemoveTask(id) => transaction.remove_task(*id),
             Edit::Streams(streams) => transaction.put_streams(streams),
+            Edit::Secrets(secrets) => transaction.put_secrets(secrets),
         }
     }
 
@@ -138,6 +152,7 @@ impl Edit {
             }
             Edit::RemoveMapping(id) => organization.remove_mapping(id),
             Edit::Streams(streams) => organization.streams = Some(streams),
+            Edit::Secrets(secrets) => organization.secrets = Some(secrets),
             Edit::Task(task) => {
                 organization.tasks.insert(task.id, *task);
             }

@@ -37,6 +37,7 @@ mod remote;
 mod replicate;
 mod retention;
 mod schema_simulation;
+mod secrets;
 mod startup;
 mod steady_state;
 mod store_failures;

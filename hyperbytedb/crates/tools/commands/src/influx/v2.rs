@@ -11,6 +11,7 @@ mod members;
 mod output;
 mod points;
 mod restore;
+mod secrets;
 mod streams;
 mod task_runs;
 mod tasks;
@@ -36,6 +37,7 @@ const COMMANDS: &[&[Command]] = &[
     members::COMMANDS,
     tasks::COMMANDS,
     task_runs::COMMANDS,
+    secrets::COMMANDS,
     streams::COMMANDS,
     backup::COMMANDS,
     restore::COMMANDS,
@@ -73,7 +75,7 @@ const REFUSED_COMMANDS: &[RefusedCommand] = &[
         advice: "use `influxd config`",
     },
     RefusedCommand {
-        words: &[&["bucket-schema", "completion", "scripts", "secret"]],
+        words: &[&["bucket-schema", "completion", "scripts"]],
         advice: "the node has no such feature; see docs/from-influxdb-2.md",
     },
 ];

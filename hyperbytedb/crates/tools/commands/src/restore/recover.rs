@@ -63,7 +63,8 @@ fn recover_from_bucket(config: &Config, force: bool) -> Result<(), CommandError>
             silence.as_secs()
         ));
     };
-    let recovery = runtime.block_on(remote.prepare_recovery(on_wait))?;
+    let mut recovery = runtime.block_on(remote.prepare_recovery(on_wait))?;
+    task_script::deactivate_senders(&mut recovery.manifest.organization);
     let replaced =
         ReplacedCatalog::read(&engine_config, TempDir::new()?.path(), &recovery.manifest);
     remove_node(&engine_config)?;

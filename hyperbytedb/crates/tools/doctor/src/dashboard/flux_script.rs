@@ -14,8 +14,16 @@ pub fn review_flux(name: &str, script: &str, scope: &VariableScope) -> SkippedIn
     let reason = match parsed {
         Ok(tree) => {
             let names = flux::missing(&tree).into_iter().map(|missing| missing.name);
-            let names: BTreeSet<String> =
+            let mut names: BTreeSet<String> =
                 names.filter(|name| !name.contains(PLACEHOLDER)).collect();
+            let features = flux::TaskFeatures::of(&tree);
+            if features.sends {
+                names.insert("http.post outside tasks".to_string());
+            }
+            if features.reads_secrets {
+                names.insert("secrets.get outside tasks".to_string());
+            }
+
             if names.is_empty() {
                 "it is Flux, whose results are not compared; HyperbyteDB has all the functions that it uses".to_string()
             } else {

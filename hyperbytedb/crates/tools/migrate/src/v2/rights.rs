@@ -6,8 +6,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use influxdb_files::v2::{self, Authorization, Id, Installation};
-use migration_protocol::{SourceLogin, SourceUser};
+use migration_protocol::{MONITORING_BUCKET_ID, SourceLogin, SourceUser};
 use storage::{Action, Permission, PermissionScope, ResourceId, ResourceType, Token, User};
+use task_script::TaskFeatures;
+
+use super::alerts::uses_monitoring;
 
 /// The kind of resource that stands for the whole server.
 const INSTANCE: &str = "instance";
@@ -27,7 +30,8 @@ impl<'a> Accounts<'a> {
         let buckets = installation.buckets.iter().map(|it| it.organization);
         let tokens = installation.tokens.iter().map(|it| it.organization);
         let tasks = installation.tasks.iter().map(|it| it.organization);
-        let in_use: BTreeSet<Id> = buckets.chain(tokens).chain(tasks).collect();
+        let secrets = installation.secrets.iter().map(|it| it.organization);
+        let in_use: BTreeSet<Id> = buckets.chain(tokens).chain(tasks).chain(secrets).collect();
         let is_alone = in_use.len() == 1 && !has_foreign_databases;
         let sole_organization = if is_alone {
             in_use.first().copied()
@@ -130,7 +134,10 @@ impl<'a> Accounts<'a> {
                 hash: Some(hash.map_or(User::NO_PASSWORD, String::as_str).to_string()),
                 is_admin,
                 id: Some(ResourceId(user.id.0)),
-                permissions: roles.flat_map(|role| self.translate_role(role)).collect(),
+                permissions: roles
+                    .flat_map(|role| self.translate_role(role))
+                    .chain(self.alert_rights(user.id))
+                    .collect(),
                 ..SourceUser::default()
             });
         }
@@ -204,6 +211,63 @@ impl<'a> Accounts<'a> {
             None
         });
         tokens.collect()
+    }
+
+    /// The role of a task's owner in the task's organization.
+    fn owner_role(&self, task: &v2::Task) -> Option<&v2::Role> {
+        self.installation.roles.iter().find(|role| {
+            Some(role.user) == task.owner
+                && role.kind == "orgs"
+                && role.resource == task.organization
+        })
+    }
+
+    /// The right on secrets covers all of the node's, so a role gives it only if they come from one organization.
+    pub fn may_read_secrets(&self, task: &v2::Task) -> bool {
+        let is_admin = self.user(task.owner).is_some_and(|(_, is_admin)| is_admin);
+        is_admin
+            || self.sole_organization == Some(task.organization) && self.owner_role(task).is_some()
+    }
+
+    /// What the tasks of a user need, and the user's role gave in InfluxDB but does not give here.
+    fn alert_rights(&self, user: Id) -> Vec<Permission> {
+        if self.admins.contains(&user) {
+            return Vec::new();
+        }
+
+        let monitoring = |action| one((action, ResourceType::Buckets), Id(MONITORING_BUCKET_ID.0));
+        let mut rights = Vec::new();
+        for task in self
+            .installation
+            .tasks
+            .iter()
+            .filter(|task| task.owner == Some(user))
+        {
+            let Some(role) = self.owner_role(task) else {
+                continue;
+            };
+            let needs_monitoring = uses_monitoring(task) && self.sole_organization.is_none();
+            let needs_secrets =
+                TaskFeatures::find(&task.flux).reads_secrets && self.may_read_secrets(task);
+            let secrets = Permission {
+                action: Action::Read,
+                resource: ResourceType::Secrets,
+                scope: PermissionScope::Organization,
+            };
+            for (is_needed, right) in [
+                (needs_monitoring, monitoring(Action::Read)),
+                (
+                    needs_monitoring && role.is_owner(),
+                    monitoring(Action::Write),
+                ),
+                (needs_secrets, secrets),
+            ] {
+                if is_needed && !rights.contains(&right) {
+                    rights.push(right);
+                }
+            }
+        }
+        rights
     }
 
     /// Of the roles on other resources than organizations, InfluxDB honours only the membership of a bucket.

@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use influxdb_files::v2::{Bucket, Task};
 use migration_protocol::{MigrationStatus, SourceTask};
 use storage::{ResourceId, TaskDefinition, TaskOwner, TaskSchedule, Version};
+use task_script::TaskFeatures;
 
 use super::V2Source;
+use super::alerts::{sender_note, uses_monitoring};
 use super::places::natural_place;
 use super::rights::Accounts;
 
@@ -21,7 +23,10 @@ impl V2Source<'_> {
             }));
         }
 
-        let accounts = Accounts::new(self.installation, false);
+        let accounts = Accounts::new(
+            self.installation,
+            !self.foreign_databases(status).is_empty(),
+        );
         let mut tasks = Vec::new();
         let mut notes = Vec::new();
         for task in &self.installation.tasks {
@@ -59,9 +64,18 @@ impl V2Source<'_> {
             }));
 
             let fault = script_note(task, now_ns);
+            let lacks_secrets =
+                TaskFeatures::find(&task.flux).reads_secrets && !accounts.may_read_secrets(task);
+            if lacks_secrets {
+                notes.push(format!(
+                    "task {:?} is inactive, because its owner may not read the node's secrets: read its script, take it \
+                     over as an administrator, and activate it",
+                    task.name
+                ));
+            }
             tasks.push(describe_task(
                 task,
-                moved.is_none() && fault.is_none(),
+                moved.is_none() && fault.is_none() && !lacks_secrets,
                 &accounts,
             ));
             notes.extend(fault);
@@ -71,9 +85,13 @@ impl V2Source<'_> {
     }
 }
 
-/// Says why a task cannot run on the node, if the API would refuse its script.
+/// Says why a task arrives inactive, if the API would refuse its script, or if it sends.
 pub fn script_note(task: &Task, now_ns: i64) -> Option<String> {
-    let cause = task_script::check(&task.flux, now_ns).err()?;
+    let Err(cause) = task_script::check(&task.flux, now_ns) else {
+        return TaskFeatures::find(&task.flux)
+            .sends
+            .then(|| sender_note(task));
+    };
     Some(format!(
         "task {:?} cannot run here and arrives inactive: {cause}. Change its script, and activate it",
         task.name
@@ -101,6 +119,7 @@ fn describe_task(task: &Task, may_run: bool, accounts: &Accounts<'_>) -> SourceT
             },
         },
         is_owned_by_admin: owner.is_some_and(|(_, is_admin)| is_admin),
+        uses_monitoring: uses_monitoring(task),
         created_ns: task.created_ns,
         latest_completed_ns: task.latest_completed_ns.max(task.created_ns),
     }

@@ -84,6 +84,7 @@ pub(super) mod names {
     pub const TASK_RUNS: &str = "hyperbytedb_task_runs_total";
     pub const TASK_ERRORS: &str = "hyperbytedb_task_errors_total";
     pub const TASK_SKIPPED: &str = "hyperbytedb_task_skipped_runs_total";
+    pub const NOTIFICATIONS: &str = "hyperbytedb_notifications_total";
     pub const TASKS_FAILING: &str = "hyperbytedb_tasks_failing";
     pub const TASK_LAG: &str = "hyperbytedb_task_lag_seconds";
     pub const STREAM_SENT: &str = "hyperbytedb_stream_points_total";
@@ -210,6 +211,14 @@ fn update_counters(stats: &Statistics) {
         (names::SUBSCRIPTION_FAILURES, &stats.subscriptions.failures),
     ] {
         counter!(name).absolute(value.get());
+    }
+    for (result, value) in [
+        ("delivered", &stats.tasks.requests_delivered),
+        ("rejected", &stats.tasks.requests_rejected),
+        ("failed", &stats.tasks.requests_failed),
+        ("stale", &stats.tasks.requests_stale),
+    ] {
+        counter!(names::NOTIFICATIONS, "result" => result).absolute(value.get());
     }
     let runs = stats.continuous_succeeded.get() + stats.continuous_failed.get();
     counter!(names::CQ_RUNS).absolute(runs);

@@ -519,6 +519,12 @@ const METRICS: &[Metric] = &[
     ),
     counter(names::TASK_RUNS, "Runs of Flux tasks."),
     counter(names::TASK_ERRORS, "Failed runs of Flux tasks."),
+    metric(
+        names::NOTIFICATIONS,
+        MetricKind::Counter,
+        &["result"],
+        "Requests of tasks: `delivered` with a 2xx status, `rejected` with another, `failed` without one, or `stale` and not sent.",
+    ),
     counter(
         names::TASK_SKIPPED,
         "Missed runs of Flux tasks that were older than `continuous_queries.catch_up_max`; at most 10,000 for each gap.",

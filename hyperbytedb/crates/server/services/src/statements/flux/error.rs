@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicBool;
 use auth::Forbidden;
 use query::error::QueryError;
 
+use super::post::PostError;
 use crate::statements::running::RunningQueries;
 use crate::write::WriteError;
 
@@ -24,18 +25,37 @@ pub enum FluxError {
     Write(#[from] WriteError),
     #[error("{0}")]
     Query(#[from] QueryError),
+    #[error("only the run of a task may send requests or read secrets; see docs/alerts.md")]
+    OnlyInTasks,
+    #[error("http.post: {0}")]
+    Post(#[from] PostError),
+    #[error("secrets.get: there is no secret {0:?}; store it with `influx secret update`")]
+    SecretNotFound(String),
+    #[error("secrets.get: {0} lacks the right read:secrets")]
+    SecretsForbidden(String),
+    /// Stands for an error whose text contained a secret.
+    #[error("{message}")]
+    Masked {
+        message: String,
+        may_succeed_later: bool,
+    },
 }
 
 impl FluxError {
     /// Returns true if the same script may succeed on the same points, once the node or the rights have changed.
     #[must_use]
     pub fn may_succeed_later(&self) -> bool {
-        !matches!(
-            self,
+        match self {
             Self::Script(_)
-                | Self::Write(WriteError::Partial { .. })
-                | Self::Query(QueryError::Invalid(_) | QueryError::MemoryLimit { .. })
-        )
+            | Self::OnlyInTasks
+            | Self::Write(WriteError::Partial { .. })
+            | Self::Query(QueryError::Invalid(_) | QueryError::MemoryLimit { .. }) => false,
+            Self::Post(error) => error.may_succeed_later(),
+            Self::Masked {
+                may_succeed_later, ..
+            } => *may_succeed_later,
+            _ => true,
+        }
     }
 
     /// Says so if the script was stopped because the node is low on memory.

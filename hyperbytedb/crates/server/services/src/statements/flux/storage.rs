@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use auth::{Identity, may_write};
 use flux::{
-    Access, Aggregate, BucketRef, Budget, MemoryLimit, Points, Read, SeriesStream, Storage,
+    Access, Aggregate, BucketRef, Budget, MemoryLimit, Points, Post, Read, SeriesStream, Storage,
 };
 use flux_reader::BucketReader;
 use parking_lot::Mutex;
@@ -20,6 +20,7 @@ use tokio::runtime::Handle;
 
 use super::batch::to_batch;
 use super::error::{FluxError, to_flux};
+use super::secrets::RevealedSecrets;
 use super::task::TaskRun;
 use crate::statements::service::QueryService;
 use crate::write::WriteDestination;
@@ -31,6 +32,7 @@ pub struct NodeStorage<'a> {
     /// False if the request was admitted as one that only reads.
     may_write: bool,
     task: Option<&'a TaskRun>,
+    pub(super) secrets: RevealedSecrets,
 }
 
 /// A bucket, and the names that it had when the rights were checked.
@@ -53,6 +55,7 @@ impl<'a> NodeStorage<'a> {
             context,
             may_write,
             task: None,
+            secrets: RevealedSecrets::default(),
         }
     }
 
@@ -272,6 +275,27 @@ impl Storage for NodeStorage<'_> {
         let identity = self.identity.clone();
         let write = self.service.write.store(identity, destination, batch);
         Handle::current().block_on(write).map_err(to_flux)
+    }
+
+    fn post(&self, request: &Post<'_>) -> flux::Result<u16> {
+        let Some(task) = self.task.filter(|task| !task.is_trial) else {
+            return Err(to_flux(FluxError::OnlyInTasks));
+        };
+        task.notifier
+            .post(request, self.context, &self.service.statistics)
+            .map_err(to_flux)
+    }
+
+    fn secret(&self, name: &str) -> flux::Result<String> {
+        if self.task.is_none() {
+            return Err(to_flux(FluxError::OnlyInTasks));
+        }
+
+        let readers = std::iter::once(self.identity).chain(self.requester());
+        self.service
+            .engine
+            .with_schema(|schema| self.secrets.read(name, readers, schema))
+            .map_err(to_flux)
     }
 }
 

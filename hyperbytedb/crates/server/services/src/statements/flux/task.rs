@@ -12,7 +12,7 @@ use query::scan_budget::ScanBudget;
 use replication::Duty;
 
 use super::storage::authorize;
-use super::{Execution, FluxError, FluxScript, Footprint};
+use super::{Execution, FluxError, FluxScript, Footprint, Notifier};
 use crate::statements::query_thread;
 use crate::statements::response::{ReadResponse, panic_error};
 use crate::statements::running::{RunningQueries, RunningText};
@@ -31,6 +31,7 @@ pub struct TaskRun {
     /// A trial only finds its footprint, and stores no points.
     pub is_trial: bool,
     pub footprint: Arc<Mutex<Footprint>>,
+    pub notifier: Arc<Notifier>,
 }
 
 impl Read for TaskRun {

@@ -1,0 +1,60 @@
+//! `http.post` and `secrets.get`, which only the run of a task may call.
+//!
+//! They are declared as functions of tables, so they are never evaluated for several rows at once, where a branch that
+//! no row takes would send and equal requests would become one.
+
+use super::arguments::{Bytes, Text, wrong_type};
+use super::declare::declare;
+use super::{Call, Function};
+use crate::error::{Error, Result};
+use crate::plan::NeedsStorage;
+use crate::storage::{Post, Storage};
+use crate::value::{Record, Value};
+
+pub(crate) const POST: &str = "http.post";
+pub(crate) const GET_SECRET: &str = "influxdata/influxdb/secrets.get";
+
+pub(super) const FUNCTIONS: &[Function] = declare! {
+    Tables, call;
+    /// Sends a request from [a task](alerts.md), and returns the status of the response.
+    "http.post"(url: Text, headers: Option<Record>, data: Option<Bytes>) => post(call, url, headers, data.unwrap_or_default());
+    /// The value of a [secret](alerts.md#secrets), in a task.
+    "influxdata/influxdb/secrets.get"(key: Text) => ask_node(call, "".into(), |node| call.new_string(node.secret(key)?));
+};
+
+fn post(call: &Call<'_>, url: &str, headers: Option<&Record>, data: &[u8]) -> Result<Value> {
+    let mut request = Post {
+        url,
+        headers: Vec::new(),
+        data,
+    };
+    for (name, value) in headers.into_iter().flat_map(Record::iter) {
+        let Value::String(text) = value else {
+            return Err(wrong_type("headers has a member that", "a string", value));
+        };
+        request.headers.push((&**name, &**text));
+    }
+
+    ask_node(call, Value::Int(200), |node| {
+        Ok(Value::Int(node.post(&request)?.into()))
+    })
+}
+
+/// While a script is compiled, `placeholder` stands for the answer. The planner gets none, since it would build that
+/// into the plan.
+fn ask_node(
+    call: &Call<'_>,
+    placeholder: Value,
+    ask: impl FnOnce(&dyn Storage) -> Result<Value>,
+) -> Result<Value> {
+    let settings = call.machine.settings();
+    if let Some(run) = call.machine.run(&settings) {
+        return ask(run.storage);
+    }
+    if !call.machine.allows_placeholders {
+        return Err(Error::node(NeedsStorage));
+    }
+
+    call.machine.has_used_placeholder.set(true);
+    Ok(placeholder)
+}
