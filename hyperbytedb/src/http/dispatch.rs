@@ -186,6 +186,11 @@ impl Dispatcher {
 }
 
 impl RouteBackends {
+    fn debug_vars(&self) -> HttpResponse {
+        let vars = debug_vars(&self.statistics, &self.engine, &self.diagnostics);
+        json(StatusCode::OK, &vars)
+    }
+
     fn probe(&self) -> ping::HealthProbe<'_> {
         ping::HealthProbe {
             engine: &self.engine,
@@ -285,7 +290,6 @@ impl RouteBackends {
         request: &mut HttpRequest,
         unknown_page: Option<UnknownPage>,
     ) -> Result<HttpResponse, HttpError> {
-        let statistics = &self.statistics;
         let engine = &self.engine;
         let parameters = &request.parameters;
         let queries = &self.query;
@@ -339,10 +343,7 @@ impl RouteBackends {
             RouteAction::Health => Ok(self.probe().health()),
             RouteAction::Ready => Box::pin(self.probe().ready(parameters, &self.diagnostics)).await,
             RouteAction::Metrics => monitoring::metrics(&request.method, self.scrape.as_ref()),
-            RouteAction::DebugVars => {
-                let vars = debug_vars(statistics, engine, &self.diagnostics);
-                Ok(json(StatusCode::OK, &vars))
-            }
+            RouteAction::DebugVars => Ok(self.debug_vars()),
             RouteAction::LogLevel => monitoring::log_level(&request.method, parameters),
             RouteAction::Session => Ok(session::describe(request, self.auth_enabled, engine)),
             RouteAction::Statements => {

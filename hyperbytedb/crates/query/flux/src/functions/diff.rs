@@ -80,6 +80,8 @@ impl Diff {
 
 impl Operation for Diff {
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        // Only the cache of a pattern is mutable, and no comparison reads it.
+        #[allow(clippy::mutable_key_type)]
         let mut pairs = BTreeMap::<_, [Table; 2]>::new();
         let mut reservation = Reservation::new();
         for (side, tables) in [input.tables].into_iter().chain(input.others).enumerate() {
