@@ -198,7 +198,12 @@ fn request_that_breaks_a_rule_is_not_sent_and_its_error_shows_no_key() {
     let other = Receiver::start();
     let (sandbox, node, secrets) = start(&receiver);
     let api = Api(node.client(), ADMIN);
-    api.expect(204, "PATCH", &secrets, &json!({"key": "hunter\"2"}));
+    api.expect(
+        204,
+        "PATCH",
+        &secrets,
+        &json!({"key": "hunter\"2", "long": "hunter".repeat(9)}),
+    );
 
     let elsewhere = format!("http.post(url: \"{}/hunter\")", other.url);
     let disguised = format!(
@@ -222,6 +227,7 @@ fn request_that_breaks_a_rule_is_not_sent_and_its_error_shows_no_key() {
         ),
         (r#"die(msg: secrets.get(key: "key"))"#, "[REDACTED]"),
         (r#"int(v: secrets.get(key: "key"))"#, "[REDACTED]"),
+        (r#"int(v: secrets.get(key: "long"))"#, "[REDACTED]"),
         (r#"secrets.get(key: "other")"#, "there is no secret"),
     ] {
         let run = run_once(api, &receiver, &format!("{call}\n{ROWS}"));
@@ -305,9 +311,40 @@ fn right_on_tasks_gives_no_secret_and_no_say_in_the_schedule_of_a_sender() {
     let schedule = json!({"every": "99y"});
     weak.expect(403, "PATCH", &reader, &schedule);
     weak.expect(403, "PATCH", &admin.create(&script), &schedule);
+    weak.expect(200, "PATCH", &reader, &json!({"status": "inactive"}));
+    weak.expect(403, "PATCH", &reader, &json!({"status": "active"}));
+    admin.expect(200, "PATCH", &reader, &json!({"status": "active"}));
     let own = weak.create(&script);
     weak.expect(200, "PATCH", &own, &schedule);
     admin.expect(200, "PATCH", &own, &json!({"every": "98y"}));
+}
+
+#[test]
+fn secret_can_name_a_bucket_and_a_sender_that_would_fail_or_repeat_is_refused() {
+    let receiver = Receiver::start();
+    let (_sandbox, node, secrets) = start(&receiver);
+    let api = Api(node.client(), ADMIN);
+    api.expect(204, "PATCH", &secrets, &json!({"bucket": "d"}));
+
+    let points = r#"from(bucket: secrets.get(key: "bucket")) |> range(start: 0)"#;
+    let run = run_once(api, &receiver, points);
+    assert!(run.contains("success"), "{run}");
+
+    for (body, cause) in [
+        ("http.post(url: url)", "no tables"),
+        (
+            r#"from(bucket: "d") |> range(start: 0) |> to(bucket: "d", fieldFn: (r) => ({v: http.post(url: url)}))"#,
+            "fieldFn cannot send",
+        ),
+    ] {
+        let refusal = api.expect(
+            400,
+            "POST",
+            TASKS,
+            &json!({"flux": receiver.script(RARELY, body)}),
+        );
+        assert!(text(&refusal["message"]).contains(cause), "{refusal}");
+    }
 }
 
 #[test]

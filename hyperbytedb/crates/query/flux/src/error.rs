@@ -12,6 +12,9 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 
 type Cause = Box<dyn std::error::Error + Send + Sync>;
 
+/// An error that quotes a string may cut it off after so many characters.
+pub const MAX_QUOTED_CHARS: usize = 40;
+
 /// Who must change something for the script to succeed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ErrorKind {

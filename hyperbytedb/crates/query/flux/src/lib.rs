@@ -36,7 +36,7 @@ mod vector;
 mod windows;
 
 pub use csv::{Annotation, Dialect};
-pub use error::{Error, ErrorKind, Result};
+pub use error::{Error, ErrorKind, MAX_QUOTED_CHARS, Result};
 pub use functions::{Function, Parameter, functions};
 pub use limits::Limits;
 pub use pattern::Pattern;

@@ -17,6 +17,7 @@ use flux_syntax::Script;
 
 use crate::csv::{CsvWriter, Dialect};
 use crate::error::{Error, Result};
+use crate::functions::notifications::SECRET_PLACEHOLDER;
 use crate::functions::sources::{FromBucket, Yield};
 use crate::functions::to::To;
 use crate::limits::Limits;
@@ -125,6 +126,7 @@ pub fn compile(source: &str, options: &Options) -> Result<Plan> {
             optimize,
             may_send: program.task_features.sends,
         };
+
         let mut machine = Machine::new(settings, None);
         machine.allows_placeholders = true;
         let (buckets, graph) = match Graph::new(&program, &machine) {
@@ -138,6 +140,7 @@ pub fn compile(source: &str, options: &Options) -> Result<Plan> {
                 (UsedBuckets::used_by(&machine.effects.borrow()), None)
             }
         };
+
         Ok(Plan {
             source: source.to_string(),
             program,
@@ -157,9 +160,15 @@ impl UsedBuckets {
             read.extend(stream.operation().map(|FromBucket(bucket)| bucket.clone()));
             written.extend(stream.operation::<To>().map(|to| to.bucket.clone()));
         }
+
+        // A bucket that a secret names becomes known only when the script runs.
+        let is_known = |bucket: &BucketRef| {
+            let (BucketRef::Name(text) | BucketRef::Id(text)) = bucket;
+            !text.contains(SECRET_PLACEHOLDER)
+        };
         Self {
-            read: read.into_iter().collect(),
-            written: written.into_iter().collect(),
+            read: read.into_iter().filter(is_known).collect(),
+            written: written.into_iter().filter(is_known).collect(),
         }
     }
 
@@ -218,6 +227,8 @@ impl Graph {
         }
 
         if roots.is_empty() {
+            // This is no effect of a placeholder, and a task must not send before it fails here.
+            machine.has_used_placeholder.set(false);
             let last = program
                 .statements
                 .last()

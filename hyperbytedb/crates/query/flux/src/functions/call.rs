@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::Function;
 use super::arguments::Argument;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::machine::{CallSite, Machine};
 use crate::stream::{Operation, Sending, Stream};
 use crate::time::Location;
@@ -97,16 +97,19 @@ impl<'a> Call<'a> {
 
         let mut operation: Arc<dyn Operation> = Arc::new(operation);
         if self.has_sending_argument() {
+            // `to` must stay visible to name its bucket, so nothing could keep it from sending twice.
+            if self.function.writes() {
+                return Err(Error::script(
+                    "fieldFn cannot send requests; send them in a map() before to()",
+                ));
+            }
             operation = Arc::new(Sending::new(operation));
         }
         Ok(Stream::new(operation, inputs, self.call_site, depth))
     }
 
-    /// `to` is exempt: it runs once anyway, and must stay visible to name its bucket.
     fn has_sending_argument(&self) -> bool {
-        self.machine.settings().may_send
-            && !self.function.writes()
-            && self.arguments.iter().flatten().any(Value::may_send)
+        self.machine.settings().may_send && self.arguments.iter().flatten().any(Value::may_send)
     }
 
     /// Adds an operation with one input.

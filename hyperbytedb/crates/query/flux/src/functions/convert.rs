@@ -5,7 +5,7 @@
 use super::Function;
 use super::arguments::Any;
 use super::declare::{constants, declare};
-use crate::error::{Error, Result};
+use crate::error::{Error, MAX_QUOTED_CHARS, Result};
 
 use crate::text;
 use crate::time::{DAY_NS, Duration};
@@ -53,10 +53,12 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     "runtime.version"() => Ok("v0.200.0".into());
 };
 
-/// The error shows at most 40 characters of a string.
 fn cannot_convert(value: &Value, wanted: &str) -> Error {
     let shown = match value.cell() {
-        Some(Cell::String(text)) => format!(" {:?}", text.chars().take(40).collect::<String>()),
+        Some(Cell::String(text)) => format!(
+            " {:?}",
+            text.chars().take(MAX_QUOTED_CHARS).collect::<String>()
+        ),
         Some(cell) => format!(" {}", text::to_string(cell)),
         None => String::new(),
     };

@@ -13,13 +13,15 @@ use crate::value::{Record, Value};
 
 pub(crate) const POST: &str = "http.post";
 pub(crate) const GET_SECRET: &str = "influxdata/influxdb/secrets.get";
+/// Stands for a secret while a script is compiled. No name of a bucket contains it.
+pub(crate) const SECRET_PLACEHOLDER: &str = "\0";
 
 pub(super) const FUNCTIONS: &[Function] = declare! {
     Tables, call;
     /// Sends a request from [a task](alerts.md), and returns the status of the response.
     "http.post"(url: Text, headers: Option<Record>, data: Option<Bytes>) => post(call, url, headers, data.unwrap_or_default());
     /// The value of a [secret](alerts.md#secrets), in a task.
-    "influxdata/influxdb/secrets.get"(key: Text) => ask_node(call, "".into(), |node| call.new_string(node.secret(key)?));
+    "influxdata/influxdb/secrets.get"(key: Text) => ask_node(call, SECRET_PLACEHOLDER.into(), |node| call.new_string(node.secret(key)?));
 };
 
 fn post(call: &Call<'_>, url: &str, headers: Option<&Record>, data: &[u8]) -> Result<Value> {

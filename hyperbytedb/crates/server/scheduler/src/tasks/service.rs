@@ -4,7 +4,7 @@
 //!
 //! - A client that sends a new script becomes the owner.
 //! - A client that changes the name or the schedule of another owner's task needs the rights on the script's buckets.
-//!   If the script sends or reads secrets, it must be an admin.
+//!   If the script sends or reads secrets, it must be an admin, for activating the task as well.
 //! - A requested run has only the rights that the requester shares with the owner.
 
 use std::sync::Arc;
@@ -42,7 +42,7 @@ pub enum TaskError {
     )]
     UnknownBuckets,
     #[error(
-        "the script sends requests or reads secrets, so only its owner or an administrator may change its name or schedule"
+        "the script sends requests or reads secrets, so only its owner or an administrator may activate it, or change its name or schedule"
     )]
     OnlyOwner,
     #[error(
@@ -248,6 +248,12 @@ impl TaskService {
         }
 
         let client = identity.task_owner().ok_or(TaskError::NoOwner)?;
+        let is_steered = task.flux != old.flux || task.is_active && !old.is_active;
+        let is_foreign = !takes_over && client != old.owner;
+        if features.any() && is_steered && is_foreign && !identity.is_admin() {
+            return Err(TaskError::OnlyOwner);
+        }
+
         if takes_over || needs_rights && client == old.owner {
             // Only for the stored script, so that a client cannot probe for buckets with the rights of the previous owner.
             let previous = if task.flux == old.flux {
@@ -261,9 +267,6 @@ impl TaskService {
             }
             task.owner = client;
         } else if needs_rights {
-            if features.any() && task.flux != old.flux && !identity.is_admin() {
-                return Err(TaskError::OnlyOwner);
-            }
             self.check_editor(identity, &old.flux, &buckets)?;
         }
 

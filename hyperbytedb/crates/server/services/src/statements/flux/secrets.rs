@@ -45,14 +45,17 @@ impl RevealedSecrets {
         Ok(secret.0.clone())
     }
 
-    /// Replaces the values in an error, also where it quotes them with escapes.
+    /// Replaces the values in an error, even where it quotes them with escapes or cuts them short.
     pub fn mask(&self, error: FluxError) -> FluxError {
         let values = self.0.borrow();
         let mut spellings = Vec::new();
         for value in values.iter().filter(|value| !value.is_empty()) {
-            let quoted = format!("{value:?}");
-            spellings.push(quoted[1..quoted.len() - 1].to_string());
-            spellings.push(value.clone());
+            let beginning: String = value.chars().take(flux::MAX_QUOTED_CHARS).collect();
+            for text in [value.clone(), beginning] {
+                let quoted = format!("{text:?}");
+                spellings.push(quoted[1..quoted.len() - 1].to_string());
+                spellings.push(text);
+            }
         }
         // One value may contain another.
         spellings.sort_by_key(|spelling| Reverse(spelling.len()));
