@@ -213,7 +213,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::management("/api/v2/me", "GET, OPTIONS")
     },
     Route {
-        description: "Gives the sender the new `password`. The header `Authorization: Basic` must have the user's name \
+        description: "Gives the calling user the new `password`. The header `Authorization: Basic` must have the user's name \
         and current password. Tokens and [logins](tokens.md#users-and-logins) are refused.",
         ..Route::management("/api/v2/me/password", "PUT, OPTIONS")
     },
