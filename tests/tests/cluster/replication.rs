@@ -44,12 +44,13 @@ fn writes_and_deletes_replicate_to_all_nodes() {
             == Some(2)
     });
     let arguments = ["cluster", "status", "--url", &cluster.urls()[1]];
-    let output = cluster.nodes[0]
-        .sandbox
-        .command(&arguments)
-        .output()
-        .unwrap();
-    let output = String::from_utf8(output.stdout).unwrap();
+    // An error from the formation lasts until the next retry, and a status is cached for a second.
+    let mut output = String::new();
+    wait::within(RECOVERY_TIMEOUT, || {
+        let status = cluster.nodes[0].sandbox.command(&arguments).output();
+        output = String::from_utf8(status.unwrap().stdout).unwrap();
+        (!output.contains('!')).then_some(())
+    });
     assert_eq!(output.lines().count(), 5, "{output}");
     assert!(output.ends_with(" is the leader\n"), "{output}");
     let watch_args = [&arguments[..], &["--watch", "1"]].concat();
