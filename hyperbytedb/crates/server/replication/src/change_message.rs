@@ -11,11 +11,19 @@ use super::{alter_message, backfill};
 
 /// Converts a change to its message.
 pub(super) fn encode_change(change: &SchemaChange) -> Result<v1::Change, ReplicationError> {
+    Ok(v1::Change {
+        pins: Vec::new(),
+        kind: Some(encode_kind(change)?),
+    })
+}
+
+fn encode_kind(change: &SchemaChange) -> Result<Kind, ReplicationError> {
     let kind = match change.clone() {
-        SchemaChange::Migration(_) | SchemaChange::Organization(_) => encode_json(change)?,
-        SchemaChange::Task { .. } | SchemaChange::Stream(_) | SchemaChange::Secret(_) => {
-            encode_json(change)?
-        }
+        SchemaChange::Migration(_)
+        | SchemaChange::Organization(_)
+        | SchemaChange::Task { .. }
+        | SchemaChange::Stream(_)
+        | SchemaChange::Secret(_) => encode_json(change)?,
         SchemaChange::CreateDatabase { name, policy } => encode_create_database(name, policy),
         SchemaChange::DropDatabase { name } => Kind::DropDatabase(v1::DropDatabase { name }),
         SchemaChange::CreatePolicy {
@@ -99,10 +107,7 @@ pub(super) fn encode_change(change: &SchemaChange) -> Result<v1::Change, Replica
         } => encode_drop_subscription(database, policy, name),
     };
 
-    Ok(v1::Change {
-        pins: Vec::new(),
-        kind: Some(kind),
-    })
+    Ok(kind)
 }
 
 fn encode_drop_subscription(database: String, policy: String, name: String) -> Kind {
