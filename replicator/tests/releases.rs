@@ -59,6 +59,44 @@ async fn old_database_beside_a_new_replicator_prevents_the_first_token_and_is_na
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn member_that_knows_no_secrets_prevents_the_first_secret_until_its_upgrade() {
+    let cluster = TestCluster::start(3).await;
+    let leader = cluster.wait_for_leader().await;
+    let proposer = &cluster.nodes[leader].app().node;
+    let old = &cluster.nodes[(leader + 1) % 3];
+    let address = old.app().node.address();
+    let report = async |protocol| {
+        old.model.protocol.store(protocol, Ordering::Relaxed);
+        refresh_state(&old.app().node).await;
+        wait_until("all nodes know each other's versions", || {
+            cluster.nodes.iter().all(|node| {
+                let directory = &node.app().node.directory;
+                directory.peers().iter().all(|peer| {
+                    directory.last_heartbeat(&peer.address).is_some_and(|it| {
+                        let known = it.introduction.protocol.unwrap().max;
+                        it.introduction.log_id != 0
+                            && (peer.address != address || known == protocol)
+                    })
+                })
+            })
+        })
+        .await;
+    };
+
+    report(proto::SECRETS_PROTOCOL - 1).await;
+    let secret = || Kind::Secret("{}".into());
+    let refusal = propose_internal(proposer, secret()).await.unwrap_err();
+    assert_eq!(refusal.code, ErrorCode::Protocol);
+    assert!(refusal.message.contains(address), "{refusal}");
+    // What the old member knows goes on.
+    let stream = Kind::Stream("{}".into());
+    propose_internal(proposer, stream).await.unwrap();
+
+    report(proto::SECRETS_PROTOCOL).await;
+    propose_internal(proposer, secret()).await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn change_that_the_database_does_not_know_waits_for_its_upgrade() {
     let mut cluster = TestCluster::start(3).await;
     let leader = cluster.wait_for_leader().await;

@@ -1,11 +1,14 @@
 //! Tasks that send requests and read secrets. They send only to receivers that the tests start.
 
+mod requests;
+
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
 use std::time::UNIX_EPOCH;
 
-use process_tests::{Cluster, Node, Sandbox, wait};
+use process_tests::mirror::MirrorObjects;
+use process_tests::{Cluster, Node, S3Service, Sandbox, tools, wait};
 use serde_json::{Value, json};
 
 use super::rights::token;
@@ -86,6 +89,7 @@ impl Receiver {
         let packages = [
             "array",
             "http",
+            "strings",
             "slack",
             "pagerduty",
             "contrib/sranka/telegram",
@@ -389,6 +393,63 @@ fn restored_node_has_its_secrets_and_its_senders_are_inactive() {
     assert_eq!(api.get(&sender)["status"], "inactive");
     assert_eq!(api.get(&quiet)["status"], "active");
     assert_eq!(api.get(&secrets)["secrets"], json!(["key"]));
+}
+
+#[test]
+fn node_that_is_recovered_from_its_bucket_has_its_secrets_and_its_senders_are_inactive() {
+    let receiver = Receiver::start();
+    let service = S3Service::s3s().unwrap();
+    let mut sandbox = sandbox().with("notifications", "allowed_origins", &receiver.origins());
+    MirrorObjects::configure(&service, &mut sandbox);
+    let node = sandbox.start();
+    let api = Api(node.client(), "");
+    let sender = api.create(&receiver.script(RARELY, &format!("http.post(url: url)\n{ROWS}")));
+    let quiet = api.create(&receiver.script(RARELY, ROWS));
+    let secrets = format!("/api/v2/orgs/{}/secrets", text(&api.get(&sender)["orgID"]));
+    api.expect(204, "PATCH", &secrets, &json!({"key": "1"}));
+
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", "m v=1 1");
+    MirrorObjects::new(&service, 1).wait_until_equal_to(&sandbox, node.client());
+    node.stop();
+
+    let (is_recovered, output) = sandbox.run_with_config(&["recover", "--from", "s3", "--force"]);
+    assert!(
+        is_recovered && output.contains("inactive: task \"t\""),
+        "{output}"
+    );
+    let node = sandbox.start();
+    let api = Api(node.client(), "");
+    assert_eq!(api.get(&sender)["status"], "inactive");
+    assert_eq!(api.get(&quiet)["status"], "active");
+    assert_eq!(api.get(&secrets)["secrets"], json!(["key"]));
+}
+
+#[test]
+fn influx_command_lists_and_deletes_secrets_and_prints_no_value() {
+    let receiver = Receiver::start();
+    let (sandbox, node, secrets) = start(&receiver);
+    let secret = |arguments: &[&str]| {
+        let connection = ["--host", node.url(), "--token", ADMIN, "--hide-headers"];
+        let arguments = [&["influx", "secret"], arguments, &connection].concat();
+        let output = tools::run(&mut sandbox.command(&arguments));
+        assert!(!output.contains("hunter"), "{output}");
+        output
+    };
+
+    for key in ["a/b", "kept"] {
+        secret(&["update", "--key", key, "--value", "hunter"]);
+    }
+    let list = secret(&["list"]);
+    let keys: Vec<_> = list
+        .lines()
+        .flat_map(|line| line.split('\t').next())
+        .collect();
+    assert_eq!(keys, ["a/b", "kept"]);
+
+    secret(&["delete", "--key", "a/b"]);
+    let remaining = Api(node.client(), ADMIN).get(&secrets);
+    assert_eq!(remaining["secrets"], json!(["kept"]));
 }
 
 #[test]
