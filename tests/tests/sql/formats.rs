@@ -13,8 +13,9 @@ const ROWS: u64 = 1_000_000;
 const FORMATS: [&str; 5] = ["json", "jsonl", "csv", "arrow", "parquet"];
 /// The padding makes the result larger than 130 MB before compression. `read_result.py` knows these columns.
 const SELECT: &str = "SELECT time, host, n, half, note, hex(SHA512(toString(n))) AS padding FROM m";
-/// How much more memory a process may need for three times as many rows, which are over 260 MB more.
-const GROWTH_MAX_MB: u64 = 130;
+/// How much more memory a process may need for five times as many rows, which are over 520 MB more. The engine's peak
+/// varies by over 100 MB between equal runs, so fewer rows could not tell growth from chance.
+const GROWTH_MAX_MB: u64 = 260;
 
 fn line(n: u64) -> String {
     let optional = if n.is_multiple_of(1000) {
@@ -38,7 +39,7 @@ fn million_rows_arrive_complete_in_every_format_with_flat_memory() {
             .with("query", "page_cache_mb", "1")
             .with("chdb", "max_threads", "1");
     let (node, sql) = start_with_database(&sandbox);
-    for start in (0..3 * ROWS).step_by(100_000) {
+    for start in (0..5 * ROWS).step_by(100_000) {
         sql.write(&(start..start + 100_000).map(line).collect::<String>());
     }
     // The restart resets the node's peak memory.
