@@ -38,7 +38,7 @@ const PACKAGES = new Map(Object.entries(listed).map(([path, members]) => [path, 
 
 const commonRank = ({ name }: Member): number => (COMMON.includes(name) ? COMMON.indexOf(name) : COMMON.length)
 
-const UNIVERSE = (PACKAGES.get('universe') ?? []).toSorted((a, b) => commonRank(a) - commonRank(b))
+const UNIVERSE = [...(PACKAGES.get('universe') ?? [])].sort((a, b) => commonRank(a) - commonRank(b))
 
 const takesPipe = ({ parameters = [] }: Member): boolean => parameters.some((name) => name.startsWith('<-'))
 
