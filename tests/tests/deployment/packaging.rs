@@ -3,10 +3,11 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::Duration;
 
 use process_tests::machines::debian_root;
 use process_tests::manual::{CodeBlock, IsolatedShell, WAIT_UNTIL_READY, page_blocks};
-use process_tests::{Checkout, MachineGroup, privileges, tools};
+use process_tests::{Checkout, MachineGroup, privileges, tools, wait};
 
 use crate::sql;
 
@@ -193,6 +194,12 @@ fn check_package_lifecycle(root: &Path) {
     shell("hyperbytedb query 'CREATE DATABASE demo'");
     let node_pid = shell("systemctl show --property=MainPID --value hyperbytedb");
     sql::check_confined_engine(&shell, &shell, node_pid.trim().parse().unwrap());
+    // A minimal system has no such program.
+    shell("rm -f /bin/kill; systemctl reload hyperbytedb");
+    wait::until("the node gets the signal", Duration::from_secs(60), || {
+        let log = shell("journalctl --unit hyperbytedb");
+        log.contains("SIGHUP").then_some(())
+    });
     machine.run_blocks([downgrade]);
     assert_version("old");
     // Small machines can run without the library. apt removes the engine with it.
