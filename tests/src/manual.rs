@@ -201,7 +201,7 @@ impl IsolatedShell {
 /// # Errors
 /// When the library is not available.
 pub fn duckdb(directory: &Path) -> Result<PathBuf, String> {
-    let python = tools::python(tools::DUCKDB_ENVIRONMENTS[1])?;
+    let python = tools::python("duckdb")?;
     let program = format!(
         "#!{}\nimport duckdb, sys\nprint(duckdb.sql(sys.argv[2]))\n",
         python.display()

@@ -49,7 +49,7 @@ impl S3Service {
     /// moto, which simulates AWS in memory; `None` if it is not available.
     #[must_use]
     pub fn moto() -> Option<Self> {
-        let python = tools::python(&["moto[server]==5.1.22"])
+        let python = tools::python("moto")
             .map_err(|reason| tools::cannot_run("moto", &reason))
             .ok()?;
         let mut command = Command::new(python);

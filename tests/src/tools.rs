@@ -11,11 +11,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 use crate::node::kill_and_reap;
 
-/// Two package lists for [`python`]: one with the oldest supported DuckDB, and one with the current version.
-pub const DUCKDB_ENVIRONMENTS: [&[&str]; 2] = [
-    &["duckdb==1.3.2", "polars==1.31.0", "pyarrow==21.0.0"],
-    &["duckdb==2.0.1"],
-];
+/// Two environments for [`python`]: one with the oldest supported DuckDB, and one with the current version.
+pub const DUCKDB_ENVIRONMENTS: [&str; 2] = ["duckdb-oldest", "duckdb"];
 
 /// Fails a test because a program or library is missing, so that the test never passes without running.
 ///
@@ -199,50 +196,36 @@ pub fn download_debs(packages: &[&str]) -> Result<PathBuf, String> {
     })
 }
 
-/// A Python interpreter with these packages (`name==version`), in a virtual environment that later runs reuse.
+/// The Python interpreter of an environment in `tests/environments/python`.
 ///
 /// # Errors
 /// When the environment cannot be created.
-pub fn python(packages: &[&str]) -> Result<PathBuf, String> {
-    let install_dir = cached_install("python", packages, |directory| {
-        try_run(Command::new("python3").args(["-m", "venv"]).arg(directory))?;
-        try_run(
-            Command::new(directory.join("bin/python"))
-                .args([
-                    "-m",
-                    "pip",
-                    "install",
-                    "--quiet",
-                    "--disable-pip-version-check",
-                ])
-                .args(packages),
-        )
-    })?;
-    Ok(install_dir.join("bin/python"))
+pub fn python(environment: &str) -> Result<PathBuf, String> {
+    Ok(environment_directory(environment)?.join("bin/python"))
 }
 
-/// A directory whose `node_modules` contains these packages (`name@version`).
+/// A directory whose `node_modules` contains the packages of `tests/environments/node`.
 ///
 /// # Errors
 /// When they cannot be installed.
-pub fn npm_install(packages: &[&str]) -> Result<PathBuf, String> {
-    cached_install("npm", packages, |directory| {
-        fs::create_dir_all(directory).map_err(|error| error.to_string())?;
-        try_run(
-            Command::new("npm")
-                .args(["install", "--silent", "--no-audit", "--no-fund", "--prefix"])
-                .arg(directory)
-                .args(packages),
-        )
-    })
+pub fn npm_packages() -> Result<PathBuf, String> {
+    environment_directory("node")
 }
 
-fn try_run(command: &mut Command) -> Result<(), String> {
+/// `scripts/setup` has usually created the environment. Under plain `cargo test`, the first test that needs it does.
+fn environment_directory(name: &str) -> Result<PathBuf, String> {
+    let mut script = Command::new(crate::tests_path("../scripts/environment"));
+    let directory = try_run(script.arg(name))?;
+    Ok(PathBuf::from(directory.trim_end()))
+}
+
+/// Returns the command's standard output.
+fn try_run(command: &mut Command) -> Result<String, String> {
     let output = command
         .output()
         .map_err(|error| format!("{command:?}: {error}"))?;
     if output.status.success() {
-        Ok(())
+        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
     } else {
         Err(format!("{command:?}: {}", combined_output(&output)))
     }
@@ -253,7 +236,7 @@ fn try_run(command: &mut Command) -> Result<(), String> {
 fn cached_install(
     kind: &str,
     packages: &[&str],
-    install: impl FnOnce(&Path) -> Result<(), String>,
+    install: impl FnOnce(&Path) -> Result<String, String>,
 ) -> Result<PathBuf, String> {
     let mut hasher = DefaultHasher::new();
     packages.hash(&mut hasher);

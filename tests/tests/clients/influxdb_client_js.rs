@@ -8,7 +8,7 @@ use crate::{run_against_empty_node, script_path};
 
 #[test]
 fn library_can_write_and_query_with_parameters() {
-    let install_dir = match tools::npm_install(&["@influxdata/influxdb-client@1.35.0"]) {
+    let install_dir = match tools::npm_packages() {
         Ok(home) => home,
         Err(reason) => return tools::cannot_run("the Node.js library of 2.x", &reason),
     };
@@ -29,11 +29,7 @@ fn library_can_write_and_query_with_parameters() {
 
 #[test]
 fn library_sets_up_creates_buckets_and_tokens_writes_and_deletes() {
-    let packages = [
-        "@influxdata/influxdb-client@1.35.0",
-        "@influxdata/influxdb-client-apis@1.35.0",
-    ];
-    match tools::npm_install(&packages) {
+    match tools::npm_packages() {
         Ok(directory) => run_against_empty_node(
             Command::new("node").env("NODE_PATH", directory.join("node_modules")),
             "influxdb_client_tokens.cjs",

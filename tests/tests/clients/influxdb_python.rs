@@ -8,7 +8,7 @@ use crate::script_path;
 
 #[test]
 fn library_smoke_test_passes() {
-    let python = match tools::python(&["influxdb==5.3.2"]) {
+    let python = match tools::python("clients") {
         Ok(python) => python,
         Err(reason) => return tools::cannot_run("the Python library", &reason),
     };

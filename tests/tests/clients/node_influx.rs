@@ -8,7 +8,7 @@ use crate::script_path;
 
 #[test]
 fn library_smoke_test_passes() {
-    let install_dir = match tools::npm_install(&["influx@5.12.0"]) {
+    let install_dir = match tools::npm_packages() {
         Ok(home) => home,
         Err(reason) => return tools::cannot_run("the Node.js library", &reason),
     };

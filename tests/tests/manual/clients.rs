@@ -1,4 +1,4 @@
-//! `docs/clients.md`: runs the examples for the published libraries. Each code fence names a language and a package.
+//! `docs/clients.md`: runs the examples for the published libraries. Each code fence names a language and says `run`.
 
 use std::fs;
 
@@ -11,7 +11,11 @@ fn example_command(
     number: usize,
     directory: &std::path::Path,
 ) -> Option<Result<String, String>> {
-    let (language, package) = (block.tags.first()?, block.tags.get(1)?.as_str());
+    let language = block.tags.first()?;
+    if !block.is_tagged(&format!("{language} run")) {
+        return None;
+    }
+
     let write = |extension: &str| {
         let file = directory.join(format!("example-{number}.{extension}"));
         fs::write(&file, &block.text).unwrap();
@@ -20,12 +24,12 @@ fn example_command(
     Some(match language.as_str() {
         "python" => {
             let file = write("py");
-            let python = tools::python(&[package]);
+            let python = tools::python("clients");
             python.map(|python| format!("{} {file}", python.display()))
         }
         "javascript" => {
             let file = write("js");
-            let install_dir = tools::npm_install(&[package]);
+            let install_dir = tools::npm_packages();
             install_dir.map(|install_dir| {
                 format!(
                     "NODE_PATH={}/node_modules node {file}",

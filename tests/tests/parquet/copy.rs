@@ -162,8 +162,8 @@ fn duckdb_distinguishes_fields_differing_only_in_case() {
     fixture.write("m V=2,v=3", FEBRUARY);
     fixture.export(&[]);
     let expected = json!([{"time": JANUARY, "v_1": 1.0}, {"time": FEBRUARY, "V": 2.0, "v_1": 3.0}]);
-    for packages in tools::DUCKDB_ENVIRONMENTS {
-        let mut duckdb = QueryEngine::start("DuckDB", packages, None);
+    for environment in tools::DUCKDB_ENVIRONMENTS {
+        let mut duckdb = QueryEngine::start("DuckDB", environment, None);
         assert_eq!(json!(duckdb.read_copy(&fixture.directory("m"))), expected);
     }
 }

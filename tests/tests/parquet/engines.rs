@@ -33,18 +33,18 @@ impl QueryEngine {
         ];
         if setting::env_number("WITH_SPARK", 0) == 1 {
             tools::find_program("java", "default-jre-headless").expect("Java for Spark");
-            engines.push(Self::start("Spark", &["pyspark==4.3.0"], None));
+            engines.push(Self::start("Spark", "spark", None));
         }
         engines
     }
 
     /// The current DuckDB.
     pub fn duckdb() -> Self {
-        Self::start("DuckDB", tools::DUCKDB_ENVIRONMENTS[1], None)
+        Self::start("DuckDB", "duckdb", None)
     }
 
-    pub fn start(name: &'static str, packages: &[&str], library: Option<&Path>) -> Self {
-        let python = tools::python(packages).expect("a Python with the engine");
+    pub fn start(name: &'static str, environment: &str, library: Option<&Path>) -> Self {
+        let python = tools::python(environment).expect("a Python with the engine");
         let mut process = Command::new(python)
             .arg(process_tests::tests_path("tests/parquet/query_engine.py"))
             .arg(name)

@@ -25,7 +25,7 @@ fn documented_examples_write_points() {
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE demo");
-    match tools::python(&["msgpack==1.1.1", "numpy==2.2.6"]) {
+    match tools::python("clients") {
         Err(reason) => tools::cannot_run("the example in Python", &reason),
         Ok(python) => {
             let path = sandbox.path().join("example.py");
@@ -39,7 +39,7 @@ fn documented_examples_write_points() {
             );
         }
     }
-    match tools::npm_install(&["@msgpack/msgpack@3.1.2"]) {
+    match tools::npm_packages() {
         Err(reason) => tools::cannot_run("the example in JavaScript", &reason),
         Ok(install_dir) => {
             // Node.js looks for modules in the directories above the file.

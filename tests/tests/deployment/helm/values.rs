@@ -123,7 +123,7 @@ fn restarted_member_is_ready_only_after_min_ready_seconds() {
     }
 }
 
-/// The release's `node.toml` as Python parses it, after checking that a node accepts it.
+/// The release's `node.toml` as JSON, after checking that a node accepts it.
 fn node_settings(plane: &ControlPlane) -> Value {
     let config_map = plane
         .get(&format!("{NAMESPACE}/configmaps/{NAME}"))
@@ -133,10 +133,7 @@ fn node_settings(plane: &ControlPlane) -> Value {
     let mut show = Command::new(process_tests::binary::hyperbytedb());
     show.args(["config", "show", "--config"]).arg(&path);
     tools::run(show.env("HYPERBYTEDB__CLUSTER__SECRET", "secret"));
-    let to_json =
-        "import json, sys, tomllib; print(json.dumps(tomllib.load(open(sys.argv[1], 'rb'))))";
-    let json = tools::run(Command::new("python3").args(["-c", to_json]).arg(&path));
-    serde_json::from_str(&json).unwrap()
+    toml::from_str(&fs::read_to_string(path).unwrap()).unwrap()
 }
 
 /// Waits until the controller has created the pods, which it can only do if they pass the Pod Security check.

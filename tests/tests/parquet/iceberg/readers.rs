@@ -10,16 +10,6 @@ use serde_json::{Value, json};
 
 use crate::engines::Row;
 
-/// DuckDB's extensions are published as Python packages only up to this version of DuckDB.
-const PACKAGES: &[&str] = &[
-    "pyiceberg==0.12.0",
-    "pyarrow==21.0.0",
-    "duckdb==1.5.5",
-    "duckdb-extension-avro==1.5.5",
-    "duckdb-extension-httpfs==1.5.5",
-    "duckdb-extension-iceberg==1.5.5",
-];
-
 /// Where an engine finds a table.
 #[derive(Debug, Clone)]
 pub struct TableAddress(Value);
@@ -119,7 +109,7 @@ struct ReaderProcess {
 
 impl ReaderProcess {
     fn start(reader: IcebergReader) -> Self {
-        let python = tools::python(PACKAGES).expect("a Python with the engines");
+        let python = tools::python("iceberg").expect("a Python with the engines");
         let library = (reader == IcebergReader::ClickHouse).then(tools::clickhouse_library);
         let mut child = Command::new(python)
             // -B: writes no bytecode to the source tree.

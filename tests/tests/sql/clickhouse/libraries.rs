@@ -8,15 +8,8 @@ use process_tests::{tests_path, tools};
 
 use super::{ClickHouseNode, sandbox};
 
-const PYTHON_PACKAGES: [&str; 4] = [
-    "clickhouse-connect==1.14.0",
-    "SQLAlchemy==2.1.10",
-    "clickhouse-cityhash==1.0.2.6",
-    "lz4==4.4.5",
-];
-
 fn python() -> Command {
-    let interpreter = tools::python(&PYTHON_PACKAGES);
+    let interpreter = tools::python("clickhouse");
     let mut command = Command::new(interpreter.expect("the Python packages"));
     // Do not write bytecode into the source tree.
     command.arg("-B");
@@ -55,7 +48,7 @@ fn sqlalchemy_dialect_reflects_tables_and_joins_over_tls() {
 
 #[test]
 fn javascript_client_lists_tables_and_joins() {
-    let install_dir = tools::npm_install(&["@clickhouse/client@1.25.0"]).expect("the npm package");
+    let install_dir = tools::npm_packages().expect("the npm package");
     let node = ClickHouseNode::with_users(sandbox());
     let mut interpreter = Command::new("node");
     interpreter.env("NODE_PATH", install_dir.join("node_modules"));
