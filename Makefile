@@ -7,6 +7,12 @@ TARGET := $(or $(CARGO_TARGET_DIR),target)
 # rustup's cargo may not be on the PATH of the shell that installed it.
 export PATH := $(HOME)/.cargo/bin:$(PATH)
 
+# Cargo would start a compiler for each processor, however little memory there is. Empty where nothing can be built.
+JOBS := $(shell bash -c '. scripts/lib/machine.sh && compiler_jobs' 2>/dev/null)
+ifneq ($(JOBS),)
+export CARGO_BUILD_JOBS ?= $(JOBS)
+endif
+
 # A line that begins with `##@` is a heading for the targets below it.
 help: ## list these targets
 	@awk -F ':.* ## ' '/^##@ / { printf "\n%s\n", substr($$0, 5) } \
@@ -28,12 +34,13 @@ ifeq ($(FAST),1)
 build run test test-quick test-root test-all: export RUSTC_WORKSPACE_WRAPPER := $(CURDIR)/scripts/lib/rustc-unoptimized
 endif
 
-# Leaves the SQL engine out if scripts/setup could not fetch its library, which setup then says. Make expands a whole
-# recipe before it runs the first line, so this is only for targets that have `setup` as a prerequisite.
+# Leaves the SQL engine out if scripts/setup could not get what it needs, which scripts/absent then says. Make expands a
+# whole recipe before it runs the first line, so this is only for targets that have `setup` as a prerequisite.
 WITHOUT_ENGINE = $(shell test -f .cargo/chdb.toml || echo --exclude hyperbytedb-engine)
 
 build: setup ## build the database, its SQL engine and the replicator; FAST=1 without optimization
 	$(BUILD) $(WITHOUT_ENGINE)
+	@scripts/absent
 
 # A node on 127.0.0.1:8086 with its data in ./data. A node alone needs no replicator, which takes minutes to compile.
 run: setup ## build and start a node

@@ -20,8 +20,7 @@ build() {
         # Debian keeps the headers of other machines apart.
         export BINDGEN_EXTRA_CLANG_ARGS="-I/usr/$CROSS/include"
     fi
-    CARGO_BUILD_JOBS=${CARGO_BUILD_JOBS:-$(jobs_within_memory 1500 "$(nproc)")} \
-        cargo build --release --workspace --config scripts/dist.toml "$@"
+    CARGO_BUILD_JOBS=$(compiler_jobs) cargo build --release --workspace --config scripts/dist.toml "$@"
 }
 
 # build_with_flag NAME FLAG ARGUMENT…: builds with a flag of rustc for our own crates alone. Cargo keeps what each NAME

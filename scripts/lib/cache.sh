@@ -8,6 +8,9 @@ CACHE=${HYPERBYTEDB_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/hyperbytedb}
 ENGINE=$(sed -n 's/^pub const CHDB_VERSION: &str = "\(.*\)";/\1/p' crates/sql-protocol/src/lib.rs)
 ENGINE_DIR=$CACHE/libchdb/$ENGINE-$MACHINE
 
+# What the last scripts/setup in this tree had to do without: on each line a name, a colon, and the remedy.
+ABSENT_LIST=.cargo/absent
+
 DENY_VERSION=0.20.2
 DENY_DIR=$CACHE/cargo-deny/$DENY_VERSION
 DENY=$DENY_DIR/bin/cargo-deny

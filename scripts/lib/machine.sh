@@ -28,14 +28,33 @@ case ${PGO:-} in
     ;;
 esac
 
-# jobs_within_memory MB COUNT: how many jobs of that size fit into the memory that is available, from 1 to COUNT. Docker
-# Desktop, for one, gives its machine all processors but little memory.
-jobs_within_memory() {
-    awk -v size="$1" -v most="$2" '$1 == "MemAvailable:" {
-        jobs = int($2 / 1024 / size)
-        print (jobs < 1 ? 1 : jobs > most ? most : jobs)
-    }' /proc/meminfo
+# memory_limits [ROOT]: prints the memory that is available, and the limits of this process's cgroup and of those above it,
+# in bytes. In a container, /proc/meminfo describes the host. Tests name the ROOT of a /proc and a /sys of their own.
+memory_limits() {
+    local root=${1:-} controllers group
+    awk '$1 == "MemAvailable:" { printf "%.0f\n", $2 * 1024 }' "$root/proc/meminfo"
+    [ -f "$root/proc/self/cgroup" ] || return 0
+    while IFS=: read -r _ controllers group; do
+        # Version 2 of cgroups names no controllers.
+        [[ $controllers =~ ^(memory)?$ ]] || continue
+        while :; do
+            grep -hsx '[0-9]\+' "$root/sys/fs/cgroup/$controllers$group"/memory.{max,high,limit_in_bytes} || true
+            [ -n "$group" ] || break
+            group=${group%/*}
+        done
+    done <"$root/proc/self/cgroup"
 }
+
+# jobs_within_memory MB COUNT [ROOT]: how many jobs of that size fit into the memory that is available, from 1 to COUNT.
+# Docker Desktop, for one, gives its machine all processors but little memory.
+jobs_within_memory() {
+    memory_limits "${3:-}" | awk -v size="$1" -v jobs="$2" '
+        { fitting = int($1 / 1048576 / size); if (fitting < jobs) jobs = fitting }
+        END { print (jobs < 1 ? 1 : jobs) }'
+}
+
+# How many compilers may run at once. The largest take 1.5 GB each.
+compiler_jobs() { echo "${CARGO_BUILD_JOBS:-$(jobs_within_memory 1500 "$(nproc)")}"; }
 
 # The time of the sources, in seconds. The files of a source archive have the time of its commit.
 source_time() { echo "${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || stat --format=%Y Cargo.lock)}"; }

@@ -13,6 +13,8 @@ have() { command -v "$1" >/dev/null 2>&1; }
 
 # The packages to install. `a|b` stands for the first of them that the distribution has.
 MISSING=()
+# More of them, which only serve a part that has a check of its own.
+WANTED=()
 
 # need PACKAGE [PROBE...]: notes the package as missing unless the probe succeeds. Without a probe, the package must have
 # brought a program of its own name.
@@ -21,6 +23,13 @@ need() {
     shift
     [ $# -gt 0 ] || set -- have "$package"
     "$@" >/dev/null 2>&1 || MISSING+=("$package")
+}
+
+# want PACKAGE [PROBE...]: like need, for a package whose absence is no fault in itself.
+want() {
+    local MISSING=()
+    need "$@"
+    WANTED+=("${MISSING[@]}")
 }
 
 # Whether bindgen can load libclang.
@@ -40,7 +49,15 @@ find_faketime() {
     [ -n "$found" ] && echo "$found"
 }
 
+MIN_NODE=18
+NODE_REMEDY="install Node.js $MIN_NODE or newer, with npm"
+
+has_node() { have npm && [[ $(node --version 2>/dev/null) =~ ^v([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge $MIN_NODE ]; }
+has_python() { python3 -c 'import sys; sys.exit(sys.version_info < (3, 10))' 2>/dev/null; }
 has_venv() { python3 -c 'import venv, ensurepip'; }
+# Only the build script of chdb-rust needs them; no program links OpenSSL.
+has_openssl_headers() { [ -n "${OPENSSL_DIR:-}" ] || pkg-config --exists openssl 2>/dev/null; }
+has_newer_influxd() { have influxd && [[ $(influxd version 2>&1) =~ ^(InfluxDB\ v[2-9]|influxdb3) ]]; }
 has_browser() { have chromium-headless-shell || have chromium || have google-chrome; }
 has_go_client() { GO111MODULE=off GOPATH=/usr/share/gocode go list github.com/influxdata/influxdb1-client/v2; }
 
@@ -51,18 +68,18 @@ has_buildkit() {
 }
 
 find_build_packages() {
-    need build-essential have c++
-    need clang
-    need libclang-dev has_libclang
-    need pkg-config
-    # Only for the build script of chdb-rust; no program links it.
-    need libssl-dev pkg-config --exists openssl
-    have curl || MISSING+=(curl ca-certificates)
-    need make
+    want build-essential have c++
+    want clang
+    want libclang-dev has_libclang
+    want make
+    # For the SQL engine.
+    want pkg-config
+    want libssl-dev has_openssl_headers
+    have curl || WANTED+=(curl ca-certificates)
     # Bundles the console.
-    need npm
+    want npm
     if [ -n "$CROSS" ]; then
-        need "g++-${CROSS//_/-}" have "$CROSS-g++"
+        want "g++-${CROSS//_/-}" have "$CROSS-g++"
         need qemu-user have "${EMULATOR[0]}"
     fi
 }
@@ -77,12 +94,12 @@ find_dist_packages() {
 
 find_test_packages() {
     # The tests compare with a real InfluxDB 1.x. Its package would replace the programs of another version.
-    if have influxd && [[ $(influxd version 2>&1) =~ ^(InfluxDB\ v[2-9]|influxdb3) ]]; then
-        die "the tests need InfluxDB 1.x, but $(command -v influxd) is newer: put 1.x's influxd and influx first on the PATH"
+    if ! has_newer_influxd; then
+        need influxdb have influxd
+        need influxdb-client have influx
     fi
-    need influxdb have influxd
-    need influxdb-client have influx
     # Clients, and the proxies that stand in front of a node.
+    need curl
     need python3-venv has_venv
     need 'chromium-headless-shell|chromium' has_browser
     need openssl
@@ -104,6 +121,8 @@ find_test_packages() {
     # Emulates old processors.
     [ "$MACHINE" != x86_64 ] || need qemu-user have qemu-x86_64
     need systemd have systemd-analyze
+    # The shell has a command of the same name.
+    need procps type -P kill
     need git
 }
 
@@ -121,7 +140,7 @@ find_root_test_packages() {
     need docker.io have dockerd
     need 'docker-cli|docker.io' have docker
     # Which plugins are missing depends on the client.
-    install_missing
+    have docker || return 0
     need docker-buildx has_buildkit
     need 'docker-compose-v2|docker-compose' scripts/compose version
 }
@@ -129,11 +148,12 @@ find_root_test_packages() {
 find_linter_packages() {
     need git
     need shellcheck
-    have npm || MISSING+=(npm ca-certificates)
-    has_venv 2>/dev/null || MISSING+=(python3-venv ca-certificates)
+    have npm || WANTED+=(npm ca-certificates)
+    need python3-venv has_venv
+    has_venv 2>/dev/null || WANTED+=(ca-certificates)
 }
 
-# first_available 'a|b': the first of these packages that apt can install, or else the last, which apt then reports.
+# first_available 'a|b': the first of these packages that apt can install, or else the last.
 first_available() {
     local name
     for name in ${1//|/ }; do
@@ -147,31 +167,61 @@ enabled_units() {
     ! have systemctl || systemctl list-unit-files --state=enabled --no-legend | awk '!/^snap/ { print $1 }' | sort
 }
 
-# Installs the missing packages, and leaves every service as it was. The tests start the servers that they need, so no
-# package may start or restart one, and those that the installation enables are disabled again.
-install_missing() {
-    [ ${#MISSING[@]} -gt 0 ] || return 0
-    local sudo=() packages=() name enabled_before status=0
-    have apt-get || die "please install what Debian calls: ${MISSING[*]}"
-    if [ "$(id -u)" != 0 ]; then
-        have sudo || die "please install: ${MISSING[*]}"
-        sudo=(sudo)
+APT_INSTALL=(apt-get install -y -qq --no-install-recommends --no-remove --no-upgrade)
+
+as_root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi; }
+
+# download PACKAGE...: prints those of the packages that apt has fetched. One that it lacks must not cost the others.
+download() {
+    local package
+    if as_root "${APT_INSTALL[@]}" --download-only "$@" >/dev/null 2>&1; then
+        printf '%s\n' "$@"
+        return
     fi
-    say "installing ${MISSING[*]}"
-    "${sudo[@]}" apt-get update -qq
-    for name in "${MISSING[@]}"; do packages+=("$(first_available "$name")"); done
-    local install=(apt-get install -y -qq --no-install-recommends --no-remove --no-upgrade "${packages[@]}")
-    "${sudo[@]}" "${install[@]}" --download-only >/dev/null || die "apt could not fetch: ${packages[*]}"
+    for package; do
+        if as_root "${APT_INSTALL[@]}" --download-only "$package" >/dev/null; then
+            echo "$package"
+        fi
+    done
+}
+
+# install_downloaded PACKAGE...: leaves every service as it was. The tests start the servers that they need, so no package
+# may start or restart one, and those that the installation enables are disabled again.
+install_downloaded() {
+    local name enabled_before interrupted=''
     enabled_before=$(enabled_units)
     # An interrupt ends apt, but not this function before it has disabled the new units.
-    trap 'status=130' INT TERM HUP
+    trap 'interrupted=1' INT TERM HUP
     # Offline, systemctl ignores requests to start or stop a unit. The run level does the same where there is no systemd.
-    "${sudo[@]}" env DEBIAN_FRONTEND=noninteractive SYSTEMD_OFFLINE=1 RUNLEVEL=1 NEEDRESTART_SUSPEND=1 \
-        "${install[@]}" >/dev/null || status=$?
+    as_root env DEBIAN_FRONTEND=noninteractive SYSTEMD_OFFLINE=1 RUNLEVEL=1 NEEDRESTART_SUSPEND=1 \
+        "${APT_INSTALL[@]}" "$@" >/dev/null || say "apt could not install all of: $*"
     for name in $(comm -13 <(echo "$enabled_before") <(enabled_units)); do
-        "${sudo[@]}" systemctl disable --quiet --no-reload "$name" 2>/dev/null || say "please disable $name"
+        as_root systemctl disable --quiet --no-reload "$name" 2>/dev/null || say "please disable $name"
     done
     trap - INT TERM HUP
-    [ "$status" = 0 ] || die "apt could not install: ${packages[*]}"
+    [ -z "$interrupted" ] || die "the installation was interrupted"
+}
+
+# Installs as many of the missing and the wanted packages as it can. The caller's probes then tell what is there.
+install_missing() {
+    local names=("${WANTED[@]}" "${MISSING[@]}") packages=() name
     MISSING=()
+    WANTED=()
+    [ ${#names[@]} -gt 0 ] || return 0
+    if ! have apt-get; then
+        say "there is no apt to install what Debian calls: ${names[*]}"
+        return
+    fi
+
+    say "installing ${names[*]}"
+    if ! as_root true 2>/dev/null; then
+        say "only root can install packages, and sudo is missing or has refused"
+        return
+    fi
+
+    # One stale source is enough for this to fail.
+    as_root apt-get update -qq || say "apt could not update all of its lists, and goes on with those that it has"
+    for name in "${names[@]}"; do packages+=("$(first_available "$name")"); done
+    mapfile -t packages < <(download "${packages[@]}")
+    [ ${#packages[@]} = 0 ] || install_downloaded "${packages[@]}"
 }

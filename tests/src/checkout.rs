@@ -85,6 +85,8 @@ impl Checkout {
                 command.env_remove(name);
             }
         }
+        // The temporary directory may be small, and most copies compile nothing.
+        command.env("SKIP_DISK_CHECK", "1");
         command.current_dir(self.path());
         command
     }

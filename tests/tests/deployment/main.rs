@@ -10,5 +10,6 @@ mod helm;
 #[cfg(target_arch = "x86_64")]
 mod old_processors;
 mod packaging;
+mod plain_systems;
 mod setup;
 mod sql;

@@ -1,0 +1,73 @@
+# shellcheck shell=bash
+# What would stop a build only after many minutes, found out before it begins. Sourced by scripts/setup, after cache.sh
+# and packages.sh.
+
+# RocksDB is written in C++20.
+MIN_GCC=11
+MIN_CLANG=10
+
+# What a first build leaves in the build directory, and in the cache.
+BUILD_MB=6000
+CACHE_MB=1000
+
+compiler() { if [ -n "$CROSS" ]; then echo "$CROSS-g++"; else echo c++; fi; }
+
+check_compiler() {
+    local macros clang gcc
+    have "$(compiler)" || die "there is no $(compiler): please install a C++ compiler, which Debian calls build-essential"
+    macros=$(echo __clang_major__ __GNUC__ | "$(compiler)" -E -P -x c++ -) ||
+        die "$(compiler) cannot read C++: please install a C++ compiler, which Debian calls build-essential"
+    read -r clang gcc <<<"${macros##*$'\n'}"
+
+    # Clang also poses as an old GCC.
+    if [[ $clang =~ ^[0-9]+$ ]]; then
+        [ "$clang" -ge $MIN_CLANG ] || die "$(compiler) is Clang $clang: please put version $MIN_CLANG or newer on the PATH"
+    elif [[ $gcc =~ ^[0-9]+$ ]]; then
+        [ "$gcc" -ge $MIN_GCC ] || die "$(compiler) is GCC $gcc: please put version $MIN_GCC or newer on the PATH"
+    fi
+}
+
+check_libclang() {
+    has_libclang >/dev/null 2>&1 ||
+        die "there is no libclang: please install what Debian calls libclang-dev, or set LIBCLANG_PATH"
+}
+
+# disk_column COLUMN PATH: a column of df, in MB, for the file system in which the path is or will be.
+disk_column() {
+    local path=$2
+    until [ -e "$path" ]; do path=$(dirname "$path"); done
+    df --block-size=1M --output="$1" "$path" | tail -n 1
+}
+
+# still_needed_mb MB DIRECTORY: what is left of that size after an interrupted build.
+still_needed_mb() {
+    local used
+    used=$(du --summarize --block-size=1M "$2" 2>/dev/null | cut -f 1) || true
+    echo $(($1 > ${used:-0} ? $1 - ${used:-0} : 0))
+}
+
+# require_free_mb MB DIRECTORY
+require_free_mb() {
+    local free
+    free=$(($(disk_column avail "$2")))
+    [ "$free" -ge "$1" ] ||
+        die "the first build needs $1 MB on the disk of $2, which has $free MB free." \
+            "Free some, set CARGO_TARGET_DIR or HYPERBYTEDB_CACHE, or try it anyway with SKIP_DISK_CHECK=1"
+}
+
+# Only before the first build: later ones mostly replace files, and a node that is built must start on a tight disk too.
+check_disk_space() {
+    local target=${CARGO_TARGET_DIR:-$PWD/target} build_mb cache_mb
+    if [ "${SKIP_DISK_CHECK:-}" = 1 ] || [ -e "$target/release/hyperbytedb" ]; then
+        return
+    fi
+
+    build_mb=$(still_needed_mb $BUILD_MB "$target")
+    cache_mb=$(still_needed_mb $CACHE_MB "$CACHE")
+    if [ "$(disk_column target "$target")" = "$(disk_column target "$CACHE")" ]; then
+        require_free_mb $((build_mb + cache_mb)) "$target"
+    else
+        require_free_mb "$build_mb" "$target"
+        require_free_mb "$cache_mb" "$CACHE"
+    fi
+}
