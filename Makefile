@@ -7,8 +7,8 @@ TARGET := $(or $(CARGO_TARGET_DIR),target)
 # rustup's cargo may not be on the PATH of the shell that installed it.
 export PATH := $(HOME)/.cargo/bin:$(PATH)
 
-# Cargo would start a compiler for each processor, however little memory there is. Empty where nothing can be built.
-JOBS := $(shell bash -c '. scripts/lib/machine.sh && compiler_jobs' 2>/dev/null)
+# Cargo would start a compiler for each processor, however little memory there is. Empty if there is enough.
+JOBS := $(shell bash -c '. scripts/lib/machine.sh && compiler_jobs | grep -vx "$$(nproc)"' 2>/dev/null)
 ifneq ($(JOBS),)
 export CARGO_BUILD_JOBS ?= $(JOBS)
 endif

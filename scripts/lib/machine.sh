@@ -54,7 +54,13 @@ jobs_within_memory() {
 }
 
 # How many compilers may run at once. The largest take 1.5 GB each.
-compiler_jobs() { echo "${CARGO_BUILD_JOBS:-$(jobs_within_memory 1500 "$(nproc)")}"; }
+compiler_jobs() {
+    if [[ ${CARGO_BUILD_JOBS:-} =~ ^[1-9][0-9]*$ ]]; then
+        echo "$CARGO_BUILD_JOBS"
+    else
+        jobs_within_memory 1500 "$(nproc)"
+    fi
+}
 
 # The time of the sources, in seconds. The files of a source archive have the time of its commit.
 source_time() { echo "${SOURCE_DATE_EPOCH:-$(git log -1 --format=%ct 2>/dev/null || stat --format=%Y Cargo.lock)}"; }

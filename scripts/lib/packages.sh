@@ -50,6 +50,7 @@ find_faketime() {
 }
 
 MIN_NODE=18
+# shellcheck disable=SC2034 # The scripts that source this file use it.
 NODE_REMEDY="install Node.js $MIN_NODE or newer, with npm"
 
 has_node() { have npm && [[ $(node --version 2>/dev/null) =~ ^v([0-9]+) ]] && [ "${BASH_REMATCH[1]}" -ge $MIN_NODE ]; }
@@ -207,7 +208,7 @@ install_missing() {
     local names=("${WANTED[@]}" "${MISSING[@]}") packages=() name
     MISSING=()
     WANTED=()
-    [ ${#names[@]} -gt 0 ] || return 0
+    [[ ${#names[@]} -gt 0 && ${SKIP_APT:-} != 1 ]] || return 0
     if ! have apt-get; then
         say "there is no apt to install what Debian calls: ${names[*]}"
         return
@@ -215,7 +216,7 @@ install_missing() {
 
     say "installing ${names[*]}"
     if ! as_root true 2>/dev/null; then
-        say "only root can install packages, and sudo is missing or has refused"
+        say "only root can install packages, and sudo is missing or has refused; SKIP_APT=1 saves the attempt"
         return
     fi
 

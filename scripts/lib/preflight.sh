@@ -13,10 +13,10 @@ CACHE_MB=1000
 compiler() { if [ -n "$CROSS" ]; then echo "$CROSS-g++"; else echo c++; fi; }
 
 check_compiler() {
-    local macros clang gcc
-    have "$(compiler)" || die "there is no $(compiler): please install a C++ compiler, which Debian calls build-essential"
+    local package=build-essential macros clang gcc
+    [ -z "$CROSS" ] || package=g++-${CROSS//_/-}
     macros=$(echo __clang_major__ __GNUC__ | "$(compiler)" -E -P -x c++ -) ||
-        die "$(compiler) cannot read C++: please install a C++ compiler, which Debian calls build-essential"
+        die "$(compiler) is missing or cannot read C++: please install a C++ compiler, which Debian calls $package"
     read -r clang gcc <<<"${macros##*$'\n'}"
 
     # Clang also poses as an old GCC.
@@ -30,26 +30,31 @@ check_compiler() {
 check_libclang() {
     has_libclang >/dev/null 2>&1 ||
         die "there is no libclang: please install what Debian calls libclang-dev, or set LIBCLANG_PATH"
+
+    # Other programs bring the library without its headers. They may be elsewhere, so this refuses nothing.
+    have clang || compgen -G '/usr/lib*/clang/*/include/stdbool.h' >/dev/null ||
+        say "libclang's own headers seem to be missing; if the build lacks stdbool.h, install what Debian calls libclang-dev"
 }
 
 # disk_column COLUMN PATH: a column of df, in MB, for the file system in which the path is or will be.
 disk_column() {
     local path=$2
     until [ -e "$path" ]; do path=$(dirname "$path"); done
-    df --block-size=1M --output="$1" "$path" | tail -n 1
+    df --block-size=1M --output="$1" "$path" 2>/dev/null | tail -n 1
 }
 
 # still_needed_mb MB DIRECTORY: what is left of that size after an interrupted build.
 still_needed_mb() {
     local used
-    used=$(du --summarize --block-size=1M "$2" 2>/dev/null | cut -f 1) || true
+    used=$(du --summarize --block-size=1M "$2/" 2>/dev/null | cut -f 1) || true
     echo $(($1 > ${used:-0} ? $1 - ${used:-0} : 0))
 }
 
-# require_free_mb MB DIRECTORY
+# require_free_mb MB DIRECTORY: passes if df cannot tell.
 require_free_mb() {
     local free
-    free=$(($(disk_column avail "$2")))
+    read -r free < <(disk_column avail "$2") || true
+    [[ $free =~ ^[0-9]+$ ]] || return 0
     [ "$free" -ge "$1" ] ||
         die "the first build needs $1 MB on the disk of $2, which has $free MB free." \
             "Free some, set CARGO_TARGET_DIR or HYPERBYTEDB_CACHE, or try it anyway with SKIP_DISK_CHECK=1"

@@ -30,6 +30,7 @@ fn build_on_a_complete_system_has_all_parts() {
 fn build_without_an_optional_tool_ends_with_the_remedy_and_packages_are_refused() {
     let no_console = "This build has no console. Remedy: install Node.js 18 or newer";
     let no_packages = "This build has no console. Remedy: its npm packages could not be fetched";
+    let no_bundle = "This build has no console. Remedy: it could not be bundled";
     let no_sql = "This build has no SQL. Remedy: install pkg-config and OpenSSL's headers";
     // A program, what is left of it, and the last words of the build.
     let cases = [
@@ -38,6 +39,7 @@ fn build_without_an_optional_tool_ends_with_the_remedy_and_packages_are_refused(
         ("node", Some("echo v12.22.9"), no_console),
         ("node", Some("exit 139"), no_console),
         ("npm", Some("exit 1"), no_packages),
+        ("npm", Some(r#"[ "$1" != run ]"#), no_bundle),
         ("pkg-config", None, no_sql),
         ("pkg-config", Some("exit 1"), no_sql),
     ];
@@ -114,6 +116,10 @@ fn failed_update_and_unknown_package_do_not_stop_the_other_packages() {
     let installation = "--no-upgrade clang curl ca-certificates\n";
     assert!(build.calls.contains(installation), "{build:#?}");
     assert!(build.last_line().contains("has no console"), "{build:#?}");
+
+    let build = system.run("SKIP_APT=1 make build");
+    assert!(build.succeeded, "{build:#?}");
+    assert!(!build.calls.contains("apt-get"), "{build:#?}");
 }
 
 #[test]
@@ -140,6 +146,10 @@ fn small_disk_is_refused_only_before_the_first_build() {
     let checked_build = "SKIP_DISK_CHECK= make build";
     assert_refused_before_compiling(&system.run(checked_build), "which has 3000 MB free");
     assert!(system.run("SKIP_DISK_CHECK=1 make build").succeeded);
+
+    let without_df = System::complete();
+    without_df.replace("df", "exit 1");
+    assert!(without_df.run(checked_build).succeeded);
 
     let built = "mkdir -p target/release; touch target/release/hyperbytedb";
     assert!(system.run(&format!("{built}; {checked_build}")).succeeded);
