@@ -121,7 +121,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("mirror", &["ownership", "s3", "storage", "storage-settings"]),
     ("http-server", &["http-common"]),
     ("auth", &["influxql", "query", "storage"]),
-    ("replication", &["http-server", "points", "query", "storage"]),
+    ("replication", &["points", "query", "storage"]),
     ("sql", &["auth", "export-formats", "points", "query", "storage"]),
     ("clickhouse-http", &[]),
     ("subscriber", &["http-common", "points", "storage"]),

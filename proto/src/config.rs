@@ -78,7 +78,7 @@ crate::section! {
         /// Separate directory for the Raft log. Empty = a subdirectory of `cluster.replicator_dir`.
         pub raft_dir: String = String::new(),
         /// Shared secret that authenticates requests between nodes. Required when `auth.enabled` is on, unless nodes
-        /// present certificates (`server.tls_client_ca_path`).
+        /// present certificates (`server.tls_client_ca_path`); every certificate of those CAs then counts as a node's.
         pub secret: String = String::new(),
         /// PEM file with the CA certificates used to verify other nodes. Empty = trust this node's own certificate and
         /// the system's CAs.
@@ -231,7 +231,7 @@ crate::section! {
 pub struct SecuritySettings {
     pub auth_enabled: bool,
     pub tls_enabled: bool,
-    /// Whether clients, and therefore peers, must present certificates.
+    /// Whether the certificates of clients and peers are verified.
     pub has_client_ca: bool,
 }
 

@@ -68,7 +68,7 @@ codes! {
     Removed = "removed", PermissionDenied, 403;
     /// The request is meant for another raft_id or address.
     WrongTarget = "wrong_target", FailedPrecondition, 409;
-    /// The shared secrets differ.
+    /// The shared secrets differ, or the certificate that replaces them is missing.
     WrongSecret = "wrong_secret", Unauthenticated, 403;
     /// The configured sets of nodes differ.
     SeedSetsDiffer = "seed_sets_differ", FailedPrecondition, 409;

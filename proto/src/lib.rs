@@ -10,6 +10,7 @@ pub mod ids;
 pub mod limits;
 pub mod member;
 pub mod member_list;
+pub mod peer_auth;
 
 pub use error::{ClusterError, ErrorCode};
 pub use ids::{ClusterId, DbId, NodeId, RaftId, WalId, WalPosition};

@@ -13,11 +13,13 @@ use std::time::Duration;
 
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
+use hyper::header::HeaderValue;
 use hyper::{HeaderMap, Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use proto::frame::header;
 use proto::limits::MAX_MESSAGE_BYTES;
+use proto::peer_auth::{PeerAuth, PeerCredentials, PeerRefusal, secrets_match};
 use proto::v1::peer_server::PeerServer;
 use proto::v1::replicator_server::ReplicatorServer;
 use proto::{ClusterError, ErrorCode};
@@ -60,23 +62,22 @@ pub fn bind_unix(path: &Path) -> io::Result<UnixListener> {
     Ok(listener)
 }
 
-/// Whether a request carries the cluster secret.
-fn has_valid_secret(headers: &HeaderMap, secret: &str) -> bool {
-    let provided = headers
-        .get(header::CLUSTER_SECRET)
-        .map_or(&[][..], |value| value.as_bytes());
-    let expected = secret.as_bytes();
-    // Compares in constant time, so that the duration does not reveal where the secrets differ.
-    let difference = provided
-        .iter()
-        .zip(expected)
-        .fold(0, |bits, (a, b)| bits | (a ^ b));
-    provided.len() == expected.len() && difference == 0
+/// The other end of a connection to the replicator's port.
+#[derive(Clone)]
+struct Caller {
+    address: String,
+    /// The handshake has verified its certificate. It cannot insist on one, since probes and scrapers have none.
+    has_certificate: bool,
 }
 
-fn wrong_secret_response(caller: &str) -> Response<Body> {
-    let message =
-        format!("{caller} sent a different cluster.secret: it must be the same on all nodes");
+fn provided_secret(headers: &HeaderMap) -> Option<&[u8]> {
+    headers
+        .get(header::CLUSTER_SECRET)
+        .map(HeaderValue::as_bytes)
+}
+
+fn refusal_response(caller: &str, refusal: PeerRefusal) -> Response<Body> {
+    let message = format!("{caller} {refusal}");
     tracing::error!("{message}");
     Status::from(ClusterError::new(ErrorCode::WrongSecret, message)).into_http()
 }
@@ -105,11 +106,21 @@ pub async fn serve_peers(node: Arc<Node>, listener: Box<dyn Listener>) {
         connections.spawn(async move {
             let _permit = permit;
             let Some(acceptor) = acceptor else {
-                return serve_peer_connection(node, access, stream, remote_addr).await;
+                let caller = Caller {
+                    address: remote_addr,
+                    has_certificate: false,
+                };
+                return serve_peer_connection(node, access, stream, caller).await;
             };
             match tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await {
                 Ok(Ok(stream)) => {
-                    serve_peer_connection(node, access, Box::new(stream), remote_addr).await;
+                    let (_, session) = stream.get_ref();
+                    let certificates = session.peer_certificates().unwrap_or_default();
+                    let caller = Caller {
+                        address: remote_addr,
+                        has_certificate: !certificates.is_empty(),
+                    };
+                    serve_peer_connection(node, access, Box::new(stream), caller).await;
                 }
                 Ok(Err(error)) => {
                     tracing::debug!(from = %remote_addr, %error, "TLS handshake failed");
@@ -124,15 +135,20 @@ async fn serve_peer_connection(
     node: Arc<Node>,
     access: Arc<MetricsAccess>,
     stream: Stream,
-    remote_addr: String,
+    caller: Caller,
 ) {
+    let peer_auth = Arc::new(PeerAuth {
+        secret: node.config.cluster.secret.clone(),
+        security: node.config.security_settings(),
+    });
     let service = PeerServer::new(PeerService { node: node.clone() })
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
     serve(stream, move |request: Request<Incoming>| {
         let node = node.clone();
         let mut service = service.clone();
-        let remote_addr = remote_addr.clone();
+        let caller = caller.clone();
+        let peer_auth = peer_auth.clone();
         let access = access.clone();
         async move {
             let path = request.uri().path();
@@ -144,9 +160,13 @@ async fn serve_peer_connection(
                 let response = admin::handle_request(&node, path);
                 return response.map(|body| Body::new(body.map_err(|never| match never {})));
             }
-            let secret = &node.config.cluster.secret;
-            if !secret.is_empty() && !has_valid_secret(request.headers(), secret) {
-                return wrong_secret_response(&remote_addr);
+
+            let credentials = PeerCredentials {
+                secret: provided_secret(request.headers()),
+                has_certificate: caller.has_certificate,
+            };
+            if let Err(refusal) = peer_auth.admit(credentials) {
+                return refusal_response(&caller.address, refusal);
             }
             match service.call(request).await {
                 Ok(response) => response,
@@ -187,9 +207,9 @@ async fn serve_database_connection(node: Arc<Node>, stream: Stream, requires_sec
         let node = node.clone();
         let mut service = service.clone();
         async move {
-            if requires_secret && !has_valid_secret(request.headers(), &node.config.cluster.secret)
-            {
-                return wrong_secret_response("the database of this node");
+            let provided = provided_secret(request.headers()).unwrap_or_default();
+            if requires_secret && !secrets_match(provided, node.config.cluster.secret.as_bytes()) {
+                return refusal_response("the database of this node", PeerRefusal::WrongSecret);
             }
             match service.call(request).await {
                 Ok(response) => response,

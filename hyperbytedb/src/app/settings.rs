@@ -8,8 +8,9 @@ use streams::StreamSettings;
 use auth::{AuthSettings, PublicRoutes};
 use config::{Config, Server};
 use http_common::origins::AllowedOrigins;
-use http_server::layers::{OriginPolicy, PeerAuth, ReceiveLimits, ShedLimits};
+use http_server::layers::{OriginPolicy, ReceiveLimits, ShedLimits};
 use http_server::server::{ConnectionTimeouts, ServerSettings};
+use proto::peer_auth::PeerAuth;
 use services::statement_summary::StatementRecorder;
 use sql::{EngineLimits, PoolSettings};
 
@@ -48,8 +49,7 @@ pub fn public_routes(config: &Config) -> PublicRoutes {
 pub fn peer_auth(config: &Config) -> PeerAuth {
     PeerAuth {
         secret: config.cluster.secret.clone(),
-        trusts_certificates: !config.server.tls_client_ca_path.is_empty(),
-        auth_enabled: config.auth.enabled,
+        security: config.security_settings(),
     }
 }
 

@@ -11,8 +11,8 @@ use bytes::Bytes;
 use config::Config;
 use http_server::layers::{
     AuthenticateLayer, CheckOriginLayer, DrainLayer, IdentifyLayer, InFlightLayer,
-    InFlightRequests, LoopGuardLayer, MetricsLayer, PeerCertificate, RateLimitLayer, ReceiveLayer,
-    ShedLayer, TimeoutLayer, TraceLayer,
+    InFlightRequests, LoopGuardLayer, MetricsLayer, RateLimitLayer, ReceiveLayer, ShedLayer,
+    TimeoutLayer, TraceLayer,
 };
 use hyper::body::Body;
 use hyper::http::Extensions;
@@ -80,10 +80,9 @@ where
         // Authentication precedes reading the body, so that unauthorized clients are refused before they send it.
         .layer(AuthenticateLayer::new(gate))
         // The loop guard follows authentication, because the identity decides whether to trust the replication header.
-        .layer(LoopGuardLayer::<_, PeerCertificate>::new(
-            settings::peer_auth(config),
-            |error| HttpError::from(error).to_response(ResponseFormat::default()),
-        ))
+        .layer(LoopGuardLayer::new(settings::peer_auth(config), |error| {
+            HttpError::from(error).to_response(ResponseFormat::default())
+        }))
         // The body is read before the concurrency limits apply, so that a slow sender does not occupy a slot that a
         // complete request could use.
         .layer(ReceiveLayer::new(body_limits))

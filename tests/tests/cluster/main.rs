@@ -19,6 +19,7 @@ mod mixed_versions;
 mod old_names;
 mod operator;
 mod partition;
+mod peer_auth;
 mod peer_port;
 mod removal;
 mod renames;
@@ -27,6 +28,7 @@ mod restarts;
 mod roll_ups;
 mod rolling;
 mod schema_changes;
+mod secured_rolling;
 mod two_clusters;
 
 use std::net::TcpListener;

@@ -7,11 +7,14 @@ use auth::{
     AuthError, AuthenticatedUser, Authenticator, Credentials, Forbidden, Identity, PublicRoutes,
     header_token,
 };
-use http_server::layers::{AuthGate, HeadError, PeerAuth, PeerCertificate, query_string};
+use http_server::layers::{
+    AuthGate, HeadError, check_replication_header, peer_credentials, query_string,
+};
 use hyper::header::{AUTHORIZATION, ORIGIN};
 use hyper::http::request::Parts;
 use hyper::{Method, Response};
 use migration_protocol::COPY_USER;
+use proto::peer_auth::{PeerAuth, PeerTrust};
 use replication::{Cluster, Duty};
 use services::monitor::Statistics;
 use storage::{Engine, Schema};
@@ -57,14 +60,14 @@ fn required_access(path: &str, method: &Method, public_routes: PublicRoutes) -> 
 impl HttpGate {
     async fn identify(&self, request: &Parts) -> Result<Identity, HttpError> {
         let path = request.uri.path();
-        let peer = self
-            .peer_auth
-            .check::<PeerCertificate>(&request.headers, &request.extensions)?;
+        let peer =
+            check_replication_header(&self.peer_auth, &request.headers, &request.extensions)?;
         let is_peer_request = match path {
             "/write" => peer.is_some(),
-            "/cluster/nodes" => self
-                .peer_auth
-                .is_authenticated::<PeerCertificate>(&request.headers, &request.extensions),
+            "/cluster/nodes" => {
+                let credentials = peer_credentials(&request.headers, &request.extensions);
+                self.peer_auth.admit(credentials) == Ok(PeerTrust::Authenticated)
+            }
             _ => false,
         };
         if is_peer_request && self.cluster.is_some() {

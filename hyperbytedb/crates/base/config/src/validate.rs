@@ -19,6 +19,18 @@ pub fn parse_positive_duration(text: &str) -> Option<Duration> {
     Some(Duration::from_nanos(nanoseconds))
 }
 
+impl Config {
+    /// Settings of other sections that a cluster depends on.
+    #[must_use]
+    pub fn security_settings(&self) -> SecuritySettings {
+        SecuritySettings {
+            auth_enabled: self.auth.enabled,
+            tls_enabled: self.server.tls_enabled,
+            has_client_ca: !self.server.tls_client_ca_path.is_empty(),
+        }
+    }
+}
+
 fn check_cluster(config: &Config, check: &mut impl FnMut(bool, String)) {
     let node_id = config.cluster.node_id;
     // Versions contain the node ID, even on a standalone node.
@@ -26,12 +38,7 @@ fn check_cluster(config: &Config, check: &mut impl FnMut(bool, String)) {
         config.cluster.enabled || (1..1024).contains(&node_id),
         "cluster.node_id: must be 1 to 1023".into(),
     );
-    let security = SecuritySettings {
-        auth_enabled: config.auth.enabled,
-        tls_enabled: config.server.tls_enabled,
-        has_client_ca: !config.server.tls_client_ca_path.is_empty(),
-    };
-    let errors = config.cluster.validate(security);
+    let errors = config.cluster.validate(config.security_settings());
     for error in errors.into_iter().chain(config.hinted_handoff.validate()) {
         check(false, error);
     }

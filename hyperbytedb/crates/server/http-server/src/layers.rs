@@ -35,8 +35,8 @@ pub use head::{HeadError, LongQuery, query_string};
 pub use identify::{Identify, IdentifyLayer, VERSION};
 pub use in_flight::{InFlightLayer, InFlightRequests, InFlightService, RunningRequest};
 pub use loop_guard::{
-    CLUSTER_SECRET, ForgedReplicationHeader, LoopGuard, LoopGuardLayer, PeerAuth, REPLICATED,
-    Replicated, secrets_match,
+    CLUSTER_SECRET, ForgedReplicationHeader, LoopGuard, LoopGuardLayer, REPLICATED, Replicated,
+    check_replication_header, peer_credentials,
 };
 pub use metrics::{Metrics, MetricsLayer};
 pub use origin::{

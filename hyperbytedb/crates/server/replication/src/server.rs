@@ -11,6 +11,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use hyper_util::service::TowerToHyperService;
 use proto::config::DATABASE_SOCKET;
 use proto::limits::MAX_MESSAGE_BYTES;
+use proto::peer_auth::secrets_match;
 use proto::v1::database_server::DatabaseServer;
 use tokio::net::{TcpListener, TcpStream, UnixListener, UnixStream};
 use tokio_util::either::Either;
@@ -151,7 +152,7 @@ fn spawn_connection(stream: Either<UnixStream, TcpStream>, cluster: Arc<Cluster>
     let check = move |request: Request<()>| -> Result<Request<()>, Status> {
         let provided = request.metadata().get(proto::frame::header::CLUSTER_SECRET);
         let provided = provided.map_or(&[][..], |provided| provided.as_encoded_bytes());
-        if http_server::layers::secrets_match(provided, expected.as_bytes()) {
+        if secrets_match(provided, expected.as_bytes()) {
             Ok(request)
         } else {
             Err(Status::unauthenticated(

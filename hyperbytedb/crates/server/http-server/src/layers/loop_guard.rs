@@ -6,10 +6,13 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures_util::future::Either;
-use hyper::header::{HeaderMap, HeaderName};
+use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use hyper::http::Extensions;
 use hyper::{Request, Response};
+use proto::peer_auth::{PeerAuth, PeerCredentials};
 use tower::{Layer, Service};
+
+use super::PeerCertificate;
 
 /// The header that marks a replicated write if its value is `true`.
 pub const REPLICATED: HeaderName = HeaderName::from_static("x-hyperbytedb-replicated");
@@ -27,121 +30,87 @@ pub struct Replicated;
 )]
 pub struct ForgedReplicationHeader;
 
-/// The criteria for authenticated peers.
-#[derive(Debug, Clone, Default)]
-pub struct PeerAuth {
-    /// Empty if the cluster has no secret.
-    pub secret: String,
-    /// If true, a connection with a client certificate counts as a peer.
-    pub trusts_certificates: bool,
-    /// True if authentication is enabled. A peer must then present the secret or a certificate to be trusted.
-    pub auth_enabled: bool,
-}
-
-impl PeerAuth {
-    /// Checks whether a request is a replicated write.
-    ///
-    /// # Errors
-    /// When the request has a replication header but its sender is not an authenticated peer.
-    pub fn check<C: Send + Sync + 'static>(
-        &self,
-        headers: &HeaderMap,
-        extensions: &Extensions,
-    ) -> Result<Option<Replicated>, ForgedReplicationHeader> {
-        let Some(header) = headers.get(REPLICATED) else {
-            return Ok(None);
-        };
-        if !header.as_bytes().eq_ignore_ascii_case(b"true") {
-            return Ok(None);
-        }
-        let is_unsecured =
-            self.secret.is_empty() && !self.trusts_certificates && !self.auth_enabled;
-        if self.is_authenticated::<C>(headers, extensions) || is_unsecured {
-            Ok(Some(Replicated))
-        } else {
-            Err(ForgedReplicationHeader)
-        }
-    }
-
-    /// Returns true if a request proves that a node sent it.
-    #[must_use]
-    pub fn is_authenticated<C: Send + Sync + 'static>(
-        &self,
-        headers: &HeaderMap,
-        extensions: &Extensions,
-    ) -> bool {
-        let provided = headers.get(CLUSTER_SECRET);
-        let has_secret = !self.secret.is_empty()
-            && provided
-                .is_some_and(|provided| secrets_match(provided.as_bytes(), self.secret.as_bytes()));
-        has_secret || (self.trusts_certificates && extensions.get::<C>().is_some())
-    }
-}
-
-/// Compares two secrets in constant time, so that timing does not reveal where they differ.
+/// What the sender of a request has presented to prove that it is a node.
 #[must_use]
-pub fn secrets_match(a: &[u8], b: &[u8]) -> bool {
-    a.len() == b.len()
-        && a.iter()
-            .zip(b)
-            .fold(0, |difference, (a, b)| difference | (a ^ b))
-            == 0
+pub fn peer_credentials<'a>(
+    headers: &'a HeaderMap,
+    extensions: &Extensions,
+) -> PeerCredentials<'a> {
+    PeerCredentials {
+        secret: headers.get(CLUSTER_SECRET).map(HeaderValue::as_bytes),
+        has_certificate: extensions.get::<PeerCertificate>().is_some(),
+    }
 }
 
-/// Wraps services in [`LoopGuard`]. `reject` creates the response to a forged header. `C` is the extension that the
-/// server sets for connections with a client certificate.
-pub struct LoopGuardLayer<Out, C> {
+/// Checks whether a request is a replicated write.
+///
+/// # Errors
+/// When the request has a replication header but its sender may not act as a peer.
+pub fn check_replication_header(
+    peers: &PeerAuth,
+    headers: &HeaderMap,
+    extensions: &Extensions,
+) -> Result<Option<Replicated>, ForgedReplicationHeader> {
+    let Some(header) = headers.get(REPLICATED) else {
+        return Ok(None);
+    };
+    if !header.as_bytes().eq_ignore_ascii_case(b"true") {
+        return Ok(None);
+    }
+
+    match peers.admit(peer_credentials(headers, extensions)) {
+        Ok(_) => Ok(Some(Replicated)),
+        Err(_) => Err(ForgedReplicationHeader),
+    }
+}
+
+/// Wraps services in [`LoopGuard`]. `reject` creates the response to a forged header.
+pub struct LoopGuardLayer<Out> {
     peers: Arc<PeerAuth>,
     reject: fn(ForgedReplicationHeader) -> Response<Out>,
-    certificate: std::marker::PhantomData<fn() -> C>,
 }
 
-impl<Out, C> LoopGuardLayer<Out, C> {
+impl<Out> LoopGuardLayer<Out> {
     pub fn new(peers: PeerAuth, reject: fn(ForgedReplicationHeader) -> Response<Out>) -> Self {
         Self {
             peers: Arc::new(peers),
             reject,
-            certificate: std::marker::PhantomData,
         }
     }
 }
 
-impl<S, Out, C> Layer<S> for LoopGuardLayer<Out, C> {
-    type Service = LoopGuard<S, Out, C>;
+impl<S, Out> Layer<S> for LoopGuardLayer<Out> {
+    type Service = LoopGuard<S, Out>;
 
     fn layer(&self, inner: S) -> Self::Service {
         LoopGuard {
             inner,
             peers: self.peers.clone(),
             reject: self.reject,
-            certificate: std::marker::PhantomData,
         }
     }
 }
 
 /// See [`LoopGuardLayer`].
-pub struct LoopGuard<S, Out, C> {
+pub struct LoopGuard<S, Out> {
     inner: S,
     peers: Arc<PeerAuth>,
     reject: fn(ForgedReplicationHeader) -> Response<Out>,
-    certificate: std::marker::PhantomData<fn() -> C>,
 }
 
-impl<S: Clone, Out, C> Clone for LoopGuard<S, Out, C> {
+impl<S: Clone, Out> Clone for LoopGuard<S, Out> {
     fn clone(&self) -> Self {
         Self {
             inner: self.inner.clone(),
             peers: self.peers.clone(),
             reject: self.reject,
-            certificate: std::marker::PhantomData,
         }
     }
 }
 
-impl<S, In, Out, C> Service<Request<In>> for LoopGuard<S, Out, C>
+impl<S, In, Out> Service<Request<In>> for LoopGuard<S, Out>
 where
     S: Service<Request<In>, Response = Response<Out>>,
-    C: Send + Sync + 'static,
 {
     type Response = Response<Out>;
     type Error = S::Error;
@@ -152,10 +121,7 @@ where
     }
 
     fn call(&mut self, mut request: Request<In>) -> Self::Future {
-        match self
-            .peers
-            .check::<C>(request.headers(), request.extensions())
-        {
+        match check_replication_header(&self.peers, request.headers(), request.extensions()) {
             Ok(None) => Either::Left(self.inner.call(request)),
             Ok(Some(replicated)) => {
                 request.extensions_mut().insert(replicated);
@@ -170,8 +136,11 @@ where
 mod tests {
     use super::*;
 
-    #[derive(Clone)]
-    struct Certificate;
+    fn requiring_users() -> PeerAuth {
+        let mut peers = PeerAuth::default();
+        peers.security.auth_enabled = true;
+        peers
+    }
 
     fn is_replicated(
         peers: &PeerAuth,
@@ -183,9 +152,9 @@ mod tests {
             .map(|(name, value)| (name.clone(), value.parse().unwrap()));
         let mut extensions = Extensions::new();
         if has_certificate {
-            extensions.insert(Certificate);
+            extensions.insert(PeerCertificate(Arc::from([])));
         }
-        let result = peers.check::<Certificate>(&headers.collect(), &extensions);
+        let result = check_replication_header(peers, &headers.collect(), &extensions);
         result.map(|replicated| replicated.is_some())
     }
 
@@ -193,18 +162,13 @@ mod tests {
     fn replication_header_is_trusted_only_from_peers() {
         let header = || (REPLICATED, "true");
         let unsecured = PeerAuth::default();
-        let with_auth = PeerAuth {
-            auth_enabled: true,
-            ..PeerAuth::default()
-        };
+        let with_auth = requiring_users();
         let with_secret = PeerAuth {
             secret: "s".into(),
             ..with_auth.clone()
         };
-        let with_certificates = PeerAuth {
-            trusts_certificates: true,
-            ..with_auth.clone()
-        };
+        let mut with_certificates = requiring_users();
+        with_certificates.security.has_client_ca = true;
         assert_eq!(is_replicated(&with_secret, &[], false), Ok(false));
         assert_eq!(
             is_replicated(&with_secret, &[(REPLICATED, "false")], false),
@@ -245,11 +209,8 @@ mod tests {
             Ok::<_, std::convert::Infallible>(Response::new(()))
         });
         let reject = |_| Response::builder().status(403).body(()).unwrap();
-        let peers = PeerAuth {
-            auth_enabled: true,
-            ..PeerAuth::default()
-        };
-        let service = LoopGuardLayer::<(), Certificate>::new(peers, reject).layer(inner);
+        let peers = requiring_users();
+        let service = LoopGuardLayer::<()>::new(peers, reject).layer(inner);
         let plain = Request::new(String::from("m v=1"));
         assert_eq!(service.clone().oneshot(plain).await.unwrap().status(), 200);
         let mut forged = Request::new(String::from("m v=1"));
