@@ -23,9 +23,10 @@
 //! 1. The initial sync of an incomplete node (`initial_sync`). It has no rate limit, because the node
 //!    cannot answer queries until it ends.
 //! 2. A session for the points of lost files (`lost_files`), also without a rate limit.
-//! 3. A session with the peer that can close the most gaps. Entries that peers have from a silent origin count as a
+//! 3. Sessions for values that a drop has removed by mistake (`own_gap`).
+//! 4. A session with the peer that can close the most gaps. Entries that peers have from a silent origin count as a
 //!    gap too (`heartbeat::undelivered`).
-//! 4. A routine session at the configured interval, with each peer in turn. Only these can be disabled.
+//! 5. A routine session at the configured interval, with each peer in turn. Only these can be disabled.
 //!
 //! Routine sessions skip two kinds of hours: those with unflushed points, because they differ while replication is
 //! under way, and those that are about to expire. An initial sync or a session that closes a gap must miss nothing, so
@@ -42,6 +43,7 @@ pub mod compare;
 pub mod initial_sync;
 pub mod lost_files;
 pub mod lost_gaps;
+pub mod own_gap;
 pub mod plan;
 pub mod purge;
 pub mod replica;

@@ -3,3 +3,4 @@
 pub mod no_leader;
 pub mod propose;
 pub mod read_index;
+mod wait_for_peers;

@@ -14,6 +14,7 @@ use tokio::time::Instant;
 use super::initial_sync::{InitialSync, SyncStep};
 use super::lost_files::LostFileRequests;
 use super::lost_gaps::{LostGaps, is_lost};
+use super::own_gap::{OwnGapRepair, delivered_position};
 use super::purge;
 use super::session::{RepairSession, SessionKind};
 use crate::database_monitor::refresh_state;
@@ -121,6 +122,7 @@ struct SessionScheduler {
     initial_sync: InitialSync,
     lost_files: LostFileRequests,
     lost_gaps: LostGaps,
+    own_gap: Option<OwnGapRepair>,
     /// The members that have lost files which may have held writes in a gap, until they are whole again.
     damaged_peers: BTreeSet<String>,
     /// When a gap was last opened in each WAL.
@@ -138,6 +140,7 @@ pub async fn run(node: Arc<Node>) {
         initial_sync: InitialSync::default(),
         lost_files: LostFileRequests::default(),
         lost_gaps: LostGaps::default(),
+        own_gap: None,
         damaged_peers: BTreeSet::new(),
         gaps_opened_at: BTreeMap::new(),
         last_routine_at: Instant::now(),
@@ -157,9 +160,12 @@ impl SessionScheduler {
         let live_peers = live_members(&node);
         self.open_gaps(&live_peers).await;
         let state = node.database_status.state.borrow().clone();
-        let Some(state) = state.filter(|state| !state.cluster_id.is_empty()) else {
+        let Some(mut state) = state.filter(|state| !state.cluster_id.is_empty()) else {
             return;
         };
+        let own_gap = state.gaps.iter().position(|gap| gap.log_id == state.log_id);
+        let own_gap = own_gap.map(|index| state.gaps.remove(index));
+
         if std::mem::replace(&mut self.syncing_round, state.syncing_round) != state.syncing_round {
             // The node has lost more points, perhaps some that it had just fetched.
             self.initial_sync = InitialSync::default();
@@ -173,6 +179,7 @@ impl SessionScheduler {
             return self.continue_initial_sync(&state, &live_peers).await;
         }
         if !state.gaps.is_empty() && is_only_member(&node) {
+            // The last member has everything that is left of the WALs of removed nodes.
             return close_all_gaps(&node, &state.gaps).await;
         }
         let interval = Duration::from_secs(node.config.cluster.anti_entropy_interval_secs);
@@ -182,6 +189,9 @@ impl SessionScheduler {
             let plan = SessionPlan::new(&node, peer, &state.gaps, SessionKind::Full);
             let succeeded = run_session(&node, &plan).await.is_ok();
             return self.lost_files.record(&plan.peer, succeeded);
+        }
+        if let Some(gap) = own_gap {
+            self.repair_own_gap(gap, &state, &live_peers).await;
         }
         if let Some(plan) = self.plan_repair(&state.gaps, &live_peers, interval)
             && self.repair(&plan).await.is_err()
@@ -208,6 +218,41 @@ impl SessionScheduler {
             refresh_state(node).await;
         }
         Ok(())
+    }
+
+    /// Takes the next step for a gap in this node's own WAL.
+    async fn repair_own_gap(
+        &mut self,
+        gap: Gap,
+        state: &StateResponse,
+        live_peers: &[Introduction],
+    ) {
+        let node = &self.node;
+        self.own_gap.take_if(|repair| repair.gap != gap);
+        let repair = self
+            .own_gap
+            .get_or_insert_with(|| OwnGapRepair::new(gap, state));
+
+        let sources = repair.sources(live_peers, |address| delivered_position(node, address));
+        let step = if is_only_member(node) {
+            SyncStep::Finish
+        } else {
+            repair.fetches.next_step(&other_members(node), &sources)
+        };
+        match step {
+            SyncStep::Finish => close_all_gaps(node, &[gap]).await,
+            SyncStep::FetchFrom(peer) => {
+                let plan = SessionPlan::new(node, peer, &[], SessionKind::Full);
+                let succeeded = run_session(node, &plan).await.is_ok();
+                repair
+                    .fetches
+                    .record_attempt(&plan.peer, peer.is_whole, succeeded);
+                if !succeeded {
+                    tokio::time::sleep(RETRY_DELAY).await;
+                }
+            }
+            SyncStep::Wait(_) => {}
+        }
     }
 
     /// Has the database record the entries that peers have from a silent origin, so that it knows what it lacks.
@@ -351,10 +396,10 @@ async fn finish_initial_sync(node: &Node, round: u64) {
     refresh_state(node).await;
 }
 
-/// The last member has everything that is left of the WALs of removed nodes.
+/// Closes gaps for which no peer has anything more to give.
 async fn close_all_gaps(node: &Node, gaps: &[Gap]) {
     if let Err(error) = close_gaps(node, gaps.iter().map(gap_end).collect()).await {
-        tracing::warn!(%error, "cannot close the gaps that removed nodes have left");
+        tracing::warn!(%error, "cannot close gaps in the database");
     }
     refresh_state(node).await;
 }

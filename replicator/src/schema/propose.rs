@@ -14,13 +14,13 @@ use prost::Message;
 use proto::limits::CheckLimits;
 use proto::v1::change::Kind;
 use proto::v1::{
-    ApplyResult, Change, Introduction, PeerProposeRequest, ProposeRequest, ProposeResponse, Sender,
-    WaitAppliedRequest,
+    ApplyResult, Change, Introduction, PeerProposeRequest, ProposeRequest, ProposeResponse,
 };
 use proto::{ClusterError, ErrorCode, ORGANIZATION_PROTOCOL, SECRETS_PROTOCOL, STREAMS_PROTOCOL};
 use tokio::time::Instant;
 
 use super::no_leader::no_leader_message;
+use super::wait_for_peers::wait_applied_on_peers;
 use crate::boxed::BoxFuture;
 use crate::database_monitor::refresh_state;
 use crate::heartbeat::introduction::{
@@ -32,8 +32,6 @@ use crate::raft::types::{Proposal, ProposalOutcome, Raft};
 /// The total time limit of a proposal.
 pub const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
-/// How long a drop waits for the other members to apply it.
-const PEER_APPLY_TIMEOUT: Duration = Duration::from_secs(2);
 /// The number of low bits in a version that follow its millisecond timestamp.
 const VERSION_BITS: u32 = 22;
 
@@ -90,7 +88,7 @@ async fn propose_and_wait(
     })?;
     let mut not_applied = Vec::new();
     if request.everywhere && result.code.is_empty() {
-        not_applied = wait_applied_on_peers(node, result.index).await;
+        not_applied = wait_applied_on_peers(node, result.index, deadline).await;
     }
     Ok(ProposeResponse {
         result: Some(result),
@@ -334,47 +332,6 @@ pub async fn wait_applied_locally(node: &Node, index: u64, deadline: Instant) ->
         Ok(Ok(_)) => Ok(()),
         _ => Err(()),
     }
-}
-
-/// The addresses of the connected peers that apply the Raft log.
-fn connected_members(node: &Node) -> Vec<String> {
-    let heartbeats = node.directory.heartbeats_within(node.peer_timeout());
-    let members = node.raft.view.borrow().members.clone();
-    // A node that has just formed or joined the cluster accepts writes before a heartbeat reports its cluster id.
-    let is_new_member = |sender: &Sender| {
-        let mut addresses = members.iter().map(|member| &member.cluster_addr);
-        sender.cluster_id.is_empty() && addresses.any(|address| *address == sender.cluster_addr)
-    };
-    heartbeats
-        .into_iter()
-        .filter_map(|heartbeat| heartbeat.introduction.sender)
-        .filter(|sender| node.is_same_cluster(Some(sender)) || is_new_member(sender))
-        .map(|sender| sender.cluster_addr)
-        .collect()
-}
-
-/// Waits until all connected members have applied the index. Returns those that did not do so in time.
-async fn wait_applied_on_peers(node: &Arc<Node>, index: u64) -> Vec<String> {
-    let mut tasks = tokio::task::JoinSet::new();
-    for address in connected_members(node) {
-        let Some(mut client) = node.directory.client(&address) else {
-            continue;
-        };
-        let message = WaitAppliedRequest {
-            sender: Some(node.sender()),
-            index,
-            timeout_ms: u64::try_from(PEER_APPLY_TIMEOUT.as_millis()).unwrap_or(0),
-        };
-        let request = node.directory.request(message, PEER_APPLY_TIMEOUT);
-        tasks.spawn(async move {
-            let response = client.wait_applied(request).await;
-            let applied = response.map_or(0, |response| response.into_inner().applied);
-            (applied < index).then_some(address)
-        });
-    }
-    let mut missing: Vec<_> = tasks.join_all().await.into_iter().flatten().collect();
-    missing.sort();
-    missing
 }
 
 #[cfg(test)]

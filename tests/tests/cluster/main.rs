@@ -12,6 +12,7 @@ mod dropped_fields;
 mod faults;
 mod iceberg;
 mod incomplete;
+mod late_drops;
 mod losses;
 mod member_states;
 mod mirrors;

@@ -8,6 +8,7 @@ pub(crate) mod database;
 pub(crate) mod delete;
 pub(crate) mod field;
 pub(crate) mod index_cleanup;
+mod late_drops;
 pub(crate) mod measurement;
 pub(crate) mod migration;
 pub(crate) mod organization;

@@ -19,6 +19,13 @@ pub const FILES_WRITTEN: &str = "hyperbytedb_parquet_files_written_total";
 pub const FILE_BYTES_WRITTEN: &str = "hyperbytedb_parquet_bytes_written_total";
 pub const VERSIONS_BEYOND_CLOCK: &str = "hyperbytedb_versions_beyond_clock_total";
 
+pub const POINTS_NEWER_THAN_DROP: &str = "hyperbytedb_points_newer_than_drop_total";
+
+/// Counts points that a drop has removed although they were written after it was issued.
+pub(crate) fn record_points_newer_than_drop(points: u64) {
+    counter!(POINTS_NEWER_THAN_DROP).increment(points);
+}
+
 pub const FILES_QUARANTINED: &str = "hyperbytedb_files_put_aside_total";
 
 /// Counts a corrupt file that was quarantined.

@@ -28,7 +28,8 @@ pub struct MissingPoints {
     /// Lost points that may have reached no node that is left. They affect neither reads nor probes. On the node that
     /// had the file, each has its path.
     pub warnings: BTreeMap<LostPoints, Option<String>>,
-    /// By node and WAL id, the position up to which a peer has entries that their origin may never deliver.
+    /// By node and WAL id, the position up to which a peer has entries that their origin may never deliver. An
+    /// entry for this node's own WAL stands for values that a drop has removed by mistake.
     pub undelivered: BTreeMap<(u64, u64), u64>,
     /// Values below this version may have been deleted while the node was away, and have yet to be set aside.
     pub untrusted_below: Option<Version>,

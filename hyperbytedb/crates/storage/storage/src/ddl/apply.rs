@@ -16,6 +16,7 @@ use crate::catalog::migration::{ChangeAuthor, MigrationStep};
 use crate::catalog::pin::DatabasePin;
 use crate::clock::Version;
 use crate::ddl::delete::DeleteRequest;
+use crate::ddl::late_drops::claim_recreated_values;
 use crate::ddl::measurement::drop_measurement;
 use crate::ddl::{
     ChangeContext, backfill, continuous_query, database, delete, field, migration, organization,
@@ -190,7 +191,10 @@ pub enum RaftEntryContent {
 /// # Errors
 /// When this node cannot apply the change now. Nothing is recorded then, and the same entry must be tried again.
 pub(crate) fn apply(state: &EngineState, entry: &RaftEntry) -> Result<Option<ChangeRejection>> {
-    let rejection = apply_once(state, entry);
+    let rejection = apply_once(state, entry).and_then(|rejection| {
+        claim_recreated_values(state)?;
+        Ok(rejection)
+    });
     // Notify even after an error, since the change may already have been applied and recorded.
     state.applied.notify_waiters();
     rejection

@@ -5,6 +5,7 @@ use crate::catalog::database::{Database, Policy, PolicyChange};
 use crate::catalog::names::unused_name;
 use crate::catalog::record::User;
 use crate::clock::Version;
+use crate::ddl::late_drops::record_newer_values;
 use crate::ddl::{ChangeContext, discard_tables, mark_files_as_garbage, save_database};
 use crate::error::Result;
 use crate::state::EngineState;
@@ -61,7 +62,8 @@ pub(crate) fn drop_database(
     name: &str,
 ) -> Result<()> {
     let _positions = state.positions.lock();
-    let now_ns = state.assign_version(context.version).time_ns();
+    let version = state.assign_version(context.version);
+    let now_ns = version.time_ns();
     let target = state.schema.read().write_target(name, now_ns).cloned();
     let Ok(mut database) = target else {
         // Commit anyway, so that the schema index advances as it does on nodes that run older releases.
@@ -87,6 +89,7 @@ pub(crate) fn drop_database(
         schema.users = users.into_iter().map(|(user, _)| user).collect();
         schema.remove_tables(|table| table.database == database.stored_name())
     };
+    record_newer_values(state, &removed, |_| version);
     discard_tables(state, &removed);
     Ok(())
 }

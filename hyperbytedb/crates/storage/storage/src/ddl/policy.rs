@@ -3,6 +3,7 @@
 use crate::catalog::CatalogTransaction;
 use crate::catalog::database::{Policy, PolicyChange};
 use crate::catalog::record::TableName;
+use crate::ddl::late_drops::record_newer_values;
 use crate::ddl::{ChangeContext, discard_tables, mark_files_as_garbage, save_database};
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
@@ -103,6 +104,9 @@ pub(crate) fn drop_policy(
         schema.drop_tombstones(stored_name, Some(name));
         schema.remove_tables(is_in_policy)
     };
+    if let Some(version) = context.version {
+        record_newer_values(state, &removed, |_| version);
+    }
     discard_tables(state, &removed);
     Ok(())
 }

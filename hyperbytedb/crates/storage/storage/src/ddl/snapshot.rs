@@ -10,6 +10,7 @@ use crate::catalog::record::{TableName, Tombstone};
 use crate::catalog::snapshot::SchemaSnapshot;
 use crate::clock::Version;
 use crate::ddl::delete::watch_tables;
+use crate::ddl::late_drops::{claim_recreated_values, record_newer_values};
 use crate::ddl::migration::exempt_migrated_data;
 use crate::ddl::{discard_tables, mark_files_as_garbage};
 use crate::error::Result;
@@ -73,13 +74,14 @@ pub(crate) fn install(state: &EngineState, snapshot: &SchemaSnapshot) -> Result<
             .replace(snapshot.applied.clone(), snapshot.results.iter().cloned());
         plan.publish(state, snapshot)
     };
+    let claimed = claim_recreated_values(state);
     state.applied.notify_waiters();
     for (tombstone, tables) in pending_deletes {
         state
             .deletes
             .schedule_cleanup(tombstone, tables, state.config.delete_timeout)?;
     }
-    Ok(())
+    claimed
 }
 
 /// Returns true if this node may have points whose delete it has missed, and which the snapshot no longer mentions.
@@ -286,6 +288,14 @@ impl InstallPlan {
             pending_deletes.push((tombstone.clone(), watch_tables(tombstone, tables)));
         }
         drop(schema);
+
+        // The snapshot does not say when a policy was dropped, only that it was before these versions.
+        record_newer_values(state, &removed, |table| {
+            match state.policy_for(&table.stored_name) {
+                Some(successor) => successor.created,
+                None => snapshot.applied.version,
+            }
+        });
         discard_tables(state, &removed);
         pending_deletes
     }

@@ -53,6 +53,8 @@ pub(crate) struct ReplicationState {
     pub first_write: FirstWrite,
     /// By the current name of the table.
     pub arrivals: Mutex<HashMap<Arc<TableName>, Arrival>>,
+    /// By stored name, the newest version of each dropped table, while a new policy of that name may still claim it.
+    pub removed_versions: Mutex<HashMap<TableName, Version>>,
     pub runs_settled_ns: AtomicI64,
     /// As stored in the catalog. Held while it is raised.
     pub version_ceiling: Mutex<Version>,
@@ -79,6 +81,7 @@ impl ReplicationState {
             fence: RwLock::default(),
             first_write: FirstWrite::default(),
             arrivals: Mutex::default(),
+            removed_versions: Mutex::default(),
             runs_settled_ns: AtomicI64::new(0),
             version_ceiling: Mutex::default(),
         }

@@ -21,6 +21,7 @@ mod fields;
 mod file_corruption;
 mod formats;
 mod inspect;
+mod late_drops;
 mod listing;
 mod migration;
 mod missing_points;

@@ -254,6 +254,11 @@ const METRICS: &[Metric] = &[
         engine::VERSIONS_BEYOND_CLOCK,
         "Writes replicated from a peer whose clock is too far ahead of the cluster time.",
     ),
+    counter(
+        engine::POINTS_NEWER_THAN_DROP,
+        "Points that a drop of a database or policy removed on this node, although they were written after the drop \
+         was issued. A lower bound.",
+    ),
     counter(engine::FILES_WRITTEN, "Parquet files written."),
     counter(
         engine::FILE_BYTES_WRITTEN,
