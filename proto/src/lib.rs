@@ -11,6 +11,7 @@ pub mod limits;
 pub mod member;
 pub mod member_list;
 pub mod peer_auth;
+pub mod routes;
 
 pub use error::{ClusterError, ErrorCode};
 pub use ids::{ClusterId, DbId, NodeId, RaftId, WalId, WalPosition};

@@ -4,10 +4,13 @@
 //! this module instead of deciding for itself. The state follows from facts that the database stores, so it does not
 //! change while the replicator restarts.
 
+use serde::{Deserialize, Serialize};
+
 use crate::v1::{Fence, FenceKind, StateResponse};
 
 /// The relation of a node to its cluster.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
 pub enum MemberState {
     /// The node has not received the schema of a cluster.
     Unjoined,

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use proto::config::PeerAddress;
+use proto::routes::NodeList;
 use proto::v1::{HelloRequest, Introduction};
 use proto::{ClusterError, ErrorCode};
 
@@ -82,14 +83,11 @@ pub async fn introduce(node: &Node, address: &str) -> Result<Option<Introduction
 
 /// Reads a database's own entry in a response from `/cluster/nodes`.
 fn parse_reply(body: &str) -> Option<DatabaseReply> {
-    let body: serde_json::Value = serde_json::from_str(body).ok()?;
-    let nodes = body.get("nodes")?.as_array()?;
-    let self_entry = nodes
-        .iter()
-        .find(|node| node.get("self").and_then(serde_json::Value::as_bool) == Some(true))?;
+    let list: NodeList = serde_json::from_str(body).ok()?;
+    let own_entry = list.nodes.into_iter().find(|node| node.is_self)?;
     Some(DatabaseReply::Clustered {
-        replicator_addr: self_entry["replicator_addr"].as_str()?.to_string(),
-        is_empty: self_entry["empty"] == true,
+        replicator_addr: own_entry.replicator_addr,
+        is_empty: own_entry.is_empty == Some(true),
     })
 }
 
@@ -99,9 +97,11 @@ mod tests {
 
     #[test]
     fn reply_is_parsed_from_self_entry_and_an_earlier_release_is_not_known_to_be_empty() {
+        let rest = r#""node_id":1,"addr":"","state":"active","last_heartbeat":0,"raft":"none","db_id":"0""#;
         let parse = |member: &str| {
             parse_reply(&format!(
-                r#"{{"nodes":[{{"self":false,"replicator_addr":"b:2"}},{{"self":true,{member}"replicator_addr":"a:1"}}]}}"#
+                r#"{{"nodes":[{{"self":false,"replicator_addr":"b:2",{rest}}},
+                              {{"self":true,{member}"replicator_addr":"a:1",{rest}}}]}}"#
             ))
         };
         let reply = |is_empty| DatabaseReply::Clustered {

@@ -11,6 +11,7 @@ use hyper_util::server::conn::auto;
 use hyper_util::service::TowerToHyperService;
 use proto::config::DATABASE_SOCKET;
 use proto::frame::header;
+use proto::routes;
 use proto::v1::database_server::DatabaseServer;
 use replicator::config::Config;
 use replicator::sockets::{Listener, Sockets};
@@ -99,8 +100,22 @@ async fn handle_http(
 ) -> HttpResponse<Full<Bytes>> {
     let (head, body) = request.into_parts();
     if head.uri.path() == "/cluster/nodes" {
-        let body =
-            format!(r#"{{"nodes":[{{"self":true,"replicator_addr":"{replicator_addr}"}}]}}"#);
+        let own_entry = routes::Node {
+            node_id: 0,
+            addr: String::new(),
+            replicator_addr: replicator_addr.to_string(),
+            state: routes::NodeState::Active,
+            is_self: true,
+            last_heartbeat: 0,
+            raft: routes::RaftRole::None,
+            db_id: String::new(),
+            is_empty: None,
+        };
+        let list = routes::NodeList {
+            replicator: None,
+            nodes: vec![own_entry],
+        };
+        let body = serde_json::to_string(&list).unwrap();
         return HttpResponse::new(Full::new(body.into()));
     }
     if head.uri.path() == "/ping" {

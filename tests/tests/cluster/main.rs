@@ -31,6 +31,7 @@ mod rolling;
 mod schema_changes;
 mod secured_rolling;
 mod two_clusters;
+mod wrong_server;
 
 use std::net::TcpListener;
 use std::ops::Range;

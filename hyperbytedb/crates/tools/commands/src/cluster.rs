@@ -1,19 +1,24 @@
 //! `hyperbytedb cluster`: shows the state of the nodes and changes the membership.
 
+mod comparison;
 mod removal;
+mod response;
+mod status;
 
-use std::fmt::Write;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use clap::{Args, Subcommand};
 use client::connection::{Connection, ConnectionError, is_access_denied};
-use client::output::{format_table, format_value, print, redraw};
+use client::output::{print, redraw};
 use hyper::Method;
+use proto::routes::{AcceptedLosses, AddedNode, Drain, Leader, Metrics, Replicas};
 use serde_json::{Value, json};
 
-/// Longer than the timeouts of requests between nodes.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+use self::comparison::Comparison;
+use self::response::{REQUEST_TIMEOUT, Response, get, post};
+use self::status::format_status;
+
 /// The timeout for a comparison. It is long because the nodes may have to read all their files.
 const COMPARE_TIMEOUT: Duration = Duration::from_secs(600);
 /// The timeout for accepting a loss, before which each node may have to fetch a whole table.
@@ -117,17 +122,8 @@ fn check_access(connection: &Connection) -> Result<(), ConnectionError> {
 }
 
 fn execute(command: &ClusterCommand) -> Result<String, ConnectionError> {
-    check_access(&command.connection)?;
-
-    let get = |path| {
-        command
-            .connection
-            .request_json(Method::GET, path, None, REQUEST_TIMEOUT)
-    };
-    let post = |path, body| {
-        let connection = &command.connection;
-        connection.request_json(Method::POST, path, Some(&body), REQUEST_TIMEOUT)
-    };
+    let connection = &command.connection;
+    check_access(connection)?;
 
     let (response, text) = match &command.subcommand {
         ClusterSubcommand::Status {
@@ -135,54 +131,21 @@ fn execute(command: &ClusterCommand) -> Result<String, ConnectionError> {
             wait_equal,
             ..
         } => {
-            let comparison = if *digests || wait_equal.is_some() {
-                Some(compare(&command.connection, wait_equal.unwrap_or(0))?)
+            if *digests || wait_equal.is_some() {
+                status_with_comparison(connection, *wait_equal)?
             } else {
-                None
-            };
-            // Request the status after the comparison, which can take minutes.
-            let mut response = json!({
-                "leader": get("/cluster/leader").unwrap_or(Value::Null),
-                "metrics": get("/cluster/metrics")?,
-            });
-
-            let mut text = format_status(&response);
-            if let Some(comparison) = comparison {
-                text.push_str(&format_differences(&comparison));
-                if wait_equal.is_some() && !all_equal(&comparison) {
-                    return Err(ConnectionError::DataMismatch(text));
-                }
-                if !all_compared(&comparison) {
-                    return Err(ConnectionError::NotCompared(text));
-                }
-                response["replicas"] = comparison;
+                status(connection)?
             }
-            (response, text)
         }
-        ClusterSubcommand::Drain => {
-            let response = post("/internal/drain", Value::Null)?;
-            let text = format!(
-                "draining; {} entries are still being sent\n",
-                response["remaining"]
-            );
-            (response, text)
-        }
-        ClusterSubcommand::AddNode { node_id, addr } => {
-            let body = json!({ "node_id": node_id, "addr": addr });
-            let response = post("/cluster/membership/add-node", body)?;
-            let outcome = match response["heard"].as_bool() {
-                Some(false) => "was added, but does not respond: start it, or check the address",
-                _ => "was added",
-            };
-            (response, format!("node {node_id} at {addr} {outcome}\n"))
-        }
+        ClusterSubcommand::Drain => drain(connection)?,
+        ClusterSubcommand::AddNode { node_id, addr } => add_node(connection, *node_id, addr)?,
         ClusterSubcommand::RemoveNode { node_id, addr } => {
-            removal::remove_node(&command.connection, *node_id, addr.as_deref())?
+            removal::remove_node(connection, *node_id, addr.as_deref())?
         }
         ClusterSubcommand::AcceptLoss {
             database,
             measurement,
-        } => accept_loss(&command.connection, database, measurement)?,
+        } => accept_loss(connection, database, measurement)?,
     };
 
     Ok(if command.json {
@@ -192,22 +155,48 @@ fn execute(command: &ClusterCommand) -> Result<String, ConnectionError> {
     })
 }
 
+fn drain(connection: &Connection) -> Result<(Value, String), ConnectionError> {
+    let response = post::<Drain>(connection, "/internal/drain", &Value::Null, REQUEST_TIMEOUT)?;
+    let text = format!(
+        "draining; {} entries are still being sent\n",
+        response.body.remaining
+    );
+    Ok((response.json, text))
+}
+
+fn add_node(
+    connection: &Connection,
+    node_id: u32,
+    addr: &str,
+) -> Result<(Value, String), ConnectionError> {
+    let body = json!({ "node_id": node_id, "addr": addr });
+    let path = "/cluster/membership/add-node";
+    let response = post::<AddedNode>(connection, path, &body, REQUEST_TIMEOUT)?;
+
+    let outcome = if response.body.is_heard {
+        "was added"
+    } else {
+        "was added, but does not respond: start it, or check the address"
+    };
+    Ok((
+        response.json,
+        format!("node {node_id} at {addr} {outcome}\n"),
+    ))
+}
+
 fn accept_loss(
     connection: &Connection,
     database: &str,
     measurement: &str,
 ) -> Result<(Value, String), ConnectionError> {
     let body = json!({ "db": database, "measurement": measurement });
-    let response = connection.request_json(
-        Method::POST,
-        "/cluster/accept-loss",
-        Some(&body),
-        ACCEPT_TIMEOUT,
-    )?;
-    let losses = response["accepted"].as_array().into_iter().flatten();
-    let mut text: String = losses
-        .map(|loss| format!("accepted: {}\n", format_value(loss)))
-        .collect();
+    let response =
+        post::<AcceptedLosses>(connection, "/cluster/accept-loss", &body, ACCEPT_TIMEOUT)?;
+
+    let mut text = String::new();
+    for loss in &response.body.accepted {
+        text.push_str(&format!("accepted: {loss}\n"));
+    }
     if text.is_empty() {
         text.push_str("no node has a loss or a warning for this measurement\n");
     } else {
@@ -215,29 +204,67 @@ fn accept_loss(
             "no point was deleted; exports and S3 mirrors now follow the nodes for these times\n",
         );
     }
+    Ok((response.json, text))
+}
+
+fn status(connection: &Connection) -> Result<(Value, String), ConnectionError> {
+    // A node without its replicator cannot name the leader, but its metrics say why.
+    let leader = get::<Leader>(connection, "/cluster/leader", REQUEST_TIMEOUT).ok();
+    let metrics = get::<Metrics>(connection, "/cluster/metrics", REQUEST_TIMEOUT)?;
+
+    let text = format_status(&metrics.body, leader.as_ref().map(|leader| &leader.body));
+    let response = json!({
+        "leader": leader.map(|leader| leader.json),
+        "metrics": metrics.json,
+    });
     Ok((response, text))
+}
+
+fn status_with_comparison(
+    connection: &Connection,
+    wait_equal: Option<u64>,
+) -> Result<(Value, String), ConnectionError> {
+    let compared = compare(connection, wait_equal.unwrap_or(0))?;
+    let comparison = compared.body;
+    // Request the status after the comparison, which can take minutes.
+    let (mut response, mut text) = status(connection)?;
+    text.push_str(&comparison.to_text());
+
+    if wait_equal.is_some() && !comparison.is_settled() {
+        return Err(ConnectionError::DataMismatch(text));
+    }
+    if !comparison.is_complete() {
+        return Err(ConnectionError::NotCompared(text));
+    }
+
+    response["replicas"] = compared.json;
+    if let Some(replicas) = response["replicas"].as_object_mut() {
+        replicas.insert("syncing".into(), comparison.syncing.into());
+        replicas.insert("not_members".into(), comparison.not_members.into());
+    }
+    Ok((response, text))
+}
+
+/// The moment at which the command began, as the node's responses describe it. Later writes need not have arrived, or
+/// a cluster under load would never be equal.
+#[derive(Default)]
+struct Beginning {
+    as_of: Option<String>,
 }
 
 /// Compares the writes that all nodes had at the start. While they differ, repeats the comparison for up to `wait_secs`
 /// seconds.
-fn compare(connection: &Connection, wait_secs: u64) -> Result<Value, ConnectionError> {
+fn compare(
+    connection: &Connection,
+    wait_secs: u64,
+) -> Result<Response<Comparison>, ConnectionError> {
     let deadline = Instant::now() + Duration::from_secs(wait_secs);
-    let mut as_of = "0".to_string();
+    let mut beginning = Beginning::default();
     loop {
-        let path = format!("/cluster/replicas?flush=true&as_of={as_of}");
-        let comparison = connection.request_json(Method::GET, &path, None, COMPARE_TIMEOUT);
-        let comparison = comparison.and_then(|mut comparison| {
-            as_of = comparison["as_of"].as_str().unwrap_or("0").to_string();
-            // A node that is not a member may lack data, even if its last comparison found no difference.
-            let metrics =
-                connection.request_json(Method::GET, "/cluster/metrics", None, REQUEST_TIMEOUT)?;
-            comparison["syncing"] = syncing_nodes(&metrics).into();
-            comparison["not_members"] = nodes_outside(&metrics).into();
-            Ok(comparison)
-        });
+        let outcome = compare_once(connection, &mut beginning);
         let is_timed_out = Instant::now() >= deadline;
-        match comparison {
-            Ok(comparison) if is_timed_out || all_equal(&comparison) => return Ok(comparison),
+        match outcome {
+            Ok(compared) if is_timed_out || compared.body.is_settled() => return Ok(compared),
             Err(error) if is_timed_out => return Err(error),
             // The node may not have been listening when access was first checked.
             Err(_) => check_access(connection)?,
@@ -247,261 +274,18 @@ fn compare(connection: &Connection, wait_secs: u64) -> Result<Value, ConnectionE
     }
 }
 
-fn peers(comparison: &Value) -> impl Iterator<Item = &Value> {
-    comparison["peers"].as_array().into_iter().flatten()
-}
+fn compare_once(
+    connection: &Connection,
+    beginning: &mut Beginning,
+) -> Result<Response<Comparison>, ConnectionError> {
+    let as_of = beginning.as_of.as_deref().unwrap_or("0");
+    let path = format!("/cluster/replicas?flush=true&as_of={as_of}");
+    let replicas = get::<Replicas>(connection, &path, COMPARE_TIMEOUT)?;
+    beginning.as_of.clone_from(&replicas.body.as_of);
 
-/// What the node that made a comparison, or one of the peers in it, knows that it lacks.
-fn missing_points(node: &Value) -> Option<&str> {
-    node["missing"].as_str().filter(|text| !text.is_empty())
-}
-
-/// Why writes do not flow between a peer in a comparison and the other nodes.
-fn delivery_error(peer: &Value) -> Option<&str> {
-    peer["delivery_error"]
-        .as_str()
-        .filter(|text| !text.is_empty())
-}
-
-/// Returns true if all data was compared and is the same, and new writes can be delivered. Anti-entropy alone can make
-/// the data equal.
-fn all_equal(comparison: &Value) -> bool {
-    let lists_none = |key: &str| comparison[key].as_array().is_none_or(Vec::is_empty);
-    lists_none("syncing")
-        && lists_none("not_members")
-        && missing_points(comparison).is_none()
-        && peers(comparison).all(|peer| delivery_error(peer).is_none())
-        && peers(comparison).all(|peer| peer["state"] == "equal" && peer["busy_hours"] == 0)
-}
-
-/// Returns true if every peer was compared without an error.
-fn all_compared(comparison: &Value) -> bool {
-    peers(comparison).all(|peer| peer["error"].as_str().unwrap_or_default().is_empty())
-}
-
-/// The state and address of every node. `local_state` names the member of `metrics` that has this node's state.
-fn node_states<'a>(
-    metrics: &'a Value,
-    local_state: &str,
-) -> impl Iterator<Item = (&'a Value, &'a Value)> + use<'a> {
-    let local = (&metrics[local_state], &metrics["node_addr"]);
-    let peers = metrics["peers"].as_array().into_iter().flatten();
-    peers
-        .map(|peer| (&peer["state"], &peer["addr"]))
-        .chain([local])
-}
-
-/// The nodes that are still copying data from others and do not serve queries yet.
-fn syncing_nodes(metrics: &Value) -> Vec<String> {
-    let nodes = node_states(metrics, "state");
-    let syncing = nodes.filter(|(state, _)| *state == "syncing");
-    syncing.map(|(_, addr)| format_value(addr)).collect()
-}
-
-/// Describes the nodes that are outside the cluster, or on their way out.
-fn nodes_outside(metrics: &Value) -> Vec<String> {
-    let nodes = node_states(metrics, "member_state");
-    let states = [
-        "unjoined", "joining", "moved", "leaving", "excluded", "removed",
-    ];
-    let outside = nodes.filter(|(state, _)| states.iter().any(|name| *state == name));
-    outside
-        .map(|(state, addr)| format!("{}: {}", format_value(addr), format_value(state)))
-        .collect()
-}
-
-/// Formats `/cluster/replicas` as text.
-fn format_differences(comparison: &Value) -> String {
-    let mut text = String::new();
-    for addr in comparison["syncing"].as_array().into_iter().flatten() {
-        // Writing to a string cannot fail.
-        let _written = writeln!(
-            text,
-            "{}: initial sync in progress, or fetching a lost file",
-            format_value(addr)
-        );
-    }
-    for node in comparison["not_members"].as_array().into_iter().flatten() {
-        let _written = writeln!(text, "{}, so not a member", format_value(node));
-    }
-    if let Some(missing) = missing_points(comparison) {
-        let _written = writeln!(text, "this node is incomplete: {missing}");
-    }
-
-    for peer in peers(comparison) {
-        let addr = format_value(&peer["addr"]);
-        let state = format_value(&peer["state"]);
-        // Writing to a string cannot fail.
-        let _written = match (peer["error"].as_str(), peer["busy_hours"].as_u64()) {
-            (Some(error), _) if !error.is_empty() => {
-                writeln!(text, "{addr}: not compared: {error}")
-            }
-            (_, Some(busy_hours @ 1..)) => writeln!(
-                text,
-                "{addr}: {state}, excluding {busy_hours} hours with ongoing writes"
-            ),
-            _ => writeln!(text, "{addr}: {state}"),
-        };
-
-        if let Some(error) = delivery_error(peer) {
-            let _written = writeln!(text, "  {error}");
-        }
-        if let Some(missing) = missing_points(peer) {
-            let _written = writeln!(text, "  it reports: {missing}");
-        }
-        for day in peer["differing"].as_array().into_iter().flatten() {
-            let _written = writeln!(
-                text,
-                "  {} of {}.{}.{}: {} values on this node, {} on the peer",
-                format_value(&day["day"]),
-                format_value(&day["database"]),
-                format_value(&day["policy"]),
-                format_value(&day["measurement"]),
-                day["values_here"],
-                day["values_there"]
-            );
-        }
-    }
-    text
-}
-
-/// A process that has not responded yet has no known version, and early releases report none.
-fn format_version(version: &Value) -> String {
-    let version = version.as_str().filter(|version| !version.is_empty());
-    version.unwrap_or("unknown").to_string()
-}
-
-/// The id of a peer that has not responded since this node started is reported as 0.
-fn format_node_id(id: &Value) -> String {
-    match id.as_u64() {
-        Some(0) => "unknown".to_string(),
-        _ => format_value(id),
-    }
-}
-
-/// The node's warnings, and why replication to a peer fails unless one of them says so.
-fn problems(metrics: &Value) -> Vec<String> {
-    let warnings = metrics["degraded"].as_array().into_iter().flatten();
-    let mut problems: Vec<String> = warnings.map(format_value).collect();
-    for peer in peers(metrics) {
-        let addr = format_value(&peer["addr"]);
-        let error = peer["error"].as_str().unwrap_or_default();
-        let error = error.trim_start_matches(&format!("{addr}: "));
-        if !error.is_empty() && !problems.contains(&format!("{addr}: {error}")) {
-            problems.push(format!("cannot replicate to {addr}: {error}"));
-        }
-    }
-    problems
-}
-
-/// Formats `/cluster/leader` and `/cluster/metrics` as text.
-fn format_status(status: &Value) -> String {
-    let leader = &status["leader"];
-    let metrics = &status["metrics"];
-    let mut rows = vec![
-        [
-            "node",
-            "address",
-            "state",
-            "behind",
-            "seconds",
-            "hinted",
-            "clock, ms",
-            "database",
-            "replicator",
-        ]
-        .map(str::to_string)
-        .to_vec(),
-        vec![
-            format_value(&metrics["node_id"]),
-            format_value(&metrics["node_addr"]),
-            format!("{} (local)", format_value(&metrics["state"])),
-            "-".to_string(),
-            "-".to_string(),
-            "-".to_string(),
-            format_value(&metrics["clock_offset_ms"]),
-            format_version(&metrics["database_version"]),
-            format_version(&metrics["replicator_version"]),
-        ],
-    ];
-
-    for peer in metrics["peers"].as_array().into_iter().flatten() {
-        rows.push(vec![
-            format_node_id(&peer["node_id"]),
-            format_value(&peer["addr"]),
-            format_value(&peer["state"]),
-            format_value(&peer["lag_entries"]),
-            format!("{:.1}", peer["lag_seconds"].as_f64().unwrap_or(0.0)),
-            format_value(&peer["hint_bytes"]),
-            format_value(&peer["clock_offset_ms"]),
-            format_version(&peer["database_version"]),
-            format_version(&peer["replicator_version"]),
-        ]);
-    }
-
-    let mut text = format_table(&rows);
-    let leader_line = match leader["leader_addr"].as_str() {
-        Some(leader) => format!("{leader} is the leader\n"),
-        None => "no leader: schema changes are unavailable\n".to_string(),
-    };
-    text.push_str(&leader_line);
-    for problem in problems(metrics) {
-        let _written = writeln!(text, "! {problem}");
-    }
-    text
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn nodes_are_equal_only_after_complete_comparison() {
-        let peer = |state: &str, busy_hours: u64, error: &str| {
-            json!({ "peers": [{ "addr": "b:1", "state": state, "busy_hours": busy_hours, "error": error,
-                "differing": [{ "day": "2026-01-02", "database": "d", "policy": "p",
-                    "measurement": "m", "values_here": 1, "values_there": 2 }] }] })
-        };
-        assert!(all_equal(&peer("equal", 0, "")));
-        assert!(!all_equal(&peer("equal", 1, "")));
-        assert!(!all_equal(&peer("unknown", 0, "unreachable")));
-        assert!(!all_compared(&peer("unknown", 0, "unreachable")));
-        let mut initial_sync = peer("equal", 0, "");
-        initial_sync["syncing"] =
-            syncing_nodes(&json!({ "state": "syncing", "node_addr": "a:1" })).into();
-        assert!(!all_equal(&initial_sync));
-        assert!(format_differences(&initial_sync).starts_with("a:1: initial sync"));
-        let mut removed = peer("equal", 0, "");
-        removed["not_members"] =
-            nodes_outside(&json!({ "member_state": "removed", "node_addr": "a:1" })).into();
-        assert!(!all_equal(&removed));
-        let text = format_differences(&peer("differs", 2, ""));
-        assert_eq!(
-            text,
-            "b:1: differs, excluding 2 hours with ongoing writes\n  \
-             2026-01-02 of d.p.m: 1 values on this node, 2 on the peer\n"
-        );
-    }
-
-    #[test]
-    fn status_output_includes_nodes_leader_and_warnings() {
-        let status = json!({
-            "leader": { "leader_addr": "a:1" },
-            "metrics": {
-                "node_id": 1, "node_addr": "a:1", "state": "active", "clock_offset_ms": 0,
-                "database_version": "0.2.0", "replicator_version": "0.1.0",
-                "peers": [{ "node_id": 2, "addr": "b:1", "state": "disconnected", "lag_entries": 7,
-                    "lag_seconds": 1.26, "hint_bytes": 99, "clock_offset_ms": 3, "error": "b:1: refused" }],
-                "degraded": ["clock: wrong"],
-            },
-        });
-        assert_eq!(
-            format_status(&status),
-            "node  address  state           behind  seconds  hinted  clock, ms  database  replicator\n\
-             1     a:1      active (local)  -       -        -       0          0.2.0     0.1.0\n\
-             2     b:1      disconnected    7       1.3      99      3          unknown   unknown\n\
-             a:1 is the leader\n! clock: wrong\n! cannot replicate to b:1: refused\n"
-        );
-        assert!(format_status(&json!({})).contains("no leader"));
-    }
+    let metrics = get::<Metrics>(connection, "/cluster/metrics", REQUEST_TIMEOUT)?;
+    Ok(Response {
+        body: Comparison::new(replicas.body, &metrics.body),
+        json: replicas.json,
+    })
 }

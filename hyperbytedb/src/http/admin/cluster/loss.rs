@@ -1,8 +1,8 @@
 //! `/cluster/accept-loss`.
 
+use proto::routes::AcceptedLosses;
 use proto::v1::MeasurementName;
 use replication::Cluster;
-use serde_json::{Value, json};
 
 use super::membership::parse_json_body;
 use crate::http::admin::backup::check_exists;
@@ -13,7 +13,7 @@ use crate::http::common::request::HttpRequest;
 pub(super) async fn accept(
     cluster: &Cluster,
     request: &mut HttpRequest,
-) -> Result<Value, HttpError> {
+) -> Result<AcceptedLosses, HttpError> {
     let body = parse_json_body(request).await?;
     let text = |name: &str| match body[name].as_str() {
         Some(text) => Ok(text.to_string()),
@@ -41,5 +41,5 @@ pub(super) async fn accept(
             name.measurement
         )));
     }
-    Ok(json!({ "accepted": accepted }))
+    Ok(AcceptedLosses { accepted })
 }

@@ -2,11 +2,13 @@
 
 use std::time::Duration;
 
+use proto::routes::{AddedNode, Removal, RemovedNode};
 use proto::v1::change_members_request::Change;
 use proto::v1::{ChangeMembersRequest, ChangeMembersResponse, ListedMember};
 use replication::{Cluster, ReplicationError};
-use serde_json::{Value, json};
+use serde_json::Value;
 
+use super::non_empty;
 use crate::http::common::error::HttpError;
 use crate::http::common::request::HttpRequest;
 
@@ -44,7 +46,10 @@ async fn change_members(
         .into_inner())
 }
 
-pub async fn add_node(cluster: &Cluster, request: &mut HttpRequest) -> Result<Value, HttpError> {
+pub async fn add_node(
+    cluster: &Cluster,
+    request: &mut HttpRequest,
+) -> Result<AddedNode, HttpError> {
     let body = parse_json_body(request).await?;
     let node_id = parse_node_id(&body)?;
     let addr = body["addr"].as_str().unwrap_or_default().to_string();
@@ -60,19 +65,22 @@ pub async fn add_node(cluster: &Cluster, request: &mut HttpRequest) -> Result<Va
         ..ChangeMembersRequest::default()
     };
     let response = change_members(cluster, request).await?;
-    Ok(json!({
-        "node_id": node_id,
-        "addr": addr,
-        "added_as_learner": !response.was_member,
-        "promoted_to_voter": response.remaining_voters.contains(&node_id),
-        "leader_id": response.leader_node_id,
-        "heard": response.is_heard,
-    }))
+    Ok(AddedNode {
+        node_id,
+        addr,
+        added_as_learner: !response.was_member,
+        promoted_to_voter: response.remaining_voters.contains(&node_id),
+        leader_id: response.leader_node_id,
+        is_heard: response.is_heard,
+    })
 }
 
 /// Responds when the node has been removed. With `"progress": true`, responds at once with what the removal is waiting
 /// for, and the client repeats the request.
-pub async fn remove_node(cluster: &Cluster, request: &mut HttpRequest) -> Result<Value, HttpError> {
+pub async fn remove_node(
+    cluster: &Cluster,
+    request: &mut HttpRequest,
+) -> Result<Removal, HttpError> {
     let body = parse_json_body(request).await?;
     let node_id = parse_node_id(&body)?;
     let wants_progress = parse_flag(&body, "progress")?;
@@ -84,17 +92,20 @@ pub async fn remove_node(cluster: &Cluster, request: &mut HttpRequest) -> Result
     let was_member = response.was_member;
     while !response.progress.is_empty() {
         if wants_progress {
-            return Ok(json!({ "node_id": node_id, "progress": response.progress }));
+            return Ok(Removal::InProgress {
+                node_id,
+                progress: response.progress,
+            });
         }
         tokio::time::sleep(STEP_INTERVAL).await;
         response = change_members(cluster, request.clone()).await?;
     }
-    Ok(json!({
-        "node_id": node_id,
-        "removed_from_voters": was_member,
-        "leader_id": response.leader_node_id,
-        "remaining_voters": response.remaining_voters,
-        "warning": (!response.warning.is_empty()).then_some(response.warning),
-        "member_addr": (!response.member_addr.is_empty()).then_some(response.member_addr),
+    Ok(Removal::Finished(RemovedNode {
+        node_id,
+        removed_from_voters: was_member,
+        leader_id: response.leader_node_id,
+        remaining_voters: response.remaining_voters,
+        warning: non_empty(response.warning),
+        member_addr: non_empty(response.member_addr),
     }))
 }

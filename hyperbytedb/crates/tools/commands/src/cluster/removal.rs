@@ -4,10 +4,10 @@ use std::io::Write;
 use std::time::Duration;
 
 use client::connection::{Connection, ConnectionError};
-use hyper::Method;
+use proto::routes::Removal;
 use serde_json::{Value, json};
 
-use super::REQUEST_TIMEOUT;
+use super::response::{REQUEST_TIMEOUT, post};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
@@ -21,15 +21,16 @@ pub fn remove_node(
     let body = json!({ "node_id": node_id, "addr": addr, "progress": true });
     let path = "/cluster/membership/remove-node";
     let mut shown = String::new();
-    let mut response = loop {
-        let response = connection.request_json(Method::POST, path, Some(&body), REQUEST_TIMEOUT)?;
-        let Some(progress) = response["progress"].as_str() else {
-            break response;
+    let (mut response, removed) = loop {
+        let response = post::<Removal>(connection, path, &body, REQUEST_TIMEOUT)?;
+        let progress = match response.body {
+            Removal::InProgress { progress, .. } => progress,
+            Removal::Finished(removed) => break (response.json, removed),
         };
         if shown != progress {
             // Progress is not worth failing for.
             let _written = writeln!(std::io::stderr(), "{progress}");
-            shown = progress.to_string();
+            shown = progress;
         }
         std::thread::sleep(POLL_INTERVAL);
     };
@@ -37,13 +38,13 @@ pub fn remove_node(
         // The last request no longer finds the node among the voters.
         response["removed_from_voters"] = true.into();
     }
-    let outcome = match response["member_addr"].as_str() {
+    let outcome = match removed.member_addr {
         Some(addr) => {
             format!("only an unused address was removed: node {node_id} is a member at {addr}")
         }
         None => format!("node {node_id} was removed"),
     };
-    let text = match response["warning"].as_str() {
+    let text = match removed.warning {
         Some(warning) => format!("{outcome}\n! {warning}\n"),
         None => format!("{outcome}\n"),
     };
