@@ -9,7 +9,9 @@ mod membership;
 mod states;
 mod status;
 
-pub use comparison::{ComparisonState, DifferingDay, LastSession, PeerComparison, Replicas};
+pub use comparison::{
+    ComparisonState, DifferingDay, LastSession, PeerComparison, RaftCheck, Replicas,
+};
 pub use membership::{AcceptedLosses, AddedNode, Drain, Removal, RemovedNode};
 pub use states::{NodeState, RaftRole, ReplicatorState, ReportedMemberState};
 pub use status::{Leader, Metrics, Node, NodeList, PeerMetrics};

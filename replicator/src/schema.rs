@@ -3,4 +3,5 @@
 pub mod no_leader;
 pub mod propose;
 pub mod read_index;
+pub mod voters;
 mod wait_for_peers;

@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use proto::v1::{ElectionState, NodeState, PeerStatus, RaftRole, StatusResponse};
+use proto::v1::{ElectionState, NodeState, PeerStatus, StatusResponse};
 
 use crate::heartbeat::introduction::local_introduction;
 use crate::node::Node;
@@ -97,7 +97,7 @@ pub fn local_status(node: &Node) -> PeerStatus {
         replicator_addr: introduction.replicator_addr,
         state: node.node_state().into(),
         clock_offset_ms: node.directory.cluster_offset_ms(),
-        raft: raft_role(&view.members, node.address()).into(),
+        raft: view.role(node.address(), Some(view.raft_id)).into(),
         db_id: introduction.sender.map_or(0, |sender| sender.db_id),
         last_heartbeat_ms: node.clock.now_ms(),
         raft_id: view.raft_id,
@@ -105,14 +105,6 @@ pub fn local_status(node: &Node) -> PeerStatus {
         replicator_release: introduction.replicator_release,
         database_release: introduction.database_release,
         ..PeerStatus::default()
-    }
-}
-
-fn raft_role(members: &[proto::v1::Member], address: &str) -> RaftRole {
-    match members.iter().find(|member| member.cluster_addr == address) {
-        None => RaftRole::None,
-        Some(member) if member.voter => RaftRole::Voter,
-        Some(_) => RaftRole::Learner,
     }
 }
 
@@ -132,6 +124,7 @@ pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
             .map(|heartbeat| heartbeat.introduction.clone());
         let introduction = introduction.unwrap_or_default();
         let sender = introduction.sender.clone().unwrap_or_default();
+        let raft_id = introduction.sender.as_ref().map(|sender| sender.raft_id);
 
         let outage_reason = node.directory.outage_reason(&address, peer_timeout);
         let is_alive = heartbeat.as_ref().is_some_and(|heartbeat| {
@@ -198,7 +191,7 @@ pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
             hint_bytes,
             hint_age_seconds: if hinted_count == 0 { 0.0 } else { lag_seconds },
             clock_offset_ms: node.directory.offset_ms(&address).unwrap_or(0),
-            raft: raft_role(&view.members, &address).into(),
+            raft: view.role(&address, raft_id).into(),
             db_id: sender.db_id,
             last_heartbeat_ms: heartbeat.map_or(0, |heartbeat| heartbeat.wall_ms),
             answered: cursor.confirmed,

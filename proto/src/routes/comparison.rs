@@ -16,6 +16,18 @@ pub struct Replicas {
     #[serde(default)]
     pub missing: String,
     pub peers: Vec<PeerComparison>,
+    /// `None` without `flush=true`, and if one of the node's programs is of an earlier release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub raft: Option<RaftCheck>,
+}
+
+/// Whether there is a leader, and every node votes under its current Raft id and has applied the Raft log.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RaftCheck {
+    /// The index that the nodes had to have applied; 0 if no leader has named one.
+    pub committed_index: u64,
+    /// Empty if all of that holds.
+    pub problems: Vec<String>,
 }
 
 /// The comparison with one peer.

@@ -1,5 +1,7 @@
 //! Compares the data of this node with that of each peer, for `/cluster/replicas`.
 
+use std::sync::Arc;
+
 use proto::config::PeerAddress;
 use proto::v1::{
     Cells, CompareRequest, CompareResponse, Comparison, DifferingDay, DigestScope, Introduction,
@@ -12,6 +14,8 @@ use super::replica::Replica;
 use crate::heartbeat::introduction::local_introduction;
 use crate::node::Node;
 use crate::peer::client::PeerClient;
+use crate::schema::read_index::read_index;
+use crate::schema::voters::check_voters;
 
 /// Hours per day.
 const HOURS_PER_DAY: u32 = 24;
@@ -19,7 +23,7 @@ const HOURS_PER_DAY: u32 = 24;
 const MAX_DAYS: usize = 1000;
 
 /// Compares this node's data with that of all peers. Changes nothing.
-pub async fn compare(node: &Node, request: &CompareRequest) -> CompareResponse {
+pub async fn compare(node: &Arc<Node>, request: &CompareRequest) -> CompareResponse {
     let mut peers = Vec::new();
     let mut schema_index = 0;
     let mut request = request.clone();
@@ -27,6 +31,11 @@ pub async fn compare(node: &Node, request: &CompareRequest) -> CompareResponse {
     if request.flush && request.below == 0 {
         (request.below, is_moment_final) = newest_version(node).await;
     }
+    if request.flush && request.committed_index == 0 {
+        // The check of the voters reports a missing leader.
+        request.committed_index = read_index(node).await.unwrap_or(0);
+    }
+
     for peer in node.directory.peers() {
         let heartbeat = node.directory.last_heartbeat(&peer.address);
         let sender = heartbeat.and_then(|heartbeat| heartbeat.introduction.sender);
@@ -47,9 +56,17 @@ pub async fn compare(node: &Node, request: &CompareRequest) -> CompareResponse {
         comparison.cluster_addr = peer.address;
         peers.push(comparison);
     }
+
+    // This comes last, since the comparison can take minutes.
+    let raft = if request.flush {
+        Some(check_voters(node, request.committed_index).await)
+    } else {
+        None
+    };
     CompareResponse {
         schema_index,
         peers,
+        raft,
         below: if is_moment_final { request.below } else { 0 },
     }
 }

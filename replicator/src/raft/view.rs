@@ -1,6 +1,6 @@
 //! The state of Raft as plain values.
 
-use proto::v1::{Member, RaftPhase};
+use proto::v1::{Member, RaftPhase, RaftRole};
 
 /// A copy of the Raft state, for tasks outside Raft.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,6 +25,22 @@ pub struct RaftView {
     pub applied_index: u64,
     pub last_log_index: u64,
     pub members: Vec<Member>,
+}
+
+impl RaftView {
+    /// The role of the node at an address. A node that has lost its Raft log has a new id, under which it has no role
+    /// yet. `raft_id` is `None` for a node that has not been heard from.
+    #[must_use]
+    pub fn role(&self, address: &str, raft_id: Option<u64>) -> RaftRole {
+        let member = self.members.iter().find(|member| {
+            member.cluster_addr == address && raft_id.is_none_or(|id| id == member.raft_id)
+        });
+        match member {
+            None => RaftRole::None,
+            Some(member) if member.voter => RaftRole::Voter,
+            Some(_) => RaftRole::Learner,
+        }
+    }
 }
 
 impl Default for RaftView {

@@ -580,7 +580,9 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         `flush=true` compares all writes up to now, also those that have not been flushed yet. To compare up to the \
         same moment again, pass the `as_of` of the response. `missing` says \
         [what a node lacks](clustering.md#what-a-node-lacks); a peer that is otherwise equal is then `incomplete`. \
-        `delivery_error` says why new writes would not reach a peer, or not leave it.",
+        `delivery_error` says why new writes would not reach a peer, or not leave it. With `flush=true`, \
+        `raft.problems` is empty if there is a leader, and every node votes and has applied the Raft log up to \
+        `raft.committed_index`, which you can pass again as `committed_index`.",
         ..Route::for_admins(
             "/cluster/replicas",
             "GET",

@@ -12,10 +12,10 @@ use clap::{Args, Subcommand};
 use client::connection::{Connection, ConnectionError, is_access_denied};
 use client::output::{print, redraw};
 use hyper::Method;
-use proto::routes::{AcceptedLosses, AddedNode, Drain, Leader, Metrics, Replicas};
+use proto::routes::{AcceptedLosses, AddedNode, Drain, Leader, Metrics, NodeList, Replicas};
 use serde_json::{Value, json};
 
-use self::comparison::Comparison;
+use self::comparison::{Comparison, raft_problems_of_earlier_release};
 use self::response::{REQUEST_TIMEOUT, Response, get, post};
 use self::status::format_status;
 
@@ -45,7 +45,8 @@ enum ClusterSubcommand {
         /// Also compare the data of all nodes, and list the days that differ
         #[arg(long)]
         digests: bool,
-        /// Wait until all nodes are members, have every write made so far and can get new ones; fail after SECS seconds
+        /// Wait until there is a leader, and all nodes vote, have every write and change made so far and can get new ones;
+        /// fail after SECS seconds
         #[arg(long, value_name = "SECS")]
         wait_equal: Option<u64>,
         /// Repeat every SECS seconds until interrupted
@@ -245,11 +246,13 @@ fn status_with_comparison(
     Ok((response, text))
 }
 
-/// The moment at which the command began, as the node's responses describe it. Later writes need not have arrived, or
-/// a cluster under load would never be equal.
+/// The moment at which the command began, as the node's responses describe it. Later writes and changes need not have
+/// arrived, or a cluster under load would never be equal.
 #[derive(Default)]
 struct Beginning {
     as_of: Option<String>,
+    /// 0 until a leader has named it.
+    committed_index: u64,
 }
 
 /// Compares the writes that all nodes had at the start. While they differ, repeats the comparison for up to `wait_secs`
@@ -279,13 +282,26 @@ fn compare_once(
     beginning: &mut Beginning,
 ) -> Result<Response<Comparison>, ConnectionError> {
     let as_of = beginning.as_of.as_deref().unwrap_or("0");
-    let path = format!("/cluster/replicas?flush=true&as_of={as_of}");
+    let index = beginning.committed_index;
+    let path = format!("/cluster/replicas?flush=true&as_of={as_of}&committed_index={index}");
     let replicas = get::<Replicas>(connection, &path, COMPARE_TIMEOUT)?;
     beginning.as_of.clone_from(&replicas.body.as_of);
 
+    let raft_problems = match &replicas.body.raft {
+        Some(check) => {
+            beginning.committed_index = check.committed_index;
+            check.problems.clone()
+        }
+        None => {
+            let leader = get::<Leader>(connection, "/cluster/leader", REQUEST_TIMEOUT)?;
+            let list = get::<NodeList>(connection, "/cluster/nodes", REQUEST_TIMEOUT)?;
+            raft_problems_of_earlier_release(&leader.body, &list.body)
+        }
+    };
+
     let metrics = get::<Metrics>(connection, "/cluster/metrics", REQUEST_TIMEOUT)?;
     Ok(Response {
-        body: Comparison::new(replicas.body, &metrics.body),
+        body: Comparison::new(replicas.body, &metrics.body, raft_problems),
         json: replicas.json,
     })
 }

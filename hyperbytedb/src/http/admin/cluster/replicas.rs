@@ -1,6 +1,8 @@
 //! `/cluster/replicas`.
 
-use proto::routes::{ComparisonState, DifferingDay, LastSession, PeerComparison, Replicas};
+use proto::routes::{
+    ComparisonState, DifferingDay, LastSession, PeerComparison, RaftCheck, Replicas,
+};
 use proto::v1::{self, CompareRequest, Comparison, TableId};
 use replication::Cluster;
 use storage::{Database, Schema, TableName};
@@ -10,7 +12,8 @@ use crate::http::common::error::HttpError;
 use crate::http::common::request::HttpRequest;
 
 /// Checks whether the other nodes have the same data. `database` limits the check to one database; `flush=true`
-/// includes points in memory, and compares the writes up to now, or up to the `as_of` of an earlier response.
+/// includes points in memory, and compares the writes up to now, or up to the `as_of` of an earlier response. It
+/// also checks Raft, up to the current `committed_index` or that of an earlier response.
 pub(super) async fn compare(
     cluster: &Cluster,
     request: &HttpRequest,
@@ -27,6 +30,7 @@ pub(super) async fn compare(
         database: cluster.engine.with_schema(stored_name),
         flush: parameters.get("flush") == Some("true"),
         below: number_or_zero(request, "as_of")?,
+        committed_index: number_or_zero(request, "committed_index")?,
     };
 
     let response = cluster.replicator.clone().compare(compare_request).await;
@@ -46,6 +50,10 @@ pub(super) async fn compare(
         as_of: Some(response.below.to_string()),
         missing: missing_points(cluster).unwrap_or_default(),
         peers,
+        raft: response.raft.map(|check| RaftCheck {
+            committed_index: check.committed_index,
+            problems: check.problems,
+        }),
     })
 }
 

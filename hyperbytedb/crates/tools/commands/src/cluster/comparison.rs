@@ -2,7 +2,8 @@
 
 use proto::member::MemberState;
 use proto::routes::{
-    ComparisonState, Metrics, NodeState, PeerComparison, Replicas, ReportedMemberState,
+    ComparisonState, Leader, Metrics, NodeList, NodeState, PeerComparison, RaftRole, Replicas,
+    ReportedMemberState,
 };
 
 /// A comparison of the data, with the facts that it alone does not show.
@@ -13,22 +14,26 @@ pub struct Comparison {
     /// Describes the nodes that are outside the cluster, or on their way out. They may lack data, even if the
     /// comparison found no difference.
     pub not_members: Vec<String>,
+    /// Why stopping a node could leave the others without a leader, or without a change that was committed.
+    raft_problems: Vec<String>,
 }
 
 impl Comparison {
-    pub fn new(replicas: Replicas, metrics: &Metrics) -> Self {
+    pub fn new(replicas: Replicas, metrics: &Metrics, raft_problems: Vec<String>) -> Self {
         Self {
             replicas,
             syncing: syncing_nodes(metrics),
             not_members: nodes_outside(metrics),
+            raft_problems,
         }
     }
 
-    /// Returns true if all data was compared and is the same, and new writes can be delivered. Anti-entropy alone can
-    /// make the data equal.
+    /// Returns true if all data was compared and is the same, new writes can be delivered, and all nodes vote.
+    /// Anti-entropy alone can make the data equal.
     pub fn is_settled(&self) -> bool {
         self.syncing.is_empty()
             && self.not_members.is_empty()
+            && self.raft_problems.is_empty()
             && self.replicas.missing.is_empty()
             && self.replicas.peers.iter().all(is_equal)
     }
@@ -54,10 +59,30 @@ impl Comparison {
                 self.replicas.missing
             ));
         }
+        lines.extend(self.raft_problems.iter().cloned());
         lines.extend(self.replicas.peers.iter().flat_map(describe_peer));
 
         lines.into_iter().map(|line| line + "\n").collect()
     }
+}
+
+/// As much as a node can tell that does not check Raft by itself. It knows a voter only by its address.
+pub fn raft_problems_of_earlier_release(leader: &Leader, list: &NodeList) -> Vec<String> {
+    let mut problems = Vec::new();
+    if leader.leader_addr.is_none() {
+        problems.push("no leader is known".to_string());
+    }
+    for node in list
+        .nodes
+        .iter()
+        .filter(|node| node.raft != RaftRole::Voter)
+    {
+        problems.push(format!(
+            "{}: cannot vote until the leader has admitted it",
+            node.addr
+        ));
+    }
+    problems
 }
 
 fn is_equal(peer: &PeerComparison) -> bool {
@@ -159,7 +184,25 @@ mod tests {
     }
 
     fn compare(replicas: Replicas, metrics: &Metrics) -> Comparison {
-        Comparison::new(replicas, metrics)
+        Comparison::new(replicas, metrics, Vec::new())
+    }
+
+    #[test]
+    fn node_of_an_earlier_release_settles_only_with_a_leader_and_voters() {
+        let is_settled = |leader_addr: Option<&str>, raft: &str| {
+            let leader = json!({ "leader_addr": leader_addr, "this_node_id": 1, "is_leader": false, "term": 1 });
+            let list = json!({ "nodes": [{ "node_id": 2, "addr": "b:1", "replicator_addr": "b:2", "state": "active",
+                "self": false, "last_heartbeat": 1, "raft": raft, "db_id": "1" }] });
+            let problems = raft_problems_of_earlier_release(
+                &serde_json::from_value(leader).unwrap(),
+                &serde_json::from_value(list).unwrap(),
+            );
+            Comparison::new(replicas("equal", 0, ""), &healthy_metrics(), problems).is_settled()
+        };
+
+        assert!(is_settled(Some("b:1"), "voter"));
+        assert!(!is_settled(None, "voter"));
+        assert!(!is_settled(Some("b:1"), "learner"));
     }
 
     #[test]
