@@ -4,7 +4,7 @@ use std::sync::atomic::Ordering;
 
 use proto::v1::{ElectionState, NodeState, PeerStatus, StatusResponse};
 
-use crate::heartbeat::introduction::local_introduction;
+use crate::heartbeat::introduction::{local_introduction, sender_address};
 use crate::node::Node;
 use crate::raft::RaftView;
 
@@ -228,6 +228,37 @@ pub fn clock_skew_warning(node: &Node) -> Option<String> {
     })
 }
 
+/// A warning when peers report that their writes do not reach this node, whose own requests may all succeed.
+fn undelivered_warning(node: &Node) -> Option<String> {
+    // A database that is down and a peer that is blocked are reported as such.
+    if node.database_status.state.borrow().is_none() {
+        return None;
+    }
+
+    let senders: Vec<String> = node
+        .directory
+        .heartbeats_within(node.peer_timeout())
+        .iter()
+        .map(|heartbeat| &heartbeat.introduction)
+        .filter(|peer| {
+            peer.undeliverable
+                .iter()
+                .any(|address| address == node.address())
+        })
+        .map(sender_address)
+        .filter(|address| node.directory.block_reason(address).is_none())
+        .collect();
+    if senders.is_empty() {
+        return None;
+    }
+
+    Some(format!(
+        "{} cannot deliver writes to this node at {}; `hyperbytedb cluster status` there says why",
+        senders.join(", "),
+        node.address()
+    ))
+}
+
 /// A message for each current problem.
 #[must_use]
 pub fn current_problems(node: &Node) -> Vec<String> {
@@ -241,6 +272,7 @@ pub fn current_problems(node: &Node) -> Vec<String> {
     problems.extend(node.read_state(|state| Some(state.fence.as_ref()?.reason.clone())));
     problems.extend(node.formation_problems.lock().iter().cloned());
     problems.extend(node.lost_majority.lock().clone());
+    problems.extend(undelivered_warning(node));
     problems.extend(clock_skew_warning(node));
     problems.extend(node.directory.tls().get().expiry_warning());
     if let Some(error) = node.replication.hint_log.last_error.lock().clone() {

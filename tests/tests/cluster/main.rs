@@ -31,6 +31,7 @@ mod rolling;
 mod schema_changes;
 mod secured_rolling;
 mod two_clusters;
+mod unreachable;
 mod wait_equal;
 mod wrong_server;
 
