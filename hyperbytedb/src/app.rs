@@ -219,6 +219,11 @@ impl App {
         };
         // This blocks the main thread, while the runtime's threads answer for the servers.
         let services = NodeServices::open(config, environment)?;
+        if let Some(cluster) = &services.components.cluster
+            && config.has_peer_port
+        {
+            peer_port::warn_of_loopback(cluster.clone());
+        }
 
         let NodeServices {
             components,

@@ -238,7 +238,11 @@ fn run_subcommand() -> ExitCode {
         Some(Command::Config { subcommand }) => {
             match subcommand {
                 ConfigCommand::Check { offline } => {
-                    for warning in &loaded.warnings {
+                    let mut warnings = loaded.warnings.clone();
+                    if !offline {
+                        warnings.extend(config.loopback_warnings());
+                    }
+                    for warning in warnings {
                         print(&format!("note: {warning}\n"));
                     }
                     let mut problems = check::find_problems(config, offline);

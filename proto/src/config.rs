@@ -4,6 +4,7 @@
 mod address;
 mod environment;
 mod file;
+mod loopback;
 mod section;
 mod unread;
 
@@ -16,6 +17,7 @@ pub use address::{
 };
 pub use environment::{ENV_PREFIX, environment};
 pub use file::{Toml, describe_toml_error};
+pub use loopback::has_host_name;
 pub use section::{ConfigKey, ConfigSection};
 pub use unread::{KeySpellings, UnreadSetting};
 

@@ -3,8 +3,8 @@
 #[cfg(feature = "rocks")]
 use std::path::Path;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use proto::config::{REPLICATOR_SOCKET, UrlScheme, parse_peers};
@@ -289,6 +289,7 @@ fn build_node(
         replicated_everywhere: AtomicU64::new(0),
         formation_problems: parking_lot::Mutex::default(),
         lost_majority: parking_lot::Mutex::default(),
+        loopback_warning: OnceLock::new(),
         leave: Job::default(),
         config,
     })

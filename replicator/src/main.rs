@@ -8,6 +8,7 @@ use clap::Parser;
 use daemon::private_files::{make_private, set_private_umask};
 use replicator::app::{self, App, Environment};
 use replicator::config::{self, Config};
+use replicator::status;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -73,6 +74,9 @@ async fn run(config: Config) -> ExitCode {
         Err(error) => return report_failure(1, &error),
     };
     tokio::spawn(app.node.directory.tls().clone().watch(|_| ()));
+    let node = app.node.clone();
+    tokio::task::spawn_blocking(move || status::warn_of_loopback(&node));
+
     tokio::select! {
         () = daemon::shutdown::wait_for_signal() => {
             app.stop().await;

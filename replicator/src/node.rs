@@ -9,8 +9,8 @@ pub mod replicated_version;
 pub mod sessions;
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -60,6 +60,8 @@ pub struct Node {
     pub formation_problems: Mutex<Vec<String>>,
     /// The explanation, while so many members have lost their Raft log that no leader can be elected.
     pub lost_majority: Mutex<Option<String>>,
+    /// Set if the replicator's port is on loopback by mistake.
+    pub loopback_warning: OnceLock<String>,
     /// This node's own removal from the cluster.
     pub leave: Job,
 }

@@ -228,6 +228,16 @@ pub fn clock_skew_warning(node: &Node) -> Option<String> {
     })
 }
 
+/// Has the log and the status say so if the node's own name puts the replicator's port on loopback. Blocks while it
+/// looks up names.
+pub fn warn_of_loopback(node: &Node) {
+    let cluster = &node.config.cluster;
+    if let Some(warning) = cluster.loopback_warning(&cluster.replicator_address()) {
+        tracing::warn!("{warning}");
+        node.loopback_warning.get_or_init(|| warning);
+    }
+}
+
 /// A warning when peers report that their writes do not reach this node, whose own requests may all succeed.
 fn undelivered_warning(node: &Node) -> Option<String> {
     // A database that is down and a peer that is blocked are reported as such.
@@ -270,6 +280,7 @@ pub fn current_problems(node: &Node) -> Vec<String> {
         );
     }
     problems.extend(node.read_state(|state| Some(state.fence.as_ref()?.reason.clone())));
+    problems.extend(node.loopback_warning.get().cloned());
     problems.extend(node.formation_problems.lock().iter().cloned());
     problems.extend(node.lost_majority.lock().clone());
     problems.extend(undelivered_warning(node));

@@ -4,10 +4,12 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use daemon::throttle::FailureThrottle;
 use http_server::server::listen;
+use replication::Cluster;
 use tokio::net::{TcpListener, lookup_host};
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
@@ -38,6 +40,18 @@ pub async fn bind(address: &str, main_address: SocketAddr) -> Option<TcpListener
         }
         tokio::time::sleep(RETRY_INTERVAL).await;
     }
+}
+
+/// Has the log and `cluster status` say so if the node's own name puts the port on loopback. It does not wait for the
+/// name server.
+pub fn warn_of_loopback(cluster: Arc<Cluster>) {
+    tokio::task::spawn_blocking(move || {
+        let config = &cluster.config;
+        if let Some(warning) = config.loopback_warning(&config.cluster_addr) {
+            tracing::warn!("{warning}");
+            cluster.loopback_warning.get_or_init(|| warning);
+        }
+    });
 }
 
 /// Of several addresses of a host, takes the first that is local, as the replicator does.

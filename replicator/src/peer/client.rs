@@ -10,7 +10,7 @@ use hyper::client::conn::http1;
 use hyper::header::HeaderValue;
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
-use proto::config::PeerAddress;
+use proto::config::{PeerAddress, has_host_name};
 use proto::frame::{self, EncodedBody, header};
 
 use super::connect::{CONNECT_TIMEOUT, connect};
@@ -53,7 +53,7 @@ pub enum PeerRequestError {
     #[error(transparent)]
     InvalidRequest(#[from] hyper::http::Error),
     /// Nothing was sent.
-    #[error("{address}: {error}{}", connect_advice(error))]
+    #[error("{address}: {error}{}", connect_advice(address, error))]
     Connect { address: String, error: io::Error },
     #[error(transparent)]
     Http(#[from] hyper::Error),
@@ -70,8 +70,12 @@ pub enum PeerRequestError {
     },
 }
 
-fn connect_advice(error: &io::Error) -> &'static str {
+fn connect_advice(address: &str, error: &io::Error) -> &'static str {
     match error.kind() {
+        io::ErrorKind::ConnectionRefused if has_host_name(address) => {
+            "; if its database is running, check its server.bind_address, the firewall, and that its /etc/hosts \
+             does not give its own name a loopback address"
+        }
         io::ErrorKind::ConnectionRefused | io::ErrorKind::TimedOut => {
             "; if its database is running, check its server.bind_address and the firewall"
         }

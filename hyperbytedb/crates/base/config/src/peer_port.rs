@@ -64,6 +64,24 @@ pub fn warnings(config: &Config) -> Vec<String> {
     warnings
 }
 
+impl Config {
+    /// Warns of each host name at which one of the node's programs would listen on loopback, out of its peers' reach.
+    /// Blocks while it looks up names.
+    #[must_use]
+    pub fn loopback_warnings(&self) -> Vec<String> {
+        let cluster = &self.cluster;
+        let mut warnings = Vec::new();
+        if self.has_peer_port {
+            warnings.extend(cluster.loopback_warning(&cluster.cluster_addr));
+        }
+        if cluster.enabled {
+            warnings.extend(cluster.loopback_warning(&cluster.replicator_address()));
+        }
+        warnings.dedup();
+        warnings
+    }
+}
+
 fn parse_ip(host: &str) -> Option<IpAddr> {
     host.trim_matches(['[', ']']).parse().ok()
 }

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use hyper_util::rt::TokioIo;
@@ -67,6 +67,8 @@ pub struct Cluster {
     pub follow_generation: watch::Sender<u64>,
     pub read_index: super::schema::ReadIndexRounds,
     pub run_errors: super::last_runs::RunErrors,
+    /// Set if the peer port is on loopback by mistake.
+    pub loopback_warning: OnceLock<String>,
     /// The index of the last change that this version could not apply, and the reason.
     pub(super) unknown_change: Mutex<Option<(u64, String)>>,
     status: tokio::sync::Mutex<Option<(Instant, StatusResponse)>>,
@@ -146,6 +148,7 @@ impl Cluster {
             follow_generation: watch::Sender::new(0),
             read_index: super::schema::ReadIndexRounds::default(),
             run_errors: super::last_runs::RunErrors::default(),
+            loopback_warning: OnceLock::new(),
             unknown_change: Mutex::default(),
             status: tokio::sync::Mutex::new(None),
             recently_dropped: Mutex::new(VecDeque::new()),

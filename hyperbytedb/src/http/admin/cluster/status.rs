@@ -25,6 +25,12 @@ pub(super) async fn metrics(cluster: &Cluster) -> Metrics {
     };
 
     let mut degraded = status.degraded.clone();
+    // The replicator has the same warning if it listens at the same name.
+    if let Some(warning) = cluster.loopback_warning.get()
+        && !degraded.contains(warning)
+    {
+        degraded.push(warning.clone());
+    }
     degraded.extend(cluster.unconfirmed_warning());
     degraded.extend(missing_points(cluster));
     let warnings = cluster.engine.loss_warnings();
