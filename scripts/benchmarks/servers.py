@@ -8,10 +8,11 @@ import pathlib
 import re
 import shutil
 import signal
-import socket
 import subprocess
 import time
 import urllib.parse
+
+from .ports import free_address
 
 START_DEADLINE_S = 120
 # A node writes what it has in memory.
@@ -325,12 +326,6 @@ def output_of(command):
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     lines = (done.stdout + done.stderr).strip().splitlines()
     return lines[0] if lines else "unknown"
-
-
-def free_address():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return "127.0.0.1:%d" % probe.getsockname()[1]
 
 
 def load_command(server, path, file, connections, lines):

@@ -3,8 +3,8 @@
 
 start_influxd() {
     local dir=$1 http rpc
-    http=$(free_port)
-    rpc=$(free_port)
+    reserve_port http
+    reserve_port rpc
     mkdir -p "$dir"
     cat >"$dir/influxd.conf" <<CONF
 reporting-disabled = true

@@ -1,7 +1,7 @@
 # Sourced by scripts that need a running node. Gives them
 #   WORK                a temporary directory, removed at the end
 #   BINARY              the release binary
-#   free_port           prints a port that nothing listens on
+#   reserve_port NAME   sets the variable to a free port that no test takes until the script ends
 #   await_http URL PID  waits until the URL answers, or fails
 #   stop_at_end PID     stops this process when the script ends, however it ends
 #   start_node DIR      starts a node with its files in DIR: NODE_URL, NODE_PID
@@ -33,8 +33,11 @@ trap 'exit 143' TERM
 
 stop_at_end() { PIDS+=("$1"); }
 
-free_port() {
-    python3 -c 'import socket; s = socket.socket(); s.bind(("127.0.0.1", 0)); print(s.getsockname()[1])'
+PORTS_PROGRAM=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../benchmarks")/ports.py
+
+reserve_port() {
+    read -r "$1" < <(exec python3 -I "$PORTS_PROGRAM")
+    stop_at_end $!
 }
 
 # The deadline is 60 seconds.

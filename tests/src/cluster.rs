@@ -95,20 +95,35 @@ impl Cluster {
         cluster
     }
 
-    /// Starts a cluster and waits for a leader.
+    /// Starts a cluster and waits until it has settled.
     #[must_use]
     pub fn start(count: usize) -> Self {
         Self::new(count).start_all()
     }
 
-    /// Starts all nodes and waits for a leader.
+    /// Starts all nodes and waits until the cluster has settled.
     #[must_use]
-    pub fn start_all(mut self) -> Self {
+    pub fn start_all(self) -> Self {
+        let cluster = self.start_unsettled();
+        cluster.wait_until_settled();
+        cluster
+    }
+
+    /// Starts all nodes and waits only for a leader. This is for a cluster that is broken on purpose, or for a test of
+    /// its first moments.
+    #[must_use]
+    pub fn start_unsettled(mut self) -> Self {
         for node in &mut self.nodes {
             node.start();
         }
         self.wait_for_leader();
         self
+    }
+
+    /// Keeps a busy machine from causing an election, for a test that assumes that there is none. Replacing a stopped
+    /// leader then takes up to 20 seconds.
+    pub fn avoid_elections(&mut self) {
+        self.set("cluster", "raft_election_timeout_ms", "5000");
     }
 
     /// Sets a key in the configuration of all nodes.
@@ -189,7 +204,7 @@ impl Cluster {
 
     /// Creates a database and waits until all running nodes have it.
     pub fn create_database(&self, name: &str) {
-        self.client(0).run(&format!("CREATE DATABASE {name}"));
+        self.create_database_via(0, name);
         self.wait_converged("", "SHOW DATABASES", |response| {
             response.to_string().contains(&format!("\"{name}\""))
         });
@@ -247,6 +262,22 @@ impl Cluster {
             running()
                 .all(|node| node.voter_count() == count)
                 .then_some(())
+        });
+    }
+
+    /// Waits until the running nodes are ready, know each other as voters, agree on the leader and report no problem.
+    pub fn wait_until_settled(&self) {
+        let running: Vec<_> = self.nodes.iter().filter(|node| node.is_running()).collect();
+
+        wait::eventually(RECOVERY_TIMEOUT, || {
+            let leader_id = running[0].leader_id().expect("a leader");
+            for node in &running {
+                let address = &node.address;
+                assert!(node.is_ready(), "{address} is not ready");
+                assert_eq!(node.leader_id(), Some(leader_id), "leader of {address}");
+                assert_eq!(node.voter_count(), running.len(), "voters of {address}");
+                assert_eq!(node.problems(), [""; 0], "problems of {address}");
+            }
         });
     }
 

@@ -40,18 +40,17 @@ pub struct S3Service {
 }
 
 impl S3Service {
-    /// All services that are available on this machine.
+    /// The services that `scripts/setup` installs.
     #[must_use]
     pub fn all() -> Vec<Self> {
-        Self::moto().into_iter().chain(Self::s3s()).collect()
+        vec![Self::moto(), Self::s3s()]
     }
 
-    /// moto, which simulates AWS in memory; `None` if it is not available.
+    /// moto, which simulates AWS in memory; panics if it is not available.
     #[must_use]
-    pub fn moto() -> Option<Self> {
-        let python = tools::python("moto")
-            .map_err(|reason| tools::cannot_run("moto", &reason))
-            .ok()?;
+    pub fn moto() -> Self {
+        let python =
+            tools::python("moto").unwrap_or_else(|reason| panic!("moto cannot run: {reason}"));
         let mut command = Command::new(python);
         let service = Self::start(
             S3Implementation::Moto,
@@ -62,15 +61,14 @@ impl S3Service {
             },
         );
         service.wait_for_ok("PUT", &format!("/{BUCKET}"));
-        Some(service)
+        service
     }
 
-    /// s3s-fs, which verifies signatures and stores objects as files; `None` if it is not available.
+    /// s3s-fs, which verifies signatures and stores objects as files; panics if it is not available.
     #[must_use]
-    pub fn s3s() -> Option<Self> {
-        let program = tools::s3s_fs()
-            .map_err(|reason| tools::cannot_run("s3s-fs", &reason))
-            .ok()?;
+    pub fn s3s() -> Self {
+        let program =
+            tools::s3s_fs().unwrap_or_else(|reason| panic!("s3s-fs cannot run: {reason}"));
         let mut command = Command::new(program);
         command.args(["--access-key", ACCESS_KEY, "--secret-key", SECRET_KEY]);
         let service = Self::start(
@@ -85,7 +83,7 @@ impl S3Service {
         wait::until("s3s-fs responds", START_TIMEOUT, || {
             service.client.send("GET", "/", &[], "").ok()
         });
-        Some(service)
+        service
     }
 
     /// A real MinIO; panics unless `minio` is on the `PATH`. It is not part of [`S3Service::all`], since only

@@ -1,5 +1,8 @@
 //! Polls for a condition with a deadline.
 
+use std::cell::Cell;
+use std::panic::{self, AssertUnwindSafe};
+use std::sync::Once;
 use std::time::{Duration, Instant};
 
 /// The shortest and the longest pause between two polls. Within these, the pause grows with the time that the probe
@@ -24,5 +27,65 @@ pub fn within<T>(timeout: Duration, mut probe: impl FnMut() -> Option<T>) -> Opt
             return None;
         }
         std::thread::sleep((start.elapsed() * 2).clamp(MIN_PAUSE, MAX_PAUSE));
+    }
+}
+
+/// Repeats a block of assertions until all of them hold in one pass, and returns its value. After `timeout`, the block
+/// runs once more, and its failure is the test's.
+///
+/// This is for a status, which follows an event with some delay. What must hold at all times belongs outside the block,
+/// or in [`until`], which hides no failure.
+pub fn eventually<T>(timeout: Duration, mut assertions: impl FnMut() -> T) -> T {
+    let value = within(timeout, || try_quietly(&mut assertions));
+    value.unwrap_or_else(assertions)
+}
+
+thread_local! {
+    /// Whether a panic of this thread is only a failed attempt, which would clutter the test's output.
+    static IS_TRYING: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Returns `None` if `assertions` panics, and prints nothing about that.
+fn try_quietly<T>(assertions: impl FnOnce() -> T) -> Option<T> {
+    static QUIET_HOOK: Once = Once::new();
+    QUIET_HOOK.call_once(|| {
+        let report = panic::take_hook();
+        panic::set_hook(Box::new(move |failure| {
+            if !IS_TRYING.get() {
+                report(failure);
+            }
+        }));
+    });
+
+    let was_trying = IS_TRYING.replace(true);
+    let outcome = panic::catch_unwind(AssertUnwindSafe(assertions));
+    IS_TRYING.set(was_trying);
+    outcome.ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn assertions_are_repeated_until_all_of_them_hold_in_one_pass() {
+        let mut attempts = 0;
+        let passed_at = eventually(Duration::from_secs(60), || {
+            attempts += 1;
+            assert_eq!(attempts % 2, 0);
+            assert_eq!(attempts % 3, 0);
+            attempts
+        });
+        assert_eq!(passed_at, 6);
+    }
+
+    #[test]
+    #[should_panic(expected = "attempt 2 failed")]
+    fn assertions_that_never_hold_report_their_last_failure() {
+        let mut attempts = 0;
+        eventually(Duration::ZERO, || {
+            attempts += 1;
+            assert_eq!(attempts, 0, "attempt {attempts} failed");
+        });
     }
 }

@@ -140,6 +140,22 @@ impl ClusterNode {
         nodes.filter(|node| node["raft"] == "voter").count()
     }
 
+    /// The node's warnings and its errors of replication, which `cluster status` marks with `!`.
+    #[must_use]
+    pub fn problems(&self) -> Vec<String> {
+        let metrics = self.client().get("/cluster/metrics").json();
+        let warnings = metrics["degraded"].as_array().expect("a list of warnings");
+        let peers = metrics["peers"].as_array().expect("a list of peers");
+
+        warnings
+            .iter()
+            .chain(peers.iter().map(|peer| &peer["error"]))
+            .filter_map(Value::as_str)
+            .filter(|problem| !problem.is_empty())
+            .map(str::to_string)
+            .collect()
+    }
+
     pub fn wait_for_state(&self, state: &str) {
         wait::until(state, RECOVERY_TIMEOUT, || {
             (self.member_state() == state).then_some(())

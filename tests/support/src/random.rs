@@ -71,11 +71,13 @@ pub fn seed_or(default: u64) -> u64 {
     seed
 }
 
-/// Like [`seed_or`], with a default from the clock.
+/// Like [`seed_or`], with the default in `DEFAULT_TEST_SEED`. `scripts/test` sets that, so that one commit has one
+/// result. The long suites do not, and get a new seed from the clock.
 #[must_use]
 pub fn seed() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    seed_or(now.map_or(1, |elapsed| elapsed.as_nanos() as u64))
+    let new_seed = now.map_or(1, |elapsed| elapsed.as_nanos() as u64);
+    seed_or(setting::env_number("DEFAULT_TEST_SEED", new_seed))
 }
 
 /// The seeds to run. If `TEST_SEED` is set, only that seed. Otherwise `0..n`, where `n` is read from the environment

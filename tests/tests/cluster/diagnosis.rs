@@ -27,7 +27,7 @@ fn unreachable_database_port_is_explained_and_fails_wait_equal_until_it_is_fixed
     let mut cluster = Cluster::new(2);
     let _held_port = crate::move_off_main_address(&mut cluster.nodes[1]);
     cluster.set_peers(&[0, 1]);
-    let mut cluster = cluster.start_all();
+    let mut cluster = cluster.start_unsettled();
 
     wait_for_status(&cluster.nodes[0], &[], "check its server.bind_address");
     for (index, words) in [(0, "cannot be delivered"), (1, "cannot deliver writes")] {

@@ -103,7 +103,7 @@ fn cluster_that_has_lost_a_file() -> (Cluster, PathBuf, Vec<u8>) {
         node.run("compact --wait");
     });
     let (path, intact) = damage_file(&cluster.nodes[0]);
-    let cluster = cluster.start_all();
+    let cluster = cluster.start_unsettled();
     for node in &cluster.nodes {
         wait::until("the loss is known", RECOVERY_TIMEOUT, || {
             let health = node.client().get("/health").text();

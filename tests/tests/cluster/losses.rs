@@ -108,7 +108,7 @@ fn start_with_evicted_file(service: &S3Service) -> (Cluster, HttpFaultProxy) {
 #[test]
 fn missing_or_corrupt_object_is_repaired_before_the_nodes_count_as_equal() {
     for is_missing in [true, false] {
-        let service = S3Service::s3s().unwrap();
+        let service = S3Service::s3s();
         let (cluster, _proxy) = start_with_evicted_file(&service);
         let bucket = MirrorObjects::new(&service, 3);
         let object = bucket
@@ -131,7 +131,7 @@ fn missing_or_corrupt_object_is_repaired_before_the_nodes_count_as_equal() {
 
 #[test]
 fn outage_of_a_bucket_quarantines_nothing_leaves_the_peers_ready_and_stops_a_removal() {
-    let service = S3Service::s3s().unwrap();
+    let service = S3Service::s3s();
     let (cluster, proxy) = start_with_evicted_file(&service);
     let files = MirrorObjects::new(&service, 3).data_files();
 

@@ -57,7 +57,6 @@ fn start_with_points(cluster: Cluster) -> Cluster {
     cluster.create_database_via(0, "d");
     cluster.client(0).write("d", &points(0..100));
     cluster.wait_for_count(COUNT, 100);
-    cluster.wait_for_voters();
     cluster
 }
 

@@ -35,7 +35,7 @@ fn write_and_mirror(service: &S3Service, cluster: &Cluster, writer: usize, total
 
 #[test]
 fn wiped_node_mirrors_again_by_itself() {
-    let service = S3Service::s3s().unwrap();
+    let service = S3Service::s3s();
     let mut cluster = start_mirrored_cluster(&service);
     cluster.nodes[2].wipe();
     cluster.nodes[2].start();
@@ -46,7 +46,7 @@ fn wiped_node_mirrors_again_by_itself() {
 #[test]
 fn reset_node_mirrors_again_by_itself_whether_or_not_it_had_accepted_writes() {
     for writer in [2, 0] {
-        let service = S3Service::s3s().unwrap();
+        let service = S3Service::s3s();
         let mut cluster = start_mirrored_cluster(&service);
         cluster.nodes[2].kill();
         let snapshot = DiskSnapshot::take(&cluster.nodes[2].sandbox);
@@ -67,7 +67,7 @@ fn reset_node_mirrors_again_by_itself_whether_or_not_it_had_accepted_writes() {
 
 #[test]
 fn cluster_whose_nodes_were_all_reset_leaves_its_buckets_unchanged() {
-    let service = S3Service::s3s().unwrap();
+    let service = S3Service::s3s();
     let mut cluster = start_mirrored_cluster(&service);
     cluster.nodes.iter_mut().for_each(|node| node.kill());
     let snapshots = cluster

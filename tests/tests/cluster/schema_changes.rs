@@ -27,7 +27,7 @@ fn assert_drop_waits_for_frozen_follower(cluster: &Cluster) {
 
 #[test]
 fn drop_right_after_bootstrap_waits_for_all_members() {
-    assert_drop_waits_for_frozen_follower(&Cluster::start(3));
+    assert_drop_waits_for_frozen_follower(&Cluster::new(3).start_unsettled());
 }
 
 #[test]

@@ -215,7 +215,7 @@ fn export_in_microseconds_fails_if_an_expired_day_is_stored_in_nanoseconds() {
 
 #[test]
 fn expired_day_in_s3_is_converted_to_the_new_field_type_only_once() {
-    let bucket = S3Service::s3s().expect("a bucket");
+    let bucket = S3Service::s3s();
     let fixture = ExportedNode::start_in(bucket.configure(Sandbox::new()));
     let config = fixture.sandbox.write_config();
     let export = || {

@@ -384,9 +384,7 @@ fn unreadable_table_list_is_named_only_to_admins() {
 
 #[test]
 fn engines_read_permitted_tables_from_a_bucket_through_the_catalog() {
-    let Some(service) = S3Service::s3s() else {
-        return;
-    };
+    let service = S3Service::s3s();
     let sandbox = Sandbox::new().with("iceberg", "location", "\"s3://files/tables\"");
     let catalog = CatalogNode::start_in(service.configure(sandbox));
     catalog

@@ -109,7 +109,7 @@ impl DocumentedNode {
 
 #[test]
 fn examples_for_pyiceberg_duckdb_and_clickhouse_return_the_exported_points() {
-    let fixture = DocumentedNode::start(S3Service::s3s().expect("s3s-fs"));
+    let fixture = DocumentedNode::start(S3Service::s3s());
     for (reader, tags) in [
         (IcebergReader::PyIceberg, "python pyiceberg"),
         (IcebergReader::DuckDB, "sql duckdb"),

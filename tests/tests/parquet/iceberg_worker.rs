@@ -197,9 +197,7 @@ fn silent_bucket_delays_neither_start_nor_shutdown() {
 
 #[test]
 fn hanging_upload_blocks_no_change_and_its_request_is_answered_at_shutdown() {
-    let Some(service) = S3Service::s3s() else {
-        return;
-    };
+    let service = S3Service::s3s();
     let (upload_started, uploads) = mpsc::channel();
     let (_release, released) = mpsc::channel::<()>();
     let released = Mutex::new(released);
@@ -236,7 +234,7 @@ fn hanging_upload_blocks_no_change_and_its_request_is_answered_at_shutdown() {
 
 #[test]
 fn bucket_without_conditional_writes_is_refused_before_the_first_upload() {
-    let service = S3Service::s3s().expect("a bucket");
+    let service = S3Service::s3s();
     let (sender, changes) = mpsc::channel();
     let refuse_conditions = move |head: &str, _: &[u8]| {
         if head.to_lowercase().contains("\r\nif-none-match:") {

@@ -350,7 +350,6 @@ fn only_the_leader_runs_tasks_and_the_next_one_leaves_no_run_out() {
     cluster.set("continuous_queries", "run_interval", "\"200ms\"");
     let mut cluster = cluster.start_all();
     cluster.create_database("d");
-    cluster.wait_for_voters();
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;
     let api = Api(cluster.client(follower), "");

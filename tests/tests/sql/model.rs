@@ -49,7 +49,7 @@ fn rows_and_aggregates_are_right_in_memory_and_in_files() {
 
 #[test]
 fn rows_and_aggregates_are_right_in_a_bucket() {
-    let service = S3Service::moto().unwrap();
+    let service = S3Service::moto();
     let sandbox = service
         .configure(Sandbox::new())
         .with("storage", "backend", "\"s3\"")

@@ -136,9 +136,7 @@ fn assert_bucket_rejected(sandbox: &Sandbox) {
 
 #[test]
 fn restore_replaces_only_its_own_bucket() {
-    let Some(service) = S3Service::moto() else {
-        return;
-    };
+    let service = S3Service::moto();
     let sandbox = s3_sandbox(&service);
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
@@ -195,9 +193,7 @@ fn restore_replaces_only_its_own_bucket() {
 
 #[test]
 fn inspect_tells_evicted_files_from_missing_ones() {
-    let Some(service) = S3Service::s3s() else {
-        return;
-    };
+    let service = S3Service::s3s();
     let sandbox = s3_sandbox(&service).with("storage.s3", "cache_max_mb", "0");
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
@@ -229,9 +225,7 @@ fn inspect_tells_evicted_files_from_missing_ones() {
 /// When data exceeds the local cache limit, the oldest files exist only in the bucket. Queries must read them.
 #[test]
 fn evicted_files_are_read_from_bucket() {
-    let Some(service) = S3Service::moto() else {
-        return;
-    };
+    let service = S3Service::moto();
     let sandbox = s3_sandbox(&service).with("storage.s3", "cache_max_mb", "0");
     let node = sandbox.start();
     let client = node.client();
@@ -264,9 +258,7 @@ fn evicted_files_are_read_from_bucket() {
 
 #[test]
 fn s3_outage_blocks_neither_writes_nor_startup() {
-    let Some(service) = S3Service::moto() else {
-        return;
-    };
+    let service = S3Service::moto();
     let misconfigured = s3_sandbox(&service).with("storage.s3", "bucket", "\"others\"");
     let rejection = misconfigured.run_until_exit();
     assert!(
@@ -299,9 +291,7 @@ fn s3_outage_blocks_neither_writes_nor_startup() {
 /// Startup must not wait for the listing, because listing a million objects takes minutes.
 #[test]
 fn startup_does_not_wait_for_bucket_listing() {
-    let Some(service) = S3Service::moto() else {
-        return;
-    };
+    let service = S3Service::moto();
     let proxy = HttpFaultProxy::start(service.url().trim_start_matches("http://"), 0);
     proxy.block_lists(true);
     let sandbox =
@@ -318,9 +308,7 @@ fn startup_does_not_wait_for_bucket_listing() {
 /// Once the files that filled the disk have been uploaded, the node must accept writes again.
 #[test]
 fn writes_are_accepted_again_after_an_s3_outage_that_filled_the_disk_as_root() {
-    let Some(service) = S3Service::s3s() else {
-        return;
-    };
+    let service = S3Service::s3s();
     let proxy = HttpFaultProxy::start(service.url().trim_start_matches("http://"), 0);
     let mut sandbox = s3_sandbox(&service)
         .with("storage.s3", "endpoint", &format!("{:?}", proxy.url()))
@@ -365,9 +353,7 @@ fn writes_are_accepted_again_after_an_s3_outage_that_filled_the_disk_as_root() {
 
 #[test]
 fn node_recovered_from_files_starts_with_new_prefix() {
-    let Some(service) = S3Service::moto() else {
-        return;
-    };
+    let service = S3Service::moto();
     let mut sandbox = s3_sandbox(&service);
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");
@@ -396,9 +382,7 @@ fn flip_bit(path: &Path) {
 /// The corrupt file replaces two that are in the bucket, which are then the only intact copy of its points.
 #[test]
 fn corrupt_file_stays_out_of_the_bucket_and_stops_no_other_upload() {
-    let Some(service) = S3Service::s3s() else {
-        return;
-    };
+    let service = S3Service::s3s();
     let mut sandbox = s3_sandbox(&service).with("compaction", "enabled", "false");
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");

@@ -96,17 +96,16 @@ fn wrong_bucket_or_credentials_are_permanent_errors() {
         });
     }
     // moto accepts any signature.
-    if let Some(service) = S3Service::s3s() {
-        block_on(async {
-            let wrong_secret = BucketSettings {
-                secret_access_key: "wrong".into(),
-                ..settings(&service)
-            };
-            let bucket = Bucket::open(&wrong_secret).await.unwrap();
-            let rejection = bucket.put("x", Vec::new()).await.unwrap_err();
-            assert!(rejection.is_permanent(), "{rejection}");
-        });
-    }
+    let service = S3Service::s3s();
+    block_on(async {
+        let wrong_secret = BucketSettings {
+            secret_access_key: "wrong".into(),
+            ..settings(&service)
+        };
+        let bucket = Bucket::open(&wrong_secret).await.unwrap();
+        let rejection = bucket.put("x", Vec::new()).await.unwrap_err();
+        assert!(rejection.is_permanent(), "{rejection}");
+    });
 }
 
 /// Serves a single response, imitating a service that deviates from Amazon S3.

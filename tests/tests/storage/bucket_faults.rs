@@ -85,9 +85,6 @@ fn run_seed(seed: u64) {
         0 => S3Service::moto(),
         _ => S3Service::s3s(),
     };
-    let Some(service) = service else {
-        return;
-    };
     let mut rng = SeededRng::new(seed);
     let target = service.url().strip_prefix("http://").unwrap();
     let proxy = HttpFaultProxy::start(target, seed);

@@ -18,7 +18,7 @@ struct Fixture {
 
 impl Fixture {
     fn new() -> Self {
-        let service = S3Service::s3s().unwrap();
+        let service = S3Service::s3s();
         let bucket = MirrorObjects::new(&service, 1);
         Self { service, bucket }
     }

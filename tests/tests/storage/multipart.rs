@@ -182,9 +182,8 @@ fn check_only_stale_uploads_are_aborted(service: &S3Service, encryption: &str) {
 
 #[test]
 fn stale_uploads_are_aborted_and_others_resume() {
-    if let Some(service) = S3Service::moto() {
-        check_only_stale_uploads_are_aborted(&service, "AES256");
-    }
+    let service = S3Service::moto();
+    check_only_stale_uploads_are_aborted(&service, "AES256");
 }
 
 #[test]
@@ -195,9 +194,7 @@ fn minio_stale_uploads_are_aborted_and_others_resume() {
 
 #[test]
 fn replaced_file_reuses_no_parts_and_leaves_none() {
-    let Some(service) = S3Service::moto() else {
-        return;
-    };
+    let service = S3Service::moto();
     block_on(async {
         let bucket = Bucket::open(&settings(&service)).await.unwrap();
         let file = LargeFile::new();
@@ -225,9 +222,7 @@ async fn upload_with_checksums(service: &S3Service, proxy: &UploadProxy) -> Stri
 
 #[test]
 fn upload_names_its_checksum_algorithm_only_if_checksums_are_on() {
-    let Some(service) = S3Service::moto() else {
-        return;
-    };
+    let service = S3Service::moto();
     let proxy = UploadProxy::start(&service);
     block_on(async {
         let plain = proxy.bucket(&service, false).await;
@@ -250,9 +245,7 @@ fn minio_completion_has_checksums_of_new_and_resumed_parts() {
 
 #[test]
 fn upload_that_cannot_be_resumed_starts_again() {
-    let Some(service) = S3Service::moto() else {
-        return;
-    };
+    let service = S3Service::moto();
     let proxy = UploadProxy::start(&service);
     block_on(async {
         let (bucket, file) = (proxy.bucket(&service, true).await, LargeFile::new());
@@ -333,9 +326,8 @@ fn check_node_aborts_uploads_of_dropped_files(service: &S3Service) {
 
 #[test]
 fn node_aborts_uploads_of_dropped_files_without_listing_by_prefix() {
-    if let Some(service) = S3Service::moto() {
-        check_node_aborts_uploads_of_dropped_files(&service);
-    }
+    let service = S3Service::moto();
+    check_node_aborts_uploads_of_dropped_files(&service);
 }
 
 #[test]

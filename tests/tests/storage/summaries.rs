@@ -390,9 +390,7 @@ fn check_bucket_reads(node: &Node, model: &Model, file_bytes: &[u64]) {
 
 #[test]
 fn panel_over_evicted_files_fetches_only_its_unaligned_ends() {
-    let Some(service) = S3Service::s3s() else {
-        return;
-    };
+    let service = S3Service::s3s();
     let mut sandbox = service
         .configure(Sandbox::new())
         .with("storage", "backend", "\"s3\"")

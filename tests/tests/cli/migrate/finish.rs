@@ -350,7 +350,6 @@ fn finish_through_a_follower_of_a_healthy_cluster_doubts_no_node() {
     cluster.set("cluster", "heartbeat_interval_secs", "1");
     cluster.set("cluster", "heartbeat_miss_threshold", "60");
     let cluster = cluster.start_all();
-    cluster.wait_for_voters();
     let follower = &cluster.nodes[(cluster.leader() + 1) % 3];
     let arguments = [
         "migrate",

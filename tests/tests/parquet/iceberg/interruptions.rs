@@ -39,7 +39,7 @@ struct TestBucket {
 
 impl TestBucket {
     fn start() -> Self {
-        let service = S3Service::s3s().expect("a bucket");
+        let service = S3Service::s3s();
         let proxy = HttpFaultProxy::start(service.url().trim_start_matches("http://"), 0);
         Self { service, proxy }
     }

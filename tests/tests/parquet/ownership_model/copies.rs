@@ -39,7 +39,7 @@ pub struct Copies {
 
 impl Copies {
     pub fn new() -> Self {
-        let service = S3Service::s3s().expect("an S3 service");
+        let service = S3Service::s3s();
         Self {
             bucket: MirrorObjects::new(&service, 1),
             service,

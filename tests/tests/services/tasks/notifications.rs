@@ -398,7 +398,7 @@ fn restored_node_has_its_secrets_and_its_senders_are_inactive() {
 #[test]
 fn node_that_is_recovered_from_its_bucket_has_its_secrets_and_its_senders_are_inactive() {
     let receiver = Receiver::start();
-    let service = S3Service::s3s().unwrap();
+    let service = S3Service::s3s();
     let mut sandbox = sandbox().with("notifications", "allowed_origins", &receiver.origins());
     MirrorObjects::configure(&service, &mut sandbox);
     let node = sandbox.start();
@@ -461,7 +461,6 @@ fn late_points_and_a_new_leader_repeat_no_request() {
     cluster.set("notifications", "allowed_origins", &receiver.origins());
     let mut cluster = cluster.start_all();
     cluster.create_database("d");
-    cluster.wait_for_voters();
 
     // A run sends only if its second has points. Its twin, which sends nothing, shows that the late ones were noticed.
     let count = r#"from(bucket: "d") |> range(start: -1s) |> filter(fn: (r) => r._measurement == "live") |> group() |> count()"#;

@@ -16,7 +16,6 @@ use crate::tokens::Caller;
 /// Starts the nodes without authentication, and creates the bucket `first`.
 fn start(cluster: Cluster) -> Cluster {
     let cluster = cluster.start_all();
-    cluster.wait_for_voters();
     caller(&cluster, 0).create_bucket("first");
     cluster
 }

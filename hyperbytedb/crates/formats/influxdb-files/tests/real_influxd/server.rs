@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 use chrono::Utc;
 use serde_json::Value;
 use tempfile::TempDir;
+use test_support::ports::free_address;
 
 pub struct InfluxServer {
     process: Child,
@@ -29,7 +30,8 @@ impl InfluxServer {
         let version = Command::new("influxd").arg("version").output();
         version.expect("influxd is not installed: run `scripts/setup tests`");
         let directory = TempDir::with_prefix("influxdb-files-").expect("a directory");
-        let [http_address, rpc_address] = free_addresses();
+        let http_address = free_address();
+        let rpc_address = free_address();
         let config = directory.path().join("influxdb.conf");
         fs::write(
             &config,
@@ -222,10 +224,4 @@ bind-address = \"{rpc}\"
   enabled = false
 "
     )
-}
-
-/// Returns two free local addresses. InfluxDB does not report its port if it is told to choose one.
-fn free_addresses() -> [String; 2] {
-    let listeners = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").expect("a free port"));
-    listeners.map(|listener| listener.local_addr().expect("an address").to_string())
 }
