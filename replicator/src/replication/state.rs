@@ -415,6 +415,19 @@ impl ReplicationQueue {
             self.bytes -= memory_size(&front.content);
             self.ring.pop_front();
         }
+
+        debug_assert!(self.floor <= self.read_through && self.read_through <= self.wal_end);
+        debug_assert!(
+            self.ring
+                .front()
+                .is_none_or(|item| item.through > self.floor)
+        );
+        debug_assert!(
+            self.ring
+                .back()
+                .is_none_or(|item| item.through <= self.read_through)
+        );
+        debug_assert!(!self.ring.is_empty() || self.bytes == 0);
     }
 }
 
@@ -454,6 +467,7 @@ impl PeerCursor {
 
 impl EntryBatch {
     fn push(&mut self, position: u64, entry: Bytes) {
+        debug_assert!(position > self.through, "entries are sent in order");
         self.through = position;
         self.frames.push(Frame { position, entry });
     }

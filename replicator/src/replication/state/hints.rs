@@ -129,6 +129,8 @@ impl ReplicationQueue {
 
     /// Records that frames are on disk.
     pub fn record_hints_written(&mut self, batch: &HintBatch) {
+        debug_assert!(batch.range.from <= batch.range.through);
+        debug_assert!(batch.frames.is_sorted_by(|a, b| a.position < b.position));
         self.hint_range = Some(match self.hint_range {
             // Entries that were truncated in the meantime stay truncated.
             Some(hint_range) if batch.range.through > hint_range.through => HintRange {

@@ -85,6 +85,12 @@ impl Rows {
         self.times.is_empty()
     }
 
+    /// Returns true if the rows are sorted by series and time, with each point once, and the columns by id.
+    pub(crate) fn is_sorted(&self) -> bool {
+        let points = self.series.iter().zip(&self.times);
+        points.is_sorted_by(|a, b| a < b) && self.columns.is_sorted_by(|a, b| a.id < b.id)
+    }
+
     /// The version of a row.
     #[must_use]
     pub fn version(&self, row: usize) -> Version {
@@ -246,6 +252,7 @@ impl Rows {
     /// is `None`), and all-null columns are left out. If there is a single range, its values are not copied.
     #[must_use]
     pub fn take_ranges(&self, ranges: &[Range<usize>], projection: Option<&[ColumnId]>) -> Rows {
+        debug_assert!(ranges.is_sorted_by(|a, b| a.end <= b.start));
         let row_count: usize = ranges.iter().map(ExactSizeIterator::len).sum();
         match ranges {
             [] => self.slice(0..0, projection),

@@ -84,6 +84,13 @@ pub struct EnginePositions {
     pub truncated: u64,
 }
 
+impl EnginePositions {
+    /// Returns true if the positions are in the order that always holds.
+    pub(crate) fn are_ordered(&self) -> bool {
+        [self.truncated, self.flushed, self.visible].is_sorted() && self.durable <= self.visible
+    }
+}
+
 mod compaction;
 mod deletes;
 mod first_write;
@@ -320,6 +327,7 @@ impl EngineState {
         self.wal.sync()?;
         let mut positions = self.positions.lock();
         positions.durable = positions.durable.max(visible);
+        debug_assert!(positions.are_ordered(), "{positions:?}");
         self.positions_sender.send_replace(*positions);
         Ok(())
     }

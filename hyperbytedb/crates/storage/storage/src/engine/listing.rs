@@ -160,6 +160,7 @@ impl Engine {
 /// in memory, two files may contain the same point, or a file contains a deleted one. `files` must be sorted by
 /// their first point.
 fn first_inexact_time(inner: &TableInner, files: &[&Arc<FileHandle>]) -> Option<i64> {
+    debug_assert!(files.is_sorted_by_key(|file| file.min_time));
     let runs = inner.memtable.runs().iter().chain(&inner.frozen);
     let in_memory = runs.map(|run| run.min_time).min();
     let overlaps = |pair: &&[&Arc<FileHandle>]| pair[1].min_time <= pair[0].max_time;

@@ -48,6 +48,7 @@ pub(crate) fn commit(
     state.catalog.commit(changes)?;
 
     positions.flushed = position;
+    debug_assert!(positions.are_ordered(), "{positions:?}");
     for (frozen, files) in written {
         if frozen.table.is_dropped() {
             for file in files {

@@ -34,6 +34,7 @@ pub(crate) fn truncate(state: &EngineState) -> Result<()> {
     state.wal.truncate(through)?;
     let mut positions = state.positions.lock();
     positions.truncated = positions.truncated.max(through);
+    debug_assert!(positions.are_ordered(), "{positions:?}");
     state.positions_sender.send_replace(*positions);
     Ok(())
 }

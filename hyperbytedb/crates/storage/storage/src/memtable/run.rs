@@ -58,6 +58,7 @@ impl SeriesRows {
         ranges: &[TimeSpan],
         visit: &mut dyn FnMut(Range<usize>),
     ) {
+        debug_assert!(ranges.is_sorted_by(|a, b| a.last < b.first));
         let TimeSpan { first, last } = self.times;
         let from = ranges.partition_point(|range| range.last < first);
         let overlapping = ranges[from..]
@@ -96,6 +97,7 @@ impl SortedRun {
     /// Returns `None` if there are no rows.
     #[must_use]
     pub fn new(rows: Rows) -> Option<Self> {
+        debug_assert!(rows.is_sorted());
         let time = rows.time_bounds()?;
         let series_offsets = series_offsets(&rows);
         let bytes = rows.bytes()

@@ -38,6 +38,7 @@ pub fn read(
     use_cache: bool,
     buffers: &mut PageBuffers,
 ) -> Result<Option<ArrayRef>, PageError> {
+    debug_assert!(rows.is_sorted_by(|a, b| a.end <= b.start));
     let metadata = footer.metadata.metadata();
     let data_type = footer.metadata.schema().field(leaf).data_type();
     if !is_readable(metadata, leaf, data_type) {

@@ -125,6 +125,13 @@ pub struct FileContents<'a> {
 /// When the file cannot be written; nothing is visible then.
 pub fn write_file(store: &LocalStore, contents: &FileContents<'_>) -> Result<FileEntry> {
     let FileContents { rows, columns, .. } = contents;
+    debug_assert_eq!(rows.sorted_ranges().count(), rows.by_series().count());
+    debug_assert!(
+        rows.by_series()
+            .map(|(series, _)| (contents.series_key)(series))
+            .is_sorted_by(|a, b| a < b)
+    );
+
     let keys = tag_keys(
         rows.by_series().map(|(series, _)| series),
         contents.series_key,

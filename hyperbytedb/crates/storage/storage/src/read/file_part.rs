@@ -163,6 +163,7 @@ impl FilePart {
     /// the timestamps of all rows of the part.
     #[must_use]
     pub fn rows_at(&self, positions: &[u32], times: &[i64]) -> FilePart {
+        debug_assert!(positions.is_sorted());
         let mut selected: Vec<RowRange> = Vec::new();
         let mut ranges = self.ranges.iter();
         let mut range_start = 0;
@@ -205,6 +206,7 @@ impl FilePart {
 
     /// Restricts the part to the given rows of the file, which must be ascending and disjoint.
     pub(crate) fn within_rows(&self, rows: &[Range<u64>]) -> FilePart {
+        debug_assert!(rows.is_sorted_by(|a, b| a.end <= b.start));
         let mut selected = Vec::new();
         for range in &self.ranges {
             let end = range.first_row + range.rows;

@@ -474,6 +474,7 @@ impl ReadView {
     /// The times of the view that are in none of its windows.
     #[must_use]
     pub fn unmerged_ranges(&self) -> Vec<TimeSpan> {
+        debug_assert!(self.windows.is_sorted_by(|a, b| a.last < b.first));
         self.time.subtract(&self.windows)
     }
 

@@ -19,6 +19,7 @@ pub(super) struct Piece<'a> {
 
 /// The rows of all pieces, in their order. `columns` must be sorted; those without a value are left out.
 pub(super) fn concat_pieces(pieces: &[Piece<'_>], columns: &[ColumnId]) -> Rows {
+    debug_assert!(columns.is_sorted());
     let row_count = pieces.iter().map(|piece| piece.rows.len()).sum();
     let mut series = Vec::with_capacity(row_count);
     let mut times = Vec::with_capacity(row_count);

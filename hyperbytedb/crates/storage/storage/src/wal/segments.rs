@@ -167,7 +167,9 @@ impl Wal {
         sync: bool,
     ) -> Result<()> {
         let mut segments = self.segments.lock();
+        debug_assert!(segments.last.is_none_or(|last| last < first));
         let segment = self.open_segment(&mut segments, first)?;
+        debug_assert!(segments.starts.is_sorted_by(|a, b| a < b));
         let mut bytes = 0;
         let mut next = first;
         let numbered = entries.map(|entry| {

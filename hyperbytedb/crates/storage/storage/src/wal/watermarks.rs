@@ -72,6 +72,7 @@ impl Watermarks {
             }),
         }
         watermark.through = gap.through;
+        debug_assert!(watermark.gaps.is_sorted_by(|a, b| a.through <= b.after));
     }
 
     /// Closes the gaps of a WAL up to a position, after the missing points have arrived by other means.

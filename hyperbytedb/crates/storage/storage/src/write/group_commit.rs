@@ -249,6 +249,7 @@ fn commit_group(state: &EngineState, group: Vec<CommitRequest>) -> bool {
         replies.push((commit.reply, result.clone().map(|()| report)));
     }
 
+    debug_assert!(positions.are_ordered(), "{positions:?}");
     state.positions_sender.send_replace(*positions);
     drop(positions);
 
