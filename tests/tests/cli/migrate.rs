@@ -2,6 +2,7 @@
 
 mod attempts;
 mod finish;
+mod lagging_node;
 mod roll_ups;
 pub(crate) mod v2;
 

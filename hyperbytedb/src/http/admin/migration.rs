@@ -56,9 +56,7 @@ fn run_cluster_operation(
 ) -> Result<Value, HttpError> {
     match operation {
         "status" => {
-            return Ok(json!(
-                service.status(parse_json::<StatusRequest>(body)?.as_of_ns)?
-            ));
+            return Ok(json!(service.status(&parse_json::<StatusRequest>(body)?)?));
         }
         "sync" => return Ok(json!(service.sync(&parse_json(body)?)?)),
         "tasks" => return Ok(json!(service.create_tasks(&parse_json::<Vec<_>>(body)?)?)),

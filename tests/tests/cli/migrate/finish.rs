@@ -39,7 +39,7 @@ pub(super) fn point_count(client: &Client, database: &str) -> usize {
 }
 
 /// Makes a directory look as if InfluxDB had been idle for a minute.
-fn backdate(directory: &Path) {
+pub(super) fn backdate(directory: &Path) {
     let touch = ["-exec", "touch", "-d", "1 minute ago", "{}", "+"];
     tools::run(Command::new("find").arg(directory).args(touch));
 }

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use migration_protocol::{
-    COPY_USER, MigrationStatus, SourceTask, SyncRequest, SyncResponse, is_older,
+    COPY_USER, MigrationStatus, SourceTask, StatusRequest, SyncRequest, SyncResponse, is_older,
 };
 use replication::{Cluster, ReplicationError, SchemaChanger};
 use storage::migration::{MigrationStep, RunRecord, SourceLink};
@@ -59,16 +59,27 @@ impl MigrationService {
         }
     }
 
-    /// Describes the databases and the migration, for a source captured at `as_of_ns`.
+    /// Describes the databases and the migration, for the source in the request.
     ///
     /// # Errors
     /// When the cluster does not respond.
-    pub fn status(&self, as_of_ns: Option<i64>) -> Result<MigrationStatus, ReplicationError> {
+    pub fn status(&self, request: &StatusRequest) -> Result<MigrationStatus, ReplicationError> {
         self.schema_changer.catch_up_for_change()?;
-        let as_of_ns = self.source_time(as_of_ns);
-        Ok(self
+        let undelivered = request
+            .waits_for_points
+            .then(|| self.wait_for_earlier_writes());
+
+        let as_of_ns = self.source_time(request.as_of_ns);
+        let mut status = self
             .engine
-            .with_schema(|schema| status::describe(&self.engine, schema, as_of_ns)))
+            .with_schema(|schema| status::describe(&self.engine, schema, as_of_ns));
+        status.delivery_warning = undelivered.flatten().map(|nodes| {
+            format!(
+                "points that were written to {nodes} may not have arrived here yet: if the source is refused as \
+                 outdated, repeat this command when `hyperbytedb cluster status --wait-equal` succeeds"
+            )
+        });
+        Ok(status)
     }
 
     /// Opens a migration unless one is open, and syncs the schema with the source's.
@@ -91,7 +102,9 @@ impl MigrationService {
         let was_open = self
             .engine
             .with_schema(|schema| schema.open_migration().is_ok());
-        let undelivered = (request.is_final && was_open).then(|| self.wait_for_earlier_writes());
+        // `finish` relies on a forced run to have removed whatever the source lacks.
+        let must_see_all_points = request.is_final || request.is_forced;
+        let undelivered = (must_see_all_points && was_open).then(|| self.wait_for_earlier_writes());
         self.apply_step(MigrationStep::Open {
             source_fingerprints: request.source_marks.clone(),
             reset_users: request.is_forced,
@@ -265,7 +278,11 @@ impl MigrationService {
         let version = self.engine.next_version();
         let started = Instant::now();
         loop {
-            let nodes = cluster.undelivered_from(version)?;
+            // A node that has just started knows no peer until its replicator reports.
+            let is_uninformed = cluster.member_count() > 1 && cluster.replicated_below().is_none();
+            let nodes = cluster
+                .undelivered_from(version)
+                .or_else(|| is_uninformed.then(|| "other nodes".to_string()))?;
             if started.elapsed() >= cluster.config.peer_timeout() {
                 return Some(nodes);
             }

@@ -156,6 +156,8 @@ pub struct SyncResponse {
 pub struct StatusRequest {
     /// See [`SyncRequest::as_of_ns`].
     pub as_of_ns: Option<i64>,
+    /// Makes a node of a cluster wait for the points that other nodes have accepted so far.
+    pub waits_for_points: bool,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -171,6 +173,9 @@ pub struct MigrationStatus {
     /// False for an older node, which would ignore [`SyncRequest::organization`].
     #[serde(default)]
     pub knows_organization: bool,
+    /// After [`StatusRequest::waits_for_points`]: a warning, if points may still be on their way to this node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delivery_warning: Option<String>,
     /// All databases on the node, plus migrated databases that clients have dropped.
     pub databases: BTreeMap<String, DatabaseStatus>,
 }

@@ -30,7 +30,25 @@ impl NodeApi {
     }
 
     pub fn status(&mut self, as_of_ns: Option<i64>) -> Result<MigrationStatus, CommandError> {
-        self.call("status", &StatusRequest { as_of_ns })
+        let request = StatusRequest {
+            as_of_ns,
+            ..StatusRequest::default()
+        };
+        self.call("status", &request)
+    }
+
+    /// Waits until the node has the points that other nodes of its cluster have accepted so far. Warns if it may not.
+    pub fn wait_for_points(&mut self) -> Result<(), CommandError> {
+        let request = StatusRequest {
+            waits_for_points: true,
+            ..StatusRequest::default()
+        };
+        let status: MigrationStatus = self.call("status", &request)?;
+
+        if let Some(warning) = status.delivery_warning {
+            warn(&warning);
+        }
+        Ok(())
     }
 
     /// Returns true if the node says that authentication is off.

@@ -131,7 +131,7 @@ impl MigrationRun<'_> {
             request.is_forced = self.is_forced;
             request.is_final = self.mode == JobMode::Final;
             request.as_of_ns = self
-                .confirmed_time(selection, &status)?
+                .confirmed_time(api, selection, &status)?
                 .or(request.as_of_ns);
             let response: SyncResponse = api.call("sync", &request)?;
             let run = response
@@ -217,6 +217,7 @@ impl MigrationRun<'_> {
     /// idle since. Only the points can tell. If they agree with that run, returns the time of its source.
     fn confirmed_time(
         &self,
+        api: &mut NodeApi,
         selection: &MigrationSelection,
         status: &MigrationStatus,
     ) -> Result<Option<i64>, CommandError> {
@@ -236,6 +237,9 @@ impl MigrationRun<'_> {
         if newer_runs.is_empty() {
             return Ok(None);
         }
+
+        // A node that lags behind that run would disagree with a current directory, and agree with an outdated one.
+        api.wait_for_points()?;
 
         let runs = || {
             status

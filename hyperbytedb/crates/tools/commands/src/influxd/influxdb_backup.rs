@@ -166,7 +166,7 @@ fn check_no_open_migration(node: &NodeTarget) -> Result<(), CommandError> {
     let status = node.connection()?.request_json(
         Method::POST,
         "/api/v1/migration/status",
-        Some(&serde_json::to_value(StatusRequest { as_of_ns: None })?),
+        Some(&serde_json::to_value(StatusRequest::default())?),
         import::STATEMENT_TIMEOUT,
     )?;
     if serde_json::from_value::<MigrationStatus>(status)?.is_open() {

@@ -1,0 +1,153 @@
+//! Migration steps through a node of a cluster that has not yet received the points of the previous step.
+
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use process_tests::fault_proxy::{FaultProxy, LinkFaults};
+use process_tests::{Cluster, tools, wait};
+
+use super::finish::{backdate, point_count, small_influxdb};
+use super::{CommandOutput, START_NS, path_str};
+
+const PUNCTUAL: usize = 0;
+const LAGGING: usize = 2;
+/// Long enough for a command that does not wait for the points to have compared without them.
+const LAG: Duration = Duration::from_secs(3);
+
+/// Three nodes, two of which make the quorum of a run. Points reach the third through a proxy, while schema changes and
+/// clients reach it directly.
+struct LaggingCluster {
+    cluster: Cluster,
+    proxy: FaultProxy,
+}
+
+impl LaggingCluster {
+    fn start() -> Self {
+        let mut cluster = Cluster::new(3);
+        cluster.set("cluster", "heartbeat_interval_secs", "1");
+        cluster.set("cluster", "heartbeat_miss_threshold", "60");
+        cluster.set("cluster", "anti_entropy_enabled", "false");
+
+        let proxy = FaultProxy::start("127.0.0.1", &cluster.nodes[LAGGING].address);
+        let lagging = &mut cluster.nodes[LAGGING];
+        lagging.address = proxy.address().to_string();
+        let address = format!("{:?}", lagging.address);
+        lagging.sandbox.set("cluster", "cluster_addr", &address);
+        cluster.set_peers(&[0, 1, 2]);
+
+        Self {
+            cluster: cluster.start_all(),
+            proxy,
+        }
+    }
+
+    fn command(&self, index: usize, arguments: &[&str], source: &Path) -> Command {
+        let node = &self.cluster.nodes[index];
+        let mut command = node.sandbox.command(&["migrate"]);
+        command.args(arguments);
+        command.args(["--to", node.client().url(), "--from", path_str(source)]);
+        command
+    }
+
+    fn migrate(&self, index: usize, arguments: &[&str], source: &Path) -> CommandOutput {
+        let output = self.command(index, arguments, source).output();
+        output.unwrap().into()
+    }
+
+    fn hold_points_back(&self) {
+        self.proxy.set(LinkFaults::BLOCKED, LinkFaults::default());
+    }
+
+    /// Starts a command on the lagging node, and lets the points through only after that.
+    fn migrate_while_lagging(&self, arguments: &[&str], source: &Path) -> CommandOutput {
+        let mut command = self.command(LAGGING, arguments, source);
+        command.stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = command.spawn().unwrap();
+
+        wait::within(LAG, || child.try_wait().unwrap());
+        self.proxy.heal();
+        child.wait_with_output().unwrap().into()
+    }
+}
+
+/// Returns an idle copy of an InfluxDB's directory, and the directory itself, which has one more point.
+fn outdated_and_current_directory() -> (tempfile::TempDir, tempfile::TempDir) {
+    let influxdb = small_influxdb();
+    let outdated = tempfile::tempdir().unwrap();
+    for tree in ["meta", "data", "wal"] {
+        let source = influxdb.directory().join(tree);
+        tools::run(
+            Command::new("cp")
+                .arg("-a")
+                .arg(source)
+                .arg(outdated.path()),
+        );
+    }
+    backdate(outdated.path());
+
+    let line = format!("m v=2 {}", START_NS + 1);
+    influxdb.client().write("d", &line);
+    (outdated, influxdb.stop())
+}
+
+#[test]
+fn finish_on_a_node_that_lags_behind_the_forced_run_accepts_its_directory() {
+    let files = small_influxdb().stop();
+    backdate(files.path());
+    let target = LaggingCluster::start();
+
+    target.hold_points_back();
+    target
+        .migrate(PUNCTUAL, &["run", "--force"], files.path())
+        .assert(0, "equal");
+
+    target
+        .migrate_while_lagging(&["finish"], files.path())
+        .assert(0, "migration finished");
+    assert_eq!(point_count(target.cluster.client(LAGGING), "d"), 1);
+}
+
+#[test]
+fn finish_on_a_node_that_lags_behind_a_newer_run_refuses_an_outdated_directory() {
+    let (outdated, current) = outdated_and_current_directory();
+    let target = LaggingCluster::start();
+    target
+        .migrate(PUNCTUAL, &["run"], outdated.path())
+        .assert(0, "equal");
+    target.cluster.wait_for_count("SELECT count(v) FROM m", 1);
+
+    target.hold_points_back();
+    target
+        .migrate(PUNCTUAL, &["run"], current.path())
+        .assert(0, "equal");
+
+    target
+        .migrate_while_lagging(&["finish"], outdated.path())
+        .assert(1, "would undo newer");
+    target.cluster.wait_for_count("SELECT count(v) FROM m", 2);
+}
+
+#[test]
+fn forced_run_on_a_lagging_node_removes_points_on_their_way_so_that_finish_succeeds() {
+    let (outdated, current) = outdated_and_current_directory();
+    let target = LaggingCluster::start();
+    target
+        .migrate(PUNCTUAL, &["run"], outdated.path())
+        .assert(0, "equal");
+    target.cluster.wait_for_count("SELECT count(v) FROM m", 1);
+
+    target.hold_points_back();
+    target
+        .migrate(PUNCTUAL, &["run"], current.path())
+        .assert(0, "equal");
+
+    target
+        .migrate_while_lagging(&["run", "--force"], outdated.path())
+        .assert(0, "equal");
+    target.cluster.wait_in_sync(PUNCTUAL);
+    target
+        .migrate(PUNCTUAL, &["finish"], outdated.path())
+        .assert(0, "migration finished");
+    target.cluster.wait_for_count("SELECT count(v) FROM m", 1);
+}
