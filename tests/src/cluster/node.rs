@@ -262,6 +262,12 @@ impl ClusterNode {
         value.trim().parse().ok()
     }
 
+    /// Reads the replicator's metric `hyperbytedb_replicator_peer_{name}` for a peer.
+    #[must_use]
+    pub fn peer_metric(&self, name: &str, peer: &Self) -> Option<f64> {
+        self.replicator_metric(&format!("peer_{name}{{peer=\"{}\"}}", peer.address))
+    }
+
     fn replicator_log_path(&self) -> PathBuf {
         self.sandbox.path().join("replicator.log")
     }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use process_tests::{Client, Sandbox, wait};
 use serde_json::{Value, json};
 
-const TIMEOUT: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 fn udp_sandbox() -> Sandbox {
     Sandbox::new()

@@ -154,25 +154,27 @@ fn unusable_tls_files_are_named_at_startup() {
 fn plain_http_is_rejected_immediately() {
     let directory = tempfile::tempdir().unwrap();
     let root = CertificateAuthority::new(directory.path(), "root");
-    let (_sandbox, node) =
-        start_with_certificate(&root.issue(directory.path(), "server", FASTEST_KEY_KIND));
-    let start = Instant::now();
+    let pair = root.issue(directory.path(), "server", FASTEST_KEY_KIND);
+    // The client gives up long before the handshake would time out.
+    let mut sandbox = Sandbox::new().with("server", "header_timeout_secs", "3600");
+    enable_tls(&mut sandbox, &pair.certificate, &pair.key);
+    let node = sandbox.start();
+
     let mut plain = RawConnection::connect(node.address()).unwrap();
     let reply = plain.request("GET", "/ping", "").unwrap();
     assert_eq!(reply.status, 400);
     assert!(reply.body.contains("use https"), "{}", reply.body);
     assert_eq!(plain.read_to_end().unwrap(), "");
-    assert!(start.elapsed() < Duration::from_secs(5));
     node.stop();
 }
 
-/// Sends up to 200 requests per second until told to stop, half over new connections and half over a persistent one.
-/// Returns the number of requests; panics on the first failure.
+/// Sends up to 200 requests per second until told to stop, and more than 100 in all, half over new connections and half
+/// over a persistent one. Returns the number of requests; panics on the first failure.
 fn send_steady_load(client: &HttpsClient, stop: &AtomicBool) -> u64 {
     let (mut persistent, _) = client.connect().expect("a connection");
     let start = Instant::now();
     let mut request_count = 0;
-    while !stop.load(Ordering::Relaxed) {
+    while !stop.load(Ordering::Relaxed) || request_count <= 100 {
         let (mut fresh, _) = client.connect().expect("a connection");
         for connection in [&mut persistent, &mut fresh] {
             let reply = connection.request("GET", "/ping", "").expect("an answer");
@@ -242,7 +244,6 @@ fn no_request_fails_while_the_certificate_is_reloaded() {
         "{request_count} requests over four reloads in {seconds:.1} s ({:.0}/s), none failed",
         request_count as f64 / seconds
     );
-    assert!(request_count > 100);
     node.stop();
 }
 

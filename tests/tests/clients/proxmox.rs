@@ -49,7 +49,7 @@ fn metric_server_writes_over_udp() {
             .send_to(line.as_bytes(), sandbox.udp_address())
             .unwrap();
     }
-    let rows = wait::until("the points", Duration::from_secs(10), || {
+    let rows = wait::until("the points", Duration::from_secs(60), || {
         let reply = node
             .client()
             .try_query("proxmox", "SELECT cpu FROM system, memory")

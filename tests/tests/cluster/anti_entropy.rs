@@ -115,12 +115,23 @@ fn gap_without_hints_is_repaired_from_files() {
     for time in 2..=100 {
         cluster.client(0).write("d", &format!("m v={time} {time}"));
     }
-    // With hinted handoff off, entries are kept for an unreachable peer only until a timeout. Wait for them to become a
-    // gap.
-    std::thread::sleep(Duration::from_secs(4));
+
+    // With hinted handoff off, entries are kept for an unreachable peer only until a timeout. Then they become a gap,
+    // and the peer's cursor moves past them.
+    let peer_metric =
+        |cluster: &Cluster, name| cluster.nodes[0].peer_metric(name, &cluster.nodes[1]);
+    wait::eventually(RECOVERY_TIMEOUT, || {
+        let cursor = peer_metric(&cluster, "answered");
+        assert!(cursor >= Some(100.0), "{cursor:?}");
+    });
+
     cluster.nodes[1].start();
     cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(100));
     cluster.wait_in_sync(1);
+    wait::eventually(RECOVERY_TIMEOUT, || {
+        let gap_end = peer_metric(&cluster, "gap_end");
+        assert!(gap_end >= Some(100.0), "{gap_end:?}");
+    });
 }
 
 /// All data is written through the node that then loses its disk. The other nodes replicated its WAL, but that WAL is

@@ -11,6 +11,11 @@ use crate::assert_mentions;
 #[test]
 fn cluster_takes_schema_of_first_standalone_node_and_excludes_the_second() {
     let mut cluster = Cluster::new(3);
+    cluster.avoid_elections();
+    // If the third node were to start an election, it must do so while the test is watching.
+    cluster.nodes[2]
+        .sandbox
+        .unset("cluster", "raft_election_timeout_ms");
     for index in [0, 2] {
         cluster.nodes[index].run_standalone(|node| {
             node.client().run("CREATE DATABASE d");

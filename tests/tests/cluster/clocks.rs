@@ -1,10 +1,10 @@
 //! Nodes whose clocks jump or are wrong from the start. The later write must win nevertheless.
 
-use std::time::Duration;
-
 use process_tests::clock::FakeClock;
 use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::{Cluster, wait};
+
+use crate::assert_mentions;
 
 /// Three nodes, the third of which has its own clock.
 fn cluster_with_fake_clock() -> (Cluster, FakeClock) {
@@ -76,9 +76,7 @@ fn later_write_wins_after_start_with_skewed_clock() {
         // Write immediately, before the node has compared its clock with its peers.
         assert_later_write_wins(&cluster, round);
     }
-    let timeout = Duration::from_secs(20);
-    wait::until("the node says that its clock is wrong", timeout, || {
-        let health = cluster.client(2).get("/health").text();
-        health.contains("clock").then_some(())
+    wait::eventually(RECOVERY_TIMEOUT, || {
+        assert_mentions(&cluster.client(2).get("/health").text(), "clock");
     });
 }

@@ -9,12 +9,15 @@ use crate::{COUNT, assert_mentions, points, start_with_points};
 fn status_shows_versions_and_finds_nodes_without_points_equal() {
     let cluster = Cluster::start(2);
     cluster.create_database_via(0, "d");
-    let status = cluster.nodes[0].run("cluster status --wait-equal 60");
-    let rows = status.lines().filter(|line| line.contains("active"));
-    let versions: Vec<&str> = rows
-        .flat_map(|row| row.split_whitespace().rev().take(2))
-        .collect();
-    assert_eq!(versions, [env!("CARGO_PKG_VERSION"); 4], "{status}");
+    cluster.wait_in_sync(0);
+    wait::eventually(RECOVERY_TIMEOUT, || {
+        let status = cluster.nodes[0].run("cluster status");
+        let rows = status.lines().filter(|line| line.contains("active"));
+        let versions: Vec<&str> = rows
+            .flat_map(|row| row.split_whitespace().rev().take(2))
+            .collect();
+        assert_eq!(versions, [env!("CARGO_PKG_VERSION"); 4], "{status}");
+    });
 }
 
 #[test]
@@ -60,19 +63,24 @@ fn node_without_a_majority_stays_available_and_admits_that_it_may_be_stale() {
         stderr
     };
     wait_for_status(&cluster, "max_lag=0s", 200);
-    assert_eq!(backup_warnings(&cluster), "");
+    wait::eventually(RECOVERY_TIMEOUT, || {
+        assert_eq!(backup_warnings(&cluster), "")
+    });
     for invalid in ["max_lag=30", "max_lag=-1s", "max_lag=soon"] {
         assert_eq!(ready(&cluster, invalid).status, 400, "{invalid}");
     }
 
     cluster.nodes[1].kill();
-    assert_mentions(
-        &wait_for_status(&cluster, "max_lag=1s", 503).text(),
-        "cut off",
-    );
+    wait::eventually(RECOVERY_TIMEOUT, || {
+        let reply = ready(&cluster, "max_lag=1s");
+        assert_eq!(reply.status, 503);
+        assert_mentions(&reply.text(), "cut off");
+    });
     assert_eq!(ready(&cluster, "max_lag=1h").status, 200);
     assert_eq!(ready(&cluster, "").status, 200);
-    assert_mentions(&backup_warnings(&cluster), "may be stale");
+    wait::eventually(RECOVERY_TIMEOUT, || {
+        assert_mentions(&backup_warnings(&cluster), "may be stale");
+    });
     cluster.client(0).write("d", &points(100..101));
     let script = r#"{"query": "from(bucket: \"new\") |> range(start: 0)"}"#;
     let unknown_bucket = cluster.client(0).send("POST", "/api/v2/query", &[], script);

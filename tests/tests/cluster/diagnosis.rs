@@ -13,13 +13,11 @@ fn status(node: &ClusterNode, options: &[&str]) -> (bool, String) {
 }
 
 fn wait_for_status(node: &ClusterNode, options: &[&str], words: &str) -> (bool, String) {
-    let mut outcome = (false, String::new());
-    wait::within(RECOVERY_TIMEOUT, || {
-        outcome = status(node, options);
-        outcome.1.contains(words).then_some(())
-    });
-    assert_mentions(&outcome.1, words);
-    outcome
+    wait::eventually(RECOVERY_TIMEOUT, || {
+        let (has_passed, text) = status(node, options);
+        assert_mentions(&text, words);
+        (has_passed, text)
+    })
 }
 
 #[test]
@@ -44,8 +42,9 @@ fn unreachable_database_port_is_explained_and_fails_wait_equal_until_it_is_fixed
     for node in &cluster.nodes {
         let (has_passed, text) = status(node, &["--wait-equal", "60"]);
         assert!(has_passed, "{text}");
-        wait::until("no error remains", RECOVERY_TIMEOUT, || {
-            (!status(node, &[]).1.contains('!')).then_some(())
+        wait::eventually(RECOVERY_TIMEOUT, || {
+            let (_, text) = status(node, &[]);
+            assert!(!text.contains('!'), "{text}");
         });
     }
 }
@@ -102,10 +101,15 @@ fn write_everywhere(cluster: &Cluster, numbers: std::ops::Range<u64>) {
 /// Checks the advice on every node, and follows it.
 fn rebuild_as_advised(cluster: &mut Cluster, newest: usize, count: u64) {
     for node in &cluster.nodes {
-        let advice = "--force-new-cluster on the node with the newest data";
-        let (_, text) = wait_for_status(node, &[], advice);
-        assert_mentions(&text, "no leader: schema changes are unavailable");
-        assert_eq!(node.leader_id(), None);
+        wait::eventually(RECOVERY_TIMEOUT, || {
+            let (_, text) = status(node, &[]);
+            assert_mentions(
+                &text,
+                "--force-new-cluster on the node with the newest data",
+            );
+            assert_mentions(&text, "no leader: schema changes are unavailable");
+            assert_eq!(node.leader_id(), None);
+        });
     }
 
     let others: Vec<usize> = (0..cluster.nodes.len())
@@ -121,8 +125,11 @@ fn rebuild_as_advised(cluster: &mut Cluster, newest: usize, count: u64) {
     cluster.create_database_via(newest, "rebuilt");
     cluster.wait_for_count(COUNT, count);
     for node in &cluster.nodes {
-        let (_, text) = wait_for_status(node, &[], "is the leader");
-        assert!(!text.contains("force-new-cluster"), "{text}");
+        wait::eventually(RECOVERY_TIMEOUT, || {
+            let (_, text) = status(node, &[]);
+            assert_mentions(&text, "is the leader");
+            assert!(!text.contains("force-new-cluster"), "{text}");
+        });
     }
 }
 
@@ -160,6 +167,7 @@ fn stopped_peer_is_logged_once_and_is_no_reason_to_rebuild() {
     let mut cluster = Cluster::new(3);
     cluster.set("cluster", "anti_entropy_interval_secs", "1");
     cluster.set("cluster", "heartbeat_interval_secs", "1");
+    cluster.avoid_elections();
     let mut cluster = start_with_points(cluster);
     let leader = cluster.leader();
     let stopped = (leader + 1) % 3;
@@ -171,11 +179,16 @@ fn stopped_peer_is_logged_once_and_is_no_reason_to_rebuild() {
     let (_, text) = wait_for_status(leader, &[], &format!("! cannot replicate to {address}"));
     assert!(!text.contains("force-new-cluster"), "{text}");
 
+    // On a busy machine, the third node may miss a heartbeat too.
+    let count_lines = |log: &str, words: &str| {
+        let lines = log.lines().filter(|line| line.contains(address));
+        lines.filter(|line| line.contains(words)).count()
+    };
     let log = wait::until("the outage is logged", RECOVERY_TIMEOUT, || {
         let log = leader.replicator_log().split_off(log_offset);
-        log.contains("a peer does not respond").then_some(log)
+        (count_lines(&log, "a peer does not respond") > 0).then_some(log)
     });
-    assert_eq!(log.matches("a peer does not respond").count(), 1, "{log}");
-    assert!(log.matches("cannot compare").count() <= 2, "{log}");
+    assert_eq!(count_lines(&log, "a peer does not respond"), 1, "{log}");
+    assert!(count_lines(&log, "cannot compare") <= 2, "{log}");
     assert!(!log.contains("ERROR"), "{log}");
 }

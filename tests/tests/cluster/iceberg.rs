@@ -42,6 +42,7 @@ fn only_the_leader_exports_and_another_node_takes_over_when_it_is_killed() {
     let mut cluster = Cluster::new(3);
     cluster.set("iceberg", "location", &quote_path(location.path()));
     cluster.set("iceberg", "interval", "'300ms'");
+    cluster.avoid_elections();
     let mut cluster = cluster.start_all();
     cluster.create_database("d");
     cluster.client(0).write("d", "m v=1 1000\nm v=2 2000");
@@ -49,10 +50,8 @@ fn only_the_leader_exports_and_another_node_takes_over_when_it_is_killed() {
 
     let follower = (first + 1) % 3;
     assert_eq!(wait_for_export(&cluster, follower, 2), first);
-    wait::until("the follower has no export of its own", TIMEOUT, || {
-        status(&cluster, follower)["last_run"]
-            .is_null()
-            .then_some(())
+    wait::eventually(TIMEOUT, || {
+        assert_eq!(status(&cluster, follower)["last_run"], Value::Null);
     });
     let client = cluster.client(follower);
     let refusal = client.send("POST", "/api/v1/iceberg", &[], "").unwrap();
@@ -99,8 +98,9 @@ fn export_is_cancelled_when_the_leader_loses_its_lease() {
     });
     fs::write(pipe, "").unwrap();
     assert_eq!(request.join().unwrap().status, 503);
-    let status = status(&cluster, 0);
-    assert_eq!(status["last_run"], Value::Null);
-    assert_eq!(status["exporter_node_id"], Value::Null);
+    assert_eq!(status(&cluster, 0)["last_run"], Value::Null);
+    wait::eventually(TIMEOUT, || {
+        assert_eq!(status(&cluster, 0)["exporter_node_id"], Value::Null);
+    });
     assert!(!location.path().join("d").exists());
 }

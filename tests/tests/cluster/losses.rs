@@ -77,7 +77,9 @@ fn points_that_only_a_damaged_disk_had_cause_a_warning_until_it_is_accepted() {
     cluster.nodes[0].start();
     cluster.wait_for_count(READ_ALL, 100);
     cluster.wait_in_sync(0);
-    assert_mentions(&cluster.nodes[0].run("cluster status"), WARNING);
+    wait::eventually(RECOVERY_TIMEOUT, || {
+        assert_mentions(&cluster.nodes[0].run("cluster status"), WARNING);
+    });
 
     let output = cluster.nodes[0].run("cluster accept-loss --db d --measurement m");
     assert_mentions(&output, "accepted:");

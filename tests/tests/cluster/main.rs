@@ -38,8 +38,8 @@ mod wrong_server;
 use std::net::TcpListener;
 use std::ops::Range;
 
-use process_tests::Cluster;
 use process_tests::cluster::ClusterNode;
+use process_tests::{Cluster, Reply};
 
 const COUNT: &str = "SELECT count(v) FROM m";
 /// Has to read the values, which a plain count does not.
@@ -76,4 +76,16 @@ fn is_healthy(node: &ClusterNode) -> bool {
 #[track_caller]
 fn assert_mentions(text: &str, words: &str) {
     assert!(text.contains(words), "no {words:?} in: {text}");
+}
+
+/// Checks that the replicator has given up a schema change, before any time limit of the database or the client.
+#[track_caller]
+fn assert_given_up_by_replicator(reply: &Reply) {
+    const REASONS: [&str; 2] = [
+        "members respond",
+        "the change was sent, but no response arrived",
+    ];
+    let text = reply.text();
+    assert_eq!(reply.status, 503, "{text}");
+    assert!(REASONS.iter().any(|reason| text.contains(reason)), "{text}");
 }

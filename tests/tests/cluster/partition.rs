@@ -8,6 +8,8 @@ use process_tests::network::Network;
 use process_tests::random::{SeededRng, seed};
 use process_tests::{Client, Cluster, WriterPool, setting, wait};
 
+use crate::assert_given_up_by_replicator;
+
 /// The duration of each fault: `PARTITION_SECONDS`, or a short default.
 fn fault_duration() -> Duration {
     Duration::from_secs(setting::env_number("PARTITION_SECONDS", 4))
@@ -32,10 +34,11 @@ fn partitioned_or_paused_nodes_converge_as_root() {
     network.isolate(leader);
     cluster.change_schema(second, "d", "DELETE FROM old WHERE h = 'a'");
     cluster.change_schema(third, "", "CREATE DATABASE e");
-    let start = Instant::now();
-    let rejection = cluster.client(leader).try_query("", "CREATE DATABASE f");
-    assert_eq!(rejection.unwrap().status, 503);
-    assert!(start.elapsed() < Duration::from_secs(12));
+    let rejection = cluster
+        .client(leader)
+        .try_query("", "CREATE DATABASE f")
+        .unwrap();
+    assert_given_up_by_replicator(&rejection);
     writers.run_for(fault_duration());
     network.heal();
 
@@ -134,7 +137,7 @@ fn schema_changes_have_one_order_under_partitions_as_root() {
     cluster.wait_converged("", "SHOW DATABASES", |_| true);
 }
 
-/// Replication to the second node is not slowed down by problems with the third.
+/// The second node gets all points while the third is still waiting for them.
 #[test]
 fn down_or_slow_peer_does_not_delay_others_as_root() {
     let network = Network::new(3);
@@ -154,6 +157,11 @@ fn down_or_slow_peer_does_not_delay_others_as_root() {
             "slow" => {
                 cluster.nodes[2].start();
                 proxy.set(LinkFaults::throttled(1000), LinkFaults::throttled(1000));
+                // This keeps the link busy for longer than any timeout of the test.
+                let mut rng = SeededRng::new(1);
+                let line = |time| format!("filler s=\"{}\" {time}\n", rng.text(1000));
+                let lines = (0..1000).map(line);
+                cluster.client(0).write(name, &lines.collect::<String>());
             }
             _ => {}
         }
@@ -163,20 +171,20 @@ fn down_or_slow_peer_does_not_delay_others_as_root() {
         writers.run_for(fault_duration());
         let writes = writers.stop();
         assert!(writes.failures.is_empty(), "{name}: {:?}", writes.failures);
-        let start = Instant::now();
         let count = writes.acknowledged.len() as u64;
         wait::until("the second node has all points", RECOVERY_TIMEOUT, || {
             let rows = cluster.client(1).rows(name, "SELECT count(v) FROM m");
             (rows.first()?[1].as_u64()? == count).then_some(())
         });
-        results.push((name, count, writes.percentile(99), start.elapsed()));
+        if name != "well" {
+            let lag = cluster.nodes[0].peer_metric("lag_entries", &cluster.nodes[2]);
+            assert!(lag > Some(0.0), "{name}: {lag:?}");
+        }
+        results.push((name, count));
     }
-    eprintln!("database, writes, p99, lag of the second node: {results:?}");
-    for (name, _, _, lag) in &results {
-        assert!(*lag < Duration::from_secs(2), "{name}: {lag:?}");
-    }
+
     proxy.heal();
-    for (name, count, ..) in results {
+    for (name, count) in results {
         cluster.wait_converged(name, "SELECT count(v) FROM m", |response| {
             response["results"][0]["series"][0]["values"][0][1].as_u64() == Some(count)
         });

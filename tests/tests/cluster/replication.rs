@@ -3,16 +3,19 @@
 
 use std::io::{self, BufRead, BufReader, Write};
 use std::process::Stdio;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
+use process_tests::clock::second_ahead;
 use process_tests::cluster::{Cluster, RECOVERY_TIMEOUT};
 use process_tests::disk::SmallDisk;
 use process_tests::node::quote_path;
 use process_tests::random::{SeededRng, seed};
 use process_tests::{WriterPool, setting, wait};
 use serde_json::json;
+
+use crate::assert_given_up_by_replicator;
 
 fn has_count(count: u64) -> impl Fn(&serde_json::Value) -> bool {
     move |response| response["results"][0]["series"][0]["values"][0][1].as_u64() == Some(count)
@@ -44,15 +47,11 @@ fn writes_and_deletes_replicate_to_all_nodes() {
             == Some(2)
     });
     let arguments = ["cluster", "status", "--url", &cluster.urls()[1]];
-    // An error from the formation lasts until the next retry, and a status is cached for a second.
-    let mut output = String::new();
-    wait::within(RECOVERY_TIMEOUT, || {
-        let status = cluster.nodes[0].sandbox.command(&arguments).output();
-        output = String::from_utf8(status.unwrap().stdout).unwrap();
-        (!output.contains('!')).then_some(())
+    wait::eventually(RECOVERY_TIMEOUT, || {
+        let output = cluster.nodes[1].run("cluster status");
+        assert_eq!(output.lines().count(), 5, "{output}");
+        assert!(output.ends_with(" is the leader\n"), "{output}");
     });
-    assert_eq!(output.lines().count(), 5, "{output}");
-    assert!(output.ends_with(" is the leader\n"), "{output}");
     let watch_args = [&arguments[..], &["--watch", "1"]].concat();
     let mut watcher = cluster.nodes[0].sandbox.command(&watch_args);
     let mut watcher = watcher.stdout(Stdio::piped()).spawn().unwrap();
@@ -155,8 +154,7 @@ fn without_quorum_ddl_fails_but_writes_and_queries_work() {
         .client(0)
         .try_query("", "CREATE DATABASE e")
         .unwrap();
-    assert_eq!(rejection.status, 503, "{}", rejection.text());
-    assert!(start.elapsed() < Duration::from_secs(13));
+    assert_given_up_by_replicator(&rejection);
     assert!(!rejection.header("retry-after").is_empty());
     // The status must be 503, not 404: the database may exist on other nodes, and agents drop a batch on 404.
     let unknown_db_reply = cluster.client(0).try_write("unknown", "m v=1 1").unwrap();
@@ -402,12 +400,12 @@ fn no_write_is_lost_when_the_replicator_is_killed_repeatedly() {
 fn continuous_query_runs_on_one_node_and_fails_over() {
     let mut cluster = Cluster::new(3);
     cluster.set("continuous_queries", "run_interval", "\"100ms\"");
+    cluster.avoid_elections();
     let mut cluster = cluster.start_all();
-    cluster.client(0).run("CREATE DATABASE d");
+    cluster.create_database("d");
     let query = "CREATE CONTINUOUS QUERY q ON d BEGIN SELECT count(v) INTO sums FROM m GROUP BY time(1s) END";
     cluster.client(1).run(query);
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-    let from = now.as_secs() + 1;
+    let from = second_ahead().as_secs();
     // One point every 100 ms for 8 s, written in advance.
     let times = (0..80).map(|step| from * 1_000_000_000 + step * 100_000_000);
     let lines: Vec<String> = times.map(|time| format!("m v=1 {time}")).collect();
@@ -438,11 +436,20 @@ fn continuous_query_runs_on_one_node_and_fails_over() {
             index + 1
         );
     }
+
+    // The node stops while points remain to be counted, unless the machine is very slow.
+    cluster.wait_converged("d", "SELECT first(count) FROM sums", has_count(10));
     cluster.nodes[first].kill();
     let second = wait::until("another node runs it", RECOVERY_TIMEOUT, || {
         find_runner(&cluster)
     });
     assert_ne!(first, second);
+    cluster.wait_converged("d", "SELECT last(count) FROM sums", |response| {
+        response["results"][0]["series"][0]["values"][0] == json!([(from + 7) * 1_000_000_000, 10])
+    });
+
+    // The results of its last run may be only on its disk.
+    cluster.nodes[first].start();
     cluster.wait_converged("d", "SELECT sum(count) FROM sums", has_count(80));
 }
 

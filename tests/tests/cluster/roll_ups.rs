@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use process_tests::clock::second_ahead;
 use process_tests::cluster::RECOVERY_TIMEOUT;
 use process_tests::{Cluster, wait};
 use serde_json::json;
 
-use crate::operator::ledger::now_ns;
 use crate::{points, start_with_points};
 
 const TOTAL: &str = "SELECT sum(n) FROM rollup";
@@ -31,7 +31,7 @@ fn continuous_query_goes_on_without_a_silent_node_and_counts_its_points_later() 
         let create = format!("CREATE CONTINUOUS QUERY q ON d BEGIN {select} END");
         cluster.change_schema(leader, "d", &create);
         // The points lie ahead, so that neither is written after its run.
-        let time = now_ns() + 5_000_000_000;
+        let time = second_ahead().as_nanos();
         for index in [leader, silent] {
             let line = format!("live,node={index} v=1 {time}");
             cluster.client(index).write("d", &line);
@@ -115,7 +115,7 @@ fn task_counts_late_points_unless_it_reads_its_own_results() {
         let double = "map(fn: (r) => ({r with _value: r._value * 2}))";
         create_task(&cluster, leader, ("scaled", "scaled"), "start: -1s", double);
         // The points lie ahead, so that none is written after its run.
-        let time = now_ns() + 2_000_000_000;
+        let time = second_ahead().as_nanos();
         let line = |index| format!("live,node={index} v=1 {time}\n");
         cluster
             .client(leader)

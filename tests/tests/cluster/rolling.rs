@@ -54,9 +54,8 @@ fn status_names_a_wrong_secret() {
     });
     Prometheus::with_alerts(&cluster).wait_for_alert("PeerRejected");
     for node in &cluster.nodes {
-        wait::until("the status names the secret", RECOVERY_TIMEOUT, || {
-            let status = node.run("cluster status");
-            status.contains("cluster.secret").then_some(())
+        wait::eventually(RECOVERY_TIMEOUT, || {
+            assert_mentions(&node.run("cluster status"), "cluster.secret");
         });
     }
     let refusal = cluster.nodes[1].refusal("cluster status --wait-equal 1");

@@ -71,7 +71,9 @@ fn cluster_of_rebuilt_nodes_yields_to_the_survivor_and_its_points_can_be_importe
     cluster.create_database_via(1, "young");
     cluster.client(1).write("d", &points(100..150));
     cluster.client(1).write("young", &points(0..1));
-    assert_mentions(&cluster.client(1).get("/health").text(), "founded without");
+    wait::eventually(RECOVERY_TIMEOUT, || {
+        assert_mentions(&cluster.client(1).get("/health").text(), "founded without");
+    });
     prometheus.wait_for_alert("ClusterUnconfirmed");
 
     cluster.nodes[0].start();
@@ -135,8 +137,10 @@ fn empty_database_without_its_replicator_does_not_prevent_founding() {
     cluster.nodes[0].start_database();
     cluster.nodes[1..].iter_mut().for_each(ClusterNode::start);
     cluster.nodes[1].wait_for_state("member");
-    let health = cluster.client(1).get("/health").text();
-    assert_mentions(&health, &cluster.nodes[0].address);
+    wait::eventually(RECOVERY_TIMEOUT, || {
+        let health = cluster.client(1).get("/health").text();
+        assert_mentions(&health, &cluster.nodes[0].address);
+    });
 }
 
 #[test]

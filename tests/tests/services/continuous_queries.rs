@@ -3,7 +3,7 @@
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use process_tests::clock::FakeClock;
+use process_tests::clock::{FakeClock, second_ahead};
 use process_tests::compare::{json_equal, nearly_equal};
 use process_tests::random::{SeededRng, seed_or};
 use process_tests::{Client, Cluster, InfluxDb, Sandbox, setting, wait};
@@ -45,6 +45,15 @@ fn now() -> Duration {
     SystemTime::now()
         .duration_since(UNIX_EPOCH)
         .expect("a time after 1970")
+}
+
+/// The interval of queries under a fake clock. It is so long that only the test makes a run due.
+const LONG_INTERVAL: Duration = Duration::from_secs(600);
+
+/// The start of a [`LONG_INTERVAL`] that the real clock does not reach during a test.
+fn interval_ahead() -> Duration {
+    let length = LONG_INTERVAL.as_secs();
+    Duration::from_secs((now().as_secs() / length + 2) * length)
 }
 
 /// Multiplies each duration in seconds (such as `4s`) in a definition by `unit`.
@@ -115,8 +124,8 @@ fn results_agree_with_influxdb_even_if_the_node_is_killed() {
     let node = sandbox.start();
     create_queries(influxdb.client(), unit);
     create_queries(node.client(), unit);
-    // Start two seconds ahead, so that neither server has begun an interval that contains points.
-    let from = Duration::from_secs(now().as_secs() + 2);
+    // Neither server may have begun an interval that contains points.
+    let from = second_ahead();
     let until = from + Duration::from_secs(seconds);
     let points = points(from, seconds);
     influxdb.client().write("db", &points);
@@ -209,22 +218,25 @@ fn last_run_of_new_query_is_before_its_creation() {
 
 #[test]
 fn failing_query_reports_error_and_catches_up() {
-    let sandbox = Sandbox::new().with("continuous_queries", "run_interval", "\"100ms\"");
+    let mut sandbox = Sandbox::new().with("continuous_queries", "run_interval", "\"100ms\"");
+    let clock = FakeClock::install(&mut sandbox);
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE db; CREATE RETENTION POLICY sums ON db DURATION 2d REPLICATION 1");
     for (name, target) in [("good", "autogen.good"), ("bad", "sums.bad")] {
         client.run(&format!(
-            "CREATE CONTINUOUS QUERY {name} ON db BEGIN SELECT count(v) INTO db.{target} FROM db.autogen.m GROUP BY time(1s) END"
+            "CREATE CONTINUOUS QUERY {name} ON db BEGIN SELECT count(v) INTO db.{target} FROM db.autogen.m GROUP BY time(10m) END"
         ));
     }
     client.run("DROP RETENTION POLICY sums ON db");
-    let from = Duration::from_secs(now().as_secs() + 1);
+    let from = interval_ahead();
     let lines = (0..3000).map(|index| {
-        let time = from + Duration::from_millis(index);
+        let time = from + LONG_INTERVAL * index / 1000;
         format!("m v=1 {}", time.as_nanos())
     });
     client.write("db", &lines.collect::<Vec<_>>().join("\n"));
+
+    clock.pass(from + LONG_INTERVAL);
     let failed = wait::until("it fails", TIMEOUT, || {
         let status = query_status(client, "bad");
         (status["failures"].as_u64() > Some(0)).then_some(status)
@@ -236,6 +248,8 @@ fn failing_query_reports_error_and_catches_up() {
         let rows = client.rows("db", &format!("SELECT sum(count) FROM db.{target}"));
         rows.first().and_then(|row| row[1].as_u64())
     };
+
+    clock.pass(from + LONG_INTERVAL * 3);
     wait::until("the other query keeps running", TIMEOUT, || {
         (total_count(client, "autogen.good") == Some(3000)).then_some(())
     });
@@ -246,25 +260,29 @@ fn failing_query_reports_error_and_catches_up() {
     wait::until("nothing is missing", TIMEOUT, || {
         (total_count(node.client(), "sums.bad") == Some(3000)).then_some(())
     });
-    let status = query_status(node.client(), "bad");
-    assert_eq!(
-        (&status["failures"], &status["last_error"]),
-        (&0.into(), &Value::Null)
-    );
+    wait::eventually(TIMEOUT, || {
+        let status = query_status(node.client(), "bad");
+        assert_eq!(status["failures"], 0, "{status}");
+        assert_eq!(status["last_error"], Value::Null, "{status}");
+    });
 }
 
 #[test]
 fn rejected_points_do_not_block_others() {
-    let sandbox = Sandbox::new().with("continuous_queries", "run_interval", "\"100ms\"");
+    let mut sandbox = Sandbox::new().with("continuous_queries", "run_interval", "\"100ms\"");
+    let clock = FakeClock::install(&mut sandbox);
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE db; CREATE RETENTION POLICY sums ON db DURATION 2d REPLICATION 1");
-    let time = (now().as_secs() + 1) * 1_000_000_000;
+    let start = interval_ahead();
+    let time = start.as_secs() * 1_000_000_000;
     let text = format!("a sum=\"text\" {time}");
     let reply = client.send("POST", "/write?db=db&rp=sums", &[], text.as_str());
     assert_eq!(reply.expect("a reply").status, 204);
     client.write("db", &format!("a v=1 {time}\nb v=2 {time}"));
-    client.run("CREATE CONTINUOUS QUERY q ON db BEGIN SELECT sum(v) INTO db.sums.:MEASUREMENT FROM db.autogen./^(a|b)$/ GROUP BY time(1s) END");
+    client.run("CREATE CONTINUOUS QUERY q ON db BEGIN SELECT sum(v) INTO db.sums.:MEASUREMENT FROM db.autogen./^(a|b)$/ GROUP BY time(10m) END");
+
+    clock.pass(start + LONG_INTERVAL);
     let status = wait::until("it runs", TIMEOUT, || {
         let status = query_status(client, "q");
         let error = status["last_error"].as_str().unwrap_or_default();

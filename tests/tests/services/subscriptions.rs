@@ -164,7 +164,7 @@ fn mutual_subscriptions_deliver_each_point_once() {
 }
 
 #[test]
-fn dead_destinations_share_queue_memory() {
+fn dead_destinations_share_queue_memory_measured() {
     const DESTINATIONS: u64 = 500;
     const WRITES: u64 = 2_000;
     // The listener never accepts a connection. It only keeps other tests from taking the port.

@@ -348,6 +348,7 @@ fn only_the_leader_runs_tasks_and_the_next_one_leaves_no_run_out() {
     let mut cluster = Cluster::new(3);
     cluster.set("cluster", "heartbeat_interval_secs", "1");
     cluster.set("continuous_queries", "run_interval", "\"200ms\"");
+    cluster.avoid_elections();
     let mut cluster = cluster.start_all();
     cluster.create_database("d");
     let leader = cluster.leader();
@@ -361,8 +362,7 @@ fn only_the_leader_runs_tasks_and_the_next_one_leaves_no_run_out() {
         let metrics = cluster.client(*index).get("/metrics").text();
         !metrics.contains("hyperbytedb_task_runs_total 0")
     };
-    // On a busy machine, the leader may have changed once.
-    assert!((1..3).contains(&(0..3).filter(is_runner).count()));
+    assert_eq!((0..3).filter(is_runner).collect::<Vec<_>>(), [leader]);
 
     cluster.nodes[leader].kill();
     let client = cluster.client(follower);

@@ -78,7 +78,7 @@ fn kill_query_ends_a_statement_whose_client_does_not_read() {
 }
 
 #[test]
-fn timeout_ends_the_statement_and_its_engine() {
+fn timeout_ends_the_statement_and_its_engine_measured() {
     let sandbox = Sandbox::new().with("server", "query_timeout_secs", "3");
     let (_node, sql, engine) = start_with_engine(&sandbox);
     let error = sql.error(ENDLESS, 503);

@@ -113,7 +113,7 @@ fn engine_that_dies_after_the_status_was_sent_breaks_the_connection() {
 }
 
 #[test]
-fn sort_that_exceeds_the_memory_limit_spills_up_to_the_spill_limit() {
+fn sort_that_exceeds_the_memory_limit_spills_up_to_the_spill_limit_measured() {
     let mut sandbox = small_sandbox();
     let (node, sql) = start_with_database(&sandbox);
     sql.value("SELECT 1");

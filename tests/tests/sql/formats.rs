@@ -31,7 +31,7 @@ fn line(n: u64) -> String {
 }
 
 #[test]
-fn million_rows_arrive_complete_in_every_format_with_flat_memory() {
+fn million_rows_arrive_complete_in_every_format_with_flat_memory_measured() {
     let python = tools::python("duckdb-oldest").unwrap();
     // With more threads, the engine's peak varies with the number of blocks that they happen to hold.
     let sandbox =

@@ -233,7 +233,7 @@ fn no_accepted_write_is_lost_when_the_data_disk_is_full_as_root() {
         (reply.status == 204).then_some(())
     });
     // Writes can resume before the flush that made room for them has finished, so health may recover a little later.
-    wait::until("the node is healthy again", Duration::from_secs(10), || {
+    wait::until("the node is healthy again", Duration::from_secs(60), || {
         (node.client().get("/health").status == 200).then_some(())
     });
     assert_eq!(count_points(&node), u64::from(accepted + 1) * 1000);

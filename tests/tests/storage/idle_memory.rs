@@ -32,7 +32,7 @@ fn batch(number: u64) -> String {
 }
 
 #[test]
-fn node_returns_memory_and_pauses_huge_pages_after_a_load() {
+fn node_returns_memory_and_pauses_huge_pages_after_a_load_measured() {
     let sandbox = Sandbox::new().with("flush", "interval_secs", "1");
     let node = sandbox.start();
     let is_idle = |max_kib| {

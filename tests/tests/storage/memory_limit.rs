@@ -40,7 +40,7 @@ fn run_clients(load: &Load, cgroup: &MemoryCgroup, seed: u64, duration: Duration
 }
 
 #[test]
-fn node_survives_writes_and_dashboards_in_256_mib_as_root() {
+fn node_survives_writes_and_dashboards_in_256_mib_measured_as_root() {
     let cgroup = MemoryCgroup::create("load", LIMIT_MIB << 20);
     let seconds = setting::env_number("MEMORY_SECONDS", 12);
     let seed = random::seed();

@@ -5,8 +5,8 @@ mod requests;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::sync::{Arc, Mutex};
-use std::time::UNIX_EPOCH;
 
+use process_tests::clock::second_ahead;
 use process_tests::mirror::MirrorObjects;
 use process_tests::{Cluster, Node, S3Service, Sandbox, tools, wait};
 use serde_json::{Value, json};
@@ -476,7 +476,7 @@ fn late_points_and_a_new_leader_repeat_no_request() {
         let silent = (leader + 1) % 3;
         cluster.nodes[silent].kill_replicator();
         // The points lie ahead, so that neither is written after its run.
-        let second = UNIX_EPOCH.elapsed().unwrap().as_secs() + 3;
+        let second = second_ahead().as_secs();
         for index in [leader, silent] {
             cluster
                 .client(index)

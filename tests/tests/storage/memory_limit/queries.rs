@@ -120,7 +120,7 @@ fn peak_mib(node: &Node) -> u64 {
 }
 
 #[test]
-fn heavy_statements_take_at_most_twice_the_limit_at_one_and_ten_times_the_size() {
+fn heavy_statements_take_at_most_twice_the_limit_at_one_and_ten_times_the_size_measured() {
     const LIMIT_MIB: u64 = 16;
     const ALLOWED_MIB: u64 = 2 * LIMIT_MIB + 16;
     const HOUR: &str = "WHERE time >= 0 AND time < 60m";

@@ -1,8 +1,9 @@
 //! Streams whose source is a cluster.
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use process_tests::clock::FakeClock;
+use process_tests::cluster::ClusterNode;
 use process_tests::{Cluster, wait};
 use serde_json::json;
 
@@ -126,6 +127,30 @@ fn former_member_that_runs_alone_gives_up_expired_points_after_their_maximum_age
     });
 }
 
+/// Waits until the replicator has given up on its peer, and has then made its wrong clock the cluster time.
+fn wait_until_alone_and_a_year_ahead(node: &ClusterNode) {
+    // The replicator's clock in milliseconds since 1970, read while it reaches its database and no peer.
+    let time_alone = || {
+        assert_eq!(node.replicator_metric("database_up"), Some(1.0));
+        let status = node.client().get("/cluster/metrics").json();
+        assert!(status["peers"][0]["error"].as_str() > Some(""), "{status}");
+
+        let list = node.client().get("/cluster/nodes").json();
+        let mut nodes = list["nodes"].as_array().unwrap().iter();
+        let local = nodes.find(|listed| listed["self"] == true).unwrap();
+        Duration::from_millis(local["last_heartbeat"].as_u64().unwrap())
+    };
+
+    let since = wait::eventually(TIMEOUT, time_alone);
+    let lead = since.saturating_sub(UNIX_EPOCH.elapsed().unwrap());
+    assert!(lead.as_secs().cast_signed() > 364 * DAY_SECONDS, "{lead:?}");
+
+    // Nothing shows that it has reported that time and asked for the database's state. It does both twice a second.
+    wait::eventually(TIMEOUT, || {
+        assert!(time_alone() > since + Duration::from_secs(4))
+    });
+}
+
 #[test]
 fn member_that_once_ran_a_year_ahead_without_a_majority_does_not_win_over_later_writes() {
     let mut cluster = Cluster::new(2);
@@ -137,8 +162,7 @@ fn member_that_once_ran_a_year_ahead_without_a_majority_does_not_win_over_later_
     cluster.nodes.iter_mut().for_each(|node| node.kill());
     clock.set(365 * DAY_SECONDS);
     cluster.nodes[0].start();
-    // The fault lasts until the replicator has given up on its peer, and has asked for the database's state.
-    std::thread::sleep(Duration::from_secs(8));
+    wait_until_alone_and_a_year_ahead(&cluster.nodes[0]);
     cluster.nodes[0].kill();
     clock.set(0);
 

@@ -159,8 +159,13 @@ fn long_error_fits_the_header_buffer_of_a_proxy_and_stays_whole_in_the_body() {
 
     let reply = source.write("first", &lines.join("\n"));
     assert_eq!(reply.status, 400);
-    assert!(reply.header("X-Influxdb-Error").len() <= 1024);
-    assert!(text(&reply.json()["message"]).contains("broken99"));
+    let header = reply.header("X-Influxdb-Error");
+    assert!(header.contains("broken0"), "{header}");
+    assert!(header.len() <= 1024, "{header}");
+
+    let message = text(&reply.json()["message"]);
+    assert!(message.len() > 1024, "{message}");
+    assert!(message.contains("broken99"), "{message}");
 }
 
 #[test]
