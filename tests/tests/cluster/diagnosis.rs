@@ -84,8 +84,12 @@ fn take_snapshot(cluster: &mut Cluster, index: usize) -> DiskSnapshot {
     snapshot
 }
 
+/// A reset shows in a WAL that ends before what the peers have of it. Each node writes several times, so that the entries
+/// which it receives after a reset cannot make up for that before its replicator has started.
 fn write_everywhere(cluster: &Cluster, numbers: std::ops::Range<u64>) {
-    for node in &cluster.nodes {
+    const WRITES_PER_NODE: usize = 10;
+    let writers = cluster.nodes.iter().cycle();
+    for node in writers.take(WRITES_PER_NODE * cluster.nodes.len()) {
         let lines = points(numbers.clone());
         wait::until("all nodes have the write", RECOVERY_TIMEOUT, || {
             let target = "/write?db=d&consistency=all";
