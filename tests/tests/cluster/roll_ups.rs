@@ -105,11 +105,12 @@ fn task_counts_late_points_unless_it_reads_its_own_results() {
     for leader_fails in [false, true] {
         let (mut cluster, leader, silent) = cluster_with_silent_follower();
         create_task(&cluster, leader, ("live", "rollup"), "start: -1s", COUNT);
+        // Tasks do not wait for each other, so this one reads far behind the one that it depends on.
         create_task(
             &cluster,
             leader,
             ("rollup", "chained"),
-            "start: -2s, stop: -1s",
+            "start: -11s, stop: -10s",
             "last()",
         );
         let double = "map(fn: (r) => ({r with _value: r._value * 2}))";
