@@ -9,8 +9,9 @@ for number in 1 2 3; do
     names=$names,DNS:node$number,DNS:replicator$number
 done
 curve="-newkey ec -pkeyopt ec_paramgen_curve:prime256v1"
+# Python rejects an authority without a key usage since version 3.13.
 openssl req -x509 $curve -nodes -days 3650 -subj "/CN=HyperbyteDB nodes" \
-    -keyout authority.key -out authority.pem
+    -addext keyUsage=critical,keyCertSign,cRLSign -keyout authority.key -out authority.pem
 openssl req $curve -nodes -subj /CN=node -keyout key.pem -out request.pem
 echo "subjectAltName=$names" >names
 openssl x509 -req -days 3650 -in request.pem -CA authority.pem -CAkey authority.key -CAcreateserial \

@@ -89,6 +89,9 @@ impl CertificateAuthority {
             path_str(&authority.key),
             "-subj",
             &subject,
+            // Python rejects an authority without this since version 3.13.
+            "-addext",
+            "keyUsage=critical,keyCertSign,cRLSign",
             "-days",
             "2",
             "-out",

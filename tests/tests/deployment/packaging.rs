@@ -324,6 +324,18 @@ fn systemd_units_are_valid() {
     }
 }
 
+/// Python verifies in this way since version 3.13.
+#[test]
+fn certificate_of_the_compose_cluster_passes_strict_verification() {
+    let directory = tempfile::tempdir().unwrap();
+    let script = process_tests::tests_path("../deploy/certificates.sh");
+    tools::run(Command::new("sh").arg(script).arg(directory.path()));
+
+    let mut verify = Command::new("openssl");
+    verify.args(["verify", "-x509_strict", "-CAfile", "authority.pem"]);
+    tools::run(verify.arg("certificate.pem").current_dir(directory.path()));
+}
+
 #[test]
 fn docker_context_has_sources_and_no_local_files_as_root() {
     privileges::require_root();
