@@ -253,8 +253,10 @@ fn run_subcommand() -> ExitCode {
                     }
                     print("the configuration is valid\n");
                 }
-                ConfigCommand::Show { changed: true } => print(&config.changed_to_toml()),
-                _ => print(&config.to_toml()),
+                ConfigCommand::Show { changed: true } => {
+                    return print_toml(config.changed_to_toml());
+                }
+                _ => return print_toml(config.to_toml()),
             }
             ExitCode::SUCCESS
         }
@@ -280,6 +282,16 @@ fn print_version(json: bool) {
         "commit": option_env!("HYPERBYTEDB_COMMIT").filter(|commit| !commit.is_empty()),
         "formats": storage::FormatVersions::LATEST,
     }));
+}
+
+fn print_toml(toml: Result<String, impl std::error::Error>) -> ExitCode {
+    match toml {
+        Ok(text) => {
+            print(&text);
+            ExitCode::SUCCESS
+        }
+        Err(error) => fail(&format!("cannot show the configuration: {error}")),
+    }
 }
 
 #[cfg(test)]

@@ -267,7 +267,8 @@ impl TemporaryNode {
         config.continuous_queries.run_interval = "200ms".to_string();
         let config_path = scratch.join("node.toml");
         let log_path = scratch.join("node.log");
-        fs::write(&config_path, config.changed_to_toml())?;
+        let toml = config.changed_to_toml().map_err(io::Error::other)?;
+        fs::write(&config_path, toml)?;
         let log = File::create(&log_path)?;
         let process = own_program()?
             .arg("serve")

@@ -39,8 +39,10 @@ pub struct ConvertedConfig {
 
 impl ConvertedConfig {
     /// The text of the converted configuration file.
-    #[must_use]
-    pub fn to_toml(&self) -> String {
+    ///
+    /// # Errors
+    /// When TOML cannot express a value.
+    pub fn to_toml(&self) -> Result<String, toml::ser::Error> {
         let mut settings = self.settings.clone();
         for name in REPEATED_SECTIONS {
             let instances = split_instances(&serde_json::json!(settings.get(name)));
@@ -48,7 +50,7 @@ impl ConvertedConfig {
                 settings.insert(name.to_string(), list);
             }
         }
-        toml::to_string(&settings).unwrap_or_default()
+        toml::to_string(&settings)
     }
 
     /// The listeners that are enabled without an address: the name of the section and the number of the instance.

@@ -202,19 +202,22 @@ impl Config {
     }
 
     /// The keys that differ from the built-in defaults, as TOML.
-    #[must_use]
-    pub fn changed_to_toml(&self) -> String {
-        let to_table = |config: &Self| toml::Table::try_from(config).unwrap_or_default();
-        let mut changed = to_table(self);
-        let defaults = to_table(&Self::default());
+    ///
+    /// # Errors
+    /// When TOML cannot express a value.
+    pub fn changed_to_toml(&self) -> Result<String, toml::ser::Error> {
+        let mut changed = toml::Table::try_from(self)?;
+        let defaults = toml::Table::try_from(Self::default())?;
         retain_changed(&mut changed, &defaults);
-        toml::to_string_pretty(&changed).unwrap_or_else(|error| format!("# {error}\n"))
+        toml::to_string_pretty(&changed)
     }
 
     /// The configuration as TOML.
-    #[must_use]
-    pub fn to_toml(&self) -> String {
-        toml::to_string_pretty(self).unwrap_or_else(|error| format!("# {error}\n"))
+    ///
+    /// # Errors
+    /// When TOML cannot express a value.
+    pub fn to_toml(&self) -> Result<String, toml::ser::Error> {
+        toml::to_string_pretty(self)
     }
 }
 

@@ -49,16 +49,16 @@ fn reports_each_out_of_range_number() {
 fn config_round_trips_through_toml() {
     let mut config = Config::default();
     config.server.port = 9999;
-    assert_eq!(load_text(&config.to_toml()).unwrap(), config);
+    assert_eq!(load_text(&config.to_toml().unwrap()).unwrap(), config);
 }
 
 #[test]
 fn toml_of_changed_settings_omits_defaults() {
     let mut config = Config::default();
-    assert_eq!(config.changed_to_toml(), "");
+    assert_eq!(config.changed_to_toml().unwrap(), "");
     config.server.port = 9999;
     config.storage.s3.bucket = "b".into();
-    let output = config.changed_to_toml();
+    let output = config.changed_to_toml().unwrap();
     assert_eq!(
         output,
         "[server]\nport = 9999\n\n[storage.s3]\nbucket = \"b\"\n"
@@ -101,9 +101,9 @@ fn repeated_sections_get_their_own_defaults_and_round_trip() {
         listeners.collect::<Vec<_>>(),
         [("udp.1".into(), "udp"), ("graphite".into(), "graphite")]
     );
-    assert_eq!(load_text(&config.to_toml()).unwrap(), config);
+    assert_eq!(load_text(&config.to_toml().unwrap()).unwrap(), config);
     assert_eq!(
-        load_text(&config.changed_to_toml()).unwrap().udp,
+        load_text(&config.changed_to_toml().unwrap()).unwrap().udp,
         config.udp
     );
 }
@@ -202,4 +202,11 @@ fn peer_port_needs_an_unset_bind_address_and_the_port_of_the_server() {
         assert!(!config.has_peer_port);
         assert_eq!(peer_port::warnings(&config), [""; 0]);
     }
+}
+
+#[test]
+fn value_that_toml_cannot_express_is_an_error_and_not_an_empty_file() {
+    let mut config = Config::default();
+    config.storage.disk_min_free_mb = u64::MAX;
+    config.changed_to_toml().unwrap_err();
 }

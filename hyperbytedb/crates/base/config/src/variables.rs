@@ -209,7 +209,10 @@ mod tests {
             tags = ["x=1", "y=2"]
             batch_size = 7
         "#;
-        assert_eq!(converted.to_toml().parse::<Table>(), expected.parse());
+        assert_eq!(
+            converted.to_toml().unwrap().parse::<Table>(),
+            expected.parse()
+        );
         let [opentsdb, unknown] = converted.unsupported.as_slice() else {
             panic!("{:?}", converted.unsupported);
         };

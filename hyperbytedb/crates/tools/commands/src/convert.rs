@@ -53,10 +53,10 @@ fn convert_file(
         with_path(&format!("line {line} is not UTF-8; save the file as UTF-8"))
     })?;
     let converted = convert(&text).map_err(|error| with_path(&error))?;
+    let toml = converted.to_toml()?;
     match out {
-        Some(out) => fs::write(out, converted.to_toml())
-            .map_err(|error| format!("{}: {error}", out.display()))?,
-        None => print(&converted.to_toml()),
+        Some(out) => fs::write(out, toml).map_err(|error| format!("{}: {error}", out.display()))?,
+        None => print(&toml),
     }
     Ok(converted)
 }

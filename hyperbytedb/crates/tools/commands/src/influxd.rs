@@ -281,7 +281,7 @@ impl Drop for PidFile {
 
 fn print_config(flags: &GoFlags) -> Result<(), CommandError> {
     let config = load_node_config(flags)?;
-    print(&format!("{CONFIG_HEADER}{}", config.to_toml()));
+    print(&format!("{CONFIG_HEADER}{}", config.to_toml()?));
     Ok(())
 }
 

@@ -126,7 +126,10 @@ fn every_listener_is_converted_in_its_position() {
             bind_address = "0.0.0.0:8090"
             database = "two"
         "#;
-    assert_eq!(converted.to_toml().parse::<Table>(), expected.parse());
+    assert_eq!(
+        converted.to_toml().unwrap().parse::<Table>(),
+        expected.parse()
+    );
     assert_eq!(converted.added.len(), 2);
     assert!(converted.added[0].starts_with("bind-address of [http] is not set"));
     assert_eq!(converted.unsupported, [""; 0]);
@@ -164,7 +167,7 @@ fn http_settings_are_converted_with_the_defaults_that_they_imply() {
 #[test]
 fn keys_are_converted_or_reported() {
     let converted = convert(INFLUXDB_CONF).unwrap();
-    let settings: Table = converted.to_toml().parse().unwrap();
+    let settings: Table = converted.to_toml().unwrap().parse().unwrap();
     let expected = r#"
             [storage]
             cache_max_memory_mb = 1024

@@ -303,7 +303,7 @@ impl Trailer {
 }
 
 /// A hash of the parts of a file's description that never change.
-pub fn fingerprint(file: &FileEntry) -> u64 {
+pub fn fingerprint(file: &FileEntry) -> io::Result<u64> {
     let sizes = (
         file.id,
         file.rows,
@@ -311,9 +311,8 @@ pub fn fingerprint(file: &FileEntry) -> u64 {
         file.time_span(),
         file.versions(),
     );
-    let description = serde_json::to_vec(&(sizes, &file.crc32c, &file.columns));
-    // These types always serialize.
-    XxHash3_64::oneshot(&description.unwrap_or_default())
+    let description = serde_json::to_vec(&(sizes, &file.crc32c, &file.columns))?;
+    Ok(XxHash3_64::oneshot(&description))
 }
 
 #[cfg(test)]

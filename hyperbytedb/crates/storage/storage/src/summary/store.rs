@@ -140,7 +140,7 @@ impl SummaryStore {
         summary.read_exact_at(&mut bytes, offset)?;
         let trailer = Trailer::decode(&bytes).filter(|trailer| trailer.index_offset <= offset);
         let trailer = trailer.ok_or_else(|| corrupt("its trailer is corrupt"))?;
-        if trailer.fingerprint != fingerprint(file) {
+        if trailer.fingerprint != fingerprint(file)? {
             return Err(corrupt("it belongs to another data file"));
         }
         Ok((summary, trailer, length))

@@ -67,17 +67,23 @@ impl SummaryJob<'_> {
             }
         }
         let trailer = self.trailer(None, 0, &[]);
-        std::fs::write(self.path, trailer.encode()).map_err(|error| self.write_error(error))
+        let written = trailer.and_then(|trailer| std::fs::write(self.path, trailer.encode()));
+        written.map_err(|error| self.write_error(error))
     }
 
-    fn trailer(&self, block_ns: Option<i64>, index_offset: u64, index: &[u8]) -> Trailer {
-        Trailer {
-            fingerprint: fingerprint(self.file),
+    fn trailer(
+        &self,
+        block_ns: Option<i64>,
+        index_offset: u64,
+        index: &[u8],
+    ) -> io::Result<Trailer> {
+        Ok(Trailer {
+            fingerprint: fingerprint(self.file)?,
             index_offset,
             index_checksum: crc32c::crc32c(index),
             block_ns,
             max_percent: self.max_percent,
-        }
+        })
     }
 
     fn write_error(&self, error: io::Error) -> StorageError {
@@ -205,7 +211,7 @@ impl<'a> SummaryWriter<'a> {
         let index = self.index.encode()?;
         let trailer = self
             .job
-            .trailer(Some(self.block_ns), self.written_bytes, &index);
+            .trailer(Some(self.block_ns), self.written_bytes, &index)?;
         self.out.write_all(&index)?;
         self.out.write_all(&trailer.encode())?;
         self.out.flush()?;
