@@ -5,6 +5,7 @@
 
 mod backup;
 mod backup_history;
+mod backup_repair;
 mod commands;
 mod convert;
 mod doctor;

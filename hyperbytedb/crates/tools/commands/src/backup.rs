@@ -302,7 +302,11 @@ fn verify(location: &str, store: &FileStore) -> Result<(), CommandError> {
             }
             read_bytes += file.bytes;
             if let Some(corruption) = find_corruption_in_store(store, &key, file)? {
-                print(&format!("{}: {corruption}\n", file.path));
+                let place = format!("{}/{key}", location.trim_end_matches('/'));
+                print(&format!(
+                    "{}: {corruption} (stored as {place})\n",
+                    file.path
+                ));
                 corrupt_count += 1;
             }
         }
@@ -316,7 +320,13 @@ fn verify(location: &str, store: &FileStore) -> Result<(), CommandError> {
             ));
             Ok(())
         }
-        _ => Err(format!("{corrupt_count} of {files} are corrupt").into()),
+        // Nothing is changed here, because a corrupt file may be the only copy of its points.
+        _ => Err(format!(
+            "{corrupt_count} of {files} are corrupt, and new backups may share them. To repair that, move each of them \
+             to another directory, outside {location}, and back up again. Keep the moved files: if the node no longer \
+             has one, it is the only copy, and the backups that need it stay incomplete"
+        )
+        .into()),
     }
 }
 
