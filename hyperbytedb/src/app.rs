@@ -172,9 +172,9 @@ async fn after_failed_start(
         servers.progress.set(StartupStep::Failed);
     }
 
-    let restarts = tokio::select! {
+    let restart = tokio::select! {
         () = daemon::shutdown::wait_for_signal() => return Ok(None),
-        restarts = recovery.wait_after_failed_start() => restarts,
+        restart = recovery.wait_after_failed_start() => restart,
     };
 
     let mut main_port = None;
@@ -183,10 +183,7 @@ async fn after_failed_start(
         let refused = finish_requests(servers.close().await);
         let _timed_out = tokio::time::timeout(MAX_RESTART_GRACE, refused).await;
     }
-    Ok(Some(Restart {
-        restarts,
-        main_port,
-    }))
+    Ok(Some(restart.with_main_port(main_port)))
 }
 
 async fn finish_requests(draining: Vec<DrainingServer>) {
@@ -208,6 +205,8 @@ impl App {
         servers: &mut HttpServers,
         recovery: &Recovery,
     ) -> Result<Self, AppError> {
+        recovery.check_data(config)?;
+
         let remote = match mirror_settings(config) {
             Some(settings) => Some(BucketFiles::open(&settings).await? as Arc<dyn RemoteStore>),
             None => None,
@@ -305,12 +304,12 @@ impl App {
         servers.log_addresses();
         daemon::supervisor::notify_ready();
 
-        let restarts = tokio::select! {
+        let restart = tokio::select! {
             biased;
             () = signal => None,
-            restarts = recovery.wait_for_need(&self.engine) => Some(restarts),
+            restart = recovery.wait_for_need(&self.engine) => Some(restart),
         };
-        let Some(restarts) = restarts else {
+        let Some(restart) = restart else {
             self.stop(servers.close().await, StopReason::Shutdown).await;
             return None;
         };
@@ -320,10 +319,7 @@ impl App {
         );
         let main_port = servers.keep_main_port();
         self.stop(servers.close().await, StopReason::Restart).await;
-        Some(Restart {
-            restarts,
-            main_port,
-        })
+        Some(restart.with_main_port(main_port))
     }
 
     /// Finishes the running requests. A shutdown then flushes.
@@ -351,7 +347,13 @@ impl App {
             return;
         }
 
-        if self.flush_on_shutdown {
+        // After a failure, a disk may have been replaced. Memory then has the only copy of the latest points.
+        let has_failed = self.engine.store_failure().is_some();
+        if has_failed {
+            // Closing RocksDB would write a MANIFEST to the new disk, which lists the files of the old one.
+            std::mem::forget(self.engine.clone());
+        }
+        if self.flush_on_shutdown || has_failed {
             flush_before_exit(self.engine).await;
         }
         if let Some(mirror) = self.mirror {
@@ -369,7 +371,7 @@ async fn flush_before_exit(engine: Arc<Engine>) {
     tracing::info!("stopping: flushing memory to files");
     let result = tokio::task::spawn_blocking(move || engine.flush()).await;
     if let Ok(Err(error)) = result {
-        tracing::warn!(%error, "flush failed; the WAL still has all points");
+        tracing::warn!(%error, "flush failed; the latest points are only in the WAL");
     }
 }
 

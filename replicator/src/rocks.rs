@@ -20,7 +20,7 @@ pub enum RocksOpenError {
 /// all records after the corruption, and the content can be recovered from other nodes.
 ///
 /// # Errors
-/// When the directory cannot be used, or is in use by another process.
+/// When the directory cannot be used or read, or is in use by another process. Its content then stays.
 pub fn open(
     path: &Path,
     write_buffer_bytes: usize,
@@ -31,9 +31,11 @@ pub fn open(
         error,
     };
     std::fs::create_dir_all(path).map_err(describe_error)?;
-    let options = options(path, write_buffer_bytes);
-    let corrupt_files = rocksdb_files::find_corrupt_files(path).map_err(describe_error)?;
-    let corruption = match corrupt_files.first() {
+    let check = rocksdb_files::check_directory(path).map_err(describe_error)?;
+    let mut options = options(path, write_buffer_bytes);
+    options.set_wal_recovery_mode(check.lossless_mode());
+
+    let corruption = match check.corrupt_files.first() {
         Some((file, _)) => file.display().to_string(),
         None => match DB::open(&options, path) {
             Ok(database) => return Ok(database),
@@ -121,6 +123,25 @@ mod tests {
         bytes[offset] ^= 1 << rng.random_range(0..8);
         std::fs::write(file, bytes).unwrap();
         format!("byte {offset} of {}", file.display())
+    }
+
+    #[test]
+    fn older_log_with_an_incomplete_record_does_not_cost_the_later_log() {
+        let directory = crashed_directory();
+        let files = std::fs::read_dir(directory.path()).unwrap();
+        let mut files = files.map(|entry| entry.unwrap().path());
+        let log = files.find(|file| file.extension() == Some("log".as_ref()));
+        let log = log.unwrap();
+
+        // All records have one length, and a few of them fit into the first block.
+        let bytes = std::fs::read(&log).unwrap();
+        let record_bytes = 7 + usize::from(u16::from_le_bytes([bytes[4], bytes[5]]));
+        std::fs::write(&log, &bytes[..3 * record_bytes - 1]).unwrap();
+        let later = &bytes[3 * record_bytes..10 * record_bytes];
+        std::fs::write(directory.path().join("000099.log"), later).unwrap();
+
+        let database = open(directory.path(), 1 << 20, || Ok(())).unwrap();
+        assert_eq!(database.iterator(rocksdb::IteratorMode::Start).count(), 9);
     }
 
     /// `DAMAGE_SEEDS=1000` runs 1000 seeds. `make damage` selects this test by the word "damage" in its name.

@@ -1,11 +1,12 @@
 //! Checks files in RocksDB's log format, which its write-ahead log and its MANIFEST use. RocksDB's own reader skips
 //! corrupt records silently, and one flipped bit can make it read the same record forever.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
-use rocksdb::{ErrorKind, InfoLogger, LogLevel};
+use rocksdb::{DBRecoveryMode, ErrorKind, InfoLogger, LogLevel};
 
 /// Records are stored in blocks, and none crosses the end of a block.
 const BLOCK_BYTES: usize = 32_768;
@@ -17,8 +18,12 @@ const TYPE_OFFSET: usize = 6;
 const RECYCLABLE_TYPES: [u8; 6] = [5, 6, 7, 8, 11, 131];
 /// The type of a complete record.
 const FULL_TYPE: u8 = 1;
+/// The types of the fragments of a record that spans several blocks.
+const FIRST_TYPE: u8 = 2;
+const MIDDLE_TYPE: u8 = 3;
+const LAST_TYPE: u8 = 4;
 /// The types of complete records and of fragments.
-const DATA_TYPES: std::ops::RangeInclusive<u8> = FULL_TYPE..=4;
+const DATA_TYPES: std::ops::RangeInclusive<u8> = FULL_TYPE..=LAST_TYPE;
 /// Added to each stored checksum, as RocksDB does for checksums that are stored with their data.
 const CRC_MASK_DELTA: u32 = 0xA282_EAD8;
 /// The file name suffix of the copy of a corrupt file.
@@ -34,23 +39,54 @@ pub struct LogCorruption {
     pub looping_offsets: Vec<u64>,
 }
 
-/// Checks a file for corruption.
-///
-/// # Errors
-/// When the file cannot be read.
-pub fn find_corruption(path: &Path) -> io::Result<LogCorruption> {
+/// The result of reading one file.
+struct FileCheck {
+    corruption: LogCorruption,
+    /// Its last record is incomplete or corrupt.
+    ends_badly: bool,
+}
+
+/// The result of reading the logs and the MANIFEST of a database.
+#[derive(Debug, Default)]
+pub struct DirectoryCheck {
+    pub corrupt_files: Vec<(PathBuf, LogCorruption)>,
+    /// A log other than the newest one ends with an incomplete or a corrupt record.
+    older_log_ends_badly: bool,
+}
+
+impl DirectoryCheck {
+    /// The mode in which RocksDB replays all intact records of logs that are not corrupt, or else fails. Unlike the mode
+    /// that skips corrupt records, it does not take a read error for the end of a log.
+    #[must_use]
+    pub fn lossless_mode(&self) -> DBRecoveryMode {
+        if self.older_log_ends_badly {
+            // Point-in-time mode would drop the later logs. This one fails unless the record is merely incomplete.
+            DBRecoveryMode::TolerateCorruptedTailRecords
+        } else {
+            DBRecoveryMode::PointInTime
+        }
+    }
+}
+
+fn check_file(path: &Path) -> io::Result<FileCheck> {
     let mut file = File::open(path)?;
     let mut block = Vec::with_capacity(BLOCK_BYTES);
     let mut corruption = LogCorruption::default();
     let mut block_offset = 0_u64;
     let mut is_first = true;
     let mut saw_corrupt_record = false;
+    let mut expects_fragment = false;
     loop {
         block.clear();
         let mut reader = (&mut file).take(BLOCK_BYTES as u64);
         if reader.read_to_end(&mut block)? == 0 {
-            return Ok(corruption);
+            let ends_badly = saw_corrupt_record || expects_fragment;
+            return Ok(FileCheck {
+                corruption,
+                ends_badly,
+            });
         }
+
         let mut offset = 0;
         while let Some(header) = block.get(offset..offset + HEADER_BYTES) {
             if !is_first && RECYCLABLE_TYPES.contains(&header[TYPE_OFFSET]) {
@@ -73,8 +109,17 @@ pub fn find_corruption(path: &Path) -> io::Result<LogCorruption> {
                 break;
             };
             corruption.is_mid_file |= saw_corrupt_record;
+
+            // A block that was written to the wrong place has valid checksums.
+            let record_type = header[TYPE_OFFSET];
+            saw_corrupt_record |=
+                expects_fragment != matches!(record_type, MIDDLE_TYPE | LAST_TYPE);
+            expects_fragment = matches!(record_type, FIRST_TYPE | MIDDLE_TYPE);
             offset += length;
         }
+
+        // Only a whole block is padded. At the end of the file, the remaining bytes are the start of a header.
+        saw_corrupt_record |= block.len() < BLOCK_BYTES && offset < block.len();
         block_offset += block.len() as u64;
     }
 }
@@ -92,26 +137,36 @@ fn record_length(bytes: &[u8]) -> Option<usize> {
         .then_some(length)
 }
 
-/// The corrupt log files of a directory.
+/// Reads the logs and the MANIFEST of a database.
 ///
 /// # Errors
-/// When a file cannot be read.
-pub fn find_corrupt_files(directory: &Path) -> io::Result<Vec<(PathBuf, LogCorruption)>> {
+/// When the directory or a file cannot be read.
+pub fn check_directory(directory: &Path) -> io::Result<DirectoryCheck> {
     let mut corrupt_files = Vec::new();
-    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
-        let is_manifest = entry
-            .file_name()
-            .as_encoded_bytes()
-            .starts_with(b"MANIFEST");
-        let path = entry.path();
-        if is_manifest || path.extension().is_some_and(|extension| extension == "log") {
-            let corruption = find_corruption(&path)?;
-            if corruption != LogCorruption::default() {
-                corrupt_files.push((path, corruption));
-            }
+    let mut log_ends = BTreeMap::new();
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        let name = entry.file_name();
+        let name = name.to_string_lossy();
+        let log_stem = name.strip_suffix(".log");
+        if log_stem.is_none() && !name.starts_with("MANIFEST") {
+            continue;
+        }
+
+        let check = check_file(&entry.path())?;
+        if let Some(number) = log_stem.and_then(|stem| stem.parse::<u64>().ok()) {
+            log_ends.insert(number, check.ends_badly);
+        }
+        if check.corruption != LogCorruption::default() {
+            corrupt_files.push((entry.path(), check.corruption));
         }
     }
-    Ok(corrupt_files)
+
+    log_ends.pop_last();
+    Ok(DirectoryCheck {
+        corrupt_files,
+        older_log_ends_badly: log_ends.into_values().any(|ends_badly| ends_badly),
+    })
 }
 
 /// Backs up a corrupt file, then patches the records on which RocksDB would loop forever so that it skips them.
@@ -121,7 +176,10 @@ pub fn find_corrupt_files(directory: &Path) -> io::Result<Vec<(PathBuf, LogCorru
 pub fn back_up_and_repair(path: &Path, corruption: &LogCorruption) -> io::Result<()> {
     let mut copy = path.as_os_str().to_owned();
     copy.push(CORRUPT_COPY_SUFFIX);
-    fs::copy(path, copy)?;
+    fs::copy(path, &copy)?;
+    // RocksDB removes the original once it has replayed it.
+    File::open(copy)?.sync_all()?;
+
     let mut file = File::options().write(true).open(path)?;
     for offset in &corruption.looping_offsets {
         // With this type RocksDB checks the checksum, which no longer matches.
@@ -134,9 +192,11 @@ pub fn back_up_and_repair(path: &Path, corruption: &LogCorruption) -> io::Result
 /// Returns true if RocksDB rejects a database because its files are corrupt.
 #[must_use]
 pub fn is_corruption_error(error: &rocksdb::Error) -> bool {
+    let message = error.to_string();
     // An I/O error with this text means that a file listed in the MANIFEST is missing.
-    let is_missing = || error.to_string().contains("No such file or directory");
-    error.kind() == ErrorKind::Corruption || is_missing()
+    let is_missing = message.contains("No such file or directory");
+    // RocksDB reports some failed reads as corruption, and then quotes their error.
+    is_missing || error.kind() == ErrorKind::Corruption && !message.contains("IO error")
 }
 
 /// Returns true if another process has the database open.
@@ -182,7 +242,7 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("log");
         fs::write(&path, bytes).unwrap();
-        find_corruption(&path).unwrap()
+        check_file(&path).unwrap().corruption
     }
 
     #[test]
@@ -221,6 +281,32 @@ mod tests {
     }
 
     #[test]
+    fn fragment_without_its_start_is_corruption() {
+        let misplaced = [record(1, 10), record(4, 10), record(1, 3)].concat();
+        assert!(check_bytes(&misplaced).is_mid_file);
+    }
+
+    #[test]
+    fn point_in_time_mode_is_chosen_only_if_all_older_logs_end_well() {
+        let first_block = record(2, BLOCK_BYTES - HEADER_BYTES);
+        let intact = [first_block, record(4, 9)].concat();
+        let is_point_in_time = |older: &[u8], newest: &[u8]| {
+            let directory = tempfile::tempdir().unwrap();
+            // The names do not sort like the numbers.
+            fs::write(directory.path().join("999999.log"), older).unwrap();
+            fs::write(directory.path().join("1000000.log"), newest).unwrap();
+            let mode = check_directory(directory.path()).unwrap().lossless_mode();
+            mode == DBRecoveryMode::PointInTime
+        };
+
+        assert!(is_point_in_time(&intact, &intact));
+        for length in [3, 50, BLOCK_BYTES, BLOCK_BYTES + 3, intact.len() - 1] {
+            assert!(is_point_in_time(&intact, &intact[..length]), "{length}");
+            assert!(!is_point_in_time(&intact[..length], &intact), "{length}");
+        }
+    }
+
+    #[test]
     fn looping_record_is_found_and_repaired() {
         let recyclable = [record(1, 10), record(5, 10), record(1, 3)].concat();
         assert_eq!(check_bytes(&recyclable).looping_offsets, [17]);
@@ -231,10 +317,10 @@ mod tests {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path().join("000001.log");
         fs::write(&path, &recyclable).unwrap();
-        let corrupt_files = find_corrupt_files(directory.path()).unwrap();
+        let corrupt_files = check_directory(directory.path()).unwrap().corrupt_files;
         back_up_and_repair(&path, &corrupt_files[0].1).unwrap();
         assert_eq!(
-            find_corruption(&path).unwrap().looping_offsets,
+            check_file(&path).unwrap().corruption.looping_offsets,
             Vec::<u64>::new()
         );
         assert_eq!(

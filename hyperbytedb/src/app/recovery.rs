@@ -3,6 +3,9 @@
 //! Only a whole recovery can tell what a failed write has left on disk, and no service manager may be there to start one.
 //! So the node waits until its disks take writes again, and then executes its program anew. The process id stays, and so
 //! does the main port, which is passed on as standard input: a connection that arrives meanwhile waits for the new start.
+//!
+//! A restart must not lose what the node has. So it flushes first, and opens only the directories with the same data.
+//! The new program checks them again, as does each further attempt if its start fails.
 
 use std::convert::Infallible;
 use std::fs::{self, File};
@@ -16,13 +19,16 @@ use std::{env, io};
 
 use config::Config;
 use rustix::process::{Pid, WaitOptions, waitpid};
-use storage::Engine;
+use storage::{DataIdentity, Engine, StorageError};
+use storage_settings::engine_config;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::preflight;
 
 /// Tells the new program how many restarts have followed each other closely.
 const RESTARTS_VARIABLE: &str = "HYPERBYTEDB_RESTARTS";
+/// Tells the new program what it must find in the directories, as JSON.
+const DATA_VARIABLE: &str = "HYPERBYTEDB_RESTART_DATA";
 
 /// How often the node looks for a failure, and then tests its disks.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -44,6 +50,8 @@ pub struct Recovery {
 struct StartupConfig {
     file: Option<PathBuf>,
     data_location: DataLocation,
+    /// `None` unless the previous program has described its data.
+    data_identity: Option<DataIdentity>,
 }
 
 /// The settings that decide which data a node serves. With others, it would come back without acknowledged writes.
@@ -51,6 +59,13 @@ struct StartupConfig {
 struct DataLocation {
     directories: [String; 3],
     is_clustered: bool,
+}
+
+impl StartupConfig {
+    fn check_data(&self, config: &Config) -> Result<(), StorageError> {
+        let identity = self.data_identity.as_ref();
+        identity.map_or(Ok(()), |identity| identity.check(&engine_config(config)))
+    }
 }
 
 impl DataLocation {
@@ -67,8 +82,9 @@ impl DataLocation {
 /// The decision to execute the program anew.
 #[must_use]
 pub struct Restart {
-    pub(super) restarts: u32,
-    pub(super) main_port: Option<OwnedFd>,
+    restarts: u32,
+    data_identity: Option<DataIdentity>,
+    main_port: Option<OwnedFd>,
 }
 
 impl Recovery {
@@ -79,10 +95,13 @@ impl Recovery {
         let restarts = restarts.and_then(|text| text.parse().ok()).unwrap_or(0);
 
         let mut inherited_port = None;
+        let mut data_identity = None;
         if restarts > 0 {
             daemon::program::restore_name();
             reap_children();
             inherited_port = take_main_port(&config.server).ok().flatten();
+            let json = env::var(DATA_VARIABLE).ok();
+            data_identity = json.and_then(|json| serde_json::from_str(&json).ok());
         }
         Self {
             restarts,
@@ -91,12 +110,18 @@ impl Recovery {
             startup: StartupConfig {
                 file: config_file.map(Path::to_path_buf),
                 data_location: DataLocation::new(config),
+                data_identity,
             },
         }
     }
 
     pub(super) fn is_restart(&self) -> bool {
         self.restarts > 0
+    }
+
+    /// Fails if the directories no longer hold the data of the previous program.
+    pub(super) fn check_data(&self, config: &Config) -> Result<(), StorageError> {
+        self.startup.check_data(config)
     }
 
     pub(super) fn inherited_port(&self) -> Option<BorrowedFd<'_>> {
@@ -108,8 +133,7 @@ impl Recovery {
     }
 
     /// Waits until the engine has failed and a restart is likely to succeed. Call it when the node begins to serve.
-    /// Returns the count for the [`Restart`].
-    pub(super) async fn wait_for_need(&self, engine: &Arc<Engine>) -> u32 {
+    pub(super) async fn wait_for_need(&self, engine: &Arc<Engine>) -> Restart {
         let serving_since = Instant::now();
         let failure = loop {
             match engine.store_failure() {
@@ -125,26 +149,30 @@ impl Recovery {
         let is_new_failure = serving_since.elapsed() >= STABLE_TIME;
         let restarts = if is_new_failure { 0 } else { self.restarts };
         sleep_until(serving_since + pause(restarts, serving_since - self.started)).await;
-        self.wait_until_possible(Some(engine)).await;
-        restarts.saturating_add(1)
+        self.wait_until_possible(Some(engine), restarts).await
     }
 
-    /// Waits until a start that has failed may be tried again. Returns the count for the [`Restart`].
-    pub(super) async fn wait_after_failed_start(&self) -> u32 {
+    /// Waits until a start that has failed may be tried again.
+    pub(super) async fn wait_after_failed_start(&self) -> Restart {
         sleep(pause(self.restarts, Duration::ZERO)).await;
-        self.wait_until_possible(None).await;
-        self.restarts.saturating_add(1)
+        self.wait_until_possible(None, self.restarts).await
     }
 
-    async fn wait_until_possible(&self, engine: Option<&Arc<Engine>>) {
+    async fn wait_until_possible(&self, engine: Option<&Arc<Engine>>, restarts: u32) -> Restart {
         let mut logged = None;
         loop {
             let engine = engine.cloned();
             let startup = self.startup.clone();
-            let check = move || find_obstacle(engine.as_deref(), &startup);
-            let obstacle = match tokio::task::spawn_blocking(check).await {
-                Ok(None) => return,
-                Ok(Some(obstacle)) => obstacle,
+            let attempt = move || prepare(engine.as_deref(), startup);
+            let obstacle = match tokio::task::spawn_blocking(attempt).await {
+                Ok(Ok(data_identity)) => {
+                    return Restart {
+                        restarts: restarts.saturating_add(1),
+                        data_identity,
+                        main_port: None,
+                    };
+                }
+                Ok(Err(obstacle)) => obstacle,
                 Err(error) => error.to_string(),
             };
 
@@ -156,6 +184,23 @@ impl Recovery {
             }
             sleep(POLL_INTERVAL).await;
         }
+    }
+}
+
+/// Flushes once there is no obstacle. Returns what the restart must find in the directories, or else the obstacle.
+fn prepare(
+    engine: Option<&Engine>,
+    startup: StartupConfig,
+) -> Result<Option<DataIdentity>, String> {
+    if let Some(obstacle) = find_obstacle(engine, &startup) {
+        return Err(obstacle);
+    }
+    match engine {
+        Some(engine) => engine
+            .prepare_restart()
+            .map(Some)
+            .map_err(|error| error.to_string()),
+        None => Ok(startup.data_identity),
     }
 }
 
@@ -177,6 +222,13 @@ fn find_obstacle(engine: Option<&Engine>, startup: &StartupConfig) -> Option<Str
     if DataLocation::new(&config) != startup.data_location {
         let reason = "the configuration now has other directories or another cluster.enabled: undo that, or restart the node yourself";
         return Some(reason.to_string());
+    }
+
+    // An engine knows more about its data, and checks that before it flushes.
+    if engine.is_none()
+        && let Err(error) = startup.check_data(&config)
+    {
+        return Some(error.to_string());
     }
 
     let tls_problem = commands::check::load_certificates(&config).err();
@@ -217,13 +269,20 @@ fn reap_children() {
 }
 
 impl Restart {
-    /// Replaces the program of this process. Acknowledged writes are in the WAL, so nothing needs to be closed first.
+    pub(super) fn with_main_port(self, main_port: Option<OwnedFd>) -> Self {
+        Self { main_port, ..self }
+    }
+
+    /// Replaces the program of this process. Acknowledged writes are on disk, so nothing needs to be closed first.
     ///
     /// # Errors
     /// When the program cannot be executed.
     pub fn execute(self) -> io::Result<Infallible> {
         let mut command = daemon::program::command_for_restart();
         command.env(RESTARTS_VARIABLE, self.restarts.to_string());
+        if let Some(identity) = &self.data_identity {
+            command.env(DATA_VARIABLE, serde_json::to_string(identity)?);
+        }
         if let Some(port) = self.main_port {
             command.stdin(port);
         }

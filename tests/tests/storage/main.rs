@@ -15,6 +15,8 @@ mod memory_limit;
 mod multipart;
 mod overload;
 mod passing_faults;
+mod read_errors;
+mod replaced_disks;
 mod shutdown;
 mod slow_start;
 mod summaries;

@@ -120,6 +120,9 @@ const FORMAT_ORGANIZATION: u64 = 7;
 const FORMAT_STREAMS: u64 = 8;
 /// Version 8 plus secrets, which an older release would leave out of backups and snapshots. Set by the first one.
 const FORMAT_SECRETS: u64 = 9;
+/// The releases without secrets are also those that drop the row versions of a standalone node's file when they rewrite
+/// it, which revives overwritten values. Set by the first such file.
+const FORMAT_ROW_VERSIONS: u64 = FORMAT_SECRETS;
 pub(crate) const FORMAT_LATEST: u64 = FORMAT_SECRETS;
 
 /// The position up to which the WAL is flushed, and the state of the clock.
@@ -332,7 +335,7 @@ impl Catalog {
     /// # Errors
     /// When they cannot be written.
     pub fn prepare(&self, transaction: CatalogTransaction) -> Result<()> {
-        self.kv.write(transaction.batch, false)
+        self.kv.write(transaction.into_batch()?, false)
     }
 
     /// Puts a write before all later commits and reserved writes, which wait for it.
@@ -349,14 +352,17 @@ impl Catalog {
     /// When they cannot be written.
     pub fn commit(&self, mut transaction: CatalogTransaction) -> Result<()> {
         let mut commits = self.commits.lock();
-        if transaction.format > FORMAT_BASE && transaction.format > self.format()? {
-            transaction.batch.put([FORMAT], encode(&transaction.format));
+        let format = transaction.format;
+        if format > FORMAT_BASE && format > self.format()? {
+            transaction.put([FORMAT], &format);
         }
-        let number = commits.next_number(transaction.identity);
-        transaction.batch.put([COMMITS], encode(&number));
+        let identity = transaction.identity;
+        let mut batch = transaction.into_batch()?;
+
+        batch.put([COMMITS], encode(&commits.next_number(identity))?);
         let mut marks = self.marks.lock();
-        let next_marks = marks.add_to(&mut transaction.batch);
-        self.kv.write(transaction.batch, true)?;
+        let next_marks = marks.add_to(&mut batch)?;
+        self.kv.write(batch, true)?;
         *marks = next_marks;
         commits.record_commit();
         Ok(())

@@ -67,8 +67,8 @@ use crate::read::view::ReadView;
 use crate::retention::{RemovalScope, expire, worker::retention_loop};
 use crate::scrub::scrub_loop;
 use crate::state::{
-    CompactionState, DeleteQueue, EnginePositions, EngineState, FileInventory, FlushState,
-    ReplicationState, RetentionState,
+    CompactionState, DeleteQueue, Directories, EnginePositions, EngineState, FileInventory,
+    FlushState, ReplicationState, RetentionState,
 };
 use crate::summarize::{summarize_now, summary_loop};
 use crate::summary::SummaryStore;
@@ -435,6 +435,7 @@ fn build_state(
             config.disk_free_bytes_min,
             environment.monotonic.clone(),
         ),
+        directories: Directories::read(&config)?,
         ballast,
         monotonic: environment.monotonic,
         series_bounds: SeriesBounds::default(),

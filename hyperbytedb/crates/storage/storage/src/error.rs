@@ -110,6 +110,10 @@ pub enum StorageError {
         message: String,
     },
     #[error(
+        "a record of the catalog cannot be encoded, so nothing was changed: {0}; report this as a bug"
+    )]
+    UnencodableRecord(String),
+    #[error(
         "the catalog has format {format}, but this version only supports formats up to {supported}: it was written \
          by a newer version of HyperbyteDB, use that version instead"
     )]
@@ -288,6 +292,7 @@ impl StorageError {
             | StorageError::CorruptWalEntry { .. }
             | StorageError::UnreadableWal { .. }
             | StorageError::CorruptRecord { .. }
+            | StorageError::UnencodableRecord(_)
             | StorageError::NewerFormat { .. }
             | StorageError::OlderFormat { .. }
             | StorageError::DirectoryNotEmpty { .. }

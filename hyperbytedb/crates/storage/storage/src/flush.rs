@@ -62,10 +62,10 @@ pub(crate) fn flush_all(state: &EngineState) -> Result<()> {
 
 fn flush_locked(state: &EngineState) -> Result<()> {
     state.catalog.check_writable()?;
+    state.check_flush_target()?;
     let (wal_state, frozen) = freeze::freeze(state);
     if state.replication.source.is_some() && state.config.sync != SyncPolicy::Always {
-        // Other nodes must still be able to get the flushed points from the WAL, so its entries become durable first.
-        state.sync_wal()?;
+        sync_for_peers(state)?;
     }
 
     let written = write_all(state, frozen)?;
@@ -76,7 +76,20 @@ fn flush_locked(state: &EngineState) -> Result<()> {
     }
 
     commit::commit(state, &wal_state, &written)?;
+    if state.wal.check_writable().is_err() {
+        // A failed WAL stays as it is. The next start skips its flushed entries, and numbers new ones after them.
+        return Ok(());
+    }
     truncate::truncate(state)
+}
+
+/// Other nodes must still be able to get the flushed points from the WAL, so its entries become durable first. That is
+/// pointless if the WAL was replaced: its successor has another id, and tells them of a gap.
+fn sync_for_peers(state: &EngineState) -> Result<()> {
+    match state.sync_wal() {
+        Err(_) if state.is_wal_replaced()? => Ok(()),
+        result => result,
+    }
 }
 
 /// Makes the names of new files durable, and fails if their commit would. Until it is tried, they can still be removed.
@@ -89,6 +102,7 @@ fn prepare_commit(state: &EngineState, files: &[&FileEntry]) -> Result<()> {
 
     let names = files.iter().map(|file| file.path.as_str());
     state.data_files.store().sync_directories(names)?;
+    state.check_flush_target()?;
     state.catalog.check_writable()
 }
 

@@ -4,6 +4,7 @@
 //! nothing of it. So a store refuses every write after its first failure, which leaves the disk as after a crash. It is
 //! never reopened alone: only the engine's recovery can bring the memory in line with the disk again.
 
+mod directory;
 mod tuning;
 
 use std::io::Error;
@@ -11,15 +12,18 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
 use rocksdb::{
-    BoundColumnFamily, ColumnFamilyDescriptor, DBWithThreadMode, Direction, FlushOptions,
-    IteratorMode, MultiThreaded, ReadOptions, WriteBatch, WriteOptions,
+    BoundColumnFamily, ColumnFamilyDescriptor, DBRecoveryMode, DBWithThreadMode, Direction,
+    FlushOptions, IteratorMode, MultiThreaded, ReadOptions, WriteBatch, WriteOptions,
 };
+use rocksdb_files::DirectoryCheck;
 
-use self::tuning::{options, save_space};
+use self::directory::{check_files, exists};
+use self::tuning::{options, recovery_mode, save_space};
 use crate::disk::free_bytes;
 use crate::error::{Result, StorageError};
 use crate::faults::{FaultInjector, NoFaults, SyncTarget};
 
+pub use self::directory::StoreIdentity;
 pub use self::tuning::KvPurpose;
 
 type Database = DBWithThreadMode<MultiThreaded>;
@@ -71,65 +75,20 @@ fn corruption_error(purpose: KvPurpose, path: &Path, message: String) -> Storage
     }
 }
 
-/// The file that marks a complete database: RocksDB writes it last when it creates one.
-const CURRENT_FILE: &str = "CURRENT";
-
-/// Returns true if there is a database in a directory.
-///
-/// # Errors
-/// When the database has data but no `CURRENT_FILE` file: RocksDB would create a new database and remove the old files.
-fn exists(path: &Path, purpose: KvPurpose) -> Result<bool> {
-    if path.join(CURRENT_FILE).exists() {
-        return Ok(true);
-    }
-    let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
-    let has_records = |name: &Path| {
-        let extension = name.extension().and_then(std::ffi::OsStr::to_str);
-        matches!(extension, Some("sst" | "log"))
-    };
-    if entries.into_iter().any(|entry| has_records(&entry.path())) {
-        Err(corruption_error(
-            purpose,
-            path,
-            format!("its file {CURRENT_FILE} is missing"),
-        ))
-    } else {
-        Ok(false)
-    }
-}
-
-/// Checks the files that RocksDB reads first. A corrupt WAL file is backed up, since RocksDB skips what it cannot read
-/// and continues. A catalog, in contrast, must not lose any record.
-fn check_files(path: &Path, purpose: KvPurpose) -> Result<()> {
-    let to_error = |error| StorageError::io("cannot read", path, error);
-    for (file, corruption) in rocksdb_files::find_corrupt_files(path).map_err(to_error)? {
-        match purpose {
-            KvPurpose::Wal => rocksdb_files::back_up_and_repair(&file, &corruption)
-                .map_err(|error| StorageError::io("cannot keep a copy of", &file, error))?,
-            // RocksDB will not hang on this file. If it skips records, the transaction count reveals the loss.
-            KvPurpose::Metadata if corruption.looping_offsets.is_empty() => {}
-            KvPurpose::Metadata => {
-                let message = format!("{} is corrupt", file.display());
-                return Err(corruption_error(purpose, path, message));
-            }
-        }
-    }
-    Ok(())
-}
-
 impl KvStore {
     /// Opens or creates the database in `path`.
     ///
     /// # Errors
-    /// When the directory cannot be used or is corrupt.
+    /// When the directory cannot be used or read, or is corrupt. No log is removed then.
     pub fn open(path: &Path, purpose: KvPurpose, faults: Arc<dyn FaultInjector>) -> Result<Self> {
         std::fs::create_dir_all(path)
             .map_err(|error| StorageError::io("cannot create directory", path, error))?;
         let to_error =
             |error: rocksdb::Error| storage_error(purpose, "cannot open database", path, &error);
         let mut families = vec![DEFAULT_FAMILY.to_string()];
+        let mut check = DirectoryCheck::default();
         if exists(path, purpose)? {
-            check_files(path, purpose)?;
+            check = check_files(path, purpose)?;
             families = Database::list_cf(&options(purpose), path).map_err(to_error)?;
         }
 
@@ -142,14 +101,27 @@ impl KvStore {
             }
             ColumnFamilyDescriptor::new(name, options)
         };
-        let descriptors = families.iter().map(descriptor);
 
         let mut options = options(purpose);
         if is_tight {
             options = save_space(options, purpose).map_err(to_error)?;
         }
         options.set_info_logger(rocksdb_files::logger(path));
-        let db = Database::open_cf_descriptors(&options, path, descriptors).map_err(to_error)?;
+        let mut open_in_mode = |mode| {
+            options.set_wal_recovery_mode(mode);
+            Database::open_cf_descriptors(&options, path, families.iter().map(descriptor))
+        };
+        let opened = match open_in_mode(recovery_mode(purpose, &check)) {
+            // An older log may end with a corrupt record, which only this mode gets past.
+            Err(error)
+                if purpose == KvPurpose::Wal && rocksdb_files::is_corruption_error(&error) =>
+            {
+                open_in_mode(DBRecoveryMode::SkipAnyCorruptedRecord)
+            }
+            opened => opened,
+        };
+        let db = opened.map_err(to_error)?;
+
         families.retain(|name| name != DEFAULT_FAMILY);
         Ok(Self {
             db,
@@ -192,7 +164,8 @@ impl KvStore {
     /// When no record can be read.
     pub fn repair(path: &Path, purpose: KvPurpose) -> Result<()> {
         let to_error = |error| StorageError::io("cannot repair", path, error);
-        for (file, corruption) in rocksdb_files::find_corrupt_files(path).map_err(to_error)? {
+        let check = rocksdb_files::check_directory(path).map_err(to_error)?;
+        for (file, corruption) in check.corrupt_files {
             rocksdb_files::back_up_and_repair(&file, &corruption).map_err(to_error)?;
         }
         let mut options = options(purpose);
@@ -215,6 +188,10 @@ impl KvStore {
         options.create_if_missing(false);
         // A removed file stays readable as long as it is open.
         options.set_max_open_files(-1);
+        if purpose == KvPurpose::Wal {
+            // A reader removes no log, and shows whatever it can read.
+            options.set_wal_recovery_mode(DBRecoveryMode::SkipAnyCorruptedRecord);
+        }
         options.set_info_logger(rocksdb_files::logger(path));
         let mut attempts = 0;
         loop {

@@ -127,7 +127,7 @@ pub use series::select::SeriesSource;
 pub use series::tag_index::SeriesSet;
 pub use series::witness::TagListing;
 pub use series::{SeriesId, SeriesIndex, tag_pairs};
-pub use state::{Arrival, EnginePositions};
+pub use state::{Arrival, DataIdentity, EnginePositions};
 pub use summary::Statistic;
 pub use table::Table;
 pub use table::schema::Schema;

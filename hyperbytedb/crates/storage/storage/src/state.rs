@@ -93,6 +93,7 @@ impl EnginePositions {
 
 mod compaction;
 mod deletes;
+mod directories;
 mod first_write;
 mod flush;
 mod inventory;
@@ -101,6 +102,8 @@ mod retention;
 
 pub(crate) use compaction::CompactionState;
 pub(crate) use deletes::{DeleteQueue, PendingDelete, WatchedTable};
+pub use directories::DataIdentity;
+pub(crate) use directories::Directories;
 pub(crate) use flush::FlushState;
 pub(crate) use inventory::FileInventory;
 pub use replication::Arrival;
@@ -141,6 +144,7 @@ pub(crate) struct EngineState {
     /// Stops the scrubber.
     pub scrub: WorkerSignal,
     pub disks: DiskMonitor,
+    pub directories: Directories,
     pub ballast: Ballast,
     pub series_bounds: SeriesBounds,
     /// Tables with runs to merge.

@@ -107,6 +107,7 @@ pub fn restore_from(
         });
     }
     catalog.upgrade(0)?;
+    catalog.protect_row_versions(config.layout, manifest.files())?;
 
     let store = LocalStore::open_read_only(&config.data_dir)?;
     if remote.is_some() {

@@ -9,14 +9,14 @@ use std::collections::{HashMap, HashSet};
 
 use super::database::Database;
 use super::record::Backfill;
-use super::transaction::{database_key, encode, query_key};
+use super::transaction::{database_key, query_key};
 use super::{BACKFILL, Catalog, CatalogTransaction, decode};
 use crate::error::Result;
 
 impl CatalogTransaction {
     pub fn put_backfill(&mut self, database: &str, backfill: &Backfill) {
         let key = query_key(BACKFILL, database, &backfill.query);
-        self.batch.put(key, encode(backfill));
+        self.put(key, backfill);
     }
 
     pub fn remove_backfill(&mut self, database: &str, query: &str) {

@@ -4,9 +4,9 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::{COMMITS, CatalogIdentity, IDENTITY, decode};
+use super::{COMMITS, Catalog, CatalogIdentity, IDENTITY, decode};
 use crate::error::{Result, StorageError};
-use crate::kv::KvStore;
+use crate::kv::{KvPurpose, KvStore};
 use crate::wal::{CatalogCheckpoint, Wal};
 
 /// The transaction count of a catalog.
@@ -15,6 +15,8 @@ pub(super) struct CommitCounter {
     /// `None` before the catalog has an id.
     db_id: Option<u64>,
     count: u64,
+    /// The count without the transactions that have failed.
+    durable_count: u64,
     wal: Option<Arc<Wal>>,
     is_complete: bool,
 }
@@ -37,6 +39,7 @@ impl CommitCounter {
         Ok(Self {
             db_id: identity.map(|identity| identity.db_id),
             count,
+            durable_count: count,
             ..Self::default()
         })
     }
@@ -82,20 +85,39 @@ impl CommitCounter {
     }
 
     /// Records that the last transaction is on disk.
-    pub fn record_commit(&self) {
-        let Some(wal) = &self.wal else {
+    pub fn record_commit(&mut self) {
+        self.durable_count = self.count;
+        let Some((wal, checkpoint)) = self.wal.as_ref().zip(self.checkpoint()) else {
             return;
-        };
-        let Some(db_id) = self.db_id else {
-            return;
-        };
-        let checkpoint = CatalogCheckpoint {
-            db_id,
-            commit_count: self.count,
         };
         if let Err(error) = wal.set_catalog_checkpoint(checkpoint) {
             // The transaction itself has succeeded, and the count written by the next one will include it.
             tracing::warn!(%error, "cannot record a catalog transaction in the WAL");
+        }
+    }
+
+    fn checkpoint(&self) -> Option<CatalogCheckpoint> {
+        self.db_id.map(|db_id| CatalogCheckpoint {
+            db_id,
+            commit_count: self.durable_count,
+        })
+    }
+}
+
+impl Catalog {
+    /// The id and the last transaction that has succeeded; `None` before the catalog has an id.
+    pub fn checkpoint(&self) -> Option<CatalogCheckpoint> {
+        self.commits.lock().checkpoint()
+    }
+
+    /// Like [`Catalog::checkpoint`], for whichever catalog is in a directory now. Nothing on disk changes.
+    ///
+    /// # Errors
+    /// When that catalog cannot be read.
+    pub fn read_checkpoint(path: &Path) -> Result<Option<CatalogCheckpoint>> {
+        match KvStore::open_read_only(path, KvPurpose::Metadata)? {
+            Some(kv) => Ok(CommitCounter::load(&kv)?.checkpoint()),
+            None => Ok(None),
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::transaction::{database_key, encode};
+use super::transaction::database_key;
 use super::{CORRUPTION, Catalog, CatalogTransaction, decode, split_name, truncated_key_error};
 use crate::error::Result;
 
@@ -30,7 +30,7 @@ impl CatalogTransaction {
     pub fn set_corruption(&mut self, path: &str, corruption: Option<&Corruption>) {
         let key = database_key(CORRUPTION, path);
         match corruption {
-            Some(corruption) => self.batch.put(key, encode(corruption)),
+            Some(corruption) => self.put(key, corruption),
             None => self.batch.delete(key),
         }
     }

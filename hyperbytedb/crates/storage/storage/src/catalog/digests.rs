@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Catalog, CatalogTransaction, DIGESTS, decode, encode, table_key, with_number};
+use super::{Catalog, CatalogTransaction, DIGESTS, decode, table_key, with_number};
 use crate::catalog::record::TableName;
 use crate::error::Result;
 
@@ -41,7 +41,7 @@ pub struct FileDigests {
 impl CatalogTransaction {
     pub fn put_digests(&mut self, table: &TableName, file_id: u64, sums: &FileDigests) {
         let key = with_number(table_key(DIGESTS, table), file_id);
-        self.batch.put(key, encode(sums));
+        self.put(key, sums);
     }
 }
 

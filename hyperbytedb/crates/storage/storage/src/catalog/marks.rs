@@ -2,7 +2,7 @@
 //!
 //! Every commit stores a new mark, and forgets the previous one unless an export has it. Handing a mark out thus writes
 //! nothing, and works on a full disk. An export may come back after any time, so its marks stay for good. The mirror
-//! needs a new mark every few seconds, and shows which one it still has, so only its latest ones stay.
+//! needs a new mark every few seconds, so its marks stay only for as long as a bucket may be put back to one of them.
 //!
 //! Earlier releases ignore these records, so the catalog's format stays the same.
 
@@ -18,8 +18,11 @@ use super::{
 use crate::error::Result;
 use crate::kv::KvStore;
 
-/// The number of the mirror's marks that stay. A delayed request may put an earlier one back into the bucket.
-const MAX_MIRROR_MARKS: usize = 4096;
+const HOUR_MS: u64 = 3_600_000;
+/// How long the mirror's marks stay. A bucket that is restored from a snapshot has an earlier one.
+const MIRROR_MARK_LIFETIME_MS: u64 = 30 * 24 * HOUR_MS;
+/// A mark of the mirror is stored with its time. A value below this one is a serial number from an earlier release.
+const MIN_MARK_TIME_MS: u64 = 1_000_000_000_000;
 
 /// The marks that have no record of their own yet.
 pub(super) struct RecentMarks {
@@ -27,6 +30,8 @@ pub(super) struct RecentMarks {
     newest: Option<Mark>,
     /// The marks that a copy may have. The next commit stores them for good.
     handed_out: Vec<Mark>,
+    /// The hour since 1970 in which this process has last given the mirror a mark.
+    mirror_hour: Option<u64>,
 }
 
 impl RecentMarks {
@@ -39,11 +44,12 @@ impl RecentMarks {
         Ok(Self {
             newest: handed_out.first().copied(),
             handed_out,
+            mirror_hour: None,
         })
     }
 
     /// Adds a new mark to a commit, and returns the state that applies once it has succeeded.
-    pub fn add_to(&self, batch: &mut WriteBatch) -> Self {
+    pub fn add_to(&self, batch: &mut WriteBatch) -> Result<Self> {
         for mark in &self.handed_out {
             batch.put(mark_key(EXPORT_MARK, *mark), []);
         }
@@ -51,11 +57,12 @@ impl RecentMarks {
         // A commit that fails may still reach the disk, while the previous mark continues to be handed out.
         let mark = random_mark();
         let newest: Vec<Mark> = [mark].into_iter().chain(self.newest).collect();
-        batch.put([NEWEST_MARKS], encode(&newest));
-        Self {
+        batch.put([NEWEST_MARKS], encode(&newest)?);
+        Ok(Self {
             newest: Some(mark),
             handed_out: Vec::new(),
-        }
+            mirror_hour: self.mirror_hour,
+        })
     }
 
     fn hand_out(&mut self) -> Option<Mark> {
@@ -103,36 +110,48 @@ impl Catalog {
             || self.kv.get(&mark_key(MIRROR_MARK, mark))?.is_some())
     }
 
-    /// Commits a new mark for the mirror, and forgets its oldest ones except `in_bucket`. Records `peer_runs` unless it
-    /// is empty.
+    /// Commits a new mark for the mirror. Records `peer_runs` unless it is empty.
     ///
     /// # Errors
     /// When the catalog cannot be written.
-    pub fn commit_mirror_mark(&self, in_bucket: Option<Mark>, peer_runs: &[u64]) -> Result<Mark> {
-        let mut stored: Vec<(u64, Vec<u8>)> = Vec::new();
-        self.kv.scan_prefix(&[MIRROR_MARK], |key, value| {
-            stored.push((decode("a mark of the mirror", value)?, key.to_vec()));
-            Ok(())
-        })?;
-        stored.sort_unstable();
-
-        let mut transaction = CatalogTransaction::default();
-        let needed_key = in_bucket.map(|mark| mark_key(MIRROR_MARK, mark));
-        for (_, key) in stored.iter().rev().skip(MAX_MIRROR_MARKS - 1) {
-            if needed_key.as_ref() != Some(key) {
-                transaction.batch.delete(key);
-            }
-        }
-
+    pub fn commit_mirror_mark(&self, now_ms: u64, peer_runs: &[u64]) -> Result<Mark> {
         let mark = random_mark();
-        let number = stored.last().map_or(0, |(number, _)| number + 1);
-        let batch = &mut transaction.batch;
-        batch.put(mark_key(MIRROR_MARK, mark), encode(&number));
+        let mut transaction = CatalogTransaction::default();
+        transaction.put(mark_key(MIRROR_MARK, mark), &now_ms);
         if !peer_runs.is_empty() {
-            batch.put([PEER_RUNS], encode(&peer_runs));
+            transaction.put([PEER_RUNS], &peer_runs);
         }
         self.commit(transaction)?;
         Ok(mark)
+    }
+
+    /// Forgets the mirror's expired marks except `in_bucket`. They are many, so it reads them only if an hour has begun
+    /// since the previous call, and thus never during a start.
+    ///
+    /// # Errors
+    /// When the catalog cannot be read or written.
+    pub fn expire_mirror_marks(&self, now_ms: u64, in_bucket: Option<Mark>) -> Result<()> {
+        let hour = now_ms / HOUR_MS;
+        let previous_hour = self.marks.lock().mirror_hour.replace(hour);
+        if previous_hour.is_none_or(|previous_hour| previous_hour == hour) {
+            return Ok(());
+        }
+
+        let needed_key = in_bucket.map(|mark| mark_key(MIRROR_MARK, mark));
+        let mut transaction = CatalogTransaction::default();
+        self.kv.scan_prefix(&[MIRROR_MARK], |key, value| {
+            let time_ms: u64 = decode("a mark of the mirror", value)?;
+            let is_expired = now_ms.saturating_sub(time_ms) > MIRROR_MARK_LIFETIME_MS;
+            if time_ms < MIN_MARK_TIME_MS {
+                transaction.put(key, &now_ms);
+            } else if is_expired && needed_key.as_deref() != Some(key) {
+                transaction.batch.delete(key);
+            }
+            Ok(())
+        })?;
+
+        // If a crash loses these changes, the next hour makes them again.
+        self.prepare(transaction)
     }
 
     /// The `peer_runs` of the last [`Catalog::commit_mirror_mark`] that had any.
@@ -159,7 +178,7 @@ impl Catalog {
 impl CatalogTransaction {
     pub fn put_lineage(&mut self, lineage: Option<u64>) {
         if let Some(lineage) = lineage {
-            self.batch.put([LINEAGE], encode(&lineage));
+            self.put([LINEAGE], &lineage);
         }
     }
 }
@@ -171,6 +190,9 @@ mod tests {
 
     use super::*;
     use crate::faults::NoFaults;
+
+    const DAY_MS: u64 = 24 * HOUR_MS;
+    const NOW_MS: u64 = 20_000 * DAY_MS;
 
     fn open(path: &Path) -> Catalog {
         Catalog::open(path, Arc::new(NoFaults)).unwrap()
@@ -222,22 +244,48 @@ mod tests {
     }
 
     #[test]
-    fn oldest_marks_of_the_mirror_are_forgotten_unless_the_bucket_has_them() {
+    fn marks_of_the_mirror_are_forgotten_after_thirty_days_unless_the_bucket_has_them() {
+        let directory = tempfile::tempdir().unwrap();
+        let catalog = open(directory.path());
+        let marks: Vec<Mark> = (0..3)
+            .map(|day| {
+                catalog
+                    .commit_mirror_mark(NOW_MS + day * DAY_MS, &[])
+                    .unwrap()
+            })
+            .collect();
+        let known_at = |now_ms| {
+            catalog.expire_mirror_marks(now_ms, Some(marks[0])).unwrap();
+            [0, 1, 2].map(|day| catalog.knows_mark(marks[day]).unwrap())
+        };
+
+        assert_eq!(known_at(NOW_MS + 2 * DAY_MS), [true; 3]);
+        assert_eq!(known_at(NOW_MS + 31 * DAY_MS), [true; 3]);
+        // The marks are not read again within the same hour.
+        assert_eq!(known_at(NOW_MS + 31 * DAY_MS + 1), [true; 3]);
+        assert_eq!(known_at(NOW_MS + 32 * DAY_MS), [true, false, true]);
+    }
+
+    #[test]
+    fn numbered_marks_of_an_earlier_release_stay_for_thirty_days_however_many_they_are() {
+        const MARKS: u64 = 10_000;
         let directory = tempfile::tempdir().unwrap();
         let catalog = open(directory.path());
         let mut earlier = CatalogTransaction::default();
-        for number in 0..MAX_MIRROR_MARKS as u64 {
-            let key = mark_key(MIRROR_MARK, Mark(number));
-            earlier.batch.put(key, encode(&number));
+        for number in 0..MARKS {
+            earlier.put(mark_key(MIRROR_MARK, Mark(number)), &number);
         }
         catalog.commit(earlier).unwrap();
 
-        for _ in 0..3 {
-            let mark = catalog.commit_mirror_mark(Some(Mark(0)), &[]).unwrap();
-            assert!(catalog.knows_mark(mark).unwrap());
+        for (day, expected) in [(0, MARKS), (1, MARKS), (31, MARKS), (32, 0)] {
+            catalog
+                .expire_mirror_marks(NOW_MS + day * DAY_MS, None)
+                .unwrap();
+            assert_eq!(
+                count_records(&catalog, MIRROR_MARK) as u64,
+                expected,
+                "day {day}"
+            );
         }
-        let known = [0, 1, 2, 3].map(|number| catalog.knows_mark(Mark(number)).unwrap());
-        assert_eq!(known, [true, false, false, true]);
-        assert_eq!(count_records(&catalog, MIRROR_MARK), MAX_MIRROR_MARKS + 1);
     }
 }

@@ -1,7 +1,6 @@
 //! The records about this node's place in its cluster. Unlike the schema, they differ between nodes. Earlier releases
 //! ignore those that they do not know, so the catalog's format stays the same.
 
-use super::transaction::encode;
 use super::{
     Catalog, CatalogTransaction, FENCE, FIRST_WRITE, RUNS_SETTLED, VERSION_CEILING, decode,
 };
@@ -53,23 +52,23 @@ impl Catalog {
 impl CatalogTransaction {
     pub fn put_fence(&mut self, fence: Option<&str>) {
         match fence {
-            Some(fence) => self.batch.put([FENCE], encode(&fence)),
+            Some(fence) => self.put([FENCE], &fence),
             None => self.batch.delete([FENCE]),
         }
     }
 
     pub fn put_first_write(&mut self, version: Option<Version>) {
         match version {
-            Some(version) => self.batch.put([FIRST_WRITE], encode(&version)),
+            Some(version) => self.put([FIRST_WRITE], &version),
             None => self.batch.delete([FIRST_WRITE]),
         }
     }
 
     pub fn put_version_ceiling(&mut self, ceiling: Version) {
-        self.batch.put([VERSION_CEILING], encode(&ceiling));
+        self.put([VERSION_CEILING], &ceiling);
     }
 
     pub fn put_runs_settled(&mut self, time_ns: i64) {
-        self.batch.put([RUNS_SETTLED], encode(&time_ns));
+        self.put([RUNS_SETTLED], &time_ns);
     }
 }

@@ -20,7 +20,6 @@ use super::change::SchemaChange;
 use super::database::PolicyChange;
 use super::permission::ResourceId;
 use super::record::Privilege;
-use super::transaction::encode;
 use super::{Catalog, CatalogTransaction, FORMAT_MIGRATION, MIGRATION, VERIFIED, decode};
 use crate::clock::Version;
 use crate::clock::migrated::MigrationVersions;
@@ -275,7 +274,7 @@ impl CatalogTransaction {
         let Some(migration) = migration else {
             return self.batch.delete([MIGRATION]);
         };
-        self.batch.put([MIGRATION], encode(migration));
+        self.put([MIGRATION], migration);
         self.format = self.format.max(FORMAT_MIGRATION);
     }
 

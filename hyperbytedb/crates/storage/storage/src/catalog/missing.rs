@@ -10,7 +10,6 @@ use serde::{Deserialize, Serialize};
 
 use super::file::FileEntry;
 use super::record::TableName;
-use super::transaction::encode;
 use super::{
     Catalog, CatalogTransaction, LOSS_WARNING, LOST_FILE, SYNCING, UNDELIVERED, UNTRUSTED, decode,
 };
@@ -63,10 +62,6 @@ impl LostPoints {
     pub fn predates(&self, purged_below: Version) -> bool {
         // The version of a migrated value does not say when it arrived.
         !self.versions.0.is_migrated() && self.versions.1 < purged_below
-    }
-
-    fn key(&self, kind: u8) -> Vec<u8> {
-        [vec![kind], encode(self)].concat()
     }
 }
 
@@ -127,35 +122,46 @@ impl CatalogTransaction {
     /// Replaces the record `old` by `new`.
     pub fn put_missing_points(&mut self, old: &MissingPoints, new: &MissingPoints) {
         for lost in old.lost.keys().filter(|lost| !new.lost.contains_key(*lost)) {
-            self.batch.delete(lost.key(LOST_FILE));
+            self.remove_lost(LOST_FILE, lost);
         }
         for (lost, file) in &new.lost {
             if old.lost.get(lost) != Some(file) {
-                self.batch
-                    .put(lost.key(LOST_FILE), encode(&file.as_deref()));
+                self.put_lost(LOST_FILE, lost, &file.as_deref());
             }
         }
         if old.warnings != new.warnings {
             for lost in old.warnings.keys() {
-                self.batch.delete(lost.key(LOSS_WARNING));
+                self.remove_lost(LOSS_WARNING, lost);
             }
             for (lost, path) in &new.warnings {
-                self.batch.put(lost.key(LOSS_WARNING), encode(path));
+                self.put_lost(LOSS_WARNING, lost, path);
             }
         }
         if old.undelivered != new.undelivered {
             let positions: Vec<_> = new.undelivered.iter().collect();
-            self.batch.put([UNDELIVERED], encode(&positions));
+            self.put([UNDELIVERED], &positions);
         }
         if old.untrusted_below != new.untrusted_below {
-            self.batch.put([UNTRUSTED], encode(&new.untrusted_below));
+            self.put([UNTRUSTED], &new.untrusted_below);
         }
         if new.anywhere {
             self.batch.put([SYNCING], []);
         } else if new.lost.is_empty() {
             self.batch.delete([SYNCING]);
         } else {
-            self.batch.put([SYNCING], encode(&new.tables()));
+            self.put([SYNCING], &new.tables());
+        }
+    }
+
+    fn put_lost(&mut self, kind: u8, lost: &LostPoints, value: &impl Serialize) {
+        if let Some(name) = self.encode(lost) {
+            self.put([vec![kind], name].concat(), value);
+        }
+    }
+
+    fn remove_lost(&mut self, kind: u8, lost: &LostPoints) {
+        if let Some(name) = self.encode(lost) {
+            self.batch.delete([vec![kind], name].concat());
         }
     }
 }

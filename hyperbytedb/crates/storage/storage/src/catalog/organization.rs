@@ -14,7 +14,7 @@ use super::record::V1Login;
 use super::secret::Secrets;
 use super::stream::Streams;
 use super::task::Task;
-use super::transaction::{encode, with_number};
+use super::transaction::with_number;
 use super::{
     Catalog, CatalogTransaction, FORMAT_ORGANIZATION, FORMAT_SECRETS, FORMAT_STREAMS, MAPPING,
     ORGANIZATION, SECRETS, STREAMS, TASK, TOKEN, decode,
@@ -243,23 +243,22 @@ impl CatalogTransaction {
     }
 
     pub fn put_secrets(&mut self, secrets: &Secrets) {
-        self.batch.put([SECRETS], encode(secrets));
+        self.put([SECRETS], secrets);
         self.format = self.format.max(FORMAT_SECRETS);
     }
 
     pub fn put_streams(&mut self, streams: &Streams) {
-        self.batch.put([STREAMS], encode(streams));
+        self.put([STREAMS], streams);
         self.format = self.format.max(FORMAT_STREAMS);
     }
 
     pub fn put_profile(&mut self, profile: &OrganizationProfile) {
-        self.batch.put([ORGANIZATION], encode(profile));
+        self.put([ORGANIZATION], profile);
         self.format = self.format.max(FORMAT_ORGANIZATION);
     }
 
     pub fn put_token(&mut self, token: &Token) {
-        self.batch
-            .put(with_number(vec![TOKEN], token.id.0), encode(token));
+        self.put(with_number(vec![TOKEN], token.id.0), token);
     }
 
     pub fn remove_token(&mut self, id: ResourceId) {
@@ -267,8 +266,7 @@ impl CatalogTransaction {
     }
 
     pub fn put_mapping(&mut self, mapping: &Mapping) {
-        self.batch
-            .put(with_number(vec![MAPPING], mapping.id.0), encode(mapping));
+        self.put(with_number(vec![MAPPING], mapping.id.0), mapping);
     }
 
     pub fn remove_mapping(&mut self, id: ResourceId) {
@@ -276,8 +274,7 @@ impl CatalogTransaction {
     }
 
     pub fn put_task(&mut self, task: &Task) {
-        self.batch
-            .put(with_number(vec![TASK], task.id), encode(task));
+        self.put(with_number(vec![TASK], task.id), task);
     }
 
     pub fn remove_task(&mut self, id: u64) {

@@ -16,6 +16,7 @@ use super::{
     POSITION, RENAME, RESULT, SERIES, TABLE, TOMBSTONE, TableRecord, USER, WATERMARKS,
 };
 use crate::clock::trust::ClockRecord;
+use crate::error::{Result, StorageError};
 use crate::wal::Watermarks;
 
 /// Changes that are applied atomically.
@@ -26,6 +27,8 @@ pub struct CatalogTransaction {
     pub(super) identity: Option<CatalogIdentity>,
     /// The minimum catalog format that these records require.
     pub(super) format: u64,
+    /// Why a record is missing from the batch.
+    error: Option<StorageError>,
 }
 
 fn push_name(key: &mut Vec<u8>, name: &str) {
@@ -58,12 +61,34 @@ pub(super) fn with_number(mut key: Vec<u8>, number: u64) -> Vec<u8> {
     key
 }
 
-pub(super) fn encode<T: Serialize>(value: &T) -> Vec<u8> {
-    // Records are plain structs of strings and numbers, which always serialise to JSON.
-    serde_json::to_vec(value).unwrap_or_default()
+pub(super) fn encode(value: &impl Serialize) -> Result<Vec<u8>> {
+    serde_json::to_vec(value).map_err(|error| StorageError::UnencodableRecord(error.to_string()))
 }
 
 impl CatalogTransaction {
+    pub(super) fn put(&mut self, key: impl AsRef<[u8]>, value: &impl Serialize) {
+        if let Some(bytes) = self.encode(value) {
+            self.batch.put(key, bytes);
+        }
+    }
+
+    /// Returns `None` if the value cannot be encoded, which makes the whole transaction fail.
+    pub(super) fn encode(&mut self, value: &impl Serialize) -> Option<Vec<u8>> {
+        match encode(value) {
+            Ok(bytes) => Some(bytes),
+            Err(error) => {
+                self.error.get_or_insert(error);
+                None
+            }
+        }
+    }
+
+    /// # Errors
+    /// When one of the records could not be encoded.
+    pub(super) fn into_batch(self) -> Result<WriteBatch> {
+        self.error.map_or(Ok(self.batch), Err)
+    }
+
     /// The size of all changes so far in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
@@ -71,16 +96,16 @@ impl CatalogTransaction {
     }
 
     pub fn put_flush_position(&mut self, position: &FlushPosition) {
-        self.batch.put([POSITION], encode(position));
+        self.put([POSITION], position);
     }
 
     pub fn put_identity(&mut self, identity: &CatalogIdentity) {
-        self.batch.put([IDENTITY], encode(identity));
+        self.put([IDENTITY], identity);
         self.identity = Some(*identity);
     }
 
     pub fn put_watermarks(&mut self, watermarks: &Watermarks) {
-        self.batch.put([WATERMARKS], encode(&watermarks.list()));
+        self.put([WATERMARKS], &watermarks.list());
     }
 
     /// Records whether anything was ever created here.
@@ -93,17 +118,17 @@ impl CatalogTransaction {
     }
 
     pub fn put_last_applied(&mut self, applied: &LastApplied) {
-        self.batch.put([APPLIED], encode(applied));
+        self.put([APPLIED], applied);
     }
 
     /// Adds a result, which replaces the oldest one.
     pub fn put_applied_result(&mut self, result: &AppliedResult) {
         let key = with_number(vec![RESULT], result.index % MAX_RETAINED_RESULTS);
-        self.batch.put(key, encode(result));
+        self.put(key, result);
     }
 
     pub fn put_clock(&mut self, record: &ClockRecord) {
-        self.batch.put([CLOCK], encode(record));
+        self.put([CLOCK], record);
     }
 
     /// Writes a database with all renames of its measurements.
@@ -121,8 +146,7 @@ impl CatalogTransaction {
             measurement_names: MeasurementNames::default(),
             ..database.clone()
         };
-        self.batch
-            .put(database_key(DATABASE, &database.name), encode(&record));
+        self.put(database_key(DATABASE, &database.name), &record);
         if database.is_altered() {
             self.format = self.format.max(FORMAT_ALTERED);
         }
@@ -132,13 +156,13 @@ impl CatalogTransaction {
     pub fn put_rename(&mut self, database: &Database, index: usize) {
         if let Some(rename) = database.measurement_names.renames_from(index).next() {
             let key = with_number(database_key(RENAME, database.stored_name()), index as u64);
-            self.batch.put(key, encode(rename));
+            self.put(key, rename);
             self.format = self.format.max(FORMAT_RENAME_RECORDS);
         }
     }
 
     pub fn put_user(&mut self, user: &User) {
-        self.batch.put(database_key(USER, &user.name), encode(user));
+        self.put(database_key(USER, &user.name), user);
     }
 
     pub fn remove_user(&mut self, name: &str) {
@@ -161,7 +185,7 @@ impl CatalogTransaction {
     }
 
     pub fn put_table(&mut self, table: &TableName, record: &TableRecord) {
-        self.batch.put(table_key(TABLE, table), encode(record));
+        self.put(table_key(TABLE, table), record);
     }
 
     /// Removes a table with its series and files. The files become garbage.
@@ -196,8 +220,7 @@ impl CatalogTransaction {
             self.mark_garbage(file);
         }
         for file in added {
-            self.batch
-                .put(with_number(table_key(FILE, table), file.id), encode(file));
+            self.put(with_number(table_key(FILE, table), file.id), file);
         }
     }
 
@@ -212,8 +235,7 @@ impl CatalogTransaction {
     /// Marks a file for removal from disk.
     pub fn mark_garbage(&mut self, file: &FileEntry) {
         let garbage = GarbageRecord { id: file.id };
-        self.batch
-            .put(database_key(GARBAGE, &file.path), encode(&garbage));
+        self.put(database_key(GARBAGE, &file.path), &garbage);
     }
 
     /// Removes the record of a file that was removed from disk.
@@ -222,10 +244,7 @@ impl CatalogTransaction {
     }
 
     pub fn put_last_run(&mut self, run: &LastRun) {
-        self.batch.put(
-            query_key(LAST_RUN, &run.database, &run.name),
-            encode(&run.at_ns),
-        );
+        self.put(query_key(LAST_RUN, &run.database, &run.name), &run.at_ns);
     }
 
     pub fn remove_last_run(&mut self, database: &str, query: &str) {
@@ -234,7 +253,7 @@ impl CatalogTransaction {
 
     pub fn put_tombstone(&mut self, database: &str, tombstone: &Tombstone) {
         let key = with_number(database_key(TOMBSTONE, database), tombstone.seq);
-        self.batch.put(key, encode(tombstone));
+        self.put(key, tombstone);
         if tombstone.measurements.fields().is_some() {
             self.format = self.format.max(FORMAT_FIELD_DELETES);
         }
@@ -255,5 +274,36 @@ impl CatalogTransaction {
             }
         }
         self.batch.delete_range(prefix, end.as_slice());
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::catalog::Catalog;
+    use crate::faults::NoFaults;
+
+    #[test]
+    fn transaction_with_a_record_that_cannot_be_encoded_fails_and_writes_nothing() {
+        let directory = tempfile::tempdir().unwrap();
+        let catalog = Catalog::open(directory.path(), Arc::new(NoFaults)).unwrap();
+        for write in [Catalog::commit, Catalog::prepare] {
+            let mut transaction = CatalogTransaction::default();
+            transaction.set_new(true);
+            // The keys of a JSON object cannot be lists.
+            transaction.put([CLOCK], &BTreeMap::from([([1, 2], 3)]));
+
+            let error = write(&catalog, transaction).unwrap_err();
+            assert!(
+                matches!(error, StorageError::UnencodableRecord(_)),
+                "{error}"
+            );
+            assert!(!catalog.is_new().unwrap());
+            assert!(catalog.clock().unwrap().is_none());
+        }
+        catalog.commit(CatalogTransaction::default()).unwrap();
     }
 }

@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 
 use serde::Deserialize;
 
+use super::file::FileEntry;
 use super::record::{MeasurementScope, SeriesPredicate, Tombstone};
-use super::transaction::encode;
 use super::{
-    Catalog, CatalogTransaction, FORMAT, FORMAT_ALTERED, FORMAT_BASE, FORMAT_LATEST, TOMBSTONE,
-    decode, split_table_key, truncated_key_error,
+    Catalog, CatalogTransaction, FORMAT, FORMAT_ALTERED, FORMAT_BASE, FORMAT_LATEST,
+    FORMAT_ROW_VERSIONS, TOMBSTONE, decode, split_table_key, truncated_key_error,
 };
 use crate::clock::Version;
+use crate::config::FileLayout;
 use crate::error::{Result, StorageError};
 
 /// A tombstone in format 1, where it belonged to a table.
@@ -65,7 +66,30 @@ impl Catalog {
             };
             transaction.put_tombstone(&table.database, &tombstone);
         }
-        transaction.batch.put([FORMAT], encode(&FORMAT_BASE));
+        transaction.put([FORMAT], &FORMAT_BASE);
+        self.commit(transaction)
+    }
+
+    /// Raises the format if an older release would drop the row versions of one of these files. Call it before a new
+    /// file is committed.
+    ///
+    /// # Errors
+    /// When the catalog cannot be read or written.
+    pub fn protect_row_versions<'a>(
+        &self,
+        layout: FileLayout,
+        mut files: impl Iterator<Item = &'a FileEntry>,
+    ) -> Result<()> {
+        // All releases keep the versions of a cluster node, and those of migrated values.
+        let is_at_risk = |file: &FileEntry| {
+            file.has_versions && !layout.keep_versions && !file.min_version.is_migrated()
+        };
+        if !files.any(is_at_risk) || self.format()? >= FORMAT_ROW_VERSIONS {
+            return Ok(());
+        }
+
+        let mut transaction = CatalogTransaction::default();
+        transaction.put([FORMAT], &FORMAT_ROW_VERSIONS);
         self.commit(transaction)
     }
 

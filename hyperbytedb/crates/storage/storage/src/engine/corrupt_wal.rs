@@ -1,5 +1,6 @@
 //! Startup with a corrupt WAL: the readable entries are replayed, and the missing ones are reported.
 
+use std::io;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 
@@ -43,9 +44,10 @@ impl MissingEntries {
 /// peers.
 ///
 /// # Errors
-/// When the catalog cannot be written.
+/// When the directory of the WAL cannot be read, or the catalog cannot be written.
 pub(super) fn report(state: &EngineState, missing: &MissingEntries) -> Result<()> {
-    let copies = corrupt_copies(state);
+    let copies = corrupt_copies(state)
+        .map_err(|error| StorageError::io("cannot list directory", &state.config.wal_dir, error))?;
     if copies.is_empty() {
         return Ok(());
     }
@@ -90,15 +92,16 @@ fn needs_operator(state: &EngineState) -> bool {
 /// operator removes it.
 pub(super) fn retained_copy(state: &EngineState) -> Option<PathBuf> {
     let copies = needs_operator(state).then(|| corrupt_copies(state));
-    copies?.into_iter().next()
+    copies?.ok()?.into_iter().next()
 }
 
-fn corrupt_copies(state: &EngineState) -> Vec<PathBuf> {
-    let entries = std::fs::read_dir(&state.config.wal_dir);
-    let files = entries.into_iter().flatten().flatten();
-    let is_copy = |path: &PathBuf| {
-        let name = path.as_os_str().as_encoded_bytes();
-        name.ends_with(CORRUPT_COPY_SUFFIX.as_bytes())
-    };
-    files.map(|entry| entry.path()).filter(is_copy).collect()
+fn corrupt_copies(state: &EngineState) -> io::Result<Vec<PathBuf>> {
+    let mut copies = Vec::new();
+    for entry in std::fs::read_dir(&state.config.wal_dir)? {
+        let path = entry?.path();
+        if path.to_string_lossy().ends_with(CORRUPT_COPY_SUFFIX) {
+            copies.push(path);
+        }
+    }
+    Ok(copies)
 }

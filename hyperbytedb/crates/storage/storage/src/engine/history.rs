@@ -37,7 +37,7 @@ impl Engine {
         let catalog = &self.state.catalog;
         // On a full disk, it is the mirror that makes room.
         if self.disk_full().is_none() {
-            match catalog.commit_mirror_mark(in_bucket, peer_runs) {
+            match self.commit_mirror_mark(in_bucket, peer_runs) {
                 Ok(mark) => return Ok(self.state.writer(mark)),
                 Err(error) => {
                     tracing::debug!(%error, "the mirror gets the mark of the last commit")
@@ -45,6 +45,16 @@ impl Engine {
             }
         }
         Ok(self.state.writer(catalog.hand_out_mark()?))
+    }
+
+    fn commit_mirror_mark(&self, in_bucket: Option<Mark>, peer_runs: &[u64]) -> Result<Mark> {
+        let catalog = &self.state.catalog;
+        let now_ms = self.state.clock.now_ms();
+        // A clock that has jumped ahead would make all marks look old.
+        if self.state.is_clock_trusted() {
+            catalog.expire_mirror_marks(now_ms, in_bucket)?;
+        }
+        catalog.commit_mirror_mark(now_ms, peer_runs)
     }
 
     /// The `peer_runs` from the time when this node last renewed the mirror's mark.

@@ -95,6 +95,12 @@ pub(crate) fn recover(
         quarantine::check_lengths(state, listing)?;
     }
 
+    // The previous release has stored such files without raising the format.
+    let entries = files.iter().map(|file| &***file);
+    state
+        .catalog
+        .protect_row_versions(state.config.layout, entries)?;
+
     clean_up_deletes(state);
     Ok(listing
         .is_none()

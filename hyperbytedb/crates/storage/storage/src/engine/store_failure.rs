@@ -3,6 +3,9 @@
 //! The engine then goes on serving reads and refuses writes. Only opening it again ends that, since nobody knows whether
 //! the failed write has reached the disk. Opening fails, too, while the fault lasts, and would leave the owner without
 //! reads. So the owner first waits until a test write succeeds.
+//!
+//! Meanwhile, an operator may unmount or replace disks, and memory may then have the only copy of the latest points. So
+//! the owner's last step is [`Engine::prepare_restart`].
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -12,6 +15,7 @@ use crate::disk::free_bytes;
 use crate::engine::Engine;
 use crate::error::{Result, StorageError};
 use crate::faults::FaultInjector;
+use crate::state::DataIdentity;
 
 /// More files than RocksDB creates when it opens a database. They take inodes and file descriptors.
 const TEST_FILES: usize = 16;
@@ -28,9 +32,11 @@ impl Engine {
     /// the ballast. It leaves no file behind.
     ///
     /// # Errors
-    /// When a file cannot be created, written or synced, or the catalog has no room to be opened.
+    /// When a disk is no longer mounted, a file cannot be created, written or synced, or the catalog has no room to be
+    /// opened.
     pub fn test_write(&self) -> Result<()> {
         let state = &self.state;
+        state.check_disks_mounted()?;
         state.ballast.release_on_full_disks();
 
         for directory in [&state.config.wal_dir, &state.config.meta_dir] {
@@ -46,6 +52,41 @@ impl Engine {
             return Err(StorageError::io("cannot reopen", meta_dir, cause));
         }
         Ok(())
+    }
+
+    /// Checks that the directories still hold this engine's data, and then flushes. A failed flush is no error while the
+    /// WAL has the points. Returns what the next start must find.
+    ///
+    /// # Errors
+    /// When opening the directories anew would lose points.
+    pub fn prepare_restart(&self) -> Result<DataIdentity> {
+        let state = &self.state;
+        let identity = state.data_identity();
+        identity.clone().without_wal().check(&state.config)?;
+        state.check_newest_file()?;
+        let is_wal_replaced = state.is_wal_replaced()?;
+
+        let Err(error) = self.flush() else {
+            return Ok(state.data_identity().without_wal());
+        };
+
+        let positions = self.positions();
+        if positions.flushed == positions.visible {
+            return Ok(identity.without_wal());
+        }
+        if is_wal_replaced {
+            let cause = format!(
+                "only memory has the latest points, and they cannot be flushed ({error}). If that lasts, query them, \
+                 and restart the node yourself"
+            );
+            return Err(StorageError::io(
+                "there is no WAL in",
+                &state.config.wal_dir,
+                cause,
+            ));
+        }
+        tracing::warn!(%error, "cannot flush before the restart; the WAL still has all points");
+        Ok(identity)
     }
 }
 

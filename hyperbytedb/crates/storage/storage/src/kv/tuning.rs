@@ -1,6 +1,7 @@
 //! RocksDB's options for the WAL and for the catalog.
 
 use rocksdb::{BlockBasedOptions, DBCompressionType, DBRecoveryMode, Options};
+use rocksdb_files::DirectoryCheck;
 
 use crate::config::WAL_BUFFER_BYTES;
 
@@ -33,8 +34,6 @@ pub(super) fn options(purpose: KvPurpose) -> Options {
             options.set_level_zero_stop_writes_trigger(20_000);
             options.set_compression_type(DBCompressionType::Lz4);
             options.set_max_total_wal_size(64 << 20);
-            // With the default mode, one bad sector loses everything written after it.
-            options.set_wal_recovery_mode(DBRecoveryMode::SkipAnyCorruptedRecord);
             // If a column family is dropped while its memory is being flushed, it leaves a file behind that only a scan
             // of the whole directory finds. By default that scan runs every six hours.
             options.set_delete_obsolete_files_period_micros(0);
@@ -48,6 +47,18 @@ pub(super) fn options(purpose: KvPurpose) -> Options {
         }
     }
     options
+}
+
+/// How RocksDB replays its logs, which it removes afterwards.
+pub(super) fn recovery_mode(purpose: KvPurpose, check: &DirectoryCheck) -> DBRecoveryMode {
+    match purpose {
+        KvPurpose::Wal if check.corrupt_files.is_empty() => check.lossless_mode(),
+        // In other modes, one bad sector loses everything written after it. But this one also skips a read error, and
+        // with it the rest of that log.
+        KvPurpose::Wal => DBRecoveryMode::SkipAnyCorruptedRecord,
+        // It fails on a read error. If it stops at a corrupt record, the transaction count reveals the loss.
+        KvPurpose::Metadata => DBRecoveryMode::PointInTime,
+    }
 }
 
 impl KvPurpose {

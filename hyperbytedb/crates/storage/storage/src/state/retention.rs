@@ -94,6 +94,12 @@ impl EngineState {
         self.check_clock_locked(&mut self.retention.clock.lock());
     }
 
+    /// Like [`Self::check_clock`], and returns false while the clock is suspect.
+    pub fn is_clock_trusted(&self) -> bool {
+        self.check_clock_locked(&mut self.retention.clock.lock())
+            .is_some()
+    }
+
     /// Accepts the current time of the wall clock as correct.
     pub fn confirm_clock(&self) {
         let mut clock = self.retention.clock.lock();

@@ -13,6 +13,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 
 use super::entry::{WalEntry, decode_entry, decode_header};
 use crate::config::WAL_BUFFER_BYTES;
@@ -45,7 +46,7 @@ pub struct Wal {
 }
 
 /// The id and transaction count of the catalog, as recorded in the WAL.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CatalogCheckpoint {
     /// The id of the catalog.
     pub db_id: u64,

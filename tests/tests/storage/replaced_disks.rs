@@ -1,0 +1,181 @@
+//! A node's WAL has failed, and its disks are unmounted, mounted again or replaced before it restarts itself.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use process_tests::disk::SmallDisk;
+use process_tests::node::{find_files, quote_path};
+use process_tests::{Cluster, Node, Sandbox, tools, wait};
+
+const TIMEOUT: Duration = Duration::from_secs(90);
+const DISK_MIB: u32 = 400;
+const RESTART_MESSAGE: &str = "restarting to recover";
+
+fn machine() -> Sandbox {
+    let mut sandbox = Sandbox::new();
+    sandbox.ignore_file_size_signal();
+    sandbox
+}
+
+/// Starts a node with one point in a file and one in memory, and breaks its disks.
+fn start_and_break(sandbox: &Sandbox) -> Node {
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", "m v=1 1");
+    node.client().flush();
+    node.client().write("d", "m v=1 2");
+    break_disks(&node);
+    node
+}
+
+fn break_disks(node: &Node) {
+    node.set_limit("fsize", "0");
+    assert_eq!(
+        node.client().try_write("d", "lost v=1 1").unwrap().status,
+        503
+    );
+}
+
+fn mend_disks(node: &Node) {
+    node.set_limit("fsize", "unlimited");
+}
+
+fn replace_wal(sandbox: &Sandbox) {
+    fs::rename(sandbox.wal_dir(), sandbox.path().join("broken")).unwrap();
+    fs::create_dir(sandbox.wal_dir()).unwrap();
+}
+
+fn wait_for_log(sandbox: &Sandbox, text: &str) {
+    wait::until(text, TIMEOUT, || sandbox.log().contains(text).then_some(()));
+}
+
+fn write_third_point(node: &Node) {
+    wait::until("the node takes writes", TIMEOUT, || {
+        let reply = node.client().try_write("d", "m v=1 3").ok()?;
+        (reply.status == 204).then_some(())
+    });
+}
+
+fn count(node: &Node) -> usize {
+    node.client().rows("d", "SELECT v FROM m").len()
+}
+
+/// Checks that the node restarts itself, and that a crash then loses neither an old nor a new point.
+fn assert_recovers(sandbox: &Sandbox, node: Node) {
+    write_third_point(&node);
+    assert_eq!(count(&node), 3);
+    node.kill();
+    assert_eq!(count(&sandbox.start()), 3);
+}
+
+fn copy_contents(from: &Path, to: &Path) {
+    tools::run(Command::new("cp").arg("-a").arg(from.join(".")).arg(to));
+}
+
+#[test]
+fn node_waits_for_the_new_disk_of_its_wal_and_keeps_the_points_in_memory_as_root() {
+    let sandbox = machine();
+    let disk = SmallDisk::mount(&sandbox.wal_dir(), DISK_MIB);
+    let node = start_and_break(&sandbox);
+
+    // The new disk would hide a WAL that was created in the directory beneath.
+    drop(disk);
+    mend_disks(&node);
+    wait_for_log(&sandbox, "no longer mounted");
+    assert!(!sandbox.log().contains(RESTART_MESSAGE));
+
+    let _new_disk = SmallDisk::mount(&sandbox.wal_dir(), DISK_MIB);
+    assert_recovers(&sandbox, node);
+}
+
+#[test]
+fn node_restarts_not_beneath_its_unmounted_disk_but_once_that_is_back_as_root() {
+    let mut sandbox = machine();
+    let mount_point = sandbox.path().join("disk");
+    for name in ["data", "wal", "meta"] {
+        let directory = quote_path(&mount_point.join(name));
+        sandbox.set("storage", &format!("{name}_dir"), &directory);
+    }
+    sandbox.start().stop();
+    let disk = SmallDisk::mount(&mount_point, DISK_MIB);
+    let node = start_and_break(&sandbox);
+
+    let contents = sandbox.path().join("contents");
+    copy_contents(&mount_point, &contents);
+    drop(disk);
+    mend_disks(&node);
+    wait_for_log(&sandbox, "no longer mounted");
+    assert_eq!(node.client().get("/health").status, 503);
+    assert_eq!(find_files(&mount_point, ".parquet").len(), 0);
+
+    node.freeze();
+    let _same_disk = SmallDisk::mount(&mount_point, DISK_MIB);
+    copy_contents(&contents, &mount_point);
+    node.signal("CONT");
+    assert_recovers(&sandbox, node);
+}
+
+#[test]
+fn node_that_is_stopped_after_its_wal_was_replaced_keeps_the_points_in_memory() {
+    let sandbox = machine().with("server", "flush_on_shutdown", "false");
+    let node = start_and_break(&sandbox);
+    replace_wal(&sandbox);
+    fs::write(sandbox.write_config(), "this puts the restart off").unwrap();
+    mend_disks(&node);
+
+    node.stop();
+    assert_eq!(count(&sandbox.start()), 2);
+}
+
+#[test]
+fn node_whose_restart_has_failed_does_not_try_again_in_empty_directories() {
+    let sandbox = machine();
+    let node = start_and_break(&sandbox);
+
+    // Only a start writes to this name.
+    let probe = sandbox.data_dir().join(".writable");
+    fs::create_dir(&probe).unwrap();
+    mend_disks(&node);
+    wait_for_log(&sandbox, "cannot start after its restart");
+
+    let names = ["data", "wal", "meta"];
+    let away = |name| sandbox.path().join(format!("{name}-away"));
+    node.freeze();
+    for name in names {
+        fs::rename(sandbox.path().join(name), away(name)).unwrap();
+    }
+    node.signal("CONT");
+    wait_for_log(&sandbox, "it has no catalog");
+
+    node.freeze();
+    for name in names {
+        fs::rename(away(name), sandbox.path().join(name)).unwrap();
+    }
+    fs::remove_dir(probe).unwrap();
+    node.signal("CONT");
+    assert_recovers(&sandbox, node);
+}
+
+#[test]
+fn peer_gets_the_points_that_only_the_memory_of_a_node_with_a_replaced_wal_had() {
+    let mut cluster = Cluster::new(2);
+    cluster.set("wal", "sync", "'interval'");
+    cluster.nodes[0].sandbox.ignore_file_size_signal();
+    let mut cluster = cluster.start_all();
+    cluster.create_database("d");
+    cluster.client(0).write("d", "m v=1 1");
+    cluster.wait_for_count("SELECT count(v) FROM m", 1);
+
+    cluster.nodes[0].kill_replicator();
+    let node = cluster.nodes[0].database.as_ref().unwrap();
+    node.client().write("d", "m v=1 2");
+    break_disks(node);
+    replace_wal(&cluster.nodes[0].sandbox);
+    mend_disks(node);
+
+    write_third_point(node);
+    cluster.nodes[0].start_replicator();
+    cluster.wait_for_count("SELECT count(v) FROM m", 3);
+}
