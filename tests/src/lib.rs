@@ -4,6 +4,7 @@
 //! Functions panic on failure, because they are only used in tests.
 
 pub mod binary;
+pub mod bucket_snapshot;
 pub mod checkout;
 pub mod client;
 pub mod clock;

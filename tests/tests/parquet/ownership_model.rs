@@ -1,9 +1,10 @@
 //! Random histories of a node with an S3 mirror, both exports and backups, in which it is killed, reset, cloned,
-//! restored and recovered. After each step:
+//! restored and recovered, and in which its bucket is rewound. After each step:
 //!
 //! 1. Points that have left a copy were deleted, or an operator has taken the copy over.
 //! 2. The last writer of a copy is never refused, unless it has gone back in time.
 //! 3. Every backup verifies.
+//! 4. A mirror that does not refuse the node gets all its files, even if it has had them before.
 //!
 //! `OWNERSHIP_SEEDS=20` sets the number of histories (`make bucket`), `TEST_SEED=7` repeats one.
 
@@ -15,11 +16,19 @@ use process_tests::random::{SeededRng, seeds};
 use self::copies::CopyKind;
 use self::history::{History, Step};
 
-const STEPS: usize = 30;
+const STEPS: usize = 32;
+
+/// The node owns the mirror, which then goes back to before its last point.
+const REWIND: [Step; 4] = [
+    Step::TakeOver(CopyKind::Mirror),
+    Step::BucketSnapshot,
+    Step::Write,
+    Step::Rewind,
+];
 
 fn random_step(rng: &mut SeededRng) -> Step {
     let export = [CopyKind::Parquet, CopyKind::Iceberg][rng.below(2)];
-    match rng.below(30) {
+    match rng.below(34) {
         0..=6 => Step::Write,
         7 => Step::Delete,
         8 => Step::Compact,
@@ -32,6 +41,8 @@ fn random_step(rng: &mut SeededRng) -> Step {
         25..=26 => Step::Reset,
         27 => Step::Clone,
         28 => Step::Restore,
+        29..=30 => Step::BucketSnapshot,
+        31..=32 => Step::Rewind,
         _ => Step::Recover,
     }
 }
@@ -52,7 +63,8 @@ fn copies_lose_only_what_was_deleted_or_taken_over() {
     for seed in seeds("OWNERSHIP_SEEDS", 2) {
         eprintln!("TEST_SEED={seed}");
         let mut rng = SeededRng::new(seed);
-        let ending = reset_behind(CopyKind::ALL[seed as usize % 3], &[]);
+        let reset = reset_behind(CopyKind::ALL[seed as usize % 3], &[]);
+        let ending = [&REWIND[..], &reset].concat();
         let steps = (ending.len()..STEPS).map(|_| random_step(&mut rng));
         let steps: Vec<Step> = steps.chain(ending.iter().copied()).collect();
 

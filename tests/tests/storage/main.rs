@@ -8,6 +8,7 @@ mod bucket;
 mod bucket_contract;
 mod bucket_faults;
 mod bucket_owner;
+mod bucket_rewind;
 mod crash;
 mod durability;
 mod idle_memory;

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::time::Duration;
 
+use process_tests::bucket_snapshot::BucketSnapshot;
 use process_tests::mirror::refusal;
 use process_tests::node::find_files;
 use process_tests::{DiskSnapshot, Node, Sandbox, tools, wait};
@@ -29,6 +30,9 @@ pub enum Step {
     PowerLoss,
     Snapshot,
     Reset,
+    BucketSnapshot,
+    /// Puts the bucket back to its snapshot.
+    Rewind,
     /// Runs a clone while the node is frozen, after which the node is like one that is resumed from a memory snapshot.
     Clone,
     Restore,
@@ -57,7 +61,7 @@ impl Machine {
     }
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct CopyModel {
     points: Points,
     /// The life that has last been allowed to change it.
@@ -69,6 +73,7 @@ pub struct History {
     copies: Copies,
     models: BTreeMap<CopyKind, CopyModel>,
     snapshot: Option<DiskSnapshot>,
+    bucket_snapshot: Option<(BucketSnapshot, CopyModel)>,
     last_value: u64,
     deleted: Points,
     lives: u32,
@@ -91,6 +96,7 @@ impl History {
             copies,
             models: BTreeMap::new(),
             snapshot: None,
+            bucket_snapshot: None,
             last_value: 0,
             deleted: Points::new(),
             lives: 0,
@@ -128,6 +134,13 @@ impl History {
                 self.machine.node().signal("CONT");
             }
             Step::Reset => self.reset(),
+            Step::BucketSnapshot => {
+                self.machine.node().freeze();
+                let model = self.models[&CopyKind::Mirror].clone();
+                self.bucket_snapshot = Some((BucketSnapshot::take(&self.copies.bucket), model));
+                self.machine.node().signal("CONT");
+            }
+            Step::Rewind => self.rewind(),
             Step::Clone => self.run_clone()?,
             Step::Restore => {
                 self.expect_takeover(CopyKind::Mirror);
@@ -243,6 +256,20 @@ impl History {
         });
     }
 
+    fn rewind(&mut self) {
+        let Some((snapshot, model)) = self.bucket_snapshot.take() else {
+            return;
+        };
+        if refusal(self.machine.node().client()).is_none() {
+            snapshot.rewind_under(&self.copies.bucket, self.machine.node());
+        } else {
+            // A running node would repeat its refusal until its next beat.
+            self.restart(|history| snapshot.rewind(&history.copies.bucket));
+        }
+        self.models.insert(CopyKind::Mirror, model.clone());
+        self.bucket_snapshot = Some((snapshot, model));
+    }
+
     fn run_clone(&mut self) -> Result<(), String> {
         // The node must not be frozen between reading and writing the bucket's mark, which only conditional writes could
         // make safe.
@@ -280,8 +307,9 @@ impl History {
         self.machine.node = Some(sandbox.start());
         self.machine.life = self.next_life();
         self.models.entry(CopyKind::Mirror).or_default().last_writer = Some(self.machine.life);
-        // A node with the earlier catalog would not even start.
+        // A node would not even start with the earlier catalog, or with a bucket that belongs to it.
         self.snapshot = None;
+        self.bucket_snapshot = None;
     }
 
     /// Waits until the mirror has followed the node or has refused it.

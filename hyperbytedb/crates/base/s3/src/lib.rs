@@ -36,6 +36,7 @@ type Result<T> = std::result::Result<T, BucketError>;
 /// awaits it.
 pub type BucketFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T>> + Send + 'a>>;
 
+const NOT_FOUND: u16 = 404;
 const MAX_ATTEMPTS: u32 = 4;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -196,6 +197,30 @@ impl Bucket {
             object.extend_from_slice(&bytes);
         }
         Ok(Some(object))
+    }
+
+    /// The length of an object in bytes; `None` if it does not exist.
+    ///
+    /// # Errors
+    /// When the service refuses the request or cannot be reached.
+    pub fn length<'a>(&'a self, key: &'a str) -> BucketFuture<'a, Option<u64>> {
+        Box::pin(async move {
+            let request = self.client.head_object().bucket(&self.bucket);
+            match request.key(self.full_key(key)).send().await {
+                Ok(object) => Ok(object
+                    .content_length()
+                    .and_then(|bytes| bytes.try_into().ok())),
+                // The response has no body, and so no error code.
+                Err(error)
+                    if error
+                        .raw_response()
+                        .is_some_and(|response| response.status().as_u16() == NOT_FOUND) =>
+                {
+                    Ok(None)
+                }
+                Err(error) => Err(request_error("read", self.location(key), error)),
+            }
+        })
     }
 
     /// Reads a range of bytes of an object.

@@ -43,6 +43,8 @@ pub(super) struct BucketClaim {
     other_writer: tokio::sync::Mutex<Option<Sighting>>,
     /// An evicted file that a bucket without an owner lacked.
     missing_path: tokio::sync::Mutex<Option<String>>,
+    /// The beats that the bucket can have unless somebody else has changed it. A write that fails may still arrive.
+    expected_beats: parking_lot::Mutex<Vec<Beat>>,
     tenure: AtomicU64,
 }
 
@@ -64,6 +66,7 @@ impl BucketClaim {
             status,
             other_writer: tokio::sync::Mutex::default(),
             missing_path: tokio::sync::Mutex::default(),
+            expected_beats: parking_lot::Mutex::default(),
             tenure: AtomicU64::new(0),
         }
     }
@@ -94,7 +97,9 @@ impl BucketClaim {
             Some(owner) => self.judge(owner, &node, &mut other_writer).await,
             None => self.check_evicted_files(&node).await,
         };
-        if !matches!(verdict, Ok(Basis::Continues)) {
+        // A bucket that was put back to a snapshot has a mark that this node knows, but lacks the later files.
+        let is_expected = self.record_found_beat(owner.as_ref());
+        if !is_expected || !matches!(verdict, Ok(Basis::Continues)) {
             self.tenure.fetch_add(1, Ordering::Relaxed);
         }
         verdict.inspect_err(|error| self.status.record_claim(Some(error)))?;
@@ -118,11 +123,22 @@ impl BucketClaim {
             let db_id = beat.writer.db_id.clone();
             self.bucket.put(OWNER_KEY, db_id.into_bytes()).await?;
         }
+        self.expected_beats.lock().push(beat.clone());
         beat.write(&self.bucket).await?;
+        *self.expected_beats.lock() = vec![beat];
 
         *other_writer = None;
         self.status.record_claim(None);
         Ok(Predecessors::remove(&self.meta_dir)?)
+    }
+
+    /// Returns true if the owner's beat was expected. From now on, no other is.
+    fn record_found_beat(&self, owner: Option<&Owner>) -> bool {
+        let found = owner.and_then(|owner| owner.beat.as_ref());
+        let mut expected = self.expected_beats.lock();
+        let is_expected = found.is_some_and(|beat| expected.contains(beat));
+        *expected = Vec::from_iter(found.cloned());
+        is_expected
     }
 
     fn cluster_facts(&self) -> ClusterFacts {

@@ -69,8 +69,19 @@ impl BucketContents {
         contents
     }
 
+    /// Takes over since when files have been obsolete. Otherwise daily listings would keep a longer delay from ending.
+    pub fn continue_delays(&mut self, earlier: &Self) {
+        let earlier = earlier.obsolete.iter();
+        let earlier: HashMap<&String, Instant> =
+            earlier.map(|(since, path)| (path, *since)).collect();
+        for (since, path) in &mut self.obsolete {
+            *since = earlier.get(&*path).copied().unwrap_or(*since);
+        }
+    }
+
     /// Selects the node's files that belong in the bucket. A file is selected if its last point is older than `before`
-    /// (in nanoseconds), or if it overlaps a mirrored file, which it may have replaced.
+    /// (in nanoseconds), or if it overlaps a mirrored file, which it may have replaced. So is one that the bucket has
+    /// without listing it in the manifest, since it was evicted.
     pub fn select_for_upload(&self, manifest: &Manifest, before: i64) -> Manifest {
         let mut selected = manifest.clone();
         for table in &mut selected.tables {
@@ -80,7 +91,9 @@ impl BucketContents {
                 .map_or(&[][..], Vec::as_slice);
             table.files.retain(|file| {
                 let overlaps = |time: &TimeSpan| time.overlaps(file.time_span());
-                file.max_time < before || time_ranges.iter().any(overlaps)
+                file.max_time < before
+                    || self.files.contains_key(&file.path)
+                    || time_ranges.iter().any(overlaps)
             });
         }
         selected.tables.retain(|table| !table.files.is_empty());
@@ -303,6 +316,29 @@ mod tests {
         assert_eq!(paths(&contents.missing(&node)), [""; 0]);
         contents.record_manifest(&node, now);
         assert_eq!(contents.due_for_deletion(now + HOUR, HOUR), [""; 0]);
+    }
+
+    #[test]
+    fn evicted_file_that_the_manifest_lacks_is_selected_however_recent_it_is() {
+        let node = manifest(&[("evicted", 1)]);
+        let listing = [("evicted".to_string(), 1)].into_iter();
+        let contents = BucketContents::from_listing(listing, None, node.files(), Instant::now());
+        assert_eq!(
+            contents.select_for_upload(&node, i64::MIN).files().count(),
+            1
+        );
+    }
+
+    #[test]
+    fn new_listing_does_not_restart_the_delay_of_an_obsolete_file() {
+        let list = |paths: &[&str], now| {
+            let listing = paths.iter().map(|path| (path.to_string(), 1));
+            BucketContents::from_listing(listing, None, [].iter(), now)
+        };
+        let now = Instant::now();
+        let mut contents = list(&["old", "new"], now + HOUR);
+        contents.continue_delays(&list(&["old", "gone"], now));
+        assert_eq!(contents.due_for_deletion(now + HOUR * 2, HOUR * 2), ["old"]);
     }
 
     #[test]

@@ -5,7 +5,7 @@ use s3::BucketError;
 use storage::StorageError;
 
 use super::FILES_PREFIX;
-use super::owner::OWNER_KEY;
+use super::owner::{BEAT_KEY, OWNER_KEY};
 
 /// An error in mirroring to the bucket, or in restoring from it.
 #[derive(Debug, thiserror::Error)]
@@ -23,7 +23,7 @@ pub enum MirrorError {
     )]
     OwnedByOther { location: String },
     #[error(
-        "{location} {}, so this node leaves it unchanged. {}",
+        "{location} {}, or was itself put back by more than 30 days. So this node leaves it unchanged. {}",
         Refusal::Diverged,
         remedies(location)
     )]
@@ -43,10 +43,12 @@ pub enum MirrorError {
          while and all members have confirmed that this node lacks no points"
     )]
     AwaitingCluster { location: String },
+    /// Without the first step of the remedy, the mark would make the node look reset again.
     #[error(
         "{location} has no owner, and lacks files that this node has only in S3, such as \
-         {FILES_PREFIX}{first}. Check storage.s3, or copy them there. To go on without them, create the object \
-         {location}{OWNER_KEY} with the text {db_id}; the files that this node does not know are then deleted"
+         {FILES_PREFIX}{first}. Check storage.s3, or copy them there. To go on without them, delete the \
+         object {location}{BEAT_KEY} if it exists, and then create the object {location}{OWNER_KEY} with the text \
+         {db_id}; the files that this node does not know are then deleted"
     )]
     EvictedFilesMissing {
         location: String,
@@ -56,8 +58,14 @@ pub enum MirrorError {
     /// Repeats the message of an earlier refusal.
     #[error("{0}")]
     StillRefused(String),
-    #[error("{location} has changed hands, and is listed again")]
+    #[error("{location} has changed hands or was put back, and is listed again")]
     ListingOutdated { location: String },
+    #[error(
+        "{location} is missing or has another length, so its local copy stays and is uploaded again"
+    )]
+    ObjectLost { location: String },
+    #[error("the manifest cannot be encoded: {0}; report this as a bug")]
+    UnencodableManifest(std::io::Error),
     #[error("{location}: there is no manifest: no node has completed an upload to this location")]
     NoManifest { location: String },
     #[error("{location} is corrupt: {message}")]
@@ -70,13 +78,13 @@ pub enum MirrorError {
     TaskFailed(&'static str),
 }
 
-/// The ways to end a refusal, each with its cost.
+/// The ways to end a refusal, each with its cost. The harmless one comes first.
 fn remedies(location: &str) -> String {
     format!(
         "To keep both, set another storage.s3.prefix, after copying to it the objects under {FILES_PREFIX} that this \
-         node has only in S3. Otherwise, `hyperbytedb recover --from s3 --force` replaces this node's data with the \
-         bucket's, and discards the points that only this node has. Deleting the object {location}{OWNER_KEY} does the \
-         opposite, and deletes the points that only the bucket has; first stop every other node that uses it"
+         node has only in S3. Otherwise, deleting the object {location}{OWNER_KEY} replaces the bucket's data with this \
+         node's, and deletes the points that only the bucket has; first stop every other node that uses it. \
+         `hyperbytedb recover --from s3 --force` does the opposite, and discards the points that only this node has"
     )
 }
 
@@ -98,6 +106,7 @@ impl MirrorError {
                 | Self::OwnerReturned { .. }
                 | Self::AwaitingCluster { .. }
                 | Self::EvictedFilesMissing { .. }
+                | Self::StillRefused(_)
         )
     }
 

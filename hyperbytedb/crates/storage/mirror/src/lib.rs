@@ -6,12 +6,16 @@
 //! files take up too much disk space, the node evicts the local copies, oldest data first, and reads those files from
 //! the bucket instead.
 //!
-//! Reading order: `worker` (when passes run), `pass` (one pass), `claim` and `owner` (who may change the bucket),
-//! `recover`.
+//! A bucket may lose objects, or be put back to a snapshot. So it is listed again daily, and whenever it shows a beat
+//! that this process has not just written.
+//!
+//! Reading order: `worker` (when passes run), `pass` (one pass), `eviction`, `claim` and `owner` (who may change the
+//! bucket), `recover`.
 
 mod claim;
 mod contents;
 mod error;
+mod eviction;
 mod owner;
 mod pass;
 mod recover;

@@ -22,7 +22,7 @@ use storage_settings::MirrorSettings;
 use super::MirrorError;
 
 pub(super) const OWNER_KEY: &str = "owner";
-const BEAT_KEY: &str = "mark";
+pub(super) const BEAT_KEY: &str = "mark";
 const PREDECESSORS_FILE: &str = "bucket-predecessors";
 
 /// The longest time between two beats. A clone of a running node is refused once it is older than this.

@@ -16,8 +16,8 @@ use super::claim::BucketClaim;
 use super::contents::BucketContents;
 use super::uploads::UploadJournal;
 use super::{
-    CONCURRENT_UPLOADS, MANIFEST_KEY, MirrorError, MirrorStatus, encode_manifest, list_data_files,
-    object_key, read_manifest, run_blocking, unreadable,
+    CONCURRENT_UPLOADS, MANIFEST_KEY, MirrorError, MirrorStatus, encode_manifest, eviction,
+    list_data_files, object_key, read_manifest, run_blocking, unreadable,
 };
 
 /// Bytes uploaded to the bucket.
@@ -27,8 +27,26 @@ pub const FILES_WAITING: &str = "hyperbytedb_bucket_waiting_files";
 /// Bytes waiting to be uploaded.
 pub const BYTES_WAITING: &str = "hyperbytedb_bucket_waiting_bytes";
 
+/// How often the bucket is listed to find objects that it has lost.
+const LISTING_INTERVAL: Duration = Duration::from_secs(24 * 3600);
+
 /// The errors of the files that could not be uploaded, by path.
 type LeftOut = BTreeMap<String, StorageError>;
+
+/// When the bucket was listed.
+#[derive(Debug, Clone, Copy)]
+struct Listing {
+    /// See [`BucketClaim::tenure`].
+    tenure: u64,
+    /// When to list again, even in the same tenure.
+    due: Instant,
+}
+
+impl Listing {
+    fn is_due(self, tenure: u64, now: Instant) -> bool {
+        self.tenure != tenure || now >= self.due
+    }
+}
 
 /// Makes passes, and remembers the bucket's state between them. A pass may be cancelled at any point.
 pub(super) struct Uploader {
@@ -40,8 +58,8 @@ pub(super) struct Uploader {
     /// A file is uploaded once its last point is this many nanoseconds old.
     upload_after: i64,
     cache_bytes_max: u64,
-    /// The tenure of the claim in which the bucket was listed. The next three members are valid only during it.
-    listed_in: Option<u64>,
+    /// The next three members are valid only during its tenure.
+    listing: Option<Listing>,
     contents: BucketContents,
     /// The manifest in the bucket.
     manifest: Option<Manifest>,
@@ -68,7 +86,7 @@ impl Uploader {
             delete_after: settings.delete_after,
             upload_after: i64::try_from(settings.upload_after.as_nanos()).unwrap_or(i64::MAX),
             cache_bytes_max: settings.cache_bytes_max,
-            listed_in: None,
+            listing: None,
             contents: BucketContents::default(),
             manifest: None,
             manifest_hash: None,
@@ -101,7 +119,8 @@ impl Uploader {
     }
 
     fn is_listing_current(&self) -> bool {
-        self.listed_in == Some(self.claim.tenure())
+        self.listing
+            .is_some_and(|listing| listing.tenure == self.claim.tenure())
     }
 
     /// Call it before each change, and after reading what the change stores.
@@ -110,7 +129,7 @@ impl Uploader {
         self.check_claim()
     }
 
-    /// Fails if the regular beats have found another owner, or none.
+    /// Fails if the regular beats have found another owner, none, or an earlier state of the bucket.
     fn check_claim(&self) -> Result<(), MirrorError> {
         self.status.check_not_refused()?;
         if self.is_listing_current() {
@@ -135,22 +154,28 @@ impl Uploader {
         let backup = self.list_local_files().await?;
         let files = backup.manifest.files();
         let evicted = files.filter(|file| backup.is_evicted(file));
-        self.contents = BucketContents::from_listing(
-            listing.into_iter(),
-            manifest.as_ref(),
-            evicted,
-            Instant::now(),
-        );
+        let now = Instant::now();
+        let mut contents =
+            BucketContents::from_listing(listing.into_iter(), manifest.as_ref(), evicted, now);
+        if self.is_listing_current() {
+            contents.continue_delays(&self.contents);
+        }
+
+        self.contents = contents;
         self.manifest = manifest;
         self.manifest_hash = None;
-        self.listed_in = Some(tenure);
+        self.listing = Some(Listing {
+            tenure,
+            due: now + LISTING_INTERVAL,
+        });
         Ok(())
     }
 
     /// Uploads the missing files, and then the manifest.
     async fn upload(&mut self) -> Result<LeftOut, MirrorError> {
         self.status.check_not_refused()?;
-        if !self.is_listing_current() {
+        let is_due = |listing: Listing| listing.is_due(self.claim.tenure(), Instant::now());
+        if self.listing.is_none_or(is_due) {
             self.list_bucket().await?;
         }
 
@@ -194,14 +219,12 @@ impl Uploader {
 
     /// Uploads a manifest unless the bucket has it.
     async fn upload_manifest(&mut self, manifest: &Manifest) -> Result<(), MirrorError> {
-        let hash = hash_manifest(manifest);
+        let hash = hash_manifest(manifest)
+            .map_err(|error| MirrorError::UnencodableManifest(error.into()))?;
         if self.manifest_hash == Some(hash) {
             return Ok(());
         }
-        let encoded = encode_manifest(manifest).map_err(|error| MirrorError::Corrupt {
-            location: MANIFEST_KEY.to_string(),
-            message: error.to_string(),
-        })?;
+        let encoded = encode_manifest(manifest).map_err(MirrorError::UnencodableManifest)?;
 
         self.renew_claim().await?;
         // A request that fails or is cancelled may still arrive.
@@ -241,10 +264,12 @@ impl Uploader {
 
         self.check_claim()?;
         let mirrored = self.contents.paths();
-        let evict = move |engine: &Engine| {
-            engine.evict_local_files(max_bytes, &|file| mirrored.contains(&file.path))
-        };
-        run_blocking(&self.engine, evict).await.map(drop)
+        let result = eviction::evict(&self.engine, &self.bucket, mirrored, max_bytes).await;
+        if let (Err(MirrorError::ObjectLost { .. }), Some(listing)) = (&result, &mut self.listing) {
+            // Others may be lost too.
+            listing.due = Instant::now();
+        }
+        result
     }
 }
 
@@ -342,7 +367,7 @@ async fn verify(
 
 /// Hashes the parts of a manifest that matter for a restore. This excludes the time of the manifest and the last runs
 /// of continuous queries and tasks and the progress of streams, which change constantly.
-fn hash_manifest(manifest: &Manifest) -> u64 {
+fn hash_manifest(manifest: &Manifest) -> serde_json::Result<u64> {
     let mut organization = manifest.organization.clone();
     for task in organization.tasks.values_mut() {
         (task.latest_completed_ns, task.finished) = Default::default();
@@ -358,7 +383,24 @@ fn hash_manifest(manifest: &Manifest) -> u64 {
         &manifest.tables,
     );
     let mut hasher = DefaultHasher::new();
-    // These types always serialise.
-    hasher.write(&serde_json::to_vec(&hashed_parts).unwrap_or_default());
-    hasher.finish()
+    hasher.write(&serde_json::to_vec(&hashed_parts)?);
+    Ok(hasher.finish())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn listing_is_due_after_a_day_and_in_another_tenure() {
+        let hour = Duration::from_secs(3600);
+        let now = Instant::now();
+        let listing = Listing {
+            tenure: 1,
+            due: now + LISTING_INTERVAL,
+        };
+        assert!(!listing.is_due(1, now + hour * 23));
+        assert!(listing.is_due(1, now + hour * 24));
+        assert!(listing.is_due(2, now));
+    }
 }

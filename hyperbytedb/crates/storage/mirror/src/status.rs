@@ -13,6 +13,8 @@ pub struct MirrorStatus(Arc<Mutex<Problems>>);
 #[derive(Debug, Default)]
 struct Problems {
     last_error: Option<String>,
+    /// The last error was a refusal, whose advice an operator may have followed since.
+    was_refused: bool,
     /// Why this node must not change the bucket. An outage leaves it as it is.
     refusal: Option<String>,
     /// The refusal should end without an operator.
@@ -20,10 +22,15 @@ struct Problems {
 }
 
 impl MirrorStatus {
-    /// The last error, unless an upload has succeeded since.
+    /// The last error, unless an upload has succeeded since. A refusal is given as it stands now.
     #[must_use]
     pub fn last_error(&self) -> Option<String> {
-        self.0.lock().last_error.clone()
+        let problems = self.0.lock();
+        if !problems.was_refused {
+            return problems.last_error.clone();
+        }
+        let ended = || "the node has only just got its bucket back".to_string();
+        Some(problems.refusal.clone().unwrap_or_else(ended))
     }
 
     /// Why this node has stopped changing its bucket, if only an operator can end that.
@@ -55,8 +62,11 @@ impl MirrorStatus {
         problems.is_awaiting_cluster = matches!(error, Some(MirrorError::AwaitingCluster { .. }));
     }
 
-    pub(super) fn set(&self, new_error: Option<String>) {
+    pub(super) fn set(&self, error: Option<&MirrorError>) {
         let mut problems = self.0.lock();
+        problems.was_refused = error.is_some_and(MirrorError::is_refusal);
+
+        let new_error = error.map(MirrorError::to_string);
         if problems.last_error != new_error {
             match &new_error {
                 Some(error) => tracing::warn!(

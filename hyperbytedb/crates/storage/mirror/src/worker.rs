@@ -95,7 +95,7 @@ impl Mirror {
             if error.is_permanent() && !is_tolerated {
                 return Err(error);
             }
-            mirror.status.set(Some(error.to_string()));
+            mirror.status.set(Some(&error));
         }
 
         workers.start(BeatWorker(mirror.claim.clone()));
@@ -166,7 +166,7 @@ impl Worker for Mirror {
             Ok(()) => self.status.set(None),
             Err(error) => {
                 counter!(FAILURES).increment(1);
-                self.status.set(Some(error.to_string()));
+                self.status.set(Some(&error));
             }
         }
     }

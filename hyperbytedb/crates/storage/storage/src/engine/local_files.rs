@@ -18,12 +18,16 @@ impl Engine {
     /// most `max_bytes` bytes. Files that are being read or are known to be corrupt are kept, and so are those for
     /// whose summary there is no time. Returns the size of the remaining copies in bytes.
     ///
+    /// `is_mirrored` may answer from memory. `is_in_bucket_now` is asked just before a copy goes, and must ask the
+    /// bucket. If it returns false, the eviction ends.
+    ///
     /// # Errors
     /// When a file cannot be removed.
     pub fn evict_local_files(
         &self,
         max_bytes: u64,
         is_mirrored: &dyn Fn(&FileEntry) -> bool,
+        is_in_bucket_now: &dyn Fn(&FileEntry) -> bool,
     ) -> Result<u64> {
         let data = &self.state.data_files;
         // Waiting for it under a table's lock would stall writes.
@@ -67,6 +71,10 @@ impl Engine {
             // The copy in the bucket may be corrupt too, if an earlier version has uploaded it.
             if data.corruption(&file.path).is_some() {
                 continue;
+            }
+
+            if !is_in_bucket_now(&file) {
+                break;
             }
 
             data.store().write_eviction_markers(&[&file.path])?;

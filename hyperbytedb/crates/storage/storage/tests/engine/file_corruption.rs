@@ -237,7 +237,7 @@ fn corruption_survives_restarts_and_clears_only_when_the_file_is_intact() {
         fs::rename(&copy, &path).unwrap();
         assert!(engine.corrupt_files().is_some());
         assert_eq!(
-            engine.evict_local_files(0, &|_| true).unwrap(),
+            engine.evict_local_files(0, &|_| true, &|_| true).unwrap(),
             fs::metadata(&path).unwrap().len()
         );
         // A repair in place keeps the inode, and some tools keep the modification time.

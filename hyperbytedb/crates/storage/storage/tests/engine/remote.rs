@@ -73,14 +73,17 @@ fn evicted_files_are_read_from_bucket() {
     assert_eq!(local_file_count(), 4);
     let first_day = TimeSpan::new(i64::MIN, DAY - 1);
     let view = engine.read_view(&table("m"), first_day).unwrap();
-    engine.evict_local_files(0, &|_| true).unwrap();
+    engine.evict_local_files(0, &|_| true, &|_| true).unwrap();
     assert_eq!(local_file_count(), 1, "one is being read");
     drop(view);
-    assert_eq!(engine.evict_local_files(0, &|_| true).unwrap(), 0);
+    assert_eq!(
+        engine.evict_local_files(0, &|_| true, &|_| true).unwrap(),
+        0
+    );
     assert_eq!(local_file_count(), 0);
     assert_eq!(visible_values(&engine, "m"), expected);
     assert!(remote.bytes_read.load(Ordering::Relaxed) > 0);
-    engine.evict_local_files(0, &|_| true).unwrap();
+    engine.evict_local_files(0, &|_| true, &|_| true).unwrap();
     drop(engine);
 
     let message = open(node_dir, None).err().unwrap().to_string();
