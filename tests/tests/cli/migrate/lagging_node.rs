@@ -1,8 +1,9 @@
 //! Migration steps through a node of a cluster that has not yet received the points of the previous step.
 
+use std::cell::Cell;
 use std::path::Path;
 use std::process::{Command, Stdio};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use process_tests::fault_proxy::{FaultProxy, LinkFaults};
 use process_tests::{Cluster, tools, wait};
@@ -12,14 +13,15 @@ use super::{CommandOutput, START_NS, path_str};
 
 const PUNCTUAL: usize = 0;
 const LAGGING: usize = 2;
-/// Long enough for a command that does not wait for the points to have compared without them.
-const LAG: Duration = Duration::from_secs(3);
+/// Well below the time for which the nodes wait for each other's points.
+const MAX_LAG: Duration = Duration::from_secs(30);
 
 /// Three nodes, two of which make the quorum of a run. Points reach the third through a proxy, while schema changes and
 /// clients reach it directly.
 struct LaggingCluster {
     cluster: Cluster,
     proxy: FaultProxy,
+    last_run_duration: Cell<Duration>,
 }
 
 impl LaggingCluster {
@@ -39,6 +41,7 @@ impl LaggingCluster {
         Self {
             cluster: cluster.start_all(),
             proxy,
+            last_run_duration: Cell::default(),
         }
     }
 
@@ -51,7 +54,9 @@ impl LaggingCluster {
     }
 
     fn migrate(&self, index: usize, arguments: &[&str], source: &Path) -> CommandOutput {
+        let start = Instant::now();
         let output = self.command(index, arguments, source).output();
+        self.last_run_duration.set(start.elapsed());
         output.unwrap().into()
     }
 
@@ -65,7 +70,9 @@ impl LaggingCluster {
         command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().unwrap();
 
-        wait::within(LAG, || child.try_wait().unwrap());
+        // By then, a command that does not wait for the points has compared without them.
+        let lag = Duration::from_secs(2) + self.last_run_duration.get() * 2;
+        wait::within(lag.min(MAX_LAG), || child.try_wait().unwrap());
         self.proxy.heal();
         child.wait_with_output().unwrap().into()
     }
