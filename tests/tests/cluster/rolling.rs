@@ -9,16 +9,18 @@ use crate::{COUNT, assert_mentions, start_with_points};
 
 pub const WAIT_EQUAL: &str = "cluster status --wait-equal 60";
 
-fn start_writers(cluster: &Cluster) -> WriterPool {
-    WriterPool::start(2, &cluster.urls(), "d", |_, number| {
-        format!("live v={number}i {number}")
+/// Each round has its own measurement. Points that are being overwritten differ between nodes at every moment, and
+/// those of an earlier round would hide a loss.
+fn start_writers(cluster: &Cluster, round: usize) -> WriterPool {
+    WriterPool::start(2, &cluster.urls(), "d", move |_, number| {
+        format!("live{round} v={number}i {number}")
     })
 }
 
-fn stop_writers_and_check(writers: WriterPool, cluster: &Cluster) {
+fn stop_writers_and_check(writers: WriterPool, cluster: &Cluster, round: usize) {
     let acknowledged = writers.stop().acknowledged;
     cluster.nodes[0].run(WAIT_EQUAL);
-    cluster.assert_contains("d", "SELECT v FROM live", &acknowledged);
+    cluster.assert_contains("d", &format!("SELECT v FROM live{round}"), &acknowledged);
 }
 
 pub fn restart(node: &mut ClusterNode, change: impl FnOnce(&mut ClusterNode)) {
@@ -31,7 +33,7 @@ pub fn restart(node: &mut ClusterNode, change: impl FnOnce(&mut ClusterNode)) {
 #[test]
 fn wait_equal_succeeds_under_writes_unless_a_node_holds_some_back() {
     let mut cluster = start_with_points(Cluster::new(3));
-    let writers = start_writers(&cluster);
+    let writers = start_writers(&cluster, 0);
     for index in 0..3 {
         restart(&mut cluster.nodes[index], |_| {});
         cluster.nodes[index].run(WAIT_EQUAL);
@@ -41,7 +43,7 @@ fn wait_equal_succeeds_under_writes_unless_a_node_holds_some_back() {
     let refusal = cluster.nodes[0].refusal("cluster status --wait-equal 1");
     assert_mentions(&refusal, &cluster.nodes[2].address);
     cluster.nodes[2].start_replicator();
-    stop_writers_and_check(writers, &cluster);
+    stop_writers_and_check(writers, &cluster, 0);
 }
 
 #[test]
@@ -74,8 +76,8 @@ fn upgrade_and_rollback_under_writes_lose_nothing() {
     let mut cluster = start_with_points(cluster);
     let mut remaining = 100;
     // The last round shows that the rollback has left nothing behind that a later upgrade trips over.
-    for build in [None, earlier, None] {
-        let writers = start_writers(&cluster);
+    for (round, build) in [None, earlier, None].into_iter().enumerate() {
+        let writers = start_writers(&cluster, round);
         for index in 0..3 {
             cluster.nodes[index].run("cluster drain");
             restart(&mut cluster.nodes[index], |node| {
@@ -96,6 +98,6 @@ fn upgrade_and_rollback_under_writes_lose_nothing() {
                 cluster.wait_for_count(COUNT, remaining);
             }
         }
-        stop_writers_and_check(writers, &cluster);
+        stop_writers_and_check(writers, &cluster, round);
     }
 }
