@@ -252,7 +252,12 @@ impl Rows {
     /// is `None`), and all-null columns are left out. If there is a single range, its values are not copied.
     #[must_use]
     pub fn take_ranges(&self, ranges: &[Range<usize>], projection: Option<&[ColumnId]>) -> Rows {
-        debug_assert!(ranges.is_sorted_by(|a, b| a.end <= b.start));
+        debug_assert!(
+            ranges
+                .iter()
+                .filter(|range| !range.is_empty())
+                .is_sorted_by(|a, b| a.end <= b.start)
+        );
         let row_count: usize = ranges.iter().map(ExactSizeIterator::len).sum();
         match ranges {
             [] => self.slice(0..0, projection),
