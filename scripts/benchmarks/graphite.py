@@ -16,8 +16,9 @@ from functools import partial
 from typing import TextIO
 
 from .context import Context
+from .ports import free_address
 from .report import Section, median, ratio
-from .servers import Client, Influxd, Node, Server, free_address, node_version, output_of
+from .servers import Client, Influxd, Node, Server, node_version, output_of
 
 CONNECTIONS = 4
 BATCH_SIZE = 5_000
