@@ -190,7 +190,8 @@ impl SimulatedMachine {
         disk.points.purge(delete.version + 1);
         disk.max_version = delete.version + 1;
         disk.changes.push("standalone".into());
-        disk.schema_since_ms = self.clock.now_ms() - 1000;
+        // Zero would stand for no schema.
+        disk.schema_since_ms = self.clock.now_ms().saturating_sub(1000).max(1);
     }
 
     async fn run_database(&self, config: &Config) -> turmoil::Result {
