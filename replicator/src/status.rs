@@ -108,6 +108,16 @@ pub fn local_status(node: &Node) -> PeerStatus {
     }
 }
 
+/// `reported_state` is `None` for a peer that has sent no heartbeat.
+fn peer_state(reported_state: Option<NodeState>, is_alive: bool) -> NodeState {
+    match reported_state {
+        None => NodeState::Joining,
+        Some(_) if !is_alive => NodeState::Disconnected,
+        Some(NodeState::Unspecified) => NodeState::Active,
+        Some(state) => state,
+    }
+}
+
 /// The status of each peer.
 #[must_use]
 pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
@@ -130,12 +140,8 @@ pub fn peer_statuses(node: &Node) -> Vec<PeerStatus> {
         let is_alive = heartbeat.as_ref().is_some_and(|heartbeat| {
             heartbeat.received_at.elapsed() <= peer_timeout && outage_reason.is_none()
         });
-        let state = match (is_alive, introduction.state()) {
-            (false, _) if heartbeat.is_none() => NodeState::Joining,
-            (false, _) => NodeState::Disconnected,
-            (true, NodeState::Unspecified) => NodeState::Active,
-            (true, reported_state) => reported_state,
-        };
+        let reported_state = heartbeat.as_ref().map(|_| introduction.state());
+        let state = peer_state(reported_state, is_alive);
 
         let mut lag = (0, 0, 0);
         let mut oldest_pending_ms = None;
