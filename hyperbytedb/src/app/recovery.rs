@@ -136,6 +136,9 @@ impl Recovery {
     pub(super) async fn wait_for_need(&self, engine: &Arc<Engine>) -> Restart {
         let serving_since = Instant::now();
         let failure = loop {
+            let watched = engine.clone();
+            let _checked = tokio::task::spawn_blocking(move || watched.fail_detached_wal()).await;
+
             match engine.store_failure() {
                 Some(failure) => break failure,
                 None => sleep(POLL_INTERVAL).await,

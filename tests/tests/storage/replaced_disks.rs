@@ -1,4 +1,4 @@
-//! A node's WAL has failed, and its disks are unmounted, mounted again or replaced before it restarts itself.
+//! A node's disks are unmounted, mounted again or replaced while it runs, mostly after its WAL has failed.
 
 use std::fs;
 use std::path::Path;
@@ -87,6 +87,19 @@ fn node_waits_for_the_new_disk_of_its_wal_and_keeps_the_points_in_memory_as_root
     assert!(!sandbox.log().contains(RESTART_MESSAGE));
 
     let _new_disk = SmallDisk::mount(&sandbox.wal_dir(), DISK_MIB);
+    assert_recovers(&sandbox, node);
+}
+
+/// An operator may replace a disk that is full, or that fails only now and then.
+#[test]
+fn node_whose_working_wal_is_replaced_moves_to_the_new_one_and_keeps_its_points() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", "m v=1 1\nm v=1 2");
+
+    replace_wal(&sandbox);
+    wait_for_log(&sandbox, RESTART_MESSAGE);
     assert_recovers(&sandbox, node);
 }
 

@@ -228,6 +228,11 @@ impl KvStore {
         self.failure.get().cloned().map_or(Ok(()), Err)
     }
 
+    /// Refuses all further writes, as after one that has failed.
+    pub fn give_up(&self, reason: &str) {
+        let _recorded = self.modify(|| Err(Error::other(reason)));
+    }
+
     /// Runs an operation that changes the disk, unless an earlier one has failed.
     fn modify(&self, operation: impl FnOnce() -> std::io::Result<()>) -> Result<()> {
         self.check_writable()?;

@@ -28,6 +28,14 @@ impl Engine {
         self.state.check_stores().err()
     }
 
+    /// Makes the WAL fail if its disk was unmounted or replaced. Writes would still succeed on the old disk, where the
+    /// next start does not look. It may block on a disk that hangs.
+    pub fn fail_detached_wal(&self) {
+        if self.state.is_wal_detached() {
+            self.state.wal.give_up("its disk was unmounted or replaced");
+        }
+    }
+
     /// Checks that the directories of the WAL and the catalog take synced writes now. On a full disk, it first gives up
     /// the ballast. It leaves no file behind.
     ///

@@ -98,6 +98,8 @@ pub(crate) struct Directories {
     wal: Option<StoreIdentity>,
     /// No other file can get these numbers, since the catalog keeps its lock open.
     catalog_lock: (u64, u64),
+    /// Likewise. `None` if it could not be read.
+    wal_lock: Option<(u64, u64)>,
 }
 
 impl Directories {
@@ -111,15 +113,20 @@ impl Directories {
             },
             wal: StoreIdentity::read(&config.wal_dir, KvPurpose::Wal)?,
             catalog_lock: read_catalog_lock(config)?,
+            wal_lock: read_lock(&config.wal_dir).ok(),
         })
     }
 }
 
-/// The device and the inode of the catalog's lock file.
-fn read_catalog_lock(config: &EngineConfig) -> Result<(u64, u64)> {
-    let path = config.meta_dir.join(LOCK_FILE);
-    let file = fs::metadata(&path).map_err(|error| StorageError::io("cannot read", path, error))?;
+/// The device and the inode of a store's lock file.
+fn read_lock(directory: &Path) -> io::Result<(u64, u64)> {
+    let file = fs::metadata(directory.join(LOCK_FILE))?;
     Ok((file.dev(), file.ino()))
+}
+
+fn read_catalog_lock(config: &EngineConfig) -> Result<(u64, u64)> {
+    let directory = &config.meta_dir;
+    read_lock(directory).map_err(|error| StorageError::io("cannot read", directory, error))
 }
 
 /// What a restart must find in the directories. It stays valid if a start fails, and can be passed to a new program.
@@ -179,6 +186,18 @@ impl EngineState {
 
     pub fn check_disks_mounted(&self) -> Result<()> {
         self.directories.mount_points.check(&self.config)
+    }
+
+    /// Returns true if the WAL's path no longer leads to the files that are open. A read error proves nothing.
+    pub fn is_wal_detached(&self) -> bool {
+        let Some(opened) = self.directories.wal_lock else {
+            return false;
+        };
+
+        match read_lock(&self.config.wal_dir) {
+            Ok(found) => found != opened,
+            Err(error) => error.kind() == io::ErrorKind::NotFound,
+        }
     }
 
     /// Returns true if the WAL's directory is empty, as on a new disk.

@@ -151,6 +151,11 @@ impl Wal {
         self.kv.check_writable()
     }
 
+    /// See [`KvStore::give_up`].
+    pub fn give_up(&self, reason: &str) {
+        self.kv.give_up(reason);
+    }
+
     /// The highest sequence number that was appended, if the WAL still has that entry.
     #[must_use]
     pub fn last(&self) -> Option<u64> {
