@@ -19,7 +19,7 @@ fn rolling_restart_that_loses_each_raft_log_keeps_a_majority() {
     for (restarted, asked) in [(0, 0), (1, 2), (2, 2)] {
         cluster.nodes[restarted].run("cluster drain");
         restart_without_raft_log(&mut cluster, restarted);
-        cluster.nodes[asked].run(WAIT_EQUAL);
+        assert_mentions(&cluster.nodes[asked].run(WAIT_EQUAL), "is the leader");
     }
 
     cluster.nodes[0].kill();
@@ -39,7 +39,9 @@ fn two_equal_nodes_pass_until_one_cannot_vote_and_no_leader_is_left() {
             refusal.contains(": equal").then_some(refusal)
         });
         assert_mentions(&refusal, &cannot_vote);
-        assert_mentions(&refusal, "no leader");
+
+        let replicas = node.client().get("/cluster/replicas?flush=true").json();
+        assert_mentions(&replicas["raft"]["problems"].to_string(), "no leader");
     }
 
     assert_eq!(cluster.nodes[0].voter_count(), 1);

@@ -199,6 +199,11 @@ impl Cluster {
         Ok(status)
     }
 
+    /// Makes the next [`Cluster::status`] ask the replicator.
+    pub async fn forget_status(&self) {
+        *self.status.lock().await = None;
+    }
+
     /// Returns true if this node holds the leader lease and runs singleton tasks, such as continuous queries.
     #[must_use]
     pub fn is_leader(&self) -> bool {

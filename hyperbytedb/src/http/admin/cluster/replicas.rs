@@ -37,6 +37,8 @@ pub(super) async fn compare(
     let response = response
         .map_err(|status| cluster.convert_error(status))?
         .into_inner();
+    // `cluster status` shows the status beside this result, which an older one might contradict.
+    cluster.forget_status().await;
 
     let peers = cluster.engine.with_schema(|schema| {
         response
