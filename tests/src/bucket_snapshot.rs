@@ -2,11 +2,15 @@
 
 use std::fs;
 use std::process::Command;
+use std::time::Duration;
 
 use tempfile::TempDir;
 
 use crate::mirror::MirrorObjects;
 use crate::{Node, tools};
+
+/// Longer than the mirror's `MAX_READ_AGE`, after which a node reads the mark again before it writes it.
+const PAUSE: Duration = Duration::from_secs(1);
 
 /// A copy of all objects of a node.
 #[derive(Debug)]
@@ -29,11 +33,12 @@ impl BucketSnapshot {
         tools::run(copy.arg("-a").arg(self.0.path()).arg(bucket.path("")));
     }
 
-    /// Puts the bucket back while its owner runs. It does so just after a beat, because a node that is between reading
-    /// and writing the mark would notice only at its daily listing.
+    /// Puts the bucket back while its owner runs. A node that is between reading and writing the mark would notice
+    /// only at its daily listing. So it is frozen just after a beat, and for long enough to distrust what it has read.
     pub fn rewind_under(&self, bucket: &MirrorObjects, owner: &Node) {
         bucket.wait_for_beats(1);
         owner.freeze();
+        std::thread::sleep(PAUSE);
         self.rewind(bucket);
         owner.signal("CONT");
     }
