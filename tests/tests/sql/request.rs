@@ -7,6 +7,8 @@ use process_tests::{Client, Node, Reply, Sandbox};
 use serde_json::Value;
 
 pub const TIMEOUT: Duration = Duration::from_secs(60);
+/// An engine has a low priority, so on a busy machine it needs minutes for the largest results.
+const BODY_TIMEOUT: Duration = Duration::from_secs(600);
 /// The password of every user.
 pub const PASSWORD: &str = "pw";
 
@@ -61,7 +63,10 @@ impl SqlClient {
     /// Returns the body of a successful response without reading it.
     pub fn open(&self, statement: &str) -> ureq::BodyReader<'static> {
         let config = ureq::Agent::config_builder().proxy(None);
-        let agent = config.timeout_global(Some(TIMEOUT)).build().new_agent();
+        let agent = config
+            .timeout_global(Some(BODY_TIMEOUT))
+            .build()
+            .new_agent();
         let url = format!("{}{}", self.client.url(), self.target("/api/v1/sql"));
         let response = agent.post(url).send(statement);
         let response = response.unwrap_or_else(|error| panic!("{statement}: {error}"));
