@@ -34,6 +34,12 @@ impl Client {
     /// A client for the server at `url`, which must not contain a path.
     #[must_use]
     pub fn new(url: &str) -> Self {
+        Self::with_timeout(url, TIMEOUT)
+    }
+
+    /// As [`Client::new`], for requests that may take longer than usual.
+    #[must_use]
+    pub fn with_timeout(url: &str, timeout: Duration) -> Self {
         let tls = TlsConfig::builder()
             .disable_verification(true)
             .unversioned_rustls_crypto_provider(Arc::new(ring::default_provider()));
@@ -41,7 +47,7 @@ impl Client {
             .http_status_as_error(false)
             .tls_config(tls.build())
             .proxy(None)
-            .timeout_global(Some(TIMEOUT))
+            .timeout_global(Some(timeout))
             .build();
         Self {
             agent: config.new_agent(),

@@ -2,13 +2,16 @@
 
 use std::fs;
 use std::ops::Range;
+use std::time::Duration;
 
 use process_tests::random::{self, SeededRng};
-use process_tests::{Node, Sandbox};
+use process_tests::{Client, Node, Sandbox};
 
 const DATABASE: &str = "d";
 const MINUTE_NS: u64 = 60_000_000_000;
 const LINES_PER_WRITE: usize = 5_000;
+/// A long query has a low priority, so on a busy machine the largest ones take minutes.
+const QUERY_TIMEOUT: Duration = Duration::from_secs(600);
 
 fn write(node: &Node, lines: impl Iterator<Item = String>) {
     for lines in lines.collect::<Vec<_>>().chunks(LINES_PER_WRITE) {
@@ -51,7 +54,8 @@ fn quiet_sandbox() -> Sandbox {
 }
 
 fn response(node: &Node, statement: &str) -> String {
-    node.client().try_query(DATABASE, statement).unwrap().text()
+    let client = Client::with_timeout(node.url(), QUERY_TIMEOUT);
+    client.try_query(DATABASE, statement).unwrap().text()
 }
 
 /// Two files and the memtable overlap, and a tombstone hides some points.
