@@ -5,6 +5,7 @@ mod latest;
 mod limits;
 mod pipelines;
 mod rights;
+mod winners;
 
 use process_tests::{Node, Reply, Sandbox};
 use serde_json::{Value, json};

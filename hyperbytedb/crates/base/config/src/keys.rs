@@ -402,8 +402,8 @@ section! {
         /// The indexes of summaries get a quarter of this size in addition, and checksums an eighth.
         /// Lower by default on [small machines](sizing.md#memory-limits).
         pub footer_cache_mb: usize = 256,
-        /// Size in MiB of the cache for numeric columns that were read from data files. The cache stores the values in
-        /// a compact form.
+        /// Size in MiB of the cache for the values that were read from data files. The cache stores them in a compact
+        /// form.
         /// Lower by default on [small machines](sizing.md#memory-limits).
         pub page_cache_mb: usize = 64,
         /// Maximum number of `GROUP BY time` buckets in a statement, and of windows in Flux. 0 = no limit, except for

@@ -20,7 +20,7 @@ use flux::{Aggregate, AggregateFunction, Predicate, Read, Series, Tags};
 use query::context::QueryContext;
 use query::error::QueryError;
 use query::memory_budget::Reservation;
-use query::read::GroupSlice;
+use query::read::{Contest, GroupSlice};
 use query::scan::{
     self, AggregateCall, BatchStream, BucketInterval, FieldType, Scan, ScanOutput, ScanWindow,
 };
@@ -132,7 +132,11 @@ impl<'a> BucketReader<'a> {
             return Ok(flatten(results.into_groups()));
         }
 
-        let Some(mut slices) = self.reader.slice_groups(scans, context)? else {
+        let contest = aggregate.contest.as_ref().map(|contest| Contest {
+            tags: contest.tags.iter().map(ToString::to_string).collect(),
+            by_position: contest.by_position,
+        });
+        let Some(mut slices) = self.reader.slice_groups(scans, contest.as_ref(), context)? else {
             return Ok(Box::new(std::iter::empty()));
         };
         let read = move |slice: &GroupSlice<'_>| read_slice(&request, slice, context);

@@ -116,6 +116,20 @@ pub struct Aggregate {
     pub group_by: Option<Vec<Arc<str>>>,
     /// Only with `Last` and its times, without a window: further points that are needed.
     pub pivoted_row: Option<PivotedRow>,
+    /// Only with `Min`, `Max`, `First` and `Last`: the series that do not win may be left out.
+    pub contest: Option<Contest>,
+}
+
+/// A selector that picks one point for each window and field, among the series of a measurement that agree in some tags.
+///
+/// Of equal points, `Last` picks that of the last series, and the others that of the first. Only series with the same tag
+/// keys compete, because the keys of all series become columns of the result.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Contest {
+    /// Sorted, and without `_measurement` and `_field`.
+    pub tags: Vec<Arc<str>>,
+    /// Whether `First` and `Last` ignore the times, so that only the order of the series counts.
+    pub by_position: bool,
 }
 
 /// The last row with a value in some column, in the table that a pivot by `_time` and `_field` makes of a series.
@@ -139,21 +153,25 @@ impl Aggregate {
             with_counts: false,
             group_by: None,
             pivoted_row: None,
+            contest: None,
         }
     }
 
     /// Combines the series that agree in `columns`, if those are given.
     pub(crate) fn by_tags(self, columns: Option<&[Arc<str>]>) -> Self {
-        let is_tag = |name: &&Arc<str>| {
-            !is_bound(name) && !is_time_or_value(name) && ![FIELD, MEASUREMENT].contains(&&***name)
-        };
-        let group_by = columns.map(|columns| {
-            let mut tags: Vec<_> = columns.iter().filter(is_tag).cloned().collect();
-            tags.sort_unstable();
-            tags
-        });
+        let group_by = columns.map(sorted_tags);
         Self { group_by, ..self }
     }
+}
+
+/// Those of the columns that can be tags.
+pub(crate) fn sorted_tags(columns: &[Arc<str>]) -> Vec<Arc<str>> {
+    let is_tag = |name: &&Arc<str>| {
+        !is_bound(name) && !is_time_or_value(name) && ![FIELD, MEASUREMENT].contains(&&***name)
+    };
+    let mut tags: Vec<_> = columns.iter().filter(is_tag).cloned().collect();
+    tags.sort_unstable();
+    tags
 }
 
 /// `Count` gives Int64 and `Mean` gives Float64; the others keep the field's type. Integer sums wrap around. Among equal

@@ -9,7 +9,7 @@ mod open;
 mod plan;
 
 pub use direct::{
-    DirectReader, GroupSlice, GroupSlices, NewestPoints, PartialAggregates, PointOrder,
+    Contest, DirectReader, GroupSlice, GroupSlices, NewestPoints, PartialAggregates, PointOrder,
     SeriesPoints, SeriesScan, SeriesStream, TableColumn, TablePeriod, TableRange, TopPoints,
     aggregate_table, scan_table,
 };

@@ -111,6 +111,7 @@ pub use parquet::row_group::tag_array;
 pub use points::TimeSpan;
 pub use points::calendar::HOUR_NS;
 pub use read::cast_report::{CastReport, LossyValue};
+pub use read::duplicates::DuplicateCheck;
 pub use read::file_part::{ColumnPresence, FilePart};
 pub use read::merge_part::{MergePart, ReadPlan};
 pub use read::page_bounds::PageBounds;

@@ -19,9 +19,9 @@
 //! costs time, while one that is too narrow would return overwritten or deleted values. It is therefore safe for
 //! `overlap` to join windows in order to limit their number.
 //!
-//! Consecutive flushes usually overlap in time without sharing a point, because clients write concurrently.
-//! `duplicates` checks this by reading only series and timestamps. The table caches the result, and later reads skip
-//! those windows.
+//! Sources that overlap in time rarely share a point, and a delete often concerns few series. `duplicates` finds the
+//! series that do share one, and the table caches the result. `windows` then splits the view in two: one of the affected
+//! series, which keeps the windows, and one of all others, which has none. Both have the sources of the same snapshot.
 //!
 //! # Three ways to merge in bounded memory
 //!
@@ -36,7 +36,7 @@
 //! `rows::retyped` choose between values of different types for the same point, and cast to the declared type.
 
 pub mod cast_report;
-mod duplicates;
+pub mod duplicates;
 pub mod file_part;
 pub mod merge_part;
 mod overlap;
@@ -45,7 +45,9 @@ pub mod part_stream;
 mod row_bytes;
 pub mod run_part;
 pub mod series_merge;
+mod series_times;
 pub mod series_with_points;
 pub mod summary_part;
 pub mod summary_plan;
 pub mod view;
+mod windows;

@@ -19,6 +19,8 @@ pub mod convert;
 pub mod hidden;
 pub mod merge;
 pub mod retyped;
+mod stretches;
+pub mod time_spans;
 
 /// Identifies a field column (a name and a type) within its measurement.
 pub type ColumnId = u32;

@@ -3,6 +3,13 @@
 /// The number of values that can be aggregated per cost unit.
 pub const VALUES_PER_COST_UNIT: u64 = 32;
 
+/// The cost of a result's rows, each with a time and `values` further columns. It grows as the response does, so that an
+/// inline attempt is refused before it computes a result that it has no room for.
+#[must_use]
+pub fn result_cost(rows: u64, values: usize) -> u64 {
+    rows.saturating_mul(1 + values as u64) / 2
+}
+
 /// The cost of opening a file that was not opened recently.
 pub const FILE_OPEN_COST: u64 = 100;
 

@@ -23,9 +23,12 @@ mod statistics;
 mod summaries;
 mod sums;
 mod table_scan;
+#[cfg(test)]
+mod tests;
 mod top_n;
 mod unit_list;
 mod units;
+mod winners;
 
 use std::sync::Arc;
 
@@ -44,6 +47,7 @@ pub use table_scan::{
     NewestPoints, PartialAggregates, PointOrder, TableColumn, TablePeriod, TableRange, TopPoints,
     aggregate_table, scan_table,
 };
+pub use winners::Contest;
 
 /// Reads files and memory directly.
 #[derive(Clone)]

@@ -126,7 +126,7 @@ fn run_inline(
     service: &QueryService,
 ) -> Option<Result<Bytes, FluxError>> {
     let _inline = tracing::debug_span!("short").entered();
-    let limits = InlineBudget::BLOCKING;
+    let limits = InlineBudget::FLUX;
     let budget = ScanBudget::new(Some(limits.max_rows));
     let budget = budget.with_inline_deadline(Some(Instant::now() + limits.max_time));
     let mut stream = ResultStream::buffered(limits.max_bytes, running.cancelled.clone());

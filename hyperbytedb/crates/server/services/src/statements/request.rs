@@ -38,9 +38,11 @@ use crate::statement_summary::StatementText;
 
 /// The limits of a request that is executed inline, on the thread that received it.
 pub struct InlineBudget {
-    /// The maximum number of rows to read. Aggregates may read more.
+    /// The maximum number of rows to read, and to expect in a result with one value. Aggregates may read more. A scan that
+    /// would exceed it is refused before it starts, so nothing is lost.
     pub max_rows: u64,
-    /// The maximum size of the response in bytes.
+    /// The maximum size of the response in bytes. Exceeding it wastes the attempt, so it has room for `max_rows` rows of
+    /// ordinary length.
     pub max_bytes: usize,
     /// Ends a statement that computes for long on few rows. While it runs inline, its connection cannot notice that the
     /// client has left. This is far above the usual time, so that a busy machine does not restart ordinary statements.
@@ -57,8 +59,13 @@ impl InlineBudget {
     /// About twenty milliseconds.
     pub const BLOCKING: InlineBudget = InlineBudget {
         max_rows: 50_000,
-        max_bytes: 1 << 20,
+        max_bytes: 4 << 20,
         max_time: Duration::from_millis(100),
+    };
+    /// Each row of Flux repeats its range and its tags.
+    pub const FLUX: InlineBudget = InlineBudget {
+        max_rows: 25_000,
+        ..Self::BLOCKING
     };
 }
 

@@ -6,8 +6,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use arrow_array::Array;
 use points::TimeSpan;
+use points::calendar::DAY_NS;
 
 use crate::clock::Version;
+use crate::rows::time_spans::{daily_spans, join};
 use crate::rows::{ColumnId, Rows};
 use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
@@ -15,6 +17,9 @@ use crate::series::tag_index::SeriesSet;
 /// A run stores the offset of each series if it averages at least this many rows per series. Searching for the offsets
 /// on every read would touch memory all over the run.
 const MIN_ROWS_FOR_OFFSETS: usize = 8;
+
+/// The maximum number of time spans that a run keeps.
+const MAX_TIME_SPANS: usize = 8;
 
 static NEXT_ID: AtomicU64 = AtomicU64::new(0);
 
@@ -26,6 +31,8 @@ pub struct SortedRun {
     pub rows: Arc<Rows>,
     pub min_time: i64,
     pub max_time: i64,
+    /// See [`SortedRun::time_spans`]. `None` if the rows lie within the length of a day.
+    time_spans: Option<Arc<[TimeSpan]>>,
     /// The lowest version of any value.
     pub min_version: Version,
     /// The highest version of any value.
@@ -88,6 +95,27 @@ impl SortedRun {
         TimeSpan::new(self.min_time, self.max_time)
     }
 
+    /// Sorted, disjoint time ranges that hold all rows. One point from a wrong clock thus does not make the run overlap
+    /// all files in between.
+    pub fn time_spans(&self) -> impl Iterator<Item = TimeSpan> + '_ {
+        let whole = self.time_spans.is_none().then(|| self.time_span());
+        let parts = self.time_spans.as_deref().unwrap_or_default();
+        parts.iter().copied().chain(whole)
+    }
+
+    /// Returns true if the run may have rows in a time range.
+    #[must_use]
+    pub fn overlaps(&self, time: TimeSpan) -> bool {
+        self.time_spans().any(|span| span.overlaps(time))
+    }
+
+    /// An upper bound for the number of its series.
+    #[must_use]
+    pub fn max_series_count(&self) -> u64 {
+        let offsets = self.series_offsets.as_ref();
+        offsets.map_or(self.rows.len(), |offsets| offsets.len()) as u64
+    }
+
     /// The lowest and the highest version of its values.
     #[must_use]
     pub fn versions(&self) -> (Version, Version) {
@@ -105,11 +133,14 @@ impl SortedRun {
                 .as_deref()
                 .map_or(0, size_of_val::<[SeriesRows]>);
         let (min_version, max_version) = rows.version_bounds();
+        let is_long = time.last.abs_diff(time.first) > DAY_NS.cast_unsigned();
+        let time_spans = is_long.then(|| join(daily_spans(&rows), MAX_TIME_SPANS).into());
         Some(Self {
             id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
             rows: Arc::new(rows),
             min_time: time.first,
             max_time: time.last,
+            time_spans,
             min_version,
             max_version,
             bytes,
@@ -152,6 +183,10 @@ impl SortedRun {
         match (selected, &self.series_offsets) {
             (None, Some(series_offsets)) => Box::new(series_offsets.iter().copied()),
             (None, None) => Box::new(iter_series_rows(&self.rows)),
+            (Some(selected), _) if selected.len() > self.max_series_count() => {
+                let all = self.series_rows(None);
+                Box::new(all.filter(|rows| selected.contains(rows.series)))
+            }
             (Some(selected), Some(series_offsets)) => {
                 let mut rest = &series_offsets[..];
                 Box::new(selected.iter().filter_map(move |series| {

@@ -165,9 +165,10 @@ fn pack(deltas: &[i64], base: i64, width: u32, miniblock_len: usize, out: &mut V
     out.resize(end, 0);
 }
 
-/// Appends the first `limit` numbers of a page. Returns `None` if the page is invalid or has fewer.
+/// Appends the first `limit` numbers of a page. If those are all, it returns the bytes that follow them. Returns `None`
+/// if the page is invalid or has fewer.
 #[must_use]
-pub fn decode(mut bytes: &[u8], limit: usize, out: &mut Vec<i64>) -> Option<()> {
+pub fn decode<'a>(mut bytes: &'a [u8], limit: usize, out: &mut Vec<i64>) -> Option<&'a [u8]> {
     let block_len = usize::try_from(take_varint(&mut bytes)?).ok()?;
     let miniblock_count = usize::try_from(take_varint(&mut bytes)?).ok()?;
     let count = usize::try_from(take_varint(&mut bytes)?).ok()?;
@@ -177,7 +178,7 @@ pub fn decode(mut bytes: &[u8], limit: usize, out: &mut Vec<i64>) -> Option<()> 
         return None;
     }
     if limit == 0 {
-        return Some(());
+        return Some(bytes);
     }
     out.reserve(limit);
     out.push(value);
@@ -202,7 +203,7 @@ pub fn decode(mut bytes: &[u8], limit: usize, out: &mut Vec<i64>) -> Option<()> 
             remaining -= batch_len;
         }
     }
-    Some(())
+    Some(bytes)
 }
 
 /// Computes the running sums of `W`-bit differences. They are processed in groups of eight, because a group fills whole

@@ -10,14 +10,16 @@
 
 pub mod access;
 pub mod chunk_reader;
+pub mod column_builder;
+pub mod column_reader;
 pub(crate) mod corrupt_files;
+pub mod decoded_page;
 pub mod delta;
 pub mod dictionary_cache;
 pub mod encoding;
 pub mod file_series;
 pub mod footer;
 pub mod intervals;
-pub mod numeric_reader;
 pub mod numeric_writer;
 pub mod packed_numbers;
 pub mod page_cache;
@@ -33,6 +35,7 @@ pub mod spill;
 pub mod tags;
 #[cfg(test)]
 mod tests;
+pub mod text_pages;
 pub mod write_buffer;
 pub mod writer;
 

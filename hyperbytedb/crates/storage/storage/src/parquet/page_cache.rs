@@ -1,13 +1,15 @@
-//! A cache of recently read pages of numbers. Dashboards request the same ones every few seconds, and decoding them is
-//! much of the cost of such a query.
+//! A cache of recently read pages. Dashboards request the same ones every few seconds, and decoding them is much
+//! of the cost of such a query.
 
 use std::sync::Arc;
 
+use arrow_array::{Array, StringArray};
 use foldhash::fast::RandomState;
 use quick_cache::Weighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
 
 use super::PAGE_ROWS;
+use super::decoded_page::DecodedPage;
 use super::packed_numbers::PackedNumbers;
 
 /// Identifies a cache entry. `file` comes from [`super::dictionary_cache::DictionaryCache::allocate_file_id`].
@@ -23,20 +25,35 @@ pub enum PageCacheKey {
     },
 }
 
-/// The approximate memory of an entry in addition to its numbers, in bytes.
-const ENTRY_BYTES: u64 = 112;
+/// The contents of an entry.
+#[derive(Clone)]
+pub enum CachedPage {
+    /// Numbers without nulls.
+    Numbers(Arc<PackedNumbers>),
+    Decoded(Arc<DecodedPage>),
+    /// A dictionary of texts.
+    Texts(Arc<StringArray>),
+}
+
+/// The approximate memory of an entry in addition to its values, in bytes.
+const ENTRY_BYTES: u64 = 120;
 
 /// Keeps pages that are used repeatedly; a scan that exceeds the cache does not evict them.
 pub struct PageCache {
-    pages: Cache<PageCacheKey, Arc<PackedNumbers>, ByteWeighter, RandomState>,
+    pages: Cache<PageCacheKey, CachedPage, ByteWeighter, RandomState>,
 }
 
 #[derive(Clone)]
 struct ByteWeighter;
 
-impl Weighter<PageCacheKey, Arc<PackedNumbers>> for ByteWeighter {
-    fn weight(&self, _key: &PageCacheKey, page: &Arc<PackedNumbers>) -> u64 {
-        page.bytes() as u64 + ENTRY_BYTES
+impl Weighter<PageCacheKey, CachedPage> for ByteWeighter {
+    fn weight(&self, _key: &PageCacheKey, page: &CachedPage) -> u64 {
+        let bytes = match page {
+            CachedPage::Numbers(numbers) => numbers.bytes(),
+            CachedPage::Decoded(page) => page.bytes(),
+            CachedPage::Texts(texts) => texts.get_array_memory_size(),
+        };
+        bytes as u64 + ENTRY_BYTES
     }
 }
 
@@ -74,7 +91,7 @@ impl PageCache {
     }
 
     #[must_use]
-    pub fn get(&self, key: PageCacheKey) -> Option<Arc<PackedNumbers>> {
+    pub fn get(&self, key: PageCacheKey) -> Option<CachedPage> {
         self.pages.get(&key)
     }
 
@@ -83,15 +100,16 @@ impl PageCache {
         self.pages.contains_key(&key)
     }
 
-    pub fn insert(&self, key: PageCacheKey, values: &[i64]) {
+    pub fn insert_numbers(&self, key: PageCacheKey, values: &[i64]) {
         if self.is_enabled() {
-            self.insert_packed(key, Arc::new(PackedNumbers::new(values)));
+            let numbers = Arc::new(PackedNumbers::new(values));
+            self.insert(key, CachedPage::Numbers(numbers));
         }
     }
 
-    pub fn insert_packed(&self, key: PageCacheKey, values: Arc<PackedNumbers>) {
+    pub fn insert(&self, key: PageCacheKey, page: CachedPage) {
         if self.is_enabled() {
-            self.pages.insert(key, values);
+            self.pages.insert(key, page);
         }
     }
 
@@ -119,11 +137,11 @@ mod tests {
         let cache = PageCache::new(1 << 20);
         let page = vec![7; PAGE_ROWS];
         for offset in 0..10 {
-            cache.insert(page_at(1, offset), &page);
+            cache.insert_numbers(page_at(1, offset), &page);
             assert!(cache.get(page_at(1, offset)).is_some());
         }
         for offset in 0..1_000 {
-            cache.insert(page_at(2, offset), &page);
+            cache.insert_numbers(page_at(2, offset), &page);
         }
         let status = cache.status();
         assert!(status.bytes <= 1 << 20, "{status:?}");
@@ -138,7 +156,7 @@ mod tests {
     #[test]
     fn zero_size_cache_stores_nothing() {
         let cache = PageCache::new(0);
-        cache.insert(page_at(1, 1), &[1, 2, 3]);
+        cache.insert_numbers(page_at(1, 1), &[1, 2, 3]);
         assert!(!cache.contains(page_at(1, 1)));
     }
 }

@@ -1,4 +1,4 @@
-//! Reads pages of 64-bit numbers: header, compression, levels and values.
+//! Reads the header, the compression and the levels of a page, and values that are 64-bit numbers.
 //!
 //! The Parquet library's own reader creates a compressor and a decompressor for every column of every read, which costs
 //! more than a small read itself. This module reuses them.
@@ -42,7 +42,7 @@ pub enum ValueEncoding {
 pub struct PageHeader {
     /// 2 for a dictionary, 3 for a data page of version 2.
     kind: i64,
-    uncompressed_size: usize,
+    pub uncompressed_size: usize,
     /// The number of bytes after the header.
     pub compressed_size: usize,
     pub value_count: usize,
@@ -96,7 +96,13 @@ impl PageHeader {
         self.kind == 2
     }
 
-    /// The encoding of a data page's values; `None` if this is not a version 2 data page, or uses another encoding.
+    /// Parquet's number for the encoding; `None` if this is not a version 2 data page.
+    #[must_use]
+    pub fn data_encoding(&self) -> Option<i64> {
+        (self.kind == 3).then_some(self.encoding)
+    }
+
+    /// The encoding of a page of numbers; `None` if this is not a version 2 data page, or uses another encoding.
     #[must_use]
     pub fn value_encoding(&self) -> Option<ValueEncoding> {
         match (self.kind, self.encoding) {
@@ -221,7 +227,10 @@ impl PageBuffers {
     }
 
     /// The part of a page after its levels, decompressed.
-    fn decompress<'a>(
+    ///
+    /// # Errors
+    /// When the page is corrupt.
+    pub fn decompress<'a>(
         &'a mut self,
         header: &PageHeader,
         body: &'a [u8],
@@ -315,7 +324,7 @@ impl PageBuffers {
         let plain = self.decompress(header, body)?;
         let result = match encoding {
             ValueEncoding::Plain => plain_values(plain, count, out),
-            ValueEncoding::Delta => delta::decode(plain, count, out),
+            ValueEncoding::Delta => delta::decode(plain, count, out).map(drop),
             ValueEncoding::ByteStreamSplit => {
                 byte_stream_split_values(plain, non_null_count, count, out)
             }

@@ -13,14 +13,15 @@ use parquet::arrow::arrow_reader::{ParquetRecordBatchReaderBuilder, RowSelection
 use points::TimeSpan;
 
 use super::chunk_reader::FileChunkReader;
+use super::column_reader;
 use super::footer::{Footer, corruption_error, read_error};
-use super::numeric_reader;
 use super::page_reader::{PageBuffers, PageError};
 use super::series_ranges::SeriesSpan;
 use crate::catalog::file::{FileEntry, VERSION_COLUMN, value_version_column};
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
 use crate::files::ReadAt;
+use crate::rows::convert::expand_texts;
 use crate::rows::{Column, ColumnId, Rows, Versions};
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex};
@@ -33,6 +34,8 @@ const MAX_RESERVED_ROWS: u64 = 1 << 20;
 pub enum ReadMode {
     /// Reads values only, for a query that does not merge rows. All rows get the file's highest version.
     ValuesOnly,
+    /// As [`ReadMode::ValuesOnly`], but texts may come as a dictionary array, for a query that tests them.
+    Dictionaries,
     /// Reads values and their versions, for a query that merges rows.
     WithVersions,
     /// Reads values and their versions, and bypasses the page cache. Used by background work.
@@ -153,7 +156,8 @@ pub fn read_rows(
         file,
         footer,
         buffers: &mut buffers,
-        use_cache: matches!(mode, ReadMode::ValuesOnly | ReadMode::WithVersions),
+        use_cache: !matches!(mode, ReadMode::Uncached | ReadMode::UncachedValues),
+        keeps_dictionaries: mode == ReadMode::Dictionaries,
         with_versions: matches!(mode, ReadMode::WithVersions | ReadMode::Uncached)
             && entry.has_versions,
     };
@@ -170,6 +174,7 @@ struct FileReader<'a> {
     buffers: &'a mut PageBuffers,
     /// Whether the same rows are likely to be read again soon.
     use_cache: bool,
+    keeps_dictionaries: bool,
     with_versions: bool,
 }
 
@@ -326,7 +331,7 @@ impl FileReader<'_> {
                 continue;
             };
 
-            let result = numeric_reader::read(
+            let result = column_reader::read(
                 self.file.as_ref(),
                 self.footer,
                 leaf,
@@ -338,7 +343,11 @@ impl FileReader<'_> {
                 PageError::Io(error) => read_error(self.path, &error),
                 PageError::Corrupt(_) => corruption_error(self.path, error),
             });
-            match result? {
+            let array = match result? {
+                Some(array) if !self.keeps_dictionaries => expand_texts(&array).ok(),
+                array => array,
+            };
+            match array {
                 Some(array) => arrays[position] = Some(array),
                 None => fallback_columns.push((position, leaf)),
             }

@@ -155,7 +155,7 @@ fn write_legacy_file(path: &Path, source: &Path) {
         .set_max_row_group_row_count(Some(10_000))
         .set_data_page_row_count_limit(512)
         .set_write_batch_size(512)
-        .set_dictionary_page_size_limit(2_000)
+        .set_dictionary_page_size_limit(300)
         .set_statistics_enabled(EnabledStatistics::Page);
     for (name, encoding) in plain {
         let path = ColumnPath::from(name);
@@ -337,11 +337,13 @@ proptest! {
             bytes[offset] = byte;
         }
         std::fs::write(&path, bytes).unwrap();
-        let projection: Vec<(u32, String)> = (0..4).map(|column| (column, format!("f{column}"))).collect();
+        let projection: Vec<(u32, String)> = (0..6).map(|column| (column, format!("f{column}"))).collect();
         if let Ok(footer) = data.footer(&entry) {
             let time = TimeSpan::ALL;
             let ranges = select_rows(&footer, time, &index, None);
-            let _ = data.read(&entry, &footer, &projection, (&ranges, time), ReadMode::Uncached);
+            for mode in [ReadMode::Uncached, ReadMode::ValuesOnly] {
+                let _ = data.read(&entry, &footer, &projection, (&ranges, time), mode);
+            }
         }
     }
 }

@@ -302,7 +302,7 @@ impl ReadView {
     /// When the file is missing or corrupt.
     pub fn read_file(&self, file: &FileEntry, columns: &[ColumnId]) -> Result<Rows> {
         let (footer, ranges) = self.rows_in_file(file, self.time)?;
-        self.read_ranges(file, &footer, &ranges, columns)
+        self.read_ranges(file, &footer, &ranges, columns, ReadMode::ValuesOnly)
     }
 
     fn read_ranges(
@@ -311,6 +311,7 @@ impl ReadView {
         footer: &Footer,
         ranges: &[RowRange],
         columns: &[ColumnId],
+        mode: ReadMode,
     ) -> Result<Rows> {
         let projection =
             self.file_projection(file, &self.multi_type_fields.source_columns(columns));
@@ -319,7 +320,7 @@ impl ReadView {
         let mode = if self.multi_type_fields.has_competing_columns(is_projected) {
             ReadMode::WithVersions
         } else {
-            ReadMode::ValuesOnly
+            mode
         };
         let rows = self
             .data_files
@@ -343,7 +344,33 @@ impl ReadView {
     /// When the file is missing or corrupt.
     pub fn read_part(&self, part: &FilePart, columns: &[ColumnId]) -> Result<Rows> {
         let footer = self.data_files.footer_for_rows(&part.file)?;
-        self.read_ranges(&part.file, &footer, &part.ranges, columns)
+        self.read_ranges(
+            &part.file,
+            &footer,
+            &part.ranges,
+            columns,
+            ReadMode::ValuesOnly,
+        )
+    }
+
+    /// Like [`ReadView::read_part`], but texts may come as a dictionary array, so that a filter can test each of them
+    /// once. [`convert`](crate::convert) turns such a column into texts.
+    ///
+    /// # Errors
+    /// When the file is missing or corrupt.
+    pub fn read_part_to_filter(&self, part: &FilePart, columns: &[ColumnId]) -> Result<Rows> {
+        // Casts take plain texts.
+        if !self.multi_type_fields.is_empty() {
+            return self.read_part(part, columns);
+        }
+        let footer = self.data_files.footer_for_rows(&part.file)?;
+        self.read_ranges(
+            &part.file,
+            &footer,
+            &part.ranges,
+            columns,
+            ReadMode::Dictionaries,
+        )
     }
 
     /// Like [`ReadView::read_part`], but returns the columns as stored, without casts, and with versions for merging.

@@ -289,8 +289,7 @@ impl ReadView {
         }
 
         let runs = self.runs.iter();
-        for run in runs.filter(|run| overlaps_any_window(&part.windows, run.min_time, run.max_time))
-        {
+        for run in runs.filter(|run| part.windows.iter().any(|window| run.overlaps(*window))) {
             let mut ranges = Vec::new();
             for series_rows in run.series_rows(Some(&part.series)) {
                 series_rows.visit_time_ranges(&run.rows, &part.windows, &mut |range| {
@@ -357,13 +356,6 @@ fn build_merge_part(
         windows: windows.to_vec(),
         rows: entries.iter().map(|entry| entry.range.rows).sum(),
     }
-}
-
-fn overlaps_any_window(windows: &[TimeSpan], min_time: i64, max_time: i64) -> bool {
-    let from = windows.partition_point(|window| window.last < min_time);
-    windows
-        .get(from)
-        .is_some_and(|window| window.first <= max_time)
 }
 
 /// The rows whose times are in one of the ranges of time.

@@ -6,10 +6,30 @@ use points::TimeSpan;
 
 use crate::files::FileHandle;
 use crate::memtable::run::SortedRun;
-use crate::table::tombstone::ResolvedTombstone;
+use crate::rows::time_spans::join;
+use crate::series::tag_index::SeriesSet;
 
 /// The maximum number of windows. Beyond that, the closest ones are joined.
 const MAX_WINDOWS: usize = 16;
+
+/// A time range in which a point may be in several sources.
+#[derive(Debug, Clone)]
+pub struct Overlap {
+    pub time: TimeSpan,
+    /// Of the selected series, only these may have such points. `None` until the overlap is examined.
+    pub series: Option<Arc<SeriesSet>>,
+}
+
+impl Overlap {
+    /// The part within `time`, if there is one.
+    #[must_use]
+    pub fn within(&self, time: TimeSpan) -> Option<Self> {
+        self.time.overlaps(time).then(|| Self {
+            time: self.time.intersect(time),
+            series: self.series.clone(),
+        })
+    }
+}
 
 /// The times in which sources overlap.
 pub fn source_overlaps(
@@ -18,47 +38,18 @@ pub fn source_overlaps(
     time: TimeSpan,
 ) -> Vec<TimeSpan> {
     let file_ranges = files.iter().map(|file| file.time_span());
-    let run_ranges = runs.iter().map(|run| run.time_span());
+    let run_ranges = runs.iter().flat_map(SortedRun::time_spans);
     let sources: Vec<TimeSpan> = file_ranges.chain(run_ranges).collect();
     clip_and_join(overlaps(&sources), time)
 }
 
-/// The time ranges in which a tombstone applies to a source, joined with `extra_windows`.
-pub fn merge_windows<'a>(
-    tombstones: impl Iterator<Item = &'a ResolvedTombstone>,
-    files: &[Arc<FileHandle>],
-    runs: &[SortedRun],
-    extra_windows: impl Iterator<Item = TimeSpan>,
-    time: TimeSpan,
-) -> Vec<TimeSpan> {
-    let mut windows: Vec<TimeSpan> = extra_windows.collect();
-    for resolved in tombstones {
-        // Readers skip the whole column of a field that was dropped after the file was written, so it needs no merge.
-        let drops_whole_column = |file: &FileHandle| {
-            resolved.definition.fields().is_some()
-                && resolved.definition.hides_versions(file.versions())
-        };
-        let file_ranges = files.iter();
-        let file_ranges =
-            file_ranges.filter(|file| resolved.applies_to_file(file) && !drops_whole_column(file));
-        let file_ranges = file_ranges.map(|file| file.time_span());
-        let run_ranges = runs.iter().filter(|run| resolved.applies_to_run(run));
-        let run_ranges = run_ranges.map(|run| run.time_span());
-        let tombstone = &resolved.definition.tombstone;
-        for source in file_ranges.chain(run_ranges) {
-            windows.push(tombstone.time_span().intersect(source));
-        }
-    }
-    clip_and_join(windows, time)
-}
-
-/// Clips the windows to `time`, then joins them.
-fn clip_and_join(windows: Vec<TimeSpan>, time: TimeSpan) -> Vec<TimeSpan> {
+/// Clips the windows to `time`, then joins them into at most [`MAX_WINDOWS`] sorted, disjoint ranges.
+pub fn clip_and_join(windows: impl IntoIterator<Item = TimeSpan>, time: TimeSpan) -> Vec<TimeSpan> {
     let clipped = windows
         .into_iter()
         .map(|window| window.intersect(time))
         .filter(|window| !window.is_empty());
-    join(clipped.collect())
+    join(clipped.collect(), MAX_WINDOWS)
 }
 
 /// The time ranges that are covered by at least two sources.
@@ -74,33 +65,6 @@ fn overlaps(sources: &[TimeSpan]) -> Vec<TimeSpan> {
         max_end = if index == 0 { last } else { max_end.max(last) };
     }
     windows
-}
-
-/// Joins windows into at most [`MAX_WINDOWS`] sorted, disjoint ranges.
-fn join(mut windows: Vec<TimeSpan>) -> Vec<TimeSpan> {
-    windows.sort_unstable();
-    let mut joined: Vec<TimeSpan> = Vec::new();
-    for window in windows {
-        match joined.last_mut() {
-            Some(previous) if window.first <= previous.last.saturating_add(1) => {
-                previous.last = previous.last.max(window.last);
-            }
-            _ => joined.push(window),
-        }
-    }
-    if joined.len() <= MAX_WINDOWS {
-        return joined;
-    }
-
-    // The windows after the widest gaps begin the results. Of equal gaps, the later ones stay.
-    let mut starts: Vec<usize> = (1..joined.len()).collect();
-    starts.sort_by_key(|index| joined[*index].first.abs_diff(joined[index - 1].last));
-    let mut starts = starts.split_off(joined.len() - MAX_WINDOWS);
-    starts.extend([0, joined.len()]);
-    starts.sort_unstable();
-
-    let cover = |pair: &[usize]| TimeSpan::new(joined[pair[0]].first, joined[pair[1] - 1].last);
-    starts.windows(2).map(cover).collect()
 }
 
 /// Splits a range of time into slices of equal length; the last one may be shorter.
@@ -130,17 +94,5 @@ mod tests {
             overlaps(&[span(0, 100), span(20, 30), span(25, 40)]),
             [span(20, 30), span(25, 40)]
         );
-    }
-
-    #[test]
-    fn excess_windows_are_joined_without_losing_coverage() {
-        let windows: Vec<TimeSpan> = (0..100)
-            .map(|i| TimeSpan::new(i * 10, i * 10 + i % 3))
-            .collect();
-        let joined = join(windows.clone());
-        assert!(joined.len() <= MAX_WINDOWS);
-        for window in windows {
-            assert!(joined.iter().any(|span| span.covers(window)));
-        }
     }
 }

@@ -7,14 +7,17 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use points::TimeSpan;
+
 use crate::error::Result;
 use crate::files::FileHandle;
 use crate::parquet::file_series::is_narrow_selection;
 use crate::parquet::footer::{Footer, MANY_SERIES};
 use crate::parquet::read::{RowRange, select_series_rows};
-use crate::parquet::series_ranges::SeriesReader;
+use crate::parquet::series_ranges::{SeriesReader, SeriesSpan};
 use crate::read::file_part::FilePart;
 use crate::read::view::ReadView;
+use crate::series::SeriesId;
 
 /// The number of series that are looked up while the table's lock is held once.
 const SERIES_PER_STEP: u64 = 16_384;
@@ -95,35 +98,50 @@ impl PartStream<'_> {
     /// # Errors
     /// When the file's list of series is corrupt.
     pub fn next_parts(&mut self, max_rows: u64) -> Result<Option<Vec<FilePart>>> {
+        let footer = self.footer.clone();
+        let time = self.view.time;
+        let mut ranges = Vec::new();
+        let mut select = |span, id| select_series_rows(&footer, (span, id), time, &mut ranges);
+        let has_series = self.visit_next_spans(time, &mut select)?;
+
+        Ok(has_series.then(|| FilePart::from_ranges(&self.section.file, ranges, max_rows)))
+    }
+
+    /// Calls `visit` for the next selected series, but may skip those without rows in `time`. Returns false if no series
+    /// was left.
+    pub(super) fn visit_next_spans(
+        &mut self,
+        time: TimeSpan,
+        visit: &mut dyn FnMut(SeriesSpan, SeriesId),
+    ) -> Result<bool> {
         let FileSection { file, positions } = &mut self.section;
         if positions.is_empty() {
-            return Ok(None);
+            return Ok(false);
         }
         let step = positions.start..positions.end.min(positions.start + SERIES_PER_STEP);
         positions.start = step.end;
+
         let view = self.view;
-        let footer = &*self.footer;
-        let mut ranges = Vec::new();
-        let mut select = |span, id| select_series_rows(footer, (span, id), view.time, &mut ranges);
         let index = &view.table.read().series;
         let Some(reader) = &mut self.reader else {
             let positions = step.start as usize..step.end as usize;
-            footer.visit_spans_at(positions, index, view.selection(), &mut select);
-            return Ok(Some(FilePart::from_ranges(file, ranges, max_rows)));
+            (self.footer).visit_spans_at(positions, index, view.selection(), visit);
+            return Ok(true);
         };
+
         let is_selected = |id: &_| view.selection().is_none_or(|series| series.contains(*id));
         let mut next_id = 0;
         for _ in step {
             if let Some((key, span)) = reader.current()
-                && span.time().overlaps(view.time)
+                && span.time().overlaps(time)
                 && let Some(id) = index.find_next(key, &mut next_id).filter(is_selected)
             {
-                select(span, id);
+                visit(span, id);
             }
             if reader.advance().is_none() {
                 return Err(view.data_files.corrupt_series_error(file));
             }
         }
-        Ok(Some(FilePart::from_ranges(file, ranges, max_rows)))
+        Ok(true)
     }
 }

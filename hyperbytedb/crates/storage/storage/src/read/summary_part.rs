@@ -4,6 +4,8 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
+use arrow_array::cast::AsArray;
+use arrow_array::types::Float64Type;
 use arrow_array::{ArrayRef, BooleanArray, Float64Array, Int64Array, StringArray, UInt64Array};
 use arrow_buffer::{BooleanBuffer, NullBuffer, ScalarBuffer};
 use points::{FieldType, TimeSpan};
@@ -23,6 +25,8 @@ pub(super) struct SummarizedFile {
     pub times: Vec<TimeSpan>,
     /// What to read for each call; `None` if the file has no value for its field.
     pub calls: Vec<Option<ResolvedCall>>,
+    /// Whether other sources may have rows in the file's time.
+    pub is_overlapped: bool,
 }
 
 /// A call whose field has been found in a summary.
@@ -43,19 +47,6 @@ pub struct SummaryPart {
     series: Vec<(SeriesId, usize)>,
     /// The approximate number of blocks.
     pub blocks: u64,
-}
-
-impl SummaryPart {
-    /// The time ranges that the part answers.
-    #[must_use]
-    pub fn times(&self) -> &[TimeSpan] {
-        &self.source.times
-    }
-
-    #[must_use]
-    pub fn series(&self) -> SeriesSet {
-        self.series.iter().map(|(id, _)| *id).collect()
-    }
 }
 
 /// The blocks of a part, grouped by series and ascending in time.
@@ -122,8 +113,19 @@ impl ReadView {
             .visit(&self.table.read().series, self.selection(), &mut add_series);
     }
 
+    /// The rows that a part stands for. They need no merge.
+    pub fn summarized_rows(&self, part: &SummaryPart) -> impl Iterator<Item = ReadView> {
+        let SummarizedFile { file, times, .. } = &*part.source;
+        let series: SeriesSet = part.series.iter().map(|(id, _)| *id).collect();
+        times.iter().map(move |time| {
+            let mut view = self.of_sources(*time, [file], &[]);
+            view.select(series.clone());
+            view
+        })
+    }
+
     /// Reads a part for the calls with which it was planned. Returns `None` if the summary turns out to be unreadable;
-    /// the caller must then read the part's series and times from rows.
+    /// the caller must then read [its rows](ReadView::summarized_rows).
     #[must_use]
     pub fn read_summary_part(&self, part: &SummaryPart) -> Option<SummaryBlocks> {
         let SummarizedFile { file, index, .. } = &*part.source;
@@ -275,27 +277,36 @@ impl PartReader<'_> {
         nulls: Option<NullBuffer>,
     ) -> io::Result<BlockValues> {
         let field = call.field;
-        let needs_time = call.with_time || self.part.source.index.fields[field].has_negative_zero;
+        if call.statistic == Statistic::Count {
+            return Ok(BlockValues {
+                values: Arc::new(Int64Array::new(counts.clone(), nulls)),
+                counts,
+                times: None,
+            });
+        }
+
+        let values = self.read_array(field, call.statistic.into(), call.field_type, nulls)?;
+        let needs_time = || call.with_time || self.may_tie_with_negative_zero(field, &values);
         let time = match call.statistic {
-            Statistic::Count => {
-                let values = Arc::new(Int64Array::new(counts.clone(), nulls));
-                return Ok(BlockValues {
-                    values,
-                    counts,
-                    times: None,
-                });
-            }
-            Statistic::Sum | Statistic::ExactSum => None,
-            Statistic::Min => needs_time.then_some(FieldStatistic::MinTime),
-            Statistic::Max => needs_time.then_some(FieldStatistic::MaxTime),
+            Statistic::Count | Statistic::Sum | Statistic::ExactSum => None,
+            Statistic::Min => needs_time().then_some(FieldStatistic::MinTime),
+            Statistic::Max => needs_time().then_some(FieldStatistic::MaxTime),
             Statistic::First => Some(FieldStatistic::FirstTime),
             Statistic::Last => Some(FieldStatistic::LastTime),
         };
         Ok(BlockValues {
-            values: self.read_array(field, call.statistic.into(), call.field_type, nulls)?,
+            values,
             counts,
             times: time.map(|time| self.read_times(field, time)).transpose()?,
         })
+    }
+
+    /// The two zeros are equal but print differently, so it shows which of them came first.
+    fn may_tie_with_negative_zero(&self, field: usize, values: &ArrayRef) -> bool {
+        let source = &self.part.source;
+        let floats = values.as_primitive_opt::<Float64Type>();
+        source.index.fields[field].has_negative_zero
+            || source.is_overlapped && floats.is_some_and(|floats| floats.values().contains(&0.0))
     }
 
     fn read_array(

@@ -2,7 +2,8 @@
 //!
 //! Outside the merge windows, each point is in exactly one source and no delete hides it. A block of a file's summary
 //! can therefore replace the file's rows in it, if they all lie in the query's range, in one of its buckets, and
-//! outside the windows. The times that remain are gaps, which are read as usual.
+//! outside the windows. The rows that remain are gaps, which are read as usual. Other sources may have rows in the times
+//! of a summary, so each gap is a view of only those sources that it stands for.
 
 use std::sync::Arc;
 
@@ -10,6 +11,7 @@ use points::{FieldType, TimeSpan};
 
 use crate::files::{FileHandle, SummaryStatus};
 use crate::parquet::PAGE_ROWS;
+use crate::read::overlap::source_overlaps;
 use crate::read::summary_part::{ResolvedCall, SummarizedFile, SummaryPart};
 use crate::read::view::ReadView;
 use crate::rows::ColumnId;
@@ -40,8 +42,8 @@ pub struct SummaryQuery<'a> {
 /// The sources of an aggregate. Together they contain each point of the view once.
 pub struct SummaryPlan {
     pub parts: Vec<SummaryPart>,
-    /// The time ranges whose rows must be read, sorted and disjoint.
-    pub gaps: Vec<TimeSpan>,
+    /// The rows that must be read.
+    pub gaps: Vec<ReadView>,
 }
 
 impl ReadView {
@@ -51,30 +53,47 @@ impl ReadView {
         if query.bucket_ns < BLOCK_LENGTHS[0] {
             return None;
         }
-        let mut parts = Vec::new();
+
+        let overlaps = source_overlaps(&self.files, &self.runs, self.time);
         let mut summarized = Vec::new();
-        let mut unsummarized = Vec::new();
+        let mut other_files = Vec::new();
         for file in &self.files {
-            let needed = file.time_span().intersect(self.time);
-            match self.summarized_file(file, query) {
-                Some(file) => {
-                    unsummarized.extend(needed.subtract(&file.times));
-                    summarized.extend_from_slice(&file.times);
-                    self.add_summary_parts(Arc::new(file), &mut parts);
-                }
-                None => unsummarized.push(needed),
+            match self.summarized_file(file, query, &overlaps) {
+                Some(source) => summarized.push(Arc::new(source)),
+                None => other_files.push(file),
             }
         }
         if summarized.is_empty() {
             return None;
         }
-        unsummarized.extend(
-            self.runs
-                .iter()
-                .map(|run| run.time_span().intersect(self.time)),
-        );
-        let gaps = join_gaps(unsummarized, summarized);
+
+        let gaps = self.summary_gaps(&summarized, &other_files);
+        let mut parts = Vec::new();
+        for source in summarized {
+            self.add_summary_parts(source, &mut parts);
+        }
         Some(SummaryPlan { parts, gaps })
+    }
+
+    /// The windows with all their sources. Between them, the sources without a summary, and the rest of each other file.
+    fn summary_gaps(
+        &self,
+        summarized: &[Arc<SummarizedFile>],
+        other_files: &[&Arc<FileHandle>],
+    ) -> Vec<ReadView> {
+        let windows = self.windows.iter();
+        let mut gaps: Vec<ReadView> = windows.map(|window| self.within(*window)).collect();
+        for unmerged in self.unmerged_ranges() {
+            gaps.push(self.of_sources(unmerged, other_files.iter().copied(), &self.runs));
+            for source in summarized {
+                let needed = source.file.time_span().intersect(unmerged);
+                let rest = needed.subtract(&source.times).into_iter();
+                gaps.extend(rest.map(|time| self.of_sources(time, [&source.file], &[])));
+            }
+        }
+
+        gaps.retain(|gap| !gap.files.is_empty() || !gap.runs.is_empty());
+        gaps
     }
 
     /// The block length of each file that has a summary, in nanoseconds.
@@ -87,11 +106,12 @@ impl ReadView {
             })
     }
 
-    /// Decides where a file's summary is used; `None` if nowhere.
+    /// Decides where a file's summary is used; `None` if nowhere. `overlaps` are those of all sources.
     fn summarized_file(
         &self,
         file: &Arc<FileHandle>,
         query: &SummaryQuery<'_>,
+        overlaps: &[TimeSpan],
     ) -> Option<SummarizedFile> {
         let bounds = file.time_span();
         let needed = file.time_span().intersect(self.time);
@@ -140,6 +160,7 @@ impl ReadView {
             index,
             times,
             calls,
+            is_overlapped: overlaps.iter().any(|time| time.overlaps(bounds)),
         })
     }
 
@@ -244,18 +265,6 @@ fn add_whole_blocks(
     }
 }
 
-/// Joins the spans that no summarized span separates. None of them may overlap a summarized span.
-fn join_gaps(mut spans: Vec<TimeSpan>, mut summarized: Vec<TimeSpan>) -> Vec<TimeSpan> {
-    spans.retain(|span| !span.is_empty());
-    spans.sort_unstable();
-    summarized.sort_unstable();
-    let position = |span: &TimeSpan| summarized.partition_point(|other| other.last < span.first);
-    let groups = spans.chunk_by(|a, b| position(a) == position(b));
-    groups
-        .filter_map(|group| group.iter().copied().reduce(TimeSpan::hull))
-        .collect()
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -281,7 +290,7 @@ mod tests {
             for unmerged in needed.subtract(&[window]) {
                 add_whole_blocks(&mut times, (unmerged, bounds), block, &bucket_last);
             }
-            let gaps = join_gaps(needed.subtract(&times), times.clone());
+            let gaps = needed.subtract(&times);
             let count = |spans: &[TimeSpan], time| spans.iter().filter(|span| span.contains(time)).count();
             for time in bounds.first..=bounds.last {
                 let mut same_block =

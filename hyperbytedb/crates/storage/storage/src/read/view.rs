@@ -15,13 +15,13 @@ use crate::memtable::run::SortedRun;
 use crate::parquet::access::DataFiles;
 use crate::parquet::footer::Footer;
 use crate::parquet::read::{ReadMode, RowRange, select_rows};
-use crate::read::overlap::{even_slices, merge_windows, source_overlaps};
+use crate::read::overlap::{Overlap, even_slices, source_overlaps};
 use crate::read::run_part::{self, RunPart};
 use crate::read::series_with_points::PointSources;
-use crate::rows::hidden::TombstoneFilter;
 use crate::rows::merge::{MergeOptions, merge};
 use crate::rows::retyped::MultiTypeFields;
 use crate::rows::{ColumnId, Rows, push_range};
+use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
 use crate::summary::SummaryStore;
 use crate::table::Table;
@@ -47,10 +47,13 @@ pub struct ReadView {
     /// The merge windows, sorted and disjoint. Rows inside them must come from [`ReadView::merged_rows`]; rows outside
     /// are read directly from files and runs.
     pub windows: Vec<TimeSpan>,
-    /// The time ranges in which sources overlap. The windows cover these, and also ranges with tombstones or casts.
-    pub(crate) overlaps: Vec<TimeSpan>,
+    /// Sorted and disjoint. The windows cover those that concern selected series, and also tombstones and casts.
+    pub(crate) overlaps: Vec<Overlap>,
     pub(crate) tombstones: Tombstones,
-    selection: Option<SeriesSet>,
+    /// It only ever shrinks, so what is known about the selected series stays true.
+    pub(super) selection: Option<Arc<SeriesSet>>,
+    /// The lowest id that no series had when the view was taken.
+    pub(super) first_unknown_series: SeriesId,
     pub(crate) keep_empty_rows: bool,
     pub(crate) data_files: Arc<DataFiles>,
     pub(crate) summaries: Arc<SummaryStore>,
@@ -75,7 +78,7 @@ impl ReadView {
             .runs()
             .iter()
             .chain(&inner.frozen)
-            .filter(|run| run.time_span().overlaps(time))
+            .filter(|run| run.overlaps(time))
             .cloned()
             .collect();
 
@@ -87,6 +90,7 @@ impl ReadView {
             dropped_columns: inner.dropped_columns.clone(),
             tombstones: inner.tombstones.clone(),
             selection: None,
+            first_unknown_series: inner.series.issued_ids() as SeriesId,
             keep_empty_rows: false,
             time,
             files,
@@ -99,7 +103,10 @@ impl ReadView {
         };
         drop(inner);
 
-        view.overlaps = source_overlaps(&view.files, &view.runs, time);
+        let overlaps = source_overlaps(&view.files, &view.runs, time).into_iter();
+        view.overlaps = overlaps
+            .map(|time| Overlap { time, series: None })
+            .collect();
         view.windows = view.find_windows();
         view
     }
@@ -169,10 +176,10 @@ impl ReadView {
     /// The time range in which a window has rows, and their number, as estimated from the sources' bounds.
     pub(crate) fn estimate_extent(&self, window: TimeSpan) -> (Option<TimeSpan>, u64) {
         let files = self.files.iter().map(|file| (file.time_span(), file.rows));
-        let runs = self
-            .runs
-            .iter()
-            .map(|run| (run.time_span(), run.rows.len() as u64));
+        let runs = self.runs.iter().flat_map(|run| {
+            let spans = run.time_spans();
+            spans.map(|span| (span, prorated_rows(run, span)))
+        });
         let mut low = i64::MAX;
         let mut high = i64::MIN;
         let mut rows = 0_u64;
@@ -259,9 +266,7 @@ impl ReadView {
     }
 
     pub(crate) fn runs_within(&self, time: TimeSpan) -> impl Iterator<Item = &SortedRun> {
-        self.runs
-            .iter()
-            .filter(move |run| run.time_span().overlaps(time))
+        self.runs.iter().filter(move |run| run.overlaps(time))
     }
 
     /// A file's footer, and the positions of the selected series' rows within a time range. The table's lock is held
@@ -319,26 +324,28 @@ impl ReadView {
     #[must_use]
     pub fn for_series(&self, series: SeriesSet) -> ReadView {
         let mut view = self.clone();
-        view.selection = Some(series);
-        view
-    }
-
-    /// Returns a copy of the view without its selection of series.
-    #[must_use]
-    pub fn for_all_series(&self) -> ReadView {
-        let mut view = self.clone();
-        view.selection = None;
-        view.windows = view.find_windows();
+        view.restrict(series);
         view
     }
 
     /// Returns a copy of the view restricted to `time`.
     #[must_use]
     pub fn within(&self, time: TimeSpan) -> ReadView {
+        self.of_sources(time, self.files.iter(), &self.runs)
+    }
+
+    /// Returns a copy of the view restricted to `time` and to some of its sources. Unless these are all sources, `time`
+    /// must lie outside the windows.
+    pub(super) fn of_sources<'a>(
+        &self,
+        time: TimeSpan,
+        files: impl IntoIterator<Item = &'a Arc<FileHandle>>,
+        runs: &[SortedRun],
+    ) -> ReadView {
         let time = self.time.intersect(time);
-        let is_needed = |source: TimeSpan| !source.intersect(time).is_empty();
-        let files = self.files.iter().filter(|file| is_needed(file.time_span()));
-        let runs = self.runs.iter().filter(|run| is_needed(run.time_span()));
+        let files = files.into_iter();
+        let files = files.filter(|file| file.time_span().overlaps(time));
+        let runs = runs.iter().filter(|run| run.overlaps(time));
         // Not a clone, which would touch every file for each of many short ranges.
         let mut view = Self {
             table: self.table.clone(),
@@ -353,11 +360,17 @@ impl ReadView {
             overlaps: Vec::new(),
             tombstones: self.tombstones.clone(),
             selection: self.selection.clone(),
+            first_unknown_series: self.first_unknown_series,
             keep_empty_rows: self.keep_empty_rows,
             data_files: self.data_files.clone(),
             summaries: self.summaries.clone(),
         };
-        view.overlaps = source_overlaps(&view.files, &view.runs, time);
+
+        // A shorter range has fewer overlaps, which need less joining.
+        for time in source_overlaps(&view.files, &view.runs, time) {
+            let known = self.overlaps.iter();
+            (view.overlaps).extend(known.filter_map(|overlap| overlap.within(time)));
+        }
         view.windows = view.find_windows();
         view
     }
@@ -378,25 +391,24 @@ impl ReadView {
     #[must_use]
     pub fn series(&self) -> SeriesSet {
         match &self.selection {
-            Some(selection) => selection.clone(),
+            Some(selection) => SeriesSet::clone(selection),
             None => self.table.read().series.live().clone(),
         }
     }
 
-    /// Restricts the view to some series.
+    /// Restricts the view to those of its series that are in `series`.
     pub fn select(&mut self, series: SeriesSet) {
-        self.selection = Some(series);
-        if self.tombstones.may_hide() {
+        self.restrict(series);
+        if !self.windows.is_empty() {
             self.windows = self.find_windows();
         }
     }
 
-    /// Replaces the overlaps with a subset of them, and recomputes the windows.
-    pub(crate) fn set_overlaps(&mut self, overlaps: Vec<TimeSpan>) {
-        if overlaps != self.overlaps {
-            self.overlaps = overlaps;
-            self.windows = self.find_windows();
+    fn restrict(&mut self, mut series: SeriesSet) {
+        if let Some(selected) = self.selection() {
+            series &= selected;
         }
+        self.selection = Some(Arc::new(series));
     }
 
     /// Returns true if a file stores one of the columns in a type other than the declared one, or in several types.
@@ -413,41 +425,10 @@ impl ReadView {
             || self.multi_type_fields.has_competing_columns(is_present)
     }
 
-    /// The time ranges in which sources overlap, a tombstone hides points of the selected series, or values in memory
-    /// need a cast. Values in files are cast as they are read.
-    fn find_windows(&self) -> Vec<TimeSpan> {
-        let selection = self.selection.as_ref();
-        let is_selected =
-            |matched: &SeriesSet| selection.is_none_or(|series| !matched.is_disjoint(series));
-        let tombstones = self
-            .tombstones
-            .iter()
-            .filter(|tombstone| is_selected(tombstone.matched_series()));
-        let needs_cast = |run: &&SortedRun| {
-            let mut columns = run.rows.columns.iter();
-            columns.any(|column| self.multi_type_fields.is_cast(column.id))
-                || self
-                    .multi_type_fields
-                    .has_competing_columns(|id| run.rows.column(id).is_some())
-        };
-        let cast_ranges = self
-            .runs
-            .iter()
-            .filter(needs_cast)
-            .map(|run| run.time_span());
-        merge_windows(
-            tombstones,
-            &self.files,
-            &self.runs,
-            cast_ranges.chain(self.overlaps.iter().copied()),
-            self.time,
-        )
-    }
-
     /// The selected series, or `None` if all are selected.
     #[must_use]
     pub fn selection(&self) -> Option<&SeriesSet> {
-        self.selection.as_ref()
+        self.selection.as_deref()
     }
 
     /// Extracts the given columns of a run's selected rows within a time range. Returns `None` if the whole run is
@@ -490,7 +471,7 @@ impl ReadView {
     /// The approximate number of the selected series' rows in a file, at any time.
     #[must_use]
     pub fn estimate_file_rows(&self, file: &FileEntry) -> u64 {
-        match self.selection.as_ref().map(SeriesSet::len) {
+        match self.selection().map(SeriesSet::len) {
             Some(selected) if selected < file.series => file.rows / file.series * selected,
             _ => file.rows,
         }
@@ -498,7 +479,7 @@ impl ReadView {
 
     /// The approximate number of rows of a run within a slice of time.
     pub(crate) fn estimate_run_rows(&self, run: &SortedRun, slice: TimeSpan) -> u64 {
-        if !slice.overlaps(run.time_span()) {
+        if !run.overlaps(slice) {
             return 0;
         }
         match &self.selection {
@@ -542,10 +523,14 @@ impl ReadView {
         self.data_files.local_path(file)
     }
 }
-/// The approximate number of rows of a run within a slice of time, assuming that they are spread evenly.
+
+/// The approximate number of rows of a run within a slice of time, assuming that they are spread evenly over its spans.
 fn prorated_rows(run: &SortedRun, slice: TimeSpan) -> u64 {
     let length = |span: TimeSpan| i128::from(span.last) - i128::from(span.first) + 1;
-    let overlap = length(slice.intersect(run.time_span()));
-    let rows = run.rows.len() as i128 * overlap.max(0) / length(run.time_span());
+    let shared = |span| length(slice.intersect(span)).max(0);
+    let overlap: i128 = run.time_spans().map(shared).sum();
+    let total: i128 = run.time_spans().map(length).sum();
+
+    let rows = run.rows.len() as i128 * overlap / total;
     rows.clamp(1, run.rows.len() as i128) as u64
 }

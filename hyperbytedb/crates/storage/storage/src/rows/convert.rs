@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
+use arrow_array::builder::StringBuilder;
 use arrow_array::cast::AsArray;
-use arrow_array::types::{ArrowPrimitiveType, Float64Type, Int64Type, UInt64Type};
+use arrow_array::types::{ArrowPrimitiveType, Float64Type, Int32Type, Int64Type, UInt64Type};
 use arrow_array::{Array, ArrayRef, BooleanArray};
 use arrow_schema::{ArrowError, DataType};
 use num_traits::NumCast;
 
-/// Converts numbers to another type. Numbers that the type cannot represent become null.
+/// Converts numbers to another type, and a dictionary to its texts. Numbers that the type cannot represent become null.
 ///
 /// # Errors
-/// When the values are not numeric.
+/// When the values cannot have that type.
 pub fn convert(values: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError> {
     if values.data_type() == to {
         return Ok(values.clone());
@@ -20,8 +21,34 @@ pub fn convert(values: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError>
         DataType::Float64 => convert_numbers::<Float64Type>(values, to),
         DataType::Int64 => convert_numbers::<Int64Type>(values, to),
         DataType::UInt64 => convert_numbers::<UInt64Type>(values, to),
+        DataType::Dictionary(..) if *to == DataType::Utf8 => expand_texts(values),
         from => Err(unsupported_cast(from, to)),
     }
+}
+
+/// Replaces the keys of a dictionary array with its texts. Other arrays stay as they are.
+///
+/// # Errors
+/// When the texts are too long for one array.
+pub fn expand_texts(values: &ArrayRef) -> Result<ArrayRef, ArrowError> {
+    let Some(dictionary) = values.as_dictionary_opt::<Int32Type>() else {
+        return Ok(values.clone());
+    };
+    let texts = dictionary.values().as_string_opt::<i32>();
+    let texts = texts.ok_or_else(|| unsupported_cast(values.data_type(), &DataType::Utf8))?;
+    let keys = dictionary.keys();
+    let text = |key: i32| texts.value(key as usize);
+
+    let bytes: usize = keys.iter().flatten().map(|key| text(key).len()).sum();
+    if i32::try_from(bytes).is_err() {
+        return Err(ArrowError::OffsetOverflowError(bytes));
+    }
+
+    let mut expanded = StringBuilder::with_capacity(keys.len(), bytes);
+    for key in keys {
+        expanded.append_option(key.map(text));
+    }
+    Ok(Arc::new(expanded.finish()))
 }
 
 fn convert_numbers<Source>(values: &ArrayRef, to: &DataType) -> Result<ArrayRef, ArrowError>

@@ -19,8 +19,8 @@ use points::TimeSpan;
 
 use crate::clock::Version;
 use crate::long_work;
-use crate::rows::concat::{MIN_AVERAGE_PIECE_ROWS, Piece, concat_pieces};
 use crate::rows::hidden::{Hidden, NoTombstones, TombstoneFilter};
+use crate::rows::stretches::{SourceRows, Stretches};
 use crate::rows::{Column, ColumnId, Rows, Versions};
 use crate::series::SeriesId;
 
@@ -69,21 +69,36 @@ pub fn merge(sources: &[&Rows], options: &MergeOptions<'_>) -> Rows {
         .iter()
         .map(|rows| options.tombstones.find_hidden(rows));
     let hidden: Vec<Hidden> = hidden.collect();
-    let affects_only_whole_rows = hidden.iter().all(Hidden::affects_only_whole_rows);
 
-    // A few deletes can put all rows of a table into a merge, although its sources do not overlap.
-    if options.tombstones.may_hide()
-        && affects_only_whole_rows
-        && let Some(pieces) = disjoint_pieces(sources, &hidden, options)
-    {
-        let mut rows = concat_pieces(&pieces, &ids);
-        if let Versions::PerRow(versions) = rows.versions {
-            rows.versions = collapse_versions(versions);
-        }
-        return rows;
+    let Some(stretches) = Stretches::find(sources, &hidden, options) else {
+        let all = visible_rows(sources, &hidden);
+        return merge_rows(sources, &hidden, &all, &ids, options);
+    };
+    let contested = &stretches.contested;
+    let resolved =
+        (!contested.is_empty()).then(|| merge_rows(sources, &hidden, contested, &ids, options));
+    stretches.join(resolved, &ids, options)
+}
+
+fn visible_rows(sources: &[&Rows], hidden: &[Hidden]) -> Vec<SourceRows> {
+    let mut visible = Vec::new();
+    for (source, rows) in sources.iter().enumerate() {
+        hidden[source].visit_visible(0..rows.len(), |rows| {
+            visible.push(SourceRows { source, rows });
+        });
     }
+    visible
+}
 
-    let row_refs = sorted_row_refs(sources, &hidden, options);
+/// Merges the given rows one by one.
+fn merge_rows(
+    sources: &[&Rows],
+    hidden: &[Hidden],
+    visible: &[SourceRows],
+    ids: &[ColumnId],
+    options: &MergeOptions<'_>,
+) -> Rows {
+    let row_refs = sorted_row_refs(sources, visible, options);
     // row_refs[starts[i]..starts[i + 1]] are the source rows that merge into row i of the result.
     let mut starts = Vec::with_capacity(row_refs.len() + 1);
     for (index, row_ref) in row_refs.iter().enumerate() {
@@ -98,67 +113,38 @@ pub fn merge(sources: &[&Rows], options: &MergeOptions<'_>) -> Rows {
     starts.push(row_refs.len());
 
     let has_no_duplicates = starts.len() == row_refs.len() + 1;
-    if has_no_duplicates && affects_only_whole_rows {
-        return gather(sources, &row_refs, &ids);
+    if has_no_duplicates && hidden.iter().all(Hidden::affects_only_whole_rows) {
+        return gather(sources, &row_refs, ids);
     }
-    resolve(sources, &hidden, &row_refs, &starts, &ids, options)
+    resolve(sources, hidden, &row_refs, &starts, ids, options)
 }
 
 impl MergeOptions<'_> {
-    fn rank(&self, series: SeriesId) -> u32 {
+    pub(super) fn rank(&self, series: SeriesId) -> u32 {
         self.ranks.map_or(series, |ranks| ranks[series as usize])
     }
 }
 
-/// The visible rows in the order of the result. `None` if the sources overlap, or the pieces would be short.
-fn disjoint_pieces<'a>(
-    sources: &[&'a Rows],
-    hidden: &[Hidden],
-    options: &MergeOptions<'_>,
-) -> Option<Vec<Piece<'a>>> {
-    let row_count: usize = sources.iter().map(|rows| rows.len()).sum();
-    let mut pieces = Vec::new();
-    for (source, hidden) in sources.iter().zip(hidden) {
-        for range in source.sorted_ranges() {
-            let range = source.clip_to_time(range, options.time);
-            hidden.visit_visible(range, |rows| pieces.push(Piece { source, rows }));
-            if pieces.len() > row_count / MIN_AVERAGE_PIECE_ROWS {
-                return None;
-            }
-        }
-    }
-
-    let key = |rows: &Rows, row: usize| (options.rank(rows.series[row]), rows.times[row]);
-    let first_key = |piece: &Piece<'_>| key(piece.source, piece.rows.start);
-    let last_key = |piece: &Piece<'_>| key(piece.source, piece.rows.end - 1);
-    pieces.sort_by_key(first_key);
-    let are_disjoint = pieces
-        .windows(2)
-        .all(|pair| last_key(&pair[0]) < first_key(&pair[1]));
-    are_disjoint.then_some(pieces)
-}
-
 fn sorted_row_refs(
     sources: &[&Rows],
-    hidden: &[Hidden],
+    visible: &[SourceRows],
     options: &MergeOptions<'_>,
 ) -> Vec<RowRef> {
-    let mut row_refs = Vec::with_capacity(sources.iter().map(|rows| rows.len()).sum());
-    for (source, rows) in sources.iter().enumerate() {
-        hidden[source].visit_visible(0..rows.len(), |visible| {
-            for row in visible {
-                let time = rows.times[row];
-                if options.time.contains(time) {
-                    row_refs.push(RowRef {
-                        rank: options.rank(rows.series[row]),
-                        time,
-                        version: rows.version(row),
-                        source: source as u32,
-                        row: row as u32,
-                    });
-                }
+    let mut row_refs = Vec::with_capacity(visible.iter().map(|part| part.rows.len()).sum());
+    for part in visible {
+        let rows = sources[part.source];
+        for row in part.rows.clone() {
+            let time = rows.times[row];
+            if options.time.contains(time) {
+                row_refs.push(RowRef {
+                    rank: options.rank(rows.series[row]),
+                    time,
+                    version: rows.version(row),
+                    source: part.source as u32,
+                    row: row as u32,
+                });
             }
-        });
+        }
     }
 
     let key = |row_ref: &RowRef| {
@@ -261,7 +247,7 @@ fn gather(sources: &[&Rows], row_refs: &[RowRef], ids: &[ColumnId]) -> Rows {
     }
 }
 
-fn collapse_versions(versions: Vec<Version>) -> Versions {
+pub(super) fn collapse_versions(versions: Vec<Version>) -> Versions {
     match versions.first() {
         Some(first) if versions.iter().all(|version| version == first) => Versions::Uniform(*first),
         None => Versions::Uniform(Version::ZERO),
@@ -420,3 +406,6 @@ fn build_column(
         value_versions: has_value_versions.then_some(value_versions),
     })
 }
+
+#[cfg(test)]
+mod tests;

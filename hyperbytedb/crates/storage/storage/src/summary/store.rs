@@ -20,7 +20,7 @@ use crate::error::{Result, StorageError};
 use crate::files::{FileHandle, SUMMARY_DIRECTORY, SummaryStatus};
 use crate::parquet::access::DataFiles;
 use crate::parquet::packed_numbers::PackedNumbers;
-use crate::parquet::page_cache::PageCacheKey;
+use crate::parquet::page_cache::{CachedPage, PageCacheKey};
 use crate::worker::WorkerSignal;
 
 /// With fewer rows per series, a summary could not be much smaller than the file.
@@ -355,7 +355,7 @@ impl<'a> ChunkReader<'a> {
             file: self.index.cache_id,
             offset: location.offset.cast_signed(),
         };
-        if let Some(numbers) = cache.get(key) {
+        if let Some(CachedPage::Numbers(numbers)) = cache.get(key) {
             return Ok(numbers);
         }
         let (summary, decompressor) = match &mut self.source {
@@ -373,7 +373,7 @@ impl<'a> ChunkReader<'a> {
         let numbers = chunk::decode(&bytes, count, decompressor)
             .ok_or_else(|| corrupt("a chunk is corrupt"))?;
         let numbers = Arc::new(PackedNumbers::new(&numbers));
-        cache.insert_packed(key, numbers.clone());
+        cache.insert(key, CachedPage::Numbers(numbers.clone()));
         Ok(numbers)
     }
 }

@@ -1,10 +1,13 @@
-//! Caches whether sources that overlap in time have a point in common. Sources never change, so a result holds as
-//! long as they exist.
+//! Caches which series have a point in several of the sources that overlap in time. Sources never change, so a result
+//! holds as long as they exist.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use parking_lot::Mutex;
 use points::TimeSpan;
+
+use crate::series::tag_index::SeriesSet;
 
 /// The number of results cached per table: enough for a few read views.
 const MAX_ENTRIES: usize = 64;
@@ -16,43 +19,98 @@ pub enum SourceId {
     Run(u64),
 }
 
-/// A time range (both ends included) with all sources that have rows in it.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Overlap {
+/// A search for duplicate points.
+#[derive(Debug, Clone)]
+pub struct DuplicateSearch {
     pub time: TimeSpan,
-    /// Sorted.
+    /// All sources that may have rows in that time, sorted.
     pub sources: Vec<SourceId>,
+    /// `None` is all series.
+    pub series: Option<Arc<SeriesSet>>,
+    /// The number of series that the table has dropped. A series that returns after a drop has another id.
+    pub drop_count: u64,
+    /// False if only the first and the last time of each series in each source are compared.
+    pub compares_points: bool,
 }
 
-impl Overlap {
-    fn contains(&self, other: &Overlap) -> bool {
-        let mut sources = other.sources.iter();
-        self.time.covers(other.time) && sources.all(|id| self.sources.binary_search(id).is_ok())
+/// The series that may have a point in several sources, and a time range that holds all these points.
+#[derive(Debug, Clone)]
+pub struct Duplicates {
+    pub series: Arc<SeriesSet>,
+    pub time: TimeSpan,
+}
+
+impl DuplicateSearch {
+    /// Returns true if this search finds at least what `other` would find, and is as thorough.
+    fn answers(&self, other: &Self) -> bool {
+        let has_source = |id| self.sources.binary_search(id).is_ok();
+        let has_series = || match (&self.series, &other.series) {
+            (None, _) => true,
+            (Some(_), None) => false,
+            (Some(searched), Some(wanted)) => wanted.is_subset(searched),
+        };
+        self.time.covers(other.time)
+            && self.drop_count == other.drop_count
+            && (self.compares_points || !other.compares_points)
+            && other.sources.iter().all(has_source)
+            && has_series()
+    }
+
+    fn differs_only_in_series(&self, other: &Self) -> bool {
+        self.time == other.time
+            && self.sources == other.sources
+            && self.drop_count == other.drop_count
+            && self.compares_points == other.compares_points
     }
 }
 
-/// The overlaps that were examined, the most recently used one last. The flag is true if a point occurs twice.
+/// The results of recent searches, the most recently used one last.
 #[derive(Debug, Default)]
-pub struct OverlapCache(Mutex<VecDeque<(Overlap, bool)>>);
+pub struct OverlapCache(Mutex<VecDeque<(DuplicateSearch, Duplicates)>>);
 
 impl OverlapCache {
-    /// Whether a point may occur twice in an overlap; `None` if it was not examined.
+    /// What an earlier search has found. It may include other series and times than those asked for.
     #[must_use]
-    pub fn has_duplicates(&self, overlap: &Overlap) -> Option<bool> {
+    pub fn find(&self, search: &DuplicateSearch) -> Option<Duplicates> {
         let mut entries = self.0.lock();
         let index = entries
             .iter()
-            .rposition(|(cached, _)| cached.contains(overlap))?;
-        let (cached, has_duplicates) = entries.remove(index)?;
-        entries.push_back((cached, has_duplicates));
-        Some(has_duplicates)
+            .rposition(|(cached, _)| cached.answers(search))?;
+        let (cached, duplicates) = entries.remove(index)?;
+        entries.push_back((cached, duplicates.clone()));
+        Some(duplicates)
     }
 
-    pub fn insert(&self, overlap: Overlap, has_duplicates: bool) {
+    /// Results for other series of the same sources share an entry, so that a panel for each host evicts nothing.
+    pub fn insert(&self, mut search: DuplicateSearch, mut duplicates: Duplicates) {
         let mut entries = self.0.lock();
+        let similar = entries
+            .iter()
+            .position(|(cached, _)| cached.differs_only_in_series(&search));
+        if let Some((cached, found)) = similar.and_then(|index| entries.remove(index)) {
+            let both = search.series.zip(cached.series);
+            search.series = both.map(|(new, old)| Arc::new(&*new | &*old));
+            duplicates = duplicates.union(found);
+        }
+
         if entries.len() >= MAX_ENTRIES {
             entries.pop_front();
         }
-        entries.push_back((overlap, has_duplicates));
+        entries.push_back((search, duplicates));
+    }
+}
+
+impl Duplicates {
+    fn union(self, other: Self) -> Self {
+        if self.series.is_empty() {
+            return other;
+        }
+        if other.series.is_empty() {
+            return self;
+        }
+        Self {
+            series: Arc::new(&*self.series | &*other.series),
+            time: self.time.hull(other.time),
+        }
     }
 }

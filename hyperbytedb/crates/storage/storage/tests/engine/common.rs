@@ -13,8 +13,8 @@ use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
 use arrow_schema::DataType;
 use points::{Batch, FieldColumn, Table, TagSet, Values};
 use storage::{
-    Engine, EngineConfig, Environment, MeasurementScope, MonotonicClock, Result, SeriesPredicate,
-    TableName, TimeSpan, WallClock, WriteOrigin, WriteReport, WriteRequest,
+    DuplicateCheck, Engine, EngineConfig, Environment, MeasurementScope, MonotonicClock, Result,
+    SeriesPredicate, TableName, TimeSpan, WallClock, WriteOrigin, WriteReport, WriteRequest,
 };
 
 /// Waits until a condition holds.
@@ -286,9 +286,15 @@ pub fn visible_values_in(engine: &Engine, name: &TableName, time: TimeSpan) -> V
     for max_rows in [4, 16, 1_000] {
         assert_eq!(visible_values_by_parts(&view, &columns, max_rows), visible);
     }
-    view.examine_overlaps(|_| Result::Ok(())).unwrap();
-    view.skip_duplicate_free_overlaps();
+    (view.examine_overlaps(DuplicateCheck::Thorough, |_| Result::Ok(()))).unwrap();
     assert_eq!(visible_values_by_parts(&view, &columns, 16), visible);
+    if let Some(parts) = view.split_by_merging() {
+        let values = |part| visible_values_by_parts(part, &columns, 16);
+        assert_eq!(
+            parts.iter().flat_map(values).collect::<VisibleValues>(),
+            visible
+        );
+    }
     visible
 }
 

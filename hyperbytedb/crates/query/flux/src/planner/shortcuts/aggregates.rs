@@ -7,7 +7,7 @@ use crate::functions::group::{Group, Grouping};
 use crate::functions::reducers::{Reduce, Reducer};
 use crate::functions::rows::Filter;
 use crate::scan::Scan;
-use crate::storage::{Aggregate, AggregateFunction, PivotedRow};
+use crate::storage::{Aggregate, AggregateFunction, Contest, PivotedRow, sorted_tags};
 use crate::stream::{Condenser, PointUse, Stream};
 use crate::table::{TIME, VALUE, is_time_or_value};
 use crate::value::Name;
@@ -67,6 +67,7 @@ pub(super) fn with_aggregate(
             },
             with_times: !can_combine && requirement.needs_times,
             with_counts: function == AggregateFunction::Mean && !is_final,
+            contest: contest(scan, steps, &requirement.condenser),
             ..Aggregate::whole(function).by_tags(tags)
         }
     });
@@ -77,6 +78,27 @@ pub(super) fn with_aggregate(
         key_only,
         ..scan.clone()
     }
+}
+
+/// How the series compete, if a selector of their values directly follows a `group` behind storage.
+fn contest(scan: &Scan, steps: &[&Stream], condenser: &Condenser) -> Option<Contest> {
+    let Condenser::Reduce(Reduce { reducer, column }, _) = condenser else {
+        return None;
+    };
+    let mut steps = steps.iter();
+    if &**column != VALUE || !steps.all(|step| step.operation::<WholeRange>().is_some()) {
+        return None;
+    }
+
+    let by_position = match reducer {
+        Reducer::First | Reducer::Last => true,
+        Reducer::Min | Reducer::Max | Reducer::Earliest | Reducer::Latest => false,
+        _ => return None,
+    };
+    Some(Contest {
+        tags: sorted_tags(scan.group.as_ref()?),
+        by_position,
+    })
 }
 
 /// Returns false if that is not certain.

@@ -9,14 +9,18 @@ use arrow_array::{
     Array, ArrayRef, ArrowPrimitiveType, BooleanArray, Int64Array, PrimitiveArray, StringArray,
 };
 use points::FieldType;
-use storage::BlockValues;
 use storage::simd::position_of_extreme;
+use storage::{BlockValues, SeriesId};
 
 use super::{statistics, sums};
 use crate::scan::{AggregateCall, AggregateFunction};
 
 /// Accumulates one aggregate.
 pub trait Accumulator: Send {
+    /// Announces the series to which the next rows belong.
+    fn begin_series(&mut self, _series: SeriesId) {}
+    /// Makes room for this many slots at once, which spares the copies of growing.
+    fn reserve(&mut self, _slots: usize) {}
     /// Adds the rows in `range` to a slot. Their `times` must be ascending.
     fn update(&mut self, slot: usize, values: &ArrayRef, times: &[i64], range: Range<usize>);
     /// Adds the summarized blocks in `range` to a slot. By default, each block counts as a row with its selected value.
@@ -119,6 +123,10 @@ pub fn from_counts(slots: Vec<i64>) -> Box<dyn Accumulator> {
 struct CountAccumulator(Vec<i64>);
 
 impl Accumulator for CountAccumulator {
+    fn reserve(&mut self, slots: usize) {
+        self.0.reserve(slots);
+    }
+
     fn update(&mut self, slot: usize, values: &ArrayRef, _times: &[i64], range: Range<usize>) {
         *slot_mut(&mut self.0, slot) += count_non_null(values, &range) as i64;
     }
@@ -324,6 +332,10 @@ impl<P: SelectorType> SelectorAccumulator<P> {
 }
 
 impl<P: SelectorType> Accumulator for SelectorAccumulator<P> {
+    fn reserve(&mut self, slots: usize) {
+        self.points.reserve(slots);
+    }
+
     fn update(&mut self, slot: usize, values: &ArrayRef, times: &[i64], range: Range<usize>) {
         let Some(array) = values.as_any().downcast_ref::<P::Array>() else {
             return;

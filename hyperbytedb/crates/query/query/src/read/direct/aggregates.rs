@@ -9,7 +9,7 @@ use std::sync::Arc;
 use arrow_array::{ArrayRef, Int64Array, RecordBatch};
 use arrow_schema::{Field, Schema};
 use parking_lot::Mutex;
-use storage::TimeSpan;
+use storage::{ReadView, SortedRun, TimeSpan};
 
 use self::batches::AggregateBatches;
 use self::tasks::{Task, list_tasks};
@@ -22,6 +22,7 @@ use super::units::{ScanUnits, has_any_value, map_units};
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::memory_budget::Reservation;
+use crate::read::cost::result_cost;
 use crate::scan::{AggregateCall, BatchStream, Scan, ScanWindow};
 
 /// The approximate size of one call's state in a slot, in bytes.
@@ -43,11 +44,15 @@ struct PartialAggregate {
 /// Creates an empty partial aggregate.
 type PartialFactory<'a> = &'a (dyn Fn() -> PartialAggregate + Sync);
 
+/// Creates the accumulator of a call.
+pub type CallAccumulator<'a> = &'a (dyn Fn(&AggregateCall) -> Box<dyn Accumulator> + Sync);
+
 /// The state shared by all units.
 struct AggregatePlan<'a> {
     scan: &'a Scan,
     window: Option<ScanWindow>,
     calls: &'a [AggregateCall],
+    new_accumulator: CallAccumulator<'a>,
     /// The index of each call's field in the layout.
     fields: Arc<[Option<usize>]>,
     tasks: Vec<Task<'a>>,
@@ -70,6 +75,21 @@ pub fn aggregate(
     units: &ScanUnits,
     context: &QueryContext,
 ) -> Result<BatchStream, QueryError> {
+    aggregate_with(scan, window, calls, &new_accumulator, units, context)
+}
+
+/// As [`aggregate`], with other accumulators than the usual ones of the calls.
+///
+/// # Errors
+/// As [`aggregate`].
+pub fn aggregate_with(
+    scan: &Scan,
+    window: Option<ScanWindow>,
+    calls: &[AggregateCall],
+    new_accumulator: CallAccumulator<'_>,
+    units: &ScanUnits,
+    context: &QueryContext,
+) -> Result<BatchStream, QueryError> {
     let field_index = |call: &AggregateCall| {
         units
             .layout
@@ -80,15 +100,20 @@ pub fn aggregate(
         scan,
         window,
         calls,
+        new_accumulator,
         fields: calls.iter().map(field_index).collect(),
         tasks: list_tasks(units),
-        groups: SeriesGroups::new(&units.view, &scan.dimensions, context)?,
+        groups: SeriesGroups::new(units, &scan.dimensions, context)?,
         row_count: units
             .rows
             .min((context.max_memory_bytes / LIMIT_BYTES_PER_CELL) as u64),
-        bounds: time_bounds(units),
+        bounds: time_bounds(&units.view),
         is_count_only: counts::is_count_only(&scan.output) && !units.has_filter(),
     };
+    let cells = (plan.groups.count() as u64).saturating_mul(count_windows(window, &units.view));
+    let cost = result_cost(cells.min(units.rows), calls.len());
+    context.scan_budget.check(cost)?;
+
     let new_partial = || plan.empty_partial(context);
 
     if let Some(end) = units.end() {
@@ -115,14 +140,25 @@ pub fn aggregate(
     plan.finish(total, times)
 }
 
+/// The approximate number of buckets in which the view has rows.
+pub fn count_windows(window: Option<ScanWindow>, view: &ReadView) -> u64 {
+    let time = time_bounds(view);
+    let length = time.last.abs_diff(time.first);
+    window.map_or(1, |window| {
+        (length / window.every().cast_unsigned().max(1)).saturating_add(1)
+    })
+}
+
 /// The time range that covers all rows.
-fn time_bounds(units: &ScanUnits) -> TimeSpan {
-    let view = &units.view;
+fn time_bounds(view: &ReadView) -> TimeSpan {
     let files = view.files.iter().map(|file| file.time_span());
-    let runs = view.runs.iter().map(|run| run.time_span());
+    let runs = view.runs.iter().flat_map(SortedRun::time_spans);
     let mut low = i64::MAX;
     let mut high = i64::MIN;
-    for source in files.chain(runs) {
+    for source in files
+        .chain(runs)
+        .filter(|source| source.overlaps(view.time))
+    {
         low = low.min(source.first.max(view.time.first));
         high = high.max(source.last.min(view.time.last));
     }
@@ -143,7 +179,7 @@ impl AggregatePlan<'_> {
                 self.bounds,
                 self.scan.time.first,
             ),
-            accumulators: self.calls.iter().map(new_accumulator).collect(),
+            accumulators: self.calls.iter().map(self.new_accumulator).collect(),
             fields: self.fields.clone(),
             value_bytes: 0,
             memory: Reservation::new(context),
@@ -157,7 +193,13 @@ impl AggregatePlan<'_> {
         units: &ScanUnits,
         context: &QueryContext,
     ) -> Result<PartialAggregate, QueryError> {
-        let total = new_partial();
+        let mut total = new_partial();
+        // Not for the other partials, since a unit fills only a few of the slots.
+        let slots = total.slots.reserve(self.row_count);
+        for accumulator in &mut total.accumulators {
+            accumulator.reserve(slots);
+        }
+
         let is_order_independent = || total.accumulators.iter().all(|a| a.is_order_independent());
         if units.threads == 1 {
             self.run_serial_pass(total, units, context)

@@ -1,7 +1,7 @@
 //! Computes `count` without reading rows: the footer of a file stores the number of rows of each series, and whether
 //! all of them have a value.
 
-use storage::{ColumnPresence, FilePart, SeriesId};
+use storage::{ColumnPresence, FilePart, ReadView, SeriesId};
 
 use super::units::ScanUnits;
 use crate::error::QueryError;
@@ -35,6 +35,7 @@ pub fn is_count_only(output: &ScanOutput) -> bool {
 /// When the file is missing or corrupt.
 pub fn count_file_part(
     units: &ScanUnits,
+    view: &ReadView,
     unit: &FilePart,
     fields: &[Option<usize>],
 ) -> Result<Option<KnownCounts>, QueryError> {
@@ -49,7 +50,7 @@ pub fn count_file_part(
         }
         has_values.push(presence == ColumnPresence::All);
     }
-    let (series, uncounted) = unit.split_countable(&units.view.windows);
+    let (series, uncounted) = unit.split_countable(&view.windows);
     Ok(Some(KnownCounts {
         series,
         has_values,

@@ -4,7 +4,9 @@
 use std::sync::Arc;
 
 use arrow_array::builder::StringBuilder;
-use arrow_array::{ArrayRef, NullArray, StringArray};
+use arrow_array::cast::AsArray;
+use arrow_array::types::Int32Type;
+use arrow_array::{Array, ArrayRef, NullArray, StringArray};
 use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder};
 use storage::{ColumnId, FilePart, ReadView, Rows, SeriesFilter, SeriesSet, SeriesSource};
 
@@ -14,7 +16,7 @@ use crate::error::QueryError;
 use crate::expression::compare_with_number;
 use crate::read::field::field_array;
 use crate::read::layout::ColumnLayout;
-use crate::scan::{Condition, FieldRef, TestInput};
+use crate::scan::{Condition, FieldRef, RowTest, TestInput};
 use crate::scan_budget::ScanBudget;
 
 /// If fewer than one in this many rows match, further columns are read for the matching rows only.
@@ -112,7 +114,7 @@ impl RowFilter {
             let mut current = match rows.take() {
                 Some(rows) if needed_columns.is_empty() => rows,
                 previous => {
-                    let new_columns = view.read_part(&part, &needed_columns)?;
+                    let new_columns = view.read_part_to_filter(&part, &needed_columns)?;
                     // The rows were counted when their first columns were read, so only the bytes are added now.
                     let new_rows = previous.as_ref().map_or(new_columns.len(), |_| 0);
                     budget.add(new_rows as u64, new_columns.data_bytes() as u64);
@@ -206,6 +208,9 @@ impl TestedRows<'_> {
             Condition::Field(comparison) => {
                 compare_with_number(&values(&comparison.field), comparison)
             }
+            Condition::Computed(test) if let Some(mask) = self.dictionary_mask(test.as_ref()) => {
+                mask
+            }
             Condition::Computed(test) => {
                 let read_input = |input: &TestInput| -> ArrayRef {
                     match input {
@@ -218,6 +223,38 @@ impl TestedRows<'_> {
             }
             Condition::All(parts) => self.join(parts, true)?,
             Condition::Any(parts) => self.join(parts, false)?,
+        })
+    }
+
+    /// Tests each text of a dictionary once; `None` unless the test's only input is such a column.
+    fn dictionary_mask(&self, test: &dyn RowTest) -> Option<BooleanBuffer> {
+        let [TestInput::Field(field)] = test.inputs() else {
+            return None;
+        };
+        let index = self.layout.field_index(&field.name, field.field_type)?;
+        let [column] = self.layout.fields[index].columns[..] else {
+            return None;
+        };
+        let values = &self.rows.column(column)?.values;
+        let dictionary = values.as_dictionary_opt::<Int32Type>()?;
+
+        let texts = dictionary.values();
+        let matches = test.evaluate(std::slice::from_ref(texts), texts.len());
+        let matches: Vec<bool> = matches.iter().collect();
+        let keys = dictionary.keys();
+        let positions: &[i32] = keys.values();
+        // The key of a null is 0, even if there is no text.
+        let has_match = |row: usize| matches.get(positions[row] as usize) == Some(&true);
+        let mask = BooleanBuffer::collect_bool(positions.len(), has_match);
+
+        let Some(nulls) = keys.nulls() else {
+            return Some(mask);
+        };
+        let null: ArrayRef = Arc::new(StringArray::new_null(1));
+        Some(if test.evaluate(&[null], 1).value(0) {
+            &mask | &!nulls.inner()
+        } else {
+            &mask & nulls.inner()
         })
     }
 

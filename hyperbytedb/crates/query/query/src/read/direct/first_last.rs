@@ -1,6 +1,7 @@
 //! Computes `first` and `last` over whole series. Reads only the first or last rows of each series, and only from
 //! sources that may contain them.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
@@ -89,20 +90,32 @@ pub fn read(
     context: &QueryContext,
     visit: impl FnMut(&Rows) -> Result<(), QueryError> + Send,
 ) -> Result<(), QueryError> {
-    let column_count = units.layout.column_ids().len();
-    let sources = sources_by_priority(&units.view, end);
-    let mut view = units.view.clone();
-    let mut completed = Mutex::new(CompletedSeries::new(end, column_count));
     let visit = Mutex::new(visit);
+    let visit = |rows: &Rows| (*visit.lock())(rows);
+    let mut lists = units.lists.iter();
+    lists.try_for_each(|list| read_view(units, &list.view, end, context, &visit))
+}
+
+fn read_view(
+    units: &ScanUnits,
+    whole: &ReadView,
+    end: SeriesEnd,
+    context: &QueryContext,
+    visit: &(impl Fn(&Rows) -> Result<(), QueryError> + Sync),
+) -> Result<(), QueryError> {
+    let column_count = units.layout.column_ids().len();
+    let sources = sources_by_priority(whole, end);
+    let mut view = Cow::Borrowed(whole);
+    let mut completed = Mutex::new(CompletedSeries::new(end, column_count));
     let mut total_cost = 0;
     for (priority, source) in sources {
         let done_series = completed.get_mut().take_completed(priority);
         if !done_series.is_empty() {
-            let remaining = view.series() - done_series;
+            let remaining = (view.series() & &units.series) - done_series;
             if remaining.is_empty() {
                 break;
             }
-            view = view.for_series(remaining);
+            view = Cow::Owned(view.for_series(remaining));
         }
         let source_units = split_source(units, &view, source, context)?;
         total_cost += source_units
@@ -115,7 +128,7 @@ pub fn read(
         map_units(&source_units, units.threads, context, |unit| {
             units.visit(&view, unit, context, &mut |rows| {
                 completed.lock().record(rows);
-                (*visit.lock())(rows)
+                visit(rows)
             })
         })?;
     }

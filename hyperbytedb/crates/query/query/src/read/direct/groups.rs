@@ -3,8 +3,9 @@
 use std::sync::Arc;
 
 use arrow_array::{ArrayRef, StringArray};
-use storage::{ReadView, SeriesId, SeriesIndex, SeriesSet};
+use storage::{SeriesId, SeriesIndex, SeriesSet};
 
+use super::units::ScanUnits;
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::memory_budget::Reservation;
@@ -35,27 +36,28 @@ enum GroupMap {
 }
 
 impl SeriesGroups {
-    /// Groups the selected series of the view by the values of the tags in `dimensions`.
+    /// Groups the series of a scan by the values of the tags in `dimensions`.
     ///
     /// # Errors
     /// When the values exceed the memory limit.
     pub fn new(
-        view: &ReadView,
+        units: &ScanUnits,
         dimensions: &[String],
         context: &QueryContext,
     ) -> Result<Self, QueryError> {
         let build =
-            |series: &SeriesIndex| Self::from_index(series, view.selection(), dimensions, context);
-        view.table.with_series(build)
+            |series: &SeriesIndex| Self::from_index(series, &units.series, dimensions, context);
+        units.view.table.with_series(build)
     }
 
     fn from_index(
         series: &SeriesIndex,
-        selected: Option<&SeriesSet>,
+        selected: &SeriesSet,
         dimensions: &[String],
         context: &QueryContext,
     ) -> Result<Self, QueryError> {
-        let selected = selected.unwrap_or(series.live());
+        // A series may have been dropped since the scan was opened.
+        let selected = &(selected & series.live());
         let id_count = series.issued_ids();
         let is_sparse = selected.len() < id_count as u64 / 32;
 

@@ -1,6 +1,7 @@
 //! Reads the first or the last rows of each group, for `LIMIT`. Reads only the ends of the series, and only
 //! from sources that may contain such rows.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -30,7 +31,7 @@ impl LimitScan {
     /// Plans a limited read for a scan without a filter; `None` if the scan needs all rows, or if reading only the ends
     /// of its series would be no faster.
     #[must_use]
-    pub fn for_scan(scan: &Scan, view: &ReadView) -> Option<Self> {
+    pub fn for_scan(scan: &Scan, view: &ReadView, series_count: u64) -> Option<Self> {
         let ScanOutput::Rows {
             limit: Some(limit),
             top_n: None,
@@ -45,14 +46,14 @@ impl LimitScan {
             SeriesEnd::First
         };
         let cost = limit.saturating_add(SINGLE_ROW_COST);
-        let cost = cost.saturating_mul(view.series().len());
+        let cost = cost.saturating_mul(series_count);
         (cost < view.estimate_slice_rows(view.time)).then_some(Self { end, limit })
     }
 
     /// The maximum number of rows that are read from each source.
     #[must_use]
-    pub fn max_rows(self, view: &ReadView) -> u64 {
-        self.limit.saturating_mul(view.series().len())
+    pub fn max_rows(self, series_count: u64) -> u64 {
+        self.limit.saturating_mul(series_count)
     }
 
     /// Passes the rows to `visit`, and possibly more.
@@ -69,20 +70,32 @@ impl LimitScan {
         context: &QueryContext,
         visit: impl Fn(&Rows) -> Result<(), QueryError> + Sync,
     ) -> Result<(), QueryError> {
+        let mut lists = units.lists.iter();
+        lists.try_for_each(|list| self.read_view(units, &list.view, groups, context, &visit))
+    }
+
+    fn read_view(
+        self,
+        units: &ScanUnits,
+        whole: &ReadView,
+        groups: &SeriesGroups,
+        context: &QueryContext,
+        visit: &(impl Fn(&Rows) -> Result<(), QueryError> + Sync),
+    ) -> Result<(), QueryError> {
         let columns = units.layout.column_ids();
         let budget = &context.scan_budget;
-        let mut view = units.view.clone();
+        let mut view = Cow::Borrowed(whole);
         let mut progress = Mutex::new(GroupProgress::new(self, groups));
         let mut total_cost = 0;
 
-        for (priority, source) in first_last::sources_by_priority(&units.view, self.end) {
+        for (priority, source) in first_last::sources_by_priority(whole, self.end) {
             if progress.get_mut().mark_complete(priority) {
-                let mut remaining = view.series();
+                let mut remaining = view.series() & &units.series;
                 remaining -= progress.get_mut().complete_series(&remaining);
                 if remaining.is_empty() {
                     break;
                 }
-                view = view.for_series(remaining);
+                view = Cow::Owned(view.for_series(remaining));
             }
 
             let source_units = first_last::split_source(units, &view, source, context)?;

@@ -30,8 +30,7 @@ impl ScanUnits {
         Ok((bytes.max(MIN_PIECE_BYTES) as u64).div_ceil(row_bytes))
     }
 
-    /// As [`ScanUnits::read`], but passes the rows to `visit` piece by piece. A time slice is read from `view`, which is
-    /// the scan's view or a selection of its series.
+    /// As [`ScanUnits::read`], but passes the rows to `visit` piece by piece.
     ///
     /// # Errors
     /// When a file is missing or corrupt, the query must stop, or `visit` fails.
@@ -55,10 +54,7 @@ impl ScanUnits {
             if pieces.is_some() {
                 context.check()?;
             }
-            let row_sets = match piece {
-                ScanUnit::Slice(slice) => vec![self.read_slice(view, *slice, budget)?],
-                piece => self.read(piece, budget)?,
-            };
+            let row_sets = self.read(view, piece, budget)?;
             row_sets.iter().try_for_each(|rows| visit(rows))?;
         }
         Ok(())

@@ -189,9 +189,8 @@ impl RangeReader {
         if scan.dimensions.is_empty() {
             offsets.push(0);
         } else {
-            let series = all_units.view.series();
             all_units.view.table.with_series(|index| {
-                index.visit_groups(&series, &scan.dimensions, &mut |_, ids| {
+                index.visit_groups(&all_units.series, &scan.dimensions, &mut |_, ids| {
                     members.extend(ids);
                     offsets.push(members.len());
                 });

@@ -89,7 +89,7 @@ pub fn read_sorted_rows(
     context: &QueryContext,
 ) -> Result<BatchStream, QueryError> {
     let max_bytes = share_bytes(context);
-    let groups = SeriesGroups::new(&units.view, &scan.dimensions, context)?;
+    let groups = SeriesGroups::new(units, &scan.dimensions, context)?;
     let buffer = Mutex::new(RowBuffer {
         scan,
         tags,
@@ -109,8 +109,8 @@ pub fn read_sorted_rows(
     match units.limit_scan() {
         Some(limit_scan) => limit_scan.read(units, &groups, context, keep)?,
         None => {
-            map_units(&units.list, units.threads, context, |unit| {
-                units.visit(&units.view, unit, context, &mut |rows| keep(rows))
+            map_units(&units.all(), units.threads, context, |(view, unit)| {
+                units.visit(view, unit, context, &mut |rows| keep(rows))
             })?;
         }
     }

@@ -36,8 +36,8 @@ impl DirectReader {
             context.scan_budget.check(units.cost(&scan.output))?;
             ranges::read(&self.views, scan, &units, self.max_threads, context)
         };
-        let all = view.series();
-        let samples = sample(&view, scan, &|_| true);
+        let all = view.series_in_range();
+        let samples = sample(&view, &all, scan, &|_| true);
         // With small groups, a second attempt would cost more than the first one can save.
         if samples.len() * 4 > all.len() {
             return read(all);
@@ -54,16 +54,22 @@ impl DirectReader {
         if complete.len() as u64 == samples.len() {
             return Ok(Box::new(memory.attach(batches.into_iter())));
         }
-        read(sample(&view, scan, &|group| complete.contains(&group)))
+        read(sample(&view, &all, scan, &|group| {
+            complete.contains(&group)
+        }))
     }
 }
 
 /// The first series of each group for which `is_enough` holds, and all series of the others.
-fn sample(view: &ReadView, scan: &Scan, is_enough: &dyn Fn(Vec<String>) -> bool) -> SeriesSet {
-    let all = view.series();
+fn sample(
+    view: &ReadView,
+    all: &SeriesSet,
+    scan: &Scan,
+    is_enough: &dyn Fn(Vec<String>) -> bool,
+) -> SeriesSet {
     let mut sample = SeriesSet::new();
     view.table.with_series(|index| {
-        index.visit_groups(&all, &scan.dimensions, &mut |values, series| {
+        index.visit_groups(all, &scan.dimensions, &mut |values, series| {
             let is_enough = is_enough(values.iter().map(ToString::to_string).collect());
             sample.extend(series.take(if is_enough { 1 } else { usize::MAX }));
         });

@@ -164,7 +164,7 @@ impl SeriesStream {
             }
             parts = SPLIT_FACTOR;
         }
-        let mut series: Vec<SeriesId> = self.view.series().into_iter().collect();
+        let mut series: Vec<SeriesId> = self.view.series_in_range().into_iter().collect();
         self.view.table.with_series(|index| {
             series.sort_unstable_by(|a, b| index.key(*a).cmp(index.key(*b)));
         });
@@ -177,7 +177,7 @@ impl SeriesStream {
     }
 
     fn units(&self, series: Option<&[SeriesId]>) -> Result<ScanUnits, QueryError> {
-        let mut view = self.view.within(self.view.time);
+        let mut view = self.view.clone();
         if let Some(series) = series {
             view.select(series.iter().copied().collect());
         }
@@ -233,8 +233,8 @@ impl SeriesStream {
             memory.grow(bytes)?;
             Ok((rows, values))
         };
-        let rows = map_units(&units.list, units.threads, context, |unit| {
-            let row_sets = units.read(unit, &context.scan_budget)?.into_iter();
+        let rows = map_units(&units.all(), units.threads, context, |(view, unit)| {
+            let row_sets = units.read(view, unit, &context.scan_budget)?.into_iter();
             row_sets.map(&keep).collect::<Result<Vec<_>, _>>()
         })?;
         let rows: Vec<_> = rows.into_iter().flatten().collect();

@@ -9,10 +9,12 @@ use std::ops::Range;
 use arrow_array::ArrayRef;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Int32Type, Int64Type};
-use storage::{ReadView, SeriesId, tag_pairs};
+use storage::{ReadView, SeriesId, SeriesSet, tag_pairs};
 
+use super::aggregates::count_windows;
 use super::series::{MAX_PART_BYTES, MEMORY_SHARE, SPLIT_FACTOR};
 use super::units::ScanUnits;
+use super::winners::Contest;
 use super::{
     DirectReader, PartialAggregates, SeriesScan, SeriesStream, TableColumn, TablePeriod,
     TableRange, aggregate_table, ranges,
@@ -23,7 +25,7 @@ use crate::memory_budget::available_bytes;
 use crate::read::open::open_view;
 use crate::read::plan::base_plan;
 use crate::scan::{
-    AggregateCall, AggregateFunction, BatchStream, FieldRef, Scan, ScanOutput, ScanWindow, TimeSpan,
+    AggregateCall, AggregateFunction, BatchStream, FieldRef, Scan, ScanOutput, TimeSpan,
 };
 
 /// The approximate memory of a group for each dimension.
@@ -38,6 +40,8 @@ pub struct GroupSlices {
     /// It reads a snapshot, since a scan may open its view again.
     reader: DirectReader,
     view: ReadView,
+    /// The series of the view that may have rows.
+    series: SeriesSet,
     fully_filtered: bool,
     /// At least one.
     scans: Vec<Scan>,
@@ -66,13 +70,15 @@ pub struct GroupSlice<'a> {
 }
 
 impl DirectReader {
-    /// Plans the slices of scans that differ only in their output; `None` if the measurement does not exist.
+    /// Plans the slices of scans that differ only in their output; `None` if the measurement does not exist. With a
+    /// `contest`, the series that do not win it may be left out.
     ///
     /// # Errors
     /// As [`ScanReader::scan`](crate::scan::ScanReader::scan).
     pub fn slice_groups(
         &self,
         scans: Vec<Scan>,
+        contest: Option<&Contest>,
         context: &QueryContext,
     ) -> Result<Option<GroupSlices>, QueryError> {
         let Some(scan) = scans.first() else {
@@ -83,7 +89,7 @@ impl DirectReader {
             scan.time,
             context,
         )?));
-        let Some((view, fully_filtered)) = open_view(&reader.views, scan, context)? else {
+        let Some((mut view, fully_filtered)) = open_view(&reader.views, scan, context)? else {
             return Ok(None);
         };
         if let Some(stats) = context.scan_budget.stats() {
@@ -91,9 +97,19 @@ impl DirectReader {
             stats.record_scan(plan.files, plan.series);
         }
 
+        let mut series = view.series_in_range();
+        if let Some(contest) = contest
+            && contest.is_worthwhile(&view, &series, scan)
+        {
+            view.select(series);
+            series = contest.winners(&view, scan, fully_filtered, self.max_threads, context)?;
+            view.select(series.clone());
+        }
+
         let mut slices = GroupSlices {
             reader,
             view,
+            series,
             fully_filtered,
             scans,
             context: context.clone(),
@@ -101,7 +117,7 @@ impl DirectReader {
             pending: Vec::new(),
         };
         // There are no more groups than series, and those are quicker to count.
-        if slices.needed_slices(slices.view.series().len()) > 1 {
+        if slices.needed_slices(slices.series.len()) > 1 {
             let groups = slices.list_groups();
             slices.schedule(groups.clone(), slices.needed_slices(groups.len() as u64));
         } else {
@@ -169,7 +185,7 @@ impl GroupSlices {
 
     /// Returns the range of all groups.
     fn list_groups(&mut self) -> Range<usize> {
-        self.groups = SortedGroups::new(&self.view, &self.scans[0].dimensions);
+        self.groups = SortedGroups::new(&self.view, &self.series, &self.scans[0].dimensions);
         0..self.groups.ranges.len()
     }
 
@@ -195,23 +211,12 @@ fn estimate_bytes(scan: &Scan, groups: u64, view: &ReadView) -> u64 {
         .saturating_add(groups * group_bytes)
 }
 
-/// The approximate number of windows in which the view has rows.
-fn count_windows(window: Option<ScanWindow>, view: &ReadView) -> u64 {
-    let Some(ScanWindow::Fixed(window)) = window else {
-        return 1;
-    };
-    let extent = view.split_time_range(1).into_iter().reduce(TimeSpan::hull);
-    let length = extent.map_or(0, |extent| extent.last.abs_diff(extent.first));
-    (length / window.every.cast_unsigned()).saturating_add(1)
-}
-
 impl SortedGroups {
-    fn new(view: &ReadView, dimensions: &[String]) -> Self {
-        let series = view.series();
+    fn new(view: &ReadView, series: &SeriesSet, dimensions: &[String]) -> Self {
         let mut members = Vec::new();
         let mut ranges = Vec::new();
         view.table.with_series(|index| {
-            index.visit_groups(&series, dimensions, &mut |_, ids| {
+            index.visit_groups(series, dimensions, &mut |_, ids| {
                 let start = members.len();
                 members.extend(ids);
                 if members.len() > start {

@@ -10,6 +10,8 @@ use crate::scan::{BucketInterval, ScanWindow};
 const MAX_MOSTLY_EMPTY_CELLS: usize = 1 << 22;
 /// A dense table never has more cells than this, however many rows there are.
 const MAX_DENSE_CELLS: usize = 1 << 26;
+/// Reserved slots do not count towards the memory limit until they are used, so they must be few.
+const MAX_RESERVED_SLOTS: usize = 1 << 18;
 
 /// Assigns slot numbers to (group, bucket) pairs in the order in which they occur.
 #[derive(Clone)]
@@ -67,6 +69,16 @@ impl SlotTable {
             sparse: HashMap::new(),
             keys: Vec::new(),
         }
+    }
+
+    /// Makes room for all cells if `rows` rows are likely to fill most of them. Returns the number of slots reserved.
+    pub fn reserve(&mut self, rows: u64) -> usize {
+        let cells = self.dense.len();
+        if rows < cells as u64 || cells > MAX_RESERVED_SLOTS {
+            return 0;
+        }
+        self.keys.reserve(cells);
+        cells
     }
 
     /// The first and last timestamp of the bucket that contains a time.

@@ -138,6 +138,10 @@ impl<F: SumFunction> SumAccumulator<F> {
 }
 
 impl<F: SumFunction> Accumulator for SumAccumulator<F> {
+    fn reserve(&mut self, slots: usize) {
+        self.0.reserve(slots);
+    }
+
     fn update(&mut self, slot: usize, values: &ArrayRef, _times: &[i64], range: Range<usize>) {
         if let Some((total, count)) = Self::total(values, range) {
             self.add(slot, total, count);

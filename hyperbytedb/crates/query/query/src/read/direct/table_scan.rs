@@ -120,9 +120,9 @@ impl<'a> PointReader<'a> {
         let budget = &context.scan_budget;
         view.keep_points_without_columns();
         let units = ScanUnits::from_view(view, &self.scan, true, 1, context)?;
-        for unit in &units.list {
+        for (view, unit) in units.all() {
             context.check()?;
-            for mut rows in units.read(unit, budget)? {
+            for mut rows in units.read(view, unit, budget)? {
                 if self.checks_points {
                     rows = without_empty_rows(rows);
                 }

@@ -1,6 +1,8 @@
 //! Turns the read plan of a view into units.
 
-use storage::{FileSection, ReadPlan, ReadView};
+use std::sync::Arc;
+
+use storage::{DuplicateCheck, FileSection, ReadPlan, ReadView};
 
 use super::units::ScanUnit;
 use crate::context::QueryContext;
@@ -15,24 +17,30 @@ pub fn should_stream(view: &ReadView, context: &QueryContext) -> bool {
     view.streamable_part_bytes() > (context.max_memory_bytes / UNIT_LIST_DIVISOR) as u64
 }
 
-/// Finds out which overlaps need no merge. That takes all series, so a scan of some of them does it only in order to
-/// stream: files that must be merged cannot be streamed.
+/// Finds out which series and times need a merge.
 pub fn examine_overlaps(
-    view: &ReadView,
-    may_stream: bool,
+    view: &mut ReadView,
+    effort: DuplicateCheck,
     context: &QueryContext,
 ) -> Result<(), QueryError> {
     let check = |rows| context.scan_budget.check(rows / VALUES_PER_COST_UNIT);
-    if may_stream {
-        view.for_all_series().examine_overlaps(check)
-    } else {
-        view.examine_overlaps(check)
+    view.examine_overlaps(effort, check)
+}
+
+/// The views of the series that need no merge and of those that do, or else the view itself.
+pub fn split_by_merging(view: &Arc<ReadView>) -> Vec<Arc<ReadView>> {
+    match view.split_by_merging() {
+        Some(parts) => parts.into_iter().map(Arc::new).collect(),
+        None => vec![view.clone()],
     }
 }
 
+/// The units of some series, times and sources of a scan.
 pub struct UnitList {
-    pub list: Vec<ScanUnit>,
-    /// Files whose units are created while they are read.
+    /// The view from which the units must be read.
+    pub view: Arc<ReadView>,
+    pub units: Vec<ScanUnit>,
+    /// The files of an aggregate whose units are created while they are read.
     pub streamed: Vec<FileSection>,
     /// The approximate number of rows in both.
     pub rows: u64,
@@ -40,23 +48,25 @@ pub struct UnitList {
 
 impl UnitList {
     /// For a scan that finds its rows without units.
-    pub fn on_demand(rows: u64) -> Self {
+    pub fn on_demand(view: Arc<ReadView>) -> Self {
         Self {
-            list: Vec::new(),
+            view,
+            units: Vec::new(),
             streamed: Vec::new(),
-            rows,
+            rows: 0,
         }
     }
 
     /// Lists units of about `max_rows` rows each. If `stream_threads` is given, the files with many series are divided
     /// among that many threads instead.
     pub fn new(
-        view: &ReadView,
+        view: &Arc<ReadView>,
         plan: ReadPlan,
         max_rows: u64,
         stream_threads: Option<usize>,
     ) -> Result<Self, QueryError> {
-        let mut units = Self::on_demand(plan.run_rows);
+        let mut list = Self::on_demand(view.clone());
+        list.rows = plan.run_rows;
         let all_rows: u64 = plan.files.iter().map(|file| file.rows).sum();
         for file in &plan.files {
             if let Some(threads) = stream_threads
@@ -64,30 +74,30 @@ impl UnitList {
             {
                 // Few sections, because each must decompress the series before it.
                 let sections = (threads as u64 * file.rows).div_ceil(all_rows);
-                units.streamed.extend(FileSection::split(file, sections));
-                units.rows += view.estimate_file_rows(file);
+                list.streamed.extend(FileSection::split(file, sections));
+                list.rows += view.estimate_file_rows(file);
                 continue;
             }
             for part in view.file_parts(file, max_rows)? {
-                units.push(part.rows, ScanUnit::File(part));
+                list.push(part.rows, ScanUnit::File(part));
             }
         }
         for part in plan.parts {
-            units.push(part.rows, ScanUnit::Merge(part));
+            list.push(part.rows, ScanUnit::Merge(part));
         }
         for run in &view.runs {
             for part in view.run_parts(run, max_rows) {
-                units.push(part.rows, ScanUnit::Run(part));
+                list.push(part.rows, ScanUnit::Run(part));
             }
         }
         for slice in view.split_windows(&plan.windows) {
-            units.push(view.estimate_slice_rows(slice), ScanUnit::Slice(slice));
+            list.push(view.estimate_slice_rows(slice), ScanUnit::Slice(slice));
         }
-        Ok(units)
+        Ok(list)
     }
 
     fn push(&mut self, rows: u64, unit: ScanUnit) {
         self.rows += rows;
-        self.list.push(unit);
+        self.units.push(unit);
     }
 }

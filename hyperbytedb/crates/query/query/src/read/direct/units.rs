@@ -8,8 +8,8 @@ use arrow_array::Array;
 use parking_lot::Mutex;
 use storage::long_work;
 use storage::{
-    ColumnId, FilePart, FileSection, MergePart, ReadPlan, ReadView, Rows, RunPart, SeriesId,
-    SeriesSet, SummaryPart, SummaryPlan, TimeSpan,
+    ColumnId, DuplicateCheck, FilePart, MergePart, ReadView, Rows, RunPart, SeriesId, SeriesSet,
+    SummaryPart, TimeSpan,
 };
 
 use super::counts;
@@ -17,11 +17,11 @@ use super::filter::{RowFilter, set_indices};
 use super::first_last::{self, SeriesEnd, required_end};
 use super::limit::LimitScan;
 use super::summaries;
-use super::unit_list::{UnitList, examine_overlaps, should_stream};
+use super::unit_list::{UnitList, examine_overlaps, should_stream, split_by_merging};
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::read::cost::{
-    COUNT_UNIT_ROWS, MIN_PARALLEL_VALUES, VALUES_PER_COST_UNIT, rows_per_unit,
+    COUNT_UNIT_ROWS, MIN_PARALLEL_VALUES, VALUES_PER_COST_UNIT, result_cost, rows_per_unit,
 };
 use crate::read::layout::ColumnLayout;
 use crate::read::open::{ViewSource, open_view};
@@ -43,17 +43,16 @@ pub enum ScanUnit {
 
 /// The units of a scan, and the state needed to read them.
 pub struct ScanUnits {
-    pub view: ReadView,
+    /// Everything that the scan reads.
+    pub view: Arc<ReadView>,
     pub layout: ColumnLayout,
-    /// Empty if the scan uses summaries. Also empty if only the first or last rows of each series are read, in which
-    /// case units are created on demand.
-    pub list: Vec<ScanUnit>,
-    /// The files of an aggregate whose units are not in `list`, but are created while they are read.
-    pub streamed: Vec<FileSection>,
+    /// The series that may have rows. It includes those of all lists and summaries.
+    pub series: SeriesSet,
+    /// Together with the summaries, the lists hold each point of the view once. If only the first or last rows of each
+    /// series are read, they have no units, since those are created on demand.
+    pub lists: Vec<UnitList>,
     /// The summaries that replace rows of an aggregate.
     pub summaries: Vec<SummaryPart>,
-    /// If the scan uses summaries, the units of each time range that they do not cover.
-    pub gaps: Vec<ScanUnits>,
     /// The approximate number of rows in all units. A summarized block counts as a row.
     pub rows: u64,
     /// The number of threads that read the units.
@@ -84,11 +83,7 @@ impl ScanUnits {
             return Ok(None);
         };
         if let Some(series) = series {
-            let mut series: SeriesSet = series.into_iter().collect();
-            if let Some(selected) = view.selection() {
-                series &= selected;
-            }
-            view.select(series);
+            view.select(series.into_iter().collect());
         }
         Self::with_summaries(view, scan, fully_filtered, max_threads, context).map(Some)
     }
@@ -104,52 +99,21 @@ impl ScanUnits {
         max_threads: usize,
         context: &QueryContext,
     ) -> Result<Self, QueryError> {
-        let layout = ColumnLayout::new(scan, &view);
-        if fully_filtered
-            && required_end(&scan.output).is_none()
-            && let Some(plan) = summaries::plan(&view, &scan.output, &layout)
-        {
-            return Self::from_summaries((view, layout), plan, scan, max_threads, context);
-        }
-        Self::from_layout((view, layout), scan, fully_filtered, max_threads, context)
-    }
+        let (mut units, views) = Self::without_lists(view, scan, fully_filtered, context)?;
+        let may_summarize = fully_filtered && units.end.is_none();
 
-    fn from_summaries(
-        (view, layout): (ReadView, ColumnLayout),
-        plan: SummaryPlan,
-        scan: &Scan,
-        max_threads: usize,
-        context: &QueryContext,
-    ) -> Result<Self, QueryError> {
-        let open_gap = |gap| {
-            Self::from_layout(
-                (view.within(gap), layout.clone()),
-                scan,
-                true,
-                max_threads,
-                context,
-            )
-        };
-        let gaps: Vec<Self> = plan
-            .gaps
-            .into_iter()
-            .map(open_gap)
-            .collect::<Result<_, _>>()?;
-        let blocks: u64 = plan.parts.iter().map(|part| part.blocks).sum();
-        let rows = blocks + gaps.iter().map(|gap| gap.rows).sum::<u64>();
-        Ok(Self {
-            threads: thread_count(rows, &layout, max_threads),
-            view,
-            layout,
-            list: Vec::new(),
-            streamed: Vec::new(),
-            summaries: plan.parts,
-            gaps,
-            rows,
-            end: None,
-            limit_scan: None,
-            filter: None,
-        })
+        let mut row_views = Vec::new();
+        for view in views {
+            if may_summarize && let Some(plan) = summaries::plan(&view, &scan.output, &units.layout)
+            {
+                units.rows += plan.parts.iter().map(|part| part.blocks).sum::<u64>();
+                units.summaries.extend(plan.parts);
+                row_views.extend(plan.gaps.into_iter().map(Arc::new));
+            } else {
+                row_views.push(view);
+            }
+        }
+        units.with_lists(row_views, scan, max_threads, context)
     }
 
     /// As [`ScanUnits::open`], but without summaries, for a view whose series are already selected. `fully_filtered` is
@@ -164,82 +128,116 @@ impl ScanUnits {
         max_threads: usize,
         context: &QueryContext,
     ) -> Result<Self, QueryError> {
-        let layout = ColumnLayout::new(scan, &view);
-        Self::from_layout((view, layout), scan, fully_filtered, max_threads, context)
+        let (units, views) = Self::without_lists(view, scan, fully_filtered, context)?;
+        units.with_lists(views, scan, max_threads, context)
     }
 
-    fn from_layout(
-        (mut view, layout): (ReadView, ColumnLayout),
+    /// Chooses how to read. Also returns the views into which the series are divided by their need for a merge.
+    fn without_lists(
+        mut view: ReadView,
         scan: &Scan,
         fully_filtered: bool,
-        max_threads: usize,
         context: &QueryContext,
-    ) -> Result<Self, QueryError> {
+    ) -> Result<(Self, Vec<Arc<ReadView>>), QueryError> {
+        let layout = ColumnLayout::new(scan, &view);
         let filter = match &scan.filter {
             Some(filter) if !fully_filtered => {
                 Some(RowFilter::new(&filter.condition, &layout, context))
             }
             _ => None,
         };
+        let series = if scan.dimensions.is_empty() {
+            view.series()
+        } else {
+            view.series_in_range()
+        };
 
         let mut end = None;
         let mut limit_scan = None;
         if filter.is_none() {
             end = required_end(&scan.output);
-            limit_scan = LimitScan::for_scan(scan, &view);
+            limit_scan = LimitScan::for_scan(scan, &view, series.len());
         }
-
-        let thread_count = |rows: u64| thread_count(rows, &layout, max_threads);
-        let may_stream =
-            matches!(scan.output, ScanOutput::Aggregates { .. }) && should_stream(&view, context);
-        if end.is_none() && limit_scan.is_none() {
-            examine_overlaps(&view, may_stream, context)?;
-        }
-        view.skip_duplicate_free_overlaps();
-
-        let list_units = |plan: ReadPlan, max_rows: u64| {
-            UnitList::new(&view, plan, max_rows, may_stream.then_some(max_threads))
+        let (effort, rows) = match (end, limit_scan) {
+            (Some(_), _) => (DuplicateCheck::Quick, first_last::read_cost(series.len())),
+            (_, Some(limit_scan)) => (DuplicateCheck::Quick, limit_scan.max_rows(series.len())),
+            (None, None) => (DuplicateCheck::Thorough, 0),
         };
-        let UnitList {
-            list,
-            streamed,
-            rows,
-        } = match end {
-            Some(_) => UnitList::on_demand(first_last::read_cost(view.series().len())),
-            None if let Some(limit_scan) = limit_scan => {
-                UnitList::on_demand(limit_scan.max_rows(&view))
-            }
-            // Counting reads few values, so its units can be larger than the CPU cache.
-            None if filter.is_none() && counts::is_count_only(&scan.output) => {
-                list_units(view.separate_read_plan(), COUNT_UNIT_ROWS)?
-            }
-            None => {
-                let unit_rows = rows_per_unit(layout.fields.len());
-                let units = list_units(view.read_plan(unit_rows)?, unit_rows)?;
-                let threads = thread_count(units.rows);
-                if units.list.len() + units.streamed.len() < threads {
-                    let rows_per_thread = units.rows.div_ceil(threads as u64);
-                    list_units(view.read_plan(rows_per_thread)?, rows_per_thread)?
-                } else {
-                    units
-                }
-            }
-        };
+        examine_overlaps(&mut view, effort, context)?;
 
-        let threads = thread_count(rows);
-        Ok(Self {
+        let view = Arc::new(view);
+        let views = split_by_merging(&view);
+        let units = Self {
             view,
             layout,
-            list,
-            streamed,
+            series,
+            lists: Vec::new(),
             summaries: Vec::new(),
-            gaps: Vec::new(),
             rows,
-            threads,
+            threads: 1,
             end,
             limit_scan,
             filter,
-        })
+        };
+        Ok((units, views))
+    }
+
+    fn with_lists(
+        mut self,
+        views: Vec<Arc<ReadView>>,
+        scan: &Scan,
+        max_threads: usize,
+        context: &QueryContext,
+    ) -> Result<Self, QueryError> {
+        for view in views {
+            let list = self.list_units(view, scan, max_threads, context)?;
+            self.rows += list.rows;
+            self.lists.push(list);
+        }
+
+        self.threads = thread_count(self.rows, &self.layout, max_threads);
+        Ok(self)
+    }
+
+    fn list_units(
+        &self,
+        view: Arc<ReadView>,
+        scan: &Scan,
+        max_threads: usize,
+        context: &QueryContext,
+    ) -> Result<UnitList, QueryError> {
+        if self.end.is_some() || self.limit_scan.is_some() {
+            return Ok(UnitList::on_demand(view));
+        }
+
+        let may_stream =
+            matches!(scan.output, ScanOutput::Aggregates { .. }) && should_stream(&view, context);
+        let stream_threads = may_stream.then_some(max_threads);
+        // Counting reads few values, so its units can be larger than the CPU cache.
+        if self.filter.is_none() && counts::is_count_only(&scan.output) {
+            return UnitList::new(
+                &view,
+                view.separate_read_plan(),
+                COUNT_UNIT_ROWS,
+                stream_threads,
+            );
+        }
+
+        let list_of = |rows: u64| UnitList::new(&view, view.read_plan(rows)?, rows, stream_threads);
+        let list = list_of(rows_per_unit(self.layout.fields.len()))?;
+        let threads = thread_count(list.rows, &self.layout, max_threads);
+        if threads > 1 && list.units.len() + list.streamed.len() < threads {
+            return list_of(list.rows.div_ceil(threads as u64));
+        }
+        Ok(list)
+    }
+
+    /// The units of all lists, each with the view from which it must be read.
+    #[must_use]
+    pub fn all(&self) -> Vec<(&ReadView, &ScanUnit)> {
+        let lists = self.lists.iter();
+        let units = lists.flat_map(|list| list.units.iter().map(|unit| (&*list.view, unit)));
+        units.collect()
     }
 
     /// The cost of executing the scan. One cost unit is the time to add one row to a result.
@@ -250,6 +248,15 @@ impl ScanUnits {
                 let is_slow = |call: &AggregateCall| !call.function.has_constant_state();
                 let factor = 1 + SLOW_AGGREGATE_FACTOR * u64::from(calls.iter().any(is_slow));
                 self.rows * factor * self.layout.fields.len().max(1) as u64 / VALUES_PER_COST_UNIT
+            }
+            // A filter or a limit may leave few of the rows.
+            ScanOutput::Rows {
+                fields,
+                tags,
+                limit: None,
+                top_n: None,
+            } if self.filter.is_none() => {
+                result_cost(self.rows, fields.len() + tags.len()).max(self.rows)
             }
             ScanOutput::Rows { .. } => self.rows,
         }
@@ -274,48 +281,57 @@ impl ScanUnits {
     }
 
     /// Reads the rows of one unit that are in the view's time range and match the filter. Each returned set of rows is
-    /// sorted by series and time.
+    /// sorted by series and time. `view` is that of the unit's list, or a selection of its series.
     ///
     /// # Errors
     /// When a file is missing or corrupt.
-    pub fn read(&self, unit: &ScanUnit, budget: &ScanBudget) -> Result<Vec<Arc<Rows>>, QueryError> {
+    pub fn read(
+        &self,
+        view: &ReadView,
+        unit: &ScanUnit,
+        budget: &ScanBudget,
+    ) -> Result<Vec<Arc<Rows>>, QueryError> {
         if let (ScanUnit::File(unit), Some(filter)) = (unit, &self.filter) {
-            return self.read_filtered_file_part(unit, filter, budget);
+            return self.read_filtered_file_part(view, unit, filter, budget);
         }
         let columns = self.layout.column_ids();
         let row_sets = match unit {
-            ScanUnit::Slice(slice) => vec![self.view.merge_slice(*slice, &columns)?.into()],
-            ScanUnit::File(unit) => vec![self.read_file_part(unit, &columns)?],
-            ScanUnit::Merge(unit) => {
-                let row_sets = self.view.read_merge_part(unit, &columns)?;
-                row_sets.into_iter().map(Arc::new).collect()
-            }
-            ScanUnit::Run(unit) => vec![Arc::new(self.read_run_part(unit, &columns))],
+            ScanUnit::Slice(slice) => vec![view.merge_slice(*slice, &columns)?],
+            ScanUnit::File(unit) => vec![self.read_file_part(view, unit, &columns)?],
+            ScanUnit::Merge(unit) => view.read_merge_part(unit, &columns)?,
+            ScanUnit::Run(unit) => vec![self.read_run_part(unit, &columns)],
         };
         let filtered = row_sets
             .into_iter()
-            .map(|rows| self.count_and_filter(rows, budget));
+            .map(|rows| self.count_and_filter(Arc::new(rows), budget));
         filtered.collect()
     }
 
     fn read_filtered_file_part(
         &self,
+        view: &ReadView,
         unit: &FilePart,
         filter: &RowFilter,
         budget: &ScanBudget,
     ) -> Result<Vec<Arc<Rows>>, QueryError> {
-        let part = filter.skip_pages(unit, &self.view)?;
+        let part = filter.skip_pages(unit, view)?;
         if part.rows == 0 {
             return Ok(Vec::new());
         }
         // The whole unit is asked, because a range that was cut no longer knows its times.
         if unit.is_within_time_range()
-            && let Some(rows) = filter.read(&part, &self.view, &self.layout, budget)?
+            && let Some(rows) = filter.read(&part, view, &self.layout, budget)?
         {
             return Ok(vec![Arc::new(rows)]);
         }
-        let rows = self.read_file_part(&part, &self.layout.column_ids())?;
-        Ok(vec![self.count_and_filter(rows, budget)?])
+
+        let columns = self.layout.column_ids();
+        let rows = if view.windows.is_empty() {
+            view.read_part_to_filter(&part, &columns)?
+        } else {
+            self.read_file_part(view, &part, &columns)?
+        };
+        Ok(vec![self.count_and_filter(Arc::new(rows), budget)?])
     }
 
     fn count_and_filter(
@@ -327,36 +343,23 @@ impl ScanUnits {
         self.apply_filter(rows)
     }
 
-    /// Reads a time slice of the view, or of some of its series.
-    ///
-    /// # Errors
-    /// When a file is missing or corrupt.
-    pub fn read_slice(
-        &self,
-        view: &ReadView,
-        slice: TimeSpan,
-        budget: &ScanBudget,
-    ) -> Result<Arc<Rows>, QueryError> {
-        let rows = view.merge_slice(slice, &self.layout.column_ids())?;
-        self.count_and_filter(Arc::new(rows), budget)
-    }
-
     fn read_file_part(
         &self,
+        view: &ReadView,
         unit: &FilePart,
         columns: &[ColumnId],
-    ) -> Result<Arc<Rows>, QueryError> {
+    ) -> Result<Rows, QueryError> {
         if let Some(end) = self.end
-            && let Some(rows) = first_last::read_file_ends(&self.view, unit, end, columns)?
+            && let Some(rows) = first_last::read_file_ends(view, unit, end, columns)?
         {
-            return Ok(Arc::new(rows));
+            return Ok(rows);
         }
-        let rows = self.view.read_part(unit, columns)?;
-        Ok(Arc::new(if self.view.windows.is_empty() {
+        let rows = view.read_part(unit, columns)?;
+        Ok(if view.windows.is_empty() {
             rows
         } else {
-            self.view.outside_windows(rows)
-        }))
+            view.outside_windows(rows)
+        })
     }
 
     fn read_run_part(&self, unit: &RunPart, columns: &[ColumnId]) -> Rows {

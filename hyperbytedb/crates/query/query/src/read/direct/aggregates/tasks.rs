@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use arrow_array::ArrayRef;
-use storage::{FileSection, Rows, SeriesId, SummaryPart, long_work};
+use storage::{FileSection, ReadView, Rows, SeriesId, SummaryPart, long_work};
 
 use super::{AggregatePlan, PartialAggregate};
 use crate::context::QueryContext;
@@ -21,20 +21,20 @@ const VALUE_BYTES: u64 = 8;
 
 /// What a thread aggregates in one step.
 pub enum Task<'a> {
-    Rows(&'a ScanUnits, &'a ScanUnit),
-    Section(&'a ScanUnits, &'a FileSection),
+    Rows(&'a ReadView, &'a ScanUnit),
+    Section(&'a ReadView, &'a FileSection),
     Summary(&'a SummaryPart),
 }
 
 /// Lists rows before summaries: a gap may take much longer than a summary, and should not be left for the end. Sections
 /// take longer still but come last, or the results of all later tasks would pile up while they wait to be merged.
 pub fn list_tasks(units: &ScanUnits) -> Vec<Task<'_>> {
-    let sources = || std::iter::once(units).chain(&units.gaps);
-    let rows =
-        sources().flat_map(|source| source.list.iter().map(move |unit| Task::Rows(source, unit)));
-    let sections = sources().flat_map(|source| {
-        (source.streamed.iter()).map(move |section| Task::Section(source, section))
-    });
+    let rows = units.all().into_iter();
+    let rows = rows.map(|(view, unit)| Task::Rows(view, unit));
+    let sections = units
+        .lists
+        .iter()
+        .flat_map(|list| (list.streamed.iter()).map(|section| Task::Section(&list.view, section)));
     let summaries = units.summaries.iter().map(Task::Summary);
     rows.chain(summaries).chain(sections).collect()
 }
@@ -48,9 +48,9 @@ impl AggregatePlan<'_> {
         context: &QueryContext,
     ) -> Result<(), QueryError> {
         match task {
-            Task::Rows(source, unit) => self.aggregate_unit(partial, unit, source, context),
-            Task::Section(source, section) => {
-                self.aggregate_section(partial, section, source, context)
+            Task::Rows(view, unit) => self.aggregate_unit(partial, view, unit, units, context),
+            Task::Section(view, section) => {
+                self.aggregate_section(partial, view, section, units, context)
             }
             Task::Summary(part) => self.aggregate_summary(partial, part, units, context),
         }
@@ -59,16 +59,17 @@ impl AggregatePlan<'_> {
     fn aggregate_section(
         &self,
         partial: &mut PartialAggregate,
+        view: &ReadView,
         section: &FileSection,
         units: &ScanUnits,
         context: &QueryContext,
     ) -> Result<(), QueryError> {
-        let mut stream = units.view.stream_parts(section)?;
+        let mut stream = view.stream_parts(section)?;
         while let Some(parts) = stream.next_parts(rows_per_unit(units.layout.fields.len()))? {
             context.check()?;
             for part in parts {
                 context.check()?;
-                self.aggregate_unit(partial, &ScanUnit::File(part), units, context)?;
+                self.aggregate_unit(partial, view, &ScanUnit::File(part), units, context)?;
                 partial.reserve()?;
             }
         }
@@ -110,8 +111,7 @@ impl AggregatePlan<'_> {
         context: &QueryContext,
     ) -> Result<(), QueryError> {
         let budget = &context.scan_budget;
-        for time in part.times() {
-            let view = units.view.within(*time).for_series(part.series());
+        for view in units.view.summarized_rows(part) {
             let source = ScanUnits::from_view(view, self.scan, true, 1, context)?;
             budget.check(source.cost(&self.scan.output))?;
             for task in list_tasks(&source) {
@@ -126,6 +126,7 @@ impl AggregatePlan<'_> {
     fn aggregate_unit(
         &self,
         partial: &mut PartialAggregate,
+        view: &ReadView,
         unit: &ScanUnit,
         units: &ScanUnits,
         context: &QueryContext,
@@ -137,27 +138,28 @@ impl AggregatePlan<'_> {
         }
         if self.is_count_only
             && let ScanUnit::File(file) = unit
-            && let Some(known_counts) = counts::count_file_part(units, file, &partial.fields)?
+            && let Some(known_counts) = counts::count_file_part(units, view, file, &partial.fields)?
         {
             self.add_known_counts(partial, &known_counts);
             return match known_counts.uncounted {
                 Some(rest) => {
-                    self.read_and_aggregate(partial, &ScanUnit::File(rest), units, context)
+                    self.read_and_aggregate(partial, view, &ScanUnit::File(rest), units, context)
                 }
                 None => Ok(()),
             };
         }
-        self.read_and_aggregate(partial, unit, units, context)
+        self.read_and_aggregate(partial, view, unit, units, context)
     }
 
     fn read_and_aggregate(
         &self,
         partial: &mut PartialAggregate,
+        view: &ReadView,
         unit: &ScanUnit,
         units: &ScanUnits,
         context: &QueryContext,
     ) -> Result<(), QueryError> {
-        units.visit(&units.view, unit, context, &mut |rows| {
+        units.visit(view, unit, context, &mut |rows| {
             self.aggregate_rows(partial, rows, rows.by_series(), units)
         })
     }
@@ -215,6 +217,10 @@ impl AggregatePlan<'_> {
             if group == NO_GROUP {
                 continue;
             }
+            for accumulator in &mut partial.accumulators {
+                accumulator.begin_series(series);
+            }
+
             let mut previous_last = None;
             let mut bucket_len = 1;
             while start < end {

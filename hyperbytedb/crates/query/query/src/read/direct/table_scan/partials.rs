@@ -10,14 +10,16 @@ use std::sync::Arc;
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
 use arrow_array::{Array, ArrayRef, Int64Array, RecordBatch, TimestampNanosecondArray};
-use storage::{ColumnId, ColumnPresence, ReadView, Rows, SeriesId, TimeSpan, tag_array};
+use storage::{
+    ColumnId, ColumnPresence, DuplicateCheck, ReadView, Rows, SeriesId, TimeSpan, tag_array,
+};
 
 use super::{PointReader, TableColumn, TableRange, field_values, open_segments, tag_values};
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::read::direct::accumulate::new_accumulator;
 use crate::read::direct::aggregates::aggregate;
-use crate::read::direct::unit_list::{examine_overlaps, should_stream};
+use crate::read::direct::unit_list::examine_overlaps;
 use crate::read::direct::units::ScanUnits;
 use crate::scan::{
     AggregateCall, AggregateFunction, BucketInterval, FieldRef, Scan, ScanOutput, ScanWindow,
@@ -67,12 +69,16 @@ pub fn aggregate_table(
         let periods = partials.periods.iter();
         for period in periods.filter(|period| period.time.overlaps(segment.time)) {
             let mut view = segment.view(view, period.time);
-            if should_stream(&view, context) {
-                examine_overlaps(&view, true, context)?;
-            }
-            view.skip_duplicate_free_overlaps();
+            examine_overlaps(&mut view, DuplicateCheck::Thorough, context)?;
+            let views = view.split_by_merging().unwrap_or_else(|| vec![view]);
 
-            for (time, field) in split_by_common_field(&view, &fields)? {
+            let mut pieces = Vec::new();
+            for view in &views {
+                let times = split_by_common_field(view, &fields)?;
+                pieces.extend(times.into_iter().map(|(time, field)| (view, time, field)));
+            }
+
+            for (view, time, field) in pieces {
                 context.check()?;
                 let part = Part {
                     view: view.within(time),
@@ -136,7 +142,7 @@ fn split_by_common_field(
         for ((_, column), (rows, times)) in candidates.iter().zip(&mut gaps) {
             if (run.rows.column(*column)).is_none_or(|column| column.values.null_count() > 0) {
                 *rows += run.rows.len() as u64;
-                times.push(run.time_span());
+                times.extend(run.time_spans());
             }
         }
     }

@@ -1,19 +1,21 @@
-//! Reads selected rows of a column of 64-bit numbers.
+//! Reads selected rows of a column, from the page cache where possible.
 
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow_array::{ArrayRef, Float64Array, Int64Array, TimestampNanosecondArray, UInt64Array};
-use arrow_buffer::{BooleanBufferBuilder, Buffer, NullBuffer, ScalarBuffer};
+use arrow_array::{ArrayRef, StringArray};
 use arrow_schema::{DataType, TimeUnit};
 use parquet::basic::{CompressionCodec, Type};
 use parquet::file::metadata::ParquetMetaData;
 use parquet::file::page_index::offset_index::PageLocation;
 use twox_hash::XxHash3_128;
 
+use super::column_builder::ColumnBuilder;
+use super::decoded_page::{DecodedPage, PageValues, StoredPage, ValueKind};
 use super::footer::Footer;
-use super::page_cache::{PageCache, PageCacheKey};
+use super::page_cache::{CachedPage, PageCache, PageCacheKey};
 use super::page_reader::{PageBuffers, PageError, PageHeader, ValueEncoding};
+use super::text_pages::{self, MAX_TEXT_PAGE_BYTES};
 use crate::files::ReadAt;
 use crate::long_work;
 
@@ -26,7 +28,8 @@ const TOO_FEW_ROWS_MESSAGE: &str = "row count is lower than the series list decl
 const MAX_READ_BYTES: usize = 1 << 28;
 
 /// Reads `rows` from a column. The ranges are ascending, disjoint, and numbered across the whole file. Returns `None`
-/// if only the Parquet library can read the column. With `use_cache`, the pages are cached.
+/// if only the Parquet library can read the column. With `use_cache`, the pages are cached. Texts come as a dictionary
+/// array.
 ///
 /// # Errors
 /// When the file cannot be read or is corrupt.
@@ -41,7 +44,12 @@ pub fn read(
     debug_assert!(rows.is_sorted_by(|a, b| a.end <= b.start));
     let metadata = footer.metadata.metadata();
     let data_type = footer.metadata.schema().field(leaf).data_type();
-    if !is_readable(metadata, leaf, data_type) {
+    let cache = Some(&*footer.page_cache).filter(|cache| use_cache && cache.is_enabled());
+    let Some(kind) = value_kind(metadata, leaf, data_type) else {
+        return Ok(None);
+    };
+    // Only numbers can be decoded in part, and whole pages pay only if they are kept.
+    if kind != ValueKind::Number && cache.is_none() {
         return Ok(None);
     }
     let Some(offsets) = metadata.offset_index() else {
@@ -62,15 +70,15 @@ pub fn read(
     }
 
     let mut out = ColumnBuilder::with_capacity(row_count.min(MAX_RESERVED_ROWS) as usize);
-    let rows_key = if use_cache {
+    let rows_key = if use_cache && kind != ValueKind::Text {
         single_rows_key(footer, leaf, rows)
     } else {
         None
     };
-    if let Some(numbers) = rows_key.and_then(|key| footer.page_cache.get(key))
+    if let Some(CachedPage::Numbers(numbers)) = rows_key.and_then(|key| footer.page_cache.get(key))
         && numbers.len() as u64 == row_count
     {
-        numbers.append(0..numbers.len(), &mut out.bits);
+        numbers.append(0..numbers.len(), &mut out.numbers);
         return Ok(out.into_array(data_type));
     }
 
@@ -86,7 +94,8 @@ pub fn read(
             let chunk = ColumnChunkReader {
                 file,
                 footer,
-                cache: Some(&*footer.page_cache).filter(|cache| use_cache && cache.is_enabled()),
+                kind,
+                cache,
                 locations,
                 dictionary_offset: group.column(leaf).dictionary_page_offset(),
                 start,
@@ -102,14 +111,14 @@ pub fn read(
         start = end;
     }
 
-    if out.bits.len() as u64 != row_count {
+    if out.numbers.len() as u64 != row_count {
         return Err(PageError::Corrupt(TOO_FEW_ROWS_MESSAGE));
     }
 
-    if out.validity.is_none()
+    if !out.has_nulls()
         && let Some(key) = rows_key
     {
-        footer.page_cache.insert(key, &out.bits);
+        footer.page_cache.insert_numbers(key, &out.numbers);
     }
     Ok(out.into_array(data_type))
 }
@@ -131,83 +140,50 @@ fn single_rows_key(footer: &Footer, leaf: usize, rows: &[Range<u64>]) -> Option<
     })
 }
 
-fn is_readable(metadata: &ParquetMetaData, leaf: usize, data_type: &DataType) -> bool {
-    let is_number = matches!(
-        data_type,
-        DataType::Int64
+/// Returns `None` for a column that only the Parquet library can read.
+fn value_kind(metadata: &ParquetMetaData, leaf: usize, data_type: &DataType) -> Option<ValueKind> {
+    let columns = metadata.file_metadata().schema_descr().columns();
+    let column = columns.get(leaf)?;
+    let is_flat = column.max_rep_level() == 0 && column.max_def_level() <= 1;
+    let mut chunks = metadata.row_groups().iter().map(|group| group.column(leaf));
+    if !is_flat || !chunks.all(|chunk| chunk.compression_codec() == CompressionCodec::ZSTD) {
+        return None;
+    }
+
+    match (data_type, column.physical_type()) {
+        (
+            DataType::Int64
             | DataType::UInt64
             | DataType::Float64
-            | DataType::Timestamp(TimeUnit::Nanosecond, _)
-    );
-    let is_flat_64_bit = |column: &parquet::schema::types::ColumnDescPtr| {
-        matches!(column.physical_type(), Type::INT64 | Type::DOUBLE)
-            && column.max_rep_level() == 0
-            && column.max_def_level() <= 1
-    };
-    let columns = metadata.file_metadata().schema_descr().columns();
-    is_number
-        && columns.get(leaf).is_some_and(is_flat_64_bit)
-        && metadata
-            .row_groups()
-            .iter()
-            .all(|group| group.column(leaf).compression_codec() == CompressionCodec::ZSTD)
+            | DataType::Timestamp(TimeUnit::Nanosecond, _),
+            Type::INT64 | Type::DOUBLE,
+        ) => Some(ValueKind::Number),
+        (DataType::Boolean, Type::BOOLEAN) => Some(ValueKind::Boolean),
+        (DataType::Utf8, Type::BYTE_ARRAY) => Some(ValueKind::Text),
+        _ => None,
+    }
 }
 
-/// Decoded values and their validity bits.
-struct ColumnBuilder {
-    bits: Vec<i64>,
-    /// Allocated at the first null.
-    validity: Option<BooleanBufferBuilder>,
+/// The dictionary of a column in one row group, once a page has needed it.
+#[derive(Default)]
+struct Dictionary {
+    numbers: Option<Arc<[i64]>>,
+    texts: Option<Arc<StringArray>>,
 }
 
-impl ColumnBuilder {
-    fn with_capacity(rows: usize) -> Self {
-        Self {
-            bits: Vec::with_capacity(rows),
-            validity: None,
-        }
-    }
-
-    /// Marks the rows appended since the last call as non-null.
-    fn mark_valid(&mut self) {
-        if let Some(valid) = &mut self.validity {
-            valid.append_n(self.bits.len() - valid.len(), true);
-        }
-    }
-
-    fn into_array(mut self, data_type: &DataType) -> Option<ArrayRef> {
-        self.mark_valid();
-        let nulls = self
-            .validity
-            .map(|mut valid| NullBuffer::new(valid.finish()));
-        let length = self.bits.len();
-        let buffer = Buffer::from_vec(self.bits);
-        Some(match data_type {
-            DataType::Int64 => {
-                Arc::new(Int64Array::new(ScalarBuffer::new(buffer, 0, length), nulls))
-            }
-            DataType::UInt64 => Arc::new(UInt64Array::new(
-                ScalarBuffer::new(buffer, 0, length),
-                nulls,
-            )),
-            DataType::Float64 => Arc::new(Float64Array::new(
-                ScalarBuffer::new(buffer, 0, length),
-                nulls,
-            )),
-            DataType::Timestamp(TimeUnit::Nanosecond, zone) => {
-                let values = ScalarBuffer::new(buffer, 0, length);
-                let array = TimestampNanosecondArray::new(values, nulls);
-                Arc::new(array.with_timezone_opt(zone.clone()))
-            }
-            _ => return None,
-        })
-    }
+/// What the read of a column in one row group works with.
+struct ChunkRead<'a> {
+    rows: &'a [Range<u64>],
+    dictionary: Dictionary,
+    buffers: &'a mut PageBuffers,
+    out: &'a mut ColumnBuilder,
 }
 
 /// A column in one row group.
 struct ColumnChunkReader<'a> {
     file: &'a dyn ReadAt,
     footer: &'a Footer,
+    kind: ValueKind,
     cache: Option<&'a PageCache>,
     locations: &'a [PageLocation],
     dictionary_offset: Option<i64>,
@@ -225,18 +201,28 @@ impl ColumnChunkReader<'_> {
         out: &mut ColumnBuilder,
     ) -> Result<bool, PageError> {
         let pages = self.pages_for_rows(rows);
-        let mut dictionary: Option<Arc<[i64]>> = None;
-        let mut buffer = std::mem::take(&mut buffers.file_bytes);
-        let mut rest = pages.as_slice();
+        let is_large = |page: &usize| {
+            self.locations[*page].compressed_page_size as usize > MAX_TEXT_PAGE_BYTES
+        };
+        if self.kind == ValueKind::Text && pages.iter().any(is_large) {
+            return Ok(false);
+        }
 
+        let mut buffer = std::mem::take(&mut buffers.file_bytes);
+        let mut read = ChunkRead {
+            rows,
+            dictionary: Dictionary::default(),
+            buffers,
+            out,
+        };
+        let mut rest = pages.as_slice();
         while let [first, ..] = rest {
             long_work::yield_if_due();
-            let key = self.cache_key(&self.locations[*first]);
-            if let Some(numbers) = self.cache.and_then(|cache| cache.get(key)) {
-                for part in self.ranges_in_page(*first, rows, numbers.len())? {
-                    numbers.append(part, &mut out.bits);
+            let key = self.cache_key(self.locations[*first].offset);
+            if let Some(cached) = self.cache.and_then(|cache| cache.get(key)) {
+                if !self.append_cached(*first, &cached, &mut read)? {
+                    return Ok(false);
                 }
-                out.mark_valid();
                 rest = &rest[1..];
                 continue;
             }
@@ -247,30 +233,23 @@ impl ColumnChunkReader<'_> {
             read_at(self.file, from..to, &mut buffer)?;
 
             for page in &rest[..count] {
-                let location = &self.locations[*page];
-                let offset = (location.offset - from) as usize;
+                let offset = (self.locations[*page].offset - from) as usize;
                 let bytes = buffer.get(offset..).unwrap_or_default();
-                let (header, body) = split_header(bytes)?;
-                let Some(encoding) = header.value_encoding() else {
+                if !self.append_stored(*page, bytes, &mut read)? {
                     return Ok(false);
-                };
-                if encoding == ValueEncoding::Dictionary && dictionary.is_none() {
-                    dictionary = Some(self.read_dictionary(buffers)?);
                 }
-                let dictionary = dictionary.as_deref().unwrap_or_default();
-                self.append(*page, rows, &header, body, dictionary, buffers, out)?;
             }
             rest = &rest[count..];
         }
 
-        buffers.file_bytes = buffer;
+        read.buffers.file_bytes = buffer;
         Ok(true)
     }
 
-    fn cache_key(&self, page: &PageLocation) -> PageCacheKey {
+    fn cache_key(&self, offset: i64) -> PageCacheKey {
         PageCacheKey::Page {
             file: self.footer.cache_id,
-            offset: page.offset,
+            offset,
         }
     }
 
@@ -305,7 +284,7 @@ impl ColumnChunkReader<'_> {
         let first = self.locations[pages[0]].offset;
         let is_cached = |page: &PageLocation| {
             self.cache
-                .is_some_and(|cache| cache.contains(self.cache_key(page)))
+                .is_some_and(|cache| cache.contains(self.cache_key(page.offset)))
         };
         let adjacent = pages.windows(2).take_while(|pair| {
             let next = &self.locations[pair[1]];
@@ -315,20 +294,23 @@ impl ColumnChunkReader<'_> {
         adjacent.count() + 1
     }
 
-    fn read_dictionary(&self, buffers: &mut PageBuffers) -> Result<Arc<[i64]>, PageError> {
+    /// The bytes of the file that the dictionary's page takes.
+    fn dictionary_bytes(&self) -> Option<Range<i64>> {
+        Some(self.dictionary_offset?..self.locations.first()?.offset)
+    }
+
+    fn read_number_dictionary(&self, buffers: &mut PageBuffers) -> Result<Arc<[i64]>, PageError> {
         let error = PageError::Corrupt("dictionary page is missing");
-        let Some(offset) = self.dictionary_offset else {
+        let Some(location) = self.dictionary_bytes() else {
             return Err(error);
         };
-        let Some(first) = self.locations.first() else {
-            return Err(error);
-        };
-        let key = (self.footer.cache_id, offset);
+        let key = (self.footer.cache_id, location.start);
         if let Some(values) = self.footer.dictionaries.get(key) {
             return Ok(values);
         }
+
         let mut bytes = Vec::new();
-        read_at(self.file, offset..first.offset, &mut bytes)?;
+        read_at(self.file, location, &mut bytes)?;
         let (header, body) = split_header(&bytes)?;
         if !header.is_dictionary() {
             return Err(error);
@@ -336,6 +318,30 @@ impl ColumnChunkReader<'_> {
         let values: Arc<[i64]> = buffers.decode_dictionary(&header, body)?.into();
         self.footer.dictionaries.insert(key, values.clone());
         Ok(values)
+    }
+
+    /// Returns `None` for a dictionary that is left to the Parquet library.
+    fn read_text_dictionary(
+        &self,
+        buffers: &mut PageBuffers,
+    ) -> Result<Option<Arc<StringArray>>, PageError> {
+        let is_small =
+            |bytes: &Range<i64>| bytes.end.abs_diff(bytes.start) <= MAX_TEXT_PAGE_BYTES as u64;
+        let Some(location) = self.dictionary_bytes().filter(is_small) else {
+            return Ok(None);
+        };
+        let key = self.cache_key(location.start);
+        if let Some(CachedPage::Texts(texts)) = self.footer.page_cache.get(key) {
+            return Ok(Some(texts));
+        }
+
+        let mut bytes = Vec::new();
+        read_at(self.file, location, &mut bytes)?;
+        let texts = decode_text_dictionary(&bytes, buffers).map(Arc::new);
+        if let Some(texts) = &texts {
+            (self.footer.page_cache).insert(key, CachedPage::Texts(texts.clone()));
+        }
+        Ok(texts)
     }
 
     /// The positions of the requested rows within a page of `length` rows.
@@ -363,101 +369,147 @@ impl ColumnChunkReader<'_> {
         Ok(parts.collect())
     }
 
-    /// Appends the requested rows of the page.
-    #[allow(clippy::too_many_arguments)]
-    fn append(
+    /// Appends the requested rows of a page from the cache. Returns `false` as [`ColumnChunkReader::read`] does.
+    fn append_cached(
         &self,
         page: usize,
-        rows: &[Range<u64>],
-        header: &PageHeader,
-        body: &[u8],
-        dictionary: &[i64],
-        buffers: &mut PageBuffers,
-        out: &mut ColumnBuilder,
-    ) -> Result<(), PageError> {
-        let parts = self.ranges_in_page(page, rows, header.value_count)?;
-
-        let cache = if header.null_count == 0 {
-            self.cache
-        } else {
-            None
-        };
-        let decode_count = match cache {
-            Some(_) => header.value_count,
-            None => parts.last().map_or(0, |part| part.end),
-        };
-        let key = self.cache_key(&self.locations[page]);
-        let is_single_prefix = matches!(parts.as_slice(), [part] if *part == (0..decode_count));
-
-        if header.null_count == 0 && is_single_prefix {
-            // Decodes directly into the result.
-            let from = out.bits.len();
-            buffers.decode_values(header, body, dictionary, decode_count, &mut out.bits)?;
-            out.mark_valid();
-            if let Some(cache) = cache {
-                cache.insert(key, &out.bits[from..]);
+        cached: &CachedPage,
+        read: &mut ChunkRead<'_>,
+    ) -> Result<bool, PageError> {
+        match cached {
+            CachedPage::Numbers(numbers) => {
+                for part in self.ranges_in_page(page, read.rows, numbers.len())? {
+                    numbers.append(part, &mut read.out.numbers);
+                }
+                Ok(true)
             }
+            CachedPage::Decoded(decoded) => {
+                let parts = self.ranges_in_page(page, read.rows, decoded.rows)?;
+                self.append_decoded(decoded, &parts, read)
+            }
+            CachedPage::Texts(_) => Ok(false),
+        }
+    }
+
+    /// As [`ColumnChunkReader::append_cached`], for a page that `bytes` begin with. It is added to the cache.
+    fn append_stored(
+        &self,
+        page: usize,
+        bytes: &[u8],
+        read: &mut ChunkRead<'_>,
+    ) -> Result<bool, PageError> {
+        let (header, body) = match split_header(bytes) {
+            Ok(parts) => parts,
+            // A page of texts may be larger than any that a header can describe here.
+            Err(_) if self.kind == ValueKind::Text => return Ok(false),
+            Err(error) => return Err(error),
+        };
+        if header.data_encoding().is_none() {
+            return Ok(false);
+        }
+        let stored = StoredPage {
+            header: &header,
+            body,
+        };
+        let parts = self.ranges_in_page(page, read.rows, header.value_count)?;
+        let key = self.cache_key(self.locations[page].offset);
+
+        let decoded = if self.kind == ValueKind::Number {
+            let Some(encoding) = header.value_encoding() else {
+                return Ok(false);
+            };
+            if encoding == ValueEncoding::Dictionary && read.dictionary.numbers.is_none() {
+                read.dictionary.numbers = Some(self.read_number_dictionary(read.buffers)?);
+            }
+            let rows = match self.cache {
+                Some(_) => header.value_count,
+                None => parts.last().map_or(0, |part| part.end),
+            };
+            if header.null_count == 0 {
+                self.append_numbers(key, stored, rows, &parts, read)?;
+                return Ok(true);
+            }
+            let dictionary = read.dictionary.numbers.as_deref().unwrap_or_default();
+            Some(DecodedPage::of_numbers(
+                stored,
+                rows,
+                dictionary,
+                read.buffers,
+            )?)
+        } else {
+            DecodedPage::of_kind(self.kind, stored, read.buffers)
+        };
+
+        let Some(decoded) = decoded.map(Arc::new) else {
+            return Ok(false);
+        };
+        if let Some(cache) = self.cache {
+            cache.insert(key, CachedPage::Decoded(decoded.clone()));
+        }
+        self.append_decoded(&decoded, &parts, read)
+    }
+
+    /// Decodes the first `rows` rows of a page of numbers without nulls, and appends some parts of them.
+    fn append_numbers(
+        &self,
+        key: PageCacheKey,
+        StoredPage { header, body }: StoredPage<'_>,
+        rows: usize,
+        parts: &[Range<usize>],
+        read: &mut ChunkRead<'_>,
+    ) -> Result<(), PageError> {
+        let dictionary = read.dictionary.numbers.as_deref().unwrap_or_default();
+        let out = &mut read.out.numbers;
+        let keep = |values: &[i64]| {
+            if let Some(cache) = self.cache {
+                cache.insert_numbers(key, values);
+            }
+        };
+
+        if matches!(parts, [part] if *part == (0..rows)) {
+            // Decodes directly into the result.
+            let from = out.len();
+            (read.buffers).decode_values(header, body, dictionary, rows, out)?;
+            keep(&out[from..]);
             return Ok(());
         }
 
-        let mut values = std::mem::take(&mut buffers.values);
+        let mut values = std::mem::take(&mut read.buffers.values);
         values.clear();
-        let levels = buffers
-            .decode_levels(header, body, decode_count)?
-            .map(<[u32]>::to_vec);
-        let non_null_count = match &levels {
-            Some(levels) => levels.iter().filter(|level| **level == 1).count(),
-            None => decode_count,
-        };
-        buffers.decode_values(header, body, dictionary, non_null_count, &mut values)?;
-        if let Some(cache) = cache {
-            cache.insert(key, &values);
+        (read.buffers).decode_values(header, body, dictionary, rows, &mut values)?;
+        keep(&values);
+        for part in parts {
+            out.extend_from_slice(&values[part.clone()]);
         }
-
-        match &levels {
-            None => {
-                for part in parts {
-                    out.bits.extend_from_slice(&values[part]);
-                }
-                out.mark_valid();
-            }
-            Some(levels) => append_nullable(&parts, levels, &values, out),
-        }
-
-        buffers.values = values;
+        read.buffers.values = values;
         Ok(())
+    }
+
+    fn append_decoded(
+        &self,
+        page: &DecodedPage,
+        parts: &[Range<usize>],
+        read: &mut ChunkRead<'_>,
+    ) -> Result<bool, PageError> {
+        if matches!(page.values, PageValues::Codes(_)) && read.dictionary.texts.is_none() {
+            let Some(texts) = self.read_text_dictionary(read.buffers)? else {
+                return Ok(false);
+            };
+            read.out.begin_dictionary(&texts);
+            read.dictionary.texts = Some(texts);
+        }
+
+        let dictionary = read.dictionary.texts.as_deref();
+        Ok(read.out.append_page(page, parts, dictionary).is_some())
     }
 }
 
-fn append_nullable(
-    parts: &[Range<usize>],
-    levels: &[u32],
-    values: &[i64],
-    out: &mut ColumnBuilder,
-) {
-    let previous_len = out.bits.len();
-    let valid = out.validity.get_or_insert_with(|| {
-        let mut valid = BooleanBufferBuilder::new(previous_len);
-        valid.append_n(previous_len, true);
-        valid
-    });
-    let mut rest = values.iter();
-    let mut position = 0;
-    for part in parts {
-        let skipped = levels[position..part.start]
-            .iter()
-            .filter(|level| **level == 1)
-            .count();
-        if skipped > 0 {
-            rest.nth(skipped - 1);
-        }
-        for level in &levels[part.clone()] {
-            let value = (*level == 1).then(|| rest.next().copied()).flatten();
-            valid.append(value.is_some());
-            out.bits.push(value.unwrap_or(0));
-        }
-        position = part.end;
+fn decode_text_dictionary(bytes: &[u8], buffers: &mut PageBuffers) -> Option<StringArray> {
+    let (header, body) = split_header(bytes).ok()?;
+    if !header.is_dictionary() || header.uncompressed_size > MAX_TEXT_PAGE_BYTES {
+        return None;
     }
+    text_pages::decode_plain(buffers.decompress(&header, body).ok()?, header.value_count)
 }
 
 fn split_header(bytes: &[u8]) -> Result<(PageHeader, &[u8]), PageError> {

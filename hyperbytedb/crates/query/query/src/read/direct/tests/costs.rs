@@ -1,0 +1,117 @@
+//! The work of a scan, counted in rows, series and pages instead of time.
+
+use std::sync::Arc;
+
+use points::TimeSpan;
+use test_support::random::SeededRng;
+
+use super::live_table::{LiveTable, STEP, Shape};
+use super::model::{DAY, END, HOUR, MINUTE, START};
+use super::questions::{Filter, Output, Question};
+use crate::context::QueryContext;
+use crate::error::QueryError;
+use crate::scan::{AggregateFunction, ScanReader};
+use crate::scan_budget::ScanBudget;
+
+/// The points of one meter.
+const SERIES_ROWS: u64 = ((END - START) / STEP) as u64;
+
+fn daily_sums(filter: Filter) -> Question {
+    Question {
+        time: TimeSpan::new(START, END + DAY),
+        filter,
+        dimension: None,
+        output: Output::Aggregates(vec![AggregateFunction::Sum], Some(DAY)),
+    }
+}
+
+fn rows_read(table: &LiveTable, question: &Question) -> u64 {
+    question.check(table, "an answer whose cost is counted");
+    let context = table.context();
+    let batches = table.reader.scan(&question.scan(table), &context).unwrap();
+    assert!(batches.count() > 0);
+    context.scan_budget.rows()
+}
+
+#[test]
+fn other_series_keep_their_summaries_after_an_event_in_one() {
+    type Event = fn(&mut LiveTable, &mut SeededRng);
+    let events: [(&str, Event); 4] = [
+        ("a corrected value", |table, rng| {
+            table.write([(0, START + HOUR), (0, END)], rng);
+        }),
+        ("a wrong clock", |table, rng| {
+            table.write([(0, 0), (1, END)], rng)
+        }),
+        ("a backlog that repeats a point", |table, rng| {
+            let times = (START + MINUTE..END).step_by(HOUR as usize).chain([START]);
+            table.write(times.map(|time| (0, time)), rng);
+        }),
+        ("a dropped series", |table, _| {
+            table.delete(Some(0), TimeSpan::ALL)
+        }),
+    ];
+
+    for (name, event) in events {
+        let rng = &mut SeededRng::new(1);
+        let mut table = LiveTable::new(Shape::Meters, rng);
+        assert_eq!(rows_read(&table, &daily_sums(Filter::None)), 0);
+
+        event(&mut table, rng);
+        let of_others = rows_read(&table, &daily_sums(Filter::OtherSites(0)));
+        assert!(of_others <= 1, "{name}: {of_others}");
+        let of_all = rows_read(&table, &daily_sums(Filter::None));
+        assert!(of_all <= SERIES_ROWS + 50, "{name}: {of_all}");
+    }
+}
+
+#[test]
+fn recent_range_groups_only_the_series_that_have_rows_in_it() {
+    let table = LiveTable::new(Shape::Pods, &mut SeededRng::new(1));
+    let question = Question {
+        time: TimeSpan::new(END - HOUR, END),
+        dimension: Some("host"),
+        ..daily_sums(Filter::None)
+    };
+
+    let grouped = table.units(&question.scan(&table)).series.len();
+    assert!((8..16).contains(&grouped), "{grouped}");
+}
+
+#[test]
+fn texts_booleans_and_numbers_with_nulls_are_decoded_only_once() {
+    let table = LiveTable::new(Shape::Meters, &mut SeededRng::new(1));
+    let question = Question {
+        output: Output::Rows(None, false),
+        ..daily_sums(Filter::None)
+    };
+    rows_read(&table, &question);
+    let before = table.engine.status().page_cache;
+
+    rows_read(&table, &question);
+    let after = table.engine.status().page_cache;
+    assert_eq!(after.misses, before.misses);
+    // Each of the three reads takes four fields from two files.
+    assert!(
+        after.hits - before.hits >= 3 * 4 * 2,
+        "{before:?} {after:?}"
+    );
+}
+
+#[test]
+fn inline_attempt_whose_result_would_be_too_large_is_refused_before_it_reads() {
+    let table = LiveTable::new(Shape::Meters, &mut SeededRng::new(1));
+    let question = Question {
+        dimension: Some("host"),
+        output: Output::Aggregates(vec![AggregateFunction::Sum], Some(STEP)),
+        ..daily_sums(Filter::None)
+    };
+    let context = QueryContext {
+        scan_budget: Arc::new(ScanBudget::new(Some(SERIES_ROWS))),
+        ..table.context()
+    };
+
+    let outcome = table.reader.scan(&question.scan(&table), &context);
+    assert_eq!(outcome.err(), Some(QueryError::ScanLimit));
+    assert_eq!(context.scan_budget.rows(), 0);
+}

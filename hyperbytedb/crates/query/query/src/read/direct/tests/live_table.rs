@@ -1,0 +1,291 @@
+//! A table in a real storage engine, and the events that change both it and its model.
+
+use std::fmt::Write;
+use std::sync::Arc;
+
+use points::{DecodeOptions, FieldType, TimeSpan};
+use storage::{
+    DeclaredType, Engine, EngineConfig, FieldChange, MeasurementScope, SchemaChange,
+    SeriesPredicate, SyncPolicy, TableName, WriteOptions, WriteOrigin, WriteRequest,
+};
+use tempfile::TempDir;
+use test_support::random::SeededRng;
+
+use super::model::{DAY, END, Fields, HOUR, Host, MINUTE, Model, START, host_name, site_name};
+use crate::context::QueryContext;
+use crate::read::DirectReader;
+use crate::read::direct::units::ScanUnits;
+use crate::scan::Scan;
+
+/// The time between the points of a meter.
+pub const STEP: i64 = 4 * MINUTE;
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Shape {
+    /// Few long series, whose files have summaries.
+    Meters,
+    /// Series that each live for a few minutes.
+    Pods,
+    /// So many series in one file that its list is streamed.
+    Devices,
+}
+
+impl Shape {
+    pub fn hosts(self) -> u64 {
+        match self {
+            Shape::Meters => 5,
+            Shape::Pods => 400,
+            Shape::Devices => 36_000,
+        }
+    }
+
+    pub fn seeds_variable(self) -> &'static str {
+        match self {
+            Shape::Meters | Shape::Pods => "READ_SEEDS",
+            Shape::Devices => "STREAMED_READ_SEEDS",
+        }
+    }
+
+    pub fn questions_per_change(self) -> usize {
+        match self {
+            Shape::Meters | Shape::Pods => 8,
+            Shape::Devices => 3,
+        }
+    }
+
+    fn first_times(self, host: Host) -> Vec<i64> {
+        let steps = (END - START) / STEP;
+        let host = host.cast_signed();
+        let numbers = match self {
+            Shape::Meters => 0..steps,
+            Shape::Pods => host * steps / 400..host * steps / 400 + 4,
+            Shape::Devices => host % 100..host % 100 + 1,
+        };
+        // Some hosts do not report at regular intervals.
+        let time = |number: i64| START + number * STEP + host % 2 * (number * number % 7);
+        numbers.map(time).collect()
+    }
+}
+
+pub struct LiveTable {
+    pub engine: Arc<Engine>,
+    pub reader: DirectReader,
+    pub model: Model,
+    /// The declared type of `v`. Its values are whole numbers in both types.
+    pub v_type: FieldType,
+    shape: Shape,
+    /// The number of different texts, which decides their encoding.
+    text_count: u64,
+    next_time: i64,
+    _directory: TempDir,
+}
+
+impl LiveTable {
+    /// A table whose first points are compacted.
+    pub fn new(shape: Shape, rng: &mut SeededRng) -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let mut config = EngineConfig::in_directory(directory.path());
+        config.sync = SyncPolicy::Off;
+        config.compaction.enabled = false;
+        config.summary_percent_max = 300;
+        let engine = Arc::new(Engine::open(config).unwrap());
+        let create = SchemaChange::CreateDatabase {
+            name: "db".into(),
+            policy: None,
+        };
+        engine.apply_change(&create).unwrap();
+
+        let mut table = Self {
+            reader: DirectReader::new(engine.clone(), 1 + rng.below(2)),
+            engine,
+            model: Model::default(),
+            v_type: FieldType::Integer,
+            shape,
+            text_count: [3, 1 << 40][rng.below(2)],
+            next_time: END,
+            _directory: directory,
+        };
+        let times = |host| {
+            shape
+                .first_times(host)
+                .into_iter()
+                .map(move |time| (host, time))
+        };
+        table.write((0..shape.hosts()).flat_map(times), rng);
+        table.compact();
+        table
+    }
+
+    pub fn name() -> TableName {
+        TableName {
+            database: "db".into(),
+            policy: "autogen".into(),
+            measurement: "m".into(),
+        }
+    }
+
+    pub fn context(&self) -> QueryContext {
+        let mut context = crate::tests::context();
+        if self.shape == Shape::Devices {
+            // Files are streamed only if listing their units would take much of the limit.
+            context.max_memory_bytes = 10 << 20;
+        }
+        context
+    }
+
+    pub fn units(&self, scan: &Scan) -> ScanUnits {
+        self.reader.open(scan, &self.context()).unwrap().unwrap()
+    }
+
+    /// Returns what it has done.
+    pub fn change_at_random(&mut self, rng: &mut SeededRng) -> &'static str {
+        let host = rng.below_u64(self.shape.hosts());
+        let own_times = self.shape.first_times(host);
+        let own_time = own_times[rng.below(own_times.len())];
+        let later = TimeSpan::new(own_time, own_time + rng.below_u64(DAY as u64).cast_signed());
+        let steps = (own_time..).step_by(STEP as usize).take(1 + rng.below(300));
+
+        match rng.below(16) {
+            0..3 => {
+                let time = self.next_time();
+                self.write([(host, own_time), (host, time), (0, time)], rng);
+                "a corrected value"
+            }
+            3 | 4 => {
+                let shift = rng.below_u64(2).cast_signed() * MINUTE;
+                self.write(steps.map(|time| (host, time + shift)), rng);
+                "a backlog"
+            }
+            5 | 6 => {
+                for _ in 0..=rng.below(10) {
+                    // Clients write concurrently, so a time may come again.
+                    let time = self.next_time() - rng.below_u64(2).cast_signed() * STEP;
+                    let hosts: Vec<Host> = (0..5).filter(|_| rng.below(2) == 0).collect();
+                    self.write(hosts.into_iter().chain([host]).map(|it| (it, time)), rng);
+                }
+                "new points"
+            }
+            7 => {
+                let time = self.next_time();
+                self.write(
+                    [(host, rng.below_u64(3).cast_signed() * HOUR), (1, time)],
+                    rng,
+                );
+                "a wrong clock"
+            }
+            8 => {
+                self.delete(Some(host), TimeSpan::ALL);
+                self.engine.await_deletes();
+                "a dropped series"
+            }
+            9 => {
+                self.delete(Some(host), later);
+                "a delete in one series"
+            }
+            10 => {
+                self.delete(None, TimeSpan::new(own_time, own_time + HOUR / 2));
+                "a delete in all series"
+            }
+            11 => {
+                self.switch_type();
+                "a cast"
+            }
+            12..15 => {
+                self.engine.flush().unwrap();
+                "a flush"
+            }
+            _ => {
+                self.compact();
+                "a compaction"
+            }
+        }
+    }
+
+    fn next_time(&mut self) -> i64 {
+        self.next_time += STEP;
+        self.next_time
+    }
+
+    pub fn compact(&self) {
+        self.engine.flush().unwrap();
+        self.engine.compact(None).unwrap();
+    }
+
+    /// Writes points with random values in one request. Any field may be missing.
+    pub fn write(&mut self, points: impl IntoIterator<Item = (Host, i64)>, rng: &mut SeededRng) {
+        let has_every_v = self.model.0.is_empty() || rng.below(3) > 0;
+        let mut lines = String::new();
+        for (host, time) in points {
+            let v = (has_every_v || rng.below(2) == 0).then(|| rng.below_u64(100).cast_signed());
+            let fields = Fields {
+                v,
+                w: (v.is_none() || rng.below(3) == 0).then(|| rng.next_u64().cast_signed() >> 30),
+                s: (rng.below(4) > 0).then(|| format!("é{}", rng.below_u64(self.text_count))),
+                b: (rng.below(4) > 0).then(|| rng.below(2) == 0),
+            };
+            let (name, site) = (host_name(host), site_name(host));
+            writeln!(
+                lines,
+                "m,host={name},site={site} {} {time}",
+                self.print(&fields)
+            )
+            .unwrap();
+            self.model.write(host, time, fields);
+        }
+
+        let written = self.engine.write(WriteRequest {
+            database: "db".into(),
+            policy: None,
+            batch: points::decode(lines.as_bytes(), &DecodeOptions::default()).batch,
+            origin: WriteOrigin::Local,
+            return_stored: false,
+            options: WriteOptions::default(),
+        });
+        let mut runtime = tokio::runtime::Builder::new_current_thread();
+        let runtime = runtime.enable_time().build().unwrap();
+        runtime.block_on(written).unwrap();
+    }
+
+    fn print(&self, fields: &Fields) -> String {
+        let suffix = if self.v_type == FieldType::Integer {
+            "i"
+        } else {
+            ""
+        };
+        let texts = [
+            fields.v.map(|v| format!("v={v}{suffix}")),
+            fields.w.map(|w| format!("w={w}i")),
+            fields.s.as_ref().map(|s| format!("s=\"{s}\"")),
+            fields.b.map(|b| format!("b={b}")),
+        ];
+        texts.into_iter().flatten().collect::<Vec<_>>().join(",")
+    }
+
+    pub fn delete(&mut self, host: Option<Host>, time: TimeSpan) {
+        let named = |host| SeriesPredicate::Equal("host".into(), host_name(host));
+        let change = SchemaChange::Delete {
+            database: "db".into(),
+            policy: None,
+            measurements: MeasurementScope::One("m".into()),
+            series: host.map_or(SeriesPredicate::All, named),
+            min_time: time.first,
+            max_time: time.last,
+        };
+        self.engine.apply_change(&change).unwrap();
+        self.model.delete(host, time);
+    }
+
+    fn switch_type(&mut self) {
+        self.v_type = match self.v_type {
+            FieldType::Integer => FieldType::Float,
+            _ => FieldType::Integer,
+        };
+        let change = SchemaChange::AlterField(FieldChange {
+            database: "db".into(),
+            measurement: "m".into(),
+            field: "v".into(),
+            declared: DeclaredType(self.v_type),
+        });
+        self.engine.apply_change(&change).unwrap();
+    }
+}

@@ -1,0 +1,356 @@
+//! Random scans, and the answers that the model gives to them.
+
+use std::collections::BTreeMap;
+
+use arrow_array::cast::AsArray;
+use arrow_array::types::{Float64Type, Int64Type};
+use arrow_array::{Array, ArrayRef};
+use arrow_schema::DataType;
+use points::{FieldType, TimeSpan};
+use test_support::random::SeededRng;
+
+use super::live_table::{LiveTable, Shape};
+use super::model::{DAY, END, Fields, HOUR, Host, START, host_name, site_name};
+use crate::plan::predicate::translate;
+use crate::read::{PartialAggregates, TablePeriod, TableRange, aggregate_table};
+use crate::scan::{
+    AggregateCall, AggregateFunction, BucketInterval, FieldRef, Scan, ScanOutput, ScanReader,
+    ScanWindow,
+};
+
+#[derive(Debug, Clone, Copy)]
+pub enum Filter {
+    None,
+    Host(Host),
+    OtherSites(Host),
+    LargeV,
+    TextIs,
+    TextMatches,
+    FalseAndText,
+}
+
+#[derive(Debug, Clone)]
+pub enum Output {
+    /// Of the fields `v` and `w`, in buckets of this length.
+    Aggregates(Vec<AggregateFunction>, Option<i64>),
+    /// At most this many rows of each group, from the end if the flag is set.
+    Rows(Option<u64>, bool),
+}
+
+#[derive(Debug, Clone)]
+pub struct Question {
+    pub time: TimeSpan,
+    pub filter: Filter,
+    pub dimension: Option<&'static str>,
+    pub output: Output,
+}
+
+/// A row of an answer, with its values as text.
+type Row = Vec<String>;
+
+impl Filter {
+    fn text(self, v_type: FieldType) -> Option<String> {
+        let v_type = if v_type == FieldType::Float {
+            "float"
+        } else {
+            "integer"
+        };
+        Some(match self {
+            Filter::None => return None,
+            Filter::Host(host) => format!("host::tag = '{}'", host_name(host)),
+            Filter::OtherSites(host) => format!("site::tag != '{}'", site_name(host)),
+            Filter::LargeV => format!("v::{v_type} > 80"),
+            Filter::TextIs => "s::string = 'é1'".into(),
+            Filter::TextMatches => "s::string !~ /[12]$/".into(),
+            Filter::FalseAndText => "b::boolean = false AND s::string =~ /0/".into(),
+        })
+    }
+
+    fn accepts(self, host: Host, fields: &Fields) -> bool {
+        let text = fields.s.as_deref();
+        match self {
+            Filter::None => true,
+            Filter::Host(wanted) => host == wanted,
+            Filter::OtherSites(other) => host % 3 != other % 3,
+            Filter::LargeV => fields.v > Some(80),
+            Filter::TextIs => text == Some("é1"),
+            Filter::TextMatches => text.is_some_and(|text| !text.ends_with(['1', '2'])),
+            Filter::FalseAndText => {
+                fields.b == Some(false) && text.is_some_and(|text| text.contains('0'))
+            }
+        }
+    }
+}
+
+impl Question {
+    pub fn random(shape: Shape, rng: &mut SeededRng) -> Self {
+        use AggregateFunction::{Count, First, Last, Max, Min, Sum};
+
+        let first = START + rng.below_u64((END - START) as u64).cast_signed();
+        let time = match rng.below(4) {
+            0 => TimeSpan::ALL,
+            1 => TimeSpan::new(START, END + DAY),
+            2 => TimeSpan::new(first, first + DAY),
+            _ => TimeSpan::new(first, first + 3 * HOUR),
+        };
+
+        let host = rng.below_u64(shape.hosts());
+        let on_fields = [
+            Filter::LargeV,
+            Filter::TextIs,
+            Filter::TextMatches,
+            Filter::FalseAndText,
+        ];
+        let filter = match rng.below(6) {
+            0..3 => Filter::None,
+            3 => [Filter::Host(host), Filter::OtherSites(host)][rng.below(2)],
+            _ => on_fields[rng.below(on_fields.len())],
+        };
+
+        let bucket = [None, Some(HOUR), Some(DAY)][rng.below(3)];
+        let output = match rng.below(8) {
+            0 => Output::Aggregates(vec![[Count, First, Last][rng.below(3)]], None),
+            1 | 2 if shape != Shape::Devices => {
+                Output::Rows([None, Some(1), Some(5)][rng.below(3)], rng.below(2) == 0)
+            }
+            3 => Output::Aggregates(vec![Min, Max, First, Last], bucket),
+            _ => Output::Aggregates(vec![Count, Sum], bucket),
+        };
+
+        let dimensions = [None, Some("site"), Some("host")];
+        let dimension = dimensions[rng.below(if shape == Shape::Devices { 2 } else { 3 })];
+        Self {
+            time,
+            filter,
+            dimension,
+            output,
+        }
+    }
+
+    pub fn scan(&self, table: &LiveTable) -> Scan {
+        let field = |name: &str, field_type| FieldRef {
+            name: name.into(),
+            field_type,
+        };
+        let numbers = [field("v", table.v_type), field("w", FieldType::Integer)];
+
+        let output = match &self.output {
+            Output::Aggregates(functions, every) => {
+                let calls = functions.iter().flat_map(|function| {
+                    numbers.iter().map(|field| AggregateCall {
+                        function: *function,
+                        field: field.clone(),
+                        with_time: false,
+                    })
+                });
+                ScanOutput::Aggregates {
+                    window: every
+                        .map(|every| ScanWindow::Fixed(BucketInterval { every, offset: 0 })),
+                    calls: calls.collect(),
+                }
+            }
+            Output::Rows(limit, _) => {
+                let others = [
+                    field("s", FieldType::String),
+                    field("b", FieldType::Boolean),
+                ];
+                ScanOutput::Rows {
+                    fields: [numbers, others].concat(),
+                    tags: vec!["host".into()],
+                    limit: *limit,
+                    top_n: None,
+                }
+            }
+        };
+
+        let condition = self.filter.text(table.v_type);
+        Scan {
+            table: LiveTable::name(),
+            time: self.time,
+            filter: condition.map(|text| translate(influxql::parse_expr(&text).unwrap()).unwrap()),
+            dimensions: self.dimension.iter().map(ToString::to_string).collect(),
+            descending: matches!(self.output, Output::Rows(_, true)),
+            output,
+        }
+    }
+
+    /// Asks twice, since the second answer uses what the first has put into the caches.
+    pub fn check(&self, table: &LiveTable, about: &str) {
+        let expected = self.expected(table);
+        for attempt in ["first", "second"] {
+            let mut actual = Vec::new();
+            for batch in table
+                .reader
+                .scan(&self.scan(table), &table.context())
+                .unwrap()
+            {
+                let batch = batch.unwrap();
+                let row = |row| {
+                    batch
+                        .columns()
+                        .iter()
+                        .map(|it| cell(it, row))
+                        .collect::<Row>()
+                };
+                actual.extend((0..batch.num_rows()).map(row));
+            }
+
+            let difference = actual
+                .iter()
+                .zip(&expected)
+                .find(|(one, other)| one != other);
+            assert_eq!(difference, None, "{attempt} attempt, {about}");
+            assert_eq!(actual.len(), expected.len(), "{attempt} attempt, {about}");
+        }
+        if matches!(self.filter, Filter::None) {
+            self.check_partial_aggregates(table, about);
+        }
+    }
+
+    /// SQL counts points, whichever fields they have.
+    fn check_partial_aggregates(&self, table: &LiveTable, about: &str) {
+        let sum = AggregateCall {
+            function: AggregateFunction::Sum,
+            field: FieldRef {
+                name: "v".into(),
+                field_type: table.v_type,
+            },
+            with_time: false,
+        };
+        let time = self.time;
+        let partials = PartialAggregates {
+            keys: Vec::new(),
+            calls: vec![None, Some(sum)],
+            periods: vec![TablePeriod {
+                time,
+                buckets: None,
+            }],
+            max_threads: 1,
+        };
+        let view = table
+            .engine
+            .read_view(&LiveTable::name(), time)
+            .unwrap()
+            .unwrap();
+        let ranges = [TableRange { time, series: None }];
+
+        let mut actual = [0, 0];
+        let add = |arrays: Vec<ArrayRef>| {
+            for (total, array) in actual.iter_mut().zip(&arrays) {
+                let numbers = (0..array.len()).flat_map(|row| cell(array, row).parse::<i64>());
+                *total += numbers.sum::<i64>();
+            }
+            true
+        };
+        aggregate_table(&view, &partials, &ranges, &table.context(), add).unwrap();
+
+        let points = table
+            .model
+            .0
+            .iter()
+            .filter(|((_, at), _)| time.contains(*at));
+        let sum = points.clone().filter_map(|(_, fields)| fields.v).sum();
+        assert_eq!(
+            actual,
+            [points.count() as i64, sum],
+            "partial aggregates, {about}"
+        );
+    }
+
+    fn expected(&self, table: &LiveTable) -> Vec<Row> {
+        let mut groups: BTreeMap<Host, Vec<(i64, Host, &Fields)>> = BTreeMap::new();
+        for (&(host, time), fields) in &table.model.0 {
+            if self.time.contains(time) && self.filter.accepts(host, fields) {
+                let group = match self.dimension {
+                    Some("host") => host,
+                    Some(_) => host % 3,
+                    None => 0,
+                };
+                groups.entry(group).or_default().push((time, host, fields));
+            }
+        }
+
+        let mut rows = Vec::new();
+        for (group, mut points) in groups {
+            points.sort_by_key(|(time, host, _)| (*time, *host));
+            let name = self.dimension.map(|dimension| match dimension {
+                "host" => host_name(group),
+                _ => site_name(group),
+            });
+            let with_group = |row: Row| name.clone().into_iter().chain(row).collect();
+            rows.extend(self.group_rows(points).into_iter().map(with_group));
+        }
+        rows
+    }
+
+    fn group_rows(&self, mut points: Vec<(i64, Host, &Fields)>) -> Vec<Row> {
+        match &self.output {
+            Output::Rows(limit, is_descending) => {
+                if *is_descending {
+                    points.reverse();
+                }
+                points.truncate(limit.unwrap_or(u64::MAX) as usize);
+                let row = |(time, host, fields): (i64, Host, &Fields)| {
+                    let values = [
+                        show(fields.v),
+                        show(fields.w),
+                        show(fields.s.as_ref()),
+                        show(fields.b),
+                    ];
+                    [&[time.to_string()][..], &values, &[host_name(host)]].concat()
+                };
+                points.into_iter().map(row).collect()
+            }
+            Output::Aggregates(functions, every) => {
+                let start =
+                    |time: i64| every.map_or(self.time.first, |it| time - time.rem_euclid(it));
+                let row = |points: &[(i64, Host, &Fields)]| {
+                    let mut row = vec![start(points[0].0).to_string()];
+                    for function in functions {
+                        row.push(show(reduce(*function, points, |fields| fields.v)));
+                        row.push(show(reduce(*function, points, |fields| fields.w)));
+                    }
+                    row
+                };
+                let buckets = points.chunk_by(|a, b| start(a.0) == start(b.0));
+                buckets.map(row).collect()
+            }
+        }
+    }
+}
+
+fn reduce(
+    function: AggregateFunction,
+    points: &[(i64, Host, &Fields)],
+    field: fn(&Fields) -> Option<i64>,
+) -> Option<i64> {
+    let timed = points
+        .iter()
+        .filter_map(|(time, _, fields)| Some((*time, field(fields)?)));
+    let values = timed.clone().map(|(_, value)| value);
+    match function {
+        AggregateFunction::Count => values.map(|_| 1).reduce(|a, b| a + b),
+        AggregateFunction::Sum => values.reduce(|a, b| a + b),
+        AggregateFunction::Min => values.min(),
+        AggregateFunction::Max => values.max(),
+        // Of the values at one time, both take the largest.
+        AggregateFunction::First => timed
+            .max_by_key(|(time, value)| (-time, *value))
+            .map(|it| it.1),
+        _ => timed.max().map(|(_, value)| value),
+    }
+}
+
+fn show(value: Option<impl ToString>) -> String {
+    value.map_or("null".into(), |value| value.to_string())
+}
+
+fn cell(array: &ArrayRef, row: usize) -> String {
+    match array.data_type() {
+        _ if array.is_null(row) => "null".into(),
+        DataType::Int64 => array.as_primitive::<Int64Type>().value(row).to_string(),
+        DataType::Float64 => array.as_primitive::<Float64Type>().value(row).to_string(),
+        DataType::Boolean => array.as_boolean().value(row).to_string(),
+        _ => array.as_string::<i32>().value(row).into(),
+    }
+}

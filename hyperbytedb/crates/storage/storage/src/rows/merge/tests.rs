@@ -1,0 +1,138 @@
+use std::sync::Arc;
+
+use arrow_array::{Array, Int64Array, StringArray};
+use proptest::collection::vec;
+use proptest::prelude::*;
+
+use super::*;
+
+/// A row's series, time and version, and each value with its version.
+type Point = (SeriesId, i64, Version, Vec<(ColumnId, String, Version)>);
+
+fn points(rows: &Rows) -> Vec<Point> {
+    let point = |row: usize| {
+        let present = rows.columns.iter().filter(|it| it.values.is_valid(row));
+        let values = present.map(|column| {
+            let text = match column.values.as_string_opt::<i32>() {
+                Some(texts) => texts.value(row).to_owned(),
+                None => (column.values.as_primitive::<Int64Type>().value(row)).to_string(),
+            };
+            (column.id, text, rows.value_version(column, row))
+        });
+        let version = rows.version(row);
+        (rows.series[row], rows.times[row], version, values.collect())
+    };
+    (0..rows.len()).map(point).collect()
+}
+
+/// Stretches of regular rows, which may repeat or interleave, also within one source.
+fn source() -> impl Strategy<Value = Rows> {
+    let length = prop_oneof![1..4_i64, 60..400_i64, 200..400_i64];
+    let stretch = (0..3_u32, 0..1_500_i64, 1..3_i64, length);
+    let traits = (0..4_u64, any::<bool>(), 1..4_usize, 0..6_u8);
+    (vec(stretch, 1..5), traits, 0..50_i64).prop_map(|(stretches, traits, offset)| {
+        let (version, has_row_versions, number_step, kind) = traits;
+        let keys = stretches.iter().flat_map(|(series, start, step, length)| {
+            (0..*length).map(move |index| (*series, start + index * step))
+        });
+        let (series, times): (Vec<_>, Vec<_>) = keys.unzip();
+        let rows = 0..times.len();
+
+        let numbers = rows
+            .clone()
+            .map(|row| (row % number_step == 0).then_some(offset + row as i64 % 7));
+        let texts = rows
+            .clone()
+            .map(|row| (kind == 0 || row % 5 == 0).then(|| format!("t{offset}")));
+        let old_versions = rows.clone().map(|row| Version(u64::from(row % 3 == 0)));
+        let mut columns = vec![Column {
+            id: 0,
+            values: Arc::new(numbers.collect::<Int64Array>()),
+            value_versions: (kind == 1 && version > 1).then(|| old_versions.collect()),
+        }];
+        if kind < 4 {
+            columns.push(Column {
+                id: 1,
+                values: Arc::new(texts.collect::<StringArray>()),
+                value_versions: None,
+            });
+        }
+
+        let versions = if has_row_versions {
+            Versions::PerRow(rows.map(|row| Version(version + row as u64 % 2)).collect())
+        } else {
+            Versions::Uniform(Version(version))
+        };
+        Rows {
+            series,
+            times,
+            versions,
+            columns,
+        }
+    })
+}
+
+/// Hides the old rows of series 1 in a time range.
+struct Delete(TimeSpan);
+
+impl TombstoneFilter for Delete {
+    fn find_hidden(&self, rows: &Rows) -> Hidden {
+        Hidden::test_each(rows, |_, series, time, version| {
+            series == 1 && self.0.contains(time) && version < Version(3)
+        })
+    }
+
+    fn may_hide(&self) -> bool {
+        true
+    }
+}
+
+proptest! {
+    #[test]
+    fn copying_stretches_gives_the_rows_and_versions_of_merging_each_row(
+        sources in vec(source(), 1..4),
+        deleted in (0..3_000_i64, 0..500_i64),
+        time in prop_oneof![Just((i64::MIN, i64::MAX)), (0..500_i64, 1_000..2_000_i64)],
+        columns in prop::sample::select(vec![None, Some(&[0][..]), Some(&[1][..])]),
+        ranks in prop::option::of(Just([2, 0, 1])),
+        keep_empty_rows in any::<bool>(),
+    ) {
+        let sources: Vec<&Rows> = sources.iter().collect();
+        let options = MergeOptions {
+            ranks: ranks.as_ref().map(|ranks| &ranks[..]),
+            columns,
+            time: time.into(),
+            tombstones: &Delete(TimeSpan::new(deleted.0, deleted.0 + deleted.1)),
+            keep_empty_rows,
+        };
+        let hidden: Vec<Hidden> = sources.iter().map(|rows| options.tombstones.find_hidden(rows)).collect();
+        let all = visible_rows(&sources, &hidden);
+        let expected = merge_rows(&sources, &hidden, &all, &column_ids(&sources, columns), &options);
+
+        let merged = merge(&sources, &options);
+        prop_assert_eq!(points(&merged), points(&expected));
+        prop_assert_eq!(column_ids(&[&merged], None), column_ids(&[&expected], None));
+    }
+}
+
+#[test]
+fn one_repeated_point_leaves_nearly_all_rows_to_be_copied() {
+    let rows = |times: Vec<i64>| Rows {
+        series: vec![0; times.len()],
+        versions: Versions::Uniform(Version(1)),
+        columns: vec![Column {
+            id: 0,
+            values: Arc::new(Int64Array::from(times.clone())),
+            value_versions: None,
+        }],
+        times,
+    };
+    let month = rows((0..10_000).collect());
+    let correction = rows(vec![300, 20_000]);
+    let sources = [&month, &correction];
+    let hidden = [Hidden::default(), Hidden::default()];
+
+    let stretches = Stretches::find(&sources, &hidden, &MergeOptions::default()).unwrap();
+    let contested: usize = stretches.contested.iter().map(|it| it.rows.len()).sum();
+    assert!((2..=100).contains(&contested), "{contested}");
+}
