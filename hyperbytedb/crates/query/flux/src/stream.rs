@@ -209,6 +209,11 @@ pub(crate) trait Operation: Any + Send + Sync {
         false
     }
 
+    /// Returns true if it is known to put no NaN into a column that had none.
+    fn adds_no_nan(&self) -> bool {
+        false
+    }
+
     /// The range of the output.
     fn bounds(&self, input: Option<Bounds>) -> Option<Bounds> {
         input

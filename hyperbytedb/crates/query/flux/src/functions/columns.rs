@@ -88,6 +88,8 @@ pub(super) struct ColumnEffects {
     pub points: Option<PointUse>,
     /// Whether it is known to call no function of the script that is not [pure](Closure::is_pure).
     pub is_repeatable: bool,
+    /// See [`Operation::adds_no_nan`].
+    pub adds_no_nan: bool,
 }
 
 /// An operation that the planner need not know, and that may change the key.
@@ -109,6 +111,10 @@ where
 
     fn is_repeatable(&self) -> bool {
         self.effects.is_repeatable
+    }
+
+    fn adds_no_nan(&self) -> bool {
+        self.effects.adds_no_nan
     }
 
     fn key(&self, input: KeyShape) -> KeyShape {
@@ -157,6 +163,7 @@ fn replace(
             renames: false,
             points: Some(points),
             is_repeatable: true,
+            adds_no_nan: false,
         },
         move |mut table, _| {
             Ok(values(&table)?.map(|values| {
@@ -237,6 +244,10 @@ fn set(call: &Call<'_>, tables: Stream, values: &Record) -> Result<Value> {
         renames: false,
         points: Some(PointUse::for_columns(values.names().iter())),
         is_repeatable: true,
+        adds_no_nan: !values
+            .values()
+            .iter()
+            .any(|value| matches!(value, Value::Float(_))),
     };
     let values = values.clone();
     rewrite(call, tables, effects, move |mut table, _| {
@@ -262,6 +273,7 @@ fn keep_or_drop(
                 ColumnEffects {
                     points: Some(PointUse::Ignores { keeps_time: false }),
                     is_repeatable: closure.is_pure(),
+                    adds_no_nan: true,
                     ..ColumnEffects::default()
                 },
                 move |table, run| {
@@ -288,6 +300,7 @@ fn keep_or_drop(
         renames: false,
         points: Some(PointUse::Ignores { keeps_time }),
         is_repeatable: true,
+        adds_no_nan: true,
     };
     rewrite(call, tables, effects, move |table, _| {
         retain(table, |name| Ok(!names.contains(name)))
@@ -328,6 +341,7 @@ fn rename(call: &Call<'_>, tables: Stream, selector: ColumnSelector<Record>) -> 
                     renames: true,
                     points: Some(PointUse::Any),
                     is_repeatable: closure.is_pure(),
+                    adds_no_nan: false,
                 },
                 move |table, run| {
                     let function = RowFunction::new(&closure, run);
@@ -356,6 +370,7 @@ fn rename(call: &Call<'_>, tables: Stream, selector: ColumnSelector<Record>) -> 
         renames: true,
         points: Some(PointUse::for_columns(names.names().iter().chain(new_names))),
         is_repeatable: true,
+        adds_no_nan: true,
     };
 
     rewrite(call, tables, effects, move |table, _| {
@@ -421,6 +436,7 @@ fn fill(call: &Call<'_>, tables: Stream, name: Name, value: Option<Value>) -> Re
             renames: false,
             points: value.as_ref().map(|_| PointUse::for_columns([&name])),
             is_repeatable: true,
+            adds_no_nan: !matches!(value, Some(Value::Float(_))),
         },
         move |mut table, _| {
             if let Some(values) = fill_column(&table, &name, value.as_ref())? {

@@ -224,17 +224,20 @@ fn assert_same_without_shortcuts(storage: &MemoryStorage, script: &str) {
 }
 
 #[test]
-fn unique_of_a_label_that_is_nan_keeps_all_rows() {
+fn unique_and_distinct_of_a_label_that_is_nan_keep_all_rows() {
     let storage = storage(&mut Random::new());
     for step in [
         "map(fn: (r) => ({r with label: 0.0 / 0.0}))",
         "experimental.set(o: {label: 0.0 / 0.0})",
+        "fill(column: \"label\", value: 0.0 / 0.0)",
     ] {
-        let script = format!(
-            "import \"experimental\"\n{} |> {step} |> unique(column: \"label\")",
-            read(r#"r._field == "f""#)
-        );
-        assert_same_without_shortcuts(&storage, &script);
+        for function in ["unique", "distinct"] {
+            let script = format!(
+                "import \"experimental\"\n{} |> {step} |> {function}(column: \"label\")",
+                read(r#"r._field == "f""#)
+            );
+            assert_same_without_shortcuts(&storage, &script);
+        }
     }
 }
 

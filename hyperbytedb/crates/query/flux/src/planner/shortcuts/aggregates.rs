@@ -22,9 +22,11 @@ pub(super) fn with_aggregate(
     has_merge: bool,
     requirement: &Requirement,
 ) -> Scan {
-    // `unique` keeps every row with NaN, which a step that sets a column could give to all rows of a series.
-    if matches!(requirement.condenser, Condenser::Unique(_))
-        && !steps.iter().copied().all(sets_no_column)
+    // These keep every row with NaN, which a step that sets a column could give to all rows of a series.
+    if matches!(
+        requirement.condenser,
+        Condenser::Unique(_) | Condenser::Distinct(_)
+    ) && !steps.iter().copied().all(adds_no_nan)
     {
         return scan.clone();
     }
@@ -102,8 +104,9 @@ fn contest(scan: &Scan, steps: &[&Stream], condenser: &Condenser) -> Option<Cont
 }
 
 /// Returns false if that is not certain.
-fn sets_no_column(step: &Stream) -> bool {
-    step.operation::<Keep>().is_some()
+fn adds_no_nan(step: &Stream) -> bool {
+    step.operation.adds_no_nan()
+        || step.operation::<Keep>().is_some()
         || step.operation::<Group>().is_some()
         || step.operation::<Filter>().is_some()
 }
