@@ -1,7 +1,7 @@
 import { deepEqual, equal } from 'node:assert/strict'
 import { test } from 'node:test'
 import { errorToken } from '../src/explorer/error-marker'
-import { currentRunError } from '../src/server/task-status'
+import { currentRunError, stateStatus } from '../src/server/task-status'
 import type { Task, TaskFields } from '../src/server/tasks'
 import {
   changedFields,
@@ -52,6 +52,14 @@ test('the error of a run is marked only until the task is changed', () => {
   equal(currentRunError(task), 'e')
   equal(currentRunError({ ...task, updatedAt: '2026-01-01T12:00:00Z' }), 'e')
   equal(currentRunError({ ...task, updatedAt: '2026-01-01T12:00:01Z' }), undefined)
+})
+
+test('a task whose last run succeeded shows an undelivered request for a day, and a warning', () => {
+  const task: Task = { id: '1', name: 'a', status: 'active', lastRunStatus: 'success' }
+  const refused = { ...task, lastUndeliveredAt: '2026-01-01T12:00:00Z' }
+  equal(stateStatus(refused, Date.parse('2026-01-02T11:59:00Z')).text, 'not delivered')
+  equal(stateStatus(refused, Date.parse('2026-01-02T12:01:00Z')).text, 'scheduled')
+  equal(stateStatus({ ...task, lastRunWarning: 'w' }, 0).text, 'cannot send')
 })
 
 test("an error in a task is marked without replacing the time range's variables", () => {

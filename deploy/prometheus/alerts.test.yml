@@ -196,6 +196,33 @@ tests:
         exp_samples: []
   - interval: 1m
     input_series:
+      - {series: "hyperbytedb_notifications_total{instance=\"a\",result=\"rejected\"}", values: "0x80 3x20"}
+      - {series: "hyperbytedb_notifications_total{instance=\"a\",result=\"failed\"}", values: "0x80 1x20"}
+    promql_expr_test:
+      - eval_time: 90m
+        expr: count(ALERTS{alertname="NotificationsUndelivered", alertstate="firing"})
+        exp_samples: [{labels: "{}", value: 2}]
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_notifications_total{instance=\"a\",result=\"stale\"}", values: "0x10 _x70 5x20"}
+      - {series: "hyperbytedb_uptime_seconds{instance=\"a\"}", values: "9000+60x10 _x70 30+60x20"}
+    promql_expr_test:
+      - eval_time: 90m
+        expr: count(ALERTS{alertname="NotificationsUndelivered", alertstate="firing"})
+        exp_samples: [{labels: "{}", value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_notifications_total{instance=\"a\",result=\"delivered\"}", values: "0+1x100"}
+      - {series: "hyperbytedb_notifications_total{instance=\"a\",result=\"rejected\"}", values: "0x10 3x90"}
+      # A scrape has failed an hour ago.
+      - {series: "hyperbytedb_notifications_total{instance=\"a\",result=\"failed\"}", values: "2x29 stale 2x70"}
+      - {series: "hyperbytedb_uptime_seconds{instance=\"a\"}", values: "9000+60x100"}
+    promql_expr_test:
+      - eval_time: 90m
+        expr: count(ALERTS{alertname="NotificationsUndelivered", alertstate="firing"})
+        exp_samples: []
+  - interval: 1m
+    input_series:
       - {series: "hyperbytedb_stream_refused_points_total{instance=\"a\"}", values: "0x10 3x20"}
     promql_expr_test:
       - eval_time: 20m

@@ -107,6 +107,15 @@ groups:
           summary: "Flux tasks fail"
           description: "The last run of {{ $value }} tasks has failed on {{ $labels.instance }}."
           runbook_url: docs/runbook.md#tasksfail
+      - alert: NotificationsUndelivered
+        # After an outage, stale requests are counted before the first scrape, so the counter is not seen to rise.
+        expr: "increase(hyperbytedb_notifications_total{result!='delivered'}[1h]) > 0 or (hyperbytedb_notifications_total{result!='delivered'} > 0 and on (job, instance) hyperbytedb_uptime_seconds < 3600)"
+        for: 0m
+        labels: {severity: page}
+        annotations:
+          summary: "Tasks have not delivered their notifications"
+          description: "{{ $value | humanize }} requests of {{ $labels.instance }} had the result {{ $labels.result }} within an hour."
+          runbook_url: docs/runbook.md#notificationsundelivered
       - alert: StreamBehind
         expr: "hyperbytedb_stream_lag_seconds > 600"
         for: 15m

@@ -1,6 +1,6 @@
 //! Assembles a node from its configuration and runs it.
 //!
-//! On SIGTERM the node stops accepting connections and closes idle ones. Running requests get
+//! On SIGTERM the node lets the runs of senders end, stops accepting connections and closes idle ones. Running requests get
 //! `server.shutdown_grace_secs` to finish, and those that do not are logged. What the listeners have received is written,
 //! the memtables are flushed, and the mirror uploads the files. Correctness does not depend on any of this: the process
 //! may be killed at any time.
@@ -27,6 +27,7 @@ use http_server::layers::InFlightRequests;
 use http_server::server::{DrainingServer, ServerError};
 use mirror::{BucketFiles, ClusterFacts, ClusterProbe, Mirror, MirrorError};
 use replication::{Cluster, Duty, ReplicationServer, ReplicationServerError};
+use scheduler::RunningSenders;
 use services::memory::{MemoryPurger, MemoryWatchdog};
 use services::statements::EngineReaper;
 use storage::{Engine, Environment, RemoteStore, StartupStep, StorageError};
@@ -58,6 +59,7 @@ struct App {
     flush_on_shutdown: bool,
     /// The background workers.
     workers: Workers,
+    senders: Arc<RunningSenders>,
     mirror: Option<Mirror>,
     /// The UDP, Graphite and collectd listeners.
     listeners: RunningListeners,
@@ -251,7 +253,7 @@ impl App {
                 settings,
             )?);
         }
-        start_scheduler(config, &services, &mut workers);
+        let senders = start_scheduler(config, &services, &mut workers);
         workers.start(streams::StreamWorker::new(services.streams.clone()));
         if let Some(pool) = engines.clone() {
             let storage = engine.clone();
@@ -289,6 +291,7 @@ impl App {
             shutdown_grace: Duration::from_secs(config.server.shutdown_grace_secs),
             flush_on_shutdown: config.server.flush_on_shutdown,
             workers,
+            senders,
             mirror,
             listeners: RunningListeners::start(listeners, &backend),
             subscriber: components.subscriber.clone(),
@@ -310,6 +313,7 @@ impl App {
             restart = recovery.wait_for_need(&self.engine) => Some(restart),
         };
         let Some(restart) = restart else {
+            self.senders.finish().await;
             self.stop(servers.close().await, StopReason::Shutdown).await;
             return None;
         };
@@ -394,9 +398,14 @@ fn log_unfinished_requests(in_flight: &InFlightRequests, grace: Duration) {
 }
 
 /// Starts the workers of continuous queries, their backfills and tasks, if they are enabled.
-fn start_scheduler(config: &Config, services: &NodeServices, workers: &mut Workers) {
+fn start_scheduler(
+    config: &Config,
+    services: &NodeServices,
+    workers: &mut Workers,
+) -> Arc<RunningSenders> {
+    let senders = Arc::<RunningSenders>::default();
     let Some(settings) = settings::scheduler(config) else {
-        return;
+        return senders;
     };
     let components = &services.components;
     let context = scheduler::JobContext {
@@ -408,9 +417,11 @@ fn start_scheduler(config: &Config, services: &NodeServices, workers: &mut Worke
         statistics: components.statistics.clone(),
         settings,
         notifications: Arc::new(settings::notifications(config)),
+        senders: senders.clone(),
         late_points: Arc::default(),
     };
     scheduler::start(context, &components.continuous_queries, workers);
+    senders
 }
 
 /// Starts the mirror, if a bucket is configured.

@@ -4,12 +4,21 @@ import type { Status } from '../status'
 import { OVERDUE_MS } from './continuous-status'
 import type { Task, TaskRun } from './tasks'
 
+/** For so long, an undelivered request decides the state of its task, whatever the later runs do. */
+const UNDELIVERED_MS = 24 * 3600 * 1000
+
 export const schedule = ({ every, cron, offset }: Task): string =>
   (every ? `every ${every}` : `cron ${cron}`) + (offset ? `, offset ${offset}` : '')
 
-export function stateStatus({ status, lastRunStatus, lastRunError, nextRunAt }: Task, now: number): Status {
+export const hasRecentUndelivered = ({ lastUndeliveredAt }: Task, now: number): boolean =>
+  lastUndeliveredAt !== undefined && now - Date.parse(lastUndeliveredAt) < UNDELIVERED_MS
+
+export function stateStatus(task: Task, now: number): Status {
+  const { status, lastRunStatus, lastRunError, lastRunWarning, lastUndeliveredError, nextRunAt } = task
   if (status === 'inactive') return { text: 'inactive', tone: 'faint', details: [lastRunError] }
   if (lastRunStatus === 'failed') return { text: 'failing', tone: 'bad', details: [lastRunError] }
+  if (hasRecentUndelivered(task, now)) return { text: 'not delivered', tone: 'bad', details: [lastUndeliveredError] }
+  if (lastRunWarning) return { text: 'cannot send', tone: 'doubtful', details: [lastRunWarning] }
   if (nextRunAt && now - Date.parse(nextRunAt) > OVERDUE_MS) return { text: 'overdue', tone: 'doubtful' }
   return { text: 'scheduled' }
 }
@@ -24,8 +33,9 @@ export function currentRunError({ lastRunError, lastRunAt, updatedAt }: Task): s
   return isOutdated ? undefined : lastRunError
 }
 
-export function runStatus({ status, log }: TaskRun): Status {
+export function runStatus({ status, log, undeliveredRequests }: TaskRun): Status {
   if (status === 'scheduled') return { text: 'waiting or running' }
+  if (status === 'success' && undeliveredRequests) return { text: `${undeliveredRequests} not delivered`, tone: 'bad' }
   if (status === 'success') return { text: 'succeeded', tone: 'good' }
   if (status === 'canceled') return { text: 'canceled', tone: 'faint' }
   // As in InfluxDB, a run's error is only in its log, before the line that ends it.

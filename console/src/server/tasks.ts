@@ -12,7 +12,12 @@ export interface Task {
   offset?: string
   lastRunStatus?: 'success' | 'failed' | 'canceled'
   lastRunError?: string
+  lastRunWarning?: string
   lastRunAt?: string
+  /** The total of all runs. */
+  undeliveredRequests?: number
+  lastUndeliveredAt?: string
+  lastUndeliveredError?: string
   nextRunAt?: string
   updatedAt?: string
 }
@@ -34,6 +39,7 @@ export interface TaskRun {
   requestedAt?: string
   startedAt?: string
   finishedAt?: string
+  undeliveredRequests?: number
   log: { time: string; message: string }[]
 }
 
@@ -50,6 +56,11 @@ export async function tasks(signal: AbortSignal): Promise<Task[]> {
     all.push(...page.tasks)
     if (!page.links.next) return all.sort((a, b) => a.name.localeCompare(b.name))
   }
+}
+
+/** The origins that tasks may send to. */
+export async function loadOrigins(signal: AbortSignal): Promise<string[]> {
+  return (await json<{ origins: string[] }>(`${PATH}/origins`, { signal })).origins
 }
 
 /** The id may come from a link, which must not lead a request to another route. */

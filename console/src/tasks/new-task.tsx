@@ -6,6 +6,7 @@ import { go, link, route, setRoute } from '../route'
 import { createTask, type TaskFields, type TaskWithScript } from '../server/tasks'
 import { type Edits, editedFields } from './edits'
 import { TaskForm } from './form'
+import { Sending } from './sending'
 import { TEMPLATES } from './templates'
 
 /** `new` names a template, unless `q` brings a script from the query page. */
@@ -56,6 +57,7 @@ export function NewTask({ parameters }: { parameters: Record<string, string> }):
         save={(submitted): Promise<TaskWithScript> => createTask(editedFields(stored, submitted))}
         onSaved={open}
       />
+      <Sending />
     </Page>
   )
 }

@@ -5,12 +5,13 @@ import { Loading } from '../parts/list'
 import { Page } from '../parts/page'
 import { Problem } from '../parts/problem'
 import { go, link } from '../route'
-import { currentRunError, schedule, stateStatus, timeStatus } from '../server/task-status'
+import { currentRunError, hasRecentUndelivered, schedule, stateStatus, timeStatus } from '../server/task-status'
 import { cancelRun, type TaskWithScript, updateTask } from '../server/tasks'
 import { askToDelete, askToRetry, askToRunNow, askToTakeOver, saveTask } from './actions'
 import { changedFields, draftKey, type Edits } from './edits'
 import { TaskForm } from './form'
 import { Runs } from './runs'
+import { Sending } from './sending'
 import { useTask, type WatchedTask } from './use-task'
 
 /** The page of one task: its controls, its editor and its runs. */
@@ -38,6 +39,13 @@ function Summary({ task }: { task: TaskWithScript }): JSX.Element {
       {task.lastRunStatus === 'failed' && (
         <p class={`verdict ${isOutdated ? 'faint' : 'bad'}`}>
           The last run failed{isOutdated && ', before the task was changed'}: {task.lastRunError}
+        </p>
+      )}
+      {task.lastRunWarning && <p class="verdict doubtful">The next alert will fail: {task.lastRunWarning}</p>}
+      {task.lastUndeliveredAt && (
+        <p class={`verdict ${hasRecentUndelivered(task, now) ? 'bad' : 'faint'}`}>
+          Not delivered: {task.undeliveredRequests} in all, the last {timeStatus(task.lastUndeliveredAt, '', now).text}.{' '}
+          {task.lastUndeliveredError}
         </p>
       )}
     </>
@@ -97,6 +105,7 @@ function LoadedTask({ task, runs, error, refresh }: WatchedTask & { task: TaskWi
         save={(submitted) => saveTask(id, submitted)}
         onSaved={refresh}
       />
+      <Sending />
       {runs && (
         <>
           <h2>Runs</h2>

@@ -30,28 +30,32 @@ from(bucket: ${fluxString(bucket)})
 const THRESHOLD: Template = {
   id: 'threshold',
   label: 'Threshold alert',
-  script: (bucket) => `import "experimental"
-import "influxdata/influxdb/monitor"
+  script: (bucket) => `import "date"
+import "influxdata/influxdb/secrets"
+import "slack"
 
 option task = {name: "Threshold alert", every: 1m, offset: 10s}
 
-// Each run writes the level of each series to the measurement "statuses".
-// To tell somebody, add monitor.notify; see docs/alerts.md.
-option monitor.write = (tables=<-) => tables |> experimental.to(bucket: ${fluxString(bucket)})
+// Below the editor, store the URL of your Slack webhook as the secret "webhook".
+tell = slack.endpoint(url: secrets.get(key: "webhook"))
 
-// Put in your measurement, field and thresholds.
+// Put in your measurement, field and threshold.
+// A series gets one message when it rises above the threshold, and one when it is back.
 from(bucket: ${fluxString(bucket)})
-  |> range(start: -task.every)
+  |> range(start: date.scale(d: task.every, n: -60)) // far enough to find the value before a gap
   |> ${FILTER}
-  |> max()
-  |> toFloat()
-  |> rename(columns: {_field: "checked_field", _value: "value"})
-  |> monitor.check(
-    data: {_check_id: task.name, _check_name: task.name, _type: "threshold", tags: {}},
-    crit: (r) => r.value > 90.0,
-    warn: (r) => r.value > 75.0,
-    messageFn: (r) => "\${r.checked_field} is \${r.value}",
-  )
+  |> aggregateWindow(every: task.every, fn: max, createEmpty: false)
+  |> stateCount(fn: (r) => r._value > 90.0, column: "high")
+  |> duplicate(column: "high", as: "change")
+  |> difference(columns: ["change"], keepFirst: true)
+  |> filter(fn: (r) => r._time > date.sub(from: now(), d: task.every) and (r.high == 1 or r.change < 0))
+  |> tell(
+    mapFn: (r) => ({
+      channel: "",
+      text: "\${if exists r.host then r.host else r._measurement}: \${r._field} is \${r._value}",
+      color: if r.high == 1 then "danger" else "good",
+    }),
+  )()
 `,
 }
 

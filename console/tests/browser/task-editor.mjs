@@ -1,35 +1,10 @@
 // The editor of tasks: templates, drafts and what is saved.
 import { deepEqual, equal, match } from 'node:assert/strict'
-import { button, field, queryRows, quote, submit } from './admin.mjs'
+import { button, field, submit } from './admin.mjs'
 import { go } from './browser.mjs'
 import { DB, eventually, setting, tree } from './exploring.mjs'
 import { DATABASE } from './node.mjs'
-import {
-  call,
-  isSaved,
-  NAME,
-  replace,
-  runNow,
-  SCRIPT,
-  script,
-  startFromTemplate,
-  storedTasks,
-  withTasks,
-} from './task-page.mjs'
-
-export const the_threshold_template_of_a_task_writes_levels = (browser, node) =>
-  withTasks(browser, node, async (page) => {
-    await startFromTemplate(page, 'Threshold alert')
-    await replace(page, ['every: 1m', 'every: 1000w'])
-    await script(page).press('Control+Enter')
-    await page.getByRole('heading', { name: NAME }).waitFor()
-    await runNow(page, 'succeeded')
-    const rows = await queryRows(node, `SELECT host, _level, _message FROM ${quote(DB)}..statuses`)
-    deepEqual(rows.map(([, ...cells]) => cells).sort(), [
-      ['a', 'crit', 'v is 95'],
-      ['b', 'ok', 'v is 10'],
-    ])
-  })
+import { call, isSaved, NAME, SCRIPT, script, storedTasks, withTasks } from './task-page.mjs'
 
 export const saving_a_task_sends_only_changes_and_asks_before_it_overwrites = (browser, node) =>
   withTasks(browser, node, async (page) => {

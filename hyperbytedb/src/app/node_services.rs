@@ -141,7 +141,7 @@ impl NodeServices {
             queries: self.query.clone(),
             authenticator: self.authenticator.clone(),
             is_enabled: config.continuous_queries.enabled,
-            allows_senders: !config.notifications.allowed_origins.is_empty(),
+            notifications: Arc::new(settings::notifications(config)),
         }
     }
 

@@ -102,6 +102,8 @@ pub fn notifications(config: &Config) -> services::statements::NotificationSetti
             .filter_map(|text| config::notifications::parse_origin(text))
             .collect(),
         max_delay: config::parse_positive_duration(&section.max_delay).unwrap_or_default(),
+        start_delay: config::notifications::parse_start_delay(&section.start_delay)
+            .unwrap_or_default(),
         ca_file: streams(config).ca_file,
     }
 }

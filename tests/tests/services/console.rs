@@ -19,9 +19,13 @@ fn run(program: &str, arguments: &[&str]) {
     assert!(output.status.success(), "{output_text}");
 }
 
-/// The node starts backfills at once, so that the browser does not have to wait for them.
+/// The node starts backfills at once, so that the browser does not have to wait for them. The test of alerts listens at
+/// the allowed origin.
 fn browser_sandbox() -> Sandbox {
-    Sandbox::new().with("continuous_queries", "run_interval", "\"200ms\"")
+    let origins = format!("[\"http://{}\"]", tools::free_address());
+    Sandbox::new()
+        .with("continuous_queries", "run_interval", "\"200ms\"")
+        .with("notifications", "allowed_origins", &origins)
 }
 
 #[test]

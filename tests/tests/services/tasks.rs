@@ -1,5 +1,6 @@
 //! Flux tasks: their routes, their schedule, their failures and their rights.
 
+mod delivery;
 mod notifications;
 mod rights;
 

@@ -585,6 +585,26 @@ fn rule_arrives_inactive_and_its_owner_gets_monitoring_but_no_secret_of_another_
 }
 
 #[test]
+fn task_that_was_switched_off_gets_no_advice_to_activate_it() {
+    let mut files = V2Files::new();
+    let target = start_target();
+    let sender = "import \"http\"\nfrom(bucket: \"sensors\") |> range(start: 0) |> map(fn: (r) => ({s: http.post(url: r.url)}))";
+    let cases = [(sender, ADA), ("noSuchFunction()", ADA), (sender, FORMER)];
+    for (number, (code, owner)) in (0xf1..).zip(cases) {
+        let flux = format!("{code}\noption task = {{name: \"muted\", every: 1h}}");
+        let task = json!({"name": "muted", "status": "inactive", "flux": flux, "every": "1h", "ownerID": id(owner)});
+        files.put_record("tasksv1", number, task);
+    }
+    files.save();
+
+    for step in ["plan", "finish"] {
+        let output = migrate(&target, step, path_str(files.path()), &[RENAME]);
+        output.assert(0, "\"muted\" was switched off in InfluxDB");
+        assert!(!output.text.contains("activate"), "{}", output.text);
+    }
+}
+
+#[test]
 fn finish_notices_the_lock_of_a_running_server_and_an_open_node() {
     let (files, target) = (V2Files::new(), TargetNode::start_in(Sandbox::new()));
     // The layout of InfluxDB's Helm chart.

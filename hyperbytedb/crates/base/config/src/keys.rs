@@ -387,6 +387,9 @@ section! {
         pub allowed_origins: Vec<String> = Vec::new(),
         /// A run that is later than this sends nothing, if a newer one is due.
         pub max_delay: String = "1h".into(),
+        /// After a start, checks and senders that have missed runs wait this long, so that agents can deliver the points
+        /// that they have kept. `0s` = no wait.
+        pub start_delay: String = "15s".into(),
     }
 }
 

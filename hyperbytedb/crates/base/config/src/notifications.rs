@@ -1,6 +1,7 @@
 //! The origins that tasks may send to.
 
 use std::net::IpAddr;
+use std::time::Duration;
 
 use url::{Host, Origin, Url};
 
@@ -15,6 +16,13 @@ pub fn parse_origin(text: &str) -> Option<Origin> {
     let is_bare = url.as_str() == format!("{}/", origin.ascii_serialization());
     let is_http = matches!(url.scheme(), "http" | "https");
     (is_bare && is_http && !url.as_str().contains('*')).then_some(origin)
+}
+
+/// Parses `notifications.start_delay`, which may be zero.
+#[must_use]
+pub fn parse_start_delay(text: &str) -> Option<Duration> {
+    let nanoseconds = influxql::parse_duration(text).ok()?;
+    u64::try_from(nanoseconds).ok().map(Duration::from_nanos)
 }
 
 /// Returns true if an origin is this node, as far as that shows without resolving a name.
@@ -65,6 +73,13 @@ pub(super) fn check_notifications(config: &Config, check: &mut impl FnMut(bool, 
         format!(
             "notifications.max_delay: {:?} is not a duration such as 1h",
             section.max_delay
+        ),
+    );
+    check(
+        parse_start_delay(&section.start_delay).is_some(),
+        format!(
+            "notifications.start_delay: {:?} is not a duration such as 15s",
+            section.start_delay
         ),
     );
 }

@@ -48,6 +48,7 @@ endpoint = (url=defaultURL) =>
             tables
                 |> dedupKey()
                 |> http._sendRows(
+                    url: url,
                     send: (r) =>
                         http.post(
                             url: url,

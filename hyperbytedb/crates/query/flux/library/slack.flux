@@ -24,6 +24,7 @@ endpoint = (url=defaultURL, token="") =>
         (tables=<-) =>
             tables
                 |> http._sendRows(
+                    url: url,
                     send: (r) => {
                         parts = mapFn(r)
 

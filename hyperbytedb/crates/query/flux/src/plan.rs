@@ -344,6 +344,7 @@ impl Plan {
                 rows += consume(name, executor.tables(stream))?;
                 executor.finish_result(number);
             }
+            storage.finish()?;
             Ok(rows)
         };
 

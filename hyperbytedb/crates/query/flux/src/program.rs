@@ -28,13 +28,15 @@ pub(crate) struct Program {
     pub task_features: TaskFeatures,
 }
 
-/// What a script mentions, also through the library, of that which only the run of a task may do.
+/// What a script mentions, also through the library, of that which matters to the runs of a task.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct TaskFeatures {
     /// `http.post`.
     pub sends: bool,
     /// `secrets.get`.
     pub reads_secrets: bool,
+    /// `monitor.check` or `monitor.deadman`.
+    pub checks: bool,
 }
 
 impl TaskFeatures {
@@ -52,6 +54,7 @@ impl TaskFeatures {
         resolver.task_features
     }
 
+    /// Returns true if the script mentions something that only the run of a task may do.
     #[must_use]
     pub fn any(self) -> bool {
         self.sends || self.reads_secrets

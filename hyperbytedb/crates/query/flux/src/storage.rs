@@ -255,9 +255,22 @@ pub trait Storage {
     /// Returns when the points are stored. A partial write is an error.
     fn write(&self, bucket: &BucketRef, points: &[Points]) -> Result<()>;
 
-    /// Sends a request, and returns the status of the response; 0 if the node has chosen not to send it.
+    /// Sends a request, and returns the status of the response; 0 if there is none, but the script may go on.
     fn post(&self, _request: &Post<'_>) -> Result<u16> {
         Err(Error::script("this storage sends no requests"))
+    }
+
+    /// Announces the URL of an endpoint, before it is known whether there are rows to send.
+    fn check_endpoint(&self, _url: &str) {}
+
+    /// Reports that an endpoint cannot build the request for a row. Unless this fails, it goes on with the next row.
+    fn skip_request(&self, cause: Error) -> Result<()> {
+        Err(cause)
+    }
+
+    /// Called after the last result. Fails with an error that was put off, so that the script could go on.
+    fn finish(&self) -> Result<()> {
+        Ok(())
     }
 
     /// The value of a secret.

@@ -110,13 +110,17 @@ pub fn next_run_ns(task: &Task) -> Option<i64> {
     run_times(task).ok()??.after(task.latest_completed_ns)
 }
 
-/// Makes the tasks that send inactive. A restored node may be a copy, which must not notify anybody.
-pub fn deactivate_senders(organization: &mut Organization) {
+/// Makes the tasks that send inactive, and returns the ids of those that were active. A restored node may be a copy,
+/// which must not notify anybody.
+pub fn deactivate_senders(organization: &mut Organization) -> Vec<u64> {
+    let mut deactivated = Vec::new();
     for task in organization.tasks.values_mut() {
-        if TaskFeatures::find(&task.definition.flux).sends {
+        if task.definition.is_active && TaskFeatures::find(&task.definition.flux).sends {
             task.definition.is_active = false;
+            deactivated.push(task.id);
         }
     }
+    deactivated
 }
 
 /// Why a task's last run failed, or why it cannot run.
@@ -153,6 +157,15 @@ mod tests {
         let run: RequestedRun = serde_json::from_str(earlier).unwrap();
         assert_eq!(run.requester, None);
         assert_eq!(serde_json::to_string(&run).unwrap(), earlier);
+    }
+
+    #[test]
+    fn task_of_an_earlier_version_has_no_reports_and_is_stored_unchanged() {
+        let earlier = include_str!("../tests/fixtures/task-without-reports.json").trim();
+        let task: Task = serde_json::from_str(earlier).unwrap();
+        assert_eq!(task.finished.len(), 2);
+        assert_eq!(task.last_run_with_lost_requests(), None);
+        assert_eq!(serde_json::to_string(&task).unwrap(), earlier);
     }
 
     #[test]

@@ -99,6 +99,7 @@ const ROUTES: &[(&str, &str, RequiredRight, Handler)] = {
         ("POST", "replications/*/validate", Admin, |node, _, ids| replications::validate_stored(node, ids[0])),
         ("GET", "tasks", Nothing, |node, request, _| tasks::list(&node.tasks, request)),
         ("POST", "tasks", Create(Tasks), |node, request, _| tasks::create(&node.tasks, request)),
+        ("GET", "tasks/origins", Nothing, |node, request, _| tasks::list_origins(&node.tasks, request)),
         ("GET", "tasks/*", Read(Tasks), |node, _, ids| tasks::get(&node.tasks, ids[0])),
         ("PATCH", "tasks/*", Write(Tasks), |node, request, ids| tasks::update(&node.tasks, request, ids[0])),
         ("DELETE", "tasks/*", Write(Tasks), |node, _, ids| tasks::delete(&node.tasks, ids[0])),

@@ -5,7 +5,7 @@
 
 mod json;
 
-use api_types::{Links, LogList, RunBody, RunList, TaskBody, TaskList};
+use api_types::{Links, LogList, OriginList, RunBody, RunList, TaskBody, TaskList};
 use scheduler::{TaskError, TaskPatch, TaskService};
 use serde::Deserialize;
 use services::statements::FluxError;
@@ -140,6 +140,15 @@ pub(crate) fn list(service: &TaskService, request: &ApiRequest) -> Result<ApiRes
     Ok(ApiResponse::ok(TaskList {
         links,
         tasks: tasks.collect(),
+    }))
+}
+
+/// The name of a host can be a key, so only those who could send to the origins may see them.
+pub(crate) fn list_origins(service: &TaskService, request: &ApiRequest) -> Result<ApiResponse> {
+    request.require(Action::Write, ResourceType::Tasks, None)?;
+    let origins = service.notifications.allowed_origins.iter();
+    Ok(ApiResponse::ok(OriginList {
+        origins: origins.map(|origin| origin.ascii_serialization()).collect(),
     }))
 }
 

@@ -281,10 +281,16 @@ pub fn plan_tasks(schema: &Schema, tasks: &[SourceTask]) -> Result<SchemaPlan, S
             match owner.filter(|user| task.is_owned_by_admin || is_migrated && !user.admin) {
                 Some(owner) => *created = owner.created,
                 None => {
+                    // A task that arrives inactive was switched off, or has another note that says what to do.
+                    let last_step = if definition.is_active {
+                        ", and activate it"
+                    } else {
+                        ""
+                    };
                     definition.is_active = false;
                     plan.notes.push(format!(
                         "task {:?} is inactive, because its owner was not migrated or has other rights here; take it \
-                         over with an empty PATCH, and activate it",
+                         over with an empty PATCH{last_step}",
                         definition.name
                     ));
                 }

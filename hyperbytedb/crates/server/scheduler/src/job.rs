@@ -5,6 +5,7 @@
 //! 1. `changed_ids`, `load` and `refresh` bring the jobs up to date with the schema.
 //! 2. In a cluster, `missed_since` and `rewind` mark the runs that have missed late points.
 //! 3. `pending` reports what each job has left to do. From all reports, the scheduler derives who must wait for whom.
+//!    `coordinate` adds the rules of a kind.
 //! 4. `plan` proposes a run for each job that has none in progress.
 //!
 //! `start` follows when a slot is free, and `finish` when the run has ended. A planned run may be discarded and planned
@@ -24,6 +25,7 @@ use storage::{Engine, Schema};
 use crate::late_points::{Arrivals, LatePoints};
 use crate::order::TableUsage;
 use crate::table::JobTable;
+use crate::tasks::RunningSenders;
 
 /// The delay after the first failure of a job, which doubles with each further failure.
 const MIN_BACKOFF: Duration = Duration::from_secs(10);
@@ -54,6 +56,7 @@ pub struct JobContext {
     pub statistics: Arc<Statistics>,
     pub settings: SchedulerSettings,
     pub notifications: Arc<NotificationSettings>,
+    pub senders: Arc<RunningSenders>,
     pub late_points: Arc<LatePoints>,
 }
 
@@ -63,6 +66,12 @@ pub struct PlanningRound<'a> {
     pub now_ns: i64,
     /// The points that other nodes had acknowledged by this time have arrived, or are no longer waited for.
     pub ready_ns: i64,
+    /// The points that other nodes had acknowledged by this time have arrived. `now_ns` on a standalone node.
+    pub replicated_ns: i64,
+    /// When the node started.
+    pub started_ns: i64,
+    /// The time of the node's first round, which in a cluster follows its election.
+    pub first_round_ns: i64,
     /// [`SchedulerSettings::catch_up_max`] in nanoseconds.
     pub catch_up_ns: i64,
 }
@@ -157,6 +166,9 @@ pub trait Job: Sized + Send + 'static {
     /// Called for every job in every round, even while it has a run in progress.
     fn pending(&mut self, attempts: &RunAttempts, round: &PlanningRound<'_>) -> PendingWork;
 
+    /// Tells the jobs what they need to know of each other, beyond [`PendingWork`].
+    fn coordinate(_jobs: &mut JobTable<Self>, _round: &PlanningRound<'_>) {}
+
     /// The run that may start now. Its writers have results only for the runs that are due before `wait_from_ns`.
     fn plan(
         &mut self,
@@ -165,7 +177,7 @@ pub trait Job: Sized + Send + 'static {
         round: &PlanningRound<'_>,
     ) -> Option<Self::Run>;
 
-    /// Returns `None` if the job has changed since the run was planned. Dropping the future stops the run.
+    /// Returns `None` if the run may no longer start, as after a change of the job. Dropping the future stops the run.
     fn start(
         &mut self,
         run: Self::Run,

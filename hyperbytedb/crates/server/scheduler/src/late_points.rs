@@ -33,6 +33,27 @@ pub fn merge(into: &mut Arrivals, arrivals: &Arrivals) {
     }
 }
 
+/// The runs that were due after `after_ns` may have missed these points; any points for `None`.
+pub struct RunsToRepeat {
+    pub after_ns: i64,
+    pub arrivals: Option<Arrivals>,
+}
+
+impl RunsToRepeat {
+    /// Merges these runs into `runs`, so that it covers both.
+    pub fn add_to(self, runs: &mut Option<Self>) {
+        let Some(runs) = runs else {
+            *runs = Some(self);
+            return;
+        };
+        runs.after_ns = runs.after_ns.min(self.after_ns);
+        match (&mut runs.arrivals, &self.arrivals) {
+            (Some(all), Some(arrivals)) => merge(all, arrivals),
+            (all, _) => *all = None,
+        }
+    }
+}
+
 /// An inbox of arrivals for each kind of job, by [`Job::NAME`]. The storage engine hands out each arrival only once, so
 /// the kind that takes it copies it into all inboxes.
 #[derive(Default)]

@@ -1,12 +1,17 @@
 //! Flux tasks. Every scheduled time gets its own run, because a script's ranges are relative to `now()`.
 //!
-//! - `job` decides which run of a task comes next, and stores how it ended.
-//! - `runner` executes a run.
+//! - `job` decides which run of a task comes next, and `waits` has the rules that hold back checks and senders.
+//! - `runner` executes a run, and `record` stores how it ended.
+//! - `senders` lets runs that send end before the node stops.
 //! - `service` checks and applies the changes that clients ask for.
 
 mod job;
+mod record;
 mod runner;
+mod senders;
 mod service;
+mod waits;
 
 pub use job::TaskJob;
+pub use senders::RunningSenders;
 pub use service::{CANCELED, TaskError, TaskPatch, TaskService};

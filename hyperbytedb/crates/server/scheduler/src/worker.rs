@@ -48,12 +48,16 @@ pub struct Scheduler<J: Job> {
     next_poll: Instant,
     /// How overdue the oldest run was at the last planning; `None` unless this node was the leader then.
     lag_ns: Option<u64>,
+    started_ns: i64,
+    first_round_ns: Option<i64>,
 }
 
 impl<J: Job> Scheduler<J> {
     pub fn new(context: Arc<JobContext>, jobs: Arc<Mutex<JobTable<J>>>) -> Self {
         context.late_points.register(J::NAME);
         Self {
+            started_ns: context.engine.now_ns(),
+            first_round_ns: None,
             context,
             jobs,
             planned: VecDeque::new(),
@@ -151,6 +155,9 @@ impl<J: Job> Scheduler<J> {
             ready_ns: replicated_ns.map_or(now_ns, |ns| {
                 ns.clamp(now_ns.saturating_sub(REPLICATION_WAIT_NS), now_ns)
             }),
+            replicated_ns: replicated_ns.unwrap_or(now_ns),
+            started_ns: self.started_ns,
+            first_round_ns: *self.first_round_ns.get_or_insert(now_ns),
             catch_up_ns: i64::try_from(context.settings.catch_up_max.as_nanos())
                 .unwrap_or(i64::MAX),
         };
@@ -166,6 +173,7 @@ impl<J: Job> Scheduler<J> {
         let lag_ns = now_ns.saturating_sub(first_due_ns.unwrap_or(now_ns));
         self.lag_ns = Some(u64::try_from(lag_ns).unwrap_or(0));
 
+        J::coordinate(jobs, &round);
         let mut runs = Vec::new();
         let waits = jobs.order.wait_times(&pending).into_iter().zip(&pending);
         for (entry, (wait_from_ns, pending)) in jobs.entries.iter_mut().zip(waits) {

@@ -31,8 +31,8 @@ mod subscriptions;
 mod users;
 
 pub use self::flux::{
-    FluxError, FluxRequest, FluxScript, Footprint, NotificationSettings, Notifier, PostError,
-    RequestCounts, TaskRun, check_secret_right,
+    Deliveries, FluxError, FluxRequest, FluxScript, Footprint, NotificationSettings, Notifier,
+    PostError, RunKind, TaskRun, check_secret_right,
 };
 pub use self::sql::{EngineReaper, SqlRequest};
 pub(crate) use admission::QueryPermit;

@@ -32,7 +32,9 @@ pub use self::organization::{
 };
 pub use self::secrets::{SecretList, SecretNamesBody};
 pub use self::streams::{Remote, RemoteBody, RemoteList, Stream, StreamBody, StreamList};
-pub use self::tasks::{LogEvent, LogList, Run, RunBody, RunList, Task, TaskBody, TaskList};
+pub use self::tasks::{
+    LogEvent, LogList, OriginList, Run, RunBody, RunList, Task, TaskBody, TaskList,
+};
 
 /// A response that lists resources.
 pub trait List: DeserializeOwned {

@@ -31,11 +31,19 @@ pub struct Task {
     pub last_run_status: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_run_error: Option<String>,
-    /// InfluxDB lacks this member and the next.
+    /// InfluxDB lacks this member and those up to `created_at`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_run_at: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub next_run_at: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_run_warning: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub undelivered_requests: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_undelivered_at: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_undelivered_error: Option<String>,
     pub created_at: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub updated_at: Option<String>,
@@ -54,6 +62,12 @@ impl List for TaskList {
     fn into_page(self) -> (Vec<Task>, Option<String>) {
         (self.tasks, self.links.next)
     }
+}
+
+/// The origins that tasks may send to.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+pub struct OriginList {
+    pub origins: Vec<String>,
 }
 
 /// Creates or changes a task.
@@ -86,6 +100,9 @@ pub struct Run {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub finished_at: Option<String>,
     pub log: Vec<LogEvent>,
+    /// InfluxDB lacks this member.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub undelivered_requests: Option<u64>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]

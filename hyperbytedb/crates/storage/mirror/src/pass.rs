@@ -371,6 +371,7 @@ fn hash_manifest(manifest: &Manifest) -> serde_json::Result<u64> {
     let mut organization = manifest.organization.clone();
     for task in organization.tasks.values_mut() {
         (task.latest_completed_ns, task.finished) = Default::default();
+        task.lost_requests = None;
     }
     if let Some(streams) = &mut organization.streams {
         streams.forget_progress();

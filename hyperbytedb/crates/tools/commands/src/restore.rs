@@ -24,7 +24,7 @@ use storage::{
     Database, DeclaredType, DirectoryLock, Engine, EngineConfig, Privilege, ResourceId, Streams,
 };
 use storage_settings::{MirrorSettings, mirror_settings};
-use task_script::{TaskFeatures, deactivate_senders};
+use task_script::deactivate_senders;
 use tempfile::TempDir;
 
 pub use self::recover::{RecoverCommand, run_recover};
@@ -134,7 +134,7 @@ fn select_backup(
 fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), CommandError> {
     let store = open_store_with_config(&command.from, config)?;
     let mut stored = select_backup(command, &store, |manifest| manifest.database.is_none())?;
-    deactivate_senders(&mut stored.manifest.organization);
+    let senders = deactivate_senders(&mut stored.manifest.organization);
     let name = &stored.name;
     let manifest = &stored.manifest;
     print(&format!("{}\n", describe_directories(config)));
@@ -161,15 +161,15 @@ fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), Command
         predecessors.write(&config.meta_dir)?;
         print("when the node starts, the restored state replaces the contents of its bucket\n");
     }
-    print_destinations(manifest);
+    print_destinations(manifest, &senders);
     let files = format_count(manifest.files().count() as u64, "file");
     print(&format!("{name}: {files}; start the node\n"));
     Ok(())
 }
 
 /// Names what sends the points of a restored node to other servers. Their URLs are left out, since they may contain
-/// passwords.
-fn print_destinations(manifest: &Manifest) {
+/// passwords. `senders` has the ids of the tasks that the restore has made inactive.
+fn print_destinations(manifest: &Manifest, senders: &[u64]) {
     let buckets = manifest.databases.iter().flat_map(Database::buckets);
     let bucket_ids: Vec<_> = buckets.map(|bucket| bucket.id()).collect();
     for stream in manifest.organization.streams.iter().flat_map(Streams::iter) {
@@ -182,7 +182,7 @@ fn print_destinations(manifest: &Manifest) {
     }
 
     for task in manifest.organization.tasks.values() {
-        if TaskFeatures::find(&task.definition.flux).sends {
+        if senders.contains(&task.id) {
             print(&format!(
                 "inactive: task {:?}, which sends, until `influx task update --id {} --status active`\n",
                 task.definition.name,

@@ -3,16 +3,21 @@
 //! They are declared as functions of tables, so they are never evaluated for several rows at once, where a branch that
 //! no row takes would send and equal requests would become one.
 
-use super::arguments::{Bytes, Text, wrong_type};
+use super::arguments::{Any, Bytes, Text, wrong_type};
 use super::declare::declare;
 use super::{Call, Function};
-use crate::error::{Error, Result};
+use crate::error::{Error, ErrorKind, Result};
 use crate::plan::NeedsStorage;
 use crate::storage::{Post, Storage};
 use crate::value::{Record, Value};
 
 pub(crate) const POST: &str = "http.post";
 pub(crate) const GET_SECRET: &str = "influxdata/influxdb/secrets.get";
+/// The functions that give each series a level.
+pub(crate) const CHECKS: [&str; 2] = [
+    "influxdata/influxdb/monitor.check",
+    "influxdata/influxdb/monitor.deadman",
+];
 /// Stands for a secret while a script is compiled. No name of a bucket contains it.
 pub(crate) const SECRET_PLACEHOLDER: &str = "\0";
 
@@ -20,6 +25,10 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     Tables, call;
     /// Sends a request from [a task](alerts.md), and returns the status of the response.
     "http.post"(url: Text, headers: Option<Record>, data: Option<Bytes>) => post(call, url, headers, data.unwrap_or_default());
+    /// Announces the URL of an endpoint to the node, and returns it.
+    "http._checkEndpoint"(url: Text) => check_endpoint(call, url);
+    /// Returns the status from `send(r)`, or 0 if the script fails for this row.
+    "http._sendRow"(send: Any, r: Any) => send_row(call, send, r);
     /// The value of a [secret](alerts.md#secrets), in a task.
     "influxdata/influxdb/secrets.get"(key: Text) => ask_node(call, SECRET_PLACEHOLDER.into(), |node| call.new_string(node.secret(key)?));
 };
@@ -40,6 +49,27 @@ fn post(call: &Call<'_>, url: &str, headers: Option<&Record>, data: &[u8]) -> Re
     ask_node(call, Value::Int(200), |node| {
         Ok(Value::Int(node.post(&request)?.into()))
     })
+}
+
+fn check_endpoint(call: &Call<'_>, url: &str) -> Result<Value> {
+    let settings = call.machine.settings();
+    if let Some(run) = call.machine.run(&settings) {
+        run.storage.check_endpoint(url);
+    }
+    Ok(url.into())
+}
+
+fn send_row(call: &Call<'_>, send: &Value, row: &Value) -> Result<Value> {
+    let result = call.invoke(send, &mut [("r", row.clone())], None);
+
+    let settings = call.machine.settings();
+    match (result, call.machine.run(&settings)) {
+        (Err(error), Some(run)) if error.kind() == ErrorKind::Script => {
+            run.storage.skip_request(error)?;
+            Ok(Value::Int(0))
+        }
+        (result, _) => result,
+    }
 }
 
 /// While a script is compiled, `placeholder` stands for the answer. The planner gets none, since it would build that

@@ -12,7 +12,7 @@ use foldhash::{HashMap, HashSet};
 use super::resolve::Resolver;
 use super::{Effect, Expr, Kind, Statement};
 use crate::error::Result;
-use crate::functions::notifications::{GET_SECRET, POST};
+use crate::functions::notifications::{CHECKS, GET_SECRET, POST};
 use crate::functions::{self, Body, Definition, Function, UNIVERSE};
 use crate::value::{Callable, Name, Value};
 
@@ -224,6 +224,7 @@ impl Resolver<'_> {
                 return Ok(Kind::Constant(Value::Function(Callable::Builtin(function))));
             }
         };
+        self.task_features.checks |= CHECKS.contains(&function.name);
         if definition.is_option && self.names.definition.is_some() {
             self.names.used_options.insert(function.name);
         }

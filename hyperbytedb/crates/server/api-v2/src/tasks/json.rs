@@ -38,6 +38,7 @@ pub fn task_json(engine: &Engine, task: &Task) -> api_types::Task {
 
     let error = last_error(task);
     let last_run = task.finished.last();
+    let last_loss = task.last_run_with_lost_requests();
     let has_status = error.is_some() || last_run.is_some();
     let next_run_ns = next_run_ns(task).map(|ns| ns.saturating_add(definition.offset_ns));
 
@@ -64,6 +65,13 @@ pub fn task_json(engine: &Engine, task: &Task) -> api_types::Task {
         last_run_error: error,
         last_run_at: last_run.map(|run| format_time(run.finished_ns)),
         next_run_at: next_run_ns.map(format_time),
+        last_run_warning: last_run.and_then(|run| run.report.as_ref()?.warning.clone()),
+        undelivered_requests: task.lost_requests,
+        last_undelivered_at: last_loss.map(|run| format_time(run.finished_ns)),
+        last_undelivered_error: last_loss.map(|run| {
+            let messages = request_messages(run).chain(run.error.clone());
+            messages.collect::<Vec<_>>().join(". ")
+        }),
         created_at: format_time(task.created_ns),
         updated_at: task.updated_ns.map(format_time),
     }
@@ -132,6 +140,10 @@ impl RunView<'_> {
             started_at: self.finished.map(|run| format_time(run.started_ns)),
             finished_at: self.finished.map(|run| format_time(run.finished_ns)),
             log: self.log(),
+            undelivered_requests: self
+                .finished
+                .map(FinishedRun::lost_requests)
+                .filter(|count| *count > 0),
         }
     }
 
@@ -140,32 +152,54 @@ impl RunView<'_> {
         let Some(run) = self.finished else {
             return Vec::new();
         };
-        let skipped = format!(
-            "Skipped {} earlier runs that were older than continuous_queries.catch_up_max",
-            run.skipped
-        );
-        let stale = run.stale_requests.map(|count| {
-            format!("Did not send {count} requests, because the run was later than notifications.max_delay")
-        });
-        let events = [
-            (run.started_ns, (run.skipped > 0).then_some(skipped)),
-            (run.started_ns, Some("Started task".to_string())),
-            (run.finished_ns, stale),
-            (run.finished_ns, run.error.clone()),
-            (
-                run.finished_ns,
-                Some(format!("Completed({})", run_status(run.error.as_deref()))),
-            ),
-        ];
-        let event = |(time_ns, message): (i64, Option<String>)| {
-            Some(LogEvent {
-                run_id: self.id.to_string(),
-                time: format_time(time_ns),
-                message: message?,
-            })
+        let mut opening = Vec::new();
+        if run.skipped > 0 {
+            opening.push(format!(
+                "Skipped {} earlier runs that were older than continuous_queries.catch_up_max",
+                run.skipped
+            ));
+        }
+        opening.push("Started task".to_string());
+
+        let mut closing: Vec<String> = request_messages(run).collect();
+        if let Some(report) = &run.report {
+            closing.push(format!("Points written: {}", report.points_written));
+            closing.extend(
+                report
+                    .warning
+                    .iter()
+                    .map(|warning| format!("Warning: {warning}")),
+            );
+        }
+        // Clients look for the error just before the last line.
+        closing.extend(run.error.clone());
+        closing.push(format!("Completed({})", run_status(run.error.as_deref())));
+
+        let event = |time_ns, message| LogEvent {
+            run_id: self.id.to_string(),
+            time: format_time(time_ns),
+            message,
         };
-        events.into_iter().filter_map(event).collect()
+        let opening = opening
+            .into_iter()
+            .map(|message| event(run.started_ns, message));
+        let closing = closing
+            .into_iter()
+            .map(|message| event(run.finished_ns, message));
+        opening.chain(closing).collect()
     }
+}
+
+/// What the log of a run says about its requests.
+fn request_messages(run: &FinishedRun) -> impl Iterator<Item = String> {
+    let requests = run.report.as_ref().and_then(|report| report.requests);
+    let counts = requests.map(|requests| format!("Requests: {requests}"));
+    let stale = run.stale_requests.map(|count| {
+        format!(
+            "Did not send {count} requests, because the run was later than notifications.max_delay"
+        )
+    });
+    counts.into_iter().chain(stale)
 }
 
 /// InfluxDB's status for a run that has ended.

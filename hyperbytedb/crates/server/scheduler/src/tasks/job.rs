@@ -7,7 +7,7 @@
 //!
 //! Dependencies are known only by bucket, and many tasks read and write the same one, so cycles are normal. A run
 //! therefore waits only for the runs of its writers that were due strictly earlier, which cannot deadlock. It does not
-//! wait for a writer that is backing off or keeps falling behind.
+//! wait for a writer that is backing off or keeps falling behind. Checks and senders have further `waits`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,20 +16,19 @@ use flux::BucketRef;
 use influxql::ast::{Measurement, MeasurementName};
 use services::monitor::Statistics;
 use services::statements::Footprint;
-use storage::{
-    Engine, FinishedRun, RequestedRun, ResourceId, Schema, Task, TaskChange, TaskDefinition,
-};
+use storage::{Engine, RequestedRun, ResourceId, Schema, Task, TaskDefinition};
 use task_script::{CatchUp, RunTimes, ScriptBuckets, TaskFeatures};
 
+use super::record;
 use super::runner::{self, Execution, PlannedRun, RunCause};
-use super::service::{CANCELED, apply};
+use super::senders::SenderPermit;
+use super::service::CANCELED;
+use super::waits::{self, Lateness};
 use crate::job::{Job, JobContext, PendingWork, PlanningRound, RunAttempts, RunVerdict};
-use crate::late_points::{self, Arrivals};
+use crate::late_points::{Arrivals, RunsToRepeat};
 use crate::order::TableUsage;
 use crate::table::JobTable;
 
-/// A run's error is truncated to this length, because it is stored in the task's record.
-const MAX_ERROR_BYTES: usize = 1024;
 /// A task that has fallen further behind with so many runs in a row is not catching up, so nothing waits for it.
 const MAX_GROWING_LAG_RUNS: u32 = 3;
 
@@ -47,6 +46,10 @@ pub struct TaskJob {
     features: TaskFeatures,
     /// A run that has sent requests, and could not be stored. Its retry only stores it.
     unsaved_sender: Option<TaskOutcome>,
+    /// For a sender that reads the results of other tasks, the due time from which those are not final.
+    sources_settled_ns: Option<i64>,
+    /// The warning of the last scheduled run, so that the node's log gets each only once.
+    warning: Option<String>,
     /// `None` until it has been computed for the current revision.
     progress: Option<ScheduleProgress>,
     /// The oldest run that a client has requested and that has not ended.
@@ -102,27 +105,7 @@ pub struct TaskOutcome {
     started_ns: i64,
     /// `None` if a repeat was not executed after its trial.
     execution: Option<Execution>,
-}
-
-/// The runs that were due after `after_ns` may have missed these points; any points for `None`.
-struct RunsToRepeat {
-    after_ns: i64,
-    arrivals: Option<Arrivals>,
-}
-
-impl RunsToRepeat {
-    /// Merges these runs into `runs`, so that it covers both.
-    fn add_to(self, runs: &mut Option<Self>) {
-        let Some(runs) = runs else {
-            *runs = Some(self);
-            return;
-        };
-        runs.after_ns = runs.after_ns.min(self.after_ns);
-        match (&mut runs.arrivals, &self.arrivals) {
-            (Some(all), Some(arrivals)) => late_points::merge(all, arrivals),
-            (all, _) => *all = None,
-        }
-    }
+    _permit: Option<SenderPermit>,
 }
 
 /// Represents a bucket for the dependency order. Only a run reveals the measurements that a script uses, so the whole
@@ -163,25 +146,56 @@ impl TaskJob {
         scheduled_for_ns.saturating_add(self.offset_ns)
     }
 
-    /// The scheduled time of the next run to repeat.
-    fn next_repeat_ns(&self, round: &PlanningRound<'_>) -> Option<i64> {
+    /// The scheduled time of the first run that was due after `after_ns`, and is recent enough to be repeated.
+    fn first_repeatable_ns(&self, after_ns: i64, round: &PlanningRound<'_>) -> Option<i64> {
         if self.features.sends {
             return None;
         }
 
         let oldest_due_ns = round.now_ns.saturating_sub(round.catch_up_ns);
-        let after_ns = self
-            .repeating
+        let after_ns = after_ns.max(oldest_due_ns).saturating_sub(self.offset_ns);
+        self.times
             .as_ref()?
-            .after_ns
-            .max(oldest_due_ns)
-            .saturating_sub(self.offset_ns);
-        let next_ns = self
-            .times
-            .as_ref()?
-            .after(after_ns.max(self.repeatable_after_ns))?;
+            .after(after_ns.max(self.repeatable_after_ns))
+    }
+
+    /// The scheduled time of the next run to repeat.
+    fn next_repeat_ns(&self, round: &PlanningRound<'_>) -> Option<i64> {
+        let next_ns = self.first_repeatable_ns(self.repeating.as_ref()?.after_ns, round)?;
         let newest_ns = round.now_ns.saturating_sub(self.offset_ns);
         (next_ns <= self.progress?.completed_ns.min(newest_ns)).then_some(next_ns)
+    }
+
+    /// The due time of the first run that senders wait for: one to be repeated, or any unfinished one of a check.
+    fn unsettled_ns(&self, attempts: &RunAttempts, round: &PlanningRound<'_>) -> Option<i64> {
+        if attempts.is_backing_off() || self.features.sends {
+            return None;
+        }
+
+        let repeat_ns = self
+            .repeat_from_ns()
+            .and_then(|after_ns| self.first_repeatable_ns(after_ns, round))
+            .filter(|ns| *ns <= self.latest_started_ns);
+        let check_ns = self.progress?.next_ns.filter(|_| self.features.checks);
+        let first_ns = repeat_ns.into_iter().chain(check_ns).min()?;
+        Some(self.due_ns(first_ns))
+    }
+
+    /// The latest due time for which the schedule's next run may start; `None` while it waits for agents after a start.
+    fn ready_ns(&self, round: &PlanningRound<'_>) -> Option<i64> {
+        let settings = &round.context.notifications;
+        let may_alarm = self.features.sends || self.features.checks;
+        let was_missed = self.due_ns(self.progress?.next_ns?) <= round.started_ns;
+        let start_wait = waits::start_wait(round.first_round_ns, settings.start_delay);
+        if may_alarm && was_missed && start_wait.contains(&round.now_ns) {
+            return None;
+        }
+
+        let Some(settled_ns) = self.sources_settled_ns else {
+            return Some(round.ready_ns);
+        };
+        let ready_ns = waits::sender_ready_ns(settled_ns, round.now_ns, settings.max_delay);
+        Some(ready_ns.min(round.ready_ns))
     }
 
     /// The next run of the schedule. Repeats come first, so that a later result is written last.
@@ -192,7 +206,7 @@ impl TaskJob {
                 RunCause::LatePoints(self.repeating.as_ref()?.arrivals.clone()),
             )
         } else {
-            let newest_ns = round.ready_ns.saturating_sub(self.offset_ns);
+            let newest_ns = self.ready_ns(round)?.saturating_sub(self.offset_ns);
             let CatchUp { first_ns, skipped } = self.times.as_ref()?.catch_up(
                 self.progress?.next_ns?,
                 newest_ns,
@@ -206,16 +220,21 @@ impl TaskJob {
         })
     }
 
-    /// Returns true for a run of the schedule that is too late to notify anybody, because a newer one is due.
-    fn is_stale(&self, run: &PlannedRun, now_ns: i64, max_delay: Duration) -> bool {
-        let delay_ns = now_ns.saturating_sub(self.due_ns(run.scheduled_for_ns));
-        let next_ns = self
-            .times
-            .as_ref()
-            .and_then(|times| times.after(run.scheduled_for_ns));
-        matches!(run.cause, RunCause::Schedule { .. })
-            && u64::try_from(delay_ns).is_ok_and(|ns| Duration::from_nanos(ns) > max_delay)
-            && next_ns.is_some_and(|ns| self.due_ns(ns) <= now_ns)
+    /// Only a run of the schedule can be late.
+    fn lateness(&self, run: &PlannedRun, now_ns: i64, max_delay: Duration) -> Lateness {
+        if !matches!(run.cause, RunCause::Schedule { .. }) {
+            return Lateness::InTime;
+        }
+
+        let times = self.times.as_ref();
+        let next_ns = times.and_then(|times| times.after(run.scheduled_for_ns));
+        let next_due_ns = next_ns.map(|ns| self.due_ns(ns));
+        Lateness::of(
+            self.due_ns(run.scheduled_for_ns),
+            next_due_ns,
+            now_ns,
+            max_delay,
+        )
     }
 
     /// Records whether the task is falling further behind its schedule with a run that starts now.
@@ -237,27 +256,12 @@ impl TaskJob {
         };
     }
 
-    /// Stores a run, and advances the task's schedule past it if `completes` is set. Returns false if that fails.
-    fn save(&self, run: FinishedRun, completes: bool, context: &JobContext) -> bool {
-        let statistics = &context.statistics.tasks;
-        let task = ResourceId(self.id);
-        statistics.runs.add(1);
-        if let Some(error) = &run.error {
-            statistics.failed.add(1);
-            tracing::warn!(%task, error, "task failed");
+    fn log_new_warning(&mut self, warning: Option<&String>) {
+        if let Some(warning) = warning.filter(|warning| self.warning.as_ref() != Some(warning)) {
+            let task = ResourceId(self.id);
+            tracing::warn!(%task, warning, "task will fail when it has something to send");
         }
-        if run.skipped > 0 {
-            statistics.skipped.add(run.skipped);
-            tracing::warn!(%task, runs = run.skipped, "task skipped runs that are too old");
-        }
-        let change = TaskChange::FinishRuns {
-            completed_ns: completes.then_some(run.scheduled_for_ns),
-            runs: vec![run],
-        };
-        let saved = apply(self.id, change, &context.engine, &context.changes);
-        saved
-            .inspect_err(|error| tracing::warn!(%task, %error, "cannot save the run of a task; it will be repeated"))
-            .is_ok()
+        self.warning = warning.cloned();
     }
 }
 
@@ -366,6 +370,22 @@ impl Job for TaskJob {
         }
     }
 
+    fn coordinate(jobs: &mut JobTable<Self>, round: &PlanningRound<'_>) {
+        let entries = || jobs.entries.iter();
+        let is_active: Vec<bool> = entries().map(|entry| entry.job.times.is_some()).collect();
+        let unsettled = entries().map(|entry| entry.job.unsettled_ns(&entry.attempts, round));
+        let settled = waits::sources_settled_ns(
+            &jobs.order,
+            &is_active,
+            unsettled.collect(),
+            round.replicated_ns,
+        );
+
+        for (entry, settled_ns) in jobs.entries.iter_mut().zip(settled) {
+            entry.job.sources_settled_ns = settled_ns.filter(|_| entry.job.features.sends);
+        }
+    }
+
     fn plan(
         &mut self,
         attempts: &RunAttempts,
@@ -408,6 +428,12 @@ impl Job for TaskJob {
         if stored != Some(revision.number) {
             return None;
         }
+        let permit = if self.features.sends {
+            Some(context.senders.admit()?)
+        } else {
+            None
+        };
+
         let now_ns = context.engine.now_ns();
         self.was_last_run_requested = matches!(run.cause, RunCause::Request(_));
         if let RunCause::Schedule { skipped } = run.cause {
@@ -415,7 +441,7 @@ impl Job for TaskJob {
             self.track_lag(run.scheduled_for_ns, skipped > 0, now_ns);
         }
 
-        let is_stale = self.is_stale(&run, now_ns, context.notifications.max_delay);
+        let lateness = self.lateness(&run, now_ns, context.notifications.max_delay);
         let unsaved = self
             .unsaved_sender
             .take_if(|unsaved| unsaved.run.is_same(&run));
@@ -423,11 +449,12 @@ impl Job for TaskJob {
             if let Some(outcome) = unsaved {
                 return outcome;
             }
-            let execution = runner::run(&revision.definition, &run, is_stale, &context).await;
+            let execution = runner::run(&revision.definition, &run, lateness, &context).await;
             TaskOutcome {
                 run,
                 started_ns: now_ns,
                 execution,
+                _permit: permit,
             }
         })
     }
@@ -438,52 +465,31 @@ impl Job for TaskJob {
             run,
             started_ns,
             execution,
+            _permit,
         }: TaskOutcome,
         _attempts: &RunAttempts,
         context: &JobContext,
     ) -> RunVerdict {
         let due_ns = self.due_ns(run.scheduled_for_ns);
-        let is_retried = execution.as_ref().is_some_and(
-            |execution| matches!(&execution.result, Err(failure) if failure.may_succeed_later),
-        );
+        let is_retried = execution.as_ref().is_some_and(Execution::may_succeed_later);
         if let (RunCause::LatePoints(_), Some(repeating), false) =
             (&run.cause, &mut self.repeating, is_retried)
         {
             repeating.after_ns = due_ns;
         }
 
-        let Some(Execution {
-            mut footprint,
-            result,
-            requests,
-        }) = execution
-        else {
+        let Some(mut execution) = execution else {
             return RunVerdict::Advance;
         };
 
-        let mut record = FinishedRun {
-            id: auth::generate_id().0,
-            scheduled_for_ns: run.scheduled_for_ns,
-            requested_ns: None,
-            started_ns,
-            finished_ns: context.engine.now_ns(),
-            skipped: 0,
-            stale_requests: (requests.stale > 0).then_some(requests.stale),
-            error: result.as_ref().err().map(|failure| {
-                failure.message[..failure.message.floor_char_boundary(MAX_ERROR_BYTES)].to_string()
-            }),
-        };
-
+        let record = record::describe(&run, &execution, started_ns, self.features.sends, context);
+        let mut footprint = std::mem::take(&mut execution.footprint);
         let writes = std::mem::take(&mut footprint.writes);
         match &run.cause {
-            // The retry skips the same runs.
-            RunCause::Schedule { skipped } => {
-                record.skipped = if is_retried { 0 } else { *skipped }
+            RunCause::Schedule { .. } => {
+                self.log_new_warning(execution.deliveries.warning.as_ref())
             }
-            RunCause::Request(request) => {
-                record.id = request.id;
-                record.requested_ns = Some(request.requested_ns);
-            }
+            RunCause::Request(_) => {}
             RunCause::LatePoints(_) => context
                 .late_points
                 .report_writes::<Self>(writes.into_iter(), due_ns),
@@ -491,17 +497,13 @@ impl Job for TaskJob {
         self.footprint = record.error.is_none().then_some(footprint);
 
         let completes = matches!(run.cause, RunCause::Schedule { .. }) && !is_retried;
-        self.is_unsaved = !self.save(record, completes, context);
-        if self.is_unsaved && requests.sent > 0 && !is_retried {
-            let execution = Execution {
-                footprint: Footprint::default(),
-                result,
-                requests,
-            };
+        self.is_unsaved = !record::save(ResourceId(self.id), record, completes, context);
+        if self.is_unsaved && execution.deliveries.counts.sent() > 0 && !is_retried {
             self.unsaved_sender = Some(TaskOutcome {
                 run,
                 started_ns,
                 execution: Some(execution),
+                _permit: None,
             });
             return RunVerdict::Retry;
         }

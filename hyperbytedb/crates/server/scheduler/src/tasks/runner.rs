@@ -11,10 +11,11 @@ use auth::Identity;
 use parking_lot::Mutex;
 use query::error::QueryError;
 use services::statements::{
-    FluxError, FluxScript, Footprint, Notifier, PostError, RequestCounts, TaskRun,
+    Deliveries, FluxError, FluxScript, Footprint, Notifier, PostError, RunKind, TaskRun,
 };
 use storage::{RequestedRun, TaskDefinition, TaskOwner};
 
+use super::waits::Lateness;
 use crate::job::JobContext;
 use crate::late_points::Arrivals;
 
@@ -59,33 +60,41 @@ pub struct Execution {
     /// What it read and wrote, up to its failure if it failed.
     pub footprint: Footprint,
     pub result: Result<(), RunFailure>,
-    pub requests: RequestCounts,
+    pub points_written: u64,
+    pub deliveries: Deliveries,
+}
+
+impl Execution {
+    pub fn may_succeed_later(&self) -> bool {
+        matches!(&self.result, Err(failure) if failure.may_succeed_later)
+    }
 }
 
 /// Executes a run. Returns `None` if it is a repeat for late points that its trial shows to be needless, harmful or
-/// bound to fail. If it `is_stale`, it sends no requests.
+/// bound to fail.
 pub async fn run(
     task: &TaskDefinition,
     run: &PlannedRun,
-    is_stale: bool,
+    lateness: Lateness,
     context: &JobContext,
 ) -> Option<Execution> {
     if let RunCause::LatePoints(arrivals) = &run.cause {
         // The first run may have been made by another node, so a trial finds out what it read and wrote.
-        let trial = execute(task, run, true, is_stale, context).await;
+        let trial = execute(task, run, true, lateness, context).await;
         match trial.result {
             Ok(()) if is_worth_repeating(&trial.footprint, arrivals.as_ref(), context) => {}
             Err(failure) if failure.may_succeed_later => {
                 return Some(Execution {
                     footprint: Footprint::default(),
                     result: Err(failure),
-                    requests: RequestCounts::default(),
+                    points_written: 0,
+                    deliveries: Deliveries::default(),
                 });
             }
             _ => return None,
         }
     }
-    Some(execute(task, run, false, is_stale, context).await)
+    Some(execute(task, run, false, lateness, context).await)
 }
 
 /// Returns true if the run reads some of the late points, and can safely be repeated. A run that reads its own results
@@ -115,19 +124,21 @@ async fn execute(
     task: &TaskDefinition,
     run: &PlannedRun,
     is_trial: bool,
-    is_stale: bool,
+    lateness: Lateness,
     context: &JobContext,
 ) -> Execution {
     let footprint = Arc::<Mutex<Footprint>>::default();
+    let (kind, requester) = match &run.cause {
+        RunCause::Request(request) => (RunKind::Requested, request.requester.as_ref()),
+        _ if lateness == Lateness::Stale => (RunKind::Stale, None),
+        _ => (RunKind::Scheduled, None),
+    };
     let notifier = Arc::new(Notifier::new(
         context.notifications.clone(),
         context.cluster.clone(),
-        is_stale,
+        kind,
     ));
-    let requester = match &run.cause {
-        RunCause::Request(request) => request.requester.as_ref(),
-        _ => None,
-    };
+
     let result = async {
         let advice = "its owner; take the task over with an empty PATCH";
         let request = TaskRun {
@@ -144,15 +155,20 @@ async fn execute(
         };
         match context.reads.read(request).await {
             Ok(_) => Ok(()),
-            Err(error) => Err(RunFailure::after_requests(error, notifier.counts())),
+            Err(error) => Err(RunFailure::after_requests(
+                error,
+                &notifier.deliveries(),
+                lateness,
+            )),
         }
     };
     let result = result.await;
     let footprint = std::mem::take(&mut *footprint.lock());
     Execution {
+        points_written: footprint.points_written,
         footprint,
         result,
-        requests: notifier.counts(),
+        deliveries: notifier.deliveries(),
     }
 }
 
@@ -178,10 +194,19 @@ fn find_identity(
 
 impl RunFailure {
     /// A retry would send the same requests again. Only a loss of leadership is worth that, as a crash is.
-    fn after_requests(error: FluxError, requests: RequestCounts) -> Self {
-        let is_final = requests.sent > 0 && !matches!(error, FluxError::Post(PostError::NotLeader));
+    fn after_requests(error: FluxError, deliveries: &Deliveries, lateness: Lateness) -> Self {
+        let is_final =
+            deliveries.counts.sent() > 0 && !matches!(error, FluxError::Post(PostError::NotLeader));
+        // An origin stays forbidden until somebody acts, so it holds up the later runs only while its alert is of use.
+        let awaits_origin = deliveries.has_forbidden_origin && lateness == Lateness::InTime;
+
         let mut failure = Self::from(error);
+        failure.may_succeed_later |= deliveries.has_passing_failure || awaits_origin;
         failure.may_succeed_later &= !is_final;
+        if deliveries.failed > 0 {
+            let total = deliveries.counts.total();
+            failure.message += &format!("; {} of {total} requests failed", deliveries.failed);
+        }
         failure
     }
 }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use auth::{Authenticator, Identity, generate_id};
 use flux::Access;
 use replication::{ReplicationError, SchemaChanger};
-use services::statements::{FluxError, QueryService, check_secret_right};
+use services::statements::{FluxError, NotificationSettings, QueryService, check_secret_right};
 use storage::{
     Action, Engine, FinishedRun, RequestedRun, ResourceType, SchemaChange, Task, TaskChange,
     TaskDefinition, TaskOwner, TaskSchedule,
@@ -73,8 +73,7 @@ pub struct TaskService {
     pub authenticator: Arc<Authenticator>,
     /// `continuous_queries.enabled`.
     pub is_enabled: bool,
-    /// False if `notifications.allowed_origins` is empty.
-    pub allows_senders: bool,
+    pub notifications: Arc<NotificationSettings>,
 }
 
 impl TaskService {
@@ -191,6 +190,7 @@ impl TaskService {
             skipped: 0,
             stale_requests: None,
             error: Some(CANCELED.to_string()),
+            report: None,
         };
         let change = TaskChange::FinishRuns {
             runs: vec![run],
@@ -243,7 +243,8 @@ impl TaskService {
         let (option, buckets) = task_script::check(&task.flux, self.engine.now_ns())?;
         let features = TaskFeatures::find(&task.flux);
         let is_new = old.flux.is_empty();
-        if features.sends && !self.allows_senders && (is_new || task.is_active) {
+        let allows_senders = !self.notifications.allowed_origins.is_empty();
+        if features.sends && !allows_senders && (is_new || task.is_active) {
             return Err(TaskError::NoOrigins);
         }
 

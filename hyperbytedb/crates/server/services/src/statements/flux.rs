@@ -2,7 +2,8 @@
 //!
 //! The crate `flux` interprets a script. `script` is what the layers must know before that, `storage` is the node as
 //! the script's user may see it, and `batch` turns the rows of `to` into points. For tasks only, `post` checks
-//! the requests of `http.post`, `notifier` sends them, and `secrets` serves `secrets.get`.
+//! the requests of `http.post`, `notifier` sends them, `repeats` decides which to send again, and `secrets` serves
+//! `secrets.get`.
 //!
 //! Like InfluxQL, a script that writes nothing is first tried on the thread that received it. If it exceeds the budget
 //! of that attempt, it starts again on a query thread.
@@ -12,6 +13,7 @@ mod error;
 mod footprint;
 mod notifier;
 mod post;
+mod repeats;
 mod script;
 mod secrets;
 mod storage;
@@ -33,7 +35,7 @@ use replication::Duty;
 
 pub use self::error::FluxError;
 pub use self::footprint::Footprint;
-pub use self::notifier::{NotificationSettings, Notifier, RequestCounts};
+pub use self::notifier::{Deliveries, NotificationSettings, Notifier, RunKind};
 pub use self::post::PostError;
 pub use self::script::FluxScript;
 pub use self::secrets::check_secret_right;

@@ -3,6 +3,8 @@
 //! The end of every run is a change too. All nodes of a cluster can therefore list the runs, and the next leader
 //! continues exactly where the previous one stopped.
 
+use std::fmt;
+
 use serde::{Deserialize, Serialize};
 
 use crate::clock::Version;
@@ -28,8 +30,11 @@ pub struct Task {
     pub latest_completed_ns: i64,
     /// The runs that clients have requested, oldest first.
     pub requested: Vec<RequestedRun>,
-    /// The latest runs, in the order in which they ended.
+    /// The latest runs, in the order in which they ended. The last one that lost requests stays, however old it is.
     pub finished: Vec<FinishedRun>,
+    /// The requests that all runs have lost. Earlier versions neither write nor read it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub lost_requests: Option<u64>,
 }
 
 /// The part of a task that clients set.
@@ -95,6 +100,86 @@ pub struct FinishedRun {
     pub stale_requests: Option<u64>,
     /// `None` after a success.
     pub error: Option<String>,
+    /// `None` for a canceled run. Earlier versions neither write nor read it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub report: Option<RunReport>,
+}
+
+/// What a run has done.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RunReport {
+    pub points_written: u64,
+    /// `None` unless the task is a sender.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub requests: Option<RequestCounts>,
+    /// Why an endpoint could not send, if it had a row.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
+    /// True if the run is made again, so that its requests are not lost yet.
+    pub is_retried: bool,
+}
+
+/// What has become of the requests of a run. Each counts once, however often it was repeated.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct RequestCounts {
+    /// Answered with a 2xx status.
+    pub delivered: u64,
+    /// Answered with another status.
+    pub refused: u64,
+    /// They have left the node, and may have arrived.
+    pub unanswered: u64,
+    pub not_sent: u64,
+    /// The status of the last refused request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_refusal: Option<u16>,
+}
+
+impl RequestCounts {
+    /// The requests that have left the node.
+    #[must_use]
+    pub fn sent(&self) -> u64 {
+        self.delivered + self.refused + self.unanswered
+    }
+
+    #[must_use]
+    pub fn undelivered(&self) -> u64 {
+        self.refused + self.unanswered + self.not_sent
+    }
+
+    #[must_use]
+    pub fn total(&self) -> u64 {
+        self.sent() + self.not_sent
+    }
+}
+
+impl fmt::Display for RequestCounts {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            out,
+            "{} delivered, {} refused",
+            self.delivered, self.refused
+        )?;
+        if let Some(status) = self.last_refusal {
+            write!(out, " (last status {status})")?;
+        }
+        write!(
+            out,
+            ", {} unanswered, {} not sent",
+            self.unanswered, self.not_sent
+        )
+    }
+}
+
+impl FinishedRun {
+    /// The requests that were not delivered, and that no retry will send.
+    #[must_use]
+    pub fn lost_requests(&self) -> u64 {
+        let report = self.report.as_ref().filter(|report| !report.is_retried);
+        let requests = report.and_then(|report| report.requests);
+        requests.map_or(0, |requests| requests.undelivered())
+    }
 }
 
 /// A change of the task with a given id.
@@ -148,6 +233,7 @@ impl TaskChange {
                     latest_completed_ns: *latest_completed_ns,
                     requested: Vec::new(),
                     finished: Vec::new(),
+                    lost_requests: None,
                 })),
                 Self::FinishRuns { .. } => Ok(None),
                 _ => refused(TaskRefusal::NotFound),
@@ -177,6 +263,11 @@ impl TaskChange {
 }
 
 impl Task {
+    #[must_use]
+    pub fn last_run_with_lost_requests(&self) -> Option<&FinishedRun> {
+        self.finished.iter().rfind(|run| run.lost_requests() > 0)
+    }
+
     fn update(&mut self, definition: &TaskDefinition, updated_ns: i64) {
         // The runs that an inactive task or another schedule left out were not missed.
         if !self.definition.is_active || definition.schedule != self.definition.schedule {
@@ -192,9 +283,17 @@ impl Task {
             self.requested.retain(|requested| requested.id != run.id);
             self.finished.retain(|finished| finished.id != run.id);
             self.finished.push(run.clone());
+            if run.lost_requests() > 0 {
+                *self.lost_requests.get_or_insert(0) += run.lost_requests();
+            }
         }
-        let excess = self.finished.len().saturating_sub(MAX_FINISHED_RUNS);
-        self.finished.drain(..excess);
+
+        while self.finished.len() > MAX_FINISHED_RUNS {
+            let kept_id = self.last_run_with_lost_requests().map(|run| run.id);
+            let keeps_oldest = kept_id == Some(self.finished[0].id);
+            self.finished.remove(usize::from(keeps_oldest));
+        }
+
         if let Some(completed_ns) = completed_ns {
             // A time in the future comes from a wrong clock, and would stop the task until then.
             let due_ns = (self.latest_completed_ns).saturating_add(self.definition.offset_ns);

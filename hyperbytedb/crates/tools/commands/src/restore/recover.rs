@@ -64,7 +64,7 @@ fn recover_from_bucket(config: &Config, force: bool) -> Result<(), CommandError>
         ));
     };
     let mut recovery = runtime.block_on(remote.prepare_recovery(on_wait))?;
-    task_script::deactivate_senders(&mut recovery.manifest.organization);
+    let senders = task_script::deactivate_senders(&mut recovery.manifest.organization);
     let replaced =
         ReplacedCatalog::read(&engine_config, TempDir::new()?.path(), &recovery.manifest);
     remove_node(&engine_config)?;
@@ -80,7 +80,7 @@ fn recover_from_bucket(config: &Config, force: bool) -> Result<(), CommandError>
         "the bucket's owner {owner}. If it still exists, it loses the bucket when this node starts"
     ));
     let manifest = &recovery.manifest;
-    print_destinations(manifest);
+    print_destinations(manifest, &senders);
     print(&format!(
         "{} of {} in {}, as of {}; start the node\n",
         format_bytes(manifest.files().map(|file| file.bytes).sum()),

@@ -32,6 +32,13 @@ pub(super) fn sender_note(task: &Task) -> String {
     } else {
         origins.join(" and ")
     };
+    if !task.is_active {
+        return format!(
+            "task {:?} was switched off in InfluxDB and stays inactive; its notifications would need {origins} in \
+             notifications.allowed_origins",
+            task.name
+        );
+    }
     format!(
         "task {:?} sends notifications and arrives inactive, because InfluxDB may still send them: add {origins} to \
          notifications.allowed_origins, and activate it",

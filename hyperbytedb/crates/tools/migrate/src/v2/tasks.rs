@@ -57,9 +57,8 @@ impl V2Source<'_> {
             });
             notes.extend(moved.map(|bucket| {
                 format!(
-                    "task {:?} is inactive, because it uses the old name of the bucket {:?}: change its script, and \
-                     activate it",
-                    task.name, bucket.name
+                    "task {:?} is inactive, because it uses the old name of the bucket {:?}: change its script{}",
+                    task.name, bucket.name, last_step(task)
                 )
             }));
 
@@ -69,8 +68,8 @@ impl V2Source<'_> {
             if lacks_secrets {
                 notes.push(format!(
                     "task {:?} is inactive, because its owner may not read the node's secrets: read its script, take it \
-                     over as an administrator, and activate it",
-                    task.name
+                     over as an administrator{}",
+                    task.name, last_step(task)
                 ));
             }
             tasks.push(describe_task(
@@ -93,9 +92,19 @@ pub fn script_note(task: &Task, now_ns: i64) -> Option<String> {
             .then(|| sender_note(task));
     };
     Some(format!(
-        "task {:?} cannot run here and arrives inactive: {cause}. Change its script, and activate it",
-        task.name
+        "task {:?} cannot run here and arrives inactive: {cause}. Change its script{}",
+        task.name,
+        last_step(task)
     ))
+}
+
+/// Ends the advice for a task that arrives inactive. One that somebody had switched off must stay so.
+fn last_step(task: &Task) -> &'static str {
+    if task.is_active {
+        ", and activate it"
+    } else {
+        " if you need it; it was switched off in InfluxDB"
+    }
 }
 
 fn describe_task(task: &Task, may_run: bool, accounts: &Accounts<'_>) -> SourceTask {

@@ -27,6 +27,7 @@ endpoint = (url=defaultURL, token, parseMode="MarkdownV2", disableWebPagePreview
         (tables=<-) =>
             tables
                 |> http._sendRows(
+                    url: url + token,
                     send: (r) => {
                         parts = mapFn(r)
 

@@ -11,6 +11,8 @@ pub struct Footprint {
     reads: Vec<BucketRead>,
     /// The first and the last timestamp in each table.
     pub writes: HashMap<TableName, TimeSpan>,
+    /// The points that were stored.
+    pub points_written: u64,
 }
 
 #[derive(Debug)]

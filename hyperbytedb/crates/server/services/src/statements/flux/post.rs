@@ -5,10 +5,11 @@ use flux::Post;
 use http_body_util::Full;
 use http_common::client::HttpClientError;
 use hyper::Request;
-use hyper::header::{HOST, HeaderName, HeaderValue};
+use hyper::header::{CONTENT_LENGTH, HOST, HeaderName, HeaderValue, USER_AGENT};
 use url::{Origin, Position, Url};
 
 const MAX_REQUEST_BYTES: usize = 1 << 20;
+const DEFAULT_USER_AGENT: &str = concat!("hyperbytedb/", env!("CARGO_PKG_VERSION"));
 /// They choose the server, or decide where a request ends.
 const RESERVED_HEADERS: [&str; 10] = [
     "connection",
@@ -77,6 +78,8 @@ pub(super) fn build_request(
     let url = parse_url(post.url, allowed_origins)?;
     let mut request = Request::post(&url[Position::BeforePath..Position::AfterQuery])
         .header(HOST, &url[Position::BeforeHost..Position::AfterPort])
+        // hyper leaves it out for an empty body, which some servers answer with 411.
+        .header(CONTENT_LENGTH, post.data.len())
         .body(Full::new(Bytes::copy_from_slice(post.data)))
         .map_err(|_| PostError::InvalidUrl)?;
 
@@ -92,10 +95,15 @@ pub(super) fn build_request(
             .try_append(name, value)
             .map_err(|_| PostError::TooLarge)?;
     }
+
+    let agent = request.headers_mut().try_entry(USER_AGENT);
+    agent
+        .map_err(|_| PostError::TooLarge)?
+        .or_insert(HeaderValue::from_static(DEFAULT_USER_AGENT));
     Ok((url, request))
 }
 
-fn parse_url(text: &str, allowed_origins: &[Origin]) -> Result<Url, PostError> {
+pub(super) fn parse_url(text: &str, allowed_origins: &[Origin]) -> Result<Url, PostError> {
     let url = Url::parse(text).map_err(|_| PostError::InvalidUrl)?;
     if !matches!(url.scheme(), "http" | "https") {
         return Err(PostError::InvalidUrl);

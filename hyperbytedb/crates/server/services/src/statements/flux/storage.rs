@@ -23,7 +23,7 @@ use super::error::{FluxError, to_flux};
 use super::secrets::RevealedSecrets;
 use super::task::TaskRun;
 use crate::statements::service::QueryService;
-use crate::write::WriteDestination;
+use crate::write::{WriteDestination, WriteError};
 
 pub struct NodeStorage<'a> {
     service: &'a QueryService,
@@ -185,6 +185,17 @@ pub fn authorize<'s>(
     Err(FluxError::BucketNotFound(name))
 }
 
+/// The number of `points` that a write with this result has stored.
+fn count_stored(points: &[Points], result: &Result<(), WriteError>) -> u64 {
+    let offered: usize = points.iter().map(|series| series.times.len()).sum();
+    let stored = match result {
+        Ok(()) => offered,
+        Err(WriteError::Partial { rejected, .. }) => offered.saturating_sub(*rejected),
+        Err(_) => 0,
+    };
+    stored as u64
+}
+
 impl Storage for NodeStorage<'_> {
     fn authorize(&self, bucket: &BucketRef, access: Access) -> flux::Result<()> {
         self.grant(bucket, access).map(drop)
@@ -274,7 +285,12 @@ impl Storage for NodeStorage<'_> {
         let destination = WriteDestination::pinned(bucket.database, Some(bucket.policy));
         let identity = self.identity.clone();
         let write = self.service.write.store(identity, destination, batch);
-        Handle::current().block_on(write).map_err(to_flux)
+        let result = Handle::current().block_on(write);
+
+        if let Some(task) = self.task {
+            task.footprint.lock().points_written += count_stored(points, &result);
+        }
+        result.map_err(to_flux)
     }
 
     fn post(&self, request: &Post<'_>) -> flux::Result<u16> {
@@ -284,6 +300,25 @@ impl Storage for NodeStorage<'_> {
         task.notifier
             .post(request, self.context, &self.service.statistics)
             .map_err(to_flux)
+    }
+
+    fn check_endpoint(&self, url: &str) {
+        if let Some(task) = self.task {
+            task.notifier.check_endpoint(url, &self.secrets);
+        }
+    }
+
+    fn skip_request(&self, cause: flux::Error) -> flux::Result<()> {
+        let Some(task) = self.task else {
+            return Err(cause);
+        };
+        task.notifier.skip_request(cause, &self.service.statistics);
+        Ok(())
+    }
+
+    fn finish(&self) -> flux::Result<()> {
+        let failure = self.task.and_then(|task| task.notifier.take_failure());
+        failure.map_or(Ok(()), Err)
     }
 
     fn secret(&self, name: &str) -> flux::Result<String> {

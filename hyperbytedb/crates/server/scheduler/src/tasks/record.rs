@@ -1,0 +1,93 @@
+//! Turns the end of a run into its record, and stores and logs that.
+
+use storage::{FinishedRun, ResourceId, RunReport, TaskChange};
+
+use super::runner::{Execution, PlannedRun, RunCause};
+use super::service::apply;
+use crate::job::JobContext;
+
+/// A run's error and warning are truncated to this length, because they are stored in the task's record.
+const MAX_MESSAGE_BYTES: usize = 1024;
+
+fn truncate(message: &str) -> String {
+    message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)].to_string()
+}
+
+/// The record of a run that has just ended.
+pub fn describe(
+    run: &PlannedRun,
+    execution: &Execution,
+    started_ns: i64,
+    is_sender: bool,
+    context: &JobContext,
+) -> FinishedRun {
+    let deliveries = &execution.deliveries;
+    let error = execution
+        .result
+        .as_ref()
+        .err()
+        .map(|failure| &failure.message);
+    let is_news = |warning: &&str| error.is_none_or(|error| !error.contains(warning));
+    let request = match &run.cause {
+        RunCause::Request(request) => Some(request),
+        _ => None,
+    };
+    let is_retried = request.is_none() && execution.may_succeed_later();
+
+    let report = RunReport {
+        points_written: execution.points_written,
+        // The script may have been replaced during the run.
+        requests: (is_sender || deliveries.counts.total() > 0).then_some(deliveries.counts),
+        warning: deliveries.warning.as_deref().filter(is_news).map(truncate),
+        is_retried,
+    };
+    FinishedRun {
+        id: request.map_or_else(|| auth::generate_id().0, |request| request.id),
+        scheduled_for_ns: run.scheduled_for_ns,
+        requested_ns: request.map(|request| request.requested_ns),
+        started_ns,
+        finished_ns: context.engine.now_ns(),
+        skipped: match run.cause {
+            // The retry skips the same runs.
+            RunCause::Schedule { skipped } if !is_retried => skipped,
+            _ => 0,
+        },
+        stale_requests: (deliveries.stale > 0).then_some(deliveries.stale),
+        error: error.map(|error| truncate(error)),
+        report: Some(report),
+    }
+}
+
+/// Stores a run, and advances the task's schedule past it if `completes` is set. Returns false if that fails.
+pub fn save(task: ResourceId, run: FinishedRun, completes: bool, context: &JobContext) -> bool {
+    log(task, &run, context);
+    let change = TaskChange::FinishRuns {
+        completed_ns: completes.then_some(run.scheduled_for_ns),
+        runs: vec![run],
+    };
+    let saved = apply(task.0, change, &context.engine, &context.changes);
+    saved
+        .inspect_err(|error| tracing::warn!(%task, %error, "cannot save the run of a task; it will be repeated"))
+        .is_ok()
+}
+
+fn log(task: ResourceId, run: &FinishedRun, context: &JobContext) {
+    let statistics = &context.statistics.tasks;
+    statistics.runs.add(1);
+    if let Some(error) = &run.error {
+        statistics.failed.add(1);
+        tracing::warn!(%task, error, "task failed");
+    }
+    if run.skipped > 0 {
+        statistics.skipped.add(run.skipped);
+        tracing::warn!(%task, runs = run.skipped, "task skipped runs that are too old");
+    }
+
+    let requests = run.report.as_ref().and_then(|report| report.requests);
+    if let Some(requests) = requests.filter(|_| run.lost_requests() > 0) {
+        let cause = run
+            .stale_requests
+            .map(|_| "later than notifications.max_delay");
+        tracing::warn!(%task, %requests, cause, "task has not delivered all its notifications");
+    }
+}
