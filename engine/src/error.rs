@@ -3,11 +3,14 @@
 use sql_protocol::{EngineError, Start};
 use sql_syntax::Position;
 
+use crate::addresses::STATE_ADVICE;
+
 /// ClickHouse's error codes.
 pub mod code {
     pub const THERE_IS_NO_COLUMN: u32 = 8;
     pub const CANNOT_READ_ALL_DATA: u32 = 33;
     pub const BAD_ARGUMENTS: u32 = 36;
+    pub const ILLEGAL_TYPE_OF_ARGUMENT: u32 = 43;
     pub const UNKNOWN_TABLE: u32 = 60;
     pub const SYNTAX_ERROR: u32 = 62;
     pub const UNKNOWN_FORMAT: u32 = 73;
@@ -16,6 +19,7 @@ pub mod code {
     pub const CANNOT_ALLOCATE_MEMORY: u32 = 173;
     pub const MEMORY_LIMIT_EXCEEDED: u32 = 241;
     pub const NOT_ENOUGH_SPACE: u32 = 243;
+    pub const THROW_IF: u32 = 395;
     pub const TOO_MANY_ROWS_OR_BYTES: u32 = 396;
     pub const SYSTEM_ERROR: u32 = 425;
     pub const SETTING_CONSTRAINT_VIOLATION: u32 = 452;
@@ -153,6 +157,24 @@ pub fn explain_cause(error: EngineError, limits: &Start) -> EngineError {
     } else if is_spill || message.contains("strerror: File too large") {
         let advice = spill_limit_exceeded(limits).message;
         engine_error(*code, format!("{advice}: {message}"))
+    } else if message.starts_with("Arrow schema is not initialized") {
+        let message = format!(
+            "Arrow cannot hold the type of a column; cast it, and for the state of an aggregate, {STATE_ADVICE}"
+        );
+        engine_error(code::BAD_ARGUMENTS, message)
+    } else if message.starts_with("Correlated subqueries in ORDER BY")
+        || message.starts_with("Cannot evaluate correlated")
+    {
+        let advice =
+            "select its value in a subquery and use it outside, as in SELECT * FROM (…) ORDER BY …";
+        engine_error(*code, format!("{message}; {advice}"))
+    } else if message.contains("can't find correlated column") {
+        let advice = "select the outer columns that the subquery uses, too";
+        engine_error(*code, format!("{message}; {advice}"))
+    } else if *code == code::THROW_IF {
+        // The rest shows the call, which a rewrite may have added.
+        let reason = message.split(": while executing 'FUNCTION throwIf").next();
+        engine_error(*code, reason.unwrap_or(message))
     } else if *code == code::ACCESS_DENIED {
         let grant = message.split_once("the grant ");
         let needs = grant.map_or(String::new(), |(_, grant)| {

@@ -5,6 +5,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod addresses;
 pub mod error;
 pub mod parameters;
 pub mod pushdown;

@@ -13,19 +13,26 @@ pub const STANDARD_SQL: &str = "standard_sql";
 /// Without this setting, `max(time)` of no rows is 1970.
 pub const NULL_FOR_EMPTY: &str = "aggregate_functions_null_for_empty";
 
+/// With this setting, `count` of a field over a window looks for a column that was not read.
+pub const USE_SUBCOLUMNS: &str = "optimize_functions_to_subcolumns";
+
+/// With this setting, a cast of a field can be null, and so is refused where ClickHouse allows no null.
+pub const CAST_KEEPS_NULL: &str = "cast_keep_nullable";
+
 /// Adds a condition to each use of a table.
 pub const TABLE_FILTERS: &str = "additional_table_filters";
 
 /// ClickHouse's values of the defaults that [`STANDARD_SQL`] stands for.
-pub const CLICKHOUSE_DEFAULTS: [(&str, &str); 4] = [
+pub const CLICKHOUSE_DEFAULTS: [(&str, &str); 5] = [
     ("union_default_mode", ""),
     ("except_default_mode", "ALL"),
     ("intersect_default_mode", "ALL"),
     ("group_by_use_nulls", "0"),
+    (CAST_KEEPS_NULL, "0"),
 ];
 
 /// Defaults that a user may change.
-const DEFAULTS: [(&str, &str); 11] = [
+const DEFAULTS: [(&str, &str); 12] = [
     ("union_default_mode", "DISTINCT"),
     ("except_default_mode", "DISTINCT"),
     ("intersect_default_mode", "DISTINCT"),
@@ -33,6 +40,8 @@ const DEFAULTS: [(&str, &str); 11] = [
     ("group_by_use_nulls", "1"),
     // Otherwise an outer join fills in 0 and 1970.
     ("join_use_nulls", "1"),
+    // Otherwise a cast of a field fails at the first point that lacks it.
+    (CAST_KEEPS_NULL, "1"),
     ("fsync_metadata", "0"),
     // ClickHouse derives these from the machine's memory; the thresholds in bytes replace them.
     ("max_bytes_ratio_before_external_group_by", "0"),
@@ -44,7 +53,7 @@ const DEFAULTS: [(&str, &str); 11] = [
 ];
 
 /// Settings that a user may not change.
-const FIXED: [(&str, &str); 23] = [
+const FIXED: [(&str, &str); 24] = [
     // A column that planning has missed must be an error, not nulls.
     ("input_format_arrow_allow_missing_columns", "0"),
     ("input_format_arrow_case_insensitive_column_matching", "0"),
@@ -72,6 +81,8 @@ const FIXED: [(&str, &str); 23] = [
     ("allow_introspection_functions", "0"),
     ("query_profiler_real_time_period_ns", "0"),
     ("query_profiler_cpu_time_period_ns", "0"),
+    // Otherwise Arrow gets the address of an aggregate's state.
+    ("output_format_arrow_unsupported_types_as_binary", "0"),
     // The sandbox allows no executable memory.
     ("compile_expressions", "0"),
     ("compile_aggregate_expressions", "0"),

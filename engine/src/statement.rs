@@ -188,7 +188,7 @@ pub(crate) fn is_name(token: &Token<'_>) -> bool {
     matches!(token.kind, TokenKind::Word | TokenKind::QuotedIdentifier)
 }
 
-fn starts_query(token: &Token<'_>) -> bool {
+pub(crate) fn starts_query(token: &Token<'_>) -> bool {
     token.is_symbol('(') || is_any_keyword(token, &["select", "with", "from"])
 }
 

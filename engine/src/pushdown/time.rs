@@ -124,8 +124,13 @@ impl TimeExpression {
             && (!result_type.contains('\'') || result_type.contains("'UTC'"));
         let depends_on_zone = step > 0 || self.kind == TimeKind::Day;
         let zone_slack = if depends_on_zone && !is_utc { DAY } else { 0 };
-        // Every function may drop the fraction of a second, and those for shorter intervals may round it up.
-        let rounds_up = if step > 0 { SECOND } else { 0 };
+        // Every function may drop the fraction of a second, and those for shorter intervals may round it up, as
+        // does a float.
+        let rounds_up = if step > 0 || function == "toFloat64" {
+            SECOND
+        } else {
+            0
+        };
         let result = Self {
             kind,
             below: self.below + step + SECOND + zone_slack,
@@ -198,9 +203,12 @@ impl TimeExpression {
 
 fn count_unit(function: &str) -> Option<i128> {
     Some(match function {
-        "toUnixTimestamp" | "toUnixTimestamp64Second" | "toUInt32" | "toInt64" | "toUInt64" => {
-            SECOND
-        }
+        "toUnixTimestamp"
+        | "toUnixTimestamp64Second"
+        | "toUInt32"
+        | "toInt64"
+        | "toUInt64"
+        | "toFloat64" => SECOND,
         "toUnixTimestamp64Milli" => 1_000_000,
         "toUnixTimestamp64Micro" => 1_000,
         "toUnixTimestamp64Nano" => 1,

@@ -30,9 +30,8 @@ fn evenly_counted(length: Interval) -> Interval {
     Interval { count, unit }
 }
 
-pub(super) fn rewrite(rewriter: &mut Rewriter<'_>) -> Result<(), EngineError> {
+pub(super) fn rewrite(rewriter: &mut Rewriter<'_>, times: &Times<'_>) -> Result<(), EngineError> {
     let outline = rewriter.outline;
-    let times = Times::new(outline);
     for index in outline.all() {
         let may_start_with_length = match outline.function(index).as_deref() {
             Some("tostartofinterval") => false,
@@ -73,22 +72,6 @@ pub(super) fn rewrite(rewriter: &mut Rewriter<'_>) -> Result<(), EngineError> {
     Ok(())
 }
 
-/// The type of a constant and its value as text.
-fn evaluate(
-    rewriter: &mut Rewriter<'_>,
-    span: Span,
-) -> Result<Option<(String, String)>, EngineError> {
-    let value = rewriter.text(span.clone());
-    let query = rewriter.query_at(
-        span.start,
-        &format!("toTypeName({value}), toString({value})"),
-    );
-    Ok(rewriter.ask(query)?.and_then(|row| {
-        let (data_type, text) = row.trim_end().split_once('\t')?;
-        Some((data_type.to_owned(), text.to_owned()))
-    }))
-}
-
 pub(super) fn read_interval(
     rewriter: &mut Rewriter<'_>,
     span: Span,
@@ -107,7 +90,7 @@ pub(super) fn read_interval(
     if written.is_some() {
         return Ok(written);
     }
-    let value = evaluate(rewriter, span)?;
+    let value = rewriter.evaluate(span)?;
     Ok(value.and_then(
         |(data_type, text)| match data_type.strip_prefix("Interval") {
             Some(unit) => exact(&text, unit),
@@ -190,7 +173,7 @@ fn read_alignment(
     if let Some(offset) = read_interval(rewriter, span.clone())? {
         return Ok(offset.nanoseconds().map(Alignment::Offset));
     }
-    match evaluate(rewriter, span.clone())? {
+    match rewriter.evaluate(span.clone())? {
         Some((data_type, text))
             if data_type == "String" && text.starts_with(char::is_alphabetic) =>
         {

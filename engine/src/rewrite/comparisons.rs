@@ -6,31 +6,17 @@
 //! A string with an offset, which is how results print times, is accepted in `=`, but not in the set that ClickHouse
 //! makes of an `IN` or a chain of `OR`. It becomes a typed constant.
 
-use std::collections::BTreeMap;
-
 use chrono::DateTime;
-use sql_syntax::{TokenKind, quote_string};
+use sql_syntax::quote_string;
 
 use super::Rewriter;
+use super::operands::{operand_after, operand_before, operator_at};
 use super::outline::{Outline, Span};
 use super::times::Times;
 
 const CLOCKS: [&str; 3] = ["now", "current_timestamp", "localtimestamp"];
 
-/// An operand of a comparison does not extend over these.
-#[rustfmt::skip]
-const BOUNDARIES: [&str; 36] = [
-    "and", "or", "not", "between", "in", "global", "is", "as", "case", "when", "then", "else", "end", "select",
-    "distinct", "from", "join", "left", "right", "inner", "full", "on", "prewhere", "where", "group", "by", "having",
-    "window", "qualify", "order", "limit", "settings", "union", "except", "intersect", "with",
-];
-
-pub(super) fn rewrite(
-    rewriter: &mut Rewriter<'_>,
-    times: &Times<'_>,
-    parameters: &BTreeMap<String, String>,
-    now: i64,
-) {
+pub(super) fn rewrite(rewriter: &mut Rewriter<'_>, times: &Times<'_>, now: i64) {
     let outline = rewriter.outline;
     for index in outline.all() {
         for (operator, subject, other) in comparisons_at(outline, index) {
@@ -39,20 +25,20 @@ pub(super) fn rewrite(
             }
             match operator {
                 Operator::Order => fix_clock(rewriter, other, now),
-                Operator::Equality => type_printed_time(rewriter, other, parameters),
+                Operator::Equality => type_printed_time(rewriter, other),
             }
         }
     }
 }
 
 #[derive(Clone, Copy)]
-enum Operator {
+pub(super) enum Operator {
     Order,
     Equality,
 }
 
 /// The pairs of operands that the operator at `index` compares, each in both directions.
-fn comparisons_at(outline: &Outline<'_>, index: usize) -> Vec<(Operator, Span, Span)> {
+pub(super) fn comparisons_at(outline: &Outline<'_>, index: usize) -> Vec<(Operator, Span, Span)> {
     let left = || {
         let modifiers = (0..index).rev();
         let modifiers = modifiers.take_while(|&i| outline.is_any_keyword(i, &["not", "global"]));
@@ -65,14 +51,12 @@ fn comparisons_at(outline: &Outline<'_>, index: usize) -> Vec<(Operator, Span, S
     } else if outline.is_keyword(index, "in") {
         let list = operand_after(outline, index + 1);
         (Operator::Equality, members(outline, left(), list))
-    } else if is_comparison(outline, index) && !is_comparison(outline, index.wrapping_sub(1)) {
-        let symbols = (index..outline.tokens.len()).take_while(|&i| is_comparison(outline, i));
-        let symbols: String = symbols.map(|i| outline.tokens[i].text).collect();
+    } else if let Some((span, symbols)) = operator_at(outline, index) {
         let operator = match symbols.as_str() {
             "<" | "<=" | ">" | ">=" => Operator::Order,
             _ => Operator::Equality,
         };
-        let right = operand_after(outline, index + symbols.len());
+        let right = operand_after(outline, span.end);
         (operator, vec![(left(), right)])
     } else {
         return Vec::new();
@@ -98,37 +82,15 @@ fn members(outline: &Outline<'_>, left: Span, list: Span) -> Vec<(Span, Span)> {
         .collect()
 }
 
-fn is_comparison(outline: &Outline<'_>, index: usize) -> bool {
-    let is_arrow = outline.is_symbol(index.wrapping_sub(1), '-');
-    !is_arrow && "<>=!".chars().any(|c| outline.is_symbol(index, c))
-}
-
-fn is_boundary(outline: &Outline<'_>, index: usize) -> bool {
-    ",?<>=!".chars().any(|c| outline.is_symbol(index, c))
-        || outline.is_any_keyword(index, &BOUNDARIES)
-}
-
-fn operand_before(outline: &Outline<'_>, end: usize) -> Span {
-    let mut start = end;
-    while start > 0 && outline.partner(start - 1) < start && !is_boundary(outline, start - 1) {
-        start = outline.partner(start - 1);
-    }
-    start..end
-}
-
-fn operand_after(outline: &Outline<'_>, start: usize) -> Span {
-    let mut end = start;
-    while end < outline.tokens.len() && outline.partner(end) >= end && !is_boundary(outline, end) {
-        end = outline.partner(end) + 1;
-    }
-    start..end
+pub(super) fn is_clock(outline: &Outline<'_>, index: usize) -> bool {
+    outline.is_any_keyword(index, &CLOCKS)
 }
 
 fn fix_clock(rewriter: &mut Rewriter<'_>, operand: Span, now: i64) {
     let outline = rewriter.outline;
     let operand = outline.without_brackets(operand);
     let clock = operand.start;
-    let is_clock = |index: usize| outline.is_any_keyword(index, &CLOCKS);
+    let is_clock = |index: usize| is_clock(outline, index);
     let is_call = outline.is_symbol(clock + 1, '(');
     if operand.is_empty() || !is_clock(clock) || (!is_call && outline.is_keyword(clock, "now")) {
         return;
@@ -147,23 +109,11 @@ fn fix_clock(rewriter: &mut Rewriter<'_>, operand: Span, now: i64) {
     }
 }
 
-fn type_printed_time(
-    rewriter: &mut Rewriter<'_>,
-    operand: Span,
-    parameters: &BTreeMap<String, String>,
-) {
+fn type_printed_time(rewriter: &mut Rewriter<'_>, operand: Span) {
     let outline = rewriter.outline;
     let operand = outline.without_brackets(operand);
-    let text = match outline.tokens.get(operand.clone()) {
-        Some([literal]) if literal.kind == TokenKind::String => Some(literal.value().into_owned()),
-        Some([open, name, _, data_type, _])
-            if open.is_symbol('{') && data_type.text == "String" =>
-        {
-            parameters.get(name.text).cloned()
-        }
-        _ => None,
-    };
-    let Some(text) = text else {
+    let is_text = operand.len() == 1 || outline.is_keyword(operand.start + 3, "String");
+    let Some(text) = rewriter.literal_text(operand.clone()).filter(|_| is_text) else {
         return;
     };
     let Ok(time) = DateTime::parse_from_rfc3339(&text) else {

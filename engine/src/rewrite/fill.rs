@@ -1,13 +1,19 @@
 //! `ORDER BY … WITH FILL`.
 
+use std::ops::Range;
+
 use sql_protocol::EngineError;
 use sql_syntax::TokenKind;
 
 use super::buckets::read_interval;
+use super::grid::{Grid, instant, resolution_ns};
 use super::interval::{DAY, Interval, SECOND};
 use super::outline::{Clause, Outline, Select, Span};
 use super::times::Times;
 use super::{Rewriter, refusal};
+
+/// From 2000 to 2100. Without bounds, the rows are taken to lie in these years.
+const USUAL_TIMES: Range<i64> = 10_957 * DAY..47_482 * DAY;
 
 /// One key of an `ORDER BY` that has `WITH FILL`.
 struct FilledKey {
@@ -65,6 +71,7 @@ pub(super) fn rewrite(
             ));
         }
         check_fractional_step(rewriter, select, &key)?;
+        let key = align_to_grid(rewriter, select, key)?;
         cast_bounds(rewriter, times, select, key)?;
     }
     Ok(())
@@ -123,14 +130,113 @@ fn check_fractional_step(
     ))
 }
 
-/// The smallest step of a type. One that is unknown counts as a date.
-fn resolution_ns(data_type: &str) -> i64 {
-    let scale = data_type.split_once("DateTime64(");
-    match scale.and_then(|(_, rest)| rest.chars().next()?.to_digit(10)) {
-        Some(digits) => SECOND / 10_i64.pow(digits),
-        None if data_type.contains("DateTime") => SECOND,
-        None => DAY,
+/// Puts the bounds on the grid of the key, and checks that the step stays on it. Returns the bounds that are left.
+fn align_to_grid(
+    rewriter: &mut Rewriter<'_>,
+    select: &Select,
+    mut key: FilledKey,
+) -> Result<FilledKey, EngineError> {
+    let definition = key_definition(rewriter.outline, select, &key);
+    let Some(grid) = Grid::of_key(rewriter, select, definition)? else {
+        return Ok(key);
+    };
+
+    let mut from = None;
+    if let Some(span) = key.from.clone()
+        && let Some(bound) = grid.bound(rewriter, span)?
+    {
+        from = grid.floor(rewriter, bound)?;
     }
+
+    // `TO` is exclusive.
+    let mut to = None;
+    if let Some(span) = key.to.clone()
+        && let Some(bound) = grid.bound(rewriter, span)?
+    {
+        to = if key.is_descending {
+            grid.floor(rewriter, bound)?
+        } else {
+            grid.ceiling(rewriter, bound)?
+        };
+    }
+
+    // Where both bounds are the start of one bucket, the ceiling of a date lies in the bucket before.
+    if !key.is_descending && to.is_some() {
+        to = to.max(from);
+    }
+
+    check_clock_changes(rewriter, &grid, &key, from, to)?;
+
+    let key_type = key_type(rewriter, select, &key);
+    for (span, time) in [(&mut key.from, from), (&mut key.to, to)] {
+        if let Some(time) = time
+            && let Some(span) = span.take()
+        {
+            let bound = format!("CAST({}, {key_type})", instant(time));
+            rewriter.edits.replace_all(span, &bound);
+        }
+    }
+    Ok(key)
+}
+
+/// ClickHouse adds the step to the last row that it has filled in, so a step that leaves the grid never returns to it.
+fn check_clock_changes(
+    rewriter: &mut Rewriter<'_>,
+    grid: &Grid,
+    key: &FilledKey,
+    from: Option<i64>,
+    to: Option<i64>,
+) -> Result<(), EngineError> {
+    let Some(step) = key.step.clone() else {
+        return Ok(());
+    };
+    let (start, end) = if key.is_descending {
+        (to, from)
+    } else {
+        (from, to)
+    };
+    let start = start.unwrap_or(USUAL_TIMES.start);
+    let end = end.unwrap_or(USUAL_TIMES.end);
+
+    if !grid.is_left_by(rewriter, &rewriter.text(step.clone()), start, end)? {
+        return Ok(());
+    }
+    if let Some(days) = in_calendar_days(rewriter, step.clone())?
+        && !grid.is_left_by(rewriter, &days, start, end)?
+    {
+        rewriter.edits.replace_all(step, &days);
+        return Ok(());
+    }
+    Err(refusal(
+        "the STEP of WITH FILL would miss the buckets once the clocks of their time zone change; fill days as \
+         toDate(time, zone) with STEP INTERVAL 1 DAY, and shorter buckets in UTC or by single hours, or give a FROM \
+         and a TO between which the clocks do not change",
+    ))
+}
+
+/// A step such as 86400 or `INTERVAL 24 HOUR` as an interval of days, which follows the clocks.
+fn in_calendar_days(
+    rewriter: &mut Rewriter<'_>,
+    step: Span,
+) -> Result<Option<String>, EngineError> {
+    let (_, value) = rewriter.evaluate(step.clone())?.unwrap_or_default();
+    let length = match read_interval(rewriter, step)? {
+        Some(interval) => interval.nanoseconds(),
+        None => (value.parse().ok()).and_then(|seconds| SECOND.checked_mul(seconds)),
+    };
+    let length = length.filter(|length| length % DAY == 0);
+    Ok(length.map(|length| format!("INTERVAL {} DAY", length / DAY)))
+}
+
+/// A constant expression for the type of the key.
+fn key_type(rewriter: &Rewriter<'_>, select: &Select, key: &FilledKey) -> String {
+    let outline = rewriter.outline;
+    let value = if outline.is_kind(key.expression.start, TokenKind::Number) {
+        key_definition(outline, select, key)
+    } else {
+        key.expression.clone()
+    };
+    format!("toTypeName(assumeNotNull({}))", rewriter.text(value))
 }
 
 /// ClickHouse wants the bounds in the type of the key, which for a bucket depends on its length and on settings.
@@ -155,27 +261,25 @@ fn cast_bounds(
         }
     }
 
-    let is_position = outline.is_kind(key.expression.start, TokenKind::Number);
-    let value = rewriter.text(if is_position {
-        definition
-    } else {
-        key.expression
-    });
-    let key_type = format!("toTypeName(assumeNotNull({value}))");
-
+    let key_type = key_type(rewriter, select, &key);
     for (bound, rounds_up) in [(key.from, false), (key.to, !key.is_descending)] {
         let Some(bound) = bound else {
             continue;
         };
         let bound_type = expression_type(rewriter, bound.clone())?;
+        let text = rewriter.literal_text(bound.clone());
+        if bound_type.contains("String") && text.is_some_and(|text| text.contains(':')) {
+            // As in a comparison with the column.
+            (rewriter.edits).wrap(bound.clone(), "toDateTime64(", ", 9, 'UTC')");
+        }
         if rounds_up && bound_type.contains("DateTime") {
             // `TO` is exclusive, so cutting it to a date would lose the day that has begun.
             let seconds = format!(", if({key_type} LIKE '%DateTime%', 0, 86399))");
             rewriter.edits.wrap(bound.clone(), "addSeconds(", &seconds);
         }
         if bound_type.contains("Date") || bound_type.contains("String") {
-            let cast = format!(", {key_type})");
-            rewriter.edits.wrap(bound, "CAST(", &cast);
+            let cast = format!("), {key_type})");
+            rewriter.edits.wrap(bound, "CAST(assumeNotNull(", &cast);
         }
     }
     Ok(())

@@ -3,6 +3,8 @@
 //! This runs after planning, and only if the plan may have such a mean, so that other statements are spared its
 //! questions. It changes neither the columns nor the rows that a statement needs.
 
+use std::collections::BTreeMap;
+
 use super::edits::Edits;
 use super::outline::Outline;
 use super::{Analyzer, Rewriter, names};
@@ -23,7 +25,7 @@ const COMBINATORS: [&str; 8] = [
 #[must_use]
 pub fn widen_means(body: &str, analyzer: &dyn Analyzer) -> Option<String> {
     let outline = &Outline::new(body);
-    let mut rewriter = Rewriter::new(outline, analyzer);
+    let mut rewriter = Rewriter::new(outline, analyzer, BTreeMap::new());
     let is_mean = |&index: &usize| outline.function(index).is_some_and(|name| is_avg(&name));
     let has_window = outline.all().any(|index| outline.is_keyword(index, "over"));
     for index in outline.all().filter(is_mean) {
@@ -48,7 +50,7 @@ pub fn widen_means(body: &str, analyzer: &dyn Analyzer) -> Option<String> {
     }
     // The error of an invalid statement must quote the user's text.
     let columns = names::describe(&rewriter, &Edits::default())?;
-    names::keep(&mut rewriter);
+    names::keep(&mut rewriter, None);
     // Tokens can mislead, as in `WITH avg(a) AS (…)`. Such a statement runs as it is.
     let is_same = names::describe(&rewriter, &rewriter.edits) == Some(columns);
     is_same.then(|| rewriter.text(outline.all()))

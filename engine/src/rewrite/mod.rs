@@ -4,22 +4,37 @@
 //! What a rule does not recognize stays as it is. What tokens cannot tell, such as a type, is asked of ClickHouse.
 
 mod buckets;
+mod casts;
 mod comparisons;
+mod correlated;
 mod edits;
+mod epochs;
 mod fill;
 mod fractions;
+mod grid;
 mod interval;
 mod means;
 mod names;
+mod nulls;
+mod operands;
 mod outline;
 mod partials;
+mod repeats;
+mod set_operations;
+mod sources;
+mod statistics;
+mod strings;
 mod time_alias;
 mod times;
 mod timestamps;
+mod trials;
+mod units;
+mod windows;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use sql_protocol::EngineError;
+use sql_syntax::TokenKind;
 
 use self::edits::Edits;
 pub use self::means::widen_means;
@@ -27,11 +42,15 @@ use self::outline::{Clause, Outline, Select, Span};
 pub use self::partials::merge_partials;
 pub use self::timestamps::cast_to_timestamps;
 use crate::error::{code, engine_error};
-use crate::settings::{CLICKHOUSE_DEFAULTS, NULL_FOR_EMPTY, STANDARD_SQL};
-use crate::statement::{Assignment, Statement};
+use crate::settings::{
+    CAST_KEEPS_NULL, CLICKHOUSE_DEFAULTS, NULL_FOR_EMPTY, STANDARD_SQL, USE_SUBCOLUMNS,
+};
+use crate::statement::{Assignment, Statement, starts_query};
 
 /// Each question may repeat much of the statement.
 const QUESTIONS_MAX: usize = 200;
+/// Expressions that are repeated may hold others that are, so their text can grow exponentially.
+const COPIED_BYTES_MAX: usize = 1 << 20;
 
 /// What the rules ask of ClickHouse.
 pub trait Analyzer {
@@ -52,13 +71,19 @@ pub trait Analyzer {
 /// The settings that the statement gets besides its own.
 #[must_use]
 pub fn implied_settings(statement: &Statement<'_>) -> Vec<Assignment> {
-    let implied: &[(&str, &str)] = if !statement.is_standard {
-        &CLICKHOUSE_DEFAULTS
-    } else if may_aggregate_no_rows(&Outline::new(statement.body)) {
-        &[(NULL_FOR_EMPTY, "1")]
+    let mut implied = Vec::new();
+    if statement.is_standard {
+        let outline = Outline::new(statement.body);
+        if may_aggregate_no_rows(&outline) {
+            implied.push((NULL_FOR_EMPTY, "1"));
+        }
+        if outline.all().any(|index| outline.is_keyword(index, "over")) {
+            implied.push((USE_SUBCOLUMNS, "0"));
+        }
     } else {
-        &[]
-    };
+        implied.extend(CLICKHOUSE_DEFAULTS);
+    }
+
     let is_set = |name: &str| {
         statement
             .settings
@@ -68,6 +93,20 @@ pub fn implied_settings(statement: &Statement<'_>) -> Vec<Assignment> {
     (implied.iter().filter(|(name, _)| !is_set(name)))
         .map(|(name, value)| Assignment::new(name, value))
         .collect()
+}
+
+/// Returns true if the error refuses a nullable type, and a cast has got [`CAST_KEEPS_NULL`] without the user asking.
+#[must_use]
+pub fn may_stem_from_cast(error: &EngineError, statement: &Statement<'_>) -> bool {
+    let type_errors = [code::BAD_ARGUMENTS, code::ILLEGAL_TYPE_OF_ARGUMENT];
+    let refuses_null = type_errors.contains(&error.code) && error.message.contains("Nullable");
+    let is_set = (statement.setting_names()).any(|name| name == CAST_KEEPS_NULL);
+    if !refuses_null || is_set || !statement.is_standard {
+        return false;
+    }
+
+    let outline = &Outline::new(statement.body);
+    (outline.all()).any(|index| casts::Cast::at(outline, index).is_some())
 }
 
 /// A group of a plain `GROUP BY` always has rows. There, [`NULL_FOR_EMPTY`] would only slow the aggregates down.
@@ -109,45 +148,101 @@ pub fn rewrite(
         return Ok(None);
     }
     let outline = &Outline::new(statement.body);
-    let mut rewriter = Rewriter::new(outline, analyzer);
-    for select in &outline.selects {
-        rewriter.merge_prewhere(select);
-    }
-    rewriter.make_neighbours_nullable();
-    fractions::rewrite(&mut rewriter)?;
-    buckets::rewrite(&mut rewriter)?;
-    // A user who sets this has chosen how aliases resolve.
-    if !(statement.setting_names()).any(|name| name == "prefer_column_name_to_alias") {
-        for select in &outline.selects {
-            time_alias::rewrite(&mut rewriter, select)?;
-        }
-    }
+    set_operations::check(outline)?;
+
+    let mut rewriter = Rewriter::new(outline, analyzer, parameters.clone());
     let times = times::Times::new(outline);
-    comparisons::rewrite(&mut rewriter, &times, parameters, now);
     for select in &outline.selects {
-        fill::rewrite(&mut rewriter, &times, select)?;
+        correlated::uncover_outer_tables(&mut rewriter, select);
     }
+    casts::rewrite(&mut rewriter);
+    statistics::rewrite(&mut rewriter);
+    repair(&mut rewriter, statement, &times, now)?;
+
+    // These rules ask about the whole statement, so it must be valid by now.
+    epochs::rewrite(&mut rewriter, &times)?;
+    let string_calls = strings::calls_on_strings(&mut rewriter)?;
+    let query = rewriter.query(&rewriter.edits);
+    repeats::rewrite(&mut rewriter, &query)?;
+
+    // These rules copy expressions with their edits, so they come last, and take inner expressions first.
+    for index in outline.outside_apply().into_iter().rev() {
+        if let Some(call) = string_calls.get(&index) {
+            call.rewrite(&mut rewriter)?;
+        }
+        strings::trim_characters(&mut rewriter, index);
+        nulls::spell_out_case(&mut rewriter, index)?;
+        nulls::skip_in_concat_ws(&mut rewriter, index)?;
+        nulls::quantify_comparison(&mut rewriter, index);
+        windows::keep_null_keys_apart(&mut rewriter, index)?;
+        correlated::supply_result_of_no_rows(&mut rewriter, &query, index)?;
+    }
+
+    units::check(&mut rewriter)?;
     if rewriter.edits.is_empty() {
         return Ok(None);
     }
-    names::keep(&mut rewriter);
+
+    // The repairs alone give names to the columns if ClickHouse refuses the original. Their answers are known by now.
+    let edits = std::mem::take(&mut rewriter.edits);
+    let is_repaired = repair(&mut rewriter, statement, &times, now).is_ok();
+    let repairs = std::mem::replace(&mut rewriter.edits, edits);
+    names::keep(&mut rewriter, is_repaired.then_some(&repairs));
     Ok(Some(rewriter.text(outline.all())))
+}
+
+/// The rules without which ClickHouse may refuse the statement.
+fn repair(
+    rewriter: &mut Rewriter<'_>,
+    statement: &Statement<'_>,
+    times: &times::Times<'_>,
+    now: i64,
+) -> Result<(), EngineError> {
+    let outline = rewriter.outline;
+    for select in &outline.selects {
+        rewriter.merge_prewhere(select);
+    }
+    fractions::rewrite(rewriter)?;
+    buckets::rewrite(rewriter, times)?;
+    // A user who sets this has chosen how aliases resolve.
+    if !(statement.setting_names()).any(|name| name == "prefer_column_name_to_alias") {
+        for select in &outline.selects {
+            time_alias::rewrite(rewriter, select)?;
+        }
+    }
+
+    comparisons::rewrite(rewriter, times, now);
+    units::rewrite(rewriter, times);
+    windows::make_neighbours_nullable(rewriter)?;
+    for select in &outline.selects {
+        fill::rewrite(rewriter, times, select)?;
+    }
+    Ok(())
 }
 
 struct Rewriter<'a> {
     outline: &'a Outline<'a>,
     edits: Edits,
     analyzer: &'a dyn Analyzer,
-    answers: BTreeMap<String, Option<String>>,
+    parameters: BTreeMap<String, String>,
+    /// By whether tables may be read, and the query.
+    answers: BTreeMap<(bool, String), Option<String>>,
+    copied_bytes: usize,
 }
 
 impl<'a> Rewriter<'a> {
-    fn new(outline: &'a Outline<'a>, analyzer: &'a dyn Analyzer) -> Self {
+    fn new(
+        outline: &'a Outline<'a>,
+        analyzer: &'a dyn Analyzer,
+        parameters: BTreeMap<String, String>,
+    ) -> Self {
         Self {
             outline,
             edits: Edits::default(),
             analyzer,
+            parameters,
             answers: BTreeMap::new(),
+            copied_bytes: 0,
         }
     }
 
@@ -156,17 +251,84 @@ impl<'a> Rewriter<'a> {
         self.edits.apply(self.outline, span)
     }
 
+    /// As [`Self::text`], for text that goes into the statement once more.
+    fn copy(&mut self, span: Span) -> Result<String, EngineError> {
+        let text = self.text(span);
+        self.copied_bytes += text.len();
+        if self.copied_bytes > COPIED_BYTES_MAX {
+            return Err(refusal(
+                "the subjects of CASE or the separators of concat_ws are too long to be repeated; compute them in a \
+                 subquery",
+            ));
+        }
+        Ok(text)
+    }
+
+    /// The value of a string literal or of a placeholder.
+    fn literal_text(&self, span: Span) -> Option<String> {
+        let is_placeholder = self.outline.partner(span.start) + 1 == span.end;
+        match self.outline.tokens.get(span)? {
+            [literal] if literal.kind == TokenKind::String => Some(literal.value().into_owned()),
+            [open, name, ..] if open.is_symbol('{') && is_placeholder => {
+                self.parameters.get(name.text).cloned()
+            }
+            _ => None,
+        }
+    }
+
+    /// The statement with these edits, and without an `EXPLAIN` or `DESCRIBE` before its query.
+    fn query(&self, edits: &Edits) -> String {
+        let outline = self.outline;
+        let start = outline.tokens.iter().position(starts_query).unwrap_or(0);
+        let query = edits.apply(outline, start..outline.tokens.len());
+        query.trim_end_matches(',').to_owned()
+    }
+
     fn ask(&mut self, sql: String) -> Result<Option<String>, EngineError> {
-        if self.answers.len() >= QUESTIONS_MAX && !self.answers.contains_key(&sql) {
+        self.ask_once(false, sql)
+    }
+
+    fn ask_without_rows(&mut self, sql: String) -> Result<Option<String>, EngineError> {
+        self.ask_once(true, sql)
+    }
+
+    fn ask_once(&mut self, reads_tables: bool, sql: String) -> Result<Option<String>, EngineError> {
+        let question = (reads_tables, sql);
+        if self.answers.len() >= QUESTIONS_MAX && !self.answers.contains_key(&question) {
             return Err(refusal(&format!(
-                "the statement has more than {QUESTIONS_MAX} different computed intervals, origins or bounds; split it"
+                "the statement has more than {QUESTIONS_MAX} different computed intervals, origins, bounds, subqueries \
+                 or arguments of string functions; split it"
             )));
         }
+
         let analyzer = self.analyzer;
-        let answer = self.answers.entry(sql);
-        Ok(answer
-            .or_insert_with_key(|sql| analyzer.answer(sql))
-            .clone())
+        let answer = self.answers.entry(question).or_insert_with_key(|(_, sql)| {
+            if reads_tables {
+                analyzer.answer_without_rows(sql)
+            } else {
+                analyzer.answer(sql)
+            }
+        });
+        Ok(answer.clone())
+    }
+
+    /// Returns true if ClickHouse can analyze the query by itself.
+    fn is_valid(&mut self, query: &str) -> Result<bool, EngineError> {
+        let columns = self.ask_without_rows(format!("DESCRIBE ({query})"))?;
+        Ok(columns.is_some())
+    }
+
+    /// The type of a constant and its value as text.
+    fn evaluate(&mut self, span: Span) -> Result<Option<(String, String)>, EngineError> {
+        let value = self.text(span.clone());
+        let query = self.query_at(
+            span.start,
+            &format!("toTypeName({value}), toString({value})"),
+        );
+        Ok(self.ask(query)?.and_then(|row| {
+            let (data_type, text) = row.trim_end().split_once('\t')?;
+            Some((data_type.to_owned(), text.to_owned()))
+        }))
     }
 
     /// `SELECT rest`, behind the `WITH` clauses whose names the token at `index` can use.
@@ -227,25 +389,6 @@ impl<'a> Rewriter<'a> {
             self.edits.replace(condition.start - 1, "AND");
             self.edits.wrap(prewhere, "(", ")");
             self.edits.wrap(condition, "(", ")");
-        }
-    }
-
-    /// Where a window has no such row, these functions return the default of their argument's type.
-    fn make_neighbours_nullable(&mut self) {
-        const FUNCTIONS: [&str; 5] = ["lag", "lead", "laginframe", "leadinframe", "nth_value"];
-        let outline = self.outline;
-        for index in outline.all() {
-            if !(outline.function(index)).is_some_and(|name| FUNCTIONS.contains(&name.as_str())) {
-                continue;
-            }
-            let arguments = outline.arguments(index);
-            let has_default = (arguments.get(2))
-                .is_some_and(|default| !outline.is_keyword(default.start, "null"));
-            if !has_default && let Some(value) = arguments.first() {
-                // Unlike `toNullable`, this also takes the types that cannot be null, such as arrays.
-                self.edits
-                    .wrap(value.clone(), "arrayElementOrNull([", "], 1)");
-            }
         }
     }
 }

@@ -7,12 +7,14 @@ use super::Rewriter;
 use super::edits::Edits;
 use super::outline::{Clause, Outline, Span};
 
-pub(super) fn keep(rewriter: &mut Rewriter<'_>) {
+/// If the original is invalid, the columns that `repairs` leave alone get their names from the statement with those edits.
+pub(super) fn keep(rewriter: &mut Rewriter<'_>, repairs: Option<&Edits>) {
     let outline = rewriter.outline;
     let items = (outline.selects.iter()).flat_map(|select| outline.items(select, Clause::Select));
     let mut renamed: Vec<Span> = items
         .filter(|item| item.alias.is_none() && rewriter.edits.touches(item.expression.clone()))
         .map(|item| item.expression)
+        .filter(|span| !is_matcher(outline, span.clone()))
         .collect();
     // A marker would hide a column from an outer query that uses its name.
     renamed.retain(|span| {
@@ -36,16 +38,34 @@ pub(super) fn keep(rewriter: &mut Rewriter<'_>) {
         return;
     };
     let original = Edits::default();
-    let names = column_names(rewriter, &original).filter(|names| names.len() == markers.len());
+    let names_with =
+        |edits: &Edits| column_names(rewriter, edits).filter(|names| names.len() == markers.len());
+    let mut names = names_with(&original);
+    let mut described = &original;
+    if names.is_none()
+        && let Some(repairs) = repairs
+        && renamed.iter().any(|span| !repairs.touches(span.clone()))
+    {
+        names = names_with(repairs);
+        described = repairs;
+    }
+
     for span in renamed {
         let marker = marker(&span);
         let position = markers.iter().position(|name| *name == marker);
         let name = position.and_then(|position| names.as_ref()?.get(position).cloned());
+        let name = name.filter(|_| !described.touches(span.clone()));
         // ClickHouse has no name for what it would have refused.
         let name = name.unwrap_or_else(|| original.apply(outline, span.clone()));
         let alias = format!(" AS {}", quote_identifier(&name));
         rewriter.edits.wrap(span, "", &alias);
     }
+}
+
+/// Returns true for `*` and `COLUMNS(…)`, which take no alias, with their modifiers.
+pub(super) fn is_matcher(outline: &Outline<'_>, span: Span) -> bool {
+    let is_star = |index: usize| outline.is_symbol(index, '*') && outline.is_operand(index);
+    outline.call(span.start).as_deref() == Some("columns") || outline.level(span).any(is_star)
 }
 
 /// A name in the statement that spells the expression, such as `"avg(n)"`, with its quotes.

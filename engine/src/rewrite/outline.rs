@@ -65,6 +65,18 @@ pub(super) struct Select {
 }
 
 impl Select {
+    /// Its tokens, apart from the first keyword.
+    pub fn span(&self) -> Span {
+        let start = self.clauses.first().map_or(0, |(_, span)| span.start);
+        let end = self.clauses.last().map_or(0, |(_, span)| span.end);
+        start..end
+    }
+
+    /// Returns true unless a `UNION`, `EXCEPT` or `INTERSECT` follows it.
+    pub fn is_last(&self) -> bool {
+        self.span().end == self.scope.end
+    }
+
     pub fn clause(&self, wanted: Clause) -> Option<Span> {
         self.clauses(&[wanted]).next()
     }
@@ -117,6 +129,21 @@ impl<'a> Outline<'a> {
         0..self.tokens.len()
     }
 
+    /// The tokens that are not in the brackets of an `APPLY`. Its columns take no alias, so an edit would rename them.
+    pub fn outside_apply(&self) -> Vec<usize> {
+        let next = |&index: &usize| {
+            let is_apply = self.is_keyword(index, "apply") && self.is_symbol(index + 1, '(');
+            let last = if is_apply {
+                self.partner(index + 1)
+            } else {
+                index
+            };
+            Some(last + 1)
+        };
+        let tokens = std::iter::successors(Some(0), next);
+        (tokens.take_while(|&index| index < self.tokens.len())).collect()
+    }
+
     pub fn partner(&self, index: usize) -> usize {
         self.partners.get(index).copied().unwrap_or(index)
     }
@@ -158,6 +185,33 @@ impl<'a> Outline<'a> {
     pub fn function(&self, index: usize) -> Option<String> {
         let name = self.is_symbol(index + 1, '(').then(|| self.name(index))?;
         Some(name?.to_ascii_lowercase())
+    }
+
+    /// As [`Self::function`], but not for the name of a table before a list of its columns.
+    pub fn call(&self, index: usize) -> Option<String> {
+        let name = self.function(index)?;
+        let end = self.partner(index + 1) + 1;
+        let is_table = self.is_keyword(index.wrapping_sub(1), "as")
+            || (self.is_keyword(end, "as") && self.is_symbol(end + 1, '('));
+        (!is_table).then_some(name)
+    }
+
+    /// The token after the parameters, arguments and modifiers of the function whose name is at `index`.
+    pub fn call_end(&self, index: usize) -> usize {
+        let mut end = index + 1;
+        while self.is_symbol(end, '(')
+            || self.is_any_keyword(end, &["filter", "respect", "ignore", "nulls"])
+        {
+            end = self.partner(end) + 1;
+        }
+        end
+    }
+
+    /// Returns true if the token is a bracket around a query.
+    pub fn starts_subquery(&self, index: usize) -> bool {
+        let mut inside = (index..self.tokens.len()).skip_while(|&i| self.is_symbol(i, '('));
+        self.is_symbol(index, '(')
+            && (inside.next()).is_some_and(|first| self.is_any_keyword(first, &["select", "with"]))
     }
 
     /// The arguments of the function whose name is at `index`.

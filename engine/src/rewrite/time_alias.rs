@@ -312,7 +312,7 @@ impl<'a> Search<'a> {
             {
                 continue;
             }
-            let end = call_end(outline, index);
+            let end = outline.call_end(index);
             let is_window = outline.is_keyword(end, "over");
             let call = index..if is_window {
                 outline.partner(end + 1) + 1
@@ -342,7 +342,7 @@ impl<'a> Search<'a> {
         let outline = self.rewriter.outline;
         for index in outline.own_tokens(span) {
             if self.rewriter.is_aggregate(index)?
-                && (counts_windows || !outline.is_keyword(call_end(outline, index), "over"))
+                && (counts_windows || !outline.is_keyword(outline.call_end(index), "over"))
             {
                 return Ok(true);
             }
@@ -354,17 +354,6 @@ impl<'a> Search<'a> {
         let tokens = self.rewriter.outline.tokens[span].iter();
         tokens.map(|token| token.value()).collect()
     }
-}
-
-/// The token after a call's parameters, arguments and modifiers.
-fn call_end(outline: &Outline<'_>, name: usize) -> usize {
-    let mut end = name + 1;
-    while outline.is_symbol(end, '(')
-        || outline.is_any_keyword(end, &["filter", "respect", "ignore", "nulls"])
-    {
-        end = outline.partner(end) + 1;
-    }
-    end
 }
 
 /// Returns true for a `time` that is neither qualified nor a type, function, table, placeholder or new name.

@@ -98,7 +98,7 @@ impl<'a> Times<'a> {
 }
 
 /// The value in `CAST(value AS type)`, `CAST(value, 'type')` or `value::type`, if the type is a date or a time.
-fn cast_to_time(outline: &Outline<'_>, span: Span) -> Option<Span> {
+pub(super) fn cast_to_time(outline: &Outline<'_>, span: Span) -> Option<Span> {
     let is_call = outline.function(span.start).as_deref() == Some("cast")
         && outline.partner(span.start + 1) + 1 == span.end;
     let inner = if is_call {

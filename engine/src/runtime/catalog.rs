@@ -4,6 +4,7 @@ use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use hyperbytedb_engine::addresses::TABLES_WITH_TRACES;
 use hyperbytedb_engine::error::{code, engine_error};
 use hyperbytedb_engine::pushdown::Tables;
 use hyperbytedb_engine::schema::{create_view, view_name};
@@ -40,6 +41,10 @@ impl Catalog {
         // chDB's own `default` takes the name of a file for a table.
         admin.query("USE system")?;
         admin.query(&format!("DROP DATABASE {INITIAL_DATABASE}"))?;
+        for table in TABLES_WITH_TRACES {
+            admin.query(&format!("DROP TABLE IF EXISTS system.{table}"))?;
+        }
+
         Ok(Self {
             admin,
             scans,

@@ -7,11 +7,14 @@ use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use chdb_rust::admin::QueryClass;
+use hyperbytedb_engine::addresses;
 use hyperbytedb_engine::error::{self, code, engine_error, read_only};
 use hyperbytedb_engine::parameters;
 use hyperbytedb_engine::pushdown::{Planner, QueryRunner, ScanPlan, table_filters};
 use hyperbytedb_engine::rewrite::{self, Analyzer};
-use hyperbytedb_engine::settings::{counts_rows, limits_result, prevents_planning};
+use hyperbytedb_engine::settings::{
+    CAST_KEEPS_NULL, counts_rows, limits_result, prevents_planning,
+};
 use hyperbytedb_engine::statement::{Statement, lists_databases};
 use sql_protocol::{Done, EngineError, Run, Start};
 use sql_syntax::{StatementParts, quote_string};
@@ -36,6 +39,8 @@ enum Attempt {
     },
     /// chDB asked for a column that its plan had not shown, and no output has been sent.
     MissedColumn(EngineError),
+    /// A type was refused that may be nullable only through [`CAST_KEEPS_NULL`], and no output has been sent.
+    NullableCast,
 }
 
 impl Executor {
@@ -67,11 +72,17 @@ impl Executor {
     fn run(&mut self, run: &Run) -> Result<u64, EngineError> {
         let attempt = match self.attempt(run, true)? {
             Attempt::MissedColumn(_) => self.attempt(run, false)?,
-            finished => finished,
+            other => other,
         };
         match attempt {
             Attempt::Finished { rows } => Ok(rows),
             Attempt::MissedColumn(error) => Err(error),
+            // ClickHouse's users cast a field to be rid of null, as in `JSONExtractKeys(note::String)`.
+            Attempt::NullableCast => {
+                let mut run = run.clone();
+                (run.settings).insert(CAST_KEEPS_NULL.to_owned(), "0".to_owned());
+                self.run(&run)
+            }
         }
     }
 
@@ -126,9 +137,9 @@ impl Executor {
             body: widened.as_deref().unwrap_or(statement.body),
             ..statement
         };
-        let cast = self.cast_to_timestamps(&connection, &statement, run)?;
+        let fitted = self.fit_to_format(&connection, &statement, run)?;
         let statement = Statement {
-            body: cast.as_deref().unwrap_or(statement.body),
+            body: fitted.as_deref().unwrap_or(statement.body),
             ..statement
         };
         connection.set(settings(true))?;
@@ -159,6 +170,9 @@ impl Executor {
                     && !planned_tables.is_empty() =>
             {
                 Ok(Attempt::MissedColumn(error))
+            }
+            Err(error) if bytes == 0 && rewrite::may_stem_from_cast(&error, &statement) => {
+                Ok(Attempt::NullableCast)
             }
             Err(error) if statement.body != original => Err(error::quote_original(error, original)),
             result => result.map(|rows| Attempt::Finished { rows }),
@@ -191,17 +205,18 @@ impl Executor {
         self.checked(connection, statement, widened)
     }
 
-    fn cast_to_timestamps(
+    fn fit_to_format(
         &self,
         connection: &Connection,
         statement: &Statement<'_>,
         run: &Run,
     ) -> Result<Option<String>, EngineError> {
-        if !run.cast_to_timestamps || !statement.is_query() {
-            return Ok(None);
-        }
-        let cast = rewrite::cast_to_timestamps(statement.body, &self.runner(connection));
-        self.checked(connection, statement, cast)
+        let fitted = if run.cast_to_timestamps && statement.is_query() {
+            rewrite::cast_to_timestamps(statement.body, &self.runner(connection))
+        } else {
+            addresses::guard_raw_result(statement, &run.format)
+        };
+        self.checked(connection, statement, fitted)
     }
 
     /// The text that runs must be a text that was checked.
@@ -243,6 +258,7 @@ impl Executor {
         }
         statement.refuse_file_functions()?;
         statement.refuse_sampling()?;
+        addresses::refuse_raw_rows(statement, run.parameters.values())?;
         if !statement.nested_settings.is_empty() {
             let mut scratch = self.catalog.connect("system", true)?;
             scratch.bind(&run.parameters);

@@ -23,4 +23,5 @@ mod random;
 mod reads;
 mod request;
 mod scans;
+mod standard;
 mod timestamps;

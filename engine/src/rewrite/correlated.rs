@@ -1,0 +1,198 @@
+//! Subqueries that use columns of the query around them.
+
+use sql_protocol::EngineError;
+use sql_syntax::quote_string;
+
+use super::outline::{Clause, Outline, Select, Span};
+use super::sources::sources;
+use super::{Rewriter, refusal};
+
+/// A query in brackets after one of these is no value.
+#[rustfmt::skip]
+const BEFORE_TABLE: [&str; 11] = [
+    "exists", "in", "any", "some", "all", "from", "join", "as", "union", "except", "intersect",
+];
+/// An expression of aggregates can have a value without rows only if it has a name that begins like one of these.
+#[rustfmt::skip]
+const NULL_ABSORBING_PREFIXES: [&str; 12] = [
+    "count", "uniq", "coalesce", "if", "multiif", "case", "is", "greatest", "least", "concat_ws", "or", "and",
+];
+
+/// In ClickHouse, a table that has an alias still answers to its own name, and so hides an outer table of that name. A
+/// subquery in its place has only the alias.
+pub(super) fn uncover_outer_tables(rewriter: &mut Rewriter<'_>, select: &Select) {
+    let outline = rewriter.outline;
+    for source in sources(outline, select) {
+        let Some(table) = source.table.as_deref() else {
+            continue;
+        };
+        let is_qualifier = |index: usize| {
+            outline.is_symbol(index + 1, '.') && outline.name(index).as_deref() == Some(table)
+        };
+
+        if source.qualifier() != Some(table)
+            && select.span().any(is_qualifier)
+            && has_outer_source(outline, select, table)
+        {
+            rewriter.edits.wrap(source.span, "(SELECT * FROM ", ")");
+        }
+    }
+}
+
+/// Returns true if the query is part of an expression of another one, which has a source of that name.
+fn has_outer_source(outline: &Outline<'_>, select: &Select, name: &str) -> bool {
+    let mut sources = outer_queries(outline, select).flat_map(|outer| sources(outline, outer));
+    sources.any(|source| source.qualifier() == Some(name))
+}
+
+/// Only such a query can be correlated.
+pub(super) fn is_in_expression(outline: &Outline<'_>, select: &Select) -> bool {
+    outer_queries(outline, select).next().is_some()
+}
+
+/// The queries that have this one in an expression, and not among their tables.
+fn outer_queries<'a>(
+    outline: &'a Outline<'a>,
+    select: &Select,
+) -> impl Iterator<Item = &'a Select> + use<'a> {
+    let start = select.span().start;
+    let is_around =
+        move |outer: &&Select| outer.span().start < start && outer.span().contains(&start);
+
+    outline
+        .selects
+        .iter()
+        .filter(is_around)
+        .filter(move |outer| {
+            let definitions = outer.clause(Clause::With).unwrap_or_default();
+            !definitions.contains(&start)
+                && !sources(outline, outer)
+                    .iter()
+                    .any(|source| source.span.contains(&start))
+        })
+}
+
+/// ClickHouse runs a correlated aggregate as a join with its groups, and so gives null where no row matches. The result
+/// must be that of no rows, such as 0 for a count. `open` is the bracket of the subquery, and `query` the whole statement.
+pub(super) fn supply_result_of_no_rows(
+    rewriter: &mut Rewriter<'_>,
+    query: &str,
+    open: usize,
+) -> Result<(), EngineError> {
+    let outline = rewriter.outline;
+    let Some((select, value)) = single_value(outline, open) else {
+        return Ok(());
+    };
+    if !may_have_value_without_rows(rewriter, value.clone())? {
+        return Ok(());
+    }
+
+    // Most statements have no such subquery, and need only this question however many others they have.
+    let tree = rewriter.ask_without_rows(format!("EXPLAIN QUERY TREE {query}"))?;
+    let subquery = open..outline.partner(open) + 1;
+    if tree.is_some_and(|tree| !tree.contains("is_correlated: 1"))
+        || !is_correlated(rewriter, subquery.clone())?
+    {
+        return Ok(());
+    }
+
+    match result_of_no_rows(rewriter, select, value.clone())? {
+        Some(NoRows::Null) => Ok(()),
+        Some(NoRows::Value(constant)) if select.clause(Clause::Having).is_none() => {
+            // Unlike null, an empty array cannot be the result of rows that match.
+            rewriter.edits.wrap(value, "[", "]");
+            (rewriter.edits).wrap(subquery, "arrayPushBack(", &format!(", {constant})[1]"));
+            Ok(())
+        }
+        // The statement's own error says more.
+        _ if !rewriter.is_valid(&rewriter.query(&rewriter.edits))? => Ok(()),
+        _ => Err(refusal(
+            "this correlated subquery would be null where no row matches; select only the aggregate in it, without \
+             HAVING, and compute the rest outside, as in (SELECT count(*) …) + outer.column",
+        )),
+    }
+}
+
+/// Returns true if ClickHouse cannot analyze the query by itself.
+pub(super) fn is_correlated(rewriter: &mut Rewriter<'_>, query: Span) -> Result<bool, EngineError> {
+    let text = rewriter.text(query.clone());
+    let alone = rewriter.query_at(query.start, &format!("* FROM ({text})"));
+    Ok(!rewriter.is_valid(&alone)?)
+}
+
+/// The query in the bracket and its only expression, if it stands for a value and has one group.
+fn single_value<'a>(outline: &'a Outline<'a>, open: usize) -> Option<(&'a Select, Span)> {
+    if !outline.starts_subquery(open) {
+        return None;
+    }
+    let before = (0..open).rfind(|&index| !outline.is_symbol(index, '('))?;
+    if outline.is_any_keyword(before, &BEFORE_TABLE) {
+        return None;
+    }
+
+    let inside = open + 1..outline.partner(open);
+    let fills_bracket = |select: &&Select| select.scope == inside && select.is_last();
+    let select = outline.selects.iter().find(fills_bracket)?;
+    let has_one_group =
+        select.clause(Clause::From).is_some() && select.clause(Clause::GroupBy).is_none();
+
+    match outline.items(select, Clause::Select).as_slice() {
+        [item] if has_one_group => Some((select, item.expression.clone())),
+        _ => None,
+    }
+}
+
+fn may_have_value_without_rows(rewriter: &Rewriter<'_>, value: Span) -> Result<bool, EngineError> {
+    let outline = rewriter.outline;
+    let absorbs_null = |index: usize| {
+        let name = outline.tokens[index].text.to_ascii_lowercase();
+        let is_column = outline.is_operand(index) && outline.function(index).is_none();
+        let has_prefix = (NULL_ABSORBING_PREFIXES.iter()).any(|prefix| name.starts_with(prefix));
+        has_prefix && (!is_column || name == "case")
+    };
+    if !outline.own_tokens(value.clone()).any(absorbs_null) {
+        return Ok(false);
+    }
+
+    for index in outline.own_tokens(value) {
+        if rewriter.is_aggregate(index)? && !outline.is_keyword(outline.call_end(index), "over") {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+enum NoRows {
+    Null,
+    /// A constant expression.
+    Value(String),
+}
+
+/// `None` if it depends on the outer row.
+fn result_of_no_rows(
+    rewriter: &mut Rewriter<'_>,
+    select: &Select,
+    value: Span,
+) -> Result<Option<NoRows>, EngineError> {
+    let from = rewriter.text(select.clause(Clause::From).unwrap_or_default());
+    let list = rewriter.text(select.clause(Clause::Select).unwrap_or_default());
+    let having = select.clause(Clause::Having);
+    let having = having.map_or("1".to_owned(), |condition| rewriter.text(condition));
+    let empty = format!("(SELECT {list} FROM {from} WHERE 0 HAVING {having})");
+
+    let columns =
+        format!("isNull({empty} AS _result), hex(toString(_result)), toTypeName(_result)");
+    let Some(answer) = rewriter.ask_without_rows(rewriter.query_at(value.start, &columns))? else {
+        return Ok(None);
+    };
+
+    let cells: Vec<_> = answer.trim_end().splitn(3, '\t').collect();
+    Ok(match cells.as_slice() {
+        ["0", digits, data_type] => Some(NoRows::Value(format!(
+            "CAST(unhex('{digits}'), {})",
+            quote_string(data_type)
+        ))),
+        ["1", ..] => Some(NoRows::Null),
+        _ => None,
+    })
+}

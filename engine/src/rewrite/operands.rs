@@ -1,0 +1,101 @@
+//! The operands of a comparison, and the parts of a `CASE`.
+
+use super::outline::{Outline, Span};
+
+/// An operand of a comparison does not extend over these keywords.
+const OPENERS: [&str; 9] = [
+    "not", "case", "when", "select", "distinct", "prewhere", "where", "having", "with",
+];
+/// Nor over these, which are names where an operand begins.
+#[rustfmt::skip]
+const BOUNDARIES: [&str; 27] = [
+    "and", "or", "between", "in", "global", "is", "as", "then", "else", "end", "from", "join", "left", "right", "inner",
+    "full", "on", "group", "by", "window", "qualify", "order", "limit", "settings", "union", "except", "intersect",
+];
+
+/// The symbols of the comparison that begins at `index`.
+pub(super) fn operator_at(outline: &Outline<'_>, index: usize) -> Option<(Span, String)> {
+    if !is_comparison(outline, index) || is_comparison(outline, index.wrapping_sub(1)) {
+        return None;
+    }
+
+    let symbols = (index..outline.tokens.len()).take_while(|&i| is_comparison(outline, i));
+    let symbols: String = symbols.map(|i| outline.tokens[i].text).collect();
+    Some((index..index + symbols.len(), symbols))
+}
+
+fn is_comparison(outline: &Outline<'_>, index: usize) -> bool {
+    let is_arrow = outline.is_symbol(index.wrapping_sub(1), '-');
+    !is_arrow && "<>=!".chars().any(|c| outline.is_symbol(index, c))
+}
+
+fn is_boundary(outline: &Outline<'_>, index: usize) -> bool {
+    let is_colon = |index: usize| outline.is_symbol(index, ':');
+    let is_single_colon =
+        is_colon(index) && !is_colon(index + 1) && !is_colon(index.wrapping_sub(1));
+
+    is_single_colon
+        || ",?<>=!".chars().any(|c| outline.is_symbol(index, c))
+        || outline.is_any_keyword(index, &OPENERS)
+        || (outline.is_any_keyword(index, &BOUNDARIES) && !outline.is_operand(index))
+}
+
+fn starts_case(outline: &Outline<'_>, index: usize) -> bool {
+    outline.is_keyword(index, "case") && !outline.is_symbol(index.wrapping_sub(1), '.')
+}
+
+fn ends_case(outline: &Outline<'_>, index: usize) -> bool {
+    outline.is_keyword(index, "end") && !outline.is_operand(index)
+}
+
+pub(super) fn operand_before(outline: &Outline<'_>, end: usize) -> Span {
+    let mut start = end;
+    let mut open_cases = 0;
+    while start > 0 && outline.partner(start - 1) < start {
+        if ends_case(outline, start - 1) {
+            open_cases += 1;
+        } else if open_cases > 0 {
+            open_cases -= usize::from(starts_case(outline, start - 1));
+        } else if is_boundary(outline, start - 1) {
+            break;
+        }
+        start = outline.partner(start - 1);
+    }
+    start..end
+}
+
+pub(super) fn operand_after(outline: &Outline<'_>, start: usize) -> Span {
+    let mut end = start;
+    while end < outline.tokens.len() && outline.partner(end) >= end && !is_boundary(outline, end) {
+        end = outline.partner(end) + 1;
+    }
+    start..end
+}
+
+/// The subject and the values of `CASE subject WHEN value THEN …`, whose first keyword is at `index`.
+pub(super) fn simple_case(outline: &Outline<'_>, index: usize) -> Option<(Span, Vec<Span>)> {
+    if !starts_case(outline, index) || outline.is_keyword(index + 1, "when") {
+        return None;
+    }
+
+    let mut values = Vec::new();
+    let mut value_start = None;
+    let mut inner_cases = 0;
+    for token in outline.level(index + 1..outline.tokens.len()) {
+        if outline.partner(token) < token {
+            break;
+        } else if starts_case(outline, token) {
+            inner_cases += 1;
+        } else if inner_cases > 0 {
+            inner_cases -= usize::from(ends_case(outline, token));
+        } else if outline.is_keyword(token, "when") {
+            value_start = Some(token + 1);
+        } else if outline.is_keyword(token, "then") && !outline.is_operand(token) {
+            values.push(value_start?..token);
+        } else if ends_case(outline, token) {
+            let subject = index + 1..values.first()?.start - 1;
+            return Some((subject, values));
+        }
+    }
+    None
+}

@@ -1,0 +1,51 @@
+//! Variances and the aggregates that follow from them.
+//!
+//! ClickHouse computes them from sums of squares, which cancel out if large values vary little. Its `Stable` functions
+//! keep the digits. They give infinity for too few values, where standard SQL has null.
+
+use super::Rewriter;
+
+/// The names of each function in lower case, and its stable counterpart.
+const FUNCTIONS: [(&[&str], &str); 7] = [
+    (&["stddev", "stddev_samp", "stddevsamp"], "stddevSampStable"),
+    (&["std", "stddev_pop", "stddevpop"], "stddevPopStable"),
+    (&["var_samp", "varsamp"], "varSampStable"),
+    (&["var_pop", "varpop"], "varPopStable"),
+    (&["covar_samp", "covarsamp"], "covarSampStable"),
+    (&["covar_pop", "covarpop"], "covarPopStable"),
+    (&["corr"], "corrStable"),
+];
+
+/// The combinators whose result is still one number.
+const COMBINATORS: [&str; 4] = ["If", "Distinct", "OrNull", "Array"];
+
+pub(super) fn rewrite(rewriter: &mut Rewriter<'_>) {
+    let outline = rewriter.outline;
+    let tokens = outline.outside_apply().into_iter();
+    for index in tokens.filter(|&index| outline.call(index).is_some()) {
+        let name = outline.tokens[index].value();
+        let mut stem = &*name;
+        while let Some(shorter) = COMBINATORS.iter().find_map(|end| stem.strip_suffix(end)) {
+            stem = shorter;
+        }
+
+        let lowercase = stem.to_ascii_lowercase();
+        let function = (FUNCTIONS.iter()).find(|(names, _)| names.contains(&lowercase.as_str()));
+        let Some((_, stable)) = function else {
+            continue;
+        };
+        let combinators = &name[stem.len()..];
+        (rewriter.edits).replace(index, &format!("{stable}{combinators}"));
+
+        let mut end = outline.call_end(index);
+        if outline.is_keyword(end, "over") {
+            end = outline.partner(end + 1) + 1;
+        }
+        if lowercase == "corr" {
+            // The correlation with a constant is null, too.
+            rewriter.edits.wrap(index..end, "ifNotFinite(", ", NULL)");
+        } else {
+            rewriter.edits.wrap(index..end, "nullIf(", ", inf)");
+        }
+    }
+}

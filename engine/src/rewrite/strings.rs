@@ -1,0 +1,182 @@
+//! String functions, which in ClickHouse work on bytes. Each becomes its counterpart for UTF-8.
+//!
+//! Some also take arrays, enums or binary strings of a fixed length, which the counterparts refuse. ClickHouse is asked
+//! which calls have a `String`, and the others stay as they are.
+
+use std::collections::BTreeMap;
+
+use sql_protocol::EngineError;
+use sql_syntax::quote_string;
+
+use super::Rewriter;
+use super::edits::Edits;
+use super::outline::{Outline, Span};
+use super::trials::{self, Trial};
+
+/// The names of each function in lower case, and its counterpart.
+#[rustfmt::skip]
+const FUNCTIONS: [(&[&str], &str); 13] = [
+    (&["upper", "ucase"], "upperUTF8"),
+    (&["lower", "lcase"], "lowerUTF8"),
+    (&["initcap"], "initcapUTF8"),
+    (&["left"], "leftUTF8"),
+    (&["right"], "rightUTF8"),
+    (&["substring", "substr", "mid"], "substringUTF8"),
+    (&["overlay"], "overlayUTF8"),
+    (&["lpad", "leftpad"], "leftPadUTF8"),
+    (&["rpad", "rightpad"], "rightPadUTF8"),
+    (&["position", "locate"], "positionUTF8"),
+    (&["instr", "positioncaseinsensitive"], "positionCaseInsensitiveUTF8"),
+    (&["length"], "lengthUTF8"),
+    (&["reverse"], "reverseUTF8"),
+];
+
+/// ClickHouse's functions whose `String` holds any bytes, as in `reinterpretAsUInt32(reverse(unhex(id)))`.
+#[rustfmt::skip]
+const BINARY_SOURCES: [&str; 15] = [
+    "unhex", "unbin", "char", "byteslice", "reinterpretasstring", "randomstring", "encrypt", "aes_encrypt_mysql",
+    "base32decode", "base58decode", "base64decode", "base64urldecode", "trybase58decode", "trybase64decode", "from_base64",
+];
+
+#[derive(Clone)]
+pub(super) struct StringCall {
+    /// The token of its name.
+    index: usize,
+    counterpart: &'static str,
+    /// The string that it works on.
+    subject: Span,
+    /// What it searches for, if that is written before the subject.
+    leading_needle: Option<Span>,
+    /// The keywords that stand for commas, as in `substring(a FROM 1 FOR 2)`.
+    keywords: Vec<usize>,
+}
+
+impl StringCall {
+    fn at(outline: &Outline<'_>, index: usize) -> Option<Self> {
+        let name = outline.call(index)?;
+        let (_, counterpart) = (FUNCTIONS.iter()).find(|(names, _)| names.contains(&&*name))?;
+        let arguments = outline.arguments(index);
+        let first = arguments.first()?.clone();
+
+        let separators: &[&str] = match (name.as_str(), arguments.len()) {
+            ("position", 1) => &["in"],
+            ("substring" | "substr" | "overlay", _) => &["placing", "from", "for"],
+            _ => &[],
+        };
+        let inside = outline.level(first.start..outline.partner(index + 1));
+        let keywords: Vec<_> = inside
+            .filter(|&token| {
+                outline.is_any_keyword(token, separators) && !outline.is_operand(token)
+            })
+            .collect();
+
+        let (leading_needle, subject) = match (name.as_str(), keywords.first()) {
+            ("locate", _) => (Some(first), arguments.get(1)?.clone()),
+            ("position", Some(&keyword)) => (Some(first.start..keyword), keyword + 1..first.end),
+            (_, Some(&keyword)) => (None, first.start..keyword.min(first.end)),
+            (_, None) => (None, first),
+        };
+        Some(Self {
+            index,
+            counterpart,
+            subject,
+            leading_needle,
+            keywords,
+        })
+    }
+
+    fn is_binary(&self, outline: &Outline<'_>) -> bool {
+        let mut functions = self.subject.clone().filter_map(|index| outline.call(index));
+        functions.any(|name| BINARY_SOURCES.contains(&name.as_str()))
+    }
+
+    pub fn rewrite(&self, rewriter: &mut Rewriter<'_>) -> Result<(), EngineError> {
+        rewriter.edits.replace(self.index, self.counterpart);
+        for &keyword in &self.keywords {
+            rewriter.edits.replace(keyword, ",");
+        }
+
+        if let Some(needle) = &self.leading_needle {
+            let argument = format!(", {}", rewriter.copy(needle.clone())?);
+            (rewriter.edits).replace_all(needle.start..self.subject.start, "");
+            rewriter.edits.wrap(self.subject.clone(), "", &argument);
+        }
+        Ok(())
+    }
+}
+
+impl Trial for StringCall {
+    fn call(&self) -> (&'static str, Span) {
+        (self.counterpart, self.subject.clone())
+    }
+
+    /// `substringUTF8` takes only a `String` or a `Dynamic`, which may hold an array. `toLowCardinality` refuses that
+    /// one, and the array undoes it.
+    fn edit(&self, edits: &mut Edits) {
+        let subject = self.subject.clone();
+        edits.wrap(subject, "substringUTF8([toLowCardinality(", ")][1], 1)");
+    }
+}
+
+/// The calls that work on text, by the token of their name.
+pub(super) fn calls_on_strings(
+    rewriter: &mut Rewriter<'_>,
+) -> Result<BTreeMap<usize, StringCall>, EngineError> {
+    let outline = rewriter.outline;
+    let tokens = outline.outside_apply().into_iter();
+    let calls = tokens.filter_map(|index| StringCall::at(outline, index));
+    let mut calls: Vec<_> = calls.filter(|call| !call.is_binary(outline)).collect();
+
+    if let Some(passed) = trials::passing(rewriter, &calls)? {
+        calls = passed;
+    } else {
+        // An array must not become the cause of the statement's error.
+        calls.retain(|call| !matches!(call.counterpart, "lengthUTF8" | "reverseUTF8"));
+    }
+    Ok(calls.into_iter().map(|call| (call.index, call)).collect())
+}
+
+/// `trim` removes any of the bytes of the given characters, and so can cut other characters in half. Only constants are
+/// allowed there, so a regular expression can take its place.
+pub(super) fn trim_characters(rewriter: &mut Rewriter<'_>, index: usize) {
+    let outline = rewriter.outline;
+    let Some(function) = outline.call(index) else {
+        return;
+    };
+    let mut side = match function.as_str() {
+        "trim" | "trimboth" => "both".to_owned(),
+        "ltrim" | "trimleft" => "leading".to_owned(),
+        "rtrim" | "trimright" => "trailing".to_owned(),
+        _ => return,
+    };
+
+    let (subject, characters) = match outline.arguments(index).as_slice() {
+        [subject, characters] => (subject.clone(), characters.clone()),
+        [only] if outline.is_any_keyword(only.start, &["both", "leading", "trailing"]) => {
+            let mut tokens = outline.level(only.clone());
+            let Some(from) = tokens.find(|&token| outline.is_keyword(token, "from")) else {
+                return;
+            };
+            side = outline.tokens[only.start].text.to_ascii_lowercase();
+            (from + 1..only.end, only.start + 1..from)
+        }
+        _ => return,
+    };
+    let characters = rewriter.literal_text(characters);
+    let Some(characters) = characters.filter(|text| !text.is_ascii()) else {
+        return;
+    };
+
+    let escape = |character: char| format!(r"\x{{{:x}}}", u32::from(character));
+    let set = characters.chars().map(escape).collect::<Vec<_>>().concat();
+    let pattern = match side.as_str() {
+        "leading" => format!("^[{set}]+"),
+        "trailing" => format!("[{set}]+$"),
+        _ => format!("^[{set}]+|[{set}]+$"),
+    };
+
+    let end = outline.partner(index + 1) + 1;
+    let rest = format!(", {}, '')", quote_string(&pattern));
+    (rewriter.edits).replace_all(index..subject.start, "replaceRegexpAll(");
+    rewriter.edits.replace_all(subject.end..end, &rest);
+}

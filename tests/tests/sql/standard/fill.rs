@@ -1,0 +1,204 @@
+//! `WITH FILL` gives the buckets of a range, and no others.
+
+use process_tests::random::{SeededRng, seed_or};
+
+use super::{Databases, NEW_YEAR, Points};
+use crate::random::{Choose, DAY, HOUR, MINUTE, SECOND, format_time};
+
+const ZONES: [&str; 5] = [
+    "UTC",
+    "Europe/Berlin",
+    "America/New_York",
+    "Asia/Kolkata",
+    "Pacific/Auckland",
+];
+
+/// A bucket with a placeholder for its zone, and its unit.
+#[rustfmt::skip]
+const BUCKETS: [(&str, &str); 8] = [
+    ("time_bucket('1 month', time, ZONE)", "month"),
+    ("date_trunc('month', time, ZONE)", "month"),
+    ("toMonday(time AT TIME ZONE ZONE)", "week"),
+    ("toDate(time, ZONE)", "day"),
+    ("toStartOfDay(toTimeZone(time, ZONE))", "day"),
+    ("toStartOfInterval(toDateTime(m.time), INTERVAL 1 DAY, ZONE)", "day"),
+    ("toTimeZone(time, ZONE)::date", "day"),
+    ("time_bucket('1 day', time, ZONE)", "day"),
+];
+
+/// Forty points in 2026.
+fn sparse_year(rng: &mut SeededRng) -> Databases {
+    let mut points = Points::default();
+    for id in 0..40 {
+        let time = NEW_YEAR + id * 9 * DAY + rng.below(24 * 60) as i64 * MINUTE;
+        points.add("m", time, &[], &[("id", format!("{id}i"))]);
+    }
+    Databases::with_points(&points)
+}
+
+/// For DuckDB: the local date of each bucket that has a minute in the range, and the number of its points in the range.
+fn expected_buckets(unit: &str, zone: &str, start: &str, end: &str) -> String {
+    let bucket =
+        format!("date_trunc('{unit}', time::timestamptz AT TIME ZONE '{zone}')::date::text");
+    format!(
+        "SELECT {bucket}, count(id) FROM (
+            SELECT time, id FROM m WHERE time >= {start} AND time < {end}
+            UNION ALL SELECT range, NULL FROM range({start}, {end}, INTERVAL 1 MINUTE)
+        ) GROUP BY 1 ORDER BY 1"
+    )
+}
+
+#[test]
+fn bounds_in_any_form_give_the_local_buckets_of_their_range() {
+    let mut rng = SeededRng::new(seed_or(1));
+    let databases = sparse_year(&mut rng);
+
+    let mut pairs = Vec::new();
+    for (bucket, unit) in BUCKETS.repeat(4) {
+        let zone = rng.pick(&ZONES);
+        let bucket = bucket.replace(" ZONE)", &format!(" '{zone}')"));
+        let first = NEW_YEAR + rng.below(250 * 48) as i64 * 30 * MINUTE;
+        let last = first + 10 * DAY + rng.below(50 * 48) as i64 * 30 * MINUTE;
+        let [start, end] = [first, last].map(|time| format!("'{:.19}'", format_time(time)));
+        let [from, to] = match rng.below(3) {
+            0 => [start.clone(), end.clone()],
+            1 => [first, last].map(|time| format!("toDateTime({})", time / SECOND)),
+            _ => {
+                [first, last].map(|time| format!("fromUnixTimestamp64Milli({})", time / 1_000_000))
+            }
+        };
+
+        let grouped = format!(
+            "SELECT {bucket} AS t, count() AS n FROM m WHERE time >= {start} AND time < {end} GROUP BY t"
+        );
+        let source = match rng.below(3) {
+            0 => grouped,
+            1 => format!("SELECT * FROM ({grouped})"),
+            _ => format!("WITH buckets AS ({grouped}) SELECT b.t AS t, n FROM buckets b"),
+        };
+        pairs.push((
+            format!("SELECT toString(toDate(t)), n FROM ({source} ORDER BY t WITH FILL FROM {from} TO {to} STEP INTERVAL 1 {unit})"),
+            expected_buckets(unit, zone, &format!("TIMESTAMP {start}"), &format!("TIMESTAMP {end}")),
+        ));
+    }
+    databases.assert_equivalent(&pairs);
+}
+
+#[test]
+fn date_without_a_time_is_the_local_day() {
+    let databases = sparse_year(&mut SeededRng::new(seed_or(1)));
+
+    let mut pairs = Vec::new();
+    for (bucket, unit) in BUCKETS {
+        for zone in ["America/New_York", "Pacific/Auckland"] {
+            let bucket = bucket.replace(" ZONE)", &format!(" '{zone}')"));
+            let midnight =
+                |date: &str| format!("(TIMESTAMP '{date}' AT TIME ZONE '{zone}')::timestamp");
+            pairs.push((
+                format!(
+                    "SELECT toString(toDate(t)), n FROM (
+                        SELECT {bucket} AS t, count() AS n FROM m
+                        WHERE toDate(time, '{zone}') BETWEEN '2026-01-31' AND '2026-04-30' GROUP BY t
+                        ORDER BY t WITH FILL FROM '2026-01-31' TO toDate('2026-05-01') STEP INTERVAL 1 {unit})"
+                ),
+                expected_buckets(unit, zone, &midnight("2026-01-31"), &midnight("2026-05-01")),
+            ));
+        }
+    }
+    databases.assert_equivalent(&pairs);
+}
+
+#[test]
+fn step_is_refused_only_if_a_change_of_the_clocks_takes_it_off_the_buckets() {
+    // London's clocks change on the 29th of March, and Santiago's skip midnight on the 6th of September.
+    let mut points = Points::default();
+    for id in [0, 30, 90] {
+        points.add(
+            "m",
+            NEW_YEAR + 85 * DAY + id * HOUR,
+            &[],
+            &[("id", format!("{id}i"))],
+        );
+    }
+    let databases = Databases::with_points(&points);
+    let filled = |bucket: &str, fill: &str| {
+        format!(
+            "SELECT extract(epoch FROM t) FROM (SELECT {bucket} AS t FROM m WHERE id < 0 ORDER BY t {fill})"
+        )
+    };
+    let series = |start: &str, end: &str, step: &str| {
+        format!(
+            "SELECT epoch(range) FROM range(TIMESTAMP '{start}', TIMESTAMP '{end}', INTERVAL {step})"
+        )
+    };
+    let three_hours = "time_bucket('3 hours', time, 'Europe/London')";
+    let spring = "WITH FILL FROM '2026-03-28 00:10:00' TO '2026-03-31 00:00:00'";
+
+    databases.assert_refused(
+        "once the clocks of their time zone change",
+        &[
+            &filled(three_hours, "WITH FILL STEP INTERVAL 3 HOUR"),
+            &filled(three_hours, &format!("{spring} STEP 10800")),
+            &filled(
+                three_hours,
+                "DESC WITH FILL FROM '2026-03-31' TO '2026-03-28' STEP INTERVAL -3 HOUR",
+            ),
+            &filled(
+                "time_bucket('12 hours', time, 'Europe/London')",
+                &format!("{spring} STEP INTERVAL 12 HOUR"),
+            ),
+            &filled(
+                "toStartOfDay(time, 'America/Santiago')",
+                "WITH FILL FROM '2026-09-01' TO '2026-09-09' STEP INTERVAL 1 DAY",
+            ),
+        ],
+    );
+    databases.assert_equivalent(&[
+        (
+            filled(three_hours, "WITH FILL FROM '2026-07-01 00:00:00' TO '2026-07-02 00:00:00' STEP INTERVAL 3 HOUR"),
+            series("2026-06-30 23:00:00", "2026-07-02", "3 HOUR"),
+        ),
+        (
+            filled(three_hours, "DESC WITH FILL FROM '2026-07-02 00:00:00' TO '2026-07-01 00:00:00' STEP INTERVAL -3 HOUR"),
+            series("2026-07-01 23:00:00", "2026-07-01", "'-3 hours'"),
+        ),
+        (
+            filled("toStartOfHour(time, 'Europe/London')", &format!("{spring} STEP INTERVAL 1 HOUR")),
+            series("2026-03-28", "2026-03-31", "1 HOUR"),
+        ),
+        (
+            filled("time_bucket('30 minutes', time, 'Asia/Kathmandu')", &format!("{spring} STEP INTERVAL 30 MINUTE")),
+            series("2026-03-27 23:45:00", "2026-03-31", "30 MINUTE"),
+        ),
+        (
+            filled("toDate(time, 'America/Santiago')", "WITH FILL FROM '2026-09-01' TO '2026-09-09' STEP INTERVAL 1 DAY"),
+            series("2026-09-01", "2026-09-09", "1 DAY"),
+        ),
+        (
+            "SELECT count() FROM (SELECT toStartOfDay(time, 'Europe/London') AS t FROM m ORDER BY t WITH FILL STEP INTERVAL 1 DAY)".to_owned(),
+            "SELECT date_diff('day', min(time), max(time)) + 1 FROM m".to_owned(),
+        ),
+    ]);
+}
+
+#[test]
+fn step_of_24_hours_follows_the_local_days() {
+    let databases = sparse_year(&mut SeededRng::new(seed_or(1)));
+    let [start, end] = ["'2026-03-01 00:00:00'", "'2026-04-30 00:00:00'"];
+    let expected = expected_buckets(
+        "day",
+        "Europe/Berlin",
+        &format!("TIMESTAMP {start}"),
+        &format!("TIMESTAMP {end}"),
+    );
+
+    let pairs = ["86400", "INTERVAL 24 HOUR", "toIntervalSecond(86400)"].map(|step| {
+        let statement = format!(
+            "SELECT toString(toDate(t)), n FROM (
+                SELECT toStartOfDay(time, 'Europe/Berlin') AS t, count() AS n FROM m WHERE time >= {start} AND time < {end}
+                GROUP BY t ORDER BY t WITH FILL FROM {start} TO {end} STEP {step})"
+        );
+        (statement, &expected)
+    });
+    databases.assert_equivalent(&pairs);
+}

@@ -1,0 +1,157 @@
+//! Fractions of seconds, intervals and times of day.
+
+use super::{Databases, MILLISECOND, NEW_YEAR, Points};
+use crate::request::cost;
+
+const WITH_PREVIOUS: &str = "(SELECT id, time, lag(time) OVER (ORDER BY time) AS previous FROM m)";
+
+#[test]
+fn epoch_is_a_number_of_seconds_with_its_fraction() {
+    let databases = Databases::with_random_points();
+    databases.assert_same(&[
+        "SELECT extract(epoch FROM time), date_part('epoch', time::timestamp), EXTRACT(EPOCH FROM time::date) FROM m ORDER BY id",
+        "SELECT extract(epoch FROM time - lag(time) OVER (ORDER BY time)) FROM m ORDER BY id",
+        "SELECT extract(epoch FROM min(time) - max(time)) FROM m",
+        "SELECT extract(epoch FROM INTERVAL '5 minutes'), extract(epoch FROM INTERVAL '1 day 1.5 seconds')",
+        "SELECT count(*) FROM m WHERE extract(epoch FROM time) > 1767250000.5",
+        "SELECT extract(epoch FROM time) AS time FROM m ORDER BY id",
+    ]);
+    databases.assert_equivalent(&[(
+        "SELECT extract(epoch FROM toIntervalMinute(depth)) FROM m ORDER BY id",
+        "SELECT extract(epoch FROM to_minutes(depth)) FROM m ORDER BY id",
+    )]);
+    databases.assert_refused(
+        "in days",
+        &[
+            "SELECT extract(epoch FROM INTERVAL 1 MONTH)",
+            "SELECT extract(epoch FROM toIntervalYear(id)) FROM m",
+        ],
+    );
+    databases.assert_names_stay(&[
+        "SELECT extract(epoch FROM time), TIMESTAMP '2026-01-01 00:00:00.5' FROM m",
+    ]);
+
+    let first_hour = databases
+        .sql
+        .send("SELECT id FROM m WHERE extract(epoch FROM time) < 1767225600 + 60");
+    assert!(cost(&first_hour, "rows") <= 1);
+    let hourly =
+        "SELECT extract(epoch FROM date_trunc('hour', time)) AS t, sum(v) FROM m GROUP BY t";
+    assert!(
+        databases
+            .sql
+            .send(hourly)
+            .header("Server-Timing")
+            .contains("aggregates")
+    );
+}
+
+#[test]
+fn epoch_is_whole_where_a_function_takes_only_integers() {
+    let expected = "SELECT strftime(time, '%Y-%m-%d %H:%M:%S'), extract(epoch FROM time - TIMESTAMP '2026-01-01') FROM m ORDER BY id";
+    let elapsed = "extract(epoch FROM time - TIMESTAMP '2026-01-01 00:00:00')";
+    Databases::with_random_points().assert_equivalent(&[
+        (
+            format!("SELECT toString(fromUnixTimestamp(extract(epoch FROM time))), {elapsed} FROM m ORDER BY id"),
+            expected,
+        ),
+        (
+            format!(
+                "WITH extract(epoch FROM time) AS seconds \
+                 SELECT toString(toDateTime(fromUnixTimestamp64Milli(seconds * 1000))), {elapsed} FROM m ORDER BY id"
+            ),
+            expected,
+        ),
+    ]);
+}
+
+#[test]
+fn timestamp_literal_keeps_its_fraction() {
+    let mut points = Points::default();
+    for id in 0..4 {
+        points.add(
+            "m",
+            NEW_YEAR + id * 250 * MILLISECOND,
+            &[],
+            &[("id", format!("{id}i"))],
+        );
+    }
+    let databases = Databases::with_points(&points);
+
+    let after = "SELECT id FROM m WHERE time > TIMESTAMP '2026-01-01 00:00:00.5'";
+    databases.assert_same(&[
+        after,
+        "SELECT id FROM m WHERE time = '2026-01-01 00:00:00.25'::timestamp",
+        "SELECT id FROM m WHERE time <= CAST('2026-01-01 00:00:00.25' AS TIMESTAMP) ORDER BY id",
+        "SELECT count(*) FROM m WHERE time >= TIMESTAMP '2026-01-01 00:00:00'",
+    ]);
+    assert_eq!(cost(&databases.sql.send(after), "rows"), 1);
+}
+
+#[test]
+fn difference_of_times_is_compared_with_the_length_of_an_interval() {
+    let databases = Databases::with_random_points();
+    let gaps =
+        |condition: &str| format!("SELECT id FROM {WITH_PREVIOUS} WHERE {condition} ORDER BY id");
+    let long_gaps = gaps("time - previous > INTERVAL 30 MINUTE");
+
+    databases.assert_same(&[
+        &long_gaps,
+        &gaps("id > 3 AND (time - previous) <= INTERVAL '0.5 hours'"),
+        &gaps("INTERVAL 1 HOUR > INTERVAL 90 SECOND"),
+        "SELECT time - lag(time) OVER (ORDER BY time) >= INTERVAL 20 MINUTE FROM m ORDER BY id",
+        "SELECT host FROM m GROUP BY host HAVING max(time) - min(time) < INTERVAL 1 HOUR",
+    ]);
+    databases.assert_equivalent(&[(gaps("time > previous + INTERVAL 30 MINUTE"), &long_gaps)]);
+    databases.assert_equivalent(&[(
+        gaps("toDate(time) - toDate(previous) >= INTERVAL 24 HOUR"),
+        gaps("time::date > previous::date"),
+    )]);
+
+    databases.assert_refused(
+        "time > previous + INTERVAL 30 MINUTE",
+        &[
+            &gaps("dateDiff('second', previous, time) > INTERVAL 30 MINUTE"),
+            &gaps("toIntervalMinute(30) < toDateTime(time) - toDateTime(previous)"),
+            &gaps("id BETWEEN INTERVAL 1 MINUTE AND INTERVAL 1 HOUR"),
+            &gaps("id > if(id > 5, INTERVAL 1 MINUTE, INTERVAL 2 MINUTE)"),
+            &format!(
+                "SELECT time - previous AS gap FROM {WITH_PREVIOUS} WHERE gap > INTERVAL 30 MINUTE"
+            ),
+            "WITH INTERVAL 30 MINUTE AS longest SELECT id FROM m WHERE id > longest",
+        ],
+    );
+}
+
+#[test]
+fn time_of_day_without_seconds_is_hours_and_minutes() {
+    let databases = Databases::with_random_points();
+    let office_hours = "SELECT id FROM m WHERE time::time BETWEEN '08:00' AND '17:00' ORDER BY id";
+    databases.assert_same(&[
+        office_hours,
+        "SELECT id FROM m WHERE '9:30' < CAST(time AS TIME) ORDER BY id",
+        "SELECT id FROM m WHERE time::time < '08:00'::time OR time::time > CAST('20:15' AS time) ORDER BY id",
+    ]);
+    databases.assert_equivalent(&[(
+        "SELECT id FROM m WHERE formatDateTime(time, '%H:%i') >= '08:00' AND formatDateTime(time, '%H:%i') < '17:00' ORDER BY id",
+        office_hours,
+    )]);
+
+    let with_parameters = databases
+        .sql
+        .with("param_start", "08:00")
+        .with("param_end", "17:00");
+    assert_eq!(
+        with_parameters.rows(
+            "SELECT id FROM m WHERE toTime(time) BETWEEN {start:String} AND {end:Time} ORDER BY id"
+        ),
+        databases.sql.rows(office_hours)
+    );
+    databases.assert_refused(
+        "'08:00:00'",
+        &[
+            "SELECT time::time AS clock FROM m WHERE clock > '08:00'",
+            "SELECT max(time::time) IN ('08:00', '09:00') FROM m",
+        ],
+    );
+}
