@@ -62,12 +62,13 @@ pub(crate) fn digest_cells(
             span.hours.0.max(query.hours.0),
             span.hours.1.min(query.hours.1),
         );
-        if hours.0 > hours.1 {
+        // The current hour is excluded, and gets a new file with each flush. It must not be read each time.
+        let is_excluded = |hour: i64| query.excluded_hours.contains(&hour);
+        if (hours.0..=hours.1).all(is_excluded) {
             continue;
         }
 
         let is_within = |hour: &i64| hours.0 <= *hour && *hour <= hours.1;
-        let is_excluded = |hour: i64| query.excluded_hours.contains(&hour);
         let is_single_cell = cell_start(hours.0) == cell_start(hours.1)
             && hours == span.hours
             && !query.excluded_hours.iter().any(&is_within);

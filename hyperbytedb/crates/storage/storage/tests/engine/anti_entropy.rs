@@ -239,6 +239,35 @@ fn excluded_hours_are_left_out_of_digests() {
     assert_eq!(engine.anti_entropy_tables()[0].busy_hours, Some(Vec::new()));
 }
 
+#[test]
+fn files_of_an_excluded_hour_are_not_read() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open_node(directory.path(), 1);
+    let flush_point_in = |hour: i64| {
+        let origin = WriteOrigin::Replicated {
+            node: 3,
+            version: version(0),
+        };
+        let batch = batch("m", &[("a", hour * HOUR_NS, &[("v", float(1.0))])]);
+        write_from(&engine, batch, origin).unwrap();
+        engine.flush().unwrap();
+    };
+
+    flush_point_in(7);
+    let files = list_files_recursively(directory.path());
+    let is_data_file = |path: &&std::path::PathBuf| path.extension() == Some("parquet".as_ref());
+    std::fs::write(files.iter().find(is_data_file).unwrap(), "unreadable").unwrap();
+    flush_point_in(8);
+
+    let query = DigestQuery {
+        excluded_hours: vec![7],
+        ..ALL_HOURS
+    };
+    let cells = engine.digests(&table("m"), &query).unwrap();
+    assert_eq!(cells[0].digest.values, 1);
+    assert!(engine.digests(&table("m"), &ALL_HOURS).is_err());
+}
+
 /// After a restart, the digests in the catalog match the current contents of the files.
 #[test]
 fn digests_survive_restart_and_reflect_deletes() {
