@@ -137,26 +137,35 @@ impl PasswordChecker {
         hash: Option<&str>,
     ) -> Result<bool, AuthError> {
         let mac = self.mac(user, password);
-        if let Some(hash) = hash
-            && self.is_cached(user, hash, &mac)
-        {
+        let is_cached = || hash.is_some_and(|hash| self.is_cached(user, hash, &mac));
+        if is_cached() {
             return Ok(true);
         }
+
         let _pending_permit = self
             .pending_checks
             .try_acquire()
             .map_err(|_| AuthError::Busy)?;
         let permit = self.running_checks.clone().acquire_owned().await;
         let permit = permit.map_err(|_| AuthError::Busy)?;
+        // Agents that share a login arrive together after a restart, and one of them may have been checked by now.
+        if is_cached() {
+            return Ok(true);
+        }
+
         let user_exists = hash.is_some();
         let expected_hash = hash.unwrap_or(&self.dummy_hash).to_string();
         let owned_password = password.to_string();
         let owned_hash = expected_hash.clone();
         let task = tokio::task::spawn_blocking(move || {
-            let _permit = permit;
-            verify_password(&owned_password, &owned_hash)
+            (verify_password(&owned_password, &owned_hash), permit)
         });
-        let is_valid = task.await.unwrap_or(false) && user_exists;
+        // The permit is kept until the cache has the result, so that the next in line finds it.
+        let Ok((is_match, _permit)) = task.await else {
+            return Ok(false);
+        };
+
+        let is_valid = is_match && user_exists;
         if is_valid {
             self.cache_check(user, expected_hash, mac);
         }
@@ -289,6 +298,26 @@ mod tests {
         let new = hash_password("new").unwrap();
         assert_eq!(passwords.check("me", "old", Some(&new)).await, Ok(false));
         assert_eq!(passwords.check("me", "new", Some(&new)).await, Ok(true));
+    }
+
+    #[tokio::test]
+    async fn waiting_login_uses_the_check_that_succeeded_meanwhile_only_for_the_same_password() {
+        let passwords = PasswordChecker::new(1);
+        // No password matches this, so only the cache can let anybody in.
+        let hash = "no hash";
+        let permit = passwords.running_checks.acquire().await.unwrap();
+
+        let (same, other, unknown, ()) = tokio::join!(
+            biased;
+            passwords.check("me", "secret", Some(hash)),
+            passwords.check("me", "Secret", Some(hash)),
+            passwords.check("me", "secret", None),
+            async {
+                passwords.cache_check("me", hash.to_string(), passwords.mac("me", "secret"));
+                drop(permit);
+            },
+        );
+        assert_eq!((same, other, unknown), (Ok(true), Ok(false), Ok(false)));
     }
 
     #[tokio::test]
