@@ -5,9 +5,14 @@ use std::io::Read;
 use bytes::Bytes;
 use flate2::read::MultiGzDecoder;
 use http_server::layers::BodyMemory;
+use libdeflater::Decompressor;
 
 use super::error::HttpError;
 
+/// The bytes with which each member of a gzip file begins.
+const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b, 8];
+/// A body that claims to inflate by a higher factor gets its memory step by step.
+const MAX_TRUSTED_RATIO: usize = 64;
 /// The length of a gzip header without optional fields.
 const GZIP_HEADER_BYTES: usize = 10;
 /// Go's error for truncated data.
@@ -32,10 +37,52 @@ pub fn inflate(
     if body.len() < GZIP_HEADER_BYTES {
         return Err(HttpError::Body(UNEXPECTED_EOF.to_string()));
     }
-    if !body.starts_with(&[0x1f, 0x8b, 8]) {
+    if !body.starts_with(GZIP_MAGIC) {
         return Err(HttpError::Body("gzip: invalid header".to_string()));
     }
 
+    match inflate_at_once(body, limit, memory) {
+        Some(decompressed) => Ok(decompressed),
+        None => inflate_in_steps(body, limit, memory),
+    }
+}
+
+/// Inflates with libdeflate, which is quicker but needs the size in advance. Returns `None` in any doubt, so that all
+/// errors come from [`inflate_in_steps`].
+fn inflate_at_once(body: &[u8], limit: usize, memory: Option<&BodyMemory>) -> Option<Bytes> {
+    let (rest, size) = body.split_last_chunk()?;
+    let size = u32::from_le_bytes(*size) as usize;
+    if size > limit.min(body.len().saturating_mul(MAX_TRUSTED_RATIO)) {
+        return None;
+    }
+    // libdeflate reads only the first member, and reports success whatever follows it.
+    if memchr::memmem::rfind(body, GZIP_MAGIC) != Some(0) {
+        return None;
+    }
+
+    let mut reservation = memory.map(BodyMemory::empty_reservation);
+    if let Some(reservation) = &mut reservation {
+        reservation.grow(size).ok()?;
+    }
+    let mut decompressed = vec![0; size];
+    let inflated = Decompressor::new().gzip_decompress(body, &mut decompressed);
+
+    let checksum = libdeflater::crc32(&decompressed).to_le_bytes();
+    if inflated != Ok(size) || !rest.ends_with(&checksum) {
+        return None;
+    }
+    let decompressed = Bytes::from(decompressed);
+    Some(match reservation {
+        Some(reservation) => reservation.attach_to(decompressed),
+        None => decompressed,
+    })
+}
+
+fn inflate_in_steps(
+    body: &Bytes,
+    limit: usize,
+    memory: Option<&BodyMemory>,
+) -> Result<Bytes, HttpError> {
     let mut decompressed = Vec::with_capacity(body.len().saturating_mul(4).min(INFLATE_STEP_BYTES));
     let mut reservation = memory.map(BodyMemory::empty_reservation);
     let mut decoder = MultiGzDecoder::new(body.as_ref());
@@ -101,5 +148,41 @@ mod tests {
             Err(HttpError::Body(_))
         ));
         assert!(inflate(&Bytes::new(), 10, None).unwrap().is_empty());
+    }
+
+    #[test]
+    fn body_of_several_members_is_inflated_whole_even_if_they_are_equal() {
+        let line = b"cpu v=1\n";
+        assert_eq!(inflate_at_once(&gzip(line), 100, None).unwrap(), line[..]);
+
+        let body = Bytes::from(gzip(line).repeat(3));
+        assert_eq!(inflate(&body, 100, None).unwrap(), line.repeat(3));
+    }
+
+    #[test]
+    fn damaged_or_large_body_gives_the_result_of_the_streaming_decoder() {
+        let lines: Vec<String> = (0..20).map(|n| format!("cpu v={n}\n")).collect();
+        let text = lines.concat();
+        let intact = gzip(text.as_bytes()).to_vec();
+
+        let mut bodies = vec![intact.clone()];
+        for position in GZIP_HEADER_BYTES..intact.len() {
+            bodies.push(intact[..position].to_vec());
+            bodies.push([&intact[..], &intact[..position - 9]].concat());
+            bodies.push([&intact[..], &vec![0; position - 9]].concat());
+            for bit in 0..8 {
+                let mut flipped = intact.clone();
+                flipped[position] ^= 1 << bit;
+                bodies.push(flipped);
+            }
+        }
+
+        for body in bodies.into_iter().map(Bytes::from) {
+            for limit in [text.len() - 1, text.len(), 1 << 20] {
+                let actual = format!("{:?}", inflate(&body, limit, None));
+                let expected = format!("{:?}", inflate_in_steps(&body, limit, None));
+                assert_eq!(actual, expected, "{body:?}");
+            }
+        }
     }
 }
