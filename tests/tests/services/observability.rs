@@ -147,6 +147,43 @@ fn panels_as_rules() -> String {
     rules
 }
 
+/// Splits YAML into the text before a list, and the items of that list, which all begin with `start`.
+fn split_items(text: &str, start: &str) -> (String, Vec<String>) {
+    let mut parts = text.split(start);
+    let head = parts.next().unwrap().to_string();
+    let items = parts.map(|part| format!("{start}{part}")).collect();
+    (head, items)
+}
+
+/// Gives each case of `alerts.test.yml` a folder, with only the rules that it names or has input for. Returns the paths
+/// of the cases. promtool evaluates all its rules for each minute of a case, and some cases last for days.
+fn write_alert_cases(directory: &Path) -> Vec<PathBuf> {
+    let rules = read_text("../deploy/prometheus/alerts.yml");
+    let (rules_head, rules) = split_items(&rules, "\n      - alert: ");
+    let cases = read_text("../deploy/prometheus/alerts.test.yml");
+    let (cases_head, cases) = split_items(&cases, "\n  - interval: ");
+
+    let mut paths = Vec::new();
+    for (number, case) in cases.iter().enumerate() {
+        let inputs = find_metrics(case);
+        let mut selected = rules_head.clone();
+        for rule in &rules {
+            let is_named = case.contains(alert_names(rule)[0]);
+            if is_named || !find_metrics(rule).is_disjoint(&inputs) {
+                selected.push_str(rule);
+            }
+        }
+
+        let folder = directory.join(number.to_string());
+        let path = folder.join("alerts.test.yml");
+        fs::create_dir(&folder).unwrap();
+        fs::write(folder.join("alerts.yml"), selected).unwrap();
+        fs::write(&path, format!("{cases_head}{case}")).unwrap();
+        paths.push(path);
+    }
+    paths
+}
+
 #[test]
 fn promtool_accepts_config_alerts_and_panels() {
     let promtool = match tools::find_program("promtool", "prometheus") {
@@ -157,11 +194,15 @@ fn promtool_accepts_config_alerts_and_panels() {
     let directory = tempfile::tempdir().unwrap();
     let panels = directory.path().join("panels.yml");
     fs::write(&panels, panels_as_rules()).unwrap();
+    let cases = write_alert_cases(directory.path());
+    let mut test_rules = vec!["test", "rules"];
+    test_rules.extend(cases.iter().map(|path| path.to_str().unwrap()));
+
     for arguments in [
         vec!["check", "config", "prometheus.yml"],
         // Check only the syntax, because the certificates that this file refers to exist only in a Docker volume.
         vec!["check", "config", "--syntax-only", "prometheus.tls.yml"],
-        vec!["test", "rules", "alerts.test.yml"],
+        test_rules,
         vec!["check", "rules", panels.to_str().unwrap()],
     ] {
         let mut command = Command::new(&promtool);
