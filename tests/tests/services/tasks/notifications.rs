@@ -461,11 +461,13 @@ fn late_points_and_a_new_leader_repeat_no_request() {
     cluster.set("notifications", "allowed_origins", &receiver.origins());
     let mut cluster = cluster.start_all();
     cluster.create_database("d");
+    cluster.create_database("twins");
 
     // A run sends only if its second has points. Its twin, which sends nothing, shows that the late ones were noticed.
+    // The twin writes to another bucket, or the sender would wait for the silent member.
     let count = r#"from(bucket: "d") |> range(start: -1s) |> filter(fn: (r) => r._measurement == "live") |> group() |> count()"#;
     let send = "map(fn: (r) => ({status: http.post(url: url, data: bytes(v: string(v: int(v: now()) / 1000000000)))}))";
-    let store = r#"map(fn: (r) => ({_time: now(), _measurement: "twin", _field: "n", _value: r._value})) |> to(bucket: "d")"#;
+    let store = r#"map(fn: (r) => ({_time: now(), _measurement: "twin", _field: "n", _value: r._value})) |> to(bucket: "twins")"#;
     let api = Api(cluster.client(0), "");
     let sender = api.create(&receiver.script("every: 1s", &format!("{count} |> {send}")));
     api.create(&receiver.script("every: 1s", &format!("{count} |> {store}")));
@@ -498,7 +500,7 @@ fn late_points_and_a_new_leader_repeat_no_request() {
             });
             cluster.nodes[leader].start();
         }
-        cluster.wait_for_count("SELECT sum(n) FROM twin", 2 * expected.len() as u64);
+        cluster.wait_for_count("SELECT sum(n) FROM twins..twin", 2 * expected.len() as u64);
         wait_for_two_more_runs(Api(cluster.client(cluster.leader()), ""), &sender);
         assert_eq!(receiver.bodies(), expected);
     }
