@@ -275,6 +275,40 @@ fn run_that_has_sent_nothing_is_retried_and_loses_nothing() {
 }
 
 #[test]
+fn retry_that_no_longer_finds_its_row_counts_the_request_as_undelivered() {
+    let url = format!("http://{}", tools::free_address());
+    let origins = json!([url]).to_string();
+    let sandbox = sandbox().with("notifications", "allowed_origins", &origins);
+    let node = sandbox.start();
+    let api = Api(node.client(), "");
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", "alarm open=1 1000000000");
+
+    // The script closes an alarm, whatever has become of its request.
+    let body = format!(
+        r#"from(bucket: "d") |> range(start: 0) |> filter(fn: (r) => r._value == 1.0) |> {}
+            |> drop(columns: ["_status", "_sent"]) |> map(fn: (r) => ({{r with _value: 0.0}})) |> to(bucket: "d")"#,
+        post(&url, "r._field")
+    );
+    let task = api.create(&script("every: 1s", &body));
+    wait::until("the first attempt", TIMEOUT, || {
+        api.get(&task)["lastRunAt"].is_string().then_some(())
+    });
+    retry_now(api, &task);
+
+    let counts = "0 delivered, 0 refused, 0 unanswered, 1 not sent";
+    wait::eventually(TIMEOUT, || {
+        let stored = api.get(&task);
+        assert_eq!(stored["undeliveredRequests"], 1);
+        assert_eq!(
+            stored["lastUndeliveredError"],
+            format!("Requests: {counts}")
+        );
+    });
+    assert!(sandbox.log().contains(counts));
+}
+
+#[test]
 fn killed_run_sends_no_further_row_whether_it_waits_for_an_answer_or_to_repeat() {
     for answer in [Answer::Hang, Answer::Later(429, "18")] {
         let inbox = Inbox::start(move |_, _| answer);

@@ -59,8 +59,12 @@ pub fn describe(
 }
 
 /// Stores a run, and advances the task's schedule past it if `completes` is set. Returns false if that fails.
-pub fn save(task: ResourceId, run: FinishedRun, completes: bool, context: &JobContext) -> bool {
+pub fn save(task: ResourceId, mut run: FinishedRun, completes: bool, context: &JobContext) -> bool {
+    if completes {
+        count_vanished_requests(task, &mut run, context);
+    }
     log(task, &run, context);
+
     let change = TaskChange::FinishRuns {
         completed_ns: completes.then_some(run.scheduled_for_ns),
         runs: vec![run],
@@ -69,6 +73,36 @@ pub fn save(task: ResourceId, run: FinishedRun, completes: bool, context: &JobCo
     saved
         .inspect_err(|error| tracing::warn!(%task, %error, "cannot save the run of a task; it will be repeated"))
         .is_ok()
+}
+
+/// Counts as not sent what earlier attempts have left to this one, and it has not found again. A script goes on after a
+/// failed request, so its own writes may hide the row from the retry.
+fn count_vanished_requests(task: ResourceId, run: &mut FinishedRun, context: &JobContext) {
+    let scheduled_for_ns = run.scheduled_for_ns;
+    let postponed = context.engine.with_schema(|schema| {
+        let stored = schema.organization.tasks.get(&task.0)?;
+        postponed_requests(&stored.finished, scheduled_for_ns)
+    });
+
+    if let Some(postponed) = postponed
+        && let Some(report) = &mut run.report
+    {
+        let requests = report.requests.get_or_insert_default();
+        let vanished = postponed.saturating_sub(requests.total());
+        requests.not_sent += vanished;
+    }
+}
+
+/// The most requests that an attempt at a scheduled run has left to its retry; `None` unless a sender was retried.
+fn postponed_requests(finished: &[FinishedRun], scheduled_for_ns: i64) -> Option<u64> {
+    finished
+        .iter()
+        .filter(|run| run.scheduled_for_ns == scheduled_for_ns)
+        .filter_map(|run| run.report.as_ref())
+        .filter(|report| report.is_retried)
+        .filter_map(|report| report.requests)
+        .map(|requests| requests.not_sent)
+        .max()
 }
 
 fn log(task: ResourceId, run: &FinishedRun, context: &JobContext) {
