@@ -91,3 +91,20 @@ fn selector_of_groups_reads_only_the_winners_a_second_time() {
     assert_eq!(answer.map(|tables| tables.len()).ok(), Some(2));
     assert_eq!(rows_read, Some(HOSTS + 2));
 }
+
+#[test]
+fn last_of_a_group_keeps_the_sign_of_its_zero() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE db");
+    node.client()
+        .write("db", "m,host=a v=-0.0 1\nm,host=b v=0 2");
+
+    let script = r#"from(bucket: "db") |> range(start: 0) |> group() |> last() |> keep(columns: ["_value"])"#;
+    let headers = [("Content-Type", "application/vnd.flux")];
+    let reply = node
+        .client()
+        .send("POST", "/api/v2/query", &headers, script);
+    let text = reply.unwrap().text();
+    assert_eq!(text.trim_end().rsplit(',').next(), Some("0"), "{text}");
+}

@@ -48,6 +48,14 @@ pub(crate) fn common_type<'a>(
     }
 }
 
+/// Unlike `==`, this tells zero from minus zero.
+fn is_identical(left: Cell<'_>, right: Cell<'_>) -> bool {
+    match (left, right) {
+        (Cell::Float(left), Cell::Float(right)) => left.to_bits() == right.to_bits(),
+        _ => left == right,
+    }
+}
+
 /// Builds a column of `rows` rows from segments in ascending order. The rows outside them get `gap` if it has the
 /// column's type, and otherwise null.
 pub(crate) fn concat_vectors(
@@ -64,8 +72,9 @@ pub(crate) fn concat_vectors(
     let Some(kind) = common_type(name, vectors())? else {
         return Ok(no_values());
     };
-    let is_like_first =
-        |values: &Vector| values.constant().is_some() && values.cell(0) == first.cell(0);
+    let is_like_first = |values: &Vector| {
+        values.constant().is_some() && is_identical(values.cell(0), first.cell(0))
+    };
     let covered: usize = segments.iter().map(|segment| segment.rows).sum();
     if covered == rows && (segments.len() == 1 || vectors().all(is_like_first)) {
         return Ok(first.clone());
