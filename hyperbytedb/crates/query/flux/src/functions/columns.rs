@@ -398,6 +398,10 @@ impl Operation for Duplicate {
         true
     }
 
+    fn adds_no_nan(&self) -> bool {
+        !is_time_or_value(&self.from)
+    }
+
     fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
         input.rewrite(is_time_or_value(&self.to), |mut table| {
             let source = table.column(&self.from)?;
