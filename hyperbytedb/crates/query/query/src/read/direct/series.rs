@@ -68,7 +68,7 @@ pub struct SeriesStream {
 
 /// The rows of some series.
 struct Part {
-    /// Each set of rows, with the values of the scan's fields.
+    /// The series and times of each set of rows, with the values of the scan's fields.
     rows: Vec<(Arc<Rows>, Vec<ArrayRef>)>,
     /// The series that are not returned yet, last first, each with its pieces in the order of their first times.
     series: Vec<Vec<Piece>>,
@@ -218,8 +218,13 @@ impl SeriesStream {
         let context = &self.context;
         let fields = &self.fields;
         let memory = Mutex::new(Reservation::new(context));
-        let keep = |rows: Arc<Rows>| {
+        let keep = |mut rows: Arc<Rows>| {
             let values = field_arrays(&rows, fields, units)?;
+            // A filtered column still holds the texts of the rows that did not match, and those are not counted.
+            if let Some(rows) = Arc::get_mut(&mut rows) {
+                rows.columns.clear();
+            }
+
             let sizes = values
                 .iter()
                 .map(|array| array.to_data().get_slice_memory_size());
