@@ -162,14 +162,7 @@ pub fn explain_cause(error: EngineError, limits: &Start) -> EngineError {
             "Arrow cannot hold the type of a column; cast it, and for the state of an aggregate, {STATE_ADVICE}"
         );
         engine_error(code::BAD_ARGUMENTS, message)
-    } else if message.starts_with("Correlated subqueries in ORDER BY")
-        || message.starts_with("Cannot evaluate correlated")
-    {
-        let advice =
-            "select its value in a subquery and use it outside, as in SELECT * FROM (…) ORDER BY …";
-        engine_error(*code, format!("{message}; {advice}"))
-    } else if message.contains("can't find correlated column") {
-        let advice = "select the outer columns that the subquery uses, too";
+    } else if let Some(advice) = advice_on_standard_form(&error) {
         engine_error(*code, format!("{message}; {advice}"))
     } else if *code == code::THROW_IF {
         // The rest shows the call, which a rewrite may have added.
@@ -186,6 +179,38 @@ pub fn explain_cause(error: EngineError, limits: &Start) -> EngineError {
     } else {
         error
     }
+}
+
+/// How to write a form of standard SQL that ClickHouse has refused.
+fn advice_on_standard_form(error: &EngineError) -> Option<&'static str> {
+    let EngineError { code, message } = error;
+    if message.starts_with("Correlated subqueries in ORDER BY")
+        || message.starts_with("Cannot evaluate correlated")
+    {
+        Some(
+            "select its value in a subquery and use it outside, as in SELECT * FROM (…) ORDER BY …",
+        )
+    } else if message.contains("can't find correlated column") {
+        Some("select the outer columns that the subquery uses, too")
+    } else if message.starts_with("Correlated subqueries are not supported as IN") {
+        Some("use EXISTS, or compare all columns, as in (host, time) IN (SELECT host, max(time) …)")
+    } else if message.starts_with("Cannot decorrelate query") {
+        Some(
+            "use a window function such as lag, an ASOF JOIN, or ORDER BY time DESC LIMIT 1 BY host",
+        )
+    } else if *code == code::SYNTAX_ERROR && limits_query_in_brackets(message) {
+        Some("to sort or limit all rows, write SELECT * FROM (… UNION SELECT …) ORDER BY … LIMIT …")
+    } else {
+        None
+    }
+}
+
+/// Returns true if the syntax error lies at the `ORDER BY` or the like in `(a) UNION (b) ORDER BY …`.
+fn limits_query_in_brackets(message: &str) -> bool {
+    let message = message.to_ascii_lowercase();
+    let places = ["(order): ", "(limit): ", "(offset): ", "(fetch): "];
+    message.contains("expected one of: union, except, intersect")
+        && places.iter().any(|place| message.contains(place))
 }
 
 #[cfg(test)]

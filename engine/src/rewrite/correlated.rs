@@ -108,7 +108,8 @@ pub(super) fn supply_result_of_no_rows(
         _ if !rewriter.is_valid(&rewriter.query(&rewriter.edits))? => Ok(()),
         _ => Err(refusal(
             "this correlated subquery would be null where no row matches; select only the aggregate in it, without \
-             HAVING, and compute the rest outside, as in (SELECT count(*) …) + outer.column",
+             HAVING, and compute the rest outside, as in (SELECT count(*) …) + outer.column, or use LEFT JOIN and \
+             GROUP BY",
         )),
     }
 }
@@ -174,15 +175,32 @@ fn result_of_no_rows(
     select: &Select,
     value: Span,
 ) -> Result<Option<NoRows>, EngineError> {
-    let from = rewriter.text(select.clause(Clause::From).unwrap_or_default());
+    let outline = rewriter.outline;
+    let from = select.clause(Clause::From).unwrap_or_default();
+    let tables = rewriter.text(from.clone());
     let list = rewriter.text(select.clause(Clause::Select).unwrap_or_default());
     let having = select.clause(Clause::Having);
     let having = having.map_or("1".to_owned(), |condition| rewriter.text(condition));
-    let empty = format!("(SELECT {list} FROM {from} WHERE 0 HAVING {having})");
 
-    let columns =
-        format!("isNull({empty} AS _result), hex(toString(_result)), toTypeName(_result)");
-    let Some(answer) = rewriter.ask_without_rows(rewriter.query_at(value.start, &columns))? else {
+    let mut ask = |source: &str| {
+        let empty = format!("(SELECT {list} FROM {source} WHERE 0 HAVING {having})");
+        let columns =
+            format!("isNull({empty} AS _result), hex(toString(_result)), toTypeName(_result)");
+        rewriter.ask_without_rows(rewriter.query_at(value.start, &columns))
+    };
+    let mut answer = ask(&tables)?;
+    if answer.is_none() && has_only_grouped_queries(outline, &from) {
+        // The sources may use the outer row themselves, and `count(*)` needs only the identities of their rows.
+        let sources = sources(outline, select);
+        let columns = sources
+            .iter()
+            .map(|source| format!("0 AS {}", source.identity_column()));
+        answer = ask(&format!(
+            "(SELECT {})",
+            columns.collect::<Vec<_>>().join(", ")
+        ))?;
+    }
+    let Some(answer) = answer else {
         return Ok(None);
     };
 
@@ -195,4 +213,10 @@ fn result_of_no_rows(
         ["1", ..] => Some(NoRows::Null),
         _ => None,
     })
+}
+
+/// A query with `GROUP BY` has no rows where none match. One with an aggregate alone would still have a row.
+fn has_only_grouped_queries(outline: &Outline<'_>, span: &Span) -> bool {
+    let mut selects = (outline.selects.iter()).filter(|select| span.contains(&select.scope.start));
+    selects.all(|select| select.clause(Clause::GroupBy).is_some())
 }

@@ -84,7 +84,7 @@ fn identify_rows(rewriter: &mut Rewriter<'_>, select: &Select) -> Result<String,
             return Err(refusal(REPEATED));
         }
 
-        let column = format!("_row_{}", source.span.start);
+        let column = source.identity_column();
         let before = format!(
             "(SELECT *, {} AS {column} FROM ",
             identity(outline, &source)

@@ -47,6 +47,11 @@ impl<'a> Source<'a> {
     pub fn qualifier(&self) -> Option<&str> {
         self.alias.as_deref().or(self.table.as_deref())
     }
+
+    /// The name of the column that [`super::repeats`] adds to tell its rows apart.
+    pub fn identity_column(&self) -> String {
+        format!("_row_{}", self.span.start)
+    }
 }
 
 pub(super) fn sources<'a>(outline: &Outline<'a>, select: &Select) -> Vec<Source<'a>> {

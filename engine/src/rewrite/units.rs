@@ -21,6 +21,9 @@ const COMPARISONS: [&str; 10] = [
     "isNotDistinctFrom",
 ];
 
+/// What `extract(epoch …)` becomes unless its value is known to be an interval.
+const EPOCHS: [&str; 2] = ["toUnixTimestamp", "toDateTime64"];
+
 pub(super) fn rewrite(rewriter: &mut Rewriter<'_>, times: &Times<'_>) {
     let outline = rewriter.outline;
     for index in outline.all() {
@@ -133,7 +136,7 @@ fn add_seconds(rewriter: &mut Rewriter<'_>, literal: Span) {
     rewriter.edits.replace_all(literal, &time);
 }
 
-/// Refuses the comparisons that [`rewrite`] has left.
+/// Refuses the comparisons that [`rewrite`] has left, and the epoch of an interval that was not recognized as one.
 pub(super) fn check(rewriter: &mut Rewriter<'_>) -> Result<(), EngineError> {
     if !may_compare_interval(rewriter.outline) && !has_hours_and_minutes(rewriter) {
         return Ok(());
@@ -141,7 +144,15 @@ pub(super) fn check(rewriter: &mut Rewriter<'_>) -> Result<(), EngineError> {
     let explain = format!("EXPLAIN QUERY TREE {}", rewriter.query(&rewriter.edits));
     let tree = rewriter.ask_without_rows(explain)?.unwrap_or_default();
 
-    for [a, b] in compared_nodes(&tree) {
+    let mut epochs = first_arguments(&tree, &EPOCHS).into_iter();
+    if epochs.any(|[value, _]| is_interval_node(value) == Some(true)) {
+        return Err(refusal(
+            "the epoch of this interval would lose its unit; take it where the interval is made, as in \
+             extract(epoch FROM INTERVAL 5 MINUTE) or extract(epoch FROM toIntervalMinute(n))",
+        ));
+    }
+
+    for [a, b] in first_arguments(&tree, &COMPARISONS) {
         for (node, other) in [(a, b), (b, a)] {
             if is_interval_node(node) == Some(true) && is_interval_node(other) == Some(false) {
                 return Err(refusal(
@@ -192,17 +203,18 @@ fn has_hours_and_minutes(rewriter: &Rewriter<'_>) -> bool {
     outline.all().any(is_left) || (rewriter.parameters.values()).any(|v| is_hours_and_minutes(v))
 }
 
-/// The lines of the two arguments of each comparison in the output of `EXPLAIN QUERY TREE`.
-fn compared_nodes(tree: &str) -> Vec<[&str; 2]> {
+/// The lines of the first two arguments of each call of the functions in the output of `EXPLAIN QUERY TREE`. That of a
+/// missing argument is empty.
+fn first_arguments<'a>(tree: &'a str, functions: &[&str]) -> Vec<[&'a str; 2]> {
     // The lines `ARGUMENTS` and `LIST` lie between a function and its arguments.
     const ARGUMENT_INDENT: usize = 6;
     let indent = |line: &str| line.len() - line.trim_start().len();
     let lines: Vec<_> = tree.lines().collect();
 
-    let comparison = |(position, line): (usize, &&str)| {
+    let call = |(position, line): (usize, &&str)| {
         let (_, rest) = line.split_once("function_name: ")?;
         let (function, _) = rest.split_once(',')?;
-        if !COMPARISONS.contains(&function) {
+        if !functions.contains(&function) {
             return None;
         }
 
@@ -210,9 +222,9 @@ fn compared_nodes(tree: &str) -> Vec<[&str; 2]> {
         let mut arguments = below
             .take_while(|inner| indent(inner) > indent(line))
             .filter(|inner| indent(inner) == indent(line) + ARGUMENT_INDENT);
-        Some([arguments.next()?, arguments.next()?])
+        Some([arguments.next()?, arguments.next().unwrap_or_default()])
     };
-    lines.iter().enumerate().filter_map(comparison).collect()
+    lines.iter().enumerate().filter_map(call).collect()
 }
 
 /// The end of a node's line, from its type or that of its first element. A subquery and `NULL` have none.

@@ -1,18 +1,22 @@
 //! Standard SQL gets the answer that DuckDB gives for the same random points, or an error that says how to write it.
+//!
+//! The cases of a file share one test, because starting the two databases would otherwise take most of the time.
 
+mod duckdb;
 mod expressions;
 mod fill;
 mod queries;
 mod times;
 
+use std::cell::RefCell;
 use std::fmt::Write;
-use std::fs;
-use std::process::Command;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 
 use process_tests::random::{SeededRng, seed_or};
-use process_tests::{Node, Sandbox, tests_path, tools};
+use process_tests::{Node, Sandbox};
 use serde_json::{Value, json};
 
+use self::duckdb::DuckDb;
 use crate::random::{Choose, MINUTE, SECOND, format_time};
 use crate::request::{SqlClient, start_with_database};
 
@@ -28,15 +32,15 @@ const SCHEMA: &str = "
     USE db;
     CREATE TABLE m (time TIMESTAMP, host TEXT, city TEXT, id BIGINT, free DOUBLE, v DOUBLE, bytes BIGINT, depth BIGINT,
         target BIGINT, up BOOLEAN, note TEXT);
-    CREATE TABLE alarm (time TIMESTAMP, host TEXT, id BIGINT, level BIGINT);";
+    CREATE TABLE alarm (time TIMESTAMP, host TEXT, id BIGINT, level BIGINT);
+    CREATE TABLE burst (time TIMESTAMP, id BIGINT);";
 
 /// A node and DuckDB, with the same points.
 struct Databases {
     sql: SqlClient,
-    /// Creates and fills DuckDB's tables.
-    script: String,
+    duckdb: RefCell<DuckDb>,
     _node: Node,
-    sandbox: Sandbox,
+    _sandbox: Sandbox,
 }
 
 /// The same points as line protocol and as statements for DuckDB.
@@ -72,7 +76,7 @@ impl Points {
         .unwrap();
     }
 
-    /// The host `lone` has one point, and only `a` and `b` have alarms.
+    /// The host `lone` has one point, and only `a` and `b` have alarms. `burst` has four points in one second.
     fn random(rng: &mut SeededRng) -> Self {
         let mut points = Self::default();
         let mut time = NEW_YEAR;
@@ -115,6 +119,11 @@ impl Points {
                 &fields,
             );
         }
+
+        for id in 0..4 {
+            let time = NEW_YEAR + id * 250 * MILLISECOND;
+            points.add("burst", time, &[], &[("id", format!("{id}i"))]);
+        }
         points
     }
 }
@@ -125,25 +134,25 @@ impl Databases {
     }
 
     fn with_points(points: &Points) -> Self {
+        let mut duckdb = DuckDb::start();
         let sandbox = Sandbox::new();
         let (node, sql) = start_with_database(&sandbox);
+
         sql.write(&points.lines);
+        duckdb.rows(&format!("{SCHEMA}{}", points.inserts));
         Self {
             sql,
-            script: format!("{SCHEMA}{}", points.inserts),
+            duckdb: RefCell::new(duckdb),
             _node: node,
-            sandbox,
+            _sandbox: sandbox,
         }
     }
 
-    fn duckdb_answers(&self, statements: &[&str]) -> Vec<Value> {
-        let path = self.sandbox.path().join("statements.json");
-        let request = json!({ "script": self.script, "statements": statements });
-        fs::write(&path, request.to_string()).unwrap();
-
-        let mut python = Command::new(tools::python("duckdb").unwrap());
-        python.arg(tests_path("tests/sql/standard/duckdb_answers.py"));
-        serde_json::from_str(&tools::run(python.arg(path))).unwrap()
+    /// Runs every case, even after one has failed.
+    fn check(&self, cases: &[fn(&Self)]) {
+        let results = (cases.iter()).map(|case| catch_unwind(AssertUnwindSafe(|| case(self))));
+        let failures = results.filter(Result::is_err).count();
+        assert_eq!(failures, 0, "the failed cases are shown above");
     }
 
     /// Each statement must give DuckDB's rows, in the same order.
@@ -156,21 +165,20 @@ impl Databases {
     /// The first statement of each pair must give the rows that the second gives in DuckDB.
     #[track_caller]
     fn assert_equivalent(&self, pairs: &[(impl AsRef<str>, impl AsRef<str>)]) {
-        let references: Vec<_> = pairs.iter().map(|(_, text)| text.as_ref()).collect();
+        // Otherwise JSON has null for NaN and infinity.
+        const SHOW_NAN: &str = "SETTINGS output_format_json_quote_denormals = 1";
+
         let mut wrong = Vec::new();
-        for ((statement, _), expected) in pairs.iter().zip(self.duckdb_answers(&references)) {
+        for (statement, reference) in pairs {
             let statement = statement.as_ref();
+            let expected = self.duckdb.borrow_mut().rows(reference.as_ref());
             assert_ne!(expected, json!([]), "{statement} tests nothing");
 
-            // Unlike JSON, CSV tells null from NaN and infinity.
-            let reply = self.sql.with("format", "csv").send(statement);
-            let text = reply.text();
-            let is_finite = !(text.split([',', '\n']))
-                .any(|cell| cell.ends_with("nan") || cell.ends_with("inf"));
-            if reply.status != 200 || !is_finite || !is_same(&self.sql.rows(statement), &expected) {
+            let actual = self.sql.rows(&format!("{statement} {SHOW_NAN}"));
+            if !is_same(&actual, &expected) {
+                let [expected, actual] = [expected, actual].map(|rows| rows.to_string());
                 wrong.push(format!(
-                    "{statement}\nexpected {:.600}\ngot {text:.600}",
-                    expected.to_string()
+                    "{statement}\nexpected {expected:.600}\ngot {actual:.600}"
                 ));
             }
         }

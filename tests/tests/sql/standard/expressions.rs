@@ -6,8 +6,22 @@ use super::Databases;
 use crate::request::cost;
 
 #[test]
-fn cast_to_a_type_without_a_size_keeps_the_digits() {
-    let databases = Databases::with_random_points();
+fn expressions_give_the_standard_answers() {
+    Databases::with_random_points().check(&[
+        cast_to_a_type_without_a_size_keeps_the_digits,
+        cast_of_a_missing_field_is_null,
+        cast_takes_the_null_out_of_a_type_where_a_function_allows_none,
+        conditions_with_casts_are_pushed_down,
+        statistics_of_large_values_keep_their_digits_and_those_of_one_point_are_null,
+        string_functions_count_characters,
+        string_functions_of_other_types_and_those_named_after_bytes_count_bytes,
+        simple_case_does_not_match_null_with_null,
+        concat_ws_leaves_out_nulls,
+        corrections_and_names_hold_in_a_statement_that_clickhouse_alone_refuses,
+    ]);
+}
+
+fn cast_to_a_type_without_a_size_keeps_the_digits(databases: &Databases) {
     databases.assert_same(&[
         "SELECT bytes::bigint::numeric, CAST(v AS decimal), v::DEC, CAST(v AS decimal(10, 3)) IS NULL FROM m ORDER BY id",
     ]);
@@ -30,9 +44,7 @@ fn cast_to_a_type_without_a_size_keeps_the_digits() {
         .assert_names_stay(&["SELECT id::numeric, CAST(id AS int) + 1, time::timestamp FROM m"]);
 }
 
-#[test]
-fn cast_of_a_missing_field_is_null() {
-    let databases = Databases::with_random_points();
+fn cast_of_a_missing_field_is_null(databases: &Databases) {
     databases.assert_same(&[
         "SELECT avg(up::int), count(CAST(note AS varchar)), count(*) FILTER (WHERE CAST(up AS integer) IS NULL) FROM m",
         "SELECT coalesce(depth::bigint, -1), CAST(NULL AS integer) FROM m ORDER BY id",
@@ -40,9 +52,7 @@ fn cast_of_a_missing_field_is_null() {
     databases.assert_refused("NULL", &["SELECT up::int FROM m SETTINGS standard_sql = 0"]);
 }
 
-#[test]
-fn cast_takes_the_null_out_of_a_type_where_a_function_allows_none() {
-    let databases = Databases::with_random_points();
+fn cast_takes_the_null_out_of_a_type_where_a_function_allows_none(databases: &Databases) {
     databases.assert_equivalent(&[
         (
             "SELECT JSONExtractKeys(concat('{\"', note, '\": 1}')::String)[1] FROM m WHERE note IS NOT NULL ORDER BY id",
@@ -59,9 +69,7 @@ fn cast_takes_the_null_out_of_a_type_where_a_function_allows_none() {
     );
 }
 
-#[test]
-fn conditions_with_casts_are_pushed_down() {
-    let databases = Databases::with_random_points();
+fn conditions_with_casts_are_pushed_down(databases: &Databases) {
     for condition in [
         "CAST(host AS varchar) = 'lone'",
         "time::timestamp >= (SELECT max(time) FROM m)",
@@ -75,9 +83,9 @@ fn conditions_with_casts_are_pushed_down() {
     }
 }
 
-#[test]
-fn statistics_of_large_values_keep_their_digits_and_those_of_one_point_are_null() {
-    let databases = Databases::with_random_points();
+fn statistics_of_large_values_keep_their_digits_and_those_of_one_point_are_null(
+    databases: &Databases,
+) {
     databases.assert_same(&[
         "SELECT host, stddev(free), STDDEV_POP(free), sqrt(var_samp(free)), sqrt(var_pop(bytes)) FROM m GROUP BY host ORDER BY host",
         "SELECT host, covar_samp(free, id) / 1e3, covar_pop(free, id) / 1e3 FROM m GROUP BY host ORDER BY host",
@@ -96,9 +104,7 @@ fn statistics_of_large_values_keep_their_digits_and_those_of_one_point_are_null(
     databases.assert_names_stay(&["SELECT stddev(v), 2 * varPopIf(v, up), corr(v, id) FROM m"]);
 }
 
-#[test]
-fn string_functions_count_characters() {
-    let databases = Databases::with_random_points();
+fn string_functions_count_characters(databases: &Databases) {
     databases.assert_same(&[
         "SELECT upper(city), lower(note), left(city, 2), right(note, 3), left(city, -1), length(city), reverse(note) FROM m ORDER BY id",
         "SELECT substring(city FROM 2 FOR 2), substr(note, 3), lpad(city, 8, 'é'), rpad(note, 4, '*') FROM m ORDER BY id",
@@ -119,9 +125,7 @@ fn string_functions_count_characters() {
     ]);
 }
 
-#[test]
-fn string_functions_of_other_types_and_those_named_after_bytes_count_bytes() {
-    let databases = Databases::with_random_points();
+fn string_functions_of_other_types_and_those_named_after_bytes_count_bytes(databases: &Databases) {
     let statement = "SELECT length(MD5('a')), hex(substring(MD5('a'), 1, 2)), octet_length('ü'), hex(byteSlice('ü', 1, 1)), \
                      substring(CAST('ab', 'Enum(''ab'' = 1)'), 2), length('ü')";
     assert_eq!(
@@ -153,9 +157,7 @@ fn string_functions_of_other_types_and_those_named_after_bytes_count_bytes() {
     assert!(grouped.header("Server-Timing").contains("aggregates"));
 }
 
-#[test]
-fn simple_case_does_not_match_null_with_null() {
-    let databases = Databases::with_random_points();
+fn simple_case_does_not_match_null_with_null(databases: &Databases) {
     databases.assert_same(&[
         "SELECT CASE depth WHEN target THEN 'reached' WHEN target + 1 THEN 'beyond' ELSE 'no' END FROM m ORDER BY id",
         "SELECT CASE depth WHEN NULL THEN 1 WHEN 3 THEN 2 END, CASE note WHEN 'plain' THEN 1 ELSE 0 END FROM m ORDER BY id",
@@ -170,9 +172,7 @@ fn simple_case_does_not_match_null_with_null() {
     databases.assert_refused("subquery", &[&format!("SELECT {nested} FROM m")]);
 }
 
-#[test]
-fn concat_ws_leaves_out_nulls() {
-    let databases = Databases::with_random_points();
+fn concat_ws_leaves_out_nulls(databases: &Databases) {
     databases.assert_same(&[
         "SELECT concat_ws(' → ', note, host, depth, NULL), concat_ws('', note, target), concat_ws(note, host, city) FROM m ORDER BY id",
     ]);
@@ -185,9 +185,7 @@ fn concat_ws_leaves_out_nulls() {
     );
 }
 
-#[test]
-fn corrections_and_names_hold_in_a_statement_that_clickhouse_alone_refuses() {
-    let databases = Databases::with_random_points();
+fn corrections_and_names_hold_in_a_statement_that_clickhouse_alone_refuses(databases: &Databases) {
     let statement = "SELECT time_bucket('1 day', time) AS day, 2*stddev(v), max(length('ü')) FROM m GROUP BY day \
                      ORDER BY day WITH FILL FROM '2026-01-01 00:00:00' STEP INTERVAL 1 DAY";
 

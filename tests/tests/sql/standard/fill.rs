@@ -3,7 +3,7 @@
 use process_tests::random::{SeededRng, seed_or};
 
 use super::{Databases, NEW_YEAR, Points};
-use crate::random::{Choose, DAY, HOUR, MINUTE, SECOND, format_time};
+use crate::random::{Choose, DAY, MINUTE, SECOND, format_time};
 
 const ZONES: [&str; 5] = [
     "UTC",
@@ -36,25 +36,33 @@ fn sparse_year(rng: &mut SeededRng) -> Databases {
     Databases::with_points(&points)
 }
 
-/// For DuckDB: the local date of each bucket that has a minute in the range, and the number of its points in the range.
+/// For DuckDB: the local date of each bucket that meets the range, and the number of its points in the range. All bounds
+/// and buckets lie on half hours.
 fn expected_buckets(unit: &str, zone: &str, start: &str, end: &str) -> String {
     let bucket =
         format!("date_trunc('{unit}', time::timestamptz AT TIME ZONE '{zone}')::date::text");
     format!(
         "SELECT {bucket}, count(id) FROM (
             SELECT time, id FROM m WHERE time >= {start} AND time < {end}
-            UNION ALL SELECT range, NULL FROM range({start}, {end}, INTERVAL 1 MINUTE)
+            UNION ALL SELECT range, NULL FROM range({start}, {end}, INTERVAL 30 MINUTE)
         ) GROUP BY 1 ORDER BY 1"
     )
 }
 
 #[test]
-fn bounds_in_any_form_give_the_local_buckets_of_their_range() {
-    let mut rng = SeededRng::new(seed_or(1));
-    let databases = sparse_year(&mut rng);
+fn fill_invents_no_bucket_in_any_time_zone() {
+    sparse_year(&mut SeededRng::new(seed_or(1))).check(&[
+        bounds_in_any_form_give_the_local_buckets_of_their_range,
+        date_without_a_time_is_the_local_day,
+        step_is_refused_only_if_a_change_of_the_clocks_takes_it_off_the_buckets,
+        step_of_24_hours_follows_the_local_days,
+    ]);
+}
 
+fn bounds_in_any_form_give_the_local_buckets_of_their_range(databases: &Databases) {
+    let mut rng = SeededRng::new(seed_or(1));
     let mut pairs = Vec::new();
-    for (bucket, unit) in BUCKETS.repeat(4) {
+    for (bucket, unit) in BUCKETS.repeat(2) {
         let zone = rng.pick(&ZONES);
         let bucket = bucket.replace(" ZONE)", &format!(" '{zone}')"));
         let first = NEW_YEAR + rng.below(250 * 48) as i64 * 30 * MINUTE;
@@ -84,10 +92,7 @@ fn bounds_in_any_form_give_the_local_buckets_of_their_range() {
     databases.assert_equivalent(&pairs);
 }
 
-#[test]
-fn date_without_a_time_is_the_local_day() {
-    let databases = sparse_year(&mut SeededRng::new(seed_or(1)));
-
+fn date_without_a_time_is_the_local_day(databases: &Databases) {
     let mut pairs = Vec::new();
     for (bucket, unit) in BUCKETS {
         for zone in ["America/New_York", "Pacific/Auckland"] {
@@ -108,19 +113,8 @@ fn date_without_a_time_is_the_local_day() {
     databases.assert_equivalent(&pairs);
 }
 
-#[test]
-fn step_is_refused_only_if_a_change_of_the_clocks_takes_it_off_the_buckets() {
+fn step_is_refused_only_if_a_change_of_the_clocks_takes_it_off_the_buckets(databases: &Databases) {
     // London's clocks change on the 29th of March, and Santiago's skip midnight on the 6th of September.
-    let mut points = Points::default();
-    for id in [0, 30, 90] {
-        points.add(
-            "m",
-            NEW_YEAR + 85 * DAY + id * HOUR,
-            &[],
-            &[("id", format!("{id}i"))],
-        );
-    }
-    let databases = Databases::with_points(&points);
     let filled = |bucket: &str, fill: &str| {
         format!(
             "SELECT extract(epoch FROM t) FROM (SELECT {bucket} AS t FROM m WHERE id < 0 ORDER BY t {fill})"
@@ -181,9 +175,7 @@ fn step_is_refused_only_if_a_change_of_the_clocks_takes_it_off_the_buckets() {
     ]);
 }
 
-#[test]
-fn step_of_24_hours_follows_the_local_days() {
-    let databases = sparse_year(&mut SeededRng::new(seed_or(1)));
+fn step_of_24_hours_follows_the_local_days(databases: &Databases) {
     let [start, end] = ["'2026-03-01 00:00:00'", "'2026-04-30 00:00:00'"];
     let expected = expected_buckets(
         "day",

@@ -4,8 +4,22 @@ use super::Databases;
 use crate::request::cost;
 
 #[test]
-fn order_or_limit_after_a_set_operation_is_refused_and_the_named_forms_work() {
-    let databases = Databases::with_random_points();
+fn subqueries_set_operations_and_windows_are_right_or_refused() {
+    Databases::with_random_points().check(&[
+        order_or_limit_after_a_set_operation_is_refused_and_the_named_forms_work,
+        subquery_that_names_the_outer_table_sees_the_outer_row,
+        correlated_aggregate_that_matches_no_row_has_the_value_of_no_rows,
+        correlated_aggregate_sees_each_row_once_although_outer_rows_are_alike,
+        statement_may_have_hundreds_of_subqueries_that_are_not_correlated,
+        comparison_with_all_or_any_heeds_nulls_and_no_rows,
+        ignore_nulls_in_lag_is_refused_and_the_named_form_skips_them,
+        sparse_field_is_counted_over_a_window,
+        range_frame_leaves_out_the_rows_whose_key_is_null_or_is_refused,
+        equivalents_in_the_manual_give_the_answers_of_the_refused_forms,
+    ]);
+}
+
+fn order_or_limit_after_a_set_operation_is_refused_and_the_named_forms_work(databases: &Databases) {
     databases.assert_refused(
         "SELECT * FROM (… UNION SELECT …)",
         &[
@@ -13,6 +27,8 @@ fn order_or_limit_after_a_set_operation_is_refused_and_the_named_forms_work() {
             "SELECT id FROM m EXCEPT SELECT id FROM alarm LIMIT 5",
             "SELECT count() FROM ((SELECT id FROM m LIMIT 1) INTERSECT SELECT id FROM alarm OFFSET 1)",
             "WITH c AS (SELECT 1 UNION SELECT 2 UNION SELECT 3 LIMIT 1) SELECT * FROM c",
+            "(SELECT id FROM m) UNION (SELECT id FROM alarm) ORDER BY id",
+            "SELECT count() FROM (SELECT id FROM m UNION (SELECT id FROM alarm) limit 3)",
         ],
     );
     databases.assert_same(&[
@@ -49,9 +65,7 @@ fn order_or_limit_after_a_set_operation_is_refused_and_the_named_forms_work() {
     }
 }
 
-#[test]
-fn subquery_that_names_the_outer_table_sees_the_outer_row() {
-    let databases = Databases::with_random_points();
+fn subquery_that_names_the_outer_table_sees_the_outer_row(databases: &Databases) {
     databases.assert_same(&[
         "SELECT id FROM m WHERE time = (SELECT max(time) FROM m later WHERE later.host = m.host) ORDER BY id",
         "SELECT id FROM m WHERE NOT EXISTS (SELECT 1 FROM m AS later WHERE later.host = m.host AND later.time > m.time) ORDER BY id",
@@ -79,15 +93,22 @@ fn subquery_that_names_the_outer_table_sees_the_outer_row() {
         "use it outside",
         &[&format!("SELECT {last} FROM m ORDER BY 1")],
     );
+    databases.assert_refused(
+        "(host, time) IN",
+        &[&format!("SELECT id FROM m WHERE id IN {last}")],
+    );
+    databases.assert_refused(
+        "LIMIT 1 BY host",
+        &["SELECT host, (SELECT v FROM m b WHERE b.host = m.host ORDER BY time DESC LIMIT 1) FROM m"],
+    );
     databases.assert_same(&[
+        "SELECT id FROM m WHERE (host, time) IN (SELECT host, max(time) FROM m GROUP BY host) ORDER BY id",
         &format!("SELECT id, host, {last} FROM m WHERE v > 1 ORDER BY id"),
         &format!("SELECT * FROM (SELECT {last} AS last FROM m) ORDER BY 1"),
     ]);
 }
 
-#[test]
-fn correlated_aggregate_that_matches_no_row_has_the_value_of_no_rows() {
-    let databases = Databases::with_random_points();
+fn correlated_aggregate_that_matches_no_row_has_the_value_of_no_rows(databases: &Databases) {
     let statements = [
         "count(*)",
         "count(DISTINCT level) + 1",
@@ -106,7 +127,10 @@ fn correlated_aggregate_that_matches_no_row_has_the_value_of_no_rows() {
     ]);
     databases.assert_refused(
         "compute the rest outside",
-        &["SELECT (SELECT count(*) FROM alarm a WHERE a.host = m.host HAVING count(*) < 9) FROM m"],
+        &[
+            "SELECT (SELECT count(*) FROM alarm a WHERE a.host = m.host HAVING count(*) < 9) FROM m",
+            "SELECT (SELECT count(*) FROM (SELECT max(level) FROM alarm a WHERE a.host = m.host)) FROM m",
+        ],
     );
     databases.assert_refused(
         "absent",
@@ -116,9 +140,7 @@ fn correlated_aggregate_that_matches_no_row_has_the_value_of_no_rows() {
         .assert_names_stay(&["SELECT (SELECT count(*) FROM alarm a WHERE a.host = m.host) FROM m"]);
 }
 
-#[test]
-fn correlated_aggregate_sees_each_row_once_although_outer_rows_are_alike() {
-    let databases = Databases::with_random_points();
+fn correlated_aggregate_sees_each_row_once_although_outer_rows_are_alike(databases: &Databases) {
     databases.assert_same(&[
         "SELECT (SELECT count(*) FROM m x WHERE x.depth < m.depth) FROM m ORDER BY id",
         "SELECT (SELECT count(level) + count(1) FROM alarm WHERE alarm.host <> m.host) FROM m ORDER BY id",
@@ -145,20 +167,17 @@ fn correlated_aggregate_sees_each_row_once_although_outer_rows_are_alike() {
     assert!(cost(&databases.sql.send(recent), "rows") < 10);
 }
 
-#[test]
-fn statement_may_have_hundreds_of_subqueries_that_are_not_correlated() {
+fn statement_may_have_hundreds_of_subqueries_that_are_not_correlated(databases: &Databases) {
     let counts = (0..210).map(|n| format!("(SELECT count(*) FROM numbers({n}))"));
     let statement = format!(
         "SELECT arraySum(arrayMap(n -> assumeNotNull(n), [{}]))",
         counts.collect::<Vec<_>>().join(", ")
     );
-    let sum = Databases::with_random_points().sql.value(&statement);
+    let sum = databases.sql.value(&statement);
     assert_eq!(sum, 209 * 210 / 2);
 }
 
-#[test]
-fn comparison_with_all_or_any_heeds_nulls_and_no_rows() {
-    let databases = Databases::with_random_points();
+fn comparison_with_all_or_any_heeds_nulls_and_no_rows(databases: &Databases) {
     let mut statements = Vec::new();
     // The alarms of `b` include a null, and `c` has none.
     for host in ["'a'", "'b'", "'c'", "m.host"] {
@@ -177,9 +196,7 @@ fn comparison_with_all_or_any_heeds_nulls_and_no_rows() {
     ]);
 }
 
-#[test]
-fn ignore_nulls_in_lag_is_refused_and_the_named_form_skips_them() {
-    let databases = Databases::with_random_points();
+fn ignore_nulls_in_lag_is_refused_and_the_named_form_skips_them(databases: &Databases) {
     databases.assert_refused(
         "last_value(value) OVER (ORDER BY time ROWS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING)",
         &[
@@ -194,17 +211,14 @@ fn ignore_nulls_in_lag_is_refused_and_the_named_form_skips_them() {
     )]);
 }
 
-#[test]
-fn sparse_field_is_counted_over_a_window() {
-    Databases::with_random_points().assert_same(&[
+fn sparse_field_is_counted_over_a_window(databases: &Databases) {
+    databases.assert_same(&[
         "SELECT count(depth) OVER (ORDER BY time) FROM m ORDER BY time",
         "SELECT count(note) OVER w FROM m WINDOW w AS (PARTITION BY host ORDER BY time ROWS 3 PRECEDING) ORDER BY time",
     ]);
 }
 
-#[test]
-fn range_frame_leaves_out_the_rows_whose_key_is_null_or_is_refused() {
-    let databases = Databases::with_random_points();
+fn range_frame_leaves_out_the_rows_whose_key_is_null_or_is_refused(databases: &Databases) {
     databases.assert_same(&[
         "SELECT sum(id) OVER (ORDER BY depth RANGE BETWEEN 1 PRECEDING AND 1 FOLLOWING) FROM m ORDER BY id",
         "SELECT sum(id) OVER (PARTITION BY host ORDER BY depth + 1 ASC RANGE 2 PRECEDING) FROM m ORDER BY id",
@@ -245,11 +259,9 @@ const EQUIVALENTS: [(&str, &str); 16] = [
     ("sum(bytes::float8)", "sum(bytes::double)"),
 ];
 
-#[test]
-fn equivalents_in_the_manual_give_the_answers_of_the_refused_forms() {
+fn equivalents_in_the_manual_give_the_answers_of_the_refused_forms(databases: &Databases) {
     let select = |value: &str| format!("SELECT {value} FROM m");
     let pairs = EQUIVALENTS.map(|(form, equivalent)| (select(equivalent), select(form)));
-    let databases = Databases::with_random_points();
     databases.assert_equivalent(&pairs);
 
     databases.assert_equivalent(&[(

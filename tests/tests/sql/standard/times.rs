@@ -1,13 +1,22 @@
 //! Fractions of seconds, intervals and times of day.
 
-use super::{Databases, MILLISECOND, NEW_YEAR, Points};
+use super::Databases;
 use crate::request::cost;
 
 const WITH_PREVIOUS: &str = "(SELECT id, time, lag(time) OVER (ORDER BY time) AS previous FROM m)";
 
 #[test]
-fn epoch_is_a_number_of_seconds_with_its_fraction() {
-    let databases = Databases::with_random_points();
+fn times_keep_their_fractions_and_units() {
+    Databases::with_random_points().check(&[
+        epoch_is_a_number_of_seconds_with_its_fraction,
+        epoch_is_whole_where_a_function_takes_only_integers,
+        timestamp_literal_keeps_its_fraction,
+        difference_of_times_is_compared_with_the_length_of_an_interval,
+        time_of_day_without_seconds_is_hours_and_minutes,
+    ]);
+}
+
+fn epoch_is_a_number_of_seconds_with_its_fraction(databases: &Databases) {
     databases.assert_same(&[
         "SELECT extract(epoch FROM time), date_part('epoch', time::timestamp), EXTRACT(EPOCH FROM time::date) FROM m ORDER BY id",
         "SELECT extract(epoch FROM time - lag(time) OVER (ORDER BY time)) FROM m ORDER BY id",
@@ -25,6 +34,13 @@ fn epoch_is_a_number_of_seconds_with_its_fraction() {
         &[
             "SELECT extract(epoch FROM INTERVAL 1 MONTH)",
             "SELECT extract(epoch FROM toIntervalYear(id)) FROM m",
+        ],
+    );
+    databases.assert_refused(
+        "extract(epoch FROM INTERVAL",
+        &[
+            "WITH bucket AS (SELECT INTERVAL 5 MINUTE AS width) SELECT extract(epoch FROM width) FROM bucket",
+            "SELECT toIntervalMinute(depth) AS width, date_part('epoch', width) FROM m",
         ],
     );
     databases.assert_names_stay(&[
@@ -46,11 +62,10 @@ fn epoch_is_a_number_of_seconds_with_its_fraction() {
     );
 }
 
-#[test]
-fn epoch_is_whole_where_a_function_takes_only_integers() {
+fn epoch_is_whole_where_a_function_takes_only_integers(databases: &Databases) {
     let expected = "SELECT strftime(time, '%Y-%m-%d %H:%M:%S'), extract(epoch FROM time - TIMESTAMP '2026-01-01') FROM m ORDER BY id";
     let elapsed = "extract(epoch FROM time - TIMESTAMP '2026-01-01 00:00:00')";
-    Databases::with_random_points().assert_equivalent(&[
+    databases.assert_equivalent(&[
         (
             format!("SELECT toString(fromUnixTimestamp(extract(epoch FROM time))), {elapsed} FROM m ORDER BY id"),
             expected,
@@ -65,32 +80,18 @@ fn epoch_is_whole_where_a_function_takes_only_integers() {
     ]);
 }
 
-#[test]
-fn timestamp_literal_keeps_its_fraction() {
-    let mut points = Points::default();
-    for id in 0..4 {
-        points.add(
-            "m",
-            NEW_YEAR + id * 250 * MILLISECOND,
-            &[],
-            &[("id", format!("{id}i"))],
-        );
-    }
-    let databases = Databases::with_points(&points);
-
-    let after = "SELECT id FROM m WHERE time > TIMESTAMP '2026-01-01 00:00:00.5'";
+fn timestamp_literal_keeps_its_fraction(databases: &Databases) {
+    let after = "SELECT id FROM burst WHERE time > TIMESTAMP '2026-01-01 00:00:00.5'";
     databases.assert_same(&[
         after,
-        "SELECT id FROM m WHERE time = '2026-01-01 00:00:00.25'::timestamp",
-        "SELECT id FROM m WHERE time <= CAST('2026-01-01 00:00:00.25' AS TIMESTAMP) ORDER BY id",
-        "SELECT count(*) FROM m WHERE time >= TIMESTAMP '2026-01-01 00:00:00'",
+        "SELECT id FROM burst WHERE time = '2026-01-01 00:00:00.25'::timestamp",
+        "SELECT id FROM burst WHERE time <= CAST('2026-01-01 00:00:00.25' AS TIMESTAMP) ORDER BY id",
+        "SELECT count(*) FROM burst WHERE time >= TIMESTAMP '2026-01-01 00:00:00'",
     ]);
     assert_eq!(cost(&databases.sql.send(after), "rows"), 1);
 }
 
-#[test]
-fn difference_of_times_is_compared_with_the_length_of_an_interval() {
-    let databases = Databases::with_random_points();
+fn difference_of_times_is_compared_with_the_length_of_an_interval(databases: &Databases) {
     let gaps =
         |condition: &str| format!("SELECT id FROM {WITH_PREVIOUS} WHERE {condition} ORDER BY id");
     let long_gaps = gaps("time - previous > INTERVAL 30 MINUTE");
@@ -123,9 +124,7 @@ fn difference_of_times_is_compared_with_the_length_of_an_interval() {
     );
 }
 
-#[test]
-fn time_of_day_without_seconds_is_hours_and_minutes() {
-    let databases = Databases::with_random_points();
+fn time_of_day_without_seconds_is_hours_and_minutes(databases: &Databases) {
     let office_hours = "SELECT id FROM m WHERE time::time BETWEEN '08:00' AND '17:00' ORDER BY id";
     databases.assert_same(&[
         office_hours,
