@@ -55,8 +55,10 @@ impl InjectedBug {
     /// A seed that has detected the bug. A change to the replicator may alter its run, which only costs a search.
     pub fn known_seed(self) -> u64 {
         match self {
-            Self::Deletes | Self::Ties => 7,
-            Self::Purges | Self::Clocks => 2,
+            Self::Deletes => 7,
+            Self::Purges => 28,
+            Self::Ties => 29,
+            Self::Clocks => 2,
             Self::Identity => 3,
             _ => 0,
         }

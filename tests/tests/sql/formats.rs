@@ -12,7 +12,7 @@ use crate::request::{SqlClient, start_with_database};
 const ROWS: u64 = 1_000_000;
 const FORMATS: [&str; 5] = ["json", "jsonl", "csv", "arrow", "parquet"];
 /// The padding makes the result larger than 130 MB before compression. `read_result.py` knows these columns.
-const SELECT: &str = "SELECT time, host, n, half, note, hex(SHA512(toString(n))) AS padding FROM m";
+const SELECT: &str = "SELECT time, host, n, half, note, hex(randomString(64)) AS padding FROM m";
 /// How much more memory a process may need for five times as many rows, which are over 520 MB more. The engine's peak
 /// varies by over 100 MB between equal runs, so fewer rows could not tell growth from chance.
 const GROWTH_MAX_MB: u64 = 260;
