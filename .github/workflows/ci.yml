@@ -17,7 +17,7 @@ concurrency:
 jobs:
   ci:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 120
     env:
       CI_HOME: /tmp/ci-home
     steps:
@@ -36,7 +36,7 @@ jobs:
           mkdir -p "$CI_HOME"
           chmod a+x "$HOME"
           sudo chown -R root:root . "$CI_HOME"
-      - run: sudo env -i "HOME=$CI_HOME" PATH=/usr/local/bin:/usr/sbin:/usr/bin LANG=C.UTF-8 .ci/run
+      - run: sudo env -i "HOME=$CI_HOME" PATH=/usr/local/bin:/usr/sbin:/usr/bin LANG=C.UTF-8 PACKAGING=1 .ci/run
       - run: sudo env -i "HOME=$CI_HOME" PATH=/usr/local/bin:/usr/sbin:/usr/bin LANG=C.UTF-8 make audit
       # The cache is saved as the runner's user.
       - if: always()

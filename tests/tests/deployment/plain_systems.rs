@@ -221,6 +221,21 @@ fn missing_tool_costs_its_own_tests_and_they_are_counted() {
 }
 
 #[test]
+fn tests_of_packages_are_left_out_only_on_request_and_the_run_says_so() {
+    let system = System::complete();
+    let notice = "PACKAGING=0 leaves out";
+    let is_filtered = |calls: &str| calls.contains("compose::services_running");
+
+    let all = system.run("make test");
+    assert!(!is_filtered(&all.calls), "{all:#?}");
+    assert!(!all.output.contains(notice), "{all:#?}");
+
+    let fewer = system.run("make test PACKAGING=0");
+    assert!(is_filtered(&fewer.calls), "{fewer:#?}");
+    assert!(fewer.output.contains(notice), "{fewer:#?}");
+}
+
+#[test]
 fn missing_tool_fails_in_ci_and_in_a_run_of_all_tests() {
     let system = System::complete();
     system.remove(&["caddy"]);
