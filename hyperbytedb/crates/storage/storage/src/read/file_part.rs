@@ -354,7 +354,7 @@ impl ReadView {
     }
 
     /// Like [`ReadView::read_part`], but texts may come as a dictionary array, so that a filter can test each of them
-    /// once. [`convert`](crate::convert) turns such a column into texts.
+    /// once. [`convert`](crate::rows::convert::convert) turns such a column into texts.
     ///
     /// # Errors
     /// When the file is missing or corrupt.
