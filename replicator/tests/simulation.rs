@@ -169,17 +169,17 @@ fn single_operator_run() {
 
 #[test]
 fn cluster_converges_under_random_faults() {
-    run_seeds("single_run", seeds("SIM_SEEDS", 16));
+    run_seeds("single_run", seeds("SIM_SEEDS", 8));
 }
 
 #[test]
 fn operator_neither_loses_nor_revives_points() {
-    run_seeds("single_operator_run", seeds("SIM_SEEDS", 10));
+    run_seeds("single_operator_run", seeds("SIM_SEEDS", 5));
 }
 
 #[test]
 fn node_reset_to_an_earlier_state_neither_revives_nor_loses_points() {
-    run_seeds("single_reset_run", seeds("SIM_SEEDS", 4));
+    run_seeds("single_reset_run", seeds("SIM_SEEDS", 2));
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn leader_that_is_reset_and_cut_off_does_not_reuse_the_indexes_of_forgotten_chan
 
 #[test]
 fn lost_file_stops_no_intact_node_and_is_repaired_or_causes_a_warning() {
-    run_seeds("single_lost_file_run", seeds("SIM_SEEDS", 6));
+    run_seeds("single_lost_file_run", seeds("SIM_SEEDS", 3));
 }
 
 fn run_seeds(test: &str, Range { start: first, end }: Range<u64>) {

@@ -779,5 +779,5 @@ fn model_detects_removal_of_files_that_are_being_read() {
 
 #[test]
 fn model_detects_non_atomic_file_replacement() {
-    assert_violation_detected(Invariant::OneTransaction, 5);
+    assert_violation_detected(Invariant::OneTransaction, 15);
 }
