@@ -137,7 +137,7 @@ fn align_to_grid(
     mut key: FilledKey,
 ) -> Result<FilledKey, EngineError> {
     let definition = key_definition(rewriter.outline, select, &key);
-    let Some(grid) = Grid::of_key(rewriter, select, definition)? else {
+    let Some(grid) = Grid::for_key(rewriter, select, definition)? else {
         return Ok(key);
     };
 

@@ -43,7 +43,7 @@ pub(super) struct Grid {
 
 impl Grid {
     /// Returns `None` unless the key does nothing but round the column.
-    pub fn of_key(
+    pub fn for_key(
         rewriter: &mut Rewriter<'_>,
         select: &Select,
         key: Span,

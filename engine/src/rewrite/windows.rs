@@ -48,7 +48,8 @@ pub(super) fn keep_null_keys_apart(
     let Some(frame) = range_with_offset(outline, open) else {
         return Ok(());
     };
-    let Some(order) = Order::of_window(outline, open).or_else(|| Order::of_parent(outline, open))
+    let Some(order) =
+        Order::for_window(outline, open).or_else(|| Order::for_parent_window(outline, open))
     else {
         return Ok(());
     };
@@ -100,7 +101,7 @@ struct Order {
 }
 
 impl Order {
-    fn of_window(outline: &Outline<'_>, open: usize) -> Option<Self> {
+    fn for_window(outline: &Outline<'_>, open: usize) -> Option<Self> {
         let close = outline.partner(open);
         let find = |start: usize, keywords: &[&str]| {
             let mut tokens = outline.level(start..close);
@@ -121,7 +122,7 @@ impl Order {
     }
 
     /// That of `w` in `(w RANGE …)`. Its definition follows in `WINDOW`, or precedes the window in that clause.
-    fn of_parent(outline: &Outline<'_>, open: usize) -> Option<Self> {
+    fn for_parent_window(outline: &Outline<'_>, open: usize) -> Option<Self> {
         let parent = outline.name(open + 1)?;
         let mut candidates = (open..outline.tokens.len()).chain((0..open).rev());
         let definition = candidates.find(|&index| {
@@ -129,6 +130,6 @@ impl Order {
                 && outline.is_symbol(index + 2, '(')
                 && outline.name(index).as_ref() == Some(&parent)
         })?;
-        Self::of_window(outline, definition + 2)
+        Self::for_window(outline, definition + 2)
     }
 }

@@ -229,7 +229,7 @@ impl TaskJob {
         let times = self.times.as_ref();
         let next_ns = times.and_then(|times| times.after(run.scheduled_for_ns));
         let next_due_ns = next_ns.map(|ns| self.due_ns(ns));
-        Lateness::of(
+        Lateness::new(
             self.due_ns(run.scheduled_for_ns),
             next_due_ns,
             now_ns,

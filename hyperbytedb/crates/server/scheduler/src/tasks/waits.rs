@@ -85,7 +85,7 @@ pub enum Lateness {
 }
 
 impl Lateness {
-    pub fn of(due_ns: i64, next_due_ns: Option<i64>, now_ns: i64, max_delay: Duration) -> Self {
+    pub fn new(due_ns: i64, next_due_ns: Option<i64>, now_ns: i64, max_delay: Duration) -> Self {
         if now_ns.saturating_sub(due_ns) <= nanoseconds(max_delay) {
             Self::InTime
         } else if next_due_ns.is_some_and(|ns| ns <= now_ns) {
@@ -147,7 +147,7 @@ mod tests {
 
     #[test]
     fn run_beyond_the_maximum_delay_is_stale_only_if_a_newer_one_is_due() {
-        let at = |now_ns| Lateness::of(0, Some(20), now_ns, Duration::from_nanos(10));
+        let at = |now_ns| Lateness::new(0, Some(20), now_ns, Duration::from_nanos(10));
         assert_eq!(
             [10, 11, 20].map(at),
             [Lateness::InTime, Lateness::Late, Lateness::Stale]

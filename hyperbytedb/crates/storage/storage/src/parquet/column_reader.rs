@@ -430,14 +430,14 @@ impl ColumnChunkReader<'_> {
                 return Ok(true);
             }
             let dictionary = read.dictionary.numbers.as_deref().unwrap_or_default();
-            Some(DecodedPage::of_numbers(
+            Some(DecodedPage::from_number_page(
                 stored,
                 rows,
                 dictionary,
                 read.buffers,
             )?)
         } else {
-            DecodedPage::of_kind(self.kind, stored, read.buffers)
+            DecodedPage::from_other_page(self.kind, stored, read.buffers)
         };
 
         let Some(decoded) = decoded.map(Arc::new) else {

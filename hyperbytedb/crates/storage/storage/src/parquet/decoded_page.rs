@@ -53,7 +53,7 @@ impl DecodedPage {
     ///
     /// # Errors
     /// When the page is corrupt.
-    pub fn of_numbers(
+    pub fn from_number_page(
         page: StoredPage<'_>,
         rows: usize,
         dictionary: &[i64],
@@ -77,7 +77,7 @@ impl DecodedPage {
     /// Decodes a whole page of booleans or texts. Returns `None` for one that is left to the Parquet library, which also
     /// judges whether it is corrupt.
     #[must_use]
-    pub fn of_kind(
+    pub fn from_other_page(
         kind: ValueKind,
         page: StoredPage<'_>,
         buffers: &mut PageBuffers,

@@ -191,7 +191,7 @@ impl ReadView {
         let mut seen = SeriesSet::new();
         let mut shared = SeriesSet::new();
         for source in self.sources_within(time) {
-            let series = self.series_of(source, time)?;
+            let series = self.series_in_source(source, time)?;
             shared |= &seen & &series;
             seen |= series;
         }

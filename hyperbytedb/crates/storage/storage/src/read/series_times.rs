@@ -51,7 +51,7 @@ impl ReadView {
         let mut found = SeriesSet::new();
         for source in self.sources_within(self.time) {
             // An unreadable file fails only the reads that need its rows.
-            let Ok(series) = self.series_of(source, self.time) else {
+            let Ok(series) = self.series_in_source(source, self.time) else {
                 return selected;
             };
             found |= series;
@@ -98,7 +98,7 @@ impl ReadView {
     }
 
     /// The selected series that may have rows in one source within a time range.
-    pub(super) fn series_of(&self, source: Source<'_>, time: TimeSpan) -> Result<SeriesSet> {
+    pub(super) fn series_in_source(&self, source: Source<'_>, time: TimeSpan) -> Result<SeriesSet> {
         let mut series = Vec::new();
         self.visit_series_times(source, time, &mut |id, _| series.push(id))?;
         Ok(collect_series(series))

@@ -118,7 +118,7 @@ impl ReadView {
         let SummarizedFile { file, times, .. } = &*part.source;
         let series: SeriesSet = part.series.iter().map(|(id, _)| *id).collect();
         times.iter().map(move |time| {
-            let mut view = self.of_sources(*time, [file], &[]);
+            let mut view = self.restricted_to_sources(*time, [file], &[]);
             view.select(series.clone());
             view
         })

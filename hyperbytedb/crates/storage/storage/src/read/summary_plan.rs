@@ -84,11 +84,15 @@ impl ReadView {
         let windows = self.windows.iter();
         let mut gaps: Vec<ReadView> = windows.map(|window| self.within(*window)).collect();
         for unmerged in self.unmerged_ranges() {
-            gaps.push(self.of_sources(unmerged, other_files.iter().copied(), &self.runs));
+            gaps.push(self.restricted_to_sources(
+                unmerged,
+                other_files.iter().copied(),
+                &self.runs,
+            ));
             for source in summarized {
                 let needed = source.file.time_span().intersect(unmerged);
                 let rest = needed.subtract(&source.times).into_iter();
-                gaps.extend(rest.map(|time| self.of_sources(time, [&source.file], &[])));
+                gaps.extend(rest.map(|time| self.restricted_to_sources(time, [&source.file], &[])));
             }
         }
 

@@ -331,12 +331,12 @@ impl ReadView {
     /// Returns a copy of the view restricted to `time`.
     #[must_use]
     pub fn within(&self, time: TimeSpan) -> ReadView {
-        self.of_sources(time, self.files.iter(), &self.runs)
+        self.restricted_to_sources(time, self.files.iter(), &self.runs)
     }
 
     /// Returns a copy of the view restricted to `time` and to some of its sources. Unless these are all sources, `time`
     /// must lie outside the windows.
-    pub(super) fn of_sources<'a>(
+    pub(super) fn restricted_to_sources<'a>(
         &self,
         time: TimeSpan,
         files: impl IntoIterator<Item = &'a Arc<FileHandle>>,
