@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use points::duration::{DurationSyntax, parse_go_duration};
 use toml::{Table, Value};
 
 use super::rules::ValueConversion::{
@@ -15,6 +16,10 @@ use crate::Config;
 const SMALL_CACHE_MB: i64 = 128;
 /// The body size limit that replaces InfluxDB's "no limit".
 const UNLIMITED_BODY_BYTES: i64 = 256 << 20;
+const DURATION_SYNTAX: DurationSyntax = DurationSyntax {
+    microsecond_units: &["us", "µs", "u", "µ"],
+    has_signed_terms: false,
+};
 
 /// Parses a boolean as Go does.
 pub fn parse_bool(text: &str) -> Option<bool> {
@@ -124,19 +129,11 @@ fn parse_duration(value: &Value) -> Option<Duration> {
     if let Some(nanoseconds) = value.as_integer().or_else(|| value.as_str()?.parse().ok()) {
         return Some(Duration::from_nanos(u64::try_from(nanoseconds).ok()?));
     }
-    let is_numeric = |character: char| character.is_ascii_digit() || character == '.';
-    let mut rest = value.as_str().filter(|text| !text.is_empty())?;
+
     let mut total = Duration::ZERO;
-    while !rest.is_empty() {
-        let (number, tail) = rest.split_at(rest.find(|character| !is_numeric(character))?);
-        let (unit, tail) = tail.split_at(tail.find(is_numeric).unwrap_or(tail.len()));
-        let unit_ns = match unit {
-            "us" | "µs" => 1000,
-            unit => influxql::parse_duration(&format!("1{unit}")).ok()?,
-        };
-        let nanoseconds = number.parse::<f64>().ok()? * unit_ns as f64;
+    for term in parse_go_duration(value.as_str()?, DURATION_SYNTAX)? {
+        let nanoseconds = term.number.parse::<f64>().ok()? * term.unit_ns as f64;
         total = total.checked_add(Duration::from_nanos(nanoseconds.round() as u64))?;
-        rest = tail;
     }
     Some(total)
 }
@@ -183,4 +180,31 @@ fn parse_address(value: &Value) -> Option<(String, i64)> {
         host => host,
     };
     Some((host.to_string(), i64::from(port.parse::<u16>().ok()?)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn duration_of_a_setting_is_unsigned_and_rounded_to_nanoseconds() {
+        for (text, nanoseconds) in [
+            ("15", Some(15)),
+            ("+15", Some(15)),
+            ("1m2.5s", Some(62_500_000_000)),
+            (".5s", Some(500_000_000)),
+            ("1.5ns1.5ns", Some(4)),
+            ("1us1µs1u1µ", Some(4_000)),
+            ("1w1d", Some(691_200_000_000_000)),
+            ("", None),
+            ("1.5", None),
+            ("-15", None),
+            ("-1s", None),
+            ("+1s", None),
+            ("1\u{3bc}s", None),
+        ] {
+            let expected = nanoseconds.map(Duration::from_nanos);
+            assert_eq!(parse_duration(&text.into()), expected, "{text}");
+        }
+    }
 }

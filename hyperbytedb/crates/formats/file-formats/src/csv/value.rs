@@ -1,11 +1,16 @@
 //! Converts the text of a cell to the value of a field.
 
 use points::FieldType;
-use points::calendar::{DAY_NS, HOUR_NS};
+use points::duration::{DurationSyntax, parse_go_duration};
 use points::line_protocol::FieldValue;
 
 use super::number::{DecimalMark, normalize_accounting, parse_float, parse_integer};
-use super::time::{SECOND, parse_scaled};
+use super::time::parse_scaled;
+
+const DURATION_SYNTAX: DurationSyntax = DurationSyntax {
+    microsecond_units: &["us", "\u{b5}s", "\u{3bc}s"],
+    has_signed_terms: false,
+};
 
 /// How the cells of a column are written.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -245,27 +250,37 @@ fn parse_duration(text: &str) -> Option<i64> {
     if let Ok(nanoseconds) = text.parse() {
         return Some(nanoseconds);
     }
-    let mut rest = text.strip_prefix(['-', '+']).unwrap_or(text);
-    let is_numeric = |ch: char| ch.is_ascii_digit() || ch == '.';
+
+    let unsigned = text.strip_prefix(['-', '+']).unwrap_or(text);
     let mut total = 0_i64;
-    loop {
-        let (number, tail) = rest.split_at(rest.find(|ch| !is_numeric(ch))?);
-        let (unit, tail) = tail.split_at(tail.find(is_numeric).unwrap_or(tail.len()));
-        let unit_ns = match unit {
-            "ns" => 1,
-            "us" | "\u{b5}s" | "\u{3bc}s" => 1000,
-            "ms" => 1_000_000,
-            "s" => SECOND,
-            "m" => 60 * SECOND,
-            "h" => HOUR_NS,
-            "d" => DAY_NS,
-            "w" => 7 * DAY_NS,
-            _ => return None,
-        };
-        total = total.checked_add(parse_scaled(number, unit_ns)?)?;
-        rest = tail;
-        if rest.is_empty() {
-            return Some(if text.starts_with('-') { -total } else { total });
+    for term in parse_go_duration(unsigned, DURATION_SYNTAX)? {
+        total = total.checked_add(parse_scaled(term.number, term.unit_ns)?)?;
+    }
+    Some(if text.starts_with('-') { -total } else { total })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::parse_duration;
+
+    #[test]
+    fn duration_in_a_cell_has_one_sign_and_is_truncated_to_nanoseconds() {
+        for (text, nanoseconds) in [
+            ("-15", Some(-15)),
+            ("-1m2.5s", Some(-62_500_000_000)),
+            ("+1w1d", Some(691_200_000_000_000)),
+            ("1.9ns1.9ns", Some(2)),
+            ("1us1\u{b5}s1\u{3bc}s", Some(3_000)),
+            ("9223372036.854775807s", Some(i64::MAX)),
+            ("9223372036.854775807s1ns", None),
+            ("", None),
+            (".5s", None),
+            ("1,5s", None),
+            ("--1s", None),
+            ("1m-1s", None),
+            ("1u", None),
+        ] {
+            assert_eq!(parse_duration(text), nanoseconds, "{text}");
         }
     }
 }

@@ -5,6 +5,7 @@ use api_types::{
     RetentionRule, RuleType,
 };
 use client::output::print;
+use points::duration::{DurationSyntax, parse_go_duration};
 use storage::DEFAULT_POLICY;
 
 use super::Result;
@@ -15,6 +16,11 @@ use crate::go_flags::FlagError;
 
 pub(super) const BUCKETS: &str = "/api/v2/buckets";
 pub(super) const MAPPINGS: &str = "/api/v2/dbrps";
+
+const DURATION_SYNTAX: DurationSyntax = DurationSyntax {
+    microsecond_units: &["us"],
+    has_signed_terms: true,
+};
 
 const BUCKET_WORD: Word = &["bucket"];
 const DBRP: Word = &["dbrp"];
@@ -182,30 +188,22 @@ fn format_seconds(seconds: Option<i64>) -> String {
 
 /// Parses a duration such as `0`, `1w2d` or `1.5h`.
 pub(super) fn parse_seconds(duration: &str) -> Result<i64> {
-    let invalid = || format!("invalid duration {duration:?}: use a number with w, d, h, m or s");
-    let mut rest = if duration == "0" { "" } else { duration };
-    let mut seconds: f64 = 0.0;
-    while !rest.is_empty() {
-        let (number, tail) = rest.split_at(rest.find(char::is_alphabetic).ok_or_else(invalid)?);
-        let (unit, tail) = tail.split_at(
-            tail.find(|next: char| !next.is_alphabetic())
-                .unwrap_or(tail.len()),
-        );
-        let unit = match unit {
-            "w" => 604_800.0,
-            "d" => 86_400.0,
-            "h" => 3600.0,
-            "m" => 60.0,
-            "s" => 1.0,
-            "ms" => 1e-3,
-            "us" => 1e-6,
-            "ns" => 1e-9,
-            _ => return Err(invalid().into()),
-        };
-        let number = number.parse::<f64>().ok().filter(|number| *number >= 0.0);
-        seconds += unit * number.ok_or_else(invalid)?;
-        rest = tail;
+    if matches!(duration, "" | "0") {
+        return Ok(0);
     }
+
+    let invalid = || format!("invalid duration {duration:?}: use a number with w, d, h, m or s");
+    let mut seconds: f64 = 0.0;
+    for term in parse_go_duration(duration, DURATION_SYNTAX).ok_or_else(invalid)? {
+        let number = term
+            .number
+            .parse::<f64>()
+            .ok()
+            .filter(|number| *number >= 0.0)
+            .ok_or_else(invalid)?;
+        seconds += term.unit_ns as f64 / 1e9 * number;
+    }
+
     // A short duration must be refused by the node instead of meaning forever.
     Ok(if seconds > 0.0 {
         seconds.round().max(1.0) as i64
@@ -340,10 +338,15 @@ mod tests {
             ("1w2d", 777_600),
             ("1.5h", 5400),
             ("1ns", 1),
+            ("", 0),
+            ("-0s", 0),
+            ("+1h+.5m", 3630),
+            ("1400ms", 1),
+            ("1s500000us", 2),
         ] {
             assert_eq!(parse_seconds(text).unwrap(), seconds, "{text}");
         }
-        for text in ["30", "d", "-1h", "1y", "1h30"] {
+        for text in ["30", "d", "-1h", "1y", "1h30", "1h-1m", "1µs", "1u"] {
             assert!(parse_seconds(text).is_err(), "{text}");
         }
     }
