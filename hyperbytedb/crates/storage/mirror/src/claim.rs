@@ -12,11 +12,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use daemon::worker::Worker;
-use ownership::{Basis, NodeHistory, Refusal, may_change};
+use ownership::{Basis, NodeHistory};
 use s3::Bucket;
 use storage::{Engine, FileEntry};
 use storage_settings::MirrorSettings;
 
+use super::judgement::{Judgement, judge};
 use super::owner::{Beat, MAX_BEAT_INTERVAL, OWNER_KEY, Owner, Predecessors};
 use super::succession::{ClusterFacts, Sighting, Succession};
 use super::{MirrorError, MirrorStatus, list_data_files, run_blocking};
@@ -94,7 +95,7 @@ impl BucketClaim {
         let node = run_blocking(&self.engine, move |engine| engine.peek_history(in_bucket)).await?;
 
         let verdict = match &owner {
-            Some(owner) => self.judge(owner, &node, &mut other_writer).await,
+            Some(owner) => self.check_owner(owner, &node, &mut other_writer).await,
             None => self.check_evicted_files(&node).await,
         };
         // A bucket that was put back to a snapshot has a mark that this node knows, but lacks the later files.
@@ -146,39 +147,27 @@ impl BucketClaim {
         facts.unwrap_or_default()
     }
 
-    async fn judge(
+    async fn check_owner(
         &self,
         owner: &Owner,
         node: &NodeHistory,
         other_writer: &mut Option<Sighting>,
     ) -> Result<Basis, MirrorError> {
         let predecessors = Predecessors::read(&self.meta_dir)?;
-        let verdict = may_change(
-            owner.beat.as_ref().map(|beat| &beat.writer),
-            Some(node),
-            owner.db_id == node.writer.db_id,
-            predecessors.contains(owner),
-        );
         let member = self.engine.member_facts();
         let location = self.bucket.location("");
 
-        match (verdict, owner.beat.as_ref().zip(member)) {
-            (Ok(basis @ (Basis::Continues | Basis::Unmarked | Basis::TakesOver)), _) => Ok(basis),
-            (Err(_), _) if predecessors.contains_earlier(owner) => {
-                Err(MirrorError::OwnerReturned { location })
-            }
-            (Ok(Basis::Peer) | Err(Refusal::Diverged), Some((beat, _))) => {
+        match judge(owner, node, &predecessors, member.as_ref()) {
+            Judgement::Allowed(basis) => Ok(basis),
+            Judgement::OwnerReturned => Err(MirrorError::OwnerReturned { location }),
+            Judgement::MaySucceed { beat, has_same_id } => {
                 let now_ns = self.engine.now_ns();
                 let sighting = Sighting::update(other_writer.take(), beat, Instant::now(), now_ns);
-                self.succeed(other_writer.insert(sighting), verdict.is_err())
+                self.succeed(other_writer.insert(sighting), has_same_id)
                     .await
             }
-            // A wiped node does not know yet whether the owner was a member of its cluster.
-            (_, Some((_, member))) if !member.has_cluster_id => {
-                Err(MirrorError::AwaitingCluster { location })
-            }
-            (Err(refusal), _) => Err(MirrorError::refused(refusal, location)),
-            (Ok(Basis::Peer), None) => Err(MirrorError::OwnedByOther { location }),
+            Judgement::AwaitingCluster => Err(MirrorError::AwaitingCluster { location }),
+            Judgement::Refused(refusal) => Err(MirrorError::refused(refusal, location)),
         }
     }
 

@@ -9,13 +9,14 @@
 //! A bucket may lose objects, or be put back to a snapshot. So it is listed again daily, and whenever it shows a beat
 //! that this process has not just written.
 //!
-//! Reading order: `worker` (when passes run), `pass` (one pass), `eviction`, `claim` and `owner` (who may change the
-//! bucket), `recover`.
+//! Reading order: `worker` (when passes run), `pass` (one pass), `eviction`, `claim`, `judgement` and `owner` (who may
+//! change the bucket), `recover`.
 
 mod claim;
 mod contents;
 mod error;
 mod eviction;
+mod judgement;
 mod owner;
 mod pass;
 mod recover;
