@@ -256,6 +256,7 @@ fn parse_duration(text: &str) -> Option<i64> {
     for term in parse_go_duration(unsigned, DURATION_SYNTAX)? {
         total = total.checked_add(parse_scaled(term.number, term.unit_ns)?)?;
     }
+
     Some(if text.starts_with('-') { -total } else { total })
 }
 
