@@ -101,11 +101,7 @@ impl App {
         let sockets = environment.sockets;
         let listener = listen(sockets.as_ref(), &address).await?;
         let (local_listener, socket) = listen_local(sockets.as_ref(), &config).await?;
-        let node = build_node(
-            config,
-            (sockets, tls),
-            (environment.random, environment.clock),
-        );
+        let node = build_node(config, sockets, tls, environment.random, environment.clock);
         let mut tasks = JoinSet::new();
         tasks.spawn(server::serve_peers(node.clone(), listener));
         tasks.spawn(server::serve_database(
@@ -214,8 +210,13 @@ pub fn force_new_cluster(
 async fn bootstrap_standalone(config: Config, environment: Environment) -> Result<(), AppError> {
     let tls = tls::load(&config)?;
     let directory = PathBuf::from(config.cluster.raft_dir());
-    let random_and_clock = (environment.random, environment.clock);
-    let node = build_node(config, (environment.sockets, tls), random_and_clock);
+    let node = build_node(
+        config,
+        environment.sockets,
+        tls,
+        environment.random,
+        environment.clock,
+    );
     let raft_log = LogStore::new(environment.raft, node.alarms.fatal.clone());
     let result = formation::standalone::bootstrap(&node, &directory, &raft_log, Vec::new()).await;
     result.map_err(|error| AppError::Disk(error.to_string()))?;
@@ -255,8 +256,10 @@ async fn listen_local(
 
 fn build_node(
     config: Config,
-    (sockets, tls): (Arc<dyn Sockets>, SharedTls),
-    (random, clock): (Arc<dyn Random>, Arc<dyn NodeClock>),
+    sockets: Arc<dyn Sockets>,
+    tls: SharedTls,
+    random: Arc<dyn Random>,
+    clock: Arc<dyn NodeClock>,
 ) -> Arc<Node> {
     let scheme = if config.server.tls_enabled {
         UrlScheme::Https
@@ -267,7 +270,8 @@ fn build_node(
     let directory = PeerDirectory::new(
         &config.cluster.cluster_addr,
         peers.unwrap_or_default(),
-        (sockets.clone(), tls),
+        sockets.clone(),
+        tls,
         scheme,
         &config.cluster.secret,
         clock.clone(),

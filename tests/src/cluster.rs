@@ -212,19 +212,20 @@ impl Cluster {
 
     /// Runs `query` on each running node, and panics unless the second column of the result contains all of `numbers`.
     pub fn assert_contains(&self, database: &str, query: &str, numbers: &BTreeSet<u64>) {
-        self.assert_contains_within(Duration::ZERO, (database, query), numbers);
+        self.assert_contains_within(Duration::ZERO, database, query, numbers);
     }
 
     /// Like [`Cluster::assert_contains`], but waits for the points. Equal counts do not show that they have arrived,
     /// since nodes may lack different ones.
     pub fn wait_for_points(&self, database: &str, query: &str, numbers: &BTreeSet<u64>) {
-        self.assert_contains_within(RECOVERY_TIMEOUT, (database, query), numbers);
+        self.assert_contains_within(RECOVERY_TIMEOUT, database, query, numbers);
     }
 
     fn assert_contains_within(
         &self,
         timeout: Duration,
-        (database, query): (&str, &str),
+        database: &str,
+        query: &str,
         numbers: &BTreeSet<u64>,
     ) {
         for node in self.nodes.iter().filter(|node| node.database.is_some()) {

@@ -110,7 +110,8 @@ impl NodeServices {
             components.cluster.clone(),
             config.server.max_points_per_request,
             config.write.unsigned_integers,
-            (components.subscriber.clone(), components.statistics.clone()),
+            components.subscriber.clone(),
+            components.statistics.clone(),
         );
         let query = build_query_service(config, &components, write.clone());
         // The storage engine has locked `meta_dir`, so no other node uses the pool's directory inside it.

@@ -301,14 +301,13 @@ impl RouteBackends {
 
         match route.action {
             RouteAction::Query => {
-                let service = (&self.reads, engine);
-                let row_limit = self.max_row_limit;
                 Box::pin(query::handle(
-                    service,
+                    &self.reads,
+                    engine,
                     request,
                     unknown_page,
                     &self.statements,
-                    row_limit,
+                    self.max_row_limit,
                 ))
                 .await
             }

@@ -125,7 +125,8 @@ fn have_replicated(node: &Node, peer: &str, below: u64) -> bool {
 
 /// The digests of this node and of the peer.
 async fn fetch_digests(
-    (local_replica, peer_replica): (Replica<'_>, Replica<'_>),
+    local_replica: Replica<'_>,
+    peer_replica: Replica<'_>,
     scopes: &[DigestScope],
     schema_index: u64,
 ) -> Result<(Vec<Cells>, Vec<Cells>), ClusterError> {
@@ -212,8 +213,7 @@ async fn compare_with_peer(
 
     pairs.retain(|pair| !pair.is_busy);
     let scopes: Vec<_> = pairs.iter().map(TablePair::full_scope).collect();
-    let (local, remote) =
-        fetch_digests((local_replica, peer_replica), &scopes, schema_index).await?;
+    let (local, remote) = fetch_digests(local_replica, peer_replica, &scopes, schema_index).await?;
     let digests = local.into_iter().zip(remote);
     for (pair, _) in pairs
         .iter()
@@ -222,7 +222,7 @@ async fn compare_with_peer(
     {
         let scope = [pair.scope((pair.from_hour, i64::MAX), HOURS_PER_DAY)];
         let (local, remote) =
-            fetch_digests((local_replica, peer_replica), &scope, schema_index).await?;
+            fetch_digests(local_replica, peer_replica, &scope, schema_index).await?;
 
         let cell_at = |cells: &Cells, hour| {
             let mut cells = cells.cells.iter();

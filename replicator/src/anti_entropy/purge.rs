@@ -20,7 +20,8 @@ const VERSION_TIME_SHIFT: u32 = 22;
 /// of its last schema change.
 #[must_use]
 pub fn min_replicated_version(
-    (local_version, schema_index): (u64, u64),
+    local_version: u64,
+    schema_index: u64,
     other_members: &[String],
     live_peers: &[Introduction],
 ) -> Option<u64> {
@@ -98,7 +99,8 @@ pub async fn maybe_purge(node: &Arc<Node>) {
     let live_peers: Vec<Introduction> =
         heartbeats.map(|heartbeat| heartbeat.introduction).collect();
     let Some(purge_below) = min_replicated_version(
-        (replicated_version, state.schema_index),
+        replicated_version,
+        state.schema_index,
         &other_members,
         &live_peers,
     ) else {
@@ -144,9 +146,8 @@ mod tests {
             ..Introduction::default()
         };
         let other_members = ["b".to_string(), "c".to_string()];
-        let min_version = |live_peers: &[Introduction]| {
-            min_replicated_version((50, 3), &other_members, live_peers)
-        };
+        let min_version =
+            |live_peers: &[Introduction]| min_replicated_version(50, 3, &other_members, live_peers);
         assert_eq!(
             min_version(&[peer("b", true, 40)]),
             None,
@@ -171,6 +172,6 @@ mod tests {
             min_version(&[peer("b", true, 0), peer("c", true, 60)]),
             None
         );
-        assert_eq!(min_replicated_version((50, 3), &[], &[]), Some(50));
+        assert_eq!(min_replicated_version(50, 3, &[], &[]), Some(50));
     }
 }

@@ -422,7 +422,7 @@ async fn run_session(node: &Node, plan: &SessionPlan) -> Result<Vec<Bytes>, Clus
     let started_at = Instant::now();
     let outcome = RepairSession::run(node, peer, plan.kind).await;
     let at_ms = node.clock.now_ms();
-    node.sessions.record(peer, (started_at, at_ms), &outcome);
+    node.sessions.record(peer, started_at, at_ms, &outcome);
     let report = outcome?;
     if report.differing_ranges > 0 {
         let rows = report.rows;

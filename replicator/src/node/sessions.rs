@@ -75,7 +75,8 @@ impl SessionStats {
     pub fn record(
         &self,
         peer: &str,
-        (started_at, at_ms): (Instant, u64),
+        started_at: Instant,
+        at_ms: u64,
         outcome: &Result<SessionReport, ClusterError>,
     ) {
         let mut session = LastSession {

@@ -171,7 +171,8 @@ impl PipelineSet {
                 acknowledge();
                 continue;
             }
-            match self.save(&directory, content.clone()).await {
+            let (cursors, founded_ms) = content.clone();
+            match self.save(&directory, cursors, founded_ms).await {
                 Ok(()) => {
                     last_saved = Some(content);
                     acknowledge();
@@ -205,7 +206,8 @@ impl PipelineSet {
     async fn save(
         &self,
         directory: &std::path::Path,
-        (cursors, founded_ms): (BTreeMap<String, SavedCursor>, Option<u64>),
+        cursors: BTreeMap<String, SavedCursor>,
+        founded_ms: Option<u64>,
     ) -> std::io::Result<()> {
         let directory = directory.to_path_buf();
         let wal_id = self.queue.wal_id.to_string();

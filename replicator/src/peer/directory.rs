@@ -88,7 +88,8 @@ impl PeerDirectory {
     pub fn new(
         local_address: &str,
         peers: Vec<PeerAddress>,
-        (sockets, tls): (Arc<dyn Sockets>, SharedTls),
+        sockets: Arc<dyn Sockets>,
+        tls: SharedTls,
         scheme: UrlScheme,
         secret: &str,
         clock: Arc<dyn NodeClock>,

@@ -162,7 +162,7 @@ async fn try_commit(
     if let Some(raft) = raft
         && view.is_leader
     {
-        return commit_as_leader(node, &raft, (node.address(), request)).await;
+        return commit_as_leader(node, &raft, node.address(), request).await;
     }
     if view.leader == 0 || view.leader_addr.is_empty() || view.leader_addr == node.address() {
         return Err(ClusterError::new(
@@ -257,7 +257,8 @@ fn check_members_know(node: &Node, protocol: u32, features: &str) -> Result<(), 
 pub async fn commit_as_leader(
     node: &Node,
     raft: &Raft,
-    (origin, request): (&str, &ProposeRequest),
+    origin: &str,
+    request: &ProposeRequest,
 ) -> Result<ApplyResult, ClusterError> {
     let offset_ms = node.directory.cluster_offset_ms();
     if offset_ms.unsigned_abs() > node.config.cluster.max_clock_skew_ms {

@@ -20,7 +20,7 @@ pub fn run(seed: u64, bug: InjectedBug) -> String {
         field_count: u8::MAX,
         ..ClientHistory::default()
     };
-    let mut cluster = SimulatedCluster::with_machines(NODES, history, (seed, bug));
+    let mut cluster = SimulatedCluster::with_machines(NODES, history, seed, bug);
     let index = rng.below(NODES as u64) as usize;
     let machine = cluster.machines[index].clone();
     cluster.run_for(Duration::from_secs(8) + up_to(4000));

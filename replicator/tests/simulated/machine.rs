@@ -75,7 +75,8 @@ pub struct SimulatedMachine {
 impl SimulatedMachine {
     pub fn new(
         index: usize,
-        (seed, bug): (u64, InjectedBug),
+        seed: u64,
+        bug: InjectedBug,
         home: &Path,
         history: &Arc<ClientHistory>,
     ) -> Self {

@@ -111,15 +111,11 @@ impl SimulatedCluster {
             field_count: 2,
             ..ClientHistory::default()
         };
-        Self::with_machines(NODES, history, (seed, bug))
+        Self::with_machines(NODES, history, seed, bug)
     }
 
     /// Creates machines. The first three are each other's peers.
-    fn with_machines(
-        count: usize,
-        history: ClientHistory,
-        (seed, bug): (u64, InjectedBug),
-    ) -> Self {
+    fn with_machines(count: usize, history: ClientHistory, seed: u64, bug: InjectedBug) -> Self {
         // Without a real clock, every run would try the same random names. After three collisions with other runs,
         // tempfile draws from the seeded generator, which would change the rest of this run.
         let prefix = format!("simulation-{}-", std::process::id());
@@ -133,7 +129,7 @@ impl SimulatedCluster {
             .simulation_duration(Duration::from_secs(3600))
             .tcp_capacity(100_000)
             .build();
-        let machine = |index| SimulatedMachine::new(index, (seed, bug), home.path(), &history);
+        let machine = |index| SimulatedMachine::new(index, seed, bug, home.path(), &history);
         let machines: Vec<SimulatedMachine> = (0..count).map(machine).collect();
         for (index, machine) in machines.iter().enumerate() {
             let machine = machine.clone();

@@ -53,7 +53,7 @@ impl Operator {
             ..ClientHistory::default()
         };
         let mut operator = Self {
-            cluster: SimulatedCluster::with_machines(MACHINES, history, (seed, InjectedBug::None)),
+            cluster: SimulatedCluster::with_machines(MACHINES, history, seed, InjectedBug::None),
             rng: SeededRng::new(seed),
             members: (0..NODES).collect(),
             faults_until: None,

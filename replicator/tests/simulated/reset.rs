@@ -69,7 +69,7 @@ pub fn run(seed: u64, bug: InjectedBug) -> String {
         field_count: u8::MAX,
         ..ClientHistory::default()
     };
-    let mut cluster = SimulatedCluster::with_machines(NODES, history, (seed, bug));
+    let mut cluster = SimulatedCluster::with_machines(NODES, history, seed, bug);
     for machine in &cluster.machines {
         machine.config.lock().cluster.raft_snapshot_threshold = 1;
     }
@@ -116,7 +116,7 @@ pub fn run_with_leader_cut_off(seed: u64) -> String {
         field_count: u8::MAX,
         ..ClientHistory::default()
     };
-    let mut cluster = SimulatedCluster::with_machines(NODES, history, (seed, InjectedBug::None));
+    let mut cluster = SimulatedCluster::with_machines(NODES, history, seed, InjectedBug::None);
     let history = cluster.history.clone();
     history.are_deletes_stopped.store(true, Ordering::Relaxed);
     cluster.run_for(Duration::from_secs(8));

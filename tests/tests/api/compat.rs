@@ -20,10 +20,14 @@ fn read_cases() -> Vec<CompatCase> {
     let mut paths: Vec<PathBuf> = entries.map(|entry| entry.expect("a case").path()).collect();
     paths.sort();
     assert!(!paths.is_empty(), "no case in {}", directory.display());
-    paths.iter().enumerate().map(read_case).collect()
+    paths
+        .iter()
+        .enumerate()
+        .map(|(number, path)| read_case(number, path))
+        .collect()
 }
 
-fn read_case((number, path): (usize, &PathBuf)) -> CompatCase {
+fn read_case(number: usize, path: &PathBuf) -> CompatCase {
     let name = path.display().to_string();
     let text = fs::read_to_string(path).unwrap_or_else(|error| panic!("{name}: {error}"));
     let case: Value = serde_json::from_str(&text).unwrap_or_else(|error| panic!("{name}: {error}"));

@@ -45,7 +45,8 @@ fn check(
     client: &Client,
     points: &Points,
     function: &str,
-    (condition, keep): (&str, &dyn Fn(u64, u64, u64) -> bool),
+    condition: &str,
+    keep: &dyn Fn(u64, u64, u64) -> bool,
 ) {
     let mut expected = BTreeMap::new();
     for (&(host, second), &value) in points {
@@ -66,7 +67,7 @@ fn check(
 
 fn check_all(client: &Client, points: &Points) {
     for function in ["sum", "count"] {
-        let check = |condition, keep| check(client, points, function, (condition, keep));
+        let check = |condition, keep| check(client, points, function, condition, keep);
         check("", &|_, _, _| true);
         check("WHERE time >= 5s AND time < 12s", &|_, second, _| {
             (5..12).contains(&second)
@@ -110,7 +111,8 @@ fn aggregates_of_very_many_series_match_a_model_and_decode_no_list_of_series() {
         client,
         &points,
         "sum",
-        ("WHERE region != 'r1'", &in_most_regions),
+        "WHERE region != 'r1'",
+        &in_most_regions,
     );
     check_all(client, &points);
     // A decoded list takes more than 50 bytes for each series.
@@ -121,7 +123,8 @@ fn aggregates_of_very_many_series_match_a_model_and_decode_no_list_of_series() {
         client,
         &points,
         "sum",
-        ("WHERE host = 'h7'", &|host, _, _| host == 7),
+        "WHERE host = 'h7'",
+        &|host, _, _| host == 7,
     );
     assert!(footer_cache_bytes(client) > 2 * FILE_HOSTS * 50);
     check_all(client, &points);

@@ -57,7 +57,7 @@ impl Caller {
     }
 
     #[track_caller]
-    fn expect(&self, status: u16, (method, path): (&str, &str), body: &Value) -> Value {
+    fn expect(&self, status: u16, method: &str, path: &str, body: &Value) -> Value {
         let reply = self.api(method, path, body);
         assert_eq!(reply.status, status, "{method} {path}: {}", reply.text());
         serde_json::from_slice(&reply.body).unwrap_or_default()
@@ -65,12 +65,12 @@ impl Caller {
 
     #[track_caller]
     fn get(&self, path: &str) -> Value {
-        self.expect(200, ("GET", path), &Value::Null)
+        self.expect(200, "GET", path, &Value::Null)
     }
 
     #[track_caller]
     fn delete(&self, path: &str) {
-        self.expect(204, ("DELETE", path), &Value::Null);
+        self.expect(204, "DELETE", path, &Value::Null);
     }
 
     fn query(&self, database: &str, statement: &str) -> Reply {
@@ -94,14 +94,14 @@ impl Caller {
     /// Returns the id.
     #[track_caller]
     fn create_bucket(&self, name: &str) -> String {
-        text(&self.expect(201, ("POST", "buckets"), &json!({ "name": name }))["id"])
+        text(&self.expect(201, "POST", "buckets", &json!({ "name": name }))["id"])
     }
 
     /// Returns a caller with the new token, and the token's path.
     #[track_caller]
     fn create_token(&self, permissions: &[Value]) -> (Self, String) {
         let body = json!({ "permissions": permissions });
-        let token = self.expect(201, ("POST", "authorizations"), &body);
+        let token = self.expect(201, "POST", "authorizations", &body);
         let path = format!("authorizations/{}", text(&token["id"]));
         (self.with(&text(&token["token"])), path)
     }
@@ -136,6 +136,6 @@ fn secured() -> Sandbox {
 fn set_up(sandbox: &Sandbox) -> (Node, Caller) {
     let node = sandbox.start();
     let operator = Caller::new(node.client(), OPERATOR);
-    operator.expect(201, ("POST", "setup"), &setup_body());
+    operator.expect(201, "POST", "setup", &setup_body());
     (node, operator)
 }

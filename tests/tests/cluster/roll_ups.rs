@@ -82,7 +82,8 @@ fn backfill_without_the_points_of_a_silent_node_is_incomplete_and_names_it() {
 fn create_task(
     cluster: &Cluster,
     index: usize,
-    (source, target): (&str, &str),
+    source: &str,
+    target: &str,
     range: &str,
     steps: &str,
 ) {
@@ -104,17 +105,18 @@ fn task_counts_late_points_unless_it_reads_its_own_results() {
     const COUNT: &str = r#"group() |> aggregateWindow(every: 1s, fn: count, createEmpty: false, timeSrc: "_start")"#;
     for leader_fails in [false, true] {
         let (mut cluster, leader, silent) = cluster_with_silent_follower();
-        create_task(&cluster, leader, ("live", "rollup"), "start: -1s", COUNT);
+        create_task(&cluster, leader, "live", "rollup", "start: -1s", COUNT);
         // Tasks do not wait for each other, so this one reads far behind the one that it depends on.
         create_task(
             &cluster,
             leader,
-            ("rollup", "chained"),
+            "rollup",
+            "chained",
             "start: -11s, stop: -10s",
             "last()",
         );
         let double = "map(fn: (r) => ({r with _value: r._value * 2}))";
-        create_task(&cluster, leader, ("scaled", "scaled"), "start: -1s", double);
+        create_task(&cluster, leader, "scaled", "scaled", "start: -1s", double);
         // The points lie ahead, so that none is written after its run.
         let time = second_ahead().as_nanos();
         let line = |index| format!("live,node={index} v=1 {time}\n");

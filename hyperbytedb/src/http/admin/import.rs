@@ -31,7 +31,11 @@ pub async fn handle(
         return preview(read_upload(request).await?).await;
     }
 
-    let (target, _, consistency) = write::check(&request.parameters, &request.identity, engine)?;
+    let write::WriteHead {
+        target,
+        consistency,
+        ..
+    } = write::check(&request.parameters, &request.identity, engine)?;
     let requested = request.parameters.get("db").unwrap_or_default();
     if engine.with_schema(|schema| schema.mappings_for_database(requested).next().is_none()) {
         check_current_name(requested, &target.database)?;

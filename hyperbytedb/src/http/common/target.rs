@@ -120,7 +120,8 @@ impl RequestTarget {
     /// When there is no such bucket, or the right is missing. As in InfluxDB a token learns which, but a user does not.
     pub fn writable_bucket(
         text: &str,
-        (identity, refusal): (&Identity, &str),
+        identity: &Identity,
+        refusal: &str,
         old_names: OldNamePolicy,
         engine: &Engine,
     ) -> Result<Self, HttpError> {

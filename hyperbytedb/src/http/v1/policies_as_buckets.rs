@@ -129,7 +129,7 @@ pub async fn handle_item(
     let id = route_table::id_segment(request.uri.path());
     let (database, policy) = parse_bucket_id(&percent_decode_str(id).decode_utf8_lossy())?;
     if request.method == Method::GET {
-        may_use_policy(&request.identity, Action::Read, (&database, Some(&policy)))?;
+        may_use_policy(&request.identity, Action::Read, &database, Some(&policy))?;
         return Ok(json(
             StatusCode::OK,
             &find_bucket(engine, &database, &policy)?,

@@ -62,7 +62,8 @@ fn statements_text<'a>(request: &'a HttpRequest, body: &'a [u8]) -> Result<&'a s
 /// When parameters are missing or invalid, the query cannot be parsed, or it would make a change that the request must
 /// not make. Errors in executing an individual statement are reported in the response body instead.
 pub async fn handle(
-    (service, engine): (&ReadService, &Arc<Engine>),
+    service: &ReadService,
+    engine: &Arc<Engine>,
     request: &mut HttpRequest,
     unknown_page: Option<UnknownPage>,
     recorder: &StatementRecorder,

@@ -29,6 +29,13 @@ pub const WRITE_REFUSAL: &str = "insufficient permissions for write";
 const DELIVERED_BY: HeaderName = HeaderName::from_static(DELIVERED_BY_HEADER);
 const STREAM_SENDER: HeaderName = HeaderName::from_static(ring::SENDER_HEADER);
 
+/// What the head of a write asks for, once it has passed the checks.
+pub struct WriteHead {
+    pub target: RequestTarget,
+    pub precision: Precision,
+    pub consistency: ConsistencyLevel,
+}
+
 /// Stores the points of an InfluxDB 1.x request.
 ///
 /// # Errors
@@ -51,7 +58,7 @@ pub fn check(
     parameters: &RequestParameters,
     identity: &Identity,
     engine: &Engine,
-) -> Result<(RequestTarget, Precision, ConsistencyLevel), HttpError> {
+) -> Result<WriteHead, HttpError> {
     let target = RequestTarget::from_db_params(parameters)?;
     // Writes forwarded during a migration skip authorization here. The engine decides where they may be stored.
     let target = if is_migration_copy(identity) {
@@ -62,7 +69,11 @@ pub fn check(
     let precision = Precision::parse(parameters.get("precision").unwrap_or_default())
         .map_err(WriteError::Precision)?;
     let consistency = Consistency::parse(parameters.get("consistency").unwrap_or_default())?;
-    Ok((target, precision, consistency))
+    Ok(WriteHead {
+        target,
+        precision,
+        consistency,
+    })
 }
 
 /// Stores the points of an InfluxDB 2.x request; `org` is ignored.
@@ -92,13 +103,13 @@ pub fn check_v2(
     identity: &Identity,
     client: ClientKind,
     engine: &Engine,
-) -> Result<(RequestTarget, Precision, ConsistencyLevel), HttpError> {
+) -> Result<WriteHead, HttpError> {
     let precision = Precision::parse_v2(parameters.get("precision").unwrap_or_default())
         .map_err(WriteError::Precision)?;
     let bucket = parameters.get("bucket").unwrap_or_default();
     let target = if client == ClientKind::V2 {
         let old_names = parse_forward_param(parameters)?;
-        RequestTarget::writable_bucket(bucket, (identity, WRITE_REFUSAL), old_names, engine)?
+        RequestTarget::writable_bucket(bucket, identity, WRITE_REFUSAL, old_names, engine)?
     } else if let Some(target) = RequestTarget::writable_by_id(bucket, identity, engine) {
         target
     } else {
@@ -106,7 +117,11 @@ pub fn check_v2(
         authorize_real_target(requested, parameters, identity, engine)?
     };
     let consistency = Consistency::parse(parameters.get("consistency").unwrap_or_default())?;
-    Ok((target, precision, consistency))
+    Ok(WriteHead {
+        target,
+        precision,
+        consistency,
+    })
 }
 
 /// Returns true if the write was forwarded by the server that is being migrated.
@@ -192,9 +207,14 @@ pub fn delivered_by(headers: &HeaderMap) -> String {
 async fn store(
     mut service: Authorize<WriteService>,
     request: &mut HttpRequest,
-    (target, precision, consistency): (RequestTarget, Precision, ConsistencyLevel),
+    head: WriteHead,
     engine: &Engine,
 ) -> Result<HttpResponse, HttpError> {
+    let WriteHead {
+        target,
+        precision,
+        consistency,
+    } = head;
     let sender = request
         .headers
         .get(STREAM_SENDER)

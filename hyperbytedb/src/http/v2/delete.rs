@@ -139,12 +139,8 @@ pub fn check(
     }
     let name = parameters.get("bucket").unwrap_or_default();
     if client == ClientKind::V2 {
-        let target = RequestTarget::writable_bucket(
-            name,
-            (identity, REFUSAL),
-            OldNamePolicy::Reject,
-            engine,
-        )?;
+        let target =
+            RequestTarget::writable_bucket(name, identity, REFUSAL, OldNamePolicy::Reject, engine)?;
         return Ok((target, DeleteRules::V2));
     }
     let by_id = RequestTarget::writable_by_id(name, identity, engine);

@@ -127,7 +127,8 @@ pub async fn run(
 
     take_steps(
         &node,
-        (&directory, &raft_log),
+        &directory,
+        &raft_log,
         identity,
         is_rejoining,
         is_empty,
@@ -137,7 +138,8 @@ pub async fn run(
 
 async fn take_steps(
     node: &Arc<Node>,
-    (directory, raft_log): (&Path, &LogStore),
+    directory: &Path,
+    raft_log: &LogStore,
     mut identity: Option<RaftIdentity>,
     mut is_rejoining: bool,
     is_empty: bool,

@@ -24,7 +24,8 @@ fn id_stays_through_renames_and_restarts_but_not_through_a_drop() {
     operator.run("", "ALTER DATABASE old RENAME TO moved");
     operator.expect(
         200,
-        ("PATCH", &format!("buckets/{}", ids[1])),
+        "PATCH",
+        &format!("buckets/{}", ids[1]),
         &json!({ "name": "second" }),
     );
     assert_eq!(operator.write("first", "m v=1").status, 404);
@@ -52,7 +53,7 @@ fn buckets_of_one_database_leave_each_other_alone() {
         assert_eq!(operator.write(bucket, line).status, 204);
     }
     for name in ["plant", "plant/autogen", "plant/year"] {
-        let error = operator.expect(422, ("POST", "buckets"), &json!({ "name": name }));
+        let error = operator.expect(422, "POST", "buckets", &json!({ "name": name }));
         assert_eq!(error["code"], "conflict");
     }
     for (name, status) in [
@@ -63,7 +64,7 @@ fn buckets_of_one_database_leave_each_other_alone() {
         ("a/b/c", 400),
     ] {
         let change = json!({ "name": name, "retentionRules": [{ "everySeconds": 3600 }] });
-        operator.expect(status, ("PATCH", &format!("buckets/{plant}")), &change);
+        operator.expect(status, "PATCH", &format!("buckets/{plant}"), &change);
     }
     assert!(operator.run("plant", "SELECT v FROM m").contains(",2]"));
     operator.delete(&format!("buckets/{plant}"));
@@ -107,5 +108,5 @@ fn links_lead_through_all_pages_once() {
             "{ids:?}"
         );
     }
-    operator.expect(400, ("GET", "buckets?limit=many"), &Value::Null);
+    operator.expect(400, "GET", "buckets?limit=many", &Value::Null);
 }

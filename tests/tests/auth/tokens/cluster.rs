@@ -94,10 +94,10 @@ fn new_token_bucket_and_task_are_found_on_another_node_at_once() {
         let name = format!("bucket{round}");
         let script = format!("from(bucket: \"{name}\") |> range(start: -1h)");
         let bucket = creator.create_bucket(&name);
-        user.expect(200, ("POST", "query"), &json!({ "query": script }));
+        user.expect(200, "POST", "query", &json!({ "query": script }));
 
         let flux = format!("option task = {{name: \"t\", every: 1d}}\n{script}");
-        let task = creator.expect(201, ("POST", "tasks"), &json!({ "flux": flux }));
+        let task = creator.expect(201, "POST", "tasks", &json!({ "flux": flux }));
         user.get(&format!("tasks/{}", task["id"].as_str().unwrap()));
 
         let (token, _) = creator.create_token(&[on_bucket("write", &bucket)]);

@@ -114,7 +114,8 @@ fn bucket_is_one_bucket_for_everybody_but_a_database_of_influxql_is_all_its_poli
     let path = format!("buckets/{}", old.as_str().unwrap());
     caller.expect(
         200,
-        ("PATCH", &path),
+        "PATCH",
+        &path,
         &json!({"description": "still a database"}),
     );
     for (caller, status) in [(caller.with("no:token"), 200), (caller, 204)] {

@@ -18,12 +18,12 @@ fn only_one_of_concurrent_setups_succeeds() {
     let node = sandbox.start();
     let stranger = Caller::new(node.client(), "none");
     for path in ["buckets", "orgs", "authorizations", "dbrps", "me"] {
-        let error = stranger.expect(401, ("GET", path), &Value::Null);
+        let error = stranger.expect(401, "GET", path, &Value::Null);
         assert_eq!(error["code"], "unauthorized");
     }
     let mut too_short = setup_body();
     too_short["retentionPeriodSeconds"] = 60.into();
-    stranger.expect(400, ("POST", "setup"), &too_short);
+    stranger.expect(400, "POST", "setup", &too_short);
     let attempt = |name: &str| {
         let body = json!({ "username": name, "org": name, "bucket": name, "token": name });
         Caller::new(node.client(), name)
@@ -58,7 +58,7 @@ fn token_never_outlasts_the_rights_that_it_came_from() {
     operator.run("", "GRANT ALL ON first TO ann; GRANT ALL ON first TO bob");
     let (ann, bob) = (operator.with("ann:pw"), operator.with("bob:pw"));
     let request = json!({ "permissions": [on_all("write", "buckets")] });
-    bob.expect(401, ("POST", "authorizations"), &request);
+    bob.expect(401, "POST", "authorizations", &request);
     assert_eq!(bob.get("authorizations")["authorizations"], json!([]));
 
     let (own, _) = ann.create_token(&[on_all("write", "buckets")]);
@@ -68,11 +68,11 @@ fn token_never_outlasts_the_rights_that_it_came_from() {
     operator.run("", "REVOKE ALL PRIVILEGES FROM ann");
     assert_eq!(writes(&own), [204, 403]);
     let first = text(&operator.get("buckets?name=first")["buckets"][0]["id"]);
-    own.expect(401, ("DELETE", &format!("buckets/{first}")), &Value::Null);
+    own.expect(401, "DELETE", &format!("buckets/{first}"), &Value::Null);
 
     let given = json!({ "user": "bob", "permissions": [on_bucket("write", &other)] });
     let given = operator.with(&text(
-        &operator.expect(201, ("POST", "authorizations"), &given)["token"],
+        &operator.expect(201, "POST", "authorizations", &given)["token"],
     ));
     assert_eq!(writes(&given), [403, 204]);
     operator.run(
@@ -210,7 +210,7 @@ fn statuses_of_2x_apply_only_with_a_stored_token() {
             // In a bucket that was created as one, `stop` is included for every client.
             assert!(!caller.run(&bucket, "SELECT v FROM m").contains("series"));
         }
-        let error = operator.expect(404, ("GET", "orgs?org=other"), &Value::Null);
+        let error = operator.expect(404, "GET", "orgs?org=other", &Value::Null);
         assert_eq!(
             (&error["code"], error.get("error")),
             (&json!("not found"), None)

@@ -4,9 +4,9 @@ use serde_json::json;
 
 use super::{Caller, on_all, on_bucket, secured, set_up, succeeded, text};
 
-fn map(caller: &Caller, status: u16, (database, policy): (&str, &str), bucket: &str) -> String {
+fn map(caller: &Caller, status: u16, database: &str, policy: &str, bucket: &str) -> String {
     let body = json!({ "database": database, "retention_policy": policy, "bucketID": bucket });
-    let mapping = caller.expect(status, ("POST", "dbrps"), &body);
+    let mapping = caller.expect(status, "POST", "dbrps", &body);
     format!("dbrps/{}", mapping["id"].as_str().unwrap_or_default())
 }
 
@@ -21,9 +21,9 @@ fn mapped_names_lead_to_their_buckets_in_writes_queries_and_deletes() {
     let sandbox = secured();
     let (_node, operator) = set_up(&sandbox);
     let [sensors, archive] = ["sensors", "archive"].map(|name| operator.create_bucket(name));
-    map(&operator, 201, ("farm", "raw"), &sensors);
-    let century = map(&operator, 201, ("farm", "century"), &archive);
-    map(&operator, 422, ("farm", "raw"), &archive);
+    map(&operator, 201, "farm", "raw", &sensors);
+    let century = map(&operator, 201, "farm", "century", &archive);
+    map(&operator, 422, "farm", "raw", &archive);
     // Agents do this whenever they start.
     operator.run("", "CREATE DATABASE farm");
     assert_eq!(write(&operator, "db=farm", "fresh v=1 1"), 204);
@@ -50,7 +50,7 @@ fn mapped_names_lead_to_their_buckets_in_writes_queries_and_deletes() {
             .contains(",1]")
     );
 
-    let changed = operator.expect(200, ("PATCH", &century), &json!({ "default": true }));
+    let changed = operator.expect(200, "PATCH", &century, &json!({ "default": true }));
     assert_eq!(changed["content"]["default"], true);
     assert!(operator.run("farm", "SHOW FIELD KEYS").contains("old"));
     let defaults = operator.get("dbrps?db=farm&default=true");
@@ -88,13 +88,13 @@ fn rights_are_those_on_the_bucket_whatever_its_name() {
         on_all("write", "dbrp"),
     ];
     let (token, _) = operator.create_token(&permissions);
-    map(&token, 401, ("alias", "own"), &mine);
-    map(&operator, 201, ("alias", "own"), &mine);
-    map(&token, 401, ("alias", "stolen"), &secret);
-    map(&token, 401, ("secret", "autogen"), &mine);
-    map(&operator.with("ann:pw"), 401, ("further", "own"), &mine);
-    map(&operator, 201, ("alias", "other"), &secret);
-    map(&operator, 201, ("first", "autogen"), &secret);
+    map(&token, 401, "alias", "own", &mine);
+    map(&operator, 201, "alias", "own", &mine);
+    map(&token, 401, "alias", "stolen", &secret);
+    map(&token, 401, "secret", "autogen", &mine);
+    map(&operator.with("ann:pw"), 401, "further", "own", &mine);
+    map(&operator, 201, "alias", "other", &secret);
+    map(&operator, 201, "first", "autogen", &secret);
     for caller in [token, operator.with("ann:pw")] {
         assert_eq!(write(&caller, "db=alias", "m v=1 1"), 204);
         assert!(caller.run("alias", "SELECT v FROM m").contains(",1]"));
@@ -140,24 +140,25 @@ fn token_for_single_buckets_cannot_leave_a_mapping_on_a_free_name() {
         permissions.extend(["read", "write"].map(|action| on_bucket(action, id)));
     }
     let (token, _) = operator.create_token(&permissions);
-    let granted = map(&operator, 201, ("alias", "own"), &team);
+    let granted = map(&operator, 201, "alias", "own", &team);
     token.expect(
         401,
-        ("PATCH", &granted),
+        "PATCH",
+        &granted,
         &json!({"retention_policy": "autogen"}),
     );
     token.delete(&granted);
 
     let path = format!("buckets/{spare}");
-    token.expect(200, ("PATCH", &path), &json!({"name": "wages"}));
-    let mapping = map(&token, 201, ("wages", "autogen"), &team);
-    token.expect(401, ("PATCH", &path), &json!({"name": "spare"}));
-    token.expect(401, ("DELETE", &path), &json!(null));
+    token.expect(200, "PATCH", &path, &json!({"name": "wages"}));
+    let mapping = map(&token, 201, "wages", "autogen", &team);
+    token.expect(401, "PATCH", &path, &json!({"name": "spare"}));
+    token.expect(401, "DELETE", &path, &json!(null));
     token.delete(&mapping);
     token.delete(&path);
     let (creator, _) =
         operator.create_token(&[on_all("write", "dbrp"), on_all("write", "buckets")]);
-    map(&creator, 201, ("wages", "autogen"), &team);
+    map(&creator, 201, "wages", "autogen", &team);
 }
 
 #[test]
@@ -167,8 +168,8 @@ fn first_mapping_of_a_name_is_its_default_unless_influxql_created_the_database()
     let year = operator.create_bucket("year");
     operator.run("", "CREATE DATABASE old");
     for (name, default) in [("first", "year"), ("free", "year"), ("old", "autogen")] {
-        map(&operator, 201, (name, "year"), &year);
-        map(&operator, 201, (name, "later"), &year);
+        map(&operator, 201, name, "year", &year);
+        map(&operator, 201, name, "later", &year);
         let defaults = operator.get(&format!("dbrps?db={name}&default=true"));
         assert_eq!(
             defaults["content"][0]["retention_policy"], default,

@@ -9,12 +9,12 @@ fn members_in_any_case_and_a_final_slash_mean_the_same() {
     let sandbox = secured();
     let (_node, operator) = set_up(&sandbox);
     let body = json!({"Name": "week", "RETENTIONRULES": [{"everyseconds": 604_800}]});
-    let id = text(&operator.expect(201, ("POST", "buckets/"), &body)["id"]);
+    let id = text(&operator.expect(201, "POST", "buckets/", &body)["id"]);
     let bucket = operator.get(&format!("buckets/{id}/"));
     assert_eq!(bucket["retentionRules"][0]["everySeconds"], 604_800);
     let permission = json!({"Action": "read", "Resource": {"Type": "buckets", "ID": id}});
     let body = json!({"Permissions": [permission], "Status": "inactive"});
-    let token = operator.expect(201, ("POST", "authorizations/"), &body);
+    let token = operator.expect(201, "POST", "authorizations/", &body);
     assert_eq!(token["permissions"][0]["resource"]["name"], "week");
     assert_eq!(token["status"], "inactive");
     let written = operator.send("POST", "/api/v2/write/?bucket=week", b"m v=1");
@@ -97,7 +97,8 @@ fn bodies_are_limited_by_their_purpose() {
     );
     operator.expect(
         200,
-        ("POST", "query"),
+        "POST",
+        "query",
         &json!({"query": script, "extern": externs}),
     );
 
@@ -129,7 +130,7 @@ fn answers_have_both_times_and_are_indented_where_influxdb_indents_them() {
     let description = "  two spaces\n  and a line";
     let body = json!({ "name": "second", "description": description });
     assert_eq!(
-        operator.expect(201, ("POST", "buckets"), &body)["description"],
+        operator.expect(201, "POST", "buckets", &body)["description"],
         description
     );
 
@@ -156,9 +157,9 @@ fn patch_of_the_organization_succeeds_only_if_it_changes_nothing() {
     let organization = operator.get("orgs")["orgs"][0].take();
     let path = format!("orgs/{}", text(&organization["id"]));
     for body in [&organization, &json!({})] {
-        assert_eq!(operator.expect(200, ("PATCH", &path), body), organization);
+        assert_eq!(operator.expect(200, "PATCH", &path, body), organization);
     }
     for body in [json!({ "name": "other" }), json!({ "description": "ours" })] {
-        operator.expect(422, ("PATCH", &path), &body);
+        operator.expect(422, "PATCH", &path, &body);
     }
 }

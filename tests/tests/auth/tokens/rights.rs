@@ -218,7 +218,8 @@ fn token_reaches_exactly_its_buckets_also_after_a_rename_and_a_drop() {
     // One bucket gets a new name. Another takes its old one, and a third that of a dropped policy.
     operator.expect(
         200,
-        ("PATCH", &format!("buckets/{shed}")),
+        "PATCH",
+        &format!("buckets/{shed}"),
         &json!({ "name": "barn" }),
     );
     buckets[2].database = "barn";
@@ -335,7 +336,8 @@ fn only_an_operator_token_is_an_admin_and_a_dead_token_opens_no_route() {
     operator.delete(&revoked_path);
     operator.expect(
         200,
-        ("PATCH", &inactive_path),
+        "PATCH",
+        &inactive_path,
         &json!({ "status": "inactive" }),
     );
     for (method, path, is_for_admins) in protected_routes() {
@@ -366,12 +368,8 @@ fn only_an_operator_token_is_an_admin_and_a_dead_token_opens_no_route() {
         );
     }
     let stronger = json!({ "permissions": permissions });
-    all_access.expect(403, ("POST", "authorizations"), &stronger);
-    all_access.expect(
-        403,
-        ("PATCH", &inactive_path),
-        &json!({ "status": "active" }),
-    );
+    all_access.expect(403, "POST", "authorizations", &stronger);
+    all_access.expect(403, "PATCH", &inactive_path, &json!({ "status": "active" }));
     let as_password = format!(
         "/query?q=SHOW+USERS&u=root&p={}",
         url_encode(&all_access.token)

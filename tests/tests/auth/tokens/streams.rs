@@ -61,12 +61,12 @@ fn rows(caller: &Caller, statement: &str) -> Value {
 /// Returns the path of a new stream of the bucket `first`.
 fn create_stream(source: &Caller, url: &str, mut body: Value) -> String {
     let remote = json!({ "name": url, "remoteURL": url, "remoteAPIToken": OPERATOR });
-    body["remoteID"] = source.expect(201, ("POST", "remotes"), &remote)["id"].take();
+    body["remoteID"] = source.expect(201, "POST", "remotes", &remote)["id"].take();
     body["localBucketID"] = source.get("buckets?name=first")["buckets"][0]["id"].take();
     (body["name"], body["remoteBucketName"]) = (url.into(), "first".into());
     format!(
         "replications/{}",
-        text(&source.expect(201, ("POST", "replications"), &body)["id"])
+        text(&source.expect(201, "POST", "replications", &body)["id"])
     )
 }
 
@@ -164,7 +164,7 @@ fn destination_ends_with_the_latest_values_despite_overwrites_compactions_outage
         assert_eq!(found[0][1], value, "f{field} of {host} at {time}");
     }
     assert_eq!(rows(&far.caller, "SELECT before FROM m"), Value::Null);
-    source.expect(200, ("PATCH", &path), &json!({ "sendHistory": true }));
+    source.expect(200, "PATCH", &path, &json!({ "sendHistory": true }));
     far.wait_for(
         "SELECT before FROM m",
         &json!([["1970-01-01T00:00:00Z", 1]]),
@@ -188,7 +188,7 @@ fn refused_point_is_counted_and_an_update_repeats_only_its_request() {
     far.caller
         .run("first", "DROP MEASUREMENT m; DROP MEASUREMENT n");
     wait::until("the update has sent the point", TIMEOUT, || {
-        source.expect(200, ("PATCH", &path), &json!({}));
+        source.expect(200, "PATCH", &path, &json!({}));
         wait::within(Duration::from_secs(3), || {
             (rows(&far.caller, "SELECT v FROM m")[0][1] == 2).then_some(())
         })
@@ -229,9 +229,9 @@ fn stream_of_a_restored_node_waits_for_an_update() {
     let node = restored.start();
     let source = Caller::new(node.client(), OPERATOR);
     assert!(text(&source.get(&path)["latestErrorMessage"]).starts_with("paused"));
-    source.expect(204, ("POST", &format!("{path}/validate")), &Value::Null);
+    source.expect(204, "POST", &format!("{path}/validate"), &Value::Null);
     assert_eq!(rows(&far.caller, "SELECT v FROM m"), Value::Null);
-    source.expect(200, ("PATCH", &path), &json!({}));
+    source.expect(200, "PATCH", &path, &json!({}));
     far.wait_for("SELECT v FROM m", &json!([["1970-01-01T00:00:00Z", 1]]));
 }
 
@@ -343,17 +343,18 @@ fn commands_manage_streams_only_for_an_admin_and_a_stream_ends_with_its_bucket()
         90
     );
     assert_eq!(influx("replication list -n", "s")[0]["id"], stream["id"]);
-    for route in [
+    for (method, path) in [
         ("GET", "remotes"),
         ("GET", "replications"),
         ("DELETE", &format!("remotes/{remote}")),
     ] {
-        all_access(&source).expect(401, route, &Value::Null);
+        all_access(&source).expect(401, method, path, &Value::Null);
     }
-    source.expect(422, ("DELETE", &format!("remotes/{remote}")), &Value::Null);
+    source.expect(422, "DELETE", &format!("remotes/{remote}"), &Value::Null);
     source.expect(
         400,
-        ("POST", "remotes"),
+        "POST",
+        "remotes",
         &json!({ "name": "x", "remoteURL": "http://user:password@host" }),
     );
     source.delete(&format!("buckets/{bucket}"));

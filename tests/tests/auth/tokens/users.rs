@@ -17,7 +17,7 @@ fn rights(operator: &Caller, login: &str) -> [bool; 2] {
 }
 
 #[track_caller]
-fn call_logins(caller: &Caller, status: u16, (method, path): (&str, &str), body: &Value) -> Value {
+fn call_logins(caller: &Caller, status: u16, method: &str, path: &str, body: &Value) -> Value {
     let reply = caller.send(
         method,
         &format!("{LOGINS}{path}"),
@@ -31,12 +31,13 @@ fn call_logins(caller: &Caller, status: u16, (method, path): (&str, &str), body:
 fn create_login(caller: &Caller, body: &Value, password: &str) -> String {
     let path = format!(
         "/{}",
-        text(&call_logins(caller, 201, ("POST", ""), body)["id"])
+        text(&call_logins(caller, 201, "POST", "", body)["id"])
     );
     call_logins(
         caller,
         204,
-        ("POST", &format!("{path}/password")),
+        "POST",
+        &format!("{path}/password"),
         &json!({ "password": password }),
     );
     path
@@ -47,7 +48,7 @@ fn create_user_with_role(operator: &Caller, name: &str, role: &str) -> String {
     let id = create_user(operator, name);
     let organization = text(&operator.get("orgs")["orgs"][0]["id"]);
     let path = format!("orgs/{organization}/{role}");
-    operator.expect(201, ("POST", &path), &json!({ "id": id }));
+    operator.expect(201, "POST", &path, &json!({ "id": id }));
     id
 }
 
@@ -56,10 +57,11 @@ fn first_bucket(operator: &Caller) -> String {
 }
 
 fn create_user(operator: &Caller, name: &str) -> String {
-    let id = text(&operator.expect(201, ("POST", "users"), &json!({ "name": name }))["id"]);
+    let id = text(&operator.expect(201, "POST", "users", &json!({ "name": name }))["id"]);
     operator.expect(
         204,
-        ("POST", &format!("users/{id}/password")),
+        "POST",
+        &format!("users/{id}/password"),
         &json!({ "password": "long-enough" }),
     );
     id
@@ -74,34 +76,35 @@ fn roles_give_and_take_rights_and_nobody_gains_one() {
         text(&operator.get("me")["id"]),
         create_user(&operator, "otto"),
     );
-    operator.expect(422, ("POST", "users"), &json!({ "name": "otto" }));
+    operator.expect(422, "POST", "users", &json!({ "name": "otto" }));
     assert_eq!(operator.get("users?name=")["users"][1]["id"], otto.as_str());
-    operator.expect(404, ("GET", "users?name=nobody"), &Value::Null);
+    operator.expect(404, "GET", "users?name=nobody", &Value::Null);
     for (role, expected) in [("members", [true, false]), ("owners", [true, true])] {
         assert_eq!(rights(&operator, "otto:long-enough"), [false, false]);
         let path = format!("{organization}/{role}");
-        operator.expect(201, ("POST", &path), &json!({ "id": otto }));
+        operator.expect(201, "POST", &path, &json!({ "id": otto }));
         assert!(operator.get(&path).to_string().contains("otto"));
         assert_eq!(rights(&operator, "otto:long-enough"), expected, "{role}");
 
         let (manager, _) =
             operator.create_token(&[on_all("write", "users"), on_all("write", "orgs")]);
-        manager.expect(403, ("POST", &path), &json!({ "id": otto }));
+        manager.expect(403, "POST", &path, &json!({ "id": otto }));
         for user in [&root, &otto] {
             let password = json!({ "password": "taken-over" });
-            manager.expect(403, ("POST", &format!("users/{user}/password")), &password);
-            manager.expect(403, ("DELETE", &format!("users/{user}")), &Value::Null);
+            manager.expect(403, "POST", &format!("users/{user}/password"), &password);
+            manager.expect(403, "DELETE", &format!("users/{user}"), &Value::Null);
         }
         operator.delete(&format!("{path}/{otto}"));
     }
     let all_access = all_access(&operator);
-    all_access.expect(401, ("POST", "users"), &json!({ "name": "eve" }));
+    all_access.expect(401, "POST", "users", &json!({ "name": "eve" }));
     all_access.expect(
         403,
-        ("POST", &format!("users/{root}/password")),
+        "POST",
+        &format!("users/{root}/password"),
         &json!({ "password": "taken-over" }),
     );
-    operator.expect(422, ("DELETE", &format!("users/{root}")), &Value::Null);
+    operator.expect(422, "DELETE", &format!("users/{root}"), &Value::Null);
     operator.delete(&format!("users/{otto}"));
     assert_eq!(operator.get("users")["users"].as_array().unwrap().len(), 1);
 }
@@ -113,9 +116,9 @@ fn login_stays_apart_from_its_namesake_and_follows_its_status_and_its_owner() {
     let bucket = text(&operator.get("buckets")["buckets"][0]["id"]);
     let body = json!({ "token": "root", "permissions": [on_bucket("read", &bucket)] });
     let path = create_login(&all_access(&operator), &body, "only-looks");
-    call_logins(&operator, 422, ("POST", ""), &body);
+    call_logins(&operator, 422, "POST", "", &body);
     let broad = json!({ "token": "all", "permissions": [on_all("read", "buckets")] });
-    call_logins(&operator, 400, ("POST", ""), &broad);
+    call_logins(&operator, 400, "POST", "", &broad);
     for _ in 0..2 {
         assert_eq!(rights(&operator, "root:only-looks"), [true, false]);
         assert_eq!(rights(&operator, "root:password"), [true, true]);
@@ -127,19 +130,22 @@ fn login_stays_apart_from_its_namesake_and_follows_its_status_and_its_owner() {
     call_logins(
         &manager,
         403,
-        ("POST", &format!("{path}/password")),
+        "POST",
+        &format!("{path}/password"),
         &json!({ "password": "taken-over" }),
     );
     call_logins(
         &operator,
         200,
-        ("PATCH", &path),
+        "PATCH",
+        &path,
         &json!({ "status": "inactive" }),
     );
     call_logins(
         &manager,
         403,
-        ("PATCH", &path),
+        "PATCH",
+        &path,
         &json!({ "status": "active" }),
     );
     drop(node);
@@ -155,7 +161,8 @@ fn login_stays_apart_from_its_namesake_and_follows_its_status_and_its_owner() {
     call_logins(
         &operator,
         200,
-        ("PATCH", &path),
+        "PATCH",
+        &path,
         &json!({ "status": "active" }),
     );
     assert_eq!(rights(&operator, "root:only-looks"), [true, false]);
@@ -197,12 +204,7 @@ fn login_and_its_status_reach_every_node() {
             create_user(there, name);
             assert_eq!(rights(here, &login), [false, true]);
         }
-        call_logins(
-            here,
-            200,
-            ("PATCH", &path),
-            &json!({ "status": "inactive" }),
-        );
+        call_logins(here, 200, "PATCH", &path, &json!({ "status": "inactive" }));
         assert_eq!(rights(there, &login), [false, false]);
     }
 }
@@ -273,12 +275,7 @@ fn pair_of_a_user_and_a_login_has_the_rights_of_exactly_those_that_it_matches() 
     };
     let set_login_password = |password: &str| {
         let body = json!({ "password": password });
-        call_logins(
-            &operator,
-            204,
-            ("POST", &format!("{login}/password")),
-            &body,
-        );
+        call_logins(&operator, 204, "POST", &format!("{login}/password"), &body);
     };
     check([[true, false], [false, true]]);
 
@@ -288,7 +285,8 @@ fn pair_of_a_user_and_a_login_has_the_rights_of_exactly_those_that_it_matches() 
         call_logins(
             &operator,
             200,
-            ("PATCH", &login),
+            "PATCH",
+            &login,
             &json!({ "status": status }),
         );
         check([[true, writes], [false, false]]);
@@ -331,7 +329,7 @@ fn user_can_take_the_name_of_a_login_which_keeps_its_id_and_its_rights() {
         &format!("REVOKE READ ON first FROM by_statement; {create}; {grant}"),
     );
 
-    let list = call_logins(&operator, 200, ("GET", ""), &json!({}));
+    let list = call_logins(&operator, 200, "GET", "", &json!({}));
     assert_eq!(list["authorizations"].as_array().unwrap().len(), 2);
     for (name, login) in names.into_iter().zip(logins) {
         let both = || {
@@ -345,7 +343,7 @@ fn user_can_take_the_name_of_a_login_which_keeps_its_id_and_its_rights() {
             "{}",
             changed.text()
         );
-        call_logins(&operator, 204, ("DELETE", &login), &json!({}));
+        call_logins(&operator, 204, "DELETE", &login, &json!({}));
         assert_eq!(both(), [[true, false], [false, false]], "{name}");
     }
 }
@@ -386,21 +384,21 @@ fn owner_manages_only_its_own_tokens_which_end_with_its_role() {
             json!({ "permissions": writing }),
         ),
     ] {
-        caller.expect(status, ("POST", "authorizations"), &body);
+        caller.expect(status, "POST", "authorizations", &body);
     }
     let (_, foreign) = operator.create_token(&writing);
     for method in ["GET", "PATCH", "DELETE"] {
-        owner.expect(401, (method, &foreign), &json!({}));
+        owner.expect(401, method, &foreign, &json!({}));
     }
 
     // A token that an admin has given would outlast the role, so the owner may end it but not revive it.
     let given = json!({ "permissions": writing, "user": "otto", "status": "inactive" });
-    let given = operator.expect(201, ("POST", "authorizations"), &given);
+    let given = operator.expect(201, "POST", "authorizations", &given);
     let given = format!("authorizations/{}", text(&given["id"]));
-    owner.expect(401, ("PATCH", &given), &json!({ "status": "active" }));
+    owner.expect(401, "PATCH", &given, &json!({ "status": "active" }));
     owner.delete(&given);
     for status in ["inactive", "active"] {
-        owner.expect(200, ("PATCH", &path), &json!({ "status": status }));
+        owner.expect(200, "PATCH", &path, &json!({ "status": status }));
     }
     operator.delete(&format!("orgs/{organization}/owners/{otto}"));
     assert_eq!(token.write("first", "m v=1").status, 403);
@@ -417,7 +415,7 @@ fn only_a_user_who_gives_the_current_password_can_change_it() {
         create_login(&operator, &body, "weighs-sacks");
     }
     let body = json!({ "user": "otto", "permissions": [on_all("write", "users")] });
-    let token = text(&operator.expect(201, ("POST", "authorizations"), &body)["token"]);
+    let token = text(&operator.expect(201, "POST", "authorizations", &body)["token"]);
     let body = json!({ "password": "taken-over" });
 
     // The parameters decide who the sender is, so that the header reaches the handler unchecked.
@@ -433,9 +431,7 @@ fn only_a_user_who_gives_the_current_password_can_change_it() {
         ("root:password", "?u=otto&p=long-enough"),
     ] {
         let path = format!("me/password{parameters}");
-        operator
-            .with(credentials)
-            .expect(401, ("PUT", &path), &body);
+        operator.with(credentials).expect(401, "PUT", &path, &body);
     }
     let otto = operator.with("otto:long-enough");
     let cookie = otto
@@ -461,10 +457,11 @@ fn only_a_user_who_gives_the_current_password_can_change_it() {
         403
     );
 
-    otto.expect(400, ("PUT", "me/password"), &json!({ "password": "short" }));
+    otto.expect(400, "PUT", "me/password", &json!({ "password": "short" }));
     otto.expect(
         204,
-        ("PUT", "me/password"),
+        "PUT",
+        "me/password",
         &json!({ "password": "my-own-choice" }),
     );
     assert_eq!(session("GET", "/api/v2/me", ""), 401);

@@ -131,16 +131,16 @@ fn backfill_requires_privileges_of_its_query() {
         "root",
         "GRANT ALL ON d TO guest; GRANT ALL ON PAYROLL TO guest",
     );
-    let create = |name: &str, clause: &str, (into, from): (&str, &str)| {
+    let create = |name: &str, clause: &str, into: &str, from: &str| {
         format!(
             "CREATE CONTINUOUS QUERY {name} ON d {clause} BEGIN SELECT max(v) INTO {into}..o FROM (SELECT v FROM {from}..m) GROUP BY time(1d) END"
         )
     };
-    for (name, databases, required_privilege) in [
-        ("reads", ("d", "payroll"), "READ"),
-        ("writes", ("payroll", "d"), "WRITE"),
+    for (name, into, from, required_privilege) in [
+        ("reads", "d", "payroll", "READ"),
+        ("writes", "payroll", "d", "WRITE"),
     ] {
-        assert_succeeds("root", &create(name, "", databases));
+        assert_succeeds("root", &create(name, "", into, from));
         let other_privilege = if required_privilege == "READ" {
             "WRITE"
         } else {
@@ -152,7 +152,7 @@ fn backfill_requires_privileges_of_its_query() {
         );
         let backfill = format!("BACKFILL CONTINUOUS QUERY {name} ON d");
         // Definitions that differ only in case count as the same query.
-        let recreate = create(name, "BACKFILL", databases).replace("payroll", "PAYROLL");
+        let recreate = create(name, "BACKFILL", into, from).replace("payroll", "PAYROLL");
         for statement in [&backfill, &format!("KILL BACKFILL {name} ON d"), &recreate] {
             let response = run_as(client, "guest", statement);
             assert!(

@@ -25,7 +25,7 @@ pub(crate) fn open(meta: &Path, data: &Path, wal: &Path) -> Result<Dataset, Erro
     let meta_path = meta.join("meta.db");
     let meta_db = schema::read(&read(&meta_path)?).map_err(metadata_corrupt(&meta_path))?;
     let meta_file = fs::metadata(&meta_path).map_err(Error::read(&meta_path))?;
-    let mut dataset = find_dataset((&meta_path, meta_db, modified_at(&meta_file)), data, wal)?;
+    let mut dataset = find_dataset(&meta_path, meta_db, modified_at(&meta_file), data, wal)?;
     let bolt = meta.with_file_name(BOLT_NAME);
     if bolt.exists() {
         dataset.warnings.push(format!(
@@ -38,7 +38,9 @@ pub(crate) fn open(meta: &Path, data: &Path, wal: &Path) -> Result<Dataset, Erro
 
 /// Finds the shards of a `meta.db`, which comes with its file and the time of that file's last change.
 pub(crate) fn find_dataset(
-    (meta_path, meta_db, meta_changed_at): (&Path, MetaDb, i64),
+    meta_path: &Path,
+    meta_db: MetaDb,
+    meta_changed_at: i64,
     data: &Path,
     wal: &Path,
 ) -> Result<Dataset, Error> {
@@ -163,7 +165,7 @@ fn find_unread(data: &Path, meta: &MetaDb) -> Result<Vec<UnreadPath>, Error> {
 /// therefore enough to check that the directory listing is the same before and after opening them.
 pub(crate) fn open_shard(data: &Path, wal: &Path) -> Result<ShardFiles, Error> {
     let listings = (list_directory(data)?, list_directory(wal)?);
-    let mut corruptions = find_gaps((data, &listings.0), (wal, &listings.1))?;
+    let mut corruptions = find_gaps(data, &listings.0, wal, &listings.1)?;
     let mut files = Vec::new();
     for entry in listings.0.iter().filter(|entry| entry.has_extension("tsm")) {
         let file = File::open(&entry.path).map_err(listed_file_error(&entry.path))?;
@@ -204,20 +206,23 @@ pub(crate) fn open_shard(data: &Path, wal: &Path) -> Result<ShardFiles, Error> {
 /// directories whenever it opens a shard, so a missing one cannot be treated as empty. Fails if one directory is
 /// missing and the other has no points.
 fn find_gaps(
-    data: (&Path, &[FileInfo]),
-    wal: (&Path, &[FileInfo]),
+    data: &Path,
+    data_files: &[FileInfo],
+    wal: &Path,
+    wal_files: &[FileInfo],
 ) -> Result<Vec<Corruption>, Error> {
     let is_bad = |entry: &&FileInfo| entry.path.to_string_lossy().ends_with(".tsm.bad");
     let quarantined =
         |entry: &FileInfo| Corruption::for_file(entry.path.clone(), CorruptionKind::Quarantined);
-    let mut corruptions: Vec<Corruption> = data.1.iter().filter(is_bad).map(quarantined).collect();
+    let mut corruptions: Vec<Corruption> =
+        data_files.iter().filter(is_bad).map(quarantined).collect();
     let has_points = |entry: &FileInfo| {
         entry.bytes > 0 && (entry.has_extension("tsm") || entry.has_extension("wal"))
     };
-    let has_points = data.1.iter().chain(wal.1).any(has_points);
+    let has_points = data_files.iter().chain(wal_files).any(has_points);
     for (path, reason) in [
-        (data.0, CorruptionKind::DataMissing),
-        (wal.0, CorruptionKind::WalMissing),
+        (data, CorruptionKind::DataMissing),
+        (wal, CorruptionKind::WalMissing),
     ] {
         let path = path.to_path_buf();
         match metadata(&path)? {

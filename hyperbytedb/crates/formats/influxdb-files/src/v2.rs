@@ -211,7 +211,7 @@ fn records<T: DeserializeOwned>(
 pub(crate) fn open_directory(bolt: &Path, data: &Path, wal: &Path) -> Result<Dataset, Error> {
     let (installation, meta) = read_file(bolt)?;
     let changed_at = modified_at(&fs::metadata(bolt).map_err(Error::read(bolt))?);
-    let mut dataset = directory::find_dataset((bolt, meta, changed_at), data, wal)?;
+    let mut dataset = directory::find_dataset(bolt, meta, changed_at, data, wal)?;
     // The lock ends with the file, long before a server that is starting would give up waiting for it.
     let lock = File::open(bolt)
         .map_err(Error::read(bolt))?

@@ -221,7 +221,7 @@ pub(crate) fn update(
     }
     if let Some(to) = &plan.new_database {
         // The old name is free at once, since applications swap buckets by renaming them.
-        rename_database((&plan.pin.name, to), 0, &changes)?;
+        rename_database(&plan.pin.name, to, 0, &changes)?;
     }
     Ok(ApiResponse::ok(current_json(node, id)?))
 }

@@ -172,7 +172,8 @@ pub fn may_read(identity: &Identity, database: &str) -> Result<(), Forbidden> {
 pub fn may_use_policy(
     identity: &Identity,
     action: Action,
-    (database, policy): (&str, Option<&str>),
+    database: &str,
+    policy: Option<&str>,
 ) -> Result<(), Forbidden> {
     let is_granted = identity.can_use_policy(action, database, policy);
     check_access(identity, is_granted, action, database)

@@ -196,9 +196,11 @@ impl PasswordChecker {
     /// other failed checks, a failure is cached, since each request of the user would repeat it.
     pub(crate) async fn check_namesake(
         &self,
-        (user, hash): (&str, &str),
+        user: &str,
+        hash: &str,
         password: &str,
-        (namesake, namesake_hash): (&str, &str),
+        namesake: &str,
+        namesake_hash: &str,
     ) -> Result<bool, AuthError> {
         let is_known_mismatch = self.cache.lock().get(user).is_some_and(|entry| {
             entry.hash == hash && entry.mismatch.as_deref() == Some(namesake_hash)

@@ -78,7 +78,7 @@ impl Rights {
         for permission in &token.permissions {
             match &limit {
                 Some(limit) if !limit.covers(permission) => {
-                    rights.add_points_within(permission, (user, limit), schema);
+                    rights.add_points_within(permission, user, limit, schema);
                 }
                 _ => {
                     rights.add_points(permission, schema);
@@ -102,7 +102,8 @@ impl Rights {
     fn add_points_within(
         &mut self,
         permission: &Permission,
-        (user, limit): (&User, &Self),
+        user: &User,
+        limit: &Self,
         schema: &Schema,
     ) {
         let buckets: Vec<Bucket<'_>> = match (permission.resource, permission.scope) {

@@ -215,7 +215,7 @@ impl Authenticator {
         };
         let is_shared = self
             .passwords
-            .check_namesake((first, &hash), password, (second, &other_hash))
+            .check_namesake(first, &hash, password, second, &other_hash)
             .await?;
         if !is_shared {
             return Ok(authenticated);

@@ -48,17 +48,17 @@ pub fn plan(
                 create(source, &record, plan);
             }
             (Some(user), Ownership::Migration) if is_outdated(&record) => {
-                sync_privileges(schema, migration, (source, &record, user), plan);
+                sync_privileges(schema, migration, source, &record, user, plan);
             }
             (Some(user), Ownership::Migration) => {
                 sync_password(source, &record, plan);
                 if source.login.is_some() {
                     logins.push((source, *user));
                 } else {
-                    sync_permissions(schema, migration, (source, user), plan);
+                    sync_permissions(schema, migration, source, user, plan);
                 }
-                sync_privileges(schema, migration, (source, &record, user), plan);
-                sync_admin((source, &record, *user), &mut demotions, plan);
+                sync_privileges(schema, migration, source, &record, user, plan);
+                sync_admin(source, &record, user, &mut demotions, plan);
             }
             (Some(_), _) => plan.notes.push(format!(
                 "user {name:?} keeps the password and privileges that were set on this server"
@@ -71,8 +71,8 @@ pub fn plan(
 
     // A login names its owner by id, which is final only after the changes above.
     if plan.changes.is_empty() {
-        for login in logins {
-            sync_permissions(schema, migration, login, plan);
+        for (source, user) in logins {
+            sync_permissions(schema, migration, source, user, plan);
         }
     }
 
@@ -141,7 +141,9 @@ fn sync_password(source: &SourceUser, record: &MigratedUser, plan: &mut SchemaPl
 
 /// Plans a promotion to admin at once, and adds a demotion to `demotions`.
 fn sync_admin<'a>(
-    (source, record, user): (&SourceUser, &MigratedUser, &'a User),
+    source: &SourceUser,
+    record: &MigratedUser,
+    user: &'a User,
     demotions: &mut Vec<(&'a User, SchemaChange)>,
     plan: &mut SchemaPlan,
 ) {
@@ -168,7 +170,8 @@ fn sync_admin<'a>(
 fn sync_permissions(
     schema: &Schema,
     migration: &Migration,
-    (source, user): (&SourceUser, &User),
+    source: &SourceUser,
+    user: &User,
     plan: &mut SchemaPlan,
 ) {
     let is_same_user = source.id == user.given_id;
@@ -234,7 +237,9 @@ fn new_login(schema: &Schema, source: &SourceUser, plan: &mut SchemaPlan) -> Opt
 fn sync_privileges(
     schema: &Schema,
     migration: &Migration,
-    (source, record, user): (&SourceUser, &MigratedUser, &User),
+    source: &SourceUser,
+    record: &MigratedUser,
+    user: &User,
     plan: &mut SchemaPlan,
 ) {
     let linked = migration

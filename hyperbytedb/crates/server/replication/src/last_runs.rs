@@ -24,7 +24,8 @@ impl RunErrors {
         &self,
         database: &str,
         query: &ContinuousQuery,
-        (failures, error): (u32, Option<&str>),
+        failures: u32,
+        error: Option<&str>,
         now_ns: i64,
     ) {
         let key = (database.to_string(), query.name.clone());

@@ -288,11 +288,14 @@ impl Job for QueryJob {
         };
 
         if let Some(cluster) = &context.cluster {
-            let outcome = (failures, self.error.as_deref());
             let now = context.engine.now_ns();
-            cluster
-                .run_errors
-                .record(&self.id.database, &self.id.query, outcome, now);
+            cluster.run_errors.record(
+                &self.id.database,
+                &self.id.query,
+                failures,
+                self.error.as_deref(),
+                now,
+            );
         }
         verdict
     }

@@ -92,13 +92,7 @@ fn export_database(
     let mut changes = Vec::new();
     let mut last_update = Instant::now();
     for (index, (directory, name)) in tables.iter().enumerate() {
-        match export_table(
-            source,
-            location,
-            (directory, name.as_ref()),
-            options,
-            report,
-        ) {
+        match export_table(source, location, directory, name.as_ref(), options, report) {
             Ok(entry) => changes.push((directory.clone(), entry)),
             Err(error) => report.add_failure(directory.prefix(), error)?,
         }

@@ -119,7 +119,8 @@ impl MetadataFile {
 
     /// A new path for a file of this kind that `version` adds.
     pub fn unique_path(self, version: u64) -> String {
-        unique_path("metadata", version, self.label_and_extension())
+        let (label, extension) = self.label_and_extension();
+        unique_path("metadata", version, label, extension)
     }
 }
 
@@ -127,10 +128,10 @@ impl MetadataFile {
 pub fn unique_data_path(version: u64, day: i64) -> String {
     let date = i32::try_from(day).ok().and_then(NaiveDate::from_epoch_days);
     let date = date.unwrap_or_default().to_string();
-    unique_path("data", version, (&date, DATA_EXTENSION))
+    unique_path("data", version, &date, DATA_EXTENSION)
 }
 
-fn unique_path(directory: &str, version: u64, (label, extension): (&str, &str)) -> String {
+fn unique_path(directory: &str, version: u64, label: &str, extension: &str) -> String {
     let id = Uuid::new_v4().simple();
     format!("{directory}/{version}-{label}-{id}.{extension}")
 }

@@ -43,7 +43,8 @@ struct TableExport<'a, 'b> {
 pub fn export_table(
     source: &mut dyn Source,
     location: &Location<'_>,
-    (directory, name): (&TableDirectory, Option<&TableName>),
+    directory: &TableDirectory,
+    name: Option<&TableName>,
     options: &ExportOptions,
     report: &mut ExportReport,
 ) -> Result<Option<CatalogEntry>> {

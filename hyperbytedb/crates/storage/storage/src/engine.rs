@@ -139,7 +139,7 @@ impl Engine {
         let (deletes, delete_queue) = unbounded();
         let deletes = DeleteQueue::new(deletes);
         let progress = environment.progress.clone();
-        let state = Arc::new(build_state(config, environment, (merges, purge, deletes))?);
+        let state = Arc::new(build_state(config, environment, merges, purge, deletes)?);
         let sweep = recovery::recover(&state, &progress)?;
         progress.set(StartupStep::Opened);
 
@@ -375,7 +375,9 @@ impl Engine {
 fn build_state(
     mut config: EngineConfig,
     environment: Environment,
-    (merge_queue, purge, deletes): (Sender<Option<Arc<Table>>>, PurgeQueue, DeleteQueue),
+    merge_queue: Sender<Option<Arc<Table>>>,
+    purge: PurgeQueue,
+    deletes: DeleteQueue,
 ) -> Result<EngineState> {
     let ballast = Ballast::new(&config);
     ballast.release_on_full_disks();

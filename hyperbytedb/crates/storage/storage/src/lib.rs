@@ -74,8 +74,8 @@ pub use catalog::permission::{Action, Permission, PermissionScope, ResourceId, R
 pub use catalog::pin::DatabasePin;
 pub use catalog::record::{
     Backfill, BackfillProgress, BackfillRange, BackfillState, ColumnDef, ContinuousQuery,
-    DeclaredType, LastRun, MeasurementScope, Privilege, SeriesPredicate, Subscription, TableName,
-    Tombstone, User, V1Login,
+    DeclaredType, LastRun, MeasurementScope, PolicyName, Privilege, SeriesPredicate, Subscription,
+    TableName, Tombstone, User, V1Login,
 };
 pub use catalog::refused_spans::{RefusedSpan, RefusedSpans};
 pub use catalog::secret::{SecretChange, Secrets};

@@ -86,10 +86,11 @@ pub fn check_write_access(config: &Config) -> Result<(), String> {
         };
         // Other errors are reported where they occur.
         if access(nearest_existing, Access::WRITE_OK | Access::EXEC_OK) == Err(Errno::ACCESS) {
-            let process_ids = (geteuid().as_raw(), getegid().as_raw());
+            let user = geteuid().as_raw();
+            let group = getegid().as_raw();
             return Err(format!(
                 "{key}: {}",
-                describe_permission_error(&absolute, nearest_existing, &metadata, process_ids)
+                describe_permission_error(&absolute, nearest_existing, &metadata, user, group)
             ));
         }
     }
@@ -101,7 +102,8 @@ fn describe_permission_error(
     directory: &Path,
     nearest_existing: &Path,
     metadata: &Metadata,
-    (user, group): (u32, u32),
+    user: u32,
+    group: u32,
 ) -> String {
     let owner = metadata.uid();
     let owner_group = metadata.gid();
@@ -165,14 +167,14 @@ mod tests {
         let sandbox = tempfile::tempdir().unwrap();
         let metadata = sandbox.path().metadata().unwrap();
         let message =
-            describe_permission_error(sandbox.path(), sandbox.path(), &metadata, (1500, 1500));
+            describe_permission_error(sandbox.path(), sandbox.path(), &metadata, 1500, 1500);
         let path = sandbox.path().display();
         assert!(
             message.contains(&format!("`chown -R 1500:1500 {path}`")),
             "{message}"
         );
         let message =
-            describe_permission_error(&sandbox.path().join("a"), sandbox.path(), &metadata, (7, 8));
+            describe_permission_error(&sandbox.path().join("a"), sandbox.path(), &metadata, 7, 8);
         assert!(
             message.contains(&format!("`install -d -o 7 -g 8 {path}/a`")),
             "{message}"

@@ -21,7 +21,8 @@ use mirror::{MirrorError, Predecessors};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use storage::backup::{self, Manifest, ReplacedCatalog, verify_copy};
 use storage::{
-    Database, DeclaredType, DirectoryLock, Engine, EngineConfig, Privilege, ResourceId, Streams,
+    Database, DeclaredType, DirectoryLock, Engine, EngineConfig, PolicyName, Privilege, ResourceId,
+    Streams,
 };
 use storage_settings::{MirrorSettings, mirror_settings};
 use task_script::deactivate_senders;
@@ -341,24 +342,24 @@ pub(crate) fn write_database(
     check_rejected(rejected_count)
 }
 
-/// Writes the points of one policy of a backup to a policy that the node has. Both come after their databases.
+/// Writes the points of one policy of a backup to a policy that the node has.
 pub(crate) fn write_policy(
     store: &FileStore,
     mut stored: StoredBackup,
-    source: (&str, &str),
-    target: (&str, &str),
+    source: PolicyName<'_>,
+    target: PolicyName<'_>,
     connection: &Connection,
 ) -> Result<(), CommandError> {
-    retain_database(&mut stored.manifest, source.0, target.0);
+    retain_database(&mut stored.manifest, source.database, target.database);
     stored
         .manifest
         .tables
-        .retain(|table| table.name.policy == source.1);
+        .retain(|table| table.name.policy == source.policy);
     let (_scratch, engine) = open_backup(store, &stored)?;
     check_rejected(copy::copy_points(
         &engine,
-        target.0,
-        Some(target.1),
+        target.database,
+        Some(target.policy),
         connection,
     )?)
 }
@@ -394,12 +395,12 @@ fn check_rejected(count: u64) -> Result<(), CommandError> {
 /// Gives a policy the name and the description that it had as a bucket. `api` must get the answers of InfluxDB 2.x.
 pub(crate) fn label_bucket(
     api: &Connection,
-    (database, policy): (&str, &str),
+    place: PolicyName<'_>,
     has_plain_name: bool,
     description: &str,
 ) -> Result<(), CommandError> {
     let time_limit = import::STATEMENT_TIMEOUT;
-    let name = format!("{database}/{policy}");
+    let name = format!("{}/{}", place.database, place.policy);
     let path = format!(
         "/api/v2/buckets?name={}",
         utf8_percent_encode(&name, NON_ALPHANUMERIC)
@@ -409,7 +410,7 @@ pub(crate) fn label_bucket(
     let bucket = list.buckets.first();
     let id = &bucket.ok_or(format!("bucket {name:?} not found"))?.id;
     let body = serde_json::to_value(BucketBody {
-        name: has_plain_name.then(|| database.to_string()),
+        name: has_plain_name.then(|| place.database.to_string()),
         description: Some(description.to_string()),
         ..BucketBody::default()
     })?;
@@ -430,8 +431,12 @@ fn label_buckets(database: &Database, connection: &Connection) -> Result<(), Com
     }
     let api = connection.to_v2_client(import::STATEMENT_TIMEOUT)?;
     labelled.iter().try_for_each(|bucket| {
-        let place = (database.name.as_str(), bucket.policy.name.as_str());
-        label_bucket(&api, place, bucket.has_plain_name(), bucket.description())
+        label_bucket(
+            &api,
+            bucket.policy_name(),
+            bucket.has_plain_name(),
+            bucket.description(),
+        )
     })
 }
 

@@ -161,7 +161,7 @@ impl Dashboard {
             .filter(|definition| definition["type"] == "adhoc")
             .filter(|definition| sources.may_be_influxdb(&definition["datasource"]))
             .flat_map(|definition| array_member(definition, "filters"))
-            .map(|filter| builder::render_condition((0, filter)));
+            .map(|filter| builder::render_condition(0, filter));
         let mut panels = Vec::new();
         collect_panels(model, sources, &[], &mut panels);
         let annotations = array_member(&model["annotations"], "list").iter();

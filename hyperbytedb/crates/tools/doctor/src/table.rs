@@ -236,7 +236,7 @@ impl RowComparer<'_> {
             return;
         }
         if let ([old], [new]) = (old, new) {
-            return self.compare_cells(collector, (0, old), new);
+            return self.compare_cells(collector, 0, old, new);
         }
 
         let old_groups = group_by_first_cell(old);
@@ -251,7 +251,7 @@ impl RowComparer<'_> {
             match unmatched.remove(&key.to_string()) {
                 Some(index) => {
                     matched_indexes.push(index);
-                    self.compare_group(collector, (old, rows), (new, &new_groups[index].1));
+                    self.compare_group(collector, old, rows, new, &new_groups[index].1);
                 }
                 None => rows
                     .iter()
@@ -271,7 +271,8 @@ impl RowComparer<'_> {
                 DifferenceKind::RowOrder,
                 "",
                 &Value::Null,
-                (first_cells(old), first_cells(new)),
+                first_cells(old),
+                first_cells(new),
             );
         }
     }
@@ -280,12 +281,11 @@ impl RowComparer<'_> {
     fn compare_group(
         &self,
         collector: &mut DifferenceCollector,
-        old: (&[Vec<Value>], &[usize]),
-        new: (&[Vec<Value>], &[usize]),
+        old: &[Vec<Value>],
+        old_rows: &[usize],
+        new: &[Vec<Value>],
+        new_rows: &[usize],
     ) {
-        let (old, old_rows) = old;
-        let (new, new_rows) = new;
-
         let mut unmatched: HashMap<String, Vec<usize>> = HashMap::new();
         for row in new_rows.iter().rev() {
             unmatched
@@ -337,13 +337,14 @@ impl RowComparer<'_> {
                 DifferenceKind::RowOrder,
                 &path,
                 key,
-                (sample_rows(old, old_rows), sample_rows(new, new_rows)),
+                sample_rows(old, old_rows),
+                sample_rows(new, new_rows),
             );
         }
 
         let pair_count = old_unmatched.len().min(new_unmatched.len());
         for (old_row, new_row) in old_unmatched.iter().zip(&new_unmatched) {
-            self.compare_cells(collector, (*old_row, &old[*old_row]), &new[*new_row]);
+            self.compare_cells(collector, *old_row, &old[*old_row], &new[*new_row]);
         }
         old_unmatched[pair_count..]
             .iter()
@@ -373,7 +374,8 @@ impl RowComparer<'_> {
     fn compare_cells(
         &self,
         collector: &mut DifferenceCollector,
-        (row, old): (usize, &[Value]),
+        row: usize,
+        old: &[Value],
         new: &[Value],
     ) {
         if old.len() != new.len() {
@@ -383,7 +385,8 @@ impl RowComparer<'_> {
                 DifferenceKind::Value,
                 &path,
                 &Value::Null,
-                (old.into(), new.into()),
+                old.into(),
+                new.into(),
             );
         }
         for (column, (old_cell, new_cell)) in old.iter().zip(new).enumerate() {
@@ -394,7 +397,8 @@ impl RowComparer<'_> {
                     DifferenceKind::Value,
                     &path,
                     &old[0],
-                    (old_cell.clone(), new_cell.clone()),
+                    old_cell.clone(),
+                    new_cell.clone(),
                 );
             }
         }
@@ -407,7 +411,8 @@ impl RowComparer<'_> {
             DifferenceKind::MissingRow,
             &path,
             &cells[0],
-            (cells.into(), Value::Null),
+            cells.into(),
+            Value::Null,
         );
     }
 
@@ -418,7 +423,8 @@ impl RowComparer<'_> {
             DifferenceKind::ExtraRow,
             &path,
             &cells[0],
-            (Value::Null, cells.into()),
+            Value::Null,
+            cells.into(),
         );
     }
 
@@ -428,7 +434,8 @@ impl RowComparer<'_> {
         kind: DifferenceKind,
         path: &str,
         row_key: &Value,
-        (old, new): (Value, Value),
+        old: Value,
+        new: Value,
     ) {
         let path = format!("{}{path}", self.path);
         let difference = self.context.difference(kind, &path, old, new);

@@ -9,8 +9,8 @@ use client::rows::query_rows;
 use influxql::ast::{CreateContinuousQuery, Measurement, MeasurementName, SelectStatement, Source};
 use influxql::quote_ident;
 use migration_protocol::{BackfillOutcome, BackfillStatus, MigrationStatus};
-use storage::TimeSpan;
 use storage::migration::VerifyScope;
+use storage::{PolicyName, TimeSpan};
 
 use super::continuous_queries::{existing, parse, pending_statements};
 use super::node_api::NodeApi;
@@ -22,14 +22,11 @@ const INFLUXDB_LAG_NS: i64 = 2_000_000_000;
 const STALL_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
-/// A database and one of its policies.
-type PolicyName<'a> = (&'a str, &'a str);
-
 /// Describes each pending query whose results may have a hole, because points that it would have to read have expired
 /// on the node since the migration was opened.
 pub fn find_holes(status: &MigrationStatus) -> Vec<String> {
     let intact_since = |measurement: &Measurement| {
-        let (database, policy) = policy_name(measurement)?;
+        let PolicyName { database, policy } = policy_name(measurement)?;
         Some(
             status
                 .databases
@@ -121,9 +118,11 @@ fn first_client_points<'a>(
     }
 
     let mut times = BTreeMap::new();
-    for ((name, policy), names) in read_names {
-        let database = status.databases.get(name);
-        let Some(database) = database.filter(|database| database.policies.contains_key(policy))
+    for (name, names) in read_names {
+        let Some(database) = status
+            .databases
+            .get(name.database)
+            .filter(|database| database.policies.contains_key(name.policy))
         else {
             continue;
         };
@@ -138,8 +137,8 @@ fn first_client_points<'a>(
             TimeSpan::new(since_ns.unwrap_or(until_ns), until_ns),
             |time| {
                 let scope = VerifyScope {
-                    database: name.to_string(),
-                    policy: policy.to_string(),
+                    database: name.database.to_string(),
+                    policy: name.policy.to_string(),
                     time,
                     source: database.source_version,
                 };
@@ -152,7 +151,7 @@ fn first_client_points<'a>(
                     }))
             },
         )?;
-        times.extend(first.map(|first| ((name, policy), first)));
+        times.extend(first.map(|first| (name, first)));
     }
 
     Ok(times)
@@ -200,10 +199,10 @@ fn writers_first(queries: &[CreateContinuousQuery]) -> Vec<&CreateContinuousQuer
 
 /// Stored queries always name the database and the policy.
 fn policy_name(measurement: &Measurement) -> Option<PolicyName<'_>> {
-    measurement
-        .database
-        .as_deref()
-        .zip(measurement.retention_policy.as_deref())
+    Some(PolicyName {
+        database: measurement.database.as_deref()?,
+        policy: measurement.retention_policy.as_deref()?,
+    })
 }
 
 /// The measurements that a statement reads, including those in subqueries.

@@ -69,7 +69,8 @@ pub fn encode_and_send<T>(
 /// When the node rejects the whole request, or does not respond for a long time.
 pub fn write_body(
     session: &mut HttpSession,
-    (scope, run): (&VerifyScope, Version),
+    scope: &VerifyScope,
+    run: Version,
     body: &Bytes,
     losses: &mut LossSummary,
 ) -> Result<(), CommandError> {

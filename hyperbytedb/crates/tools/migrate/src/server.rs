@@ -45,7 +45,11 @@ impl InfluxServer {
         Ok(Self {
             connection: connection.clone(),
             schema,
-            shards: shards.iter().enumerate().map(parse_shard).collect(),
+            shards: shards
+                .iter()
+                .enumerate()
+                .map(|(index, row)| parse_shard(index, row))
+                .collect(),
         })
     }
 
@@ -206,7 +210,7 @@ fn unsigned_fields(
     Ok(&fields_with_type("unsigned") - &fields_with_type("integer"))
 }
 
-fn parse_shard((index, row): (usize, &ResultRow)) -> SourceShard {
+fn parse_shard(index: usize, row: &ResultRow) -> SourceShard {
     let time = |column| {
         let time = DateTime::parse_from_rfc3339(row.text(column)).ok();
         time.and_then(|time| time.timestamp_nanos_opt())

@@ -137,7 +137,7 @@ impl V2Source<'_> {
         let buckets = self.installation.buckets.iter().filter_map(|bucket| {
             let (database, policy) = self.target(bucket, selection)?;
             let is_placed_by_id = self.places.get(&bucket.id)?.0 == bucket.id.to_string();
-            if database != natural_place(bucket).0 {
+            if database != natural_place(bucket).database {
                 notes.push(format!(
                     "{} moves to the database {database:?}, so its clients need the new name, or its id",
                     describe_bucket(self.installation, bucket)

@@ -285,7 +285,7 @@ impl<'a> MigrationWorker<'a> {
         let mut rejected = LossSummary::default();
         let (digests, mut losses) = encode_and_send(
             |sink| reader.digest(sink),
-            |body| write_body(&mut self.api.session, (scope, run), &body, &mut rejected),
+            |body| write_body(&mut self.api.session, scope, run, &body, &mut rejected),
         )?;
         losses.extend(&rejected);
 

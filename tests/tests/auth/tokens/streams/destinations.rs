@@ -59,7 +59,7 @@ fn answer_of_a_proxy_neither_delivers_nor_refuses_points() {
     for (time, (status, body)) in (1..).zip(answers) {
         *answer.lock().unwrap() = Some((status, body));
         write(&source, &format!("m v=1i {time}"));
-        source.expect(400, ("POST", &format!("{path}/validate")), &Value::Null);
+        source.expect(400, "POST", &format!("{path}/validate"), &Value::Null);
         wait_for_stream(&source, &path, "latestErrorMessage", Value::is_string);
         assert_ne!(source.get(&path)["remainingBytesToBeSynced"], 0);
 
@@ -81,7 +81,8 @@ fn destination_that_refuses_empty_writes_gets_the_points() {
         let path = create_stream(&source, &proxy.url(), json!({}));
         source.expect(
             validation,
-            ("POST", &format!("{path}/validate")),
+            "POST",
+            &format!("{path}/validate"),
             &Value::Null,
         );
 
@@ -140,7 +141,7 @@ fn influxdb_gets_all_points_but_those_that_it_refuses() {
     write(&source, &lines.join("\n"));
     write(&source, "conflict v=1.5 1");
     let path = create_stream(&source, far.url(), json!({ "sendHistory": true }));
-    source.expect(204, ("POST", &format!("{path}/validate")), &Value::Null);
+    source.expect(204, "POST", &format!("{path}/validate"), &Value::Null);
     wait_for_stream(&source, &path, "refusedPoints", |count| count == 1);
 
     write(&source, "m v=2 100\nunsigned v=1u 1");

@@ -154,9 +154,7 @@ fn refused_points_that_expire_before_their_repeat_are_counted_once_and_removed()
     // This one waits both for the pass and for the repeat.
     outage.far.proxy.set_outage(true);
     write(&outage.source, &format!("m,host=c v=1 {time_ns}"));
-    outage
-        .source
-        .expect(200, ("PATCH", &outage.path), &json!({}));
+    outage.source.expect(200, "PATCH", &outage.path, &json!({}));
 
     let outage = outage.restart_at(DAY_SECONDS);
     outage.wait_for_expired(3);

@@ -41,7 +41,7 @@ pub fn expression_type(
         Expr::Binary { op, lhs, rhs } => {
             let left = ensure_stack(|| expression_type(lhs, reference_type))?;
             let right = ensure_stack(|| expression_type(rhs, reference_type))?;
-            binary_type(expr, *op, (lhs, left), (rhs, right))
+            binary_type(expr, *op, lhs, left, rhs, right)
         }
         Expr::Paren(inner) => ensure_stack(|| expression_type(inner, reference_type)),
         Expr::Number(_) => Ok(Some(DataType::Float)),
@@ -147,8 +147,10 @@ fn is_literal(expr: &Expr) -> bool {
 pub fn binary_type(
     expr: &Expr,
     op: BinaryOp,
-    (lhs, left): (&Expr, Option<DataType>),
-    (rhs, right): (&Expr, Option<DataType>),
+    lhs: &Expr,
+    left: Option<DataType>,
+    rhs: &Expr,
+    right: Option<DataType>,
 ) -> TypeResult {
     use DataType::{Integer, Unsigned};
     let mismatch =

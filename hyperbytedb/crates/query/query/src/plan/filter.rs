@@ -86,9 +86,9 @@ impl TypedExpr {
 }
 
 /// The result kind of an operator that is not a comparison.
-fn result_kind(op: BinaryOp, operands: (OperandKind, OperandKind)) -> OperandKind {
+fn result_kind(op: BinaryOp, lhs: OperandKind, rhs: OperandKind) -> OperandKind {
     let is_bitwise = matches!(op, BinaryOp::BitAnd | BinaryOp::BitOr | BinaryOp::BitXor);
-    match operands {
+    match (lhs, rhs) {
         (OperandKind::Number, OperandKind::Number) => OperandKind::Number,
         (OperandKind::Boolean, OperandKind::Boolean) if is_bitwise => OperandKind::Boolean,
         _ => OperandKind::Invalid,
@@ -249,7 +249,7 @@ fn simplify_binary(op: BinaryOp, lhs: TypedExpr, rhs: TypedExpr) -> Result<Typed
         kind: if op.is_condition() {
             OperandKind::Boolean
         } else {
-            result_kind(op, kinds)
+            result_kind(op, lhs.kind, rhs.kind)
         },
         expr: Expr::Binary {
             op,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use points::FieldType;
-use storage::{Engine, Policy, Schema, Table, TagListing, TimeSpan, tag_pairs};
+use storage::{Engine, Policy, PolicyName, Schema, Table, TagListing, TimeSpan, tag_pairs};
 
 use crate::error::QueryError;
 use crate::scan::TableName;
@@ -42,7 +42,8 @@ impl EngineSchema {
     /// The tables of one policy or of all. `find` gives the candidates in a real database.
     fn find_tables(
         &self,
-        (database, policy): (&str, Option<&str>),
+        database: &str,
+        policy: Option<&str>,
         find: impl Fn(&Schema, &str) -> Vec<Arc<Table>>,
     ) -> Vec<Arc<Table>> {
         let in_policy = |database: &str, policy: Option<&str>| {
@@ -64,29 +65,33 @@ impl EngineSchema {
     }
 
     fn tables(&self, database: &str, policy: Option<&str>) -> Vec<Arc<Table>> {
-        self.find_tables((database, policy), |schema, database| {
+        self.find_tables(database, policy, |schema, database| {
             schema.tables(Some(database))
         })
     }
 
     fn measurement_tables(
         &self,
-        names: (&str, Option<&str>),
+        database: &str,
+        policy: Option<&str>,
         measurement: &str,
     ) -> Vec<Arc<Table>> {
-        self.find_tables(names, |schema, database| {
+        self.find_tables(database, policy, |schema, database| {
             schema.measurement_tables(database, measurement)
         })
     }
 
     /// The real names of a table's database and policy.
-    fn target<'a>(&'a self, name: &'a TableName) -> Option<(&'a str, &'a str)> {
+    fn target<'a>(&'a self, name: &'a TableName) -> Option<PolicyName<'a>> {
         let Some(visible) = &self.visible else {
-            return Some((&name.database, &name.policy));
+            return Some(PolicyName {
+                database: &name.database,
+                policy: &name.policy,
+            });
         };
         let mut policies = visible.get(&name.database)?.iter();
         let (database, policy) = &policies.find(|policy| policy.name == name.policy)?.target;
-        Some((database, policy))
+        Some(PolicyName { database, policy })
     }
 
     /// The selected series of each table that has any. For a `listing`, they may be only enough to produce it.
@@ -98,7 +103,7 @@ impl EngineSchema {
         listing: Option<TagListing<'_>>,
     ) -> Result<Vec<TableSeries<'a>>, QueryError> {
         let mut selected = Vec::new();
-        for table in self.measurement_tables((database, selection.policy), measurement) {
+        for table in self.measurement_tables(database, selection.policy, measurement) {
             selected.extend(TableSeries::select(
                 &self.engine,
                 table,
@@ -142,7 +147,8 @@ impl SchemaView for EngineSchema {
         self.engine.with_schema(|schema| {
             if let Some(visible) = &self.visible {
                 let policies = visible.get(database)?.iter().filter_map(|visible| {
-                    let policy = find_policy(schema, (&visible.target.0, &visible.target.1))?;
+                    let (database, policy) = &visible.target;
+                    let policy = find_policy(schema, PolicyName { database, policy })?;
                     Some(policy_info(&visible.name, policy, visible.is_default))
                 });
                 return Some(policies.collect());
@@ -166,7 +172,7 @@ impl SchemaView for EngineSchema {
     }
 
     fn has_measurement(&self, database: &str, policy: Option<&str>, name: &str) -> bool {
-        let tables = self.measurement_tables((database, policy), name);
+        let tables = self.measurement_tables(database, policy, name);
         tables.iter().any(|table| table.series_count() > 0)
     }
 
@@ -178,7 +184,7 @@ impl SchemaView for EngineSchema {
         }
         // InfluxDB's index holds the tags of a measurement across all its policies.
         let mut tag_keys = BTreeSet::new();
-        for table in self.measurement_tables((&name.database, None), &name.measurement) {
+        for table in self.measurement_tables(&name.database, None, &name.measurement) {
             tag_keys.extend(table.tag_keys());
         }
         Some(TableInfo {
@@ -359,8 +365,12 @@ impl SchemaView for EngineSchema {
     }
 }
 
-fn find_policy<'a>(schema: &'a Schema, (database, policy): (&str, &str)) -> Option<&'a Policy> {
-    schema.databases.get(database)?.policy(Some(policy)).ok()
+fn find_policy<'a>(schema: &'a Schema, name: PolicyName<'_>) -> Option<&'a Policy> {
+    schema
+        .databases
+        .get(name.database)?
+        .policy(Some(name.policy))
+        .ok()
 }
 
 fn policy_info(name: &str, policy: &Policy, default: bool) -> PolicyInfo {

@@ -232,14 +232,14 @@ impl ShowContext<'_> {
             statement.condition.as_ref(),
             "SHOW MEASUREMENT EXACT CARDINALITY",
         )?;
-        let location = self.policy(statement.database.as_deref(), &statement.sources)?;
-        let (database, policy) = &location;
+        let (database, policy) = &self.policy(statement.database.as_deref(), &statement.sources)?;
         let measurements = MeasurementFilter::new(source_measurements(&statement.sources))?;
         let predicate = TagPredicate::for_count(condition.as_ref())?;
         let keys = self.dimensions(database, &measurements, statement)?;
 
         if !keys.is_empty() {
-            let chunks = self.measurements_by_group(&location, &measurements, &predicate, &keys)?;
+            let chunks =
+                self.measurements_by_group(database, policy, &measurements, &predicate, &keys)?;
             return Ok(if statement.offset > 0 {
                 Vec::new()
             } else {
@@ -287,7 +287,8 @@ impl ShowContext<'_> {
     /// Groups the series by `keys` and counts the measurements in each group.
     fn measurements_by_group(
         &self,
-        (database, policy): &(String, String),
+        database: &str,
+        policy: &str,
         measurements: &MeasurementFilter,
         predicate: &TagPredicate,
         keys: &[String],

@@ -95,7 +95,7 @@ mod tests {
     use super::*;
 
     /// Checks the table of a database, given by name and version, against the node's databases.
-    fn can_read(granted: &str, databases: &[(&str, u64)], (name, created): (&str, u64)) -> bool {
+    fn can_read(granted: &str, databases: &[(&str, u64)], name: &str, created: u64) -> bool {
         let mut user = AuthenticatedUser::unprivileged("reader");
         user.privileges.insert(granted.to_string(), Privilege::Read);
         let databases: Vec<_> = databases
@@ -120,20 +120,20 @@ mod tests {
     #[test]
     fn table_follows_its_database_and_not_its_name() {
         let databases = [("renamed", 1), ("db", 2)];
-        assert!(can_read("renamed", &databases, ("db", 1)));
-        assert!(!can_read("db", &databases, ("db", 1)));
-        assert!(!can_read("dropped", &databases, ("dropped", 3)));
+        assert!(can_read("renamed", &databases, "db", 1));
+        assert!(!can_read("db", &databases, "db", 1));
+        assert!(!can_read("dropped", &databases, "dropped", 3));
     }
 
     #[test]
     fn databases_with_the_same_version_are_told_apart_by_name() {
         for version in [0, 7] {
             let databases = [("a", version), ("b", version)];
-            assert!(can_read("a", &databases, ("a", version)));
-            assert!(!can_read("a", &databases, ("b", version)));
-            assert!(!can_read("a", &databases, ("c", version)));
+            assert!(can_read("a", &databases, "a", version));
+            assert!(!can_read("a", &databases, "b", version));
+            assert!(!can_read("a", &databases, "c", version));
         }
-        assert!(!can_read("a", &[("a", 0)], ("b", 0)));
-        assert!(!can_read("a", &[("a", 1)], ("a", 0)));
+        assert!(!can_read("a", &[("a", 0)], "b", 0));
+        assert!(!can_read("a", &[("a", 1)], "a", 0));
     }
 }

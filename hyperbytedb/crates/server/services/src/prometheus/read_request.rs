@@ -51,8 +51,12 @@ impl Read for RemoteRead {
     }
 
     fn authorize(&self, _running: &RunningQueries) -> Result<(), Forbidden> {
-        let names = (self.database.as_str(), self.policy.as_deref());
-        may_use_policy(&self.identity, Action::Read, names)
+        may_use_policy(
+            &self.identity,
+            Action::Read,
+            &self.database,
+            self.policy.as_deref(),
+        )
     }
 
     async fn reserve(&self, pools: &SlotPools) -> Result<Option<QueryPermit>, PrometheusError> {

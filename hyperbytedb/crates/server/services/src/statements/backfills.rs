@@ -25,13 +25,14 @@ const TOO_OLD: &str =
 /// When the query does not exist, never runs or is already being backfilled, the user lacks a privilege that it needs,
 /// or the condition refers to anything but time.
 pub fn start(
-    (database, name): (&str, &str),
+    database: &str,
+    name: &str,
     condition: Option<&Expr>,
     identity: &Identity,
     now: i64,
     schema_changer: &SchemaChanger,
 ) -> Result<(), QueryError> {
-    let create = authorized_query((database, name), identity, schema_changer)?;
+    let create = authorized_query(database, name, identity, schema_changer)?;
     let step = BackfillStep::Start {
         range: time_range(&create, condition, now)?,
         if_never_run: false,
@@ -44,11 +45,12 @@ pub fn start(
 /// # Errors
 /// When there is no such query, the user lacks a privilege that the query needs, or it has no running backfill.
 pub fn kill(
-    (database, name): (&str, &str),
+    database: &str,
+    name: &str,
     identity: &Identity,
     schema_changer: &SchemaChanger,
 ) -> Result<(), QueryError> {
-    authorized_query((database, name), identity, schema_changer)?;
+    authorized_query(database, name, identity, schema_changer)?;
     apply_step(database, name, BackfillStep::Cancel, schema_changer)
 }
 
@@ -58,7 +60,8 @@ pub fn kill(
 /// # Errors
 /// When there is no such query, or the user lacks a privilege. The error does not reveal the text of the query.
 pub fn authorized_query(
-    (database, name): (&str, &str),
+    database: &str,
+    name: &str,
     identity: &Identity,
     schema_changer: &SchemaChanger,
 ) -> Result<CreateContinuousQuery, QueryError> {

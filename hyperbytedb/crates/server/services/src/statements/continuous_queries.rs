@@ -71,7 +71,7 @@ pub fn create(
 
     // An existing query may have been kept because its text differs only in case. Its names could then refer to other
     // databases, so authorize the stored query too.
-    backfills::authorized_query((&database, &name), identity, schema_changer)?;
+    backfills::authorized_query(&database, &name, identity, schema_changer)?;
     // Repeating the same statement has no effect.
     let step = BackfillStep::Start {
         range,

@@ -52,7 +52,7 @@ pub(super) fn delete_series(
     for (_, scope) in &scopes {
         if let MeasurementScope::One(name) = scope {
             changes.resolve(|schema| {
-                check_not_old_measurement((&database, name), schema, context.now_ns)
+                check_not_old_measurement(&database, name, schema, context.now_ns)
             })?;
         }
     }

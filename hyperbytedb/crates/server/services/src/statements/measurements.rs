@@ -25,17 +25,18 @@ use super::renames::rename_measurement;
 pub fn alter(
     alter: &AlterMeasurement,
     forward_ns: i64,
-    (engine, changes): (&Engine, &SchemaChanger),
+    engine: &Engine,
+    changes: &SchemaChanger,
     context: &QueryContext,
 ) -> Result<Vec<SeriesChunk>, QueryError> {
     let database = alter.database.as_ref().unwrap_or(&context.database);
     if database.is_empty() {
         return Err(QueryError::DatabaseRequired);
     }
-    let names = (database.as_str(), alter.name.as_str());
+
     match &alter.change {
         MeasurementChange::AlterField(field) => {
-            let report = alter_field(names, field, (engine, changes), context)?;
+            let report = alter_field(database, &alter.name, field, engine, changes, context)?;
             let mut table = TableBuilder::new("result", &["cast", "rounded", "changed", "hidden"]);
             table.push(
                 [report.cast, report.rounded, report.changed, report.hidden]
@@ -44,9 +45,11 @@ pub fn alter(
             );
             return Ok(vec![table.finish()]);
         }
-        MeasurementChange::DropFields(fields) => drop_fields(names, fields, changes)?,
+        MeasurementChange::DropFields(fields) => {
+            drop_fields(database, &alter.name, fields, changes)?
+        }
         MeasurementChange::Rename(to) => {
-            rename_measurement(database, (&alter.name, to), forward_ns, changes)?;
+            rename_measurement(database, &alter.name, to, forward_ns, changes)?;
         }
     }
     Ok(Vec::new())
@@ -75,9 +78,11 @@ pub fn check_writable_type(
 
 /// Changes the type of a field and reports the effect on its values. A lossy change requires `FORCE`.
 fn alter_field(
-    (database, measurement): (&str, &str),
+    database: &str,
+    measurement: &str,
     field: &AlterField,
-    (engine, changes): (&Engine, &SchemaChanger),
+    engine: &Engine,
+    changes: &SchemaChanger,
     context: &QueryContext,
 ) -> Result<CastReport, QueryError> {
     let name = &field.name;
@@ -88,7 +93,7 @@ fn alter_field(
 
     let started = Instant::now();
     let tables = changes.resolve(|schema| {
-        check_fields_exist(schema, (database, measurement), std::slice::from_ref(name))?;
+        check_fields_exist(schema, database, measurement, std::slice::from_ref(name))?;
         Ok(schema.measurement_tables(database, measurement))
     })?;
 
@@ -100,7 +105,7 @@ fn alter_field(
     let mut report = CastReport::default();
     for table in &tables {
         if let Some(view) = engine.read_view(&table.name(), TimeSpan::ALL)? {
-            report.add(view, (name, field_type), || context.check())?;
+            report.add(view, name, field_type, || context.check())?;
         }
     }
 
@@ -141,7 +146,8 @@ fn format_lossy_value(lossy: &LossyValue) -> String {
 }
 
 fn drop_fields(
-    (database, measurement): (&str, &str),
+    database: &str,
+    measurement: &str,
     fields: &[String],
     changes: &SchemaChanger,
 ) -> Result<(), QueryError> {
@@ -152,7 +158,7 @@ fn drop_fields(
         )));
     }
     // Otherwise, dropping a misspelled field would appear to succeed.
-    changes.resolve(|schema| check_fields_exist(schema, (database, measurement), fields))?;
+    changes.resolve(|schema| check_fields_exist(schema, database, measurement, fields))?;
     Ok(changes.apply(&SchemaChange::DropFields {
         database: database.to_string(),
         measurement: measurement.to_string(),
@@ -163,7 +169,8 @@ fn drop_fields(
 /// Checks that a measurement has each of `fields` in at least one policy.
 fn check_fields_exist(
     schema: &Schema,
-    (database, measurement): (&str, &str),
+    database: &str,
+    measurement: &str,
     fields: &[String],
 ) -> Result<(), QueryError> {
     let record = schema.database(database)?;

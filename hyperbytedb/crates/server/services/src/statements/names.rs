@@ -64,7 +64,8 @@ pub fn check_not_old_database(name: &str, schema: &Schema, now_ns: i64) -> Resul
 /// # Errors
 /// When writes to the name are forwarded, and it has no points of its own.
 pub fn check_not_old_measurement(
-    (database, name): (&str, &str),
+    database: &str,
+    name: &str,
     schema: &Schema,
     now_ns: i64,
 ) -> Result<(), QueryError> {

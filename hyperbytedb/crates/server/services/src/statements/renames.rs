@@ -13,7 +13,8 @@ use super::names::{check_measurement_name, check_name, measurement_not_found, vi
 /// # Errors
 /// When the database does not exist, the new name is invalid or taken, or a backfill uses the database.
 pub fn rename_database(
-    (from, to): (&str, &str),
+    from: &str,
+    to: &str,
     forward_ns: i64,
     changes: &SchemaChanger,
 ) -> Result<(), QueryError> {
@@ -50,7 +51,8 @@ pub fn rename_database(
 /// When the measurement does not exist, the new name is invalid or taken, or a backfill uses the measurement.
 pub fn rename_measurement(
     database: &str,
-    (from, to): (&str, &str),
+    from: &str,
+    to: &str,
     forward_ns: i64,
     changes: &SchemaChanger,
 ) -> Result<(), QueryError> {

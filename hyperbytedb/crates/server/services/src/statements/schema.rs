@@ -48,12 +48,7 @@ pub fn apply(
     match statement {
         Statement::AlterMeasurement(alter) => {
             check_writable_type(alter, schema_context.accepts_unsigned)?;
-            return measurements::alter(
-                alter,
-                schema_context.forward_ns,
-                (engine, changes),
-                context,
-            );
+            return measurements::alter(alter, schema_context.forward_ns, engine, changes, context);
         }
         Statement::CreateContinuousQuery(create) => {
             continuous_queries::create(create, identity, engine.now_ns(), changes)?;
@@ -63,14 +58,15 @@ pub fn apply(
             database,
             condition,
         } => backfills::start(
-            (database, name),
+            database,
+            name,
             condition.as_ref(),
             identity,
             engine.now_ns(),
             changes,
         )?,
         Statement::KillBackfill { name, database } => {
-            backfills::kill((database, name), identity, changes)?;
+            backfills::kill(database, name, identity, changes)?;
         }
         Statement::DropContinuousQuery { name, database } => {
             continuous_queries::remove(database, name, changes)?;
@@ -161,7 +157,7 @@ fn apply_schema_change(
             })?;
         }
         Statement::RenameDatabase { from, to } => {
-            renames::rename_database((from, to), schema_context.forward_ns, changes)?;
+            renames::rename_database(from, to, schema_context.forward_ns, changes)?;
         }
         Statement::Delete(delete) => delete_series(delete, schema_context, context, false)?,
         Statement::DropSeries(drop) => delete_series(drop, schema_context, context, true)?,

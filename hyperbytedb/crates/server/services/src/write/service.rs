@@ -74,8 +74,12 @@ impl Authorizable for WriteRequest {
     type Rejection = Forbidden;
 
     fn check(&self) -> Result<(), Forbidden> {
-        let names = (self.database.as_str(), self.policy.as_deref());
-        may_use_policy(&self.identity, Action::Write, names)
+        may_use_policy(
+            &self.identity,
+            Action::Write,
+            &self.database,
+            self.policy.as_deref(),
+        )
     }
 }
 
@@ -122,7 +126,8 @@ impl WriteService {
         cluster: Option<Arc<Cluster>>,
         max_points: usize,
         accepts_unsigned: bool,
-        (subscriber, statistics): (Subscriber, Arc<Statistics>),
+        subscriber: Subscriber,
+        statistics: Arc<Statistics>,
     ) -> Self {
         Self(Arc::new(WriteState {
             engine,

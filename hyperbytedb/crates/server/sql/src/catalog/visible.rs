@@ -9,7 +9,7 @@ use std::sync::Arc;
 use auth::{Forbidden, Identity};
 use percent_encoding::percent_decode_str;
 use query::error::QueryError;
-use storage::{Action, Engine, Schema, Table};
+use storage::{Action, Engine, PolicyName, Schema, Table};
 
 use super::QualifiedName;
 use super::scope::StatementScope;
@@ -111,8 +111,11 @@ impl VisibleCatalog {
                     .filter(|table| table.policy() == target.policy)
                     .for_each(&mut add);
             } else if is_named {
-                let find =
-                    |name: &String| schema.find_table((target.database, target.policy), name);
+                let policy = PolicyName {
+                    database: target.database,
+                    policy: target.policy,
+                };
+                let find = |name: &String| schema.find_table(policy, name);
                 self.scope.names.iter().filter_map(find).for_each(&mut add);
             }
             self.databases.insert(name);

@@ -81,7 +81,7 @@ pub(crate) fn digest_cells(
                 snapshot.verify(&files)?;
                 from_hourly(compute_digests(snapshot, &files, hours, Some(below))?)
             }
-            _ => span_digests(snapshot, cache, (&span, &files), hours, !is_single_cell)?,
+            _ => span_digests(snapshot, cache, &span, &files, hours, !is_single_cell)?,
         };
 
         match &span_digest.hours {
@@ -109,7 +109,8 @@ pub(crate) fn digest_cells(
 fn span_digests(
     snapshot: &TableSnapshot<'_>,
     cache: &DigestCache,
-    (span, files): (&HourSpan, &[Arc<FileHandle>]),
+    span: &HourSpan,
+    files: &[Arc<FileHandle>],
     hours: (i64, i64),
     by_hour: bool,
 ) -> Result<SpanDigests> {

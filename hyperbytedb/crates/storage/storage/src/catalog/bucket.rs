@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::database::{Database, Policy, PolicyChange};
 use super::permission::ResourceId;
+use super::record::PolicyName;
 
 /// What a policy has in addition if a 2.x client or a migration created or changed it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +38,14 @@ pub struct Bucket<'a> {
 }
 
 impl<'a> Bucket<'a> {
+    #[must_use]
+    pub fn policy_name(&self) -> PolicyName<'a> {
+        PolicyName {
+            database: &self.database.name,
+            policy: &self.policy.name,
+        }
+    }
+
     #[must_use]
     pub fn id(&self) -> ResourceId {
         match &self.policy.bucket {

@@ -12,12 +12,29 @@ use crate::clock::Version;
 use crate::error::{Result, StorageError};
 use crate::series::filter::{SeriesFilter, ValuePattern};
 
+/// Names a retention policy of a database.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct PolicyName<'a> {
+    pub database: &'a str,
+    pub policy: &'a str,
+}
+
 /// Names a measurement in a retention policy of a database.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TableName {
     pub database: String,
     pub policy: String,
     pub measurement: String,
+}
+
+impl TableName {
+    #[must_use]
+    pub fn policy_name(&self) -> PolicyName<'_> {
+        PolicyName {
+            database: &self.database,
+            policy: &self.policy,
+        }
+    }
 }
 
 /// A field of one type, and its column in files.

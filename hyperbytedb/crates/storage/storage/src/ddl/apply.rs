@@ -138,7 +138,7 @@ fn dispatch(state: &EngineState, context: &ChangeContext<'_>, change: &SchemaCha
             database,
             query,
             step,
-        } => backfill::change_backfill(state, context, (database, query), step),
+        } => backfill::change_backfill(state, context, database, query, step),
         CreateSubscription {
             database,
             subscription,

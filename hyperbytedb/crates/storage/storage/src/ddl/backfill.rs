@@ -11,7 +11,8 @@ use crate::state::EngineState;
 pub(crate) fn change_backfill(
     state: &EngineState,
     context: &ChangeContext<'_>,
-    (database, query): (&str, &str),
+    database: &str,
+    query: &str,
     step: &BackfillStep,
 ) -> Result<()> {
     let _positions = state.positions.lock();

@@ -8,7 +8,7 @@ use points::TimeSpan;
 use crate::catalog::CatalogTransaction;
 use crate::catalog::change::SchemaChange;
 use crate::catalog::migration::{ChangeAuthor, MigratedUser, Migration, MigrationStep, Ownership};
-use crate::catalog::record::{MeasurementScope, SeriesPredicate, Tombstone};
+use crate::catalog::record::{MeasurementScope, PolicyName, SeriesPredicate, Tombstone};
 use crate::clock::Version;
 use crate::clock::migrated::MigrationVersions;
 use crate::ddl::ChangeContext;
@@ -55,7 +55,7 @@ pub(crate) fn apply_step(
             policy,
             time,
             run,
-        } => replace_range(state, context, (database, policy), *time, *run),
+        } => replace_range(state, context, PolicyName { database, policy }, *time, *run),
         MigrationStep::Verified { run, databases } => {
             update_migration(state, context, |migration| {
                 for name in databases {
@@ -272,10 +272,11 @@ fn close(migration: &mut Migration, version: Version, is_finished: bool) {
 fn replace_range(
     state: &EngineState,
     context: &ChangeContext<'_>,
-    (database, policy): (&str, &str),
+    name: PolicyName<'_>,
     time_range: TimeSpan,
     run: Version,
 ) -> Result<()> {
+    let PolicyName { database, policy } = name;
     let (tombstone, tables) = {
         let positions = state.positions.lock();
         let (floor, extended_range) = {

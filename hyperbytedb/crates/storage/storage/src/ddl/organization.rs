@@ -5,7 +5,7 @@ use crate::catalog::bucket::{BucketLabel, NewBucket};
 use crate::catalog::database::{Database, Policy};
 use crate::catalog::organization::{Mapping, OrganizationChange, OrganizationProfile, Token};
 use crate::catalog::permission::ResourceId;
-use crate::catalog::record::User;
+use crate::catalog::record::{PolicyName, User};
 use crate::catalog::secret::{SecretChange, Secrets};
 use crate::catalog::stream::{StreamChange, Streams};
 use crate::catalog::task::{Task, TaskChange};
@@ -190,7 +190,11 @@ fn plan(schema: &Schema, change: &OrganizationChange, version: Version) -> Resul
             database,
             policy,
             label,
-        } => vec![label_bucket(schema, (database, policy), label)?],
+        } => vec![label_bucket(
+            schema,
+            PolicyName { database, policy },
+            label,
+        )?],
         OrganizationChange::PutToken(token) => {
             schema.user(&token.user)?;
             vec![put_token(schema, token)?]
@@ -275,19 +279,17 @@ fn create_bucket(schema: &Schema, new: &NewBucket, version: Version) -> Result<E
     Ok(Edit::Database(Box::new(database)))
 }
 
-fn label_bucket(
-    schema: &Schema,
-    (database, policy): (&str, &str),
-    label: &BucketLabel,
-) -> Result<Edit> {
+fn label_bucket(schema: &Schema, name: PolicyName<'_>, label: &BucketLabel) -> Result<Edit> {
     let holder = schema.bucket_by_id(label.id);
-    if holder.is_some_and(|holder| holder.database.name != database || holder.policy.name != policy)
-    {
+    if holder.is_some_and(|holder| holder.policy_name() != name) {
         return Err(OrganizationError::IdTaken(label.id.to_string()).into());
     }
-    let mut database = schema.database(database)?.clone();
-    let labelled = database.policies.iter_mut().find(|it| it.name == policy);
-    let labelled = labelled.ok_or_else(|| StorageError::PolicyNotFound(policy.to_string()))?;
+    let mut database = schema.database(name.database)?.clone();
+    let labelled = database
+        .policies
+        .iter_mut()
+        .find(|it| it.name == name.policy)
+        .ok_or_else(|| StorageError::PolicyNotFound(name.policy.to_string()))?;
     labelled.bucket = Some(label.clone());
     Ok(Edit::Database(Box::new(database)))
 }

@@ -85,7 +85,8 @@ pub(crate) fn plan(schema: &Schema, change: &StreamChange, version: Version) -> 
 
 fn check_name<'a>(
     kind: &'static str,
-    (id, name): (ResourceId, &str),
+    id: ResourceId,
+    name: &str,
     mut others: impl Iterator<Item = (ResourceId, &'a String)>,
 ) -> Result {
     if others.any(|(other, other_name)| other != id && other_name == name) {
@@ -97,7 +98,8 @@ fn check_name<'a>(
 fn put_remote(all: &mut Streams, remote: &Remote) -> Result {
     check_name(
         "remote",
-        (remote.id, &remote.name),
+        remote.id,
+        &remote.name,
         all.remotes.values().map(|other| (other.id, &other.name)),
     )?;
     all.remotes.insert(remote.id, remote.clone());
@@ -161,7 +163,7 @@ fn put_stream(
         .streams
         .values()
         .map(|other| (other.id, &other.definition.name));
-    check_name("replication", (stream.id, &definition.name), others)?;
+    check_name("replication", stream.id, &definition.name, others)?;
     let bucket = schema
         .bucket_by_id(definition.bucket)
         .ok_or(OrganizationError::BucketNotFound)?;

@@ -119,10 +119,10 @@ impl Inspector {
         let mut databases = Vec::new();
         for database in catalog.databases()? {
             let tombstones = database_tombstones(&records, database.stored_name())?;
-            let policies = database.policies.iter().map(|policy| {
-                let target = (&database, policy);
-                self.policy_report(&records, target, &tombstones, now_ns)
-            });
+            let policies = database
+                .policies
+                .iter()
+                .map(|policy| self.policy_report(&records, &database, policy, &tombstones, now_ns));
 
             let queries = database.continuous_queries.iter().map(|query| {
                 let key = (database.name.clone(), query.name.clone());
@@ -156,7 +156,8 @@ impl Inspector {
     fn policy_report(
         &self,
         records: &CatalogRecords,
-        (database, policy): (&Database, &Policy),
+        database: &Database,
+        policy: &Policy,
         tombstones: &[DatabaseTombstone],
         now_ns: i64,
     ) -> PolicyReport {

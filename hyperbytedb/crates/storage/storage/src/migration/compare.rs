@@ -281,9 +281,13 @@ impl ExpectedField<'_> {
             };
             *counts.entry(outcome).or_default() += 1;
         }
-        let field = (self.field.name.as_str(), self.field.field_type());
         let finding = |(outcome, values)| FieldFinding {
-            field: describe_field(&self.rows.measurement, key, field),
+            field: describe_field(
+                &self.rows.measurement,
+                key,
+                &self.field.name,
+                self.field.field_type(),
+            ),
             outcome,
             values,
         };
@@ -320,7 +324,8 @@ fn field_id(key: &[u8], field: &str) -> u64 {
 fn describe_field(
     measurement: &str,
     key: &[u8],
-    (field, field_type): (&str, points::FieldType),
+    field: &str,
+    field_type: points::FieldType,
 ) -> String {
     let tags = decode_key(key).0.into_iter();
     let tags: String = tags.map(|(key, value)| format!(",{key}={value}")).collect();
@@ -361,7 +366,7 @@ pub(crate) fn find_surplus(
                 *remaining_matches = remaining_matches.saturating_sub(stored);
                 if extra > 0 && counts.len() < MAX_SURPLUS_FINDINGS {
                     *counts
-                        .entry(describe_field(measurement, key, (name, *field_type)))
+                        .entry(describe_field(measurement, key, name, *field_type))
                         .or_default() += extra;
                 }
             }

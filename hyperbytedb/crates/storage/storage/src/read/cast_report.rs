@@ -47,7 +47,8 @@ impl CastReport {
     pub fn add<E: From<StorageError>>(
         &mut self,
         mut view: ReadView,
-        (name, field_type): (&str, FieldType),
+        name: &str,
+        field_type: FieldType,
         check: impl Fn() -> Result<(), E>,
     ) -> Result<(), E> {
         view.multi_type_fields = MultiTypeFields::default();

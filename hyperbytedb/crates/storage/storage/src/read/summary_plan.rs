@@ -133,7 +133,7 @@ impl ReadView {
 
         let mut times = Vec::new();
         for unmerged in needed.subtract(&self.windows) {
-            add_whole_blocks(&mut times, (unmerged, bounds), block_ns, query.bucket_last);
+            add_whole_blocks(&mut times, unmerged, bounds, block_ns, query.bucket_last);
         }
         let gap_count = needed.subtract(&times).len();
         let share = times.iter().copied().map(length).sum::<f64>() / length(bounds);
@@ -243,7 +243,8 @@ fn length(span: TimeSpan) -> f64 {
 /// `bounds`, since it has no rows beyond them.
 fn add_whole_blocks(
     times: &mut Vec<TimeSpan>,
-    (span, bounds): (TimeSpan, TimeSpan),
+    span: TimeSpan,
+    bounds: TimeSpan,
     block_ns: i64,
     bucket_last: &dyn Fn(i64) -> i64,
 ) {
@@ -292,7 +293,7 @@ mod tests {
             let needed = bounds.intersect(range);
             let mut times = Vec::new();
             for unmerged in needed.subtract(&[window]) {
-                add_whole_blocks(&mut times, (unmerged, bounds), block, &bucket_last);
+                add_whole_blocks(&mut times, unmerged, bounds, block, &bucket_last);
             }
             let gaps = needed.subtract(&times);
             let count = |spans: &[TimeSpan], time| spans.iter().filter(|span| span.contains(time)).count();

@@ -47,7 +47,7 @@ impl ReturnedFiles {
             }
             let table = state.get_or_create_table(&lost.table);
             match read_series(state, &table, file) {
-                Ok(keys) => restore_file(state, &table, (lost, file), &keys)?,
+                Ok(keys) => restore_file(state, &table, lost, file, &keys)?,
                 Err(error) => {
                     tracing::error!(%error, "the file that was put back is not usable");
                     state.data_files.release(file);
@@ -105,7 +105,8 @@ fn read_series(state: &EngineState, table: &Table, file: &FileEntry) -> Result<V
 fn restore_file(
     state: &EngineState,
     table: &Table,
-    (lost, file): (&LostPoints, &Arc<FileEntry>),
+    lost: &LostPoints,
+    file: &Arc<FileEntry>,
     keys: &[Vec<u8>],
 ) -> Result<()> {
     let mut transaction = CatalogTransaction::default();

@@ -145,7 +145,8 @@ fn sorted_tags(index: &SeriesIndex, series: &SeriesSet) -> Vec<Tags> {
 /// The first `count` values of a tag in some series.
 fn first_values(
     index: &SeriesIndex,
-    (key, series): (&str, Option<&SeriesSet>),
+    key: &str,
+    series: Option<&SeriesSet>,
     count: usize,
     budget: &IndexBudget,
 ) -> Vec<String> {
@@ -250,7 +251,7 @@ proptest! {
         for key in KEYS {
             let budget = IndexBudget::new(Some(max_steps));
             let series = index.select_within(&filter, &budget);
-            let actual = first_values(&index, (key, Some(&series)), count, &budget);
+            let actual = first_values(&index, key, Some(&series), count, &budget);
             let values: BTreeSet<&String> = expected.iter().filter_map(|tags| tags.get(key)).collect();
             prop_assert!(budget.is_exhausted() || actual.iter().eq(values.into_iter().take(count)));
         }
@@ -314,7 +315,7 @@ proptest! {
         prop_assert_eq!(actual, keys.iter().collect::<Vec<_>>());
         for key in KEYS {
             let values: BTreeSet<String> = expected.iter().filter_map(|tags| tags.get(key).cloned()).collect();
-            let actual = first_values(&index, (key, Some(&series)), usize::MAX, &IndexBudget::unlimited());
+            let actual = first_values(&index, key, Some(&series), usize::MAX, &IndexBudget::unlimited());
             prop_assert_eq!(actual, values.into_iter().collect::<Vec<_>>());
         }
         let dimensions = ["b".to_owned(), "d".to_owned(), "a".to_owned()];
@@ -395,7 +396,7 @@ fn few_keys_are_read_to_visit_the_first_tag_values() {
     let budget = IndexBudget::new(Some(2_000));
     for series in [None, Some(index.select(&equal("region", "r03")))] {
         let key_reads = keys_read(|| {
-            let values = first_values(&index, ("host", series.as_ref()), 5, &budget);
+            let values = first_values(&index, "host", series.as_ref(), 5, &budget);
             assert_eq!(values.len(), 5);
         });
         assert_eq!(key_reads, 0);
@@ -403,7 +404,7 @@ fn few_keys_are_read_to_visit_the_first_tag_values() {
     // The values of a few series are read from their keys.
     let single_host = index.select(&equal("host", "host00003"));
     let key_reads = keys_read(|| {
-        let values = first_values(&index, ("region", Some(&single_host)), 5, &budget);
+        let values = first_values(&index, "region", Some(&single_host), 5, &budget);
         assert_eq!(values, ["r03"]);
     });
     assert!(key_reads <= 1, "{key_reads}");
@@ -413,7 +414,7 @@ fn few_keys_are_read_to_visit_the_first_tag_values() {
 #[test]
 fn listing_that_exceeds_the_budget_is_not_begun() {
     let budget = IndexBudget::new(Some(2_000));
-    let values = first_values(&large_index(), ("host", None), usize::MAX, &budget);
+    let values = first_values(&large_index(), "host", None, usize::MAX, &budget);
     assert!(values.is_empty() && budget.is_exhausted());
 }
 

@@ -15,7 +15,7 @@ use crate::catalog::database::Database;
 use crate::catalog::migration::Migration;
 use crate::catalog::organization::Organization;
 use crate::catalog::pin::DatabasePin;
-use crate::catalog::record::{MeasurementScope, SeriesPredicate, TableName, User};
+use crate::catalog::record::{MeasurementScope, PolicyName, SeriesPredicate, TableName, User};
 use crate::error::{MigrationError, Result, StorageError};
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
@@ -189,17 +189,14 @@ impl Schema {
 
     #[must_use]
     pub fn table(&self, name: &TableName) -> Option<&Arc<Table>> {
-        self.find_table((&name.database, &name.policy), &name.measurement)
+        self.find_table(name.policy_name(), &name.measurement)
     }
 
     /// As [`Schema::table`], but takes the parts of the name separately.
     #[must_use]
-    pub fn find_table(
-        &self,
-        (database, policy): (&str, &str),
-        measurement: &str,
-    ) -> Option<&Arc<Table>> {
-        self.tables_by_policy(database, measurement)?.get(policy)
+    pub fn find_table(&self, name: PolicyName<'_>, measurement: &str) -> Option<&Arc<Table>> {
+        self.tables_by_policy(name.database, measurement)?
+            .get(name.policy)
     }
 
     /// A stand-in for a table that does not exist yet, with the types that are declared for its stored name.
@@ -214,19 +211,19 @@ impl Schema {
 
     /// The table with a stored name.
     pub(crate) fn stored_table(&self, stored_name: &TableName) -> Option<&Arc<Table>> {
-        self.find_stored_table(
-            (&stored_name.database, &stored_name.policy),
-            &stored_name.measurement,
-        )
+        self.find_stored_table(stored_name.policy_name(), &stored_name.measurement)
     }
 
     /// As [`Schema::stored_table`], but takes the parts of the name separately.
     pub(crate) fn find_stored_table(
         &self,
-        (database, policy): (&str, &str),
+        name: PolicyName<'_>,
         measurement: &str,
     ) -> Option<&Arc<Table>> {
-        self.tables.get(database)?.get(measurement)?.get(policy)
+        self.tables
+            .get(name.database)?
+            .get(measurement)?
+            .get(name.policy)
     }
 
     fn tables_by_policy(

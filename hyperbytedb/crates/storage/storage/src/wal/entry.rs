@@ -37,6 +37,7 @@ use points::Batch;
 use points::codec::{decode_numbers, encode_numbers};
 
 use super::error::EntryDecodeError;
+use crate::catalog::record::PolicyName;
 use crate::clock::Version;
 
 pub const FORMAT: u8 = 2;
@@ -240,7 +241,7 @@ pub fn encode_marker(origin: WalPosition, gap: Option<WalGap>) -> Vec<u8> {
 /// Otherwise the rows would be mistaken for those of an earlier, dropped policy with the same name.
 #[must_use]
 pub fn encode_rows(
-    (database, policy): (&str, &str),
+    name: PolicyName<'_>,
     created: Version,
     batch: &Batch,
     versions: &RowVersions,
@@ -263,7 +264,7 @@ pub fn encode_rows(
         ..EntryHeader::default()
     };
     let mut out = header_bytes(&header, FLAG_REPLICATED);
-    push_names(&mut out, database, policy);
+    push_names(&mut out, name.database, name.policy);
     let payload = batch.encode();
     out.extend_from_slice(&(payload.len() as u32).to_le_bytes());
     out.extend_from_slice(&payload);
@@ -569,7 +570,11 @@ mod tests {
             rows: vec![Version(5), Version(u64::MAX), Version(7)],
             values: vec![None, Some(vec![Version(2), Version(0), Version(0)])],
         };
-        let entry = encode_rows(("db", "rp"), Version::ZERO, &batch, &versions);
+        let name = PolicyName {
+            database: "db",
+            policy: "rp",
+        };
+        let entry = encode_rows(name, Version::ZERO, &batch, &versions);
         let decoded = decode_entry(&entry).unwrap();
         assert_eq!(decoded.header.stamp.version, Version(u64::MAX));
         assert!(decoded.header.replicated && !decoded.header.is_marker);

@@ -6,7 +6,7 @@ use arrow_array::{ArrayRef, BooleanArray, Float64Array, Int64Array, StringArray,
 use arrow_buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
 use points::{Batch, FieldColumn, Table as PointTable, TagSet, Values};
 
-use crate::catalog::record::TableName;
+use crate::catalog::record::{PolicyName, TableName};
 use crate::clock::Version;
 use crate::rows::merge::{MergeOptions, merge};
 use crate::rows::{Column, Rows, Versions};
@@ -77,7 +77,13 @@ pub(crate) fn prepare(
         let existing = state
             .schema
             .read()
-            .find_stored_table(names, measurement)
+            .find_stored_table(
+                PolicyName {
+                    database: names.0,
+                    policy: names.1,
+                },
+                measurement,
+            )
             .cloned();
         let table = existing.unwrap_or_else(|| {
             state.get_or_create_table(&TableName {

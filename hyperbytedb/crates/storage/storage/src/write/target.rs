@@ -7,7 +7,7 @@ use points::Batch;
 use crate::catalog::database::{Database, Policy};
 use crate::catalog::names::MeasurementNames;
 use crate::catalog::pin::DatabasePin;
-use crate::catalog::record::TableName;
+use crate::catalog::record::{PolicyName, TableName};
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
@@ -172,7 +172,11 @@ impl WriteTarget {
 
     /// The table of a measurement, if it exists.
     pub fn table<'a>(&self, schema: &'a Schema, measurement: &str) -> Option<&'a Arc<Table>> {
-        schema.find_stored_table(self.stored_names(), self.measurements.stored(measurement))
+        let (database, policy) = self.stored_names();
+        schema.find_stored_table(
+            PolicyName { database, policy },
+            self.measurements.stored(measurement),
+        )
     }
 
     /// The table of a measurement, or an empty stand-in with its declared types.

@@ -30,7 +30,7 @@ pub fn build_query(target: &Value) -> Option<String> {
     let conditions: Vec<String> = array_member(target, "tags")
         .iter()
         .enumerate()
-        .map(render_condition)
+        .map(|(index, tag)| render_condition(index, tag))
         .collect();
     if !conditions.is_empty() {
         query.push_str(&format!("({}) AND ", conditions.join(" ")));
@@ -119,7 +119,7 @@ fn quote_name(text: &str) -> String {
 }
 
 /// Renders a tag condition, prefixed with `AND` or `OR` unless it is the first.
-pub fn render_condition((index, tag): (usize, &Value)) -> String {
+pub fn render_condition(index: usize, tag: &Value) -> String {
     let value = string_member(tag, "value");
     let is_regex = value.len() > 1 && value.starts_with('/') && value.ends_with('/');
     let operator = match string_member(tag, "operator").as_str() {

@@ -42,7 +42,8 @@ impl DashboardPlan {
     fn add(
         &mut self,
         schema: &Schema,
-        (name, range): (&str, &str),
+        name: &str,
+        range: &str,
         query: &str,
         scope: &VariableScope,
     ) -> Option<Request> {
@@ -144,7 +145,7 @@ impl Examination<'_> {
             for panel in panels {
                 let scope = scope.for_panel(panel);
                 for query in &panel.queries {
-                    plan.add(&self.schema, (&panel.title, range), query, &scope);
+                    plan.add(&self.schema, &panel.title, range, query, &scope);
                 }
                 for script in &panel.flux_scripts {
                     plan.skip(review_flux(&panel.title, script, &scope));
@@ -190,7 +191,7 @@ impl Examination<'_> {
             if let Some(script) = &variable.flux_script {
                 plan.skip(review_flux(&name, script, &scope));
             }
-            let add = |query| plan.add(&self.schema, (&name, range), query, &scope);
+            let add = |query| plan.add(&self.schema, &name, range, query, &scope);
             let Some(request) = variable.query().and_then(add) else {
                 variable.bind(&mut scope, &[]);
                 continue;

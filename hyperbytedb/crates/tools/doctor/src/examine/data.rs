@@ -26,7 +26,7 @@ impl Examination<'_> {
             for policy in &database_schema.policies {
                 for (name, fields) in &policy.fields {
                     let Some(statements) =
-                        self.build_count_statements(options, database, policy, (name, fields))
+                        self.build_count_statements(options, database, policy, name, fields)
                     else {
                         continue;
                     };
@@ -66,7 +66,8 @@ impl Examination<'_> {
         options: &ExamineOptions,
         database: &str,
         policy: &PolicySchema,
-        (name, fields): (&str, &[(String, String)]),
+        name: &str,
+        fields: &[(String, String)],
     ) -> Option<String> {
         let (field, _) = fields.first()?;
         let field = quote_ident(field);

@@ -69,7 +69,7 @@ impl V2Source<'_> {
                     && converted.literals.contains(&bucket.name)
                     && self
                         .target(bucket, selection)
-                        .is_some_and(|(database, _)| database != natural_place(bucket).0)
+                        .is_some_and(|(database, _)| database != natural_place(bucket).database)
             });
             let moved: Vec<_> = moved
                 .map(|bucket| format!("it uses the old name of the bucket {:?}", bucket.name))
@@ -85,7 +85,9 @@ impl V2Source<'_> {
             );
             save(
                 &directory.join("dashboards"),
-                (name, id, "json"),
+                name,
+                id,
+                "json",
                 &format!("{:#}\n", converted.json),
             )?;
         }
@@ -103,7 +105,7 @@ impl V2Source<'_> {
                 ));
                 continue;
             };
-            save(&directory.join("telegraf"), (name, id, "conf"), config)?;
+            save(&directory.join("telegraf"), name, id, "conf", config)?;
             config_count += 1;
         }
 
@@ -120,7 +122,9 @@ impl V2Source<'_> {
 /// Writes a private file, since it can hold tokens. Names can repeat and contain anything, so the id is part of its name.
 fn save(
     directory: &Path,
-    (name, id, extension): (&str, &str, &str),
+    name: &str,
+    id: &str,
+    extension: &str,
     content: &str,
 ) -> Result<(), CommandError> {
     let words = name

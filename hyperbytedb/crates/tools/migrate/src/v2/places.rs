@@ -9,6 +9,7 @@ use client::output::CommandError;
 use influxdb_files::Dataset;
 use influxdb_files::v2::{BUCKET_POLICY, Bucket, Id};
 use migration_protocol::MigrationStatus;
+use storage::PolicyName;
 
 use super::{V2Source, describe_bucket};
 use crate::selection::MigrationSelection;
@@ -17,9 +18,10 @@ use crate::selection::MigrationSelection;
 pub type Places = BTreeMap<Id, (String, String)>;
 
 /// The database and the policy that the name of a bucket stands for.
-pub(super) fn natural_place(bucket: &Bucket) -> (&str, &str) {
+pub(super) fn natural_place(bucket: &Bucket) -> PolicyName<'_> {
     let name = &bucket.name;
-    name.split_once('/').unwrap_or((name, BUCKET_POLICY))
+    let (database, policy) = name.split_once('/').unwrap_or((name, BUCKET_POLICY));
+    PolicyName { database, policy }
 }
 
 /// Rearranges the dataset of an InfluxDB 2.x.
@@ -45,12 +47,15 @@ pub fn place_buckets(
     let buckets = installation.map_or_else(Vec::new, |installation| installation.buckets.clone());
     let places = buckets.iter().map(|bucket| {
         let id = bucket.id.to_string();
-        let (database, policy) = if renamed.contains(&id.as_str()) {
-            (id.as_str(), BUCKET_POLICY)
+        let place = if renamed.contains(&id.as_str()) {
+            PolicyName {
+                database: &id,
+                policy: BUCKET_POLICY,
+            }
         } else {
             natural_place(bucket)
         };
-        (bucket, database.to_string(), policy.to_string())
+        (bucket, place.database.to_string(), place.policy.to_string())
     });
     let mut places: Vec<_> = places.collect();
     places.sort_by_key(|(_, _, policy)| (policy != BUCKET_POLICY, policy.clone()));

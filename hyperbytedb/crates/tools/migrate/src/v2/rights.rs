@@ -235,7 +235,7 @@ impl<'a> Accounts<'a> {
             return Vec::new();
         }
 
-        let monitoring = |action| one((action, ResourceType::Buckets), Id(MONITORING_BUCKET_ID.0));
+        let monitoring = |action| one(action, ResourceType::Buckets, Id(MONITORING_BUCKET_ID.0));
         let mut rights = Vec::new();
         for task in self
             .installation
@@ -274,9 +274,9 @@ impl<'a> Accounts<'a> {
     fn translate_role(&self, role: &v2::Role) -> Vec<Permission> {
         match (role.kind.as_str(), role.is_owner()) {
             ("orgs", is_owner) => Permission::for_role(is_owner)
-                .flat_map(|it| self.in_organization((it.action, it.resource), role.resource))
+                .flat_map(|it| self.in_organization(it.action, it.resource, role.resource))
                 .collect(),
-            ("buckets", false) => vec![one((Action::Read, ResourceType::Buckets), role.resource)],
+            ("buckets", false) => vec![one(Action::Read, ResourceType::Buckets, role.resource)],
             _ => Vec::new(),
         }
     }
@@ -306,18 +306,22 @@ impl<'a> Accounts<'a> {
             (ResourceType::Instance, None, None) => ResourceType::EFFECTIVE.map(all).to_vec(),
             // The merged organization may have another id.
             (ResourceType::Orgs, Some(organization), _) | (_, None, Some(organization)) => {
-                self.in_organization((action, kind), organization)
+                self.in_organization(action, kind, organization)
             }
-            (_, Some(id), _) => vec![one((action, kind), id)],
+            (_, Some(id), _) => vec![one(action, kind, id)],
             (_, None, None) => vec![all(kind)],
         }
     }
 
-    fn in_organization(&self, pair: (Action, ResourceType), organization: Id) -> Vec<Permission> {
+    fn in_organization(
+        &self,
+        action: Action,
+        resource: ResourceType,
+        organization: Id,
+    ) -> Vec<Permission> {
         let Installation { buckets, tasks, .. } = self.installation;
-        let (action, resource) = pair;
         if self.sole_organization == Some(organization)
-            || pair == (Action::Read, ResourceType::Orgs)
+            || (action == Action::Read && resource == ResourceType::Orgs)
         {
             return vec![Permission {
                 action,
@@ -331,21 +335,23 @@ impl<'a> Accounts<'a> {
             _ => Vec::new(),
         };
         let in_organization = ids.into_iter().filter(|(owner, _)| *owner == organization);
-        in_organization.map(|(_, id)| one(pair, id)).collect()
+        in_organization
+            .map(|(_, id)| one(action, resource, id))
+            .collect()
     }
 
     /// A user for 1.x clients could not reach the management routes. Permissions for single buckets do not open them.
     fn points_only(&self, permissions: &[Permission]) -> Vec<Permission> {
         let buckets = self.installation.buckets.iter();
         let candidates = buckets
-            .flat_map(|bucket| BOTH.map(|action| one((action, ResourceType::Buckets), bucket.id)));
+            .flat_map(|bucket| BOTH.map(|action| one(action, ResourceType::Buckets, bucket.id)));
         candidates
             .filter(|wanted| permissions.iter().any(|granted| granted.covers(wanted)))
             .collect()
     }
 }
 
-fn one((action, resource): (Action, ResourceType), id: Id) -> Permission {
+fn one(action: Action, resource: ResourceType, id: Id) -> Permission {
     Permission {
         action,
         resource,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use influxdb_files::v2::{Bucket, Task};
 use migration_protocol::{MigrationStatus, SourceTask};
-use storage::{ResourceId, TaskDefinition, TaskOwner, TaskSchedule, Version};
+use storage::{PolicyName, ResourceId, TaskDefinition, TaskOwner, TaskSchedule, Version};
 use task_script::TaskFeatures;
 
 use super::V2Source;
@@ -19,7 +19,13 @@ impl V2Source<'_> {
         for (name, database) in &status.databases {
             let policies = database.policies.iter();
             on_node.extend(policies.filter_map(|(policy, status)| {
-                Some((status.bucket_id?.0, (name.as_str(), policy.as_str())))
+                Some((
+                    status.bucket_id?.0,
+                    PolicyName {
+                        database: name,
+                        policy,
+                    },
+                ))
             }));
         }
 

@@ -4,7 +4,7 @@
 use std::collections::HashMap;
 
 use flux::{MEASUREMENT, Points, Predicate, Read};
-use storage::{Schema, TableName, TimeSpan};
+use storage::{PolicyName, Schema, TableName, TimeSpan};
 
 #[derive(Debug, Default)]
 pub struct Footprint {
@@ -36,26 +36,26 @@ fn measurement_tests(predicate: &Predicate) -> Predicate {
 }
 
 impl Footprint {
-    pub(super) fn add_read(&mut self, (database, policy): (&str, &str), read: &Read) {
+    pub(super) fn add_read(&mut self, name: PolicyName<'_>, read: &Read) {
         let measurements = measurement_tests(&read.predicate);
         let times = TimeSpan::new(read.start_ns, read.stop_ns.saturating_sub(1));
         let same = self.reads.iter_mut().find(|other| {
-            other.database == database
-                && other.policy == policy
+            other.database == name.database
+                && other.policy == name.policy
                 && other.measurements == measurements
         });
         match same {
             Some(same) => same.times = same.times.hull(times),
             None => self.reads.push(BucketRead {
-                database: database.to_string(),
-                policy: policy.to_string(),
+                database: name.database.to_string(),
+                policy: name.policy.to_string(),
                 measurements,
                 times,
             }),
         }
     }
 
-    pub(super) fn add_write(&mut self, (database, policy): (&str, &str), written: &[Points]) {
+    pub(super) fn add_write(&mut self, name: PolicyName<'_>, written: &[Points]) {
         for points in written {
             let times = points.times.values().iter();
             let Some(times) = times
@@ -65,8 +65,8 @@ impl Footprint {
                 continue;
             };
             let table = TableName {
-                database: database.to_string(),
-                policy: policy.to_string(),
+                database: name.database.to_string(),
+                policy: name.policy.to_string(),
                 measurement: points.measurement.to_string(),
             };
             let all_times = self.writes.entry(table).or_insert(times);

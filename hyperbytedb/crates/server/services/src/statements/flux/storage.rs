@@ -15,7 +15,7 @@ use query::context::QueryContext;
 use query::error::QueryError;
 use query::memory_budget::Reservation;
 use query::read::Snapshot;
-use storage::{Action, Bucket, DatabasePin, ResourceId, Schema};
+use storage::{Action, Bucket, DatabasePin, PolicyName, ResourceId, Schema};
 use tokio::runtime::Handle;
 
 use super::batch::to_batch;
@@ -40,6 +40,15 @@ struct GrantedBucket {
     id: ResourceId,
     database: DatabasePin,
     policy: String,
+}
+
+impl GrantedBucket {
+    fn policy_name(&self) -> PolicyName<'_> {
+        PolicyName {
+            database: &self.database.name,
+            policy: &self.policy,
+        }
+    }
 }
 
 impl<'a> NodeStorage<'a> {
@@ -107,9 +116,7 @@ impl<'a> NodeStorage<'a> {
     fn grant_read(&self, read: &Read) -> flux::Result<GrantedBucket> {
         let bucket = self.grant(&read.bucket, Access::Read)?;
         if let Some(task) = self.task {
-            task.footprint
-                .lock()
-                .add_read((&bucket.database.name, &bucket.policy), read);
+            task.footprint.lock().add_read(bucket.policy_name(), read);
         }
         Ok(bucket)
     }
@@ -276,7 +283,7 @@ impl Storage for NodeStorage<'_> {
         if let Some(task) = self.task {
             task.footprint
                 .lock()
-                .add_write((&bucket.database.name, &bucket.policy), points);
+                .add_write(bucket.policy_name(), points);
             if task.is_trial {
                 return Ok(());
             }

@@ -50,7 +50,7 @@ fn back_up(call: &Call<'_>) -> Result {
     let mut database = None;
     if name.or(id).is_some() {
         let bucket = buckets::select(call, name, id)?.swap_remove(0);
-        database = Some(place(&bucket.name).0.to_string());
+        database = Some(place(&bucket.name).database.to_string());
     }
 
     set_private_umask();

@@ -6,7 +6,7 @@ use api_types::{
 };
 use client::output::print;
 use points::duration::{DurationSyntax, parse_go_duration};
-use storage::DEFAULT_POLICY;
+use storage::{DEFAULT_POLICY, PolicyName};
 
 use super::Result;
 use super::call::{Call, checked_id, with_query};
@@ -175,8 +175,9 @@ const MAPPING: Layout<Mapping> = Layout {
 };
 
 /// The database and the policy that the name of a new bucket stands for.
-pub(super) fn place(name: &str) -> (&str, &str) {
-    name.split_once('/').unwrap_or((name, DEFAULT_POLICY))
+pub(super) fn place(name: &str) -> PolicyName<'_> {
+    let (database, policy) = name.split_once('/').unwrap_or((name, DEFAULT_POLICY));
+    PolicyName { database, policy }
 }
 
 fn format_seconds(seconds: Option<i64>) -> String {

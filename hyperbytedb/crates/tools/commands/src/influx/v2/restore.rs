@@ -12,6 +12,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use api_types::MappingList;
 use client::output::{CommandError, format_count, warn};
 use daemon::private_files::set_private_umask;
+use storage::PolicyName;
 
 use super::Result;
 use super::backup::directory;
@@ -44,7 +45,7 @@ fn restore(call: &Call<'_>) -> Result {
     let request = RestoreRequest {
         node: call.node()?,
         directory: directory(call)?,
-        database: call.flags.get("bucket").map(|name| place(name).0),
+        database: call.flags.get("bucket").map(|name| place(name).database),
         new_name: None,
         missing_shards_are_empty: false,
     };
@@ -64,7 +65,7 @@ fn check_names(call: &Call<'_>, names: &[&str]) -> Result {
         return Err("the backup has no such bucket".into());
     }
     for name in names {
-        let (database, policy) = place(name);
+        let PolicyName { database, policy } = place(name);
         let mappings = with_query(MAPPINGS, &[("db", Some(database)), ("rp", Some(policy))]);
         if !call.list::<MappingList>(&mappings)?.is_empty() {
             return Err(format!(

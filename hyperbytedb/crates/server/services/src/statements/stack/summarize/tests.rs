@@ -96,13 +96,19 @@ impl Fixture {
         let engine = Arc::new(Engine::open(EngineConfig::in_directory(directory.path())).unwrap());
         let statistics = Arc::<Statistics>::default();
         let subscriber = Subscriber::new(engine.clone(), statistics.subscriptions.clone());
-        let observers = (subscriber, statistics.clone());
         let recorder = Arc::new(StatementRecorder::new(Some(100), None));
         let parts = QueryServiceParts {
             changes: SchemaChanger::new(engine.clone(), None),
             schema: Arc::new(EngineSchema::new(engine.clone())),
             reader: Arc::new(DirectReader::new(engine.clone(), 1)),
-            write: WriteService::new(engine.clone(), None, 0, false, observers),
+            write: WriteService::new(
+                engine.clone(),
+                None,
+                0,
+                false,
+                subscriber,
+                statistics.clone(),
+            ),
             engine,
             statistics,
             diagnostics: Arc::default(),

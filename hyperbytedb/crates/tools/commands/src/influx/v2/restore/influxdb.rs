@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use api_types::BucketList;
 use client::output::{CommandError, EXIT_PARTIAL, print};
 use influxdb_files::{Dataset, FindOptions, InfluxSource, v2};
-use storage::DEFAULT_POLICY;
+use storage::{DEFAULT_POLICY, PolicyName};
 
 use super::created::CreatedBuckets;
 use super::{LeftOut, check_names, incomplete_error, selects_one_bucket};
@@ -145,7 +145,7 @@ fn select_buckets<'a>(
 fn check_databases(call: &Call<'_>, names: &[&str]) -> Result {
     check_names(call, names)?;
     let mut session = call.connection()?.session()?;
-    let databases: BTreeSet<&str> = names.iter().map(|name| place(name).0).collect();
+    let databases: BTreeSet<&str> = names.iter().map(|name| place(name).database).collect();
     for database in databases {
         check_name_available(&mut session, database, "--bucket and --new-bucket")?;
     }
@@ -175,11 +175,11 @@ fn verify(dataset: &Dataset, buckets: &[&v2::Bucket]) -> Result {
 fn migration_options(buckets: &[&v2::Bucket], names: &[&str]) -> BTreeSet<String> {
     let mut options = BTreeSet::new();
     for (bucket, name) in buckets.iter().zip(names) {
-        let (database, policy) = place(name);
+        let PolicyName { database, policy } = place(name);
         // Only an id tells apart the buckets of different organizations, but it gives the bucket a database of its own.
         if names
             .iter()
-            .all(|other| place(other).0 != database || *other == database)
+            .all(|other| place(other).database != database || *other == database)
         {
             options.insert(format!("--db={}:{name}", bucket.id));
         } else {
@@ -206,7 +206,7 @@ fn label_buckets(call: &Call<'_>, buckets: &[&v2::Bucket], names: &[&str]) -> Re
 fn find_created(call: &Call<'_>, names: &[&str]) -> Result<CreatedBuckets> {
     let created = CreatedBuckets::new(call.api()?.clone());
     for name in names {
-        let (database, policy) = place(name);
+        let PolicyName { database, policy } = place(name);
         let full_name = format!("{database}/{policy}");
         for bucket in
             call.list::<BucketList>(&with_query(BUCKETS, &[("name", Some(&full_name))]))?

@@ -150,7 +150,7 @@ fn copy_buckets(
             retention_rules: Some(vec![rule]),
         })?;
 
-        let source = (bucket.database.name.as_str(), bucket.policy.name.as_str());
+        let source = bucket.policy_name();
         let stored = StoredBackup::read(store, &backup.name)?;
         match write_policy(store, stored, source, place(name), &connection) {
             Err(error) if error.is::<PartialFailure>() => {
