@@ -31,6 +31,10 @@ use crate::app::{influxdb_volume, preflight};
 
 const INFLUX_HELP: &str = "`hyperbytedb influx` and `hyperbytedb influxd` accept the command lines of InfluxDB's programs.";
 
+const SERVE_HELP: &str = "The port and the directories are settings, not flags. Put them in the file of --config, or set \
+    HYPERBYTEDB__SERVER__PORT (default: 8086) and HYPERBYTEDB__STORAGE__DATA_DIR, HYPERBYTEDB__STORAGE__WAL_DIR and \
+    HYPERBYTEDB__STORAGE__META_DIR (default: below ./data).";
+
 /// A time-series database that replaces InfluxDB 1.x and 2.x, and answers InfluxQL, Flux and SQL.
 #[derive(Debug, Parser)]
 #[command(name = "hyperbytedb", version, after_help = INFLUX_HELP)]
@@ -45,6 +49,7 @@ struct Arguments {
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Run the database (default command)
+    #[command(after_help = SERVE_HELP)]
     Serve,
     /// Check, print or convert a configuration
     Config {

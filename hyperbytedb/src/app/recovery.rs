@@ -6,6 +6,16 @@
 //!
 //! A restart must not lose what the node has. So it flushes first, and opens only the directories with the same data.
 //! The new program checks them again, as does each further attempt if its start fails.
+//!
+//! # Steps
+//!
+//! 1. The node goes on answering queries. It refuses writes, and no file is compacted or expires.
+//! 2. Twice a second, it tries a synced write in the directories of the WAL and the catalog.
+//! 3. Once that succeeds, it checks that its directories still hold its data, and flushes.
+//! 4. It gives running requests three seconds, and executes its program. If that start meets an I/O error, it is repeated.
+//!
+//! If the fault comes back within five minutes, the node serves for a while before its next restart: up to 16 seconds, or
+//! twice as long as its start took.
 
 use std::convert::Infallible;
 use std::fs::{self, File};

@@ -11,7 +11,7 @@ const MAX_HEARTBEAT_AGE: Duration = Duration::from_secs(5);
 
 /// The only way on for a cluster that can never elect a leader again.
 pub const REBUILD_ADVICE: &str = "run hyperbytedb-replicator --force-new-cluster on the node with the newest data, \
-    and start the others with empty directories (docs/clustering.md)";
+    and start the others with empty directories (docs/damage.md)";
 
 /// The state of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -1,5 +1,11 @@
 //! The lines of a stream that have been read but not delivered. It halves a request that is refused as a whole, so that a
 //! refused line costs only itself.
+//!
+//! A portal or a proxy may answer in the database's place, and may give every request a 400. So only a 204 counts as
+//! delivery, and a single line is left out only if some other write succeeds between two refusals of it. That write is an
+//! empty one. If the destination refuses it too, with a message that is not known, another line is sent instead: the last
+//! stored one, or else a waiting one. If none is accepted, the stream keeps trying and shows the line's error, and an
+//! update of the stream adds the newer lines.
 
 use std::ops::Range;
 

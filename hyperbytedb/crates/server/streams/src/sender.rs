@@ -1,4 +1,8 @@
 //! Runs one stream on a thread that may block. It reads, sends and stores the progress as the [`Cursor`] allows.
+//!
+//! A request that gets no answer or a proxy's timeout may still land, and so may one that a restart cuts off. Once it no
+//! longer can, the values that were written since are sent again. A large backlog waits until then, instead of being sent
+//! twice.
 
 use std::time::{Duration, Instant};
 

@@ -7,6 +7,9 @@
 //! Every other file carries in its name the version for which it was written. Once that version exists, no running
 //! export can still commit the file. So cleanup needs no clock and no lock: it removes the files of existing versions
 //! that the latest version does not mention.
+//!
+//! Before its first upload, an export tries the conditional write with a probe file. Cleanup never removes a file whose
+//! name has none of the forms in `layout`.
 
 use std::cell::Cell;
 use std::collections::BTreeMap;

@@ -8,6 +8,9 @@
 //! A sweep may run after the start, while the engine already serves. It compares the directory with the catalog as it
 //! was before any worker ran, and no file is created until it ends. It thus sees only files of earlier processes, even
 //! if a new file gets the id of an orphan. Files that are removed meanwhile were in that catalog, and are skipped.
+//!
+//! The reason is speed. Almost every file has a directory of its own, so listing them costs as much as all the rest of a
+//! start. The sweep is put off if there are at least 500 files, all are on the disk, and the catalog is complete.
 
 use std::fs::File;
 use std::time::{Duration, SystemTime};

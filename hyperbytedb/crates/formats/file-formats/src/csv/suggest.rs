@@ -1,6 +1,12 @@
 //! Guesses the options that a file needs from its first rows.
 //!
 //! An import never applies a guess on its own. The guesses are starting values for a user who sees the table.
+//!
+//! - The time is a column of dates or timestamps, with the time of day, AM/PM and the UTC offset if they have their own
+//!   columns. It may also be the columns `year`, `month`, `day` and so on.
+//! - The tags are the columns of short text whose values repeat, or all such columns if there are at most 20 rows. If rows
+//!   would still overwrite each other, a column of text or integers that tells them apart becomes a tag too.
+//! - If the first row is data rather than a header, the columns are named `column_1`, `column_2` and so on.
 
 use std::collections::HashSet;
 

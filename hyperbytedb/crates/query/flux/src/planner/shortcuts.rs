@@ -12,6 +12,13 @@
 //!
 //! The operation itself stays in the graph. It gives the right result whether or not its input was condensed, so
 //! storage may decline an aggregate.
+//!
+//! If `min`, `max`, `first` or `last` directly follows a `group` of many series, the reader first finds the series that
+//! win, and makes tables only of those. If steps that ignore `_time` and `_value` follow a merge of series with different
+//! tags, the aggregates are read up to four times.
+//!
+//! A stream with several consumers cannot be repeated if it includes a step that needs several rows, writes, reads other
+//! tables or calls `system.time`. It is then computed once, and held.
 
 mod aggregates;
 

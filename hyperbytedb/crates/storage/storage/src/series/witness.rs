@@ -10,6 +10,10 @@
 //!
 //! A key or value that has no witness is ruled out only after all its series have failed. Samples are costlier per series
 //! than one test of all candidates, so the search gives up before it costs as much as that.
+//!
+//! The size of the index says little about the cost of a statement: the first hundred of a million tag values take
+//! microseconds. Searches therefore count their steps, and a statement leaves the thread that received it only if it runs
+//! out of them. The results are exact either way, and the index needs no additional memory.
 
 use std::time::{Duration, Instant};
 

@@ -3,6 +3,16 @@
 //! The numbers are reduced by their minimum and their greatest common divisor, and optionally replaced by their
 //! differences. The remaining bytes are split into planes, lowest byte first, and each plane is compressed on its own.
 //! Floats with few decimals are scaled to integers before that.
+//!
+//! ```text
+//! chunk = flags:u8                 low 4 bits: the number of planes; bit 4: differences
+//!         zigzag(min) varint(divisor) plane*
+//! plane = varint(length) bytes     one byte of each stored number;
+//!                                  a zstd frame unless length equals the number of blocks
+//! ```
+//!
+//! A value is `min + divisor × n`, where `n` is the stored number, or with differences the running total of the stored
+//! zigzag numbers. Floats without decimals are stored as their bits.
 
 use std::io;
 

@@ -1,4 +1,17 @@
-//! The index and the trailer of a summary file. docs/format.md describes the bytes.
+//! The index and the trailer of a summary file, which follow its chunks.
+//!
+//! The trailer has 36 bytes, little-endian: a hash of the data file's catalog record (8), the offset of the index (8), its
+//! CRC-32C (4), the block length in seconds (4), the percentage that limited the size (4), the CRC-32C of these (4), and
+//! `HBS1`. If no block length fits, the length is 0 and the file has only the trailer.
+//!
+//! The index is JSON, compressed with zstd:
+//!
+//! | Member | Meaning |
+//! |---|---|
+//! | `series` | as `hyperbytedb.series` in a data file, with blocks instead of rows and block numbers instead of times |
+//! | `segments` | the number of series in each segment |
+//! | `fields` | a `FieldInfo` for each column of the catalog record |
+//! | `chunks` | for each chunk, its length (0 if it is absent), its CRC-32C, and the number of decimals if it holds scaled floats |
 
 use std::io;
 use std::ops::Range;
