@@ -22,6 +22,7 @@ from . import (
     graphite,
     iceberg,
     ingest,
+    live,
     long_range,
     migration,
     page,
@@ -30,10 +31,12 @@ from . import (
     report,
     scaling,
     small_writes,
+    sparse,
     sql,
     startup,
     streams,
     summary,
+    telegraf,
     tsbs,
     wide,
 )
@@ -44,6 +47,9 @@ PARTS = {
     "compare": compare.run,
     "compare_large": compare.run_large,
     "realistic": realistic.run,
+    "telegraf": telegraf.run,
+    "sparse": sparse.run,
+    "live": live.run,
     "long_range": long_range.run,
     "paired": regression.run,
     "tsbs": tsbs.run,
@@ -95,6 +101,7 @@ def main():
     # The page cannot hold the full tables, so naming it means the default.
     if document == "docs/benchmarks.md":
         document = page.DEFAULT_REPORT
+    scope = ["measured without the rest of the suite"] if os.environ.get("BENCH_ONLY") else []
     failures = []
     try:
         for name in chosen:
@@ -105,7 +112,7 @@ def main():
                 print(f"bench: {name} failed, so its tables stay as they were")
             # At once: a later part that fails takes nothing from it.
             elif document:
-                report.write(document, section, list(PARTS), section.versions or versions())
+                report.write(document, section, list(PARTS), [*(section.versions or versions()), *scope])
                 if document == page.DEFAULT_REPORT:
                     failures += page.update(document, [name])
             print(f"bench: {name} took {time.monotonic() - began:.0f} s\n", flush=True)

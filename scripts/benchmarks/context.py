@@ -34,6 +34,9 @@ class Context:
         self.sql_days = number("BENCH_SQL_DAYS", 10)
         self.sql_files = number("BENCH_SQL_FILES", 3_653)
         self.graphite_minutes = number("BENCH_GRAPHITE_MINUTES", 60)
+        self.telegraf_minutes = number("BENCH_TELEGRAF_MINUTES", 4)
+        self.sparse_rows = number("BENCH_SPARSE_ROWS", 100_000)
+        self.live_hours = number("BENCH_LIVE_HOURS", 3)
         self.iceberg_days = number("BENCH_ICEBERG_DAYS", 30)
         self.long_range = LongRangeSizes(
             hosts=number("BENCH_LONG_HOSTS", 100),

@@ -22,6 +22,7 @@ WITH_VICTORIA_METRICS = ("Part", "Figure", "HyperbyteDB", "InfluxDB", "Ratio", "
 HEADERS: Mapping[str, Row] = {
     "writes": WITH_VICTORIA_METRICS,
     "queries": WITH_VICTORIA_METRICS,
+    "shapes": WITH_VICTORIA_METRICS,
     "long_panels": ("Part", "Panel", "One day, raw, ms", "Raw, ms", "Summaries, ms", "Relative to one day"),
     "long_costs": ("Part", "Figure", "Result"),
     "resources": WITH_VICTORIA_METRICS,

@@ -1,10 +1,9 @@
 """Dashboard panels on a node and its peers: checks that the results are equal, and times them."""
 
 import http
-import itertools
 import json
 import urllib.parse
-from collections.abc import Sequence
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -73,16 +72,27 @@ def sorted_values(series: Sequence[dict[str, Any]]) -> list[float]:
     return sorted(value for each in series for row in each["values"] for value in row[1:] if value is not None)
 
 
-def compare(section: Section, panels: Sequence[Panel], node: Server, peers: Sequence[Server]) -> None:
+def compare(
+    section: Section,
+    panels: Sequence[Panel],
+    node: Server,
+    peers: Sequence[Server],
+    before_turn: Callable[[], None] = lambda: None,
+) -> None:
     """Adds a table with a row for each panel. A ratio above 1 means that the node is faster."""
+
+    def turns(*paths: str) -> Iterator[Sequence[str]]:
+        for _ in range(MAX_TURNS):
+            before_turn()
+            yield paths
+
     rows = []
     for panel in panels:
         our_seconds: list[float] = []
         cells: list[str] = []
         for peer in peers:
             check_results(section, panel, node, peer)
-            turns = itertools.repeat((panel.path(node), panel.path(peer)), MAX_TURNS)
-            ours, theirs = interleave.measure((node, peer), turns, BUDGET_S)
+            ours, theirs = interleave.measure((node, peer), turns(panel.path(node), panel.path(peer)), BUDGET_S)
             our_seconds += ours
             cells += [interleave.median_ms(theirs), f"{interleave.median_ratio(theirs, ours):,.2f}"]
         rows.append((panel.name, interleave.median_ms(our_seconds), *cells))

@@ -81,7 +81,7 @@ def graphite(part: ReportPart) -> Rows:
 def compare(part: ReportPart) -> Rows:
     queries = part.under("Queries, in files")
     count = len(queries.column("ratio")) - 1
-    method = "queries modelled on TSBS run one at a time on compacted files, and both servers' results must be equal"
+    method = "queries modelled on TSBS run one at a time on compacted files"
     yield "workloads", (f"{hosts_and_hours(part)}; {method}; disk sizes include summaries",)
     yield "queries", (f"Geometric mean of {count} dashboard queries", "", "", queries.cell("geometric mean", "ratio"))
     hosts, values = part.find(r"([\d,]+ hosts)"), part.find(r"([\d,]+ values)")
@@ -103,7 +103,7 @@ def realistic(part: ReportPart) -> Rows:
     full, numeric = part.under("All fields"), part.under("Without strings and nanoseconds")
     data = "irregular nanosecond times, 3 tags, and up to 8 fields: decimals, integers, a boolean and strings"
     method = "VictoriaMetrics stores neither strings nor nanoseconds, so it is compared on the points without them"
-    yield "workloads", (f"{hosts_and_hours(part)}; {data}; {method}; results must be equal",)
+    yield "workloads", (f"{hosts_and_hours(part)}; {data}; {method}",)
 
     label = "Realistic rows/s"
     yield "writes", (label, *by_server(full, "rows/s", ratios=True))
@@ -125,13 +125,39 @@ def realistic(part: ReportPart) -> Rows:
     yield "resources", (f"{label}, without strings", numeric.cell("hyperbytedb", size), "", "", *cells)
 
 
+def steady_writes(part: ReportPart, label: str) -> Rows:
+    yield "shapes", (f"{label}, rows/s", *all_servers(part, "rows/s", ratios=True))
+    yield "shapes", (f"{label}, server CPU per row, µs", *all_servers(part, "CPU until compacted, µs a line"))
+
+
+def telegraf(part: ReportPart) -> Rows:
+    size, request = part.find(r"(\d+ hosts, \d+ minutes)"), part.find(r"(\d+ lines of \d+ measurements)")
+    yield "workloads", (f"{size}; gzip requests with {request}, over one connection per host",)
+    yield from steady_writes(part, "Telegraf's writes")
+
+
+def sparse(part: ReportPart) -> Rows:
+    size = part.find(r"Sparse rows: (.*)")
+    scrapes, signals = (part.under(heading).find(r"As from .*: (.*)[.]") for heading in ("Scraped metrics", "Signals"))
+    yield "workloads", (f"{size}; scraped metrics: {scrapes}; signals: {signals}",)
+    for heading in ("Scraped metrics", "Signals"):
+        yield from steady_writes(part.under(heading), heading)
+
+
+def live(part: ReportPart) -> Rows:
+    yield "workloads", (f"{hosts_and_hours(part)}; " + part.find(r"([\d,]+ rows and [\d,]+ series of pods)"),)
+    for panel, _ in part.column("hyperbytedb, ms"):
+        cells = part.cells(panel, *INFLUXDB_PANEL, *VICTORIA_METRICS_PANEL)
+        yield "shapes", (f"{panel[0].upper()}{panel[1:]}, ms", *cells)
+
+
 def long_range(part: ReportPart) -> Rows:
     def size(heading: str) -> str:
         return part.under(heading).find(r"([\d,]+ hosts, \d+ days)")
 
     peers, disk, writes = (part.under(heading) for heading in ("Beside other servers", "Disk", "Cost of writes"))
     histories = f"2 tags, on compacted files: {size('Months')}, and {size('Year')}"
-    method = "with aligned ranges and without VictoriaMetrics' result cache; all results must be equal"
+    method = "with aligned ranges and without VictoriaMetrics' result cache"
     cost = writes.find(r"(\d+ pairs of loads as in `compare`)")
     yield "workloads", (f"{histories}; beside the other servers {size('Beside other servers')}, {method}; {cost}",)
     for heading in ("Months", "Year"):
@@ -225,7 +251,7 @@ def sql(part: ReportPart) -> Rows:
 
 
 def flux(part: ReportPart) -> Rows:
-    yield "workloads", (part.find(r"Data: (.*)[.]") + ", on compacted files; both languages' values must be equal",)
+    yield "workloads", (part.find(r"Data: (.*)[.]") + ", on compacted files",)
     for panel, _ in part.column("relative"):
         yield "flux_panels", (panel, *part.cells(panel, "Flux, ms", "InfluxQL, ms", "relative"))
 
@@ -317,8 +343,8 @@ def migration(part: ReportPart) -> Rows:
 SELECTIONS: Mapping[str, Callable[[ReportPart], Rows]] = {
     select.__name__: select
     for select in (
-        *(ingest, small_writes, graphite, compare, compare_large, realistic, long_range, clients, cardinality, floats),
-        *(startup, formats, wide, flux, sql, scaling, compaction, cluster, bucket, bucket_load, backup, streams),
-        *(iceberg, migration),
+        *(ingest, small_writes, graphite, compare, compare_large, realistic, telegraf, sparse, live, long_range),
+        *(clients, cardinality, floats, startup, formats, wide, flux, sql, scaling, compaction, cluster, bucket),
+        *(bucket_load, backup, streams, iceberg, migration),
     )
 }

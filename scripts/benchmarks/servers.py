@@ -183,6 +183,8 @@ class Node(Server):
 class Influxd(Server):
     name = "InfluxDB"
     health = "/ping"
+    # Into files soon after the last write, as the node does.
+    flush_after = "10s"
 
     def __init__(self, directory, data_settings=""):
         super().__init__(directory)
@@ -198,8 +200,7 @@ bind-address = "{free_address()}"
   query-log-enabled = false
   max-series-per-database = 0
   max-values-per-tag = 0
-  # Into files soon after the last write, as the node does.
-  cache-snapshot-write-cold-duration = "10s"
+  cache-snapshot-write-cold-duration = "{self.flush_after}"
 {data_settings}
 [coordinator]
   # A write of new series may take longer than the default of 10 s.
@@ -246,12 +247,19 @@ class VictoriaMetrics(Server):
         """Points, and the index of series."""
         return self.written_bytes()
 
+    def flush(self):
+        """Makes all points visible to queries."""
+        self._request("/internal/force_flush")
+
     def compact(self):
         """Makes all points visible to queries, and starts merging their files."""
-        for path in ("/internal/force_flush", "/internal/force_merge"):
-            status, text = Client(self).get(path)
-            if status != 200:
-                raise SystemExit(f"{self.name}: {path}: {status} {text[:200]!r}")
+        self.flush()
+        self._request("/internal/force_merge")
+
+    def _request(self, path):
+        status, text = Client(self).get(path)
+        if status != 200:
+            raise SystemExit(f"{self.name}: {path}: {status} {text[:200]!r}")
 
 
 class Client:
@@ -318,8 +326,13 @@ def versions():
 def node_version(program_variable=Node.program_variable):
     """The program's version, with a note if it is not the build of `make dist PGO=1`."""
     program = os.environ[program_variable]
-    has_pgo = os.path.exists(os.path.join(os.path.dirname(program), "PGO"))
-    return output_of([program, "version"]) + ("" if has_pgo else " (built without PGO)")
+    directory = pathlib.Path(program).parent
+    version = output_of([program, "version"])
+    if (directory / "PGO").exists():
+        return version
+    if directory.name == "release":
+        return f"{version} (`target/release` instead of `make dist`, built without PGO)"
+    return f"{version} (built without PGO)"
 
 
 def output_of(command):
