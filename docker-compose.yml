@@ -9,6 +9,8 @@
 #   cat deploy/s3.env >>.env; docker compose --profile s3 up -d         files in a bucket, too
 #   cat deploy/tls.env >>.env; docker compose --profile tls up -d       HTTPS everywhere
 #   cat deploy/trino.env >>.env; docker compose --profile trino up -d   Iceberg tables in a bucket, and Trino
+#
+# deploy/authentication.env turns authentication on.
 
 x-node: &node
   image: ${HYPERBYTEDB_IMAGE:-hyperbytedb:latest}
@@ -37,6 +39,8 @@ x-replicator: &replicator
 
 # The replicators read the same configuration.
 x-environment: &environment
+  # Passed on only if it is set. A default of false would override an `auth.enabled` in deploy/node.toml.
+  HYPERBYTEDB__AUTH__ENABLED:
   HYPERBYTEDB__CLUSTER__SECRET: ${CLUSTER_SECRET:-}
   HYPERBYTEDB__SQL__MEMORY_MAX_MB: ${SQL_MEMORY_MB:-1024}
   HYPERBYTEDB__STORAGE__BACKEND: ${STORAGE_BACKEND:-local}
@@ -53,6 +57,14 @@ x-environment: &environment
   HYPERBYTEDB__SERVER__TLS_KEY_PATH: ${TLS_KEY_PATH:-}
   HYPERBYTEDB__SERVER__TLS_CLIENT_CA_PATH: ${TLS_CA_PATH:-}
   HYPERBYTEDB__CLUSTER__TLS_CA_PATH: ${TLS_CA_PATH:-}
+
+# What the databases create at the cluster's first start.
+x-first-start: &first-start
+  INFLUXDB_ADMIN_USER: ${ADMIN_USER:-}
+  INFLUXDB_ADMIN_PASSWORD: ${ADMIN_PASSWORD:-}
+  INFLUXDB_DB: ${READER_DATABASE:-}
+  INFLUXDB_READ_USER: ${READER_USER:-}
+  INFLUXDB_READ_USER_PASSWORD: ${READER_PASSWORD:-}
 
 x-cluster-1: &cluster-1
   <<: *environment
@@ -78,7 +90,7 @@ services:
   node1:
     <<: *node
     build: {context: ., target: hyperbytedb, args: &build-args {BINARIES: "${BINARIES:-compiled}"}}
-    environment: *cluster-1
+    environment: {<<: [*cluster-1, *first-start]}
     ports: ["${BIND:-127.0.0.1}:${NODE1_PORT:-8086}:8086"]
     volumes: ["./deploy/node.toml:/etc/hyperbytedb/node.toml:ro", "node1-data:/var/lib/hyperbytedb", "node1-run:/run/hyperbytedb", "certificates:/var/lib/hyperbytedb-tls:ro"]
   replicator1:
@@ -89,7 +101,7 @@ services:
 
   node2:
     <<: *node
-    environment: *cluster-2
+    environment: {<<: [*cluster-2, *first-start]}
     ports: ["${BIND:-127.0.0.1}:${NODE2_PORT:-8186}:8086"]
     volumes: ["./deploy/node.toml:/etc/hyperbytedb/node.toml:ro", "node2-data:/var/lib/hyperbytedb", "node2-run:/run/hyperbytedb", "certificates:/var/lib/hyperbytedb-tls:ro"]
   replicator2:
@@ -99,7 +111,7 @@ services:
 
   node3:
     <<: *node
-    environment: *cluster-3
+    environment: {<<: [*cluster-3, *first-start]}
     ports: ["${BIND:-127.0.0.1}:${NODE3_PORT:-8286}:8086"]
     volumes: ["./deploy/node.toml:/etc/hyperbytedb/node.toml:ro", "node3-data:/var/lib/hyperbytedb", "node3-run:/run/hyperbytedb", "certificates:/var/lib/hyperbytedb-tls:ro"]
   replicator3:
@@ -126,6 +138,8 @@ services:
       GF_SECURITY_ADMIN_PASSWORD: ${GRAFANA_PASSWORD:-admin}
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/grafana/dashboards/node.json
       SCHEME: ${SCHEME:-http}
+      READER_USER: ${READER_USER:-}
+      READER_PASSWORD: ${READER_PASSWORD:-}
     ports: ["${BIND:-127.0.0.1}:${GRAFANA_PORT:-3000}:3000"]
     volumes: ["./deploy/grafana/provisioning:/etc/grafana/provisioning:ro", "./deploy/grafana/dashboards:/etc/grafana/dashboards:ro", "grafana-data:/var/lib/grafana"]
     logging: *logging
@@ -134,7 +148,10 @@ services:
   demo:
     <<: *node
     profiles: [demo]
-    command: ["demo", "--url", "${SCHEME:-http}://node1:8086"]
+    command: ["demo", "--url", "${SCHEME:-http}://node1:8086", "--user", "${ADMIN_USER:-admin}"]
+    # A node without authentication ignores the user.
+    environment:
+      HYPERBYTEDB_PASSWORD: ${ADMIN_PASSWORD:-unused}
     healthcheck: {disable: true}
 
   # Profile s3: a small service that speaks S3, to try it. deploy/s3.env names it.

@@ -12,8 +12,15 @@ pub mod docker;
 pub mod image;
 pub mod processes;
 
-/// The secret that all nodes of a cluster share.
-const SECRET: (&str, &str) = ("CLUSTER_SECRET", "what-all-share");
+/// The administrator's password, if `deploy/authentication.env` has turned authentication on.
+pub const ADMIN_PASSWORD: &str = "of-the-admin";
+
+/// The variables that a user chooses, and that no file in `deploy/` sets.
+const SECRETS: [(&str, &str); 3] = [
+    ("CLUSTER_SECRET", "what-all-share"),
+    ("ADMIN_PASSWORD", ADMIN_PASSWORD),
+    ("READER_PASSWORD", "of-the-reader"),
+];
 
 /// A backend that runs the Compose services.
 pub trait ServiceRunner {
@@ -56,7 +63,7 @@ pub fn resolve_services(profile: &str) -> Value {
     let mut compose = Command::new(compose_script());
     compose.arg("-f").arg(compose_file());
     compose.args(profile_flags(profile));
-    let output = compose.args(["--profile", "*", "config"]).envs([SECRET]);
+    let output = compose.args(["--profile", "*", "config"]).envs(SECRETS);
     let output = output.output().expect("scripts/compose");
     assert!(output.status.success(), "{output:?}");
     let mut services = yaml_to_json(&String::from_utf8_lossy(&output.stdout))["services"].take();

@@ -5,7 +5,7 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use super::{SECRET, ServiceRunner, compose_file, compose_script, profile_flags};
+use super::{SECRETS, ServiceRunner, compose_file, compose_script, profile_flags};
 use crate::{Checkout, privileges, tools};
 
 /// A Docker engine with the project's containers, removed on drop.
@@ -64,7 +64,7 @@ impl DockerRunner {
     fn run(&self, arguments: &[&str]) -> String {
         let mut command = docker_script(&["run", self.engine_dir()]);
         let prometheus = ("PROMETHEUS_IMAGE", "hyperbytedb-prometheus:latest");
-        tools::run(command.args(arguments).envs([SECRET, prometheus]))
+        tools::run(command.args(arguments).envs(SECRETS).envs([prometheus]))
     }
 
     fn compose(&self, arguments: &[&str]) -> String {

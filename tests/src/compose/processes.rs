@@ -109,7 +109,9 @@ impl ProcessRunner {
     fn environment(&self, service: &str) -> Vec<String> {
         let mut image = self.image(service);
         let service_env = self.services[service]["environment"].as_object();
-        for (name, value) in service_env.into_iter().flatten() {
+        let variables = service_env.into_iter().flatten();
+        // A variable without a value is passed on only if it is set.
+        for (name, value) in variables.filter(|(_, value)| !value.is_null()) {
             let value = value
                 .as_str()
                 .map_or_else(|| value.to_string(), str::to_string);

@@ -1,13 +1,12 @@
 //! Runs docker-compose.yml: three nodes form a cluster, each service is restarted on its own, and Prometheus scrapes
-//! them all. The S3 and HTTPS profiles are covered too. The services run once as containers and once as plain
+//! them all. S3, HTTPS and authentication are covered too. The services run once as containers and once as plain
 //! processes, for machines without a Docker engine.
 
 use std::time::{Duration, Instant};
 
-use process_tests::compose::ServiceRunner;
 use process_tests::compose::docker::DockerRunner;
-use process_tests::compose::image;
 use process_tests::compose::processes::ProcessRunner;
+use process_tests::compose::{ADMIN_PASSWORD, ServiceRunner, image, resolve_services};
 use process_tests::manual::page_blocks;
 use process_tests::{tools, wait};
 use serde_json::Value;
@@ -33,11 +32,16 @@ const NODE_SERVICES: [&str; 6] = [
     "replicator3",
 ];
 
+/// The published ports of the databases.
+const NODE_PORTS: [u16; 3] = [8086, 8186, 8286];
+
 /// Accesses services as their users do.
 struct Deployment<S> {
     services: S,
     /// The CA certificate of the nodes; `None` for plain HTTP.
     authority: Option<tempfile::NamedTempFile>,
+    /// `USER:PASSWORD` for the requests; `None` for anonymous ones.
+    login: Option<String>,
 }
 
 impl<S: ServiceRunner> Deployment<S> {
@@ -46,6 +50,7 @@ impl<S: ServiceRunner> Deployment<S> {
         let mut deployment = Self {
             services,
             authority: None,
+            login: (profile == "authentication").then(|| format!("admin:{ADMIN_PASSWORD}")),
         };
         let start = Instant::now();
         deployment.services.reset(profile);
@@ -84,6 +89,9 @@ impl<S: ServiceRunner> Deployment<S> {
         if let Some(authority) = &self.authority {
             command.arg("--cacert").arg(authority.path());
         }
+        if let Some(login) = &self.login {
+            command.arg("--user").arg(login);
+        }
         let output = command.args(arguments).output().unwrap();
         let text = String::from_utf8_lossy(&output.stdout).into_owned();
         output.status.success().then_some(text)
@@ -100,6 +108,19 @@ impl<S: ServiceRunner> Deployment<S> {
     fn write(&self, port: u16, lines: &str) -> bool {
         let url = self.url(port, "/write?db=demo");
         self.curl(&["--data-binary", lines, &url]).is_some()
+    }
+
+    /// The status of a `POST` over plain HTTP.
+    fn status(&self, port: u16, path: &str, body: &str) -> String {
+        let mut command = self.services.curl();
+        command.args(["--silent", "--max-time", "10", "--output", "/dev/null"]);
+        command.args(["--write-out", "%{http_code}", "--data-binary", body]);
+        if let Some(login) = &self.login {
+            command.arg("--user").arg(login);
+        }
+
+        let output = command.arg(self.url(port, path)).output().unwrap();
+        String::from_utf8_lossy(&output.stdout).into_owned()
     }
 
     /// Waits until Prometheus has failed to find the nodes' CA certificate, so that the test covers its retry.
@@ -175,6 +196,27 @@ impl<S: ServiceRunner> Deployment<S> {
         });
     }
 
+    /// Checks that every node demands a login, and that Grafana's may read but not write.
+    fn check_authentication(&mut self) {
+        assert!(self.write(8086, "m v=1 1"));
+        self.wait_for_targets();
+
+        let grafana = resolve_services("authentication")["grafana"]["environment"].clone();
+        let user = grafana["READER_USER"].as_str().unwrap();
+        let password = grafana["READER_PASSWORD"].as_str().unwrap();
+        self.login = Some(format!("{user}:{password}"));
+        for port in NODE_PORTS {
+            self.wait_for_rows(port, 1);
+            assert_eq!(self.status(port, "/write?db=demo", "m v=1 2"), "403");
+        }
+
+        self.login = None;
+        for port in NODE_PORTS {
+            assert_eq!(self.status(port, "/write?db=demo", "m v=1 2"), "401");
+            assert_eq!(self.status(port, "/query", "q=SHOW DATABASES"), "401");
+        }
+    }
+
     /// Checks the cluster with HTTPS on all connections.
     fn check_tls(&self) {
         // Retry the write: two nodes are enough to form the cluster, so this one may not have joined yet.
@@ -198,7 +240,9 @@ fn run_all<S: ServiceRunner>(services: S, inspect: impl FnOnce(&S)) {
     eprintln!("stopped in {:?}", stop_start.elapsed());
     let with_s3 = Deployment::start(plain.services, "s3", &["s3"]);
     with_s3.check_s3();
-    Deployment::start(with_s3.services, "tls", &["certificates"]).check_tls();
+    let mut with_users = Deployment::start(with_s3.services, "authentication", &["prometheus"]);
+    with_users.check_authentication();
+    Deployment::start(with_users.services, "tls", &["certificates"]).check_tls();
 }
 
 /// Starts a single node from `image` as the manual does, runs `check`, and removes the node.

@@ -12,5 +12,9 @@ datasources:
     type: influxdb
     access: proxy
     url: ${SCHEME}://node1:8086
+    # With one dollar sign and no braces, Grafana expands a variable once, and leaves a `$` in its value alone.
+    user: $READER_USER
+    secureJsonData:
+      password: $READER_PASSWORD
     # Both are on one network of containers, and the authority there is not one of the system's.
     jsonData: {dbName: demo, httpMode: POST, tlsSkipVerify: true}
