@@ -236,7 +236,7 @@ fn install_from_tarball(dist_dir: &Path, root: &Path) {
     std::fs::remove_dir_all(unpacked).unwrap();
 }
 
-/// `docs/clustering.md`, including the load balancer in front of the nodes, and `docs/membership.md`.
+/// `docs/clustering.md`, including the load balancer in front of the nodes, `docs/membership.md` and `docs/damage.md`.
 fn check_cluster_setup(root: &Path) {
     let machines = MachineGroup::boot(root, 4);
     let blocks = page_blocks("docs/clustering.md");
@@ -264,6 +264,7 @@ fn check_cluster_setup(root: &Path) {
     let _output = machines.run(1, backup);
     machines.run_blocks(&page_blocks("docs/membership.md"));
     machines.run_blocks(&blocks[proxy_index..]);
+    machines.run_blocks(&page_blocks("docs/damage.md"));
     // The last blocks formed a new cluster from the data of one node.
     let change = "until hyperbytedb query 'CREATE DATABASE anew'; do sleep 0.1; done; \
                   hyperbytedb cluster status --wait-equal 60";
