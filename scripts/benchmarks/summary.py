@@ -43,6 +43,12 @@ def millions(number):
     return f"{number / 1e6:.1f} million"
 
 
+def rounded(number):
+    """To two significant digits, since another machine or other data changes the second already."""
+    short = float(f"{number:.2g}")
+    return f"{short:,.0f}" if short >= 10 else f"{short:g}"
+
+
 def times(ratio):
     return f"{ratio:.0f} times" if ratio >= 3 else f"{ratio:.1f} times"
 
@@ -90,33 +96,31 @@ def sizing(t):
     day = 1000 * 10 * 8640
     # What a request costs beside its one line, in lines.
     request = t.number("small_writes", "Server CPU") / t.number("ingest", "Server CPU")
-    table = lambda head, rows: [f"| {head} | |", "|---|---:|", *(f"| {name} | {figure} |" for name, figure in rows), ""]
-    cluster = lambda row: t.cell("cluster", row)
+    table = lambda head, rows: [f"| {head} | |", "|---|---:|", *(f"| {name} | {rounded(figure)} |" for name, figure in rows), ""]
+    cluster = lambda row: t.number("cluster", row)
     return [
         "## Disk",
         "",
         *table(
             "Bytes per value, including its timestamp",
             [
-                ("realistic data: mixed types at irregular times", t.cell("realistic", "Bytes per realistic value")),
-                ("integers at regular intervals, 100 hosts", t.cell("compare", "Bytes per integer")),
-                ("the same, 1,000 hosts", t.cell("compare_large", "Bytes per integer")),
-                ("floats with two random decimals at regular intervals", t.cell("floats", "Bytes per random float")),
+                ("realistic data: mixed types at irregular times", realistic),
+                ("integers at regular intervals", integers),
+                ("floats with two random decimals at regular intervals", t.number("floats", "Bytes per random float")),
             ],
         ),
         "A value is one field of one point. **Example:** 1,000 hosts with 10 fields every 10 seconds write",
-        f"{millions(day)} values a day. Plan for {day * realistic / 1e6:.0f} MB a day, the size of realistic data.",
-        f"In the best case, integers at regular intervals, they take {day * integers / 1e6:.0f} MB.",
+        f"{millions(day)} values a day. Plan for {rounded(day * realistic / 1e6)} MB a day, or {rounded(day * integers / 1e6)} MB in the best case.",
         "",
         "## Memory",
         "",
         *table(
             "MB",
             [
-                ("an empty node", t.cell("compare", "Memory of an empty server")),
-                ("a node after 86 million values were written", t.cell("compare_large", "Memory after writing")),
-                ("a node at its peak while querying 346 million values", t.cell("wide", "Peak memory")),
-                ("each additional 1,000,000 series", f"{t.number('cardinality', 'Memory per series'):.0f}"),
+                ("an empty node", t.number("compare", "Memory of an empty server")),
+                ("a node after 86 million values were written", t.number("compare_large", "Memory after writing")),
+                ("a node at its peak while querying 346 million values", t.number("wide", "Peak memory")),
+                ("each additional 1,000,000 series", t.number("cardinality", "Memory per series")),
                 ("an idle replicator", cluster("Memory of an idle replicator")),
                 ("a replicator with hints for 13 million values", cluster("Memory of a replicator with hints for 13 million")),
             ],
@@ -126,14 +130,13 @@ def sizing(t):
         *table(
             f"On {t.cores()} cores, shared with the client",
             [
-                ("rows of 10 fields per second, 5,000 lines per request", t.cell("ingest", "Batched writes")),
-                ("single-line writes per second, 200 clients", t.cell("small_writes", "Single-line writes")),
-                ("new series per second", t.cell("cardinality", "New series")),
-                ("a panel query over one host and one hour, ms", t.cell("clients", "Panel query, one client")),
-                ("means of 10 fields of 1,000 hosts over 12 hours, ms", t.cell("compare_large", "Hourly means")),
+                ("rows of 10 fields per second, 5,000 lines per request", t.number("ingest", "Batched writes")),
+                ("single-line writes per second, 200 clients", t.number("small_writes", "Single-line writes")),
+                ("new series per second", t.number("cardinality", "New series")),
             ],
         ),
-        f"Send batches: a request costs as much CPU time as about {request:.0f} lines.",
+        f"Send batches: a request costs as much CPU time as about {request:.0f} lines. The benchmarks also time",
+        "[queries](benchmarks.md#queries) and [other kinds of writes](benchmarks.md#telegraf-sparse-rows-and-a-live-dashboard).",
         "",
         "## Cluster",
         "",
