@@ -6,6 +6,7 @@
 //! downstream parses it again.
 
 pub mod batch;
+pub mod bits;
 pub mod calendar;
 pub mod codec;
 pub mod columnar;

@@ -3,20 +3,12 @@
 use super::integers::put_integers;
 use super::{REPEAT_LIMIT, TIME_UNITS};
 use crate::batch::{FieldColumn, FieldType, Strings, Table, TagSet, Values};
+use crate::bits::push_bits;
 use crate::varint::push_varint;
 
 fn put_text(out: &mut Vec<u8>, text: &str) {
     push_varint(out, text.len() as u64);
     out.extend_from_slice(text.as_bytes());
-}
-
-fn put_bits(out: &mut Vec<u8>, bits: &[bool]) {
-    out.extend(bits.chunks(8).map(|chunk| {
-        chunk
-            .iter()
-            .enumerate()
-            .fold(0u8, |byte, (index, &bit)| byte | (u8::from(bit) << index))
-    }));
 }
 
 pub(super) fn put_table(out: &mut Vec<u8>, table: &Table) {
@@ -123,7 +115,7 @@ fn put_column(out: &mut Vec<u8>, column: &FieldColumn) {
         }
         Some(present) => {
             out.push(1);
-            put_bits(out, present);
+            push_bits(out, present);
             put_values(out, &present_values(&column.values, present));
         }
     }
@@ -132,11 +124,21 @@ fn put_column(out: &mut Vec<u8>, column: &FieldColumn) {
 /// The values of the rows that are present.
 pub(super) fn present_values(values: &Values, present: &[bool]) -> Values {
     fn pick<T: Copy>(values: &[T], present: &[bool]) -> Vec<T> {
-        let pairs = values.iter().zip(present);
-        pairs
-            .filter(|(_, present)| **present)
-            .map(|(value, _)| *value)
-            .collect()
+        // Most groups of a sparse column are empty, and a whole group is tested at once.
+        const GROUP_ROWS: usize = 16;
+
+        let mut picked = Vec::new();
+        for (values, present) in values.chunks(GROUP_ROWS).zip(present.chunks(GROUP_ROWS)) {
+            if present.first_chunk() != Some(&[false; GROUP_ROWS]) {
+                let pairs = values.iter().zip(present);
+                picked.extend(
+                    pairs
+                        .filter(|(_, present)| **present)
+                        .map(|(value, _)| *value),
+                );
+            }
+        }
+        picked
     }
     match values {
         Values::Float(values) => Values::Float(pick(values, present)),
@@ -172,7 +174,7 @@ fn put_values(out: &mut Vec<u8>, values: &Values) {
             let end = values.offsets.last().map_or(0, |&end| end as usize);
             out.extend_from_slice(&values.data[start..end]);
         }
-        Values::Boolean(values) => put_bits(out, values),
+        Values::Boolean(values) => push_bits(out, values),
     }
 }
 

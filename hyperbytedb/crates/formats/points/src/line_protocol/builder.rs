@@ -5,6 +5,7 @@ use std::hash::BuildHasher;
 use foldhash::quality::RandomState;
 use hashbrown::HashTable;
 
+use super::LineErrorKind;
 use super::fields::{ParsedValue, unescape_string};
 use crate::batch::{FieldColumn, FieldType, Table, TagSet, Values};
 
@@ -89,14 +90,14 @@ impl TableBuilder {
         self.series.len() as u32 - 1
     }
 
-    /// The column of `name` and `field_type`, created if necessary.
+    /// The column of `name` and `field_type`, created if necessary. Only the name of a new column is checked for UTF-8.
     pub(super) fn get_or_create_column(
         &mut self,
-        name: &str,
+        name: &[u8],
         field_type: FieldType,
         is_plain: bool,
         hasher: &RandomState,
-    ) -> u32 {
+    ) -> Result<u32, LineErrorKind> {
         let existing = if self.columns.len() < MIN_COLUMNS_FOR_INDEX {
             self.columns
                 .iter()
@@ -105,26 +106,26 @@ impl TableBuilder {
         } else {
             self.index_columns(hasher);
             self.index
-                .find(hasher.hash_one((name, field_type)), |&index| {
+                .find(hasher.hash_one(name), |&index| {
                     self.columns[index as usize].matches(name, field_type)
                 })
                 .copied()
         };
-        existing.unwrap_or_else(|| {
-            self.columns
-                .push(ColumnBuilder::new(name, field_type, is_plain));
-            self.columns.len() as u32 - 1
-        })
+        if let Some(column) = existing {
+            return Ok(column);
+        }
+
+        let name = str::from_utf8(name).map_err(|_| LineErrorKind::InvalidUtf8)?;
+        self.columns
+            .push(ColumnBuilder::new(name, field_type, is_plain));
+        Ok(self.columns.len() as u32 - 1)
     }
 
     /// Adds the new columns to the index.
     fn index_columns(&mut self, hasher: &RandomState) {
         for index in self.index.len()..self.columns.len() {
             let columns = &self.columns;
-            let hash = |index: u32| {
-                let column = &columns[index as usize];
-                hasher.hash_one((column.name.as_str(), column.values.field_type()))
-            };
+            let hash = |index: u32| hasher.hash_one(columns[index as usize].name.as_bytes());
             self.index
                 .insert_unique(hash(index as u32), index as u32, |&index| hash(index));
         }
@@ -189,8 +190,8 @@ impl ColumnBuilder {
         }
     }
 
-    fn matches(&self, name: &str, field_type: FieldType) -> bool {
-        self.values.field_type() == field_type && self.name == name
+    fn matches(&self, name: &[u8], field_type: FieldType) -> bool {
+        self.values.field_type() == field_type && self.name.as_bytes() == name
     }
 
     #[inline]

@@ -417,14 +417,11 @@ fn resolve_column(
         FieldKey::Column(column) if builder.has_type(column, field_type) => Ok(column),
         FieldKey::Column(column) => {
             let name = builder.name(column).to_owned();
-            Ok(builder.get_or_create_column(&name, field_type, true, hasher))
+            builder.get_or_create_column(name.as_bytes(), field_type, true, hasher)
         }
-        FieldKey::Plain(key) => {
-            Ok(builder.get_or_create_column(as_utf8(key)?, field_type, true, hasher))
-        }
+        FieldKey::Plain(key) => builder.get_or_create_column(key, field_type, true, hasher),
         FieldKey::Escaped(key) => {
-            let name = unescape_name(key);
-            Ok(builder.get_or_create_column(as_utf8(&name)?, field_type, false, hasher))
+            builder.get_or_create_column(&unescape_name(key), field_type, false, hasher)
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Finds the ends of lines.
 
-use memchr::{memchr, memchr2};
+use memchr::{memchr, memchr_iter, memchr2};
 
 /// Skips spaces, tabs and NUL, as InfluxDB does between the parts of a line.
 pub(super) fn skip_blanks(text: &[u8], mut position: usize) -> usize {
@@ -15,10 +15,36 @@ pub(super) fn skip_blanks(text: &[u8], mut position: usize) -> usize {
 pub(super) fn line_end(body: &[u8], start: usize) -> usize {
     let rest = &body[start..];
     let end = memchr(b'\n', rest).unwrap_or(rest.len());
-    if memchr2(b'"', b'\\', &rest[..end]).is_none() {
-        return start + end;
+    let text = &rest[..end];
+
+    if memchr2(b'"', b'\\', text).is_none() || closes_all_quotes(text) {
+        start + end
+    } else {
+        quoted_line_end(body, start)
     }
-    quoted_line_end(body, start)
+}
+
+/// Returns true if [`quoted_line_end`] would reach the end of a text without newlines outside of quotes. This jumps
+/// from quote to quote, and returns false in doubt.
+fn closes_all_quotes(text: &[u8]) -> bool {
+    if memchr(b'\\', text).is_some() {
+        return false;
+    }
+
+    let mut rest = &text[memchr(b' ', text).unwrap_or(text.len())..];
+    let mut equals = 0;
+    let mut commas = 0;
+    while let Some(opening) = memchr(b'"', rest) {
+        equals += memchr_iter(b'=', &rest[..opening]).count();
+        commas += memchr_iter(b',', &rest[..opening]).count();
+        rest = &rest[opening + 1..];
+
+        match memchr(b'"', rest) {
+            Some(closing) if equals > commas => rest = &rest[closing + 1..],
+            _ => return false,
+        }
+    }
+    true
 }
 
 /// Returns true if the text contains a complete line. A newline in a quoted field value does not end a line.
@@ -60,4 +86,22 @@ fn quoted_line_end(body: &[u8], start: usize) -> usize {
         position += 1;
     }
     position
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(20_000))]
+
+        #[test]
+        fn line_ends_where_the_walk_over_each_byte_ends(
+            body in r#"(m |a=|a=1,|"a,b="|",|[ ,="a]|"|\n|\\){0,14}"#,
+        ) {
+            prop_assert_eq!(line_end(body.as_bytes(), 0), quoted_line_end(body.as_bytes(), 0));
+        }
+    }
 }

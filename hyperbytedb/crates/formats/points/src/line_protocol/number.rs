@@ -3,30 +3,44 @@
 use super::LineErrorKind;
 use super::fields::ParsedValue;
 
+/// So many digits cannot overflow an unsigned number of 64 bits.
+const MAX_SAFE_DIGITS: usize = 19;
+
 /// The integer with the given `digits`, which must contain only digits.
 pub(super) fn parse_integer(negative: bool, digits: &[u8]) -> Option<i64> {
-    // Fast path: up to 18 digits cannot overflow, and nearly every number is that short.
-    if digits.len() <= 18 {
-        let magnitude = digits
-            .iter()
-            .fold(0i64, |sum, digit| sum * 10 + i64::from(digit - b'0'));
-        return Some(if negative { -magnitude } else { magnitude });
+    let magnitude = parse_unsigned(digits)?;
+
+    if negative {
+        0_i64.checked_sub_unsigned(magnitude)
+    } else {
+        i64::try_from(magnitude).ok()
     }
-    digits.iter().try_fold(0i64, |sum, digit| {
-        let digit = i64::from(digit - b'0');
-        let sum = sum.checked_mul(10)?;
-        if negative {
-            sum.checked_sub(digit)
-        } else {
-            sum.checked_add(digit)
-        }
-    })
 }
 
 fn parse_unsigned(digits: &[u8]) -> Option<u64> {
+    // Nearly every number is that short, also a time in nanoseconds.
+    if digits.len() <= MAX_SAFE_DIGITS {
+        let (groups, rest) = digits.as_chunks::<8>();
+        let head = groups.iter().fold(0, |sum, group| {
+            sum * 100_000_000 + parse_eight_digits(*group)
+        });
+        return Some(
+            rest.iter()
+                .fold(head, |sum, digit| sum * 10 + u64::from(digit - b'0')),
+        );
+    }
+
     digits.iter().try_fold(0u64, |sum, digit| {
         sum.checked_mul(10)?.checked_add(u64::from(digit - b'0'))
     })
+}
+
+/// Joins neighbouring digits into pairs, these into fours, and those into the whole, each step in one word.
+fn parse_eight_digits(digits: [u8; 8]) -> u64 {
+    let ones = u64::from_le_bytes(digits) & 0x0f0f_0f0f_0f0f_0f0f;
+    let pairs = (ones * 10 + (ones >> 8)) & 0x00ff_00ff_00ff_00ff;
+    let fours = (pairs * 100 + (pairs >> 16)) & 0x0000_ffff_0000_ffff;
+    (fours & 0xffff) * 10_000 + (fours >> 32)
 }
 
 fn lossy_string(bytes: &[u8]) -> String {
@@ -54,7 +68,7 @@ pub(super) fn scan_number(
         position += 1;
     }
 
-    // Plain integers are recognised without reading any byte twice.
+    // Plain integers need no further checks.
     if position > digits_start
         && line.get(position) == Some(&b'i')
         && matches!(line.get(position + 1), None | Some(b',' | b' '))
@@ -67,6 +81,26 @@ pub(super) fn scan_number(
         };
     }
 
+    // Nor do plain floats.
+    if position > digits_start
+        && let Ok((value, length)) = fast_float2::parse_partial::<f64, _>(&line[start..])
+        && matches!(line.get(start + length), None | Some(b',' | b' '))
+        && value.is_finite()
+    {
+        return Ok((start + length, ParsedValue::Float(value)));
+    }
+
+    scan_any_number(line, start, allow_unsigned)
+}
+
+/// As [`scan_number`], checking each byte as InfluxDB does.
+fn scan_any_number(
+    line: &[u8],
+    start: usize,
+    allow_unsigned: bool,
+) -> Result<(usize, ParsedValue<'static>), LineErrorKind> {
+    let negative = line.get(start) == Some(&b'-');
+    let mut position = start + usize::from(negative);
     let mut syntax = NumberSyntax::default();
     while let Some(&byte) = line.get(position) {
         match byte {
@@ -139,5 +173,33 @@ pub(super) fn parse_boolean(text: &[u8]) -> Option<bool> {
         b"t" | b"T" | b"true" | b"True" | b"TRUE" => Some(true),
         b"f" | b"F" | b"false" | b"False" | b"FALSE" => Some(false),
         _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(20_000))]
+
+        #[test]
+        fn digits_give_the_integers_of_the_standard_library(
+            digits in "[0-9]{1,22}|0{0,3}922337203685477580[6-9]|1844674407370955161[4-7]",
+        ) {
+            prop_assert_eq!(parse_unsigned(digits.as_bytes()), digits.parse().ok());
+            prop_assert_eq!(parse_integer(false, digits.as_bytes()), digits.parse().ok());
+            prop_assert_eq!(parse_integer(true, digits.as_bytes()), format!("-{digits}").parse().ok());
+        }
+
+        #[test]
+        fn plain_numbers_give_the_values_and_errors_of_the_check_of_each_byte(
+            text in "-?[0-9]{0,21}(\\.[0-9]{0,4})?([eE][+-]?[0-9]{0,4})?[0-9.eiu_ ,+-]{0,3}",
+        ) {
+            let line = format!("={text}");
+            prop_assert_eq!(scan_number(line.as_bytes(), 1, true), scan_any_number(line.as_bytes(), 1, true));
+        }
     }
 }
