@@ -4,9 +4,9 @@ pub mod cache;
 
 pub use crate::catalog::digests::Digest;
 
-use arrow_array::Array;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
+use arrow_array::{Array, ArrayRef};
 use arrow_schema::DataType;
 use points::calendar::HOUR_NS;
 use twox_hash::{XxHash3_64, XxHash3_128};
@@ -14,7 +14,7 @@ use twox_hash::{XxHash3_64, XxHash3_128};
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::ColumnDef;
 use crate::clock::Version;
-use crate::rows::{Column, Rows};
+use crate::rows::Rows;
 use crate::series::SeriesId;
 
 /// The first and the last hour in which a file has rows.
@@ -47,43 +47,39 @@ pub fn visit_hourly_digests(
     visit: &mut dyn FnMut(SeriesId, i64, Digest),
 ) {
     for column in &rows.columns {
-        let bits = value_bits(column);
+        let bits = value_bits(column.values.entries());
         let field = fields[column.id as usize];
-        for (id, range) in rows.by_series() {
-            let mut hour = i64::MIN;
-            let mut digest = Digest::default();
-            for row in range {
-                if column.values.is_null(row) {
-                    continue;
-                }
-                let version = rows.value_version(column, row);
-                if below.is_some_and(|below| version >= below) {
-                    continue;
-                }
-                let time = rows.times[row];
-                let row_hour = time.div_euclid(HOUR_NS);
-                if row_hour != hour {
-                    if digest.values > 0 {
-                        visit(id, hour, digest);
-                    }
-                    hour = row_hour;
-                    digest = Digest::default();
-                }
-                let parts = [
-                    series[id as usize],
-                    field,
-                    time.cast_unsigned(),
-                    version.0,
-                    bits[row],
-                ];
-                digest.add(Digest {
-                    values: 1,
-                    sum: hash(parts),
-                });
+        let mut open: Option<(SeriesId, i64, Digest)> = None;
+
+        column.values.visit(0..rows.len(), |row, entry| {
+            let version = rows.entry_version(column, row, entry);
+            if below.is_some_and(|below| version >= below) {
+                return;
             }
-            if digest.values > 0 {
+
+            let id = rows.series[row];
+            let time = rows.times[row];
+            let hour = time.div_euclid(HOUR_NS);
+            if let Some((id, hour, digest)) = open.take_if(|open| (open.0, open.1) != (id, hour)) {
                 visit(id, hour, digest);
             }
+
+            let parts = [
+                series[id as usize],
+                field,
+                time.cast_unsigned(),
+                version.0,
+                bits[entry],
+            ];
+            let (_, _, digest) = open.get_or_insert((id, hour, Digest::default()));
+            digest.add(Digest {
+                values: 1,
+                sum: hash(parts),
+            });
+        });
+
+        if let Some((id, hour, digest)) = open {
+            visit(id, hour, digest);
         }
     }
 }
@@ -97,8 +93,7 @@ fn hash(parts: [u64; 5]) -> u128 {
 }
 
 /// The values of a column as 64 bits each; strings are hashed.
-fn value_bits(column: &Column) -> Vec<u64> {
-    let values = &column.values;
+fn value_bits(values: &ArrayRef) -> Vec<u64> {
     match values.data_type() {
         DataType::Float64 => {
             let values = values.as_primitive::<Float64Type>().values().iter();

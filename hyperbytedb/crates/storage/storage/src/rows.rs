@@ -2,15 +2,18 @@
 //! the output of a merge that goes to the file writer.
 
 use std::borrow::Cow;
+use std::cell::LazyCell;
 use std::ops::Range;
 
-use arrow_array::{Array, ArrayRef, UInt32Array};
+use arrow_array::{Array, UInt32Array};
 use arrow_schema::DataType;
 use arrow_select::take::take;
 use points::{FieldType, TimeSpan};
 
 use crate::clock::Version;
-use crate::rows::concat::{MIN_AVERAGE_PIECE_ROWS, Piece, concat_pieces};
+use crate::rows::concat::{MIN_AVERAGE_PIECE_ROWS, concat_pieces};
+use crate::rows::picks::{Placement, SourceColumn, SourceRows};
+use crate::rows::values::{ColumnValues, spread};
 use crate::series::SeriesId;
 
 pub mod cast;
@@ -18,9 +21,13 @@ mod concat;
 pub mod convert;
 pub mod hidden;
 pub mod merge;
+mod picks;
 pub mod retyped;
 mod stretches;
+#[cfg(test)]
+mod tests;
 pub mod time_spans;
+pub mod values;
 
 /// Identifies a field column (a name and a type) within its measurement.
 pub type ColumnId = u32;
@@ -45,14 +52,56 @@ pub enum Versions {
     PerRow(Vec<Version>),
 }
 
+impl Versions {
+    fn get(&self, row: usize) -> Version {
+        match self {
+            Versions::Uniform(version) => *version,
+            Versions::PerRow(versions) => versions[row],
+        }
+    }
+}
+
 /// One field of one type.
 #[derive(Debug, Clone)]
 pub struct Column {
     pub id: ColumnId,
-    /// Float64, Int64, UInt64, Utf8 or Boolean; null where the row lacks the field.
-    pub values: ArrayRef,
-    /// The version of each value, for rows merged from several writes. Zero means that the value has its row's version.
+    /// Float64, Int64, UInt64, Utf8 or Boolean.
+    pub values: ColumnValues,
+    /// The version of each entry of `values`, for rows merged from several writes. Zero means that the value has its
+    /// row's version.
     pub value_versions: Option<Vec<Version>>,
+}
+
+impl Column {
+    /// The same column with an entry for every row.
+    #[must_use]
+    pub fn into_dense(self) -> Column {
+        let Some(rows) = self.values.sparse_rows() else {
+            return self;
+        };
+
+        let row_count = self.values.len();
+        Column {
+            id: self.id,
+            values: self.values.to_array().into(),
+            value_versions: self
+                .value_versions
+                .map(|versions| spread(versions, rows, row_count)),
+        }
+    }
+
+    fn slice(&self, rows: Range<usize>) -> Column {
+        let value_versions = self
+            .value_versions
+            .as_ref()
+            .map(|versions| versions[self.values.entry_range(rows.clone())].to_vec());
+
+        Column {
+            id: self.id,
+            values: self.values.slice(rows),
+            value_versions,
+        }
+    }
 }
 
 /// The type of the array that holds values of a field.
@@ -96,17 +145,25 @@ impl Rows {
     /// The version of a row.
     #[must_use]
     pub fn version(&self, row: usize) -> Version {
-        match &self.versions {
-            Versions::Uniform(version) => *version,
-            Versions::PerRow(versions) => versions[row],
-        }
+        self.versions.get(row)
     }
 
     /// The version of one value, which may be older than the version of its row.
     #[must_use]
     pub fn value_version(&self, column: &Column, row: usize) -> Version {
+        if column.value_versions.is_some()
+            && let Some(entry) = column.values.find_entry(row)
+        {
+            return self.entry_version(column, row, entry);
+        }
+        self.version(row)
+    }
+
+    /// As [`Rows::value_version`], for a caller that knows the entry of the value.
+    #[must_use]
+    pub fn entry_version(&self, column: &Column, row: usize, entry: usize) -> Version {
         match &column.value_versions {
-            Some(value_versions) if value_versions[row] != Version::ZERO => value_versions[row],
+            Some(value_versions) if value_versions[entry] != Version::ZERO => value_versions[entry],
             _ => self.version(row),
         }
     }
@@ -174,7 +231,7 @@ impl Rows {
             .columns
             .iter()
             .map(|column| {
-                column.values.get_array_memory_size()
+                column.values.bytes()
                     + column
                         .value_versions
                         .as_ref()
@@ -188,12 +245,13 @@ impl Rows {
         self.len() * 12 + versions + columns + 256
     }
 
-    /// The size of the rows' data in bytes, regardless of buffers shared with other rows.
+    /// The size of the rows' data in bytes, regardless of buffers shared with other rows. Sparse columns count as dense
+    /// ones, because readers make them dense.
     #[must_use]
     pub fn data_bytes(&self) -> usize {
         let column_bytes = |column: &Column| {
-            let data = column.values.to_data();
-            data.get_slice_memory_size().unwrap_or(0)
+            let absent_rows = self.len() - column.values.entries().len();
+            column.values.data_bytes() + absent_rows * 8
         };
         self.len() * 12 + self.columns.iter().map(column_bytes).sum::<usize>()
     }
@@ -265,13 +323,12 @@ impl Rows {
             [] => self.slice(0..0, projection),
             [range] => self.slice(range.clone(), projection),
             ranges if row_count >= ranges.len() * MIN_AVERAGE_PIECE_ROWS => {
-                let pieces = ranges
+                let pieces: Vec<SourceRows> = ranges
                     .iter()
                     .cloned()
-                    .map(|rows| Piece { source: self, rows });
-                let columns: Vec<ColumnId> =
-                    self.select_columns(projection).map(|it| it.id).collect();
-                concat_pieces(&pieces.collect::<Vec<_>>(), &columns)
+                    .map(|rows| SourceRows { source: 0, rows })
+                    .collect();
+                concat_pieces(&[self], &pieces, projection)
             }
             ranges => {
                 let rows = ranges.iter().cloned().flatten();
@@ -294,19 +351,11 @@ impl Rows {
     }
 
     fn slice(&self, range: Range<usize>, projection: Option<&[ColumnId]>) -> Rows {
-        let columns = self.select_columns(projection).filter_map(|column| {
-            let values = column.values.slice(range.start, range.len());
-            if values.null_count() == values.len() && !values.is_empty() {
-                return None;
-            }
-            let value_versions = column.value_versions.as_ref();
-            Some(Column {
-                id: column.id,
-                values,
-                value_versions: value_versions
-                    .map(|value_versions| value_versions[range.clone()].to_vec()),
-            })
-        });
+        let columns = self
+            .select_columns(projection)
+            .filter(|column| range.is_empty() || column.values.count_values(range.clone()) > 0)
+            .map(|column| column.slice(range.clone()));
+
         Rows {
             series: self.series[range.clone()].to_vec(),
             times: self.times[range.clone()].to_vec(),
@@ -318,41 +367,36 @@ impl Rows {
         }
     }
 
-    /// The rows at `positions`, in that order, with all columns or the projected ones. Columns without a value in these
-    /// rows are left out.
+    /// The rows at `positions`, in that order, with all columns or the projected ones. No position may occur twice.
+    /// Columns without a value in these rows are left out.
     #[must_use]
     pub fn take(&self, positions: &[u32], projection: Option<&[ColumnId]>) -> Rows {
-        let indices = UInt32Array::from(positions.to_vec());
-        let pick = |versions: &Vec<Version>| -> Vec<Version> {
-            positions
-                .iter()
-                .map(|row| versions[*row as usize])
-                .collect()
-        };
-        let columns = self.select_columns(projection).filter_map(|column| {
-            // `take` fails only for indices outside of the array, and these are inside.
-            let values = take(&column.values, &indices, None).ok()?;
-            (values.null_count() < values.len()).then(|| Column {
-                id: column.id,
-                values,
-                value_versions: column.value_versions.as_ref().map(pick),
-            })
-        });
-        Rows {
-            series: positions
-                .iter()
-                .map(|row| self.series[*row as usize])
-                .collect(),
-            times: positions
-                .iter()
-                .map(|row| self.times[*row as usize])
-                .collect(),
+        let mut result = Rows {
+            series: take_items(&self.series, positions),
+            times: take_items(&self.times, positions),
             versions: match &self.versions {
                 Versions::Uniform(version) => Versions::Uniform(*version),
-                Versions::PerRow(versions) => Versions::PerRow(pick(versions)),
+                Versions::PerRow(versions) => Versions::PerRow(take_items(versions, positions)),
             },
-            columns: columns.collect(),
+            columns: Vec::new(),
+        };
+
+        let indices = UInt32Array::from(positions.to_vec());
+        let placement = LazyCell::new(|| Placement::in_order(1, &consecutive_rows(positions)));
+        for column in self.select_columns(projection) {
+            let taken = if column.values.is_sparse() {
+                let found = SourceColumn {
+                    source: 0,
+                    rows: self,
+                    column,
+                };
+                placement.copy_column(&[found], &result)
+            } else {
+                take_dense(column, &indices)
+            };
+            result.columns.extend(taken);
         }
+        result
     }
 
     /// The earliest and latest time; `None` without rows.
@@ -364,81 +408,33 @@ impl Rows {
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use arrow_array::Int64Array;
-    use std::sync::Arc;
+fn take_items<T: Copy>(items: &[T], positions: &[u32]) -> Vec<T> {
+    positions.iter().map(|row| items[*row as usize]).collect()
+}
 
-    fn rows() -> Rows {
-        let values = Int64Array::from(vec![None, None, Some(3), Some(4), None]);
-        Rows {
-            series: vec![1, 1, 1, 2, 2],
-            times: vec![10, 20, 30, 10, 20],
-            versions: Versions::PerRow((1..=5).map(Version).collect()),
-            columns: vec![Column {
-                id: 7,
-                values: Arc::new(values),
-                value_versions: Some(vec![Version::ZERO; 5]),
-            }],
-        }
+/// Returns `None` if none of the rows has a value.
+fn take_dense(column: &Column, indices: &UInt32Array) -> Option<Column> {
+    // `take` fails only for indices outside of the array, and these are inside.
+    let values = take(column.values.entries(), indices, None).ok()?;
+    if values.null_count() == values.len() {
+        return None;
     }
 
-    /// `take_ranges` returns the same as `take` for the same rows.
-    #[test]
-    fn taking_rows_by_range_equals_taking_them_by_index() {
-        let rows = rows();
-        for bounds in [&[][..], &[(1, 4)], &[(0, 2)], &[(0, 1), (2, 5)]] {
-            let ranges: Vec<Range<usize>> = bounds.iter().map(|(from, to)| *from..*to).collect();
-            let indices: Vec<u32> = ranges
-                .iter()
-                .cloned()
-                .flatten()
-                .map(|row| row as u32)
-                .collect();
-            let (by_ranges, by_indices) = (
-                rows.take_ranges(&ranges, Some(&[7])),
-                rows.take(&indices, Some(&[7])),
-            );
-            assert_eq!(
-                (&by_ranges.series, &by_ranges.times),
-                (&by_indices.series, &by_indices.times)
-            );
-            assert_eq!(by_ranges.versions, by_indices.versions);
-            let values = |rows: &Rows| rows.column(7).map(|column| column.values.clone());
-            if !indices.is_empty() {
-                assert_eq!(values(&by_ranges), values(&by_indices), "{ranges:?}");
-            }
-        }
-    }
+    let value_versions = column.value_versions.as_ref();
+    Some(Column {
+        id: column.id,
+        values: values.into(),
+        value_versions: value_versions.map(|versions| take_items(versions, indices.values())),
+    })
+}
 
-    #[test]
-    fn by_series_yields_one_range_per_series() {
-        for lengths in [vec![], vec![1], vec![1, 2, 1], vec![7, 64, 1, 100]] {
-            let series = lengths.iter().enumerate();
-            let series: Vec<SeriesId> = series
-                .flat_map(|(id, length)| std::iter::repeat_n(9 - id as SeriesId, *length))
-                .collect();
-            let rows = Rows {
-                times: vec![0; series.len()],
-                series: series.clone(),
-                versions: Versions::Uniform(Version(1)),
-                columns: Vec::new(),
-            };
-            let expected = series
-                .chunk_by(|a, b| a == b)
-                .map(|part| (part[0], part.len()));
-            let actual = rows.by_series().map(|(id, rows)| (id, rows.len()));
-            assert!(actual.eq(expected), "{lengths:?}");
-        }
-    }
-
-    #[test]
-    fn push_range_joins_adjacent_ranges() {
-        let mut ranges = Vec::new();
-        for range in [0..2, 2..2, 2..3, 5..6] {
-            push_range(&mut ranges, range);
-        }
-        assert_eq!(ranges, [0..3, 5..6]);
-    }
+/// The positions as ranges of the only source.
+fn consecutive_rows(positions: &[u32]) -> Vec<SourceRows> {
+    positions
+        .chunk_by(|a, b| a + 1 == *b)
+        .map(|rows| SourceRows {
+            source: 0,
+            rows: rows[0] as usize..rows[0] as usize + rows.len(),
+        })
+        .collect()
 }

@@ -5,6 +5,7 @@
 
 use foldhash::fast::FixedState;
 use hashbrown::HashTable;
+use memchr::{memchr, memchr_iter};
 use points::TagSet;
 use std::borrow::Cow;
 use std::hash::BuildHasher;
@@ -89,16 +90,32 @@ fn push_text(out: &mut Vec<u8>, text: &str) {
 #[must_use]
 pub fn encode_key(tags: &TagSet) -> Vec<u8> {
     let mut out = Vec::with_capacity(tags.0.iter().map(|(k, v)| k.len() + v.len() + 4).sum());
-    for (key, value) in &tags.0 {
-        push_text(&mut out, key);
-        push_text(&mut out, value);
-    }
+    push_key(&mut out, tags);
     out
+}
+
+/// Appends the key of a tag set.
+pub fn push_key(out: &mut Vec<u8>, tags: &TagSet) {
+    let texts = || tags.0.iter().flat_map(|(key, value)| [key, value]);
+
+    // Hardly any text has a zero byte, and one search of the whole key is quicker than one of each text.
+    let start = out.len();
+    for text in texts() {
+        out.extend_from_slice(text.as_bytes());
+        out.extend_from_slice(&[0, 1]);
+    }
+
+    if memchr_iter(0, &out[start..]).count() > 2 * tags.0.len() {
+        out.truncate(start);
+        for text in texts() {
+            push_text(out, text);
+        }
+    }
 }
 
 /// Reads the next tag key or value from a series key; `None` at the end of the key.
 fn take_text<'k>(rest: &mut &'k [u8]) -> Option<Cow<'k, str>> {
-    let mut zero = rest.iter().position(|byte| *byte == 0)?;
+    let mut zero = memchr(0, rest)?;
     if rest.get(zero + 1) != Some(&0xFF) {
         // Strict validation is several times faster than lossy decoding.
         let bytes = &rest[..zero];
@@ -110,7 +127,7 @@ fn take_text<'k>(rest: &mut &'k [u8]) -> Option<Cow<'k, str>> {
     while rest.get(zero + 1) == Some(&0xFF) {
         text.extend_from_slice(&rest[..=zero]);
         *rest = &rest[zero + 2..];
-        zero = rest.iter().position(|byte| *byte == 0)?;
+        zero = memchr(0, rest)?;
     }
     text.extend_from_slice(&rest[..zero]);
     *rest = rest.get(zero + 2..).unwrap_or_default();

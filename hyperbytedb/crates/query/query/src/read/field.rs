@@ -20,7 +20,7 @@ pub fn field_array(field: &FieldColumn, rows: &Rows) -> Result<ArrayRef, ArrowEr
         let Some(column) = rows.column(*id) else {
             continue;
         };
-        let values = convert(&column.values, &target_type)?;
+        let values = convert(&column.values.to_array(), &target_type)?;
         result = Some(match result {
             None => values,
             Some(first) => coalesce(&first, &values)?,

@@ -204,7 +204,9 @@ fn compute_digests(
     below: Option<Version>,
 ) -> Result<Vec<(i64, Digest)>> {
     let fields: Vec<u64> = snapshot.columns.iter().map(field_hash).collect();
-    let mut merger = snapshot.merge_rows(files, hours_to_time_range(hours), None)?;
+    let mut merger = snapshot
+        .merge_rows(files, hours_to_time_range(hours), None)?
+        .keeping_sparse_columns();
     let mut digests: BTreeMap<i64, Digest> = BTreeMap::new();
     while let Some(chunk) = merger.next_batch()? {
         let series: Vec<u64> = chunk.keys.iter().map(|key| series_hash(key)).collect();
@@ -230,7 +232,9 @@ pub(crate) fn series_digests(
     let time_range = hours_to_time_range(hours);
     let files = snapshot.files_within(time_range);
     snapshot.verify(&files)?;
-    let mut merger = snapshot.merge_rows(&files, time_range, None)?;
+    let mut merger = snapshot
+        .merge_rows(&files, time_range, None)?
+        .keeping_sparse_columns();
     let mut digests: BTreeMap<u64, Digest> = BTreeMap::new();
     while let Some(chunk) = merger.next_batch()? {
         let series: Vec<u64> = chunk.keys.iter().map(|key| series_hash(key)).collect();

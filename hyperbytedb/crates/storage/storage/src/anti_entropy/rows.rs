@@ -82,7 +82,9 @@ pub(crate) fn chunk_to_batch(
     chunk: MergedBatch,
     columns: &[ColumnDef],
 ) -> (Batch, RowVersions) {
-    let MergedBatch { keys, rows } = chunk;
+    let MergedBatch { keys, mut rows } = chunk;
+    rows.columns = rows.columns.into_iter().map(Column::into_dense).collect();
+
     let versions = (0..rows.len()).map(|row| rows.version(row)).collect();
     let row_columns = rows.columns.iter();
     let versions = RowVersions {
@@ -93,8 +95,8 @@ pub(crate) fn chunk_to_batch(
     };
     let fields = rows.columns.iter().map(|column| FieldColumn {
         name: columns[column.id as usize].name.clone(),
-        values: column_values(column),
-        present: presence_mask(&column.values),
+        values: column_values(column.values.entries()),
+        present: presence_mask(column.values.entries()),
     });
     let table = PointTable {
         measurement: name.measurement.clone(),
@@ -114,8 +116,7 @@ fn presence_mask(values: &ArrayRef) -> Option<Vec<bool>> {
     Some(nulls.iter().collect())
 }
 
-fn column_values(column: &Column) -> Values {
-    let values = &column.values;
+fn column_values(values: &ArrayRef) -> Values {
     match values.data_type() {
         DataType::Float64 => Values::Float(values.as_primitive::<Float64Type>().values().to_vec()),
         DataType::Int64 => Values::Integer(values.as_primitive::<Int64Type>().values().to_vec()),

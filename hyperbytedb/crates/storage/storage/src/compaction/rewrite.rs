@@ -17,6 +17,7 @@ use crate::faults::Invariant;
 use crate::files::{FileHandle, data_file_path};
 use crate::metrics::CompactionStats;
 use crate::parquet::ROW_GROUP_ROWS;
+use crate::parquet::encoding::Effort;
 use crate::parquet::writer::{FieldColumn, FileSpec, FileWriter, tag_columns};
 use crate::read::series_merge::{MergedBatch, SeriesMergeSpec, SeriesMerger};
 use crate::rows::retyped::MultiTypeFields;
@@ -214,7 +215,8 @@ fn write_outputs(
         time: TimeSpan::new(inputs.retained_since, i64::MAX),
         max_rows: CHUNK_ROWS,
         max_bytes: memory as u64 / 4,
-    })?;
+    })?
+    .keeping_sparse_columns();
     while let Some(chunk) = merger.next_batch()? {
         let rows = chunk.rows.len();
         outputs.push(chunk)?;
@@ -364,6 +366,7 @@ impl<'a> OutputWriters<'a> {
             keep_versions,
             group_rows: ROW_GROUP_ROWS,
             group_bytes: self.row_group_bytes,
+            effort: Effort::Thorough,
             clean_seq: if Invariant::PurgeOnlyEarlierDeletes.is_broken_by(&*self.state.faults) {
                 self.inputs.clean_seq + 1
             } else {

@@ -233,7 +233,7 @@ impl ColumnSources {
         })?;
         while let Some(chunk) = merger.next_batch()? {
             let values = chunk.rows.column(column).map(|column| &column.values);
-            if values.is_some_and(|values| values.null_count() < values.len()) {
+            if values.is_some_and(|values| values.value_count() > 0) {
                 return Ok(true);
             }
         }

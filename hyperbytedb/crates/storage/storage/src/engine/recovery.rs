@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crate::catalog::file::FileEntry;
-use crate::catalog::record::{TableName, Tombstone};
+use crate::catalog::record::{PolicyName, TableName, Tombstone};
 use crate::catalog::{
     CatalogIdentity, CatalogTransaction, CatalogVisitor, FlushPosition, TableRecord,
 };
@@ -485,7 +485,10 @@ fn replay_entry(state: &EngineState, entry: WalEntry) {
         return;
     };
     let version = entry.header.row_version();
-    let names = (entry.database.as_str(), entry.policy.as_str());
+    let names = PolicyName {
+        database: &entry.database,
+        policy: &entry.policy,
+    };
     let prepared = match entry.versions {
         None => prepare(state, names, entry.batch, Some(version)),
         Some(versions) => prepare_rows(state, names, entry.batch, versions, created),

@@ -99,10 +99,16 @@ impl Engine {
             return_stored,
             options,
         } = request;
-        let names = (database.as_str(), policy.as_deref());
+        let policy = policy.as_deref();
         let mut target = match options.migrated {
-            Some(write) => WriteTarget::for_migration(&self.state, names, write)?,
-            None => WriteTarget::for_request(&self.state, names, origin, options.pin.as_ref())?,
+            Some(write) => WriteTarget::for_migration(&self.state, &database, policy, write)?,
+            None => WriteTarget::for_request(
+                &self.state,
+                &database,
+                policy,
+                origin,
+                options.pin.as_ref(),
+            )?,
         };
         if options
             .policy_created
@@ -121,13 +127,7 @@ impl Engine {
             _ if options.migrated.is_some() => RejectedPoints::default(),
             _ => target.resolve_old_names(&mut batch, options.old_names),
         };
-        admit(
-            &self.state,
-            &target,
-            (batch, rejected),
-            origin,
-            return_stored,
-        )
+        admit(&self.state, &target, batch, rejected, origin, return_stored)
     }
 
     /// Appends entries and makes them visible, all or none.
@@ -216,11 +216,17 @@ mod tests {
     /// number of rows in live series that are visible afterwards.
     fn write_racing_with(engine: &Engine, interleaved: impl FnOnce()) -> Result<usize> {
         let WriteRequest { batch, origin, .. } = request("m,host=a v=2 2");
-        let target = WriteTarget::for_request(&engine.state, ("db", None), origin, None)?;
-        let batch = (batch, RejectedPoints::default());
+        let target = WriteTarget::for_request(&engine.state, "db", None, origin, None)?;
         let Admission::Accepted {
             pending, rejected, ..
-        } = admit(&engine.state, &target, batch, origin, false)?
+        } = admit(
+            &engine.state,
+            &target,
+            batch,
+            RejectedPoints::default(),
+            origin,
+            false,
+        )?
         else {
             panic!("the write was not admitted");
         };
@@ -260,13 +266,13 @@ mod tests {
             let engine = engine(&directory);
             block_on(engine.write(request("m v=1 1"))).unwrap();
             let target =
-                WriteTarget::for_request(&engine.state, ("db", None), WriteOrigin::Local, None);
+                WriteTarget::for_request(&engine.state, "db", None, WriteOrigin::Local, None);
             engine.apply_change(&change).unwrap();
-            let batch = (request("m v=true 2").batch, RejectedPoints::default());
             let admitted = admit(
                 &engine.state,
                 &target.unwrap(),
-                batch,
+                request("m v=true 2").batch,
+                RejectedPoints::default(),
                 WriteOrigin::Local,
                 false,
             );

@@ -78,7 +78,7 @@ impl<W: Write> Write for ChecksumWriter<W> {
 /// When the file cannot be read.
 pub fn first_corrupt_offset(file: &dyn ReadAt, checksums: &[u32]) -> io::Result<Option<u64>> {
     let length = file.length()?;
-    let mut block = vec![0; BLOCK_BYTES];
+    let mut block = vec![0; length.min(BLOCK_BYTES as u64) as usize];
     let mut offset = 0;
     let mut checksums = checksums.iter();
     while offset < length {

@@ -14,6 +14,7 @@ use crate::flush::freeze::FrozenTable;
 use crate::flush::split::SplitRules;
 use crate::memtable::run::SortedRun;
 use crate::parquet::ROW_GROUP_ROWS;
+use crate::parquet::encoding::Effort;
 use crate::parquet::writer::{
     FieldColumn, FileContents, FileSpec, FileWriter, tag_columns, tag_keys,
 };
@@ -123,6 +124,7 @@ impl TableFlush<'_> {
                 keep_versions: self
                     .state
                     .needs_versions(&self.table.stored_name, rows.version_bounds()),
+                effort: self.effort(slot),
                 clean_seq: self.tombstones.newest_seq(),
                 partition_ns: (slot.level > 0).then_some(self.split_rules.partition_ns),
             };
@@ -208,8 +210,26 @@ impl TableFlush<'_> {
             keep_versions,
             group_rows: ROW_GROUP_ROWS,
             group_bytes: ROW_GROUP_BYTES,
+            effort: self.effort(slot),
             clean_seq: self.tombstones.newest_seq(),
             partition_ns: None,
+        }
+    }
+
+    /// A compaction merges the files of a slot, but it may never rewrite one that is alone there.
+    fn effort(&self, slot: TimeSlot) -> Effort {
+        let partition_ns = self.split_rules.partition_ns;
+        let has_other_file = self
+            .table
+            .read()
+            .files
+            .iter()
+            .any(|file| TimeSlot::containing(file.time_span(), partition_ns) == slot);
+
+        if has_other_file {
+            Effort::Quick
+        } else {
+            Effort::Thorough
         }
     }
 

@@ -4,7 +4,6 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use arrow_array::Array;
 use points::TimeSpan;
 use points::calendar::DAY_NS;
 
@@ -157,10 +156,15 @@ impl SortedRun {
         let Some(column) = self.rows.column(column) else {
             return false;
         };
-        let is_contained = time.covers(self.time_span());
-        let mut rows = self.rows.times.iter().enumerate();
-        is_contained
-            || rows.any(|(row, row_time)| time.contains(*row_time) && !column.values.is_null(row))
+        if time.covers(self.time_span()) {
+            return true;
+        }
+
+        let is_in_time = |row: usize| time.contains(self.rows.times[row]);
+        match column.values.sparse_rows() {
+            Some(rows) => rows.iter().any(|row| is_in_time(*row as usize)),
+            None => (0..self.rows.len()).any(|row| is_in_time(row) && column.values.is_valid(row)),
+        }
     }
 
     /// Returns true if a column has a value with this version or a later one.
@@ -170,8 +174,11 @@ impl SortedRun {
             return false;
         }
         self.rows.column(column).is_some_and(|column| {
-            let mut rows = (0..self.rows.len()).filter(|row| !column.values.is_null(*row));
-            rows.any(|row| self.rows.value_version(column, row) >= version)
+            column
+                .values
+                .present_rows()
+                .iter()
+                .any(|row| self.rows.value_version(column, *row as usize) >= version)
         })
     }
 

@@ -5,9 +5,9 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
 use std::sync::Arc;
 
+use arrow_array::ArrayRef;
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
-use arrow_array::{Array, ArrayRef};
 use points::{Batch, FieldColumn, TimeSpan, Values};
 use serde::{Deserialize, Serialize};
 
@@ -240,9 +240,12 @@ impl ExpectedField<'_> {
             };
             let row = range.start + offset;
 
-            let values = columns.iter().filter(|column| column.values.is_valid(row));
-            let values = values.map(|column| (rows.value_version(column, row), &column.values));
-            for (version, _) in values.clone() {
+            let values = columns.iter().filter_map(|column| {
+                let entry = column.values.find_entry(row)?;
+                let version = rows.entry_version(column, row, entry);
+                Some((version, column.values.entries(), entry))
+            });
+            for (version, ..) in values.clone() {
                 match classifier.classify(version) {
                     ValueOrigin::Migrated => self.matches.migrated += 1,
                     ValueOrigin::Client => self.matches.client += 1,
@@ -250,10 +253,10 @@ impl ExpectedField<'_> {
                 }
             }
 
-            let values = values.map(|(version, array)| {
+            let values = values.map(|(version, array, entry)| {
                 (
                     version,
-                    is_equal(&self.field.values, source_row, array, row),
+                    is_equal(&self.field.values, source_row, array, entry),
                 )
             });
             *outcome = match values.max() {

@@ -10,7 +10,7 @@ use points::TimeSpan;
 use super::corrupt_files::{CorruptFiles, file_state, find_corruption};
 use super::footer::{Footer, FooterCache, MANY_SERIES, corruption_error};
 use super::page_cache::PageCache;
-use super::read::{self, ReadMode, RowRange};
+use super::read::{FileReader, ReadMode, RowRange};
 use super::series_ranges::SeriesReader;
 use super::writer::{FileContents, FileSpec, FileWriter, write_file};
 use crate::catalog::Catalog;
@@ -201,13 +201,15 @@ impl DataFiles {
         file: &FileEntry,
         footer: &Footer,
         columns: &[(ColumnId, String)],
-        rows: (&[RowRange], TimeSpan),
+        ranges: &[RowRange],
+        time: TimeSpan,
         mode: ReadMode,
     ) -> Result<Rows> {
         let path = self.local_path(file);
         let reader = self.get_or_open(file);
-        let rows = reader
-            .and_then(|reader| read::read_rows((&path, reader), file, footer, columns, rows, mode));
+        let rows = reader.and_then(|reader| {
+            FileReader::new(&path, reader, file, footer, mode).read(columns, ranges, time)
+        });
         rows.inspect_err(|error| self.record_failure(file, error))
     }
 

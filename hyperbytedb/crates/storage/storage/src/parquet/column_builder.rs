@@ -12,14 +12,17 @@ use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder, Buffer, NullBuffer};
 use arrow_schema::{DataType, TimeUnit};
 
 use super::decoded_page::{DecodedPage, PageValues};
+use crate::rows::values::ColumnValues;
 
 /// An array of texts holds at most twice as much, and one page or dictionary far less.
 const MAX_TEXT_BYTES: usize = 1 << 30;
 
 /// Decoded values and their validity bits.
 pub struct ColumnBuilder {
-    /// For each row its number, or the position of its text in `texts`. 0 for null.
+    /// For each row its number, or the position of its text in `texts`. 0 for null, unless nulls are left out.
     pub numbers: Vec<i64>,
+    /// The number of nulls that `numbers` lacks; `None` if it has an entry for each.
+    omitted_nulls: Option<usize>,
     /// Allocated at the first null. It lacks the valid rows at the end.
     validity: Option<BooleanBufferBuilder>,
     /// The texts that the rows use, which may be few of a large dictionary. Allocated at the first text.
@@ -31,15 +34,22 @@ pub struct ColumnBuilder {
 }
 
 impl ColumnBuilder {
+    /// With `may_be_sparse`, a column with few values becomes a sparse one.
     #[must_use]
-    pub fn with_capacity(rows: usize) -> Self {
+    pub fn new(rows: usize, may_be_sparse: bool) -> Self {
         Self {
             numbers: Vec::with_capacity(rows),
+            omitted_nulls: may_be_sparse.then_some(0),
             validity: None,
             texts: None,
             positions: Vec::new(),
             values: Vec::new(),
         }
+    }
+
+    #[must_use]
+    pub fn row_count(&self) -> usize {
+        self.numbers.len() + self.omitted_nulls.unwrap_or(0)
     }
 
     #[must_use]
@@ -124,10 +134,16 @@ impl ColumnBuilder {
 
     /// Appends a row for each bit, and gives `self.values` to those that are set.
     fn append_with_nulls(&mut self, bits: &BooleanBuffer) {
-        let start = self.numbers.len();
+        let start = self.row_count();
         let validity = (self.validity).get_or_insert_with(|| BooleanBufferBuilder::new(start));
         validity.append_n(start - validity.len(), true);
         validity.append_buffer(bits);
+
+        if let Some(omitted_nulls) = &mut self.omitted_nulls {
+            *omitted_nulls += bits.len() - self.values.len();
+            self.numbers.extend_from_slice(&self.values);
+            return;
+        }
 
         self.numbers.resize(start + bits.len(), 0);
         let rows = &mut self.numbers[start..];
@@ -138,13 +154,29 @@ impl ColumnBuilder {
 
     /// Texts become a dictionary array.
     #[must_use]
-    pub fn into_array(self, data_type: &DataType) -> Option<ArrayRef> {
-        let numbers = self.numbers;
-        let nulls = self.validity.map(|mut validity| {
-            validity.append_n(numbers.len() - validity.len(), true);
-            NullBuffer::new(validity.finish())
+    pub fn finish(mut self, data_type: &DataType) -> Option<ColumnValues> {
+        let row_count = self.row_count();
+        let validity = self.validity.take().map(|mut validity| {
+            validity.append_n(row_count - validity.len(), true);
+            validity.finish()
         });
 
+        match validity {
+            Some(validity) if self.omitted_nulls.is_some() => {
+                self.numbers.shrink_to_fit();
+                let values = self.into_array(data_type, None)?;
+                let rows = validity.set_indices_u32().collect();
+                Some(ColumnValues::from_present(values, rows, row_count))
+            }
+            validity => {
+                let nulls = validity.map(NullBuffer::new);
+                self.into_array(data_type, nulls).map(ColumnValues::from)
+            }
+        }
+    }
+
+    fn into_array(self, data_type: &DataType, nulls: Option<NullBuffer>) -> Option<ArrayRef> {
+        let numbers = self.numbers;
         Some(match data_type {
             DataType::Int64 => Arc::new(Int64Array::new(numbers.into(), nulls)),
             DataType::UInt64 => Arc::new(UInt64Array::new(Buffer::from_vec(numbers).into(), nulls)),

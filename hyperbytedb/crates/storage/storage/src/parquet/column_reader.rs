@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow_array::{ArrayRef, StringArray};
+use arrow_array::StringArray;
 use arrow_schema::{DataType, TimeUnit};
 use parquet::basic::{CompressionCodec, Type};
 use parquet::file::metadata::ParquetMetaData;
@@ -16,8 +16,10 @@ use super::footer::Footer;
 use super::page_cache::{CachedPage, PageCache, PageCacheKey};
 use super::page_reader::{PageBuffers, PageError, PageHeader, ValueEncoding};
 use super::text_pages::{self, MAX_TEXT_PAGE_BYTES};
+use super::text_writer::MAX_TEXT_BYTES;
 use crate::files::ReadAt;
 use crate::long_work;
+use crate::rows::values::ColumnValues;
 
 /// The approximate number of bytes that are read at once.
 const READ_BYTES: i64 = 1 << 20;
@@ -28,8 +30,8 @@ const TOO_FEW_ROWS_MESSAGE: &str = "row count is lower than the series list decl
 const MAX_READ_BYTES: usize = 1 << 28;
 
 /// Reads `rows` from a column. The ranges are ascending, disjoint, and numbered across the whole file. Returns `None`
-/// if only the Parquet library can read the column. With `use_cache`, the pages are cached. Texts come as a dictionary
-/// array.
+/// if only the Parquet library can read the column. With `use_cache`, the pages are cached and the column is dense.
+/// Texts come as a dictionary array.
 ///
 /// # Errors
 /// When the file cannot be read or is corrupt.
@@ -40,7 +42,7 @@ pub fn read(
     rows: &[Range<u64>],
     use_cache: bool,
     buffers: &mut PageBuffers,
-) -> Result<Option<ArrayRef>, PageError> {
+) -> Result<Option<ColumnValues>, PageError> {
     debug_assert!(rows.is_sorted_by(|a, b| a.end <= b.start));
     let metadata = footer.metadata.metadata();
     let data_type = footer.metadata.schema().field(leaf).data_type();
@@ -48,8 +50,8 @@ pub fn read(
     let Some(kind) = value_kind(metadata, leaf, data_type) else {
         return Ok(None);
     };
-    // Only numbers can be decoded in part, and whole pages pay only if they are kept.
-    if kind != ValueKind::Number && cache.is_none() {
+    // Texts are decoded in whole pages, which pays only if these are kept or small.
+    if kind == ValueKind::Text && cache.is_none() && !has_little_text(metadata, leaf) {
         return Ok(None);
     }
     let Some(offsets) = metadata.offset_index() else {
@@ -69,7 +71,7 @@ pub fn read(
         return Err(PageError::Corrupt(TOO_FEW_ROWS_MESSAGE));
     }
 
-    let mut out = ColumnBuilder::with_capacity(row_count.min(MAX_RESERVED_ROWS) as usize);
+    let mut out = ColumnBuilder::new(row_count.min(MAX_RESERVED_ROWS) as usize, !use_cache);
     let rows_key = if use_cache && kind != ValueKind::Text {
         single_rows_key(footer, leaf, rows)
     } else {
@@ -79,7 +81,7 @@ pub fn read(
         && numbers.len() as u64 == row_count
     {
         numbers.append(0..numbers.len(), &mut out.numbers);
-        return Ok(out.into_array(data_type));
+        return Ok(out.finish(data_type));
     }
 
     let mut start = 0_u64;
@@ -111,7 +113,7 @@ pub fn read(
         start = end;
     }
 
-    if out.numbers.len() as u64 != row_count {
+    if out.row_count() as u64 != row_count {
         return Err(PageError::Corrupt(TOO_FEW_ROWS_MESSAGE));
     }
 
@@ -120,7 +122,14 @@ pub fn read(
     {
         footer.page_cache.insert_numbers(key, &out.numbers);
     }
-    Ok(out.into_array(data_type))
+    Ok(out.finish(data_type))
+}
+
+fn has_little_text(metadata: &ParquetMetaData, leaf: usize) -> bool {
+    metadata.row_groups().iter().all(|group| {
+        let bytes = group.column(leaf).unencoded_byte_array_data_bytes();
+        bytes.is_some_and(|bytes| bytes <= MAX_TEXT_BYTES as i64)
+    })
 }
 
 /// Returns a page cache key if every selected range is a single row, such as the newest row of each series. Reading
@@ -331,15 +340,17 @@ impl ColumnChunkReader<'_> {
             return Ok(None);
         };
         let key = self.cache_key(location.start);
-        if let Some(CachedPage::Texts(texts)) = self.footer.page_cache.get(key) {
+        if let Some(CachedPage::Texts(texts)) = self.cache.and_then(|cache| cache.get(key)) {
             return Ok(Some(texts));
         }
 
         let mut bytes = Vec::new();
         read_at(self.file, location, &mut bytes)?;
         let texts = decode_text_dictionary(&bytes, buffers).map(Arc::new);
-        if let Some(texts) = &texts {
-            (self.footer.page_cache).insert(key, CachedPage::Texts(texts.clone()));
+        if let Some(cache) = self.cache
+            && let Some(texts) = &texts
+        {
+            cache.insert(key, CachedPage::Texts(texts.clone()));
         }
         Ok(texts)
     }

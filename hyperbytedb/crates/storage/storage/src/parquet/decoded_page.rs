@@ -59,7 +59,7 @@ impl DecodedPage {
         dictionary: &[i64],
         buffers: &mut PageBuffers,
     ) -> Result<Self, PageError> {
-        let (validity, count) = decode_validity(page, rows, buffers)?;
+        let (validity, count) = decode_validity(page, rows)?;
 
         let mut values = std::mem::take(&mut buffers.values);
         values.clear();
@@ -88,7 +88,7 @@ impl DecodedPage {
             return None;
         }
 
-        let (validity, count) = decode_validity(page, rows, buffers).ok()?;
+        let (validity, count) = decode_validity(page, rows).ok()?;
         let bytes = buffers.decompress(page.header, page.body).ok()?;
         let values = match (kind, encoding) {
             _ if count == 0 => PageValues::Numbers(PackedNumbers::new(&[])),
@@ -133,10 +133,8 @@ impl DecodedPage {
 fn decode_validity(
     page: StoredPage<'_>,
     rows: usize,
-    buffers: &mut PageBuffers,
 ) -> Result<(Option<BooleanBuffer>, usize), PageError> {
-    let levels = buffers.decode_levels(page.header, page.body, rows)?;
-    let validity = levels.map(|levels| BooleanBuffer::collect_bool(rows, |row| levels[row] == 1));
+    let validity = page.header.decode_levels(page.body, rows)?;
     let count = validity
         .as_ref()
         .map_or(rows, BooleanBuffer::count_set_bits);

@@ -1,171 +1,193 @@
-//! Chooses the most compact encoding for a column. The candidates depend on the column's type, and each is tried on a
-//! sample.
+//! Writes a column of a row group in a compact encoding. The candidates depend on the column's type, and each is tried
+//! on a sample, unless the effort would not pay.
 
 use std::ops::Range;
-use std::sync::Arc;
 
-use arrow_array::{Array, ArrayRef, RecordBatch};
-use arrow_schema::{DataType, Field, Schema};
-use arrow_select::concat::concat;
-use parquet::arrow::ArrowWriter;
-use parquet::basic::{Compression, Encoding, ZstdLevel};
+use arrow_array::cast::AsArray;
 use parquet::errors::ParquetError;
-use parquet::file::properties::WriterProperties;
 use parquet::schema::types::ColumnDescPtr;
 
+use super::boolean_writer;
 use super::delta::BitWidths;
-use super::numeric_writer::{self, NumberEncoding};
-
-/// The layout of a column's values before compression.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum ColumnEncoding {
-    /// Pages written by this crate.
-    Numbers(NumberEncoding),
-    /// A dictionary, or plain values if it grows too large.
-    Dictionary,
-    Plain(Encoding),
-}
+use super::numeric_writer::{self, NumberEncoding, NumericColumn};
+use super::page_writer::{ChunkLayout, EncodedChunk};
+use super::text_writer::{self, TextColumn, TextEncoding};
+use crate::rows::values::ColumnValues;
 
 /// The number of pages in the sample, which are spread over the column.
 const SAMPLE_PAGES: usize = 2;
 
-/// The level of zstd for all files.
-pub const ZSTD_LEVEL: i32 = 3;
+/// The most values whose encoding [`Effort::Quick`] guesses. For more, the sample is only a small part of the work.
+const MAX_GUESSED_VALUES: usize = 1 << 16;
 
-/// The compression of all files: zstd at [`ZSTD_LEVEL`].
-#[must_use]
-pub fn compression() -> Compression {
-    Compression::ZSTD(ZstdLevel::try_new(ZSTD_LEVEL).unwrap_or_default())
+const ALIGNED: NumberEncoding = NumberEncoding::Delta(BitWidths::Aligned);
+const EXACT: NumberEncoding = NumberEncoding::Delta(BitWidths::Exact);
+const CODES: NumberEncoding = NumberEncoding::Dictionary(BitWidths::Exact);
+const ALIGNED_CODES: NumberEncoding = NumberEncoding::Dictionary(BitWidths::Aligned);
+
+/// How much work goes into finding the smallest encoding.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Effort {
+    /// Small columns get the encoding that usually suits such values. For files that a compaction is likely to rewrite.
+    Quick,
+    /// Every candidate is tried.
+    Thorough,
 }
 
-fn candidates(data_type: &DataType) -> &'static [ColumnEncoding] {
-    use ColumnEncoding::{Dictionary, Numbers, Plain};
-    const ALIGNED: ColumnEncoding = Numbers(NumberEncoding::Delta(BitWidths::Aligned));
-    const EXACT: ColumnEncoding = Numbers(NumberEncoding::Delta(BitWidths::Exact));
-    const CODES: ColumnEncoding = Numbers(NumberEncoding::Dictionary(BitWidths::Exact));
-    const DIGITS: ColumnEncoding = Numbers(NumberEncoding::Digits);
-    const ALIGNED_CODES: ColumnEncoding = Numbers(NumberEncoding::Dictionary(BitWidths::Aligned));
-    match data_type {
-        DataType::Int64 | DataType::UInt64 => &[ALIGNED, EXACT, CODES, ALIGNED_CODES, DIGITS],
-        DataType::Float64 => &[
-            CODES,
-            ALIGNED_CODES,
-            DIGITS,
-            Plain(Encoding::BYTE_STREAM_SPLIT),
-            Plain(Encoding::PLAIN),
-        ],
-        DataType::Utf8 => &[Dictionary, Plain(Encoding::DELTA_LENGTH_BYTE_ARRAY)],
-        DataType::Boolean => &[Plain(Encoding::RLE)],
-        DataType::Timestamp(_, _) => &[EXACT],
-        _ => &[Dictionary],
+impl Effort {
+    /// The effort for a column with so many values.
+    #[must_use]
+    pub fn for_values(self, value_count: usize) -> Effort {
+        match value_count {
+            0 => Effort::Quick,
+            1..=MAX_GUESSED_VALUES => self,
+            _ => Effort::Thorough,
+        }
     }
 }
 
-/// The encoding that makes the column smallest, estimated from some of its pages.
+/// Writes a column, one page for each range of rows. Returns `None` for one that is left to the Parquet library.
 ///
 /// # Errors
-/// When Parquet fails to write them.
-pub fn choose_encoding(
+/// When zstd fails, or a page is too large for the format.
+pub fn write(
     column: &ColumnDescPtr,
-    values: &ArrayRef,
-    numbers: Option<&numeric_writer::NumericColumn>,
+    values: &ColumnValues,
     pages: &[Range<usize>],
-) -> Result<ColumnEncoding, ParquetError> {
-    let candidates = candidates(values.data_type());
-    let [first, rest @ ..] = candidates else {
-        return Ok(ColumnEncoding::Dictionary);
-    };
-    if rest.is_empty() || values.is_empty() {
-        return Ok(*first);
+    effort: Effort,
+) -> Result<Option<EncodedChunk>, ParquetError> {
+    if !text_writer::can_write(values) {
+        return Ok(None);
     }
-    let step = pages.len().div_ceil(SAMPLE_PAGES).max(1);
-    let sample: Vec<Range<usize>> = pages.iter().step_by(step).cloned().collect();
-    let mut best = None;
+
+    let layout = ChunkLayout::new(
+        column,
+        values,
+        pages,
+        effort.for_values(values.value_count()),
+    );
+    let present = values.present_values();
+    if let Some(numbers) = NumericColumn::from_array(&present) {
+        let candidates = number_candidates(&numbers, layout.effort);
+        let write = |layout: &ChunkLayout<'_>, it| numeric_writer::write(layout, &numbers, it);
+        write_smallest(&layout, &candidates, write)
+    } else if let Some(texts) = present.as_string_opt() {
+        let texts = TextColumn::new(texts);
+        let candidates = text_candidates(&texts, layout.effort);
+        let write = |layout: &ChunkLayout<'_>, it| text_writer::write(layout, &texts, it);
+        write_smallest(&layout, &candidates, write)
+    } else if let Some(booleans) = present.as_boolean_opt() {
+        boolean_writer::write(&layout, booleans.values()).map(Some)
+    } else {
+        Ok(None)
+    }
+}
+
+/// The encodings that may be the smallest. Among those of the same size, the first is taken.
+fn number_candidates(numbers: &NumericColumn, effort: Effort) -> Vec<NumberEncoding> {
+    use NumberEncoding::{Digits, Plain, SplitBytes};
+
+    let all: &[NumberEncoding] = match (numbers.is_time(), numbers.is_float(), effort) {
+        (true, _, _) => &[EXACT],
+        (_, false, Effort::Quick) => &[ALIGNED],
+        (_, true, Effort::Quick) => &[CODES, SplitBytes],
+        (_, false, Effort::Thorough) => &[ALIGNED, EXACT, CODES, ALIGNED_CODES, Digits],
+        (_, true, Effort::Thorough) => &[CODES, ALIGNED_CODES, Digits, SplitBytes, Plain],
+    };
+
+    let suitable = all
+        .iter()
+        .copied()
+        .filter(|encoding| numbers.suits(*encoding));
+    match effort {
+        Effort::Quick => suitable.take(1).collect(),
+        Effort::Thorough => suitable.collect(),
+    }
+}
+
+fn text_candidates(texts: &TextColumn<'_>, effort: Effort) -> Vec<TextEncoding> {
+    match effort {
+        Effort::Thorough => vec![TextEncoding::Dictionary, TextEncoding::Lengths],
+        Effort::Quick if texts.are_mostly_distinct() => vec![TextEncoding::Lengths],
+        Effort::Quick => vec![TextEncoding::Dictionary],
+    }
+}
+
+/// The positions of the pages on which encodings are tried.
+pub fn sample_pages(page_count: usize) -> impl Iterator<Item = usize> {
+    (0..page_count).step_by(page_count.div_ceil(SAMPLE_PAGES).max(1))
+}
+
+/// Writes the column in the encoding that makes it smallest, as estimated from some of its pages.
+fn write_smallest<E: Copy>(
+    layout: &ChunkLayout<'_>,
+    candidates: &[E],
+    write: impl Fn(&ChunkLayout<'_>, E) -> Result<EncodedChunk, ParquetError>,
+) -> Result<Option<EncodedChunk>, ParquetError> {
+    if let [only] = candidates {
+        return write(layout, *only).map(Some);
+    }
+
+    let sample = layout.with_pages(sample_pages(layout.pages.len()));
+    let mut best: Option<(usize, E, EncodedChunk)> = None;
     for candidate in candidates {
-        let Some(bytes) = estimate_size(column, values, numbers, &sample, *candidate)? else {
-            continue;
-        };
-        if best.is_none_or(|(min_bytes, _)| bytes < min_bytes) {
-            best = Some((bytes, *candidate));
+        let chunk = write(&sample, *candidate)?;
+        // The dictionary is stored once, regardless of the number of rows.
+        let dictionary_bytes = chunk.close_result.metadata.data_page_offset() as usize;
+        let page_bytes = chunk.bytes.len() - dictionary_bytes;
+        let bytes = dictionary_bytes + page_bytes * layout.rows() / sample.rows().max(1);
+        if best.as_ref().is_none_or(|(least, ..)| bytes < *least) {
+            best = Some((bytes, *candidate, chunk));
         }
     }
-    Ok(best.map_or(*first, |(_, candidate)| candidate))
-}
 
-/// The approximate size of the whole column in bytes; `None` if it cannot be encoded in this way.
-fn estimate_size(
-    column: &ColumnDescPtr,
-    values: &ArrayRef,
-    numbers: Option<&numeric_writer::NumericColumn>,
-    sample: &[Range<usize>],
-    encoding: ColumnEncoding,
-) -> Result<Option<u64>, ParquetError> {
-    let rows: usize = sample.iter().map(Range::len).sum();
-    let scaled = |bytes: u64| bytes * values.len() as u64 / rows.max(1) as u64;
-    let ColumnEncoding::Numbers(encoding) = encoding else {
-        return Ok(Some(scaled(arrow_encoded_size(values, sample, encoding)?)));
-    };
-    let Some(numbers) = numbers else {
-        return Ok(None);
-    };
-    if !numbers.supports(encoding) {
-        return Ok(None);
+    match best {
+        Some((_, _, chunk)) if sample.pages.len() == layout.pages.len() => Ok(Some(chunk)),
+        Some((_, encoding, _)) => write(layout, encoding).map(Some),
+        None => Ok(None),
     }
-    let chunk = numeric_writer::write(column, numbers, encoding, sample)?;
-    // The dictionary is stored once, regardless of the number of rows.
-    let dictionary_bytes = chunk.close_result.metadata.data_page_offset() as u64;
-    Ok(Some(
-        dictionary_bytes + scaled(chunk.bytes.len() as u64 - dictionary_bytes),
-    ))
-}
-
-fn arrow_encoded_size(
-    values: &ArrayRef,
-    sample: &[Range<usize>],
-    encoding: ColumnEncoding,
-) -> Result<u64, ParquetError> {
-    let parts: Vec<ArrayRef> = sample
-        .iter()
-        .map(|rows| values.slice(rows.start, rows.len()))
-        .collect();
-    let parts: Vec<&dyn Array> = parts.iter().map(AsRef::as_ref).collect();
-    let sample = concat(&parts)?;
-    let data_type = sample.data_type().clone();
-    let schema = Arc::new(Schema::new(vec![Field::new("v", data_type, true)]));
-    let builder = WriterProperties::builder().set_compression(compression());
-    let properties = match encoding {
-        ColumnEncoding::Plain(encoding) => {
-            builder.set_dictionary_enabled(false).set_encoding(encoding)
-        }
-        _ => builder.set_dictionary_enabled(true),
-    };
-    let batch = RecordBatch::try_new(schema.clone(), vec![sample])?;
-    let mut out = Vec::new();
-    let mut writer = ArrowWriter::try_new(&mut out, schema, Some(properties.build()))?;
-    writer.write(&batch)?;
-    let metadata = writer.close()?;
-    let bytes = metadata
-        .row_groups()
-        .iter()
-        .map(|group| group.compressed_size());
-    Ok(bytes.sum::<i64>().unsigned_abs())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use arrow_array::{Float64Array, Int64Array};
-    use parquet::basic::Type as PhysicalType;
+    use std::sync::Arc;
+
+    use arrow_array::{Array, ArrayRef, Float64Array, Int64Array};
+    use arrow_schema::DataType;
+    use parquet::basic::{Encoding, Type as PhysicalType};
     use parquet::schema::types::{ColumnDescriptor, ColumnPath, Type};
 
-    fn chosen_encoding(values: impl Array + 'static, physical: PhysicalType) -> ColumnEncoding {
+    use super::*;
+
+    const PAGES: [Range<usize>; 3] = [0..8_000, 8_000..16_000, 16_000..24_000];
+
+    fn descriptor(values: &ArrayRef) -> ColumnDescPtr {
+        let physical = match values.data_type() {
+            DataType::Float64 => PhysicalType::DOUBLE,
+            _ => PhysicalType::INT64,
+        };
         let parquet_type = Type::primitive_type_builder("v", physical).build().unwrap();
         let path = ColumnPath::from("v");
-        let column = Arc::new(ColumnDescriptor::new(Arc::new(parquet_type), 1, 0, path));
-        let pages = [0..8_000, 8_000..16_000, 16_000..24_000];
+        Arc::new(ColumnDescriptor::new(Arc::new(parquet_type), 1, 0, path))
+    }
+
+    fn chosen_chunk(values: &ArrayRef, effort: Effort) -> EncodedChunk {
+        let chunk = write(&descriptor(values), &values.clone().into(), &PAGES, effort);
+        chunk.unwrap().unwrap()
+    }
+
+    /// Returns true if trying all encodings gives the bytes of one of the given ones.
+    fn is_encoded_as(values: impl Array + 'static, encodings: &[NumberEncoding]) -> bool {
         let values = Arc::new(values) as ArrayRef;
-        let numbers = numeric_writer::NumericColumn::from_array(&values);
-        choose_encoding(&column, &values, numbers.as_ref(), &pages).unwrap()
+        let column = descriptor(&values);
+        let layout = ChunkLayout::new(&column, &values.clone().into(), &PAGES, Effort::Thorough);
+        let numbers = NumericColumn::from_array(&values).unwrap();
+
+        let chosen = chosen_chunk(&values, Effort::Thorough);
+        encodings.iter().any(|encoding| {
+            let chunk = numeric_writer::write(&layout, &numbers, *encoding).unwrap();
+            chunk.bytes == chosen.bytes
+        })
     }
 
     /// Numbers without a pattern that compression could find.
@@ -180,45 +202,69 @@ mod tests {
             value += i64::from((pseudo_random(n) % 4 + pseudo_random(n + 50_000) % 4) as i32 - 3);
             value
         }));
-        let aligned = NumberEncoding::Delta(BitWidths::Aligned);
-        assert_eq!(
-            chosen_encoding(walk, PhysicalType::INT64),
-            ColumnEncoding::Numbers(aligned)
-        );
+
+        assert!(is_encoded_as(walk, &[ALIGNED]));
     }
 
     #[test]
     fn low_cardinality_uses_dictionary() {
-        let is_dictionary = |encoding: ColumnEncoding| {
-            matches!(
-                encoding,
-                ColumnEncoding::Numbers(NumberEncoding::Dictionary(_))
-            )
-        };
         let floats = (0..24_000).map(|n| f64::from(pseudo_random(n) % 37) / 3.0);
-        let float_encoding =
-            chosen_encoding(Float64Array::from_iter_values(floats), PhysicalType::DOUBLE);
-        assert!(is_dictionary(float_encoding), "{float_encoding:?}");
         let integers = (0..24_000).map(|n| i64::from(pseudo_random(n) % 5) * 1_000_000_007);
-        let integer_encoding =
-            chosen_encoding(Int64Array::from_iter_values(integers), PhysicalType::INT64);
-        assert!(is_dictionary(integer_encoding), "{integer_encoding:?}");
+
+        let dictionaries = [CODES, ALIGNED_CODES];
+        assert!(is_encoded_as(
+            Float64Array::from_iter_values(floats),
+            &dictionaries
+        ));
+        assert!(is_encoded_as(
+            Int64Array::from_iter_values(integers),
+            &dictionaries
+        ));
     }
 
     #[test]
     fn random_floats_with_two_decimals_are_encoded_as_digits() {
         let noise = (0..24_000).map(|n| f64::from(pseudo_random(n) % 10_001) / 100.0);
-        assert_eq!(
-            chosen_encoding(Float64Array::from_iter_values(noise), PhysicalType::DOUBLE),
-            ColumnEncoding::Numbers(NumberEncoding::Digits)
-        );
+
+        assert!(is_encoded_as(
+            Float64Array::from_iter_values(noise),
+            &[NumberEncoding::Digits]
+        ));
     }
 
     #[test]
     fn full_precision_floats_use_plain_encoding() {
         let floats = (0..24_000).map(|n| f64::from(pseudo_random(n)).sqrt());
-        let encoding =
-            chosen_encoding(Float64Array::from_iter_values(floats), PhysicalType::DOUBLE);
-        assert!(matches!(encoding, ColumnEncoding::Plain(_)), "{encoding:?}");
+
+        let plain = [NumberEncoding::Plain, NumberEncoding::SplitBytes];
+        assert!(is_encoded_as(
+            Float64Array::from_iter_values(floats),
+            &plain
+        ));
+    }
+
+    #[test]
+    fn quick_effort_guesses_a_dictionary_only_for_floats_that_repeat() {
+        let has_dictionary = |values: ArrayRef| {
+            let metadata = chosen_chunk(&values, Effort::Quick).close_result.metadata;
+            metadata
+                .encodings()
+                .any(|it| it == Encoding::RLE_DICTIONARY)
+        };
+        let floats = |value: fn(u32) -> f64| {
+            Arc::new(Float64Array::from_iter_values((0..24_000).map(value))) as ArrayRef
+        };
+        let integers = Int64Array::from_iter_values((0..24_000).map(|n| n % 5 * 1_000_000_007));
+
+        assert!(has_dictionary(floats(|n| f64::from(n % 37))));
+        assert!(!has_dictionary(floats(|n| f64::from(n).sqrt())));
+        assert!(!has_dictionary(Arc::new(integers)));
+    }
+
+    #[test]
+    fn column_with_many_values_gets_thorough_effort_in_any_file() {
+        assert_eq!(Effort::Quick.for_values(65_536), Effort::Quick);
+        assert_eq!(Effort::Quick.for_values(65_537), Effort::Thorough);
+        assert_eq!(Effort::Thorough.for_values(1), Effort::Thorough);
     }
 }

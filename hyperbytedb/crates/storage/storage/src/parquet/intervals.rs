@@ -14,6 +14,7 @@ use base64::engine::general_purpose::STANDARD;
 use points::TimeSpan;
 use points::varint::{push_varint, take_varint};
 
+use super::compressors::{ZSTD_LEVEL, compress};
 use super::series_ranges::{SeriesSpan, decompress_text};
 
 /// Shorter series are not stored as progressions: they fit into one page anyway, and there may be very many of them.
@@ -168,7 +169,7 @@ impl IntervalsEncoder {
     /// # Errors
     /// When zstd fails.
     pub fn finish(self) -> std::io::Result<String> {
-        Ok(STANDARD.encode(zstd::bulk::compress(&self.out, 3)?))
+        Ok(STANDARD.encode(compress(&self.out, ZSTD_LEVEL)?))
     }
 }
 

@@ -5,13 +5,15 @@
 //! (`hyperbytedb.columns`), the rows of each series (`hyperbytedb.series`), so that a reader can go straight to them,
 //! and the times of series with regular intervals (`hyperbytedb.intervals`).
 //!
-//! This crate writes the pages of numeric columns and tags itself, and ends numeric pages at series boundaries. The
-//! Parquet library writes the pages of all other columns.
+//! This crate writes the pages itself, and ends those of fields at series boundaries. Only columns with much text are
+//! left to the Parquet library.
 
 pub mod access;
+pub mod boolean_writer;
 pub mod chunk_reader;
 pub mod column_builder;
 pub mod column_reader;
+pub mod compressors;
 pub(crate) mod corrupt_files;
 pub mod decoded_page;
 pub mod delta;
@@ -20,6 +22,7 @@ pub mod encoding;
 pub mod file_series;
 pub mod footer;
 pub mod intervals;
+pub mod library_writer;
 pub mod numeric_writer;
 pub mod packed_numbers;
 pub mod page_cache;
@@ -32,10 +35,10 @@ pub mod rle;
 pub mod row_group;
 pub mod series_ranges;
 pub mod spill;
-pub mod tags;
 #[cfg(test)]
 mod tests;
 pub mod text_pages;
+pub mod text_writer;
 pub mod write_buffer;
 pub mod writer;
 

@@ -1,32 +1,27 @@
 //! Writes a column of 64-bit numbers and its page index. Pages are split by series and encoded to compress well.
 
 use std::cell::OnceCell;
-use std::collections::HashMap;
-use std::ops::Range;
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type, TimestampNanosecondType, UInt64Type};
 use arrow_array::{Array, ArrayRef};
-use arrow_buffer::{NullBuffer, ScalarBuffer};
+use arrow_buffer::{Buffer, ScalarBuffer};
 use arrow_schema::{DataType, TimeUnit};
+use hashbrown::HashMap;
 use parquet::basic::{Encoding, Type};
 use parquet::errors::ParquetError;
 use parquet::file::metadata::ColumnIndexBuilder;
 use parquet::file::statistics::Statistics;
-use parquet::schema::types::ColumnDescPtr;
-use zstd::bulk::Compressor;
 
 use super::delta::{self, BitWidths};
-use super::encoding::ZSTD_LEVEL;
-use super::page_writer::{ChunkPageWriter, DataPage, EncodedChunk};
+use super::page_writer::{ChunkLayout, ChunkPageWriter, EncodedChunk};
 use super::rle;
 use crate::{long_work, simd};
 
 /// The maximum number of distinct values in a dictionary.
 pub const MAX_DICTIONARY_VALUES: usize = 1 << 16;
-/// The zstd levels that are tried on the first page of a column. If the packed numbers are noise, a higher level finds
-/// no repetitions and produces larger output.
-const ZSTD_LEVELS: [i32; 2] = [ZSTD_LEVEL, 1];
+/// A dictionary is not tried if it would hold a larger share of the values, since it would only repeat them.
+const MAX_DISTINCT_PERCENT: usize = 95;
 
 /// The encoding of the numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -39,6 +34,9 @@ pub enum NumberEncoding {
     /// random from a set of 10,000, such as readings with two decimals, zstd needs 13.4 bits per code. The same codes
     /// packed into 14 bits would look like random bytes to it.
     Digits,
+    /// The first bytes of all values, then their second bytes, and so on.
+    SplitBytes,
+    Plain,
 }
 
 /// The base of the two-digit codes of [`NumberEncoding::Digits`].
@@ -56,108 +54,119 @@ impl DigitBase {
     }
 }
 
-/// How the bits of a number are interpreted when computing the bounds of pages.
+/// How the bits of a number are interpreted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum NumberKind {
+    Time,
     Signed,
     Unsigned,
     Float,
 }
 
-/// A column of 64-bit numbers.
+/// The values of a column of 64-bit numbers, without its nulls.
 pub struct NumericColumn {
     kind: NumberKind,
     bits: ScalarBuffer<i64>,
-    nulls: Option<NullBuffer>,
-    /// Computed on first use.
-    distinct: OnceCell<Option<Vec<i64>>>,
+    /// Computed on first use; `None` if there are too many distinct values.
+    dictionary: OnceCell<Option<Dictionary>>,
 }
 
-impl NumericColumn {
-    /// Returns `None` if the column has another type.
-    #[must_use]
-    pub fn from_array(array: &ArrayRef) -> Option<Self> {
-        let as_bits = |buffer: arrow_buffer::Buffer, length| ScalarBuffer::new(buffer, 0, length);
-        let length = array.len();
-        let (kind, bits) = match array.data_type() {
-            DataType::Int64 => {
-                let values = array.as_primitive::<Int64Type>().values();
-                (NumberKind::Signed, values.clone())
-            }
-            DataType::Timestamp(TimeUnit::Nanosecond, _) => {
-                let values = array.as_primitive::<TimestampNanosecondType>().values();
-                (NumberKind::Signed, values.clone())
-            }
-            DataType::UInt64 => {
-                let values = array.as_primitive::<UInt64Type>().values();
-                (
-                    NumberKind::Unsigned,
-                    as_bits(values.inner().clone(), length),
-                )
-            }
-            DataType::Float64 => {
-                let values = array.as_primitive::<Float64Type>().values();
-                (NumberKind::Float, as_bits(values.inner().clone(), length))
-            }
-            _ => return None,
-        };
-        let nulls = array.nulls().filter(|nulls| nulls.null_count() > 0);
-        Some(Self {
-            kind,
-            bits,
-            nulls: nulls.cloned(),
-            distinct: OnceCell::new(),
-        })
-    }
+/// The distinct values of a column.
+struct Dictionary {
+    /// Sorted by their bits.
+    values: Vec<i64>,
+    /// The position of each value.
+    numbers: HashMap<i64, u32, foldhash::fast::RandomState>,
+}
 
-    /// The non-null values in the given range of rows.
-    fn non_null_values(&self, rows: &Range<usize>) -> Vec<i64> {
-        let bits = &self.bits[rows.clone()];
-        match &self.nulls {
-            None => bits.to_vec(),
-            Some(nulls) => {
-                let validity = nulls.slice(rows.start, rows.len());
-                validity.valid_indices().map(|index| bits[index]).collect()
-            }
-        }
-    }
-
-    /// The distinct values, sorted by their bits; `None` if there are too many.
-    #[must_use]
-    pub fn distinct(&self) -> Option<&[i64]> {
-        self.distinct
-            .get_or_init(|| self.find_distinct())
-            .as_deref()
-    }
-
-    /// Returns true if the column can be written in this encoding.
-    #[must_use]
-    pub fn supports(&self, encoding: NumberEncoding) -> bool {
-        match encoding {
-            NumberEncoding::Delta(_) => true,
-            NumberEncoding::Dictionary(_) => self.distinct().is_some(),
-            // With fewer values, one byte is enough.
-            NumberEncoding::Digits => self.distinct().is_some_and(|values| values.len() > 256),
-        }
-    }
-
-    fn find_distinct(&self) -> Option<Vec<i64>> {
-        let mut seen = hashbrown::HashSet::with_hasher(foldhash::fast::RandomState::default());
-        for (row, bits) in self.bits.iter().enumerate() {
-            let is_valid = self.nulls.as_ref().is_none_or(|nulls| nulls.is_valid(row));
-            if is_valid && seen.insert(*bits) && seen.len() > MAX_DICTIONARY_VALUES {
+impl Dictionary {
+    fn new(bits: &[i64]) -> Option<Self> {
+        let max_values = (bits.len() * MAX_DISTINCT_PERCENT / 100).min(MAX_DICTIONARY_VALUES);
+        let mut numbers: HashMap<i64, u32, _> = HashMap::default();
+        for run in bits.chunk_by(|a, b| a == b) {
+            if numbers.insert(run[0], 0).is_none() && numbers.len() > max_values {
                 return None;
             }
         }
-        let mut values: Vec<i64> = seen.into_iter().collect();
+
+        let mut values: Vec<i64> = numbers.keys().copied().collect();
         values.sort_unstable();
-        Some(values)
+        for (number, value) in (0..).zip(&values) {
+            numbers.insert(*value, number);
+        }
+        Some(Self { values, numbers })
+    }
+}
+
+impl NumericColumn {
+    /// Takes an array without nulls. Returns `None` if it has another type.
+    #[must_use]
+    pub fn from_array(array: &ArrayRef) -> Option<Self> {
+        debug_assert_eq!(array.null_count(), 0);
+        let (kind, bytes): (NumberKind, &Buffer) = match array.data_type() {
+            DataType::Int64 => {
+                let values = array.as_primitive::<Int64Type>().values();
+                (NumberKind::Signed, values.inner())
+            }
+            DataType::Timestamp(TimeUnit::Nanosecond, _) => {
+                let values = array.as_primitive::<TimestampNanosecondType>().values();
+                (NumberKind::Time, values.inner())
+            }
+            DataType::UInt64 => {
+                let values = array.as_primitive::<UInt64Type>().values();
+                (NumberKind::Unsigned, values.inner())
+            }
+            DataType::Float64 => {
+                let values = array.as_primitive::<Float64Type>().values();
+                (NumberKind::Float, values.inner())
+            }
+            _ => return None,
+        };
+
+        Some(Self {
+            kind,
+            bits: ScalarBuffer::new(bytes.clone(), 0, array.len()),
+            dictionary: OnceCell::new(),
+        })
+    }
+
+    #[must_use]
+    pub fn is_time(&self) -> bool {
+        self.kind == NumberKind::Time
+    }
+
+    #[must_use]
+    pub fn is_float(&self) -> bool {
+        self.kind == NumberKind::Float
+    }
+
+    fn dictionary(&self) -> Option<&Dictionary> {
+        self.dictionary
+            .get_or_init(|| Dictionary::new(&self.bits))
+            .as_ref()
+    }
+
+    /// Returns false if the column cannot be written in this encoding, or if a simpler one is as good.
+    #[must_use]
+    pub fn suits(&self, encoding: NumberEncoding) -> bool {
+        let distinct_count = || self.dictionary().map(|it| it.values.len());
+        match encoding {
+            NumberEncoding::Delta(_) | NumberEncoding::SplitBytes | NumberEncoding::Plain => true,
+            NumberEncoding::Dictionary(BitWidths::Exact) => {
+                distinct_count().is_some_and(|count| count > 0)
+            }
+            NumberEncoding::Dictionary(BitWidths::Aligned) => distinct_count()
+                .map(rle::code_width)
+                .is_some_and(|width| aligned_width(width) > width),
+            // With fewer values, one byte is enough.
+            NumberEncoding::Digits => distinct_count().is_some_and(|count| count > 256),
+        }
     }
 
     /// The lowest and highest of the given values; `None` if none of them can be ordered.
     fn bounds(&self, bits: &[i64]) -> Option<(i64, i64)> {
         match self.kind {
-            NumberKind::Signed => simd::bounds(bits),
+            NumberKind::Time | NumberKind::Signed => simd::bounds(bits),
             NumberKind::Unsigned => {
                 let (low, high) = bits.iter().fold((u64::MAX, 0), |(low, high), value| {
                     (low.min(*value as u64), high.max(*value as u64))
@@ -181,62 +190,66 @@ impl NumericColumn {
         }
     }
 
-    fn statistics(&self, low: i64, high: i64, nulls: u64) -> Statistics {
-        match self.kind {
-            NumberKind::Signed | NumberKind::Unsigned => {
-                let low = Some(low);
-                let high = Some(high);
-                Statistics::int64(low, high, None, Some(nulls), false)
-            }
-            NumberKind::Float => {
-                let value = |bits: i64| Some(f64::from_bits(bits as u64));
-                Statistics::double(value(low), value(high), None, Some(nulls), false)
-            }
+    fn statistics(&self, bounds: Option<(i64, i64)>, nulls: u64) -> Statistics {
+        let (low, high) = bounds.unzip();
+        if self.is_float() {
+            let float = |bits: i64| f64::from_bits(bits as u64);
+            Statistics::double(low.map(float), high.map(float), None, Some(nulls), false)
+        } else {
+            Statistics::int64(low, high, None, Some(nulls), false)
         }
     }
 
     fn physical_type(&self) -> Type {
-        match self.kind {
-            NumberKind::Float => Type::DOUBLE,
-            _ => Type::INT64,
+        if self.is_float() {
+            Type::DOUBLE
+        } else {
+            Type::INT64
         }
     }
 }
 
-/// Writes the column, one page for each range of rows.
+/// Writes the column.
 ///
 /// # Errors
-/// When zstd fails, or a page is too large for the format.
+/// When zstd fails, a page is too large for the format, or there are too many values for a dictionary.
 pub fn write(
-    column: &ColumnDescPtr,
+    layout: &ChunkLayout<'_>,
     numbers: &NumericColumn,
     encoding: NumberEncoding,
-    pages: &[Range<usize>],
 ) -> Result<EncodedChunk, ParquetError> {
-    let mut writer = ChunkWriter {
-        numbers,
-        pages: ChunkPageWriter::default(),
-        compressors: ZSTD_LEVELS
-            .iter()
-            .map(|level| Compressor::new(*level))
-            .collect::<Result<_, _>>()?,
-        nullable: column.max_def_level() > 0,
-        index: ColumnIndexBuilder::new(numbers.physical_type()),
-        bounds: None,
-        nulls: 0,
-    };
+    let mut pages = ChunkPageWriter::new(layout);
     let encoder = match encoding {
         NumberEncoding::Delta(widths) => PageEncoder::Delta(widths),
-        _ => PageEncoder::Dictionary(writer.write_dictionary(encoding)?),
+        NumberEncoding::SplitBytes => PageEncoder::SplitBytes,
+        NumberEncoding::Plain => PageEncoder::Plain,
+        NumberEncoding::Dictionary(_) | NumberEncoding::Digits => {
+            PageEncoder::Codes(write_dictionary(&mut pages, numbers, encoding)?)
+        }
     };
-    for rows in pages {
+
+    let mut index = ColumnIndexBuilder::new(numbers.physical_type());
+    let mut extremes = Vec::new();
+    for page in &layout.pages {
         long_work::yield_if_due();
-        writer.write_page(rows, &encoder)?;
+        let values = &numbers.bits[page.values.clone()];
+        let (encoding, plain) = encoder.encode(values);
+        pages.write_data_page(page, encoding, &plain)?;
+
+        let nulls = page.null_count() as i64;
+        match numbers.bounds(values) {
+            Some((low, high)) => {
+                index.append(false, plain_bytes(&[low]), plain_bytes(&[high]), nulls);
+                extremes.extend([low, high]);
+            }
+            None if values.is_empty() => index.append(true, Vec::new(), Vec::new(), nulls),
+            // A page with only NaN has no bounds.
+            None => index.to_invalid(),
+        }
     }
-    let statistics = writer
-        .bounds
-        .map(|(low, high)| numbers.statistics(low, high, writer.nulls));
-    writer.pages.close(column, writer.index, statistics)
+
+    let statistics = numbers.statistics(numbers.bounds(&extremes), layout.null_count());
+    pages.close(index, Some(statistics))
 }
 
 /// Rounds a bit width up so that codes are aligned to nibbles or bytes.
@@ -250,155 +263,94 @@ fn aligned_width(width: usize) -> usize {
 }
 
 /// The code of each value, and the width of a code in bits.
-struct DictionaryCodes {
-    by_value: HashMap<i64, u32, foldhash::fast::RandomState>,
+struct DictionaryCodes<'a> {
+    dictionary: &'a Dictionary,
+    /// By the position of the value in the dictionary.
+    codes: Vec<u32>,
     width: usize,
 }
 
-/// The encoder for a page's values.
-enum PageEncoder {
-    Delta(BitWidths),
-    Dictionary(DictionaryCodes),
-}
-
-struct ChunkWriter<'a> {
+fn write_dictionary<'a>(
+    pages: &mut ChunkPageWriter<'_>,
     numbers: &'a NumericColumn,
-    pages: ChunkPageWriter,
-    /// One compressor for each candidate level; after the first page, only the best one remains.
-    compressors: Vec<Compressor<'static>>,
-    nullable: bool,
-    index: ColumnIndexBuilder,
-    bounds: Option<(i64, i64)>,
-    nulls: u64,
+    encoding: NumberEncoding,
+) -> Result<DictionaryCodes<'a>, ParquetError> {
+    let Some(dictionary) = numbers.dictionary() else {
+        let message = "too many values for a dictionary";
+        return Err(ParquetError::General(message.into()));
+    };
+    let count = dictionary.values.len();
+    let (base, width) = match encoding {
+        NumberEncoding::Digits => (Some(DigitBase::for_count(count)), 16),
+        NumberEncoding::Dictionary(BitWidths::Aligned) => {
+            (None, aligned_width(rle::code_width(count)))
+        }
+        _ => (None, rle::code_width(count)),
+    };
+    let codes: Vec<u32> = (0..count as u32)
+        .map(|number| base.map_or(number, |base| base.code(number)))
+        .collect();
+
+    let mut entries = vec![0; codes.last().map_or(0, |code| *code as usize) + 1];
+    for (code, value) in codes.iter().zip(&dictionary.values) {
+        entries[*code as usize] = *value;
+    }
+    pages.write_dictionary(&plain_bytes(&entries), entries.len())?;
+
+    Ok(DictionaryCodes {
+        dictionary,
+        codes,
+        width,
+    })
 }
 
-impl ChunkWriter<'_> {
-    fn write_dictionary(
-        &mut self,
-        encoding: NumberEncoding,
-    ) -> Result<DictionaryCodes, ParquetError> {
-        let Some(values) = self.numbers.distinct() else {
-            return Err(ParquetError::General(
-                "too many values for a dictionary".into(),
-            ));
-        };
-        let last = values.len().saturating_sub(1);
-        let exact_width = (usize::BITS - last.leading_zeros()).max(1) as usize;
-        let (base, width) = match encoding {
-            NumberEncoding::Digits => (Some(DigitBase::for_count(values.len())), 16),
-            NumberEncoding::Dictionary(BitWidths::Aligned) => (None, aligned_width(exact_width)),
-            _ => (None, exact_width),
-        };
-        let code = |number: u32| base.map_or(number, |base| base.code(number));
-        let mut entries = vec![0; code(last as u32) as usize + 1];
-        for (number, value) in (0..).zip(values) {
-            entries[code(number) as usize] = *value;
-        }
-        let plain: Vec<u8> = entries.iter().flat_map(|bits| bits.to_le_bytes()).collect();
-        self.pages.write_dictionary(&plain, entries.len())?;
-        let codes = (0..).zip(values);
-        Ok(DictionaryCodes {
-            by_value: codes
-                .map(|(number, value)| (*value, code(number)))
-                .collect(),
-            width,
-        })
-    }
+/// The encoder for a page's values.
+enum PageEncoder<'a> {
+    Delta(BitWidths),
+    Codes(DictionaryCodes<'a>),
+    SplitBytes,
+    Plain,
+}
 
-    fn write_page(
-        &mut self,
-        rows: &Range<usize>,
-        encoder: &PageEncoder,
-    ) -> Result<(), ParquetError> {
-        let values = self.numbers.non_null_values(rows);
-        let mut levels = Vec::new();
-        if self.nullable {
-            self.encode_levels(rows, &mut levels);
-        }
-
-        let mut plain = Vec::new();
-        match encoder {
-            PageEncoder::Dictionary(codes) => {
-                let numbers: Option<Vec<u32>> = values
-                    .iter()
-                    .map(|value| codes.by_value.get(value).copied())
-                    .collect();
-                let numbers = numbers.ok_or_else(|| {
-                    ParquetError::General("a value is not in the dictionary".into())
-                })?;
-                plain.push(codes.width as u8);
-                rle::encode(&numbers, codes.width, &mut plain);
+impl PageEncoder<'_> {
+    fn encode(&self, values: &[i64]) -> (Encoding, Vec<u8>) {
+        match self {
+            PageEncoder::Delta(widths) => {
+                let mut plain = Vec::new();
+                delta::encode(values, *widths, &mut plain);
+                (Encoding::DELTA_BINARY_PACKED, plain)
             }
-            PageEncoder::Delta(widths) => delta::encode(&values, *widths, &mut plain),
-        }
-
-        let compressed = self.compress(&plain)?;
-        let nulls = rows.len() - values.len();
-        self.pages.write_data_page(&DataPage {
-            rows: rows.len(),
-            nulls,
-            encoding: match encoder {
-                PageEncoder::Dictionary(_) => Encoding::RLE_DICTIONARY,
-                PageEncoder::Delta(_) => Encoding::DELTA_BINARY_PACKED,
-            },
-            levels: &levels,
-            plain: &plain,
-            compressed: &compressed,
-        })?;
-
-        self.nulls += nulls as u64;
-        self.record_page_bounds(&values, nulls);
-        Ok(())
-    }
-
-    /// Compresses with the level that makes the first page smallest.
-    fn compress(&mut self, plain: &[u8]) -> Result<Vec<u8>, ParquetError> {
-        let mut best: Option<(usize, Vec<u8>)> = None;
-        for (index, compressor) in self.compressors.iter_mut().enumerate() {
-            let compressed = compressor.compress(plain)?;
-            if best
-                .as_ref()
-                .is_none_or(|(_, smallest)| compressed.len() < smallest.len())
-            {
-                best = Some((index, compressed));
-            }
-        }
-        let (index, compressed) = best.unwrap_or_default();
-        if self.compressors.len() > 1 {
-            self.compressors = vec![self.compressors.swap_remove(index)];
-        }
-        Ok(compressed)
-    }
-
-    /// Appends the definition levels: one bit per row, set if the row has a value.
-    fn encode_levels(&self, rows: &Range<usize>, out: &mut Vec<u8>) {
-        let levels: Vec<u32> = match &self.numbers.nulls {
-            None => vec![1; rows.len()],
-            Some(nulls) => {
-                let validity = nulls.slice(rows.start, rows.len());
-                validity.iter().map(u32::from).collect()
-            }
-        };
-        rle::encode(&levels, 1, out);
-    }
-
-    fn record_page_bounds(&mut self, values: &[i64], nulls: usize) {
-        match self.numbers.bounds(values) {
-            Some((low, high)) => {
-                let bytes = |bits: i64| bits.to_le_bytes().to_vec();
-                self.index
-                    .append(false, bytes(low), bytes(high), nulls as i64);
-                let extremes = self
-                    .bounds
-                    .map_or(vec![low, high], |(a, b)| vec![a, b, low, high]);
-                self.bounds = self.numbers.bounds(&extremes);
-            }
-            None if values.is_empty() => {
-                self.index
-                    .append(true, Vec::new(), Vec::new(), nulls as i64);
-            }
-            // A page with only NaN has no bounds.
-            None => self.index.to_invalid(),
+            PageEncoder::Codes(codes) => (Encoding::RLE_DICTIONARY, codes.encode(values)),
+            PageEncoder::SplitBytes => (Encoding::BYTE_STREAM_SPLIT, split_bytes(values)),
+            PageEncoder::Plain => (Encoding::PLAIN, plain_bytes(values)),
         }
     }
+}
+
+impl DictionaryCodes<'_> {
+    fn encode(&self, values: &[i64]) -> Vec<u8> {
+        let mut codes = Vec::with_capacity(values.len());
+        for run in values.chunk_by(|a, b| a == b) {
+            // The dictionary was made from these values.
+            let code = self.codes[self.dictionary.numbers[&run[0]] as usize];
+            codes.extend(std::iter::repeat_n(code, run.len()));
+        }
+
+        let mut plain = vec![self.width as u8];
+        rle::encode(&codes, self.width, &mut plain);
+        plain
+    }
+}
+
+fn plain_bytes(values: &[i64]) -> Vec<u8> {
+    let bytes: Vec<[u8; 8]> = values.iter().map(|bits| bits.to_le_bytes()).collect();
+    bytes.into_flattened()
+}
+
+fn split_bytes(values: &[i64]) -> Vec<u8> {
+    let mut bytes = Vec::with_capacity(values.len() * 8);
+    for shift in (0..64).step_by(8) {
+        bytes.extend(values.iter().map(|bits| (bits >> shift) as u8));
+    }
+    bytes
 }

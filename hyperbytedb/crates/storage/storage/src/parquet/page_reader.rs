@@ -3,6 +3,7 @@
 //! The Parquet library's own reader creates a compressor and a decompressor for every column of every read, which costs
 //! more than a small read itself. This module reuses them.
 
+use arrow_buffer::BooleanBuffer;
 use parking_lot::Mutex;
 use points::varint::{take_varint, unzigzag};
 use zstd::bulk::Decompressor;
@@ -102,6 +103,27 @@ impl PageHeader {
         (self.kind == 3).then_some(self.encoding)
     }
 
+    /// Decodes which of the first `count` rows of the page have values; `None` if the page has no nulls.
+    ///
+    /// # Errors
+    /// When the page is corrupt.
+    pub fn decode_levels(
+        &self,
+        body: &[u8],
+        count: usize,
+    ) -> Result<Option<BooleanBuffer>, PageError> {
+        if self.null_count == 0 {
+            return Ok(None);
+        }
+
+        body.get(..self.level_bytes)
+            .and_then(|levels| rle::decode_bits(levels, count))
+            .map(Some)
+            .ok_or(PageError::Corrupt(
+                "definition levels of a page are corrupt",
+            ))
+    }
+
     /// The encoding of a page of numbers; `None` if this is not a version 2 data page, or uses another encoding.
     #[must_use]
     pub fn value_encoding(&self) -> Option<ValueEncoding> {
@@ -187,7 +209,6 @@ pub struct PageBuffers {
     decompressor: Option<Decompressor<'static>>,
     decompressed: Vec<u8>,
     codes: Vec<u32>,
-    levels: Vec<u32>,
     /// Bytes of a file.
     pub file_bytes: Vec<u8>,
     /// Values of a page.
@@ -214,11 +235,8 @@ impl PageBuffers {
         if self.values.capacity() * 8 > MAX_POOLED_BYTES {
             self.values = Vec::new();
         }
-        if self.codes.capacity() * 4 > MAX_POOLED_BYTES
-            || self.levels.capacity() * 4 > MAX_POOLED_BYTES
-        {
+        if self.codes.capacity() * 4 > MAX_POOLED_BYTES {
             self.codes = Vec::new();
-            self.levels = Vec::new();
         }
         let mut pool = BUFFER_POOL.lock();
         if pool.len() < MAX_POOL_SIZE {
@@ -276,26 +294,6 @@ impl PageBuffers {
         plain_values(plain, header.value_count, &mut values)
             .ok_or(PageError::Corrupt("dictionary page is truncated"))?;
         Ok(values)
-    }
-
-    /// Decodes which of the first `count` rows of a page have values; `None` if the page has no nulls.
-    ///
-    /// # Errors
-    /// When the page is corrupt.
-    pub fn decode_levels(
-        &mut self,
-        header: &PageHeader,
-        body: &[u8],
-        count: usize,
-    ) -> Result<Option<&[u32]>, PageError> {
-        if header.null_count == 0 {
-            return Ok(None);
-        }
-        let corrupt = || PageError::Corrupt("definition levels of a page are corrupt");
-        self.levels.clear();
-        let levels = body.get(..header.level_bytes).ok_or_else(corrupt)?;
-        rle::decode(levels, 1, count, &mut self.levels).ok_or_else(corrupt)?;
-        Ok(Some(&self.levels))
     }
 
     /// Appends the first `count` non-null values of a page.
@@ -391,7 +389,7 @@ mod tests {
             if let Some(header) = PageHeader::read(&bytes) {
                 let mut buffers = PageBuffers::default();
                 let body = &bytes[header.length..];
-                let _ = buffers.decode_levels(&header, body, 100);
+                let _ = header.decode_levels(body, 100);
                 let _ = buffers.decode_values(&header, body, &[1, 2], 100, &mut Vec::new());
                 if header.is_dictionary() {
                     let _ = buffers.decode_dictionary(&header, body);

@@ -5,7 +5,6 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use arrow_array::Array;
 use points::TimeSpan;
 
 use crate::rows::{ColumnId, Rows};
@@ -50,12 +49,12 @@ impl PartitionPresence {
                 continue;
             }
             let mut last = None;
-            for (row, partition) in row_partitions.iter().enumerate() {
-                if last != Some(*partition) && column.values.is_valid(row) {
-                    column_partitions.insert(*partition);
-                    last = Some(*partition);
+            column.values.visit(0..rows.len(), |row, _| {
+                let partition = row_partitions[row];
+                if last.replace(partition) != Some(partition) {
+                    column_partitions.insert(partition);
                 }
-            }
+            });
         }
     }
 
@@ -138,7 +137,7 @@ mod tests {
         let dense: ArrayRef = Arc::new(Int64Array::from(vec![1; points.len()]));
         let column = |(id, values): (u32, &ArrayRef)| Column {
             id,
-            values: values.clone(),
+            values: values.clone().into(),
             value_versions: None,
         };
         Rows {

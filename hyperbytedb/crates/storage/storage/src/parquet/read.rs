@@ -22,6 +22,7 @@ use crate::clock::Version;
 use crate::error::{Result, StorageError};
 use crate::files::ReadAt;
 use crate::rows::convert::expand_texts;
+use crate::rows::values::ColumnValues;
 use crate::rows::{Column, ColumnId, Rows, Versions};
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex};
@@ -38,9 +39,10 @@ pub enum ReadMode {
     Dictionaries,
     /// Reads values and their versions, for a query that merges rows.
     WithVersions,
-    /// Reads values and their versions, and bypasses the page cache. Used by background work.
+    /// Reads values and their versions, and bypasses the page cache. Used by background work. A column with few
+    /// values is sparse.
     Uncached,
-    /// Reads values only, and bypasses the page cache.
+    /// As [`ReadMode::Uncached`], for values only.
     UncachedValues,
 }
 
@@ -63,7 +65,7 @@ pub fn select_rows(
 ) -> Vec<RowRange> {
     let mut ranges = Vec::new();
     footer.visit_spans(index, selection, &mut |span, series| {
-        select_series_rows(footer, (span, series), time, &mut ranges);
+        select_series_rows(footer, span, series, time, &mut ranges);
     });
     ranges
 }
@@ -71,7 +73,8 @@ pub fn select_rows(
 /// Adds the rows of one series whose times may be in the range (both ends included).
 pub fn select_series_rows(
     footer: &Footer,
-    (span, series): (SeriesSpan, SeriesId),
+    span: SeriesSpan,
+    series: SeriesId,
     time: TimeSpan,
     ranges: &mut Vec<RowRange>,
 ) {
@@ -138,50 +141,58 @@ fn range_ends_at(last: &RowRange, series: SeriesId, row: u64) -> bool {
     last.series == series && last.first_row + last.rows == row
 }
 
-/// Reads the selected rows whose times are in the range (both ends included).
-///
-/// # Errors
-/// When the file is missing or corrupt.
-pub fn read_rows(
-    (path, file): (&Path, Arc<dyn ReadAt>),
-    entry: &FileEntry,
-    footer: &Footer,
-    columns: &[(ColumnId, String)],
-    (ranges, time): (&[RowRange], TimeSpan),
-    mode: ReadMode,
-) -> Result<Rows> {
-    let mut buffers = PageBuffers::acquire();
-    let mut reader = FileReader {
-        path,
-        file,
-        footer,
-        buffers: &mut buffers,
-        use_cache: !matches!(mode, ReadMode::Uncached | ReadMode::UncachedValues),
-        keeps_dictionaries: mode == ReadMode::Dictionaries,
-        with_versions: matches!(mode, ReadMode::WithVersions | ReadMode::Uncached)
-            && entry.has_versions,
-    };
-    let rows = reader.read_rows(entry, columns, ranges, time);
-    buffers.release();
-    rows
-}
-
 /// An open file.
-struct FileReader<'a> {
+pub struct FileReader<'a> {
     path: &'a Path,
     file: Arc<dyn ReadAt>,
+    entry: &'a FileEntry,
     footer: &'a Footer,
-    buffers: &'a mut PageBuffers,
+    buffers: PageBuffers,
     /// Whether the same rows are likely to be read again soon.
     use_cache: bool,
     keeps_dictionaries: bool,
     with_versions: bool,
 }
 
-impl FileReader<'_> {
+impl<'a> FileReader<'a> {
+    #[must_use]
+    pub fn new(
+        path: &'a Path,
+        file: Arc<dyn ReadAt>,
+        entry: &'a FileEntry,
+        footer: &'a Footer,
+        mode: ReadMode,
+    ) -> Self {
+        Self {
+            path,
+            file,
+            entry,
+            footer,
+            buffers: PageBuffers::acquire(),
+            use_cache: !matches!(mode, ReadMode::Uncached | ReadMode::UncachedValues),
+            keeps_dictionaries: mode == ReadMode::Dictionaries,
+            with_versions: matches!(mode, ReadMode::WithVersions | ReadMode::Uncached)
+                && entry.has_versions,
+        }
+    }
+
+    /// Reads the selected rows whose times are in the range (both ends included).
+    ///
+    /// # Errors
+    /// When the file is missing or corrupt.
+    pub fn read(
+        mut self,
+        projection: &[(ColumnId, String)],
+        ranges: &[RowRange],
+        time: TimeSpan,
+    ) -> Result<Rows> {
+        let rows = self.read_rows(projection, ranges, time);
+        self.buffers.release();
+        rows
+    }
+
     fn read_rows(
         &mut self,
-        entry: &FileEntry,
         projection: &[(ColumnId, String)],
         ranges: &[RowRange],
         time: TimeSpan,
@@ -204,18 +215,19 @@ impl FileReader<'_> {
         let arrays = self.read_columns(&names, &ranges)?;
         let (values, versions) = arrays.split_at(projection.len());
 
-        let read_versions =
-            |index: usize| versions.get(index)?.as_ref().and_then(versions_from_array);
+        let version_column = |index: usize| versions.get(index)?.as_ref();
         let mut columns = Vec::with_capacity(projection.len());
         for (index, ((id, _), values)) in projection.iter().zip(values).enumerate() {
             columns.extend(values.clone().map(|values| Column {
                 id: *id,
+                value_versions:
+                    version_column(1 + index).and_then(|it| entry_versions(it, &values)),
                 values,
-                value_versions: read_versions(1 + index),
             }));
         }
-        let versions =
-            read_versions(0).map_or(Versions::Uniform(entry.max_version), Versions::PerRow);
+        let versions = version_column(0)
+            .and_then(row_versions)
+            .map_or(Versions::Uniform(self.entry.max_version), Versions::PerRow);
         columns.sort_by_key(|column| column.id);
 
         Ok(Rows {
@@ -293,6 +305,7 @@ impl FileReader<'_> {
         else {
             return Err(corruption_error(self.path, "time column is missing"));
         };
+        let array = array.to_array();
         let times = array
             .as_primitive_opt::<TimestampNanosecondType>()
             .ok_or_else(|| {
@@ -310,7 +323,7 @@ impl FileReader<'_> {
         &mut self,
         names: &[String],
         ranges: &[RowRange],
-    ) -> Result<Vec<Option<ArrayRef>>> {
+    ) -> Result<Vec<Option<ColumnValues>>> {
         let mut rows: Vec<Range<u64>> = Vec::with_capacity(ranges.len());
         for range in ranges {
             let end = range.first_row + range.rows;
@@ -337,14 +350,16 @@ impl FileReader<'_> {
                 leaf,
                 &rows,
                 self.use_cache,
-                self.buffers,
+                &mut self.buffers,
             );
             let result = result.map_err(|error| match error {
                 PageError::Io(error) => read_error(self.path, &error),
                 PageError::Corrupt(_) => corruption_error(self.path, error),
             });
             let array = match result? {
-                Some(array) if !self.keeps_dictionaries => expand_texts(&array).ok(),
+                Some(values) if !self.keeps_dictionaries => expand_texts(values.entries())
+                    .ok()
+                    .map(|texts| values.with_entries(texts)),
                 array => array,
             };
             match array {
@@ -359,7 +374,7 @@ impl FileReader<'_> {
             let leaves = fallback_columns.iter().map(|(_, leaf)| *leaf).collect();
             let batches = self.read_batches(leaves, &rows)?;
             for (index, duplicates) in fallback_columns.chunk_by(|a, b| a.1 == b.1).enumerate() {
-                let array = concat_column(self.path, &batches, index)?;
+                let array = concat_column(self.path, &batches, index)?.map(ColumnValues::from);
                 for (position, _) in duplicates {
                     arrays[*position].clone_from(&array);
                 }
@@ -427,8 +442,25 @@ fn concat_column(path: &Path, batches: &[RecordBatch], index: usize) -> Result<O
     }
 }
 
-fn versions_from_array(array: &ArrayRef) -> Option<Vec<Version>> {
-    let array = array.as_primitive_opt::<UInt64Type>()?;
-    let versions = array.iter().map(|version| Version(version.unwrap_or(0)));
-    Some(versions.collect())
+fn row_versions(versions: &ColumnValues) -> Option<Vec<Version>> {
+    let array = versions.to_array();
+    let numbers = array.as_primitive_opt::<UInt64Type>()?;
+
+    Some(numbers.iter().map(|it| Version(it.unwrap_or(0))).collect())
+}
+
+/// The version of each entry of `values`; `None` if all values have that of their row.
+fn entry_versions(versions: &ColumnValues, values: &ColumnValues) -> Option<Vec<Version>> {
+    let numbers = versions.entries().as_primitive_opt::<UInt64Type>()?;
+    if versions.value_count() == 0 {
+        return None;
+    }
+
+    let mut by_entry = vec![Version::ZERO; values.entries().len()];
+    versions.visit(0..versions.len().min(values.len()), |row, version_entry| {
+        if let Some(entry) = values.find_entry(row) {
+            by_entry[entry] = Version(numbers.value(version_entry));
+        }
+    });
+    Some(by_entry)
 }

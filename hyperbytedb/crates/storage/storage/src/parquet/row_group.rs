@@ -7,17 +7,15 @@ use std::sync::Arc;
 
 use arrow_array::types::Int32Type;
 use arrow_array::{ArrayRef, DictionaryArray, Int32Array, StringArray};
-use arrow_schema::{Field, Schema, SchemaRef};
-use parquet::arrow::arrow_writer::{ArrowColumnWriter, compute_leaves};
+use arrow_schema::SchemaRef;
 use parquet::arrow::{ArrowSchemaConverter, ArrowWriter};
 use parquet::errors::ParquetError;
-use parquet::file::properties::{EnabledStatistics, WriterProperties, WriterVersion};
 use parquet::file::writer::SerializedFileWriter;
-use parquet::schema::types::{ColumnPath, SchemaDescriptor};
+use parquet::schema::types::SchemaDescriptor;
 
-use super::encoding::{ColumnEncoding, choose_encoding, compression};
-use super::numeric_writer::{self, NumericColumn};
-use super::{PAGE_ROWS, ROW_GROUP_ROWS, TAG_PAGE_ROWS, tags};
+use super::encoding::{self, Effort};
+use super::{library_writer, text_writer};
+use crate::rows::values::ColumnValues;
 
 /// Starts a file of row groups.
 ///
@@ -27,7 +25,7 @@ pub fn begin<W: Write + Send>(
     out: W,
     schema: &SchemaRef,
 ) -> Result<SerializedFileWriter<W>, ParquetError> {
-    let properties = writer_properties(schema, None, PAGE_ROWS);
+    let properties = library_writer::file_properties().build();
     let writer = ArrowWriter::try_new(out, schema.clone(), Some(properties))?;
     Ok(writer.into_serialized_writer()?.0)
 }
@@ -60,96 +58,36 @@ pub fn write<W: Write + Send>(
     writer: &mut SerializedFileWriter<W>,
     schemas: &FileSchemas,
     pages: &[Range<usize>],
-    get_column: &dyn Fn(usize) -> Result<ArrayRef, ParquetError>,
+    effort: Effort,
+    get_column: &dyn Fn(usize) -> Result<ColumnValues, ParquetError>,
 ) -> Result<(), ParquetError> {
     let mut group = writer.next_row_group()?;
     for index in 0..schemas.arrow.fields().len() {
         let descriptor = schemas.parquet.column(index);
         let values = get_column(index)?;
-        let numbers = NumericColumn::from_array(&values);
-        let encoding = choose_encoding(&descriptor, &values, numbers.as_ref(), pages)?;
-
-        if let ColumnEncoding::Numbers(encoding) = encoding
-            && let Some(numbers) = &numbers
-        {
-            let chunk = numeric_writer::write(&descriptor, numbers, encoding, pages)?;
-            group.append_column(&chunk.bytes, chunk.close_result)?;
-            continue;
-        }
-
-        let page_rows = if schemas.tags.contains(&index) {
-            TAG_PAGE_ROWS
+        let chunk = if schemas.tags.contains(&index) {
+            text_writer::write_tags(&descriptor, &values)?
         } else {
-            PAGE_ROWS
+            encoding::write(&descriptor, &values, pages, effort)?
         };
-        if let Some(chunk) = tags::write(&descriptor, &values, page_rows)? {
-            group.append_column(&chunk.bytes, chunk.close_result)?;
-            continue;
-        }
 
-        // The Parquet library writes the columns that our own encoders do not handle.
-        let field = schemas.arrow.field(index);
-        let mut writer = column_writer(field, encoding, page_rows)?;
-        // Write in batches, because the library allocates memory for all the rows passed in one call.
-        for start in (0..values.len()).step_by(TAG_PAGE_ROWS) {
-            let batch = values.slice(start, TAG_PAGE_ROWS.min(values.len() - start));
-            for leaf in compute_leaves(field, &batch)? {
-                writer.write(&leaf)?;
-            }
+        if let Some(chunk) = chunk {
+            group.append_column(&chunk.bytes, chunk.close_result)?;
+        } else {
+            let field = schemas.arrow.field(index);
+            let effort = effort.for_values(values.value_count());
+            library_writer::write(field, &values.to_array(), pages, effort)?
+                .append_to_row_group(&mut group)?;
         }
-        writer.close()?.append_to_row_group(&mut group)?;
     }
 
     group.close()?;
     Ok(())
 }
 
-/// The library's writer for a column.
-fn column_writer(
-    field: &Field,
-    encoding: ColumnEncoding,
-    page_rows: usize,
-) -> Result<ArrowColumnWriter, ParquetError> {
-    let schema = Arc::new(Schema::new(vec![field.clone()]));
-    let properties = writer_properties(&schema, Some(encoding), page_rows);
-    let writers = ArrowWriter::try_new(std::io::sink(), schema, Some(properties))?
-        .into_serialized_writer()?
-        .1
-        .create_column_writers(0)?;
-    let mut writers = writers.into_iter();
-    let no_writer = || ParquetError::General(format!("no writer for column {}", field.name()));
-    writers.next().ok_or_else(no_writer)
-}
-
-fn writer_properties(
-    schema: &Schema,
-    encoding: Option<ColumnEncoding>,
-    page_rows: usize,
-) -> WriterProperties {
-    let mut builder = WriterProperties::builder()
-        .set_writer_version(WriterVersion::PARQUET_2_0)
-        .set_created_by(format!("HyperbyteDB {}", env!("CARGO_PKG_VERSION")))
-        .set_compression(compression())
-        .set_max_row_group_row_count(Some(ROW_GROUP_ROWS))
-        .set_data_page_row_count_limit(page_rows)
-        .set_write_batch_size(page_rows)
-        .set_statistics_enabled(EnabledStatistics::Page);
-    for (field, encoding) in schema.fields().iter().zip(encoding) {
-        let path = ColumnPath::new(vec![field.name().clone()]);
-        builder = match encoding {
-            ColumnEncoding::Numbers(_) => builder,
-            ColumnEncoding::Dictionary => builder.set_column_dictionary_enabled(path, true),
-            ColumnEncoding::Plain(encoding) => builder
-                .set_column_dictionary_enabled(path.clone(), false)
-                .set_column_encoding(path, encoding),
-        };
-    }
-    builder.build()
-}
-
 /// A dictionary column with one value for each series, repeated over its rows.
 pub fn tag_array<'a>(values: impl Iterator<Item = (&'a str, usize)>) -> ArrayRef {
-    let mut codes: HashMap<&str, i32> = HashMap::new();
+    let mut codes: HashMap<&str, i32, foldhash::fast::RandomState> = HashMap::default();
     let mut distinct: Vec<&str> = Vec::new();
     let mut keys: Vec<i32> = Vec::new();
     for (value, rows) in values {

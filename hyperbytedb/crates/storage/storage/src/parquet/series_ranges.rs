@@ -15,6 +15,11 @@ use base64::engine::general_purpose::STANDARD;
 use points::TimeSpan;
 use points::varint::{push_varint, take_varint, unzigzag, zigzag};
 
+use super::compressors::{ZSTD_LEVEL, compress, decompress_small};
+
+/// The size of the buffer through which a list is read. A smaller list is decompressed at once.
+const BUFFER_BYTES: usize = 1 << 16;
+
 /// The rows of one series in a file that is being written.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SeriesRange {
@@ -165,7 +170,7 @@ impl SeriesEncoder {
     /// # Errors
     /// When zstd fails.
     pub fn finish(self) -> std::io::Result<String> {
-        Ok(STANDARD.encode(zstd::bulk::compress(&self.out, 3)?))
+        Ok(STANDARD.encode(compress(&self.out, ZSTD_LEVEL)?))
     }
 }
 
@@ -220,7 +225,7 @@ pub fn decode(text: &str) -> Option<SeriesList> {
 /// input files may not fit in memory together.
 pub struct SeriesReader {
     /// The remaining list, decompressed as it is read.
-    input: BufReader<zstd::stream::Decoder<'static, BufReader<Cursor<Vec<u8>>>>>,
+    input: BufReader<Box<dyn Read + Send>>,
     key: Vec<u8>,
     /// The rows of the current series.
     span: Option<SeriesSpan>,
@@ -232,9 +237,17 @@ impl SeriesReader {
     #[must_use]
     pub fn new(text: &str) -> Option<Self> {
         let compressed = STANDARD.decode(text).ok()?;
-        let decoder = zstd::stream::Decoder::new(Cursor::new(compressed)).ok()?;
+        let (capacity, source): (usize, Box<dyn Read + Send>) =
+            match decompress_small(&compressed, BUFFER_BYTES) {
+                Some(list) => (list.len().max(1), Box::new(Cursor::new(list))),
+                None => {
+                    let decoder = zstd::stream::Decoder::new(Cursor::new(compressed)).ok()?;
+                    (BUFFER_BYTES, Box::new(decoder))
+                }
+            };
+
         let mut reader = Self {
-            input: BufReader::with_capacity(1 << 16, decoder),
+            input: BufReader::with_capacity(capacity, source),
             key: Vec::new(),
             span: None,
             last_time: 0,
@@ -315,6 +328,10 @@ impl SeriesReader {
 /// The decompressed bytes of a footer's text; `None` if it is corrupt.
 pub(super) fn decompress_text(text: &str) -> Option<Vec<u8>> {
     let compressed = STANDARD.decode(text).ok()?;
+    if let Some(bytes) = decompress_small(&compressed, BUFFER_BYTES) {
+        return Some(bytes);
+    }
+
     // Older files do not contain the decompressed size.
     let size = zstd::zstd_safe::get_frame_content_size(&compressed).ok()?;
     let size = size

@@ -4,6 +4,7 @@
 
 use std::fs::File;
 use std::io;
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::sync::Arc;
 
@@ -13,15 +14,26 @@ use arrow_array::{Array, ArrayRef, ArrowPrimitiveType, BooleanArray, PrimitiveAr
 use arrow_buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
 use arrow_schema::DataType;
 
+use crate::rows::values::ColumnValues;
+
 /// An anonymous scratch file that holds spilled arrays.
 pub struct SpillFile {
     file: File,
     end: u64,
 }
 
+/// The position of a column in the file.
+#[derive(Debug, Clone)]
+pub struct SpilledValues {
+    entries: SpillLocation,
+    /// The bytes of the file that hold the rows of a sparse column.
+    sparse_rows: Option<Range<u64>>,
+    row_count: usize,
+}
+
 /// The position of an array in the file.
 #[derive(Debug, Clone)]
-pub struct SpillLocation {
+struct SpillLocation {
     start: u64,
     data_type: DataType,
     rows: usize,
@@ -36,11 +48,44 @@ impl SpillFile {
         Self { file, end: 0 }
     }
 
-    /// Writes an array of a field.
+    /// Writes a column.
     ///
     /// # Errors
     /// When the file cannot be written.
-    pub fn push(&mut self, array: &ArrayRef) -> io::Result<SpillLocation> {
+    pub fn push_values(&mut self, values: &ColumnValues) -> io::Result<SpilledValues> {
+        let mut spilled = SpilledValues {
+            entries: self.push(values.entries())?,
+            sparse_rows: None,
+            row_count: values.len(),
+        };
+
+        if let Some(rows) = values.sparse_rows() {
+            let bytes: Vec<u8> = rows.iter().flat_map(|row| row.to_le_bytes()).collect();
+            let start = self.end;
+            self.file.write_all_at(&bytes, start)?;
+            self.end += bytes.len() as u64;
+            spilled.sparse_rows = Some(start..self.end);
+        }
+        Ok(spilled)
+    }
+
+    /// Reads a column back.
+    ///
+    /// # Errors
+    /// When the file cannot be read.
+    pub fn read_values(&self, spilled: &SpilledValues) -> io::Result<ColumnValues> {
+        let entries = self.read(&spilled.entries)?;
+        let Some(location) = &spilled.sparse_rows else {
+            return Ok(entries.into());
+        };
+
+        let mut bytes = vec![0; (location.end - location.start) as usize];
+        self.file.read_exact_at(&mut bytes, location.start)?;
+        let rows = words(&bytes).map(u32::from_le_bytes).collect();
+        Ok(ColumnValues::sparse(entries, rows, spilled.row_count))
+    }
+
+    fn push(&mut self, array: &ArrayRef) -> io::Result<SpillLocation> {
         let nulls = array.nulls().map(|nulls| nulls.inner().sliced());
         let (values, offsets) = match array.data_type() {
             DataType::Float64 => (primitive_buffer::<Float64Type>(array), None),
@@ -79,11 +124,7 @@ impl SpillFile {
         })
     }
 
-    /// Reads an array back.
-    ///
-    /// # Errors
-    /// When the file cannot be read.
-    pub fn read(&self, location: &SpillLocation) -> io::Result<ArrayRef> {
+    fn read(&self, location: &SpillLocation) -> io::Result<ArrayRef> {
         let mut offset = location.start;
         let mut read_next = |length: usize| {
             let mut bytes = vec![0; length];

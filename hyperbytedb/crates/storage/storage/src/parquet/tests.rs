@@ -5,9 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
-use arrow_array::{
-    Array, ArrayRef, BooleanArray, Float64Array, Int64Array, StringArray, UInt64Array,
-};
+use arrow_array::{ArrayRef, BooleanArray, Float64Array, Int64Array, StringArray, UInt64Array};
 use arrow_select::concat::concat_batches;
 use parquet::arrow::ArrowWriter;
 use parquet::arrow::arrow_reader::ParquetRecordBatchReaderBuilder;
@@ -20,9 +18,10 @@ use proptest::prelude::*;
 use test_support::random::SeededRng;
 
 use super::access::DataFiles;
-use super::encoding::compression;
+use super::compressors::compression;
+use super::encoding::Effort;
 use super::read::select_rows;
-use super::writer::FileContents;
+use super::writer::{FieldColumn, FileContents, FileSpec, tag_columns};
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::ColumnDef;
 use crate::clock::Version;
@@ -30,6 +29,7 @@ use crate::error::StorageError;
 use crate::faults::NoFaults;
 use crate::files::{LocalStore, PendingBytes, RemoteStore};
 use crate::parquet::read::ReadMode;
+use crate::rows::values::ColumnValues;
 use crate::rows::{Column, Rows, Versions};
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex, encode_key};
@@ -38,7 +38,7 @@ use crate::series::{SeriesId, SeriesIndex, encode_key};
 #[derive(Debug, Clone, Copy)]
 struct DataShape {
     seed: u64,
-    /// How many out of ten values are null, on average.
+    /// How many out of a thousand values are null, on average.
     nulls: u64,
     keep_versions: bool,
 }
@@ -71,7 +71,7 @@ fn values(column: usize, rows: usize, shape: DataShape, rng: &mut SeededRng) -> 
         if rng.below_u64(500) == 0 {
             value = rng.below_u64(u64::MAX) as i64;
         }
-        (rng.below_u64(10) >= shape.nulls).then_some(value)
+        (rng.below_u64(1_000) >= shape.nulls).then_some(value)
     };
     let walk: Vec<Option<i64>> = (0..rows).map(|_| next(rng)).collect();
     let walk = walk.into_iter();
@@ -103,6 +103,16 @@ fn values(column: usize, rows: usize, shape: DataShape, rng: &mut SeededRng) -> 
     }
 }
 
+/// Makes a column with few values sparse, as a merge does.
+fn with_layout(values: ArrayRef) -> ColumnValues {
+    let dense = ColumnValues::from(values);
+    ColumnValues::from_present(
+        dense.present_values(),
+        dense.present_rows().into(),
+        dense.len(),
+    )
+}
+
 fn generate_rows(lengths: &[usize], shape: DataShape, index: &mut SeriesIndex) -> Rows {
     let mut rng = SeededRng::new(shape.seed);
     let (mut series, mut times) = (Vec::new(), Vec::new());
@@ -117,7 +127,7 @@ fn generate_rows(lengths: &[usize], shape: DataShape, index: &mut SeriesIndex) -
     let rows = times.len();
     let columns = (0..TYPES.len()).map(|column| Column {
         id: column as u32,
-        values: values(column, rows, shape, &mut rng),
+        values: with_layout(values(column, rows, shape, &mut rng)),
         value_versions: None,
     });
     let columns: Vec<Column> = columns.collect();
@@ -180,7 +190,7 @@ fn check_library_reader(path: &Path, rows: &Rows) {
     let batch = concat_batches(&batches[0].schema(), &batches).unwrap();
     for column in &rows.columns {
         let actual = batch.column_by_name(&format!("f{}", column.id)).unwrap();
-        assert_eq!(actual, &column.values);
+        assert_eq!(actual, &column.values.to_array());
     }
 }
 
@@ -213,7 +223,8 @@ fn check_native_reader(
                 entry,
                 &footer,
                 &projection,
-                (&ranges, time),
+                &ranges,
+                time,
                 ReadMode::Uncached,
             )
             .unwrap();
@@ -224,13 +235,14 @@ fn check_native_reader(
                     entry,
                     &footer,
                     &projection,
-                    (&ranges, time),
+                    &ranges,
+                    time,
                     ReadMode::ValuesOnly,
                 )
                 .unwrap();
             assert_eq!(values.times, actual.times);
             for (cached, uncached) in values.columns.iter().zip(&actual.columns) {
-                assert_eq!(&cached.values, &uncached.values);
+                assert_eq!(&cached.values.to_array(), &uncached.values.to_array());
             }
         }
         let indices: Vec<u32> = (0..rows.len() as u32)
@@ -249,7 +261,9 @@ fn check_native_reader(
         }
         for column in &actual.columns {
             match expected.column(column.id) {
-                Some(expected) => assert_eq!(&column.values, &expected.values),
+                Some(expected) => {
+                    assert_eq!(&column.values.to_array(), &expected.values.to_array())
+                }
                 None => assert_eq!(column.values.null_count(), column.values.len()),
             }
         }
@@ -262,24 +276,38 @@ fn data_files(directory: &Path) -> DataFiles {
     DataFiles::new(store, 1 << 20, 1 << 20)
 }
 
-fn check_round_trip(lengths: &[usize], shape: DataShape) {
+fn check_round_trip(lengths: &[usize], shape: DataShape, effort: Effort) {
     let directory = tempfile::tempdir().unwrap();
     let data = data_files(directory.path());
     let mut index = SeriesIndex::default();
     let rows = generate_rows(lengths, shape, &mut index);
-    let columns = columns();
-    let series_key = |id: SeriesId| index.key(id).to_vec();
-    let contents = FileContents {
+    let field = |(id, definition)| FieldColumn {
+        id,
+        definition,
+        value_versions: shape.keep_versions,
+    };
+    let spec = FileSpec {
         id: 1,
         path: "m/1.parquet".into(),
-        rows: &rows,
-        columns: &columns,
-        series_key: &series_key,
+        fields: (0..).zip(columns()).map(field).collect(),
+        tags: tag_columns(["host".to_string()].into(), &columns()),
         keep_versions: shape.keep_versions,
+        group_rows: 20_000,
+        // Small enough that most groups are spilled to a scratch file.
+        group_bytes: rows.bytes() / 2,
+        effort,
         clean_seq: 0,
         partition_ns: None,
     };
-    let entry = data.write(&contents).unwrap();
+
+    let mut writer = data.writer(spec).unwrap();
+    for start in (0..rows.len()).step_by(3_000) {
+        let range = start..rows.len().min(start + 3_000);
+        let batch = rows.take_ranges(std::slice::from_ref(&range), None);
+        writer.push(&batch, &|id| index.key(id).to_vec()).unwrap();
+    }
+    let entry = writer.finish().unwrap();
+
     let path = data.local_path(&entry);
     let mut rng = SeededRng::new(shape.seed ^ 1);
     check_library_reader(&path, &rows);
@@ -294,15 +322,16 @@ fn check_round_trip(lengths: &[usize], shape: DataShape) {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 24, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 32, ..ProptestConfig::default() })]
     #[test]
     fn written_rows_round_trip(
         lengths in prop::collection::vec(prop_oneof![1..200_usize, 1..9_000_usize], 1..8),
         seed in any::<u64>(),
-        nulls in prop_oneof![Just(0_u64), 0..11_u64],
+        nulls in prop_oneof![Just(0_u64), 0..=1_000_u64, 900..=1_000_u64],
+        effort in prop::sample::select(vec![Effort::Quick, Effort::Thorough]),
         keep_versions in any::<bool>(),
     ) {
-        check_round_trip(&lengths, DataShape { seed, nulls, keep_versions });
+        check_round_trip(&lengths, DataShape { seed, nulls, keep_versions }, effort);
     }
 
     /// Reading an arbitrarily corrupted file returns rows or an error, even if it has no checksums.
@@ -313,7 +342,7 @@ proptest! {
         let directory = tempfile::tempdir().unwrap();
         let data = data_files(directory.path());
         let mut index = SeriesIndex::default();
-        let shape = DataShape { seed, nulls: 2, keep_versions: false };
+        let shape = DataShape { seed, nulls: 200, keep_versions: false };
         let rows = generate_rows(&[300, 20], shape, &mut index);
         let columns = columns();
         let series_key = |id: SeriesId| index.key(id).to_vec();
@@ -324,6 +353,7 @@ proptest! {
             columns: &columns,
             series_key: &series_key,
             keep_versions: false,
+            effort: Effort::Quick,
             clean_seq: 0,
             partition_ns: None,
         };
@@ -342,7 +372,7 @@ proptest! {
             let time = TimeSpan::ALL;
             let ranges = select_rows(&footer, time, &index, None);
             for mode in [ReadMode::Uncached, ReadMode::ValuesOnly] {
-                let _ = data.read(&entry, &footer, &projection, (&ranges, time), mode);
+                let _ = data.read(&entry, &footer, &projection, &ranges, time, mode);
             }
         }
     }
@@ -374,7 +404,7 @@ fn failed_remote_read_is_not_corruption() {
         let mut index = SeriesIndex::default();
         let shape = DataShape {
             seed: 1,
-            nulls: 2,
+            nulls: 100,
             keep_versions: false,
         };
         let rows = generate_rows(&[200_000], shape, &mut index);
@@ -386,6 +416,7 @@ fn failed_remote_read_is_not_corruption() {
             columns: &columns(),
             series_key: &series_key,
             keep_versions: false,
+            effort: Effort::Quick,
             clean_seq: 0,
             partition_ns: None,
         };
@@ -407,7 +438,8 @@ fn failed_remote_read_is_not_corruption() {
                 &entry,
                 &footer,
                 &projection,
-                (&ranges, time),
+                &ranges,
+                time,
                 ReadMode::Uncached,
             )
         });

@@ -1,28 +1,31 @@
 //! The rows of a row group that is not written yet, by column.
 
+use std::borrow::Cow;
 use std::collections::HashMap;
 use std::io;
 use std::sync::Arc;
 
-use arrow_array::cast::AsArray;
-use arrow_array::types::UInt64Type;
-use arrow_array::{ArrayRef, TimestampNanosecondArray, UInt64Array, new_null_array};
+use arrow_array::{Array, ArrayRef, TimestampNanosecondArray, UInt64Array, new_empty_array};
+use arrow_schema::{ArrowError, DataType};
 use arrow_select::concat::concat;
 use parquet::errors::ParquetError;
 
 use super::row_group::tag_array;
 use super::series_ranges::SeriesRange;
-use super::spill::{SpillFile, SpillLocation};
+use super::spill::{SpillFile, SpilledValues};
 use super::writer::{FieldColumn, FileSpec};
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
 use crate::files::PendingFile;
+use crate::rows::values::{ColumnValues, are_sparse};
 use crate::rows::{Column, ColumnId, Rows, Versions, arrow_type};
-use crate::series::decode_key;
+use crate::series::tag_pairs;
 
 /// When a row group uses too much memory, it is written out if it has at least this many rows. Otherwise its columns
 /// are spilled to a scratch file.
 const MIN_GROUP_ROWS: usize = 65_536;
+/// What a column of a batch takes besides its values, which is most of a sparse one.
+const COLUMN_OVERHEAD_BYTES: usize = 512;
 
 /// Consecutive rows of a file that are not written yet.
 #[derive(Default)]
@@ -47,13 +50,16 @@ struct BufferedBatch {
     columns: HashMap<ColumnId, BufferedColumn>,
 }
 
-/// The values of one column.
-enum BufferedColumn {
-    Memory(Column),
-    Spilled {
-        values: SpillLocation,
-        value_versions: Option<SpillLocation>,
-    },
+/// One field of a batch.
+struct BufferedColumn {
+    values: BufferedValues,
+    /// The versions that differ from their row's.
+    value_versions: Option<BufferedValues>,
+}
+
+enum BufferedValues {
+    Memory(ColumnValues),
+    Spilled(SpilledValues),
 }
 
 /// The fill level of a group, which decides what happens to it.
@@ -80,12 +86,17 @@ impl RowGroupBuffer {
         self.rows += rows.len();
         let mut columns = HashMap::with_capacity(rows.columns.len());
         for column in rows.columns {
-            let values = column.values.to_data();
-            let mut bytes = values.get_slice_memory_size().unwrap_or(0);
-            bytes += column.value_versions.as_ref().map_or(0, Vec::len) * size_of::<Version>();
-            self.bytes += bytes;
+            let value_versions = own_versions(&column);
+            let bytes = column.values.data_bytes()
+                + value_versions.as_ref().map_or(0, ColumnValues::data_bytes);
+            self.bytes += bytes + COLUMN_OVERHEAD_BYTES;
             *self.column_bytes.entry(column.id).or_default() += bytes;
-            columns.insert(column.id, BufferedColumn::Memory(column));
+
+            let buffered = BufferedColumn {
+                values: BufferedValues::Memory(column.values),
+                value_versions: value_versions.map(BufferedValues::Memory),
+            };
+            columns.insert(column.id, buffered);
         }
         self.batches.push(BufferedBatch {
             times: rows.times,
@@ -119,35 +130,52 @@ impl RowGroupBuffer {
             Some(spill) => spill,
             slot => slot.insert(SpillFile::new(pending.scratch_file()?)),
         };
+
         let batches = self.batches.iter_mut();
-        for buffered in batches.flat_map(|batch| batch.columns.values_mut()) {
-            let BufferedColumn::Memory(column) = buffered else {
-                continue;
-            };
-            let versions = column.value_versions.take().map(|versions| {
-                let versions = versions.iter().map(|version| version.0);
-                Arc::new(UInt64Array::from_iter_values(versions)) as ArrayRef
-            });
-            let spilled = spill.push(&column.values).and_then(|values| {
-                let value_versions = versions.map(|versions| spill.push(&versions));
-                Ok((values, value_versions.transpose()?))
-            });
-            let (values, value_versions) = spilled.map_err(io_error)?;
-            *buffered = BufferedColumn::Spilled {
-                values,
-                value_versions,
-            };
+        for column in batches.flat_map(|batch| batch.columns.values_mut()) {
+            for buffered in std::iter::once(&mut column.values).chain(&mut column.value_versions) {
+                if let BufferedValues::Memory(values) = buffered {
+                    let spilled = spill.push_values(values).map_err(io_error)?;
+                    *buffered = BufferedValues::Spilled(spilled);
+                }
+            }
         }
         self.bytes = 0;
         Ok(())
     }
 
-    fn read(&self, location: &SpillLocation) -> std::result::Result<ArrayRef, ParquetError> {
-        let missing_spill = || io::Error::other("scratch file of the row group is missing");
-        let spill = self.spill.as_ref().ok_or_else(missing_spill);
-        let result = spill.and_then(|spill| spill.read(location));
-        result.map_err(|error| ParquetError::External(Box::new(error)))
+    fn load(&self, buffered: &BufferedValues) -> io::Result<ColumnValues> {
+        match (buffered, &self.spill) {
+            (BufferedValues::Memory(values), _) => Ok(values.clone()),
+            (BufferedValues::Spilled(spilled), Some(spill)) => spill.read_values(spilled),
+            (BufferedValues::Spilled(_), None) => {
+                Err(io::Error::other("scratch file of the row group is missing"))
+            }
+        }
     }
+}
+
+/// The versions of those values that do not have their row's, as they are stored; `None` if there are none.
+fn own_versions(column: &Column) -> Option<ColumnValues> {
+    let by_entry = column.value_versions.as_ref()?;
+    let mut rows = Vec::new();
+    let mut versions = Vec::new();
+    column.values.visit(0..column.values.len(), |row, entry| {
+        if by_entry[entry] != Version::ZERO {
+            rows.push(row as u32);
+            versions.push(by_entry[entry].0);
+        }
+    });
+
+    if rows.is_empty() {
+        return None;
+    }
+    let versions = Arc::new(UInt64Array::from(versions));
+    Some(ColumnValues::from_present(
+        versions,
+        rows,
+        column.values.len(),
+    ))
 }
 
 /// The columns of a group, in the order of the file.
@@ -155,18 +183,18 @@ pub struct GroupColumns<'a> {
     spec: &'a FileSpec,
     group: &'a RowGroupBuffer,
     /// The tags of each series of the group, with the number of its rows in the group.
-    series: Vec<(HashMap<String, String>, usize)>,
+    series: Vec<(Tags<'a>, usize)>,
 }
+
+/// Keys and values, sorted by key.
+type Tags<'a> = Vec<(Cow<'a, str>, Cow<'a, str>)>;
 
 impl<'a> GroupColumns<'a> {
     #[must_use]
     pub fn new(spec: &'a FileSpec, group: &'a RowGroupBuffer) -> Self {
-        let tags_and_rows = |range: &SeriesRange| {
+        let tags_and_rows = |range: &'a SeriesRange| {
             let rows = range.first_row + range.rows - range.first_row.max(group.first_row);
-            (
-                decode_key(&range.key).0.into_iter().collect(),
-                rows as usize,
-            )
+            (tag_pairs(&range.key).collect(), rows as usize)
         };
         Self {
             spec,
@@ -185,27 +213,30 @@ impl<'a> GroupColumns<'a> {
     ///
     /// # Errors
     /// When there is no such column, or its part in the scratch file cannot be read.
-    pub fn column(&self, index: usize) -> std::result::Result<ArrayRef, ParquetError> {
+    pub fn column(&self, index: usize) -> std::result::Result<ColumnValues, ParquetError> {
         let Some(index) = index.checked_sub(1) else {
-            return Ok(self.times());
+            return Ok(self.times().into());
         };
         if let Some(tag) = self.spec.tags.get(index) {
             let values = self.series.iter().map(|(tags, rows)| {
-                let value = tags.get(tag.key()).map_or("", String::as_str);
-                (value, *rows)
+                let position = tags.binary_search_by_key(&tag.key(), |(key, _)| key);
+                (position.map_or("", |position| &tags[position].1), *rows)
             });
-            return Ok(tag_array(values));
+            return Ok(tag_array(values).into());
         }
         let index = index - self.spec.tags.len();
         if let Some(field) = self.spec.fields.get(index) {
-            return self.values(field);
+            let data_type = arrow_type(field.definition.field_type);
+            return self.concat(field, &data_type, |column| Some(&column.values));
         }
         let Some(index) = (index - self.spec.fields.len()).checked_sub(1) else {
-            return Ok(self.row_versions());
+            return Ok(self.row_versions().into());
         };
         let mut fields = self.spec.fields.iter().filter(|field| field.value_versions);
         match fields.nth(index) {
-            Some(field) => self.value_versions(field),
+            Some(field) => self.concat(field, &DataType::UInt64, |column| {
+                column.value_versions.as_ref()
+            }),
             None => Err(ParquetError::General(format!("no column {index}"))),
         }
     }
@@ -218,20 +249,24 @@ impl<'a> GroupColumns<'a> {
         Arc::new(TimestampNanosecondArray::from(times).with_timezone("UTC"))
     }
 
-    fn values(&self, field: &FieldColumn) -> std::result::Result<ArrayRef, ParquetError> {
-        let data_type = arrow_type(field.definition.field_type);
-        let batches = self.group.batches.iter();
-        let arrays = batches.map(|batch| match batch.columns.get(&field.id) {
-            Some(BufferedColumn::Memory(column)) => Ok(column.values.clone()),
-            Some(BufferedColumn::Spilled { values, .. }) => self.group.read(values),
-            None => Ok(new_null_array(&data_type, batch.times.len())),
-        });
-        let arrays: Vec<ArrayRef> = arrays.collect::<std::result::Result<_, _>>()?;
-        if let [array] = arrays.as_slice() {
-            return Ok(array.clone());
+    /// Joins what `select` takes from a field in each batch.
+    fn concat(
+        &self,
+        field: &FieldColumn,
+        data_type: &DataType,
+        select: fn(&BufferedColumn) -> Option<&BufferedValues>,
+    ) -> std::result::Result<ColumnValues, ParquetError> {
+        let mut parts = Vec::with_capacity(self.group.batches.len());
+        for batch in &self.group.batches {
+            parts.push(match batch.columns.get(&field.id).and_then(select) {
+                Some(buffered) => self.group.load(buffered)?,
+                None => {
+                    ColumnValues::sparse(new_empty_array(data_type), Vec::new(), batch.times.len())
+                }
+            });
         }
-        let arrays: Vec<_> = arrays.iter().map(AsRef::as_ref).collect();
-        Ok(concat(&arrays)?)
+
+        Ok(concat_values(&parts)?)
     }
 
     fn row_versions(&self) -> ArrayRef {
@@ -248,28 +283,34 @@ impl<'a> GroupColumns<'a> {
         }
         Arc::new(UInt64Array::from(row_versions))
     }
+}
 
-    fn value_versions(&self, field: &FieldColumn) -> std::result::Result<ArrayRef, ParquetError> {
-        let mut value_versions: Vec<Option<u64>> = Vec::with_capacity(self.group.rows);
-        // A version of zero means that the value has the version of its row. It is stored as null.
-        let non_zero = |version: u64| (version != Version::ZERO.0).then_some(version);
-        for batch in &self.group.batches {
-            match batch.columns.get(&field.id) {
-                Some(BufferedColumn::Memory(Column {
-                    value_versions: Some(versions),
-                    ..
-                })) => value_versions.extend(versions.iter().map(|version| non_zero(version.0))),
-                Some(BufferedColumn::Spilled {
-                    value_versions: Some(location),
-                    ..
-                }) => {
-                    let versions = self.group.read(location)?;
-                    let versions = versions.as_primitive::<UInt64Type>().values();
-                    value_versions.extend(versions.iter().map(|version| non_zero(*version)));
-                }
-                _ => value_versions.resize(value_versions.len() + batch.times.len(), None),
-            }
-        }
-        Ok(Arc::new(UInt64Array::from(value_versions)))
+/// The rows of all parts, of which there must be at least one.
+fn concat_values(parts: &[ColumnValues]) -> std::result::Result<ColumnValues, ArrowError> {
+    if let [only] = parts {
+        return Ok(only.clone());
     }
+    let join = |array: fn(&ColumnValues) -> ArrayRef| {
+        let arrays: Vec<ArrayRef> = parts.iter().map(array).collect();
+        let arrays: Vec<&dyn Array> = arrays.iter().map(AsRef::as_ref).collect();
+        concat(&arrays)
+    };
+
+    let value_count = parts.iter().map(ColumnValues::value_count).sum();
+    let row_count = parts.iter().map(ColumnValues::len).sum();
+    if !are_sparse(value_count, row_count) {
+        return Ok(join(ColumnValues::to_array)?.into());
+    }
+
+    let mut rows = Vec::with_capacity(value_count);
+    let mut first_row = 0;
+    for part in parts {
+        rows.extend(part.present_rows().iter().map(|row| first_row + row));
+        first_row += part.len() as u32;
+    }
+    Ok(ColumnValues::sparse(
+        join(ColumnValues::present_values)?,
+        rows,
+        row_count,
+    ))
 }

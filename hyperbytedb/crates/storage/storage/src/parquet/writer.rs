@@ -13,6 +13,7 @@ use parquet::file::writer::SerializedFileWriter;
 use points::TimeSpan;
 use serde::Serialize;
 
+use super::encoding::Effort;
 use super::intervals::IntervalsEncoder;
 use super::page_layout;
 use super::presence::PartitionPresence;
@@ -45,6 +46,7 @@ pub struct FileSpec {
     pub group_rows: usize,
     /// The approximate memory that the columns of a row group may take, in bytes.
     pub group_bytes: usize,
+    pub effort: Effort,
     /// Deletes with sequence numbers up to this one were applied to the rows.
     pub clean_seq: u64,
     /// The length of a partition in nanoseconds, if the file may span several.
@@ -113,6 +115,7 @@ pub struct FileContents<'a> {
     pub series_key: &'a dyn Fn(SeriesId) -> Vec<u8>,
     /// Whether to store the version of each row. This is needed if the rows may be merged with older or newer ones.
     pub keep_versions: bool,
+    pub effort: Effort,
     /// Deletes with sequence numbers up to this one were applied to the rows.
     pub clean_seq: u64,
     /// The length of a partition in nanoseconds, if the file may span several.
@@ -150,6 +153,7 @@ pub fn write_file(store: &LocalStore, contents: &FileContents<'_>) -> Result<Fil
         group_rows: ROW_GROUP_ROWS,
         // The rows are already in memory.
         group_bytes: usize::MAX,
+        effort: contents.effort,
         clean_seq: contents.clean_seq,
         partition_ns: contents.partition_ns,
     };
@@ -327,9 +331,14 @@ impl FileWriter {
         let start = group.first_row as usize;
         let pages = page_layout::split_into_pages(&group.ranges, start, start + group.rows);
         let columns = GroupColumns::new(&self.spec, group);
-        row_group::write(&mut self.out, &self.schemas, &pages, &|index| {
-            columns.column(index)
-        })
+        let column = |index: usize| columns.column(index);
+        row_group::write(
+            &mut self.out,
+            &self.schemas,
+            &pages,
+            self.spec.effort,
+            &column,
+        )
         .map_err(|error| StorageError::io("cannot write file", &self.final_path, error))?;
         self.group = self.group.next_group();
         Ok(())

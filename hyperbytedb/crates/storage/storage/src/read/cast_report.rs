@@ -94,8 +94,9 @@ impl CastReport {
     fn add_rows(&mut self, rows: &Rows, field: &RetypedField, view: &ReadView) {
         let latest = field.latest_columns(rows);
         for column in latest.iter().filter(|column| column.id != field.target) {
-            let values = (0..rows.len())
-                .filter_map(|row| Some((row, Scalar::from_row(&column.values, row)?)));
+            let array = column.values.to_array();
+            let values =
+                (0..rows.len()).filter_map(|row| Some((row, Scalar::from_row(&array, row)?)));
             for (row, value) in values {
                 let effect = value.effect(field.field_type);
                 self.cast += 1;

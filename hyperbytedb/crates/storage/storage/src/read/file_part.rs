@@ -324,7 +324,7 @@ impl ReadView {
         };
         let rows = self
             .data_files
-            .read(file, footer, &projection, (ranges, self.time), mode)?;
+            .read(file, footer, &projection, ranges, self.time, mode)?;
         Ok(self.multi_type_fields.resolve(rows, columns))
     }
 
@@ -383,7 +383,8 @@ impl ReadView {
             file,
             &footer,
             &projection,
-            (&part.ranges, self.time),
+            &part.ranges,
+            self.time,
             ReadMode::WithVersions,
         )
     }

@@ -101,7 +101,7 @@ impl PartStream<'_> {
         let footer = self.footer.clone();
         let time = self.view.time;
         let mut ranges = Vec::new();
-        let mut select = |span, id| select_series_rows(&footer, (span, id), time, &mut ranges);
+        let mut select = |span, id| select_series_rows(&footer, span, id, time, &mut ranges);
         let has_series = self.visit_next_spans(time, &mut select)?;
 
         Ok(has_series.then(|| FilePart::from_ranges(&self.section.file, ranges, max_rows)))

@@ -42,7 +42,11 @@ impl ReadView {
 }
 
 fn mean_length(rows: &Rows, column: ColumnId) -> Option<u64> {
-    let texts = rows.column(column)?.values.as_string_opt::<i32>()?;
+    let texts = rows
+        .column(column)?
+        .values
+        .entries()
+        .as_string_opt::<i32>()?;
     let offsets = texts.value_offsets();
     let bytes = u64::try_from(offsets.last()? - offsets.first()?).ok()?;
     bytes.checked_div(rows.len() as u64)

@@ -128,7 +128,7 @@ pub(crate) fn push(parts: &mut Vec<RunPart>, run: &SortedRun, range: Range<usize
 mod tests {
     use super::*;
     use crate::rows::{Column, Versions};
-    use arrow_array::Int64Array;
+    use arrow_array::{ArrayRef, Int64Array};
     use std::sync::Arc;
 
     #[test]
@@ -139,7 +139,7 @@ mod tests {
             versions: Versions::Uniform(crate::clock::Version(1)),
             columns: vec![Column {
                 id: 0,
-                values: Arc::new(Int64Array::from_iter_values(0..6)),
+                values: (Arc::new(Int64Array::from_iter_values(0..6)) as ArrayRef).into(),
                 value_versions: None,
             }],
         };

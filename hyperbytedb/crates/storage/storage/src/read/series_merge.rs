@@ -67,6 +67,8 @@ pub struct MergedBatch {
 pub struct SeriesMerger<'a> {
     spec: SeriesMergeSpec<'a>,
     sources: Vec<MergeSource<'a>>,
+    /// The approximate number of rows in a batch, within both limits of the spec.
+    batch_rows: u64,
     /// The remaining slices of a series that is split by time.
     split: Option<SplitSeries>,
 }
@@ -115,7 +117,7 @@ impl<'a> SeriesMerger<'a> {
     ///
     /// # Errors
     /// When a file is missing or corrupt.
-    pub fn new(mut spec: SeriesMergeSpec<'a>) -> Result<Self> {
+    pub fn new(spec: SeriesMergeSpec<'a>) -> Result<Self> {
         let mut sources = Vec::with_capacity(spec.files.len() + spec.runs.len());
         for file in spec.files {
             sources.push(MergeSource::from_file(&spec, file)?);
@@ -123,18 +125,20 @@ impl<'a> SeriesMerger<'a> {
         for (rows, series_key) in spec.runs {
             sources.push(MergeSource::from_run(rows, series_key));
         }
-        let row_bytes = sources
-            .iter()
-            .map(MergeSource::row_bytes)
-            .max()
-            .unwrap_or(0);
-        let rows_in_budget = (spec.max_bytes / row_bytes.max(1)).max(MIN_BATCH_ROWS);
-        spec.max_rows = spec.max_rows.min(rows_in_budget);
+
         Ok(Self {
+            batch_rows: batch_rows(&spec, &sources, Footer::row_bytes),
             spec,
             sources,
             split: None,
         })
+    }
+
+    /// Allows larger batches, for a caller that does not make sparse columns dense.
+    #[must_use]
+    pub fn keeping_sparse_columns(mut self) -> Self {
+        self.batch_rows = batch_rows(&self.spec, &self.sources, Footer::sparse_row_bytes);
+        self
     }
 
     /// The next rows, or `None` at the end.
@@ -176,14 +180,14 @@ impl<'a> SeriesMerger<'a> {
             }
 
             let series_rows: u64 = key_spans.iter().map(|entry| entry.span.rows).sum();
-            if !keys.is_empty() && rows + series_rows > self.spec.max_rows {
+            if !keys.is_empty() && rows + series_rows > self.batch_rows {
                 break;
             }
 
             for entry in &key_spans {
                 self.sources[entry.source].advance(self.spec.data_files)?;
             }
-            if series_rows > self.spec.max_rows {
+            if series_rows > self.batch_rows {
                 let slices = self.time_slices(&key_spans);
                 self.split = Some(SplitSeries {
                     key,
@@ -230,7 +234,7 @@ impl<'a> SeriesMerger<'a> {
         let mut rows = 0;
         for (max_time, page_rows) in pages {
             rows += page_rows;
-            if rows >= self.spec.max_rows && max_time >= from && max_time < to {
+            if rows >= self.batch_rows && max_time >= from && max_time < to {
                 slices.push(TimeSpan::new(from, max_time));
                 from = max_time + 1;
                 rows = 0;
@@ -268,6 +272,22 @@ impl<'a> SeriesMerger<'a> {
             },
         ))
     }
+}
+
+/// The number of rows that fit into a batch. `file_row_bytes` estimates the memory of a file's row.
+fn batch_rows(
+    spec: &SeriesMergeSpec<'_>,
+    sources: &[MergeSource<'_>],
+    file_row_bytes: fn(&Footer) -> u64,
+) -> u64 {
+    let row_bytes = |source: &MergeSource<'_>| match source {
+        MergeSource::File { footer, .. } => file_row_bytes(footer),
+        MergeSource::Run { rows, .. } => (rows.data_bytes() / rows.len().max(1)) as u64,
+    };
+    let largest_row_bytes = sources.iter().map(row_bytes).max().unwrap_or(0);
+
+    let rows_in_budget = (spec.max_bytes / largest_row_bytes.max(1)).max(MIN_BATCH_ROWS);
+    spec.max_rows.min(rows_in_budget)
 }
 
 /// What one batch reads: its series keys, the positions of their rows in the sources, and its time range.
@@ -317,14 +337,6 @@ impl<'a> MergeSource<'a> {
             rows,
             series,
             next: 0,
-        }
-    }
-
-    /// The approximate memory of a row in bytes.
-    fn row_bytes(&self) -> u64 {
-        match self {
-            MergeSource::File { footer, .. } => footer.row_bytes(),
-            MergeSource::Run { rows, .. } => (rows.data_bytes() / rows.len().max(1)) as u64,
         }
     }
 
@@ -401,9 +413,9 @@ impl<'a> MergeSource<'a> {
                 spans.sort_unstable_by_key(|(_, span)| span.first_row);
                 let mut ranges: Vec<RowRange> = Vec::new();
                 for (id, span) in spans {
-                    select_series_rows(footer, (span, id), time, &mut ranges);
+                    select_series_rows(footer, span, id, time, &mut ranges);
                 }
-                data_files.read(file, footer, columns, (&ranges, time), ReadMode::Uncached)
+                data_files.read(file, footer, columns, &ranges, time, ReadMode::Uncached)
             }
             MergeSource::Run { rows, .. } => {
                 let rows_in_time = |(_, span): &(SeriesId, SeriesSpan)| {

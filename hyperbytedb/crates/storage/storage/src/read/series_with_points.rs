@@ -3,7 +3,6 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use arrow_array::Array;
 use points::TimeSpan;
 
 use crate::catalog::record::ColumnDef;
@@ -197,7 +196,7 @@ impl PointSources<'_> {
             let time = rows.times[row];
             rows.columns.iter().any(|column| {
                 let version = rows.value_version(column, row);
-                !column.values.is_null(row) && !tombstones.hides_value(column.id, id, time, version)
+                column.values.is_valid(row) && !tombstones.hides_value(column.id, id, time, version)
             })
         })
     }
@@ -284,7 +283,7 @@ impl PointSources<'_> {
         );
         let rows =
             self.data_files
-                .read(file, &footer, &[], (&ranges, self.time), ReadMode::Uncached)?;
+                .read(file, &footer, &[], &ranges, self.time, ReadMode::Uncached)?;
         // The rows are in file order, so their series ids may not be ascending.
         for (id, range) in rows.by_series() {
             if self.has_visible_row(&rows, id, range.start, range.end) {

@@ -254,7 +254,7 @@ impl ReadView {
             let projection = self.file_projection(file, columns);
             let (footer, ranges) = self.rows_in_file(file, slice)?;
             self.data_files
-                .read(file, &footer, &projection, (&ranges, slice), mode)
+                .read(file, &footer, &projection, &ranges, slice, mode)
         });
         results.collect()
     }

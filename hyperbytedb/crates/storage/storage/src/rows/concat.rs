@@ -1,57 +1,74 @@
 //! Copies long ranges of rows in one piece each, which is much faster than picking their rows one by one.
 
-use std::ops::Range;
+use std::cell::LazyCell;
 
 use arrow_array::{Array, ArrayRef, new_null_array};
 use arrow_select::concat::concat;
 
 use crate::clock::Version;
+use crate::rows::picks::{Placement, SourceColumn, SourceColumns, SourceRows};
+use crate::rows::values::are_sparse;
 use crate::rows::{Column, ColumnId, Rows, Versions};
 
 /// Each piece costs an allocation in every column, which pays off from this average length on.
 pub(super) const MIN_AVERAGE_PIECE_ROWS: usize = 64;
 
-/// Consecutive rows of a source.
-pub(super) struct Piece<'a> {
-    pub source: &'a Rows,
-    pub rows: Range<usize>,
-}
-
-/// The rows of all pieces, in their order. `columns` must be sorted; those without a value are left out.
-pub(super) fn concat_pieces(pieces: &[Piece<'_>], columns: &[ColumnId]) -> Rows {
-    debug_assert!(columns.is_sorted());
+/// The rows of all pieces, in their order. Columns without a value are left out.
+pub(super) fn concat_pieces(
+    sources: &[&Rows],
+    pieces: &[SourceRows],
+    projection: Option<&[ColumnId]>,
+) -> Rows {
     let row_count = pieces.iter().map(|piece| piece.rows.len()).sum();
-    let mut series = Vec::with_capacity(row_count);
-    let mut times = Vec::with_capacity(row_count);
-    for Piece { source, rows } in pieces {
-        series.extend_from_slice(&source.series[rows.clone()]);
-        times.extend_from_slice(&source.times[rows.clone()]);
+    let mut result = Rows {
+        series: Vec::with_capacity(row_count),
+        times: Vec::with_capacity(row_count),
+        versions: concat_versions(sources, pieces, row_count),
+        columns: Vec::new(),
+    };
+    for SourceRows { source, rows } in pieces {
+        let source = sources[*source];
+        result
+            .series
+            .extend_from_slice(&source.series[rows.clone()]);
+        result.times.extend_from_slice(&source.times[rows.clone()]);
     }
 
-    let columns = columns.iter().filter_map(|id| concat_column(pieces, *id));
-    Rows {
-        series,
-        times,
-        versions: concat_versions(pieces, row_count),
-        columns: columns.collect(),
+    let placement = LazyCell::new(|| Placement::in_order(sources.len(), pieces));
+    for columns in SourceColumns::new(sources, projection).by_id() {
+        let column = if is_worth_picking(columns, row_count) {
+            placement.copy_column(columns, &result)
+        } else {
+            concat_column(pieces, columns)
+        };
+        result.columns.extend(column);
     }
+    result
 }
 
-fn concat_versions(pieces: &[Piece<'_>], row_count: usize) -> Versions {
+/// Returns true if the columns have so few values that picking them costs less than copying `row_count` rows.
+pub(super) fn is_worth_picking(columns: &[SourceColumn<'_>], row_count: usize) -> bool {
+    let values = columns.iter().map(|found| &found.column.values);
+
+    values.clone().all(|values| values.is_sparse())
+        || are_sparse(values.map(|values| values.value_count()).sum(), row_count)
+}
+
+fn concat_versions(sources: &[&Rows], pieces: &[SourceRows], row_count: usize) -> Versions {
     let Some(first) = pieces.first() else {
         return Versions::Uniform(Version::ZERO);
     };
-    if let Versions::Uniform(version) = first.source.versions
+    if let Versions::Uniform(version) = sources[first.source].versions
         && pieces
             .iter()
-            .all(|piece| piece.source.versions == Versions::Uniform(version))
+            .all(|piece| sources[piece.source].versions == Versions::Uniform(version))
     {
         return Versions::Uniform(version);
     }
 
     let mut all = Vec::with_capacity(row_count);
-    for Piece { source, rows } in pieces {
-        match &source.versions {
+    for SourceRows { source, rows } in pieces {
+        match &sources[*source].versions {
             Versions::Uniform(version) => all.resize(all.len() + rows.len(), *version),
             Versions::PerRow(versions) => all.extend_from_slice(&versions[rows.clone()]),
         }
@@ -59,40 +76,48 @@ fn concat_versions(pieces: &[Piece<'_>], row_count: usize) -> Versions {
     Versions::PerRow(all)
 }
 
-fn concat_column(pieces: &[Piece<'_>], id: ColumnId) -> Option<Column> {
-    let columns: Vec<Option<&Column>> =
-        pieces.iter().map(|piece| piece.source.column(id)).collect();
-    let data_type = columns.iter().flatten().next()?.values.data_type();
-
-    let slice = |(piece, column): (&Piece<'_>, &Option<&Column>)| match column {
-        Some(column) => column.values.slice(piece.rows.start, piece.rows.len()),
-        None => new_null_array(data_type, piece.rows.len()),
+fn concat_column(pieces: &[SourceRows], columns: &[SourceColumn<'_>]) -> Option<Column> {
+    let first = columns.first()?.column;
+    let slice = |piece: &SourceRows| {
+        let position = columns.binary_search_by_key(&piece.source, |found| found.source);
+        match position {
+            Ok(position) => columns[position]
+                .column
+                .slice(piece.rows.clone())
+                .into_dense(),
+            Err(_) => Column {
+                id: first.id,
+                values: new_null_array(first.values.data_type(), piece.rows.len()).into(),
+                value_versions: None,
+            },
+        }
     };
-    let slices: Vec<ArrayRef> = pieces.iter().zip(&columns).map(slice).collect();
-    let slices: Vec<&dyn Array> = slices.iter().map(AsRef::as_ref).collect();
-    // `concat` fails only for arrays of different types, and all arrays of a column have the same type.
-    let values = concat(&slices).ok()?;
+    let slices: Vec<Column> = pieces.iter().map(slice).collect();
+
+    let arrays: Vec<&dyn Array> = slices
+        .iter()
+        .map(|slice| slice.values.entries().as_ref())
+        .collect();
+    // `concat` fails only for no arrays or those of different types, and all arrays of a column have the same type.
+    let values: ArrayRef = concat(&arrays).ok()?;
     if values.null_count() == values.len() {
         return None;
     }
 
-    let has_versions = columns
-        .iter()
-        .flatten()
-        .any(|it| it.value_versions.is_some());
+    let has_versions = slices.iter().any(|slice| slice.value_versions.is_some());
     let value_versions = has_versions.then(|| {
         let mut all = Vec::with_capacity(values.len());
-        for (piece, column) in pieces.iter().zip(&columns) {
-            match column.and_then(|column| column.value_versions.as_ref()) {
-                Some(versions) => all.extend_from_slice(&versions[piece.rows.clone()]),
-                None => all.resize(all.len() + piece.rows.len(), Version::ZERO),
+        for slice in &slices {
+            match &slice.value_versions {
+                Some(versions) => all.extend_from_slice(versions),
+                None => all.resize(all.len() + slice.values.len(), Version::ZERO),
             }
         }
         all
     });
     Some(Column {
-        id,
-        values,
+        id: first.id,
+        values: values.into(),
         value_versions,
     })
 }

@@ -10,17 +10,23 @@
 //! not matter, and two nodes that issued the same version still converge. The exception is rows that have no version
 //! yet, which occur when one batch writes a point twice: the later row in the batch wins.
 
+use std::cell::LazyCell;
+
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
-use arrow_array::{ArrayRef, ArrowPrimitiveType, new_null_array};
+use arrow_array::{Array, ArrayRef, ArrowPrimitiveType, new_null_array};
 use arrow_schema::DataType;
 use arrow_select::interleave::interleave;
 use points::TimeSpan;
 
 use crate::clock::Version;
 use crate::long_work;
+use crate::rows::concat::is_worth_picking;
 use crate::rows::hidden::{Hidden, NoTombstones, TombstoneFilter};
-use crate::rows::stretches::{SourceRows, Stretches};
+use crate::rows::picks::{
+    LEFT_OUT, Pick, Placement, SourceColumn, SourceColumns, SourceRows, build_column,
+};
+use crate::rows::stretches::Stretches;
 use crate::rows::{Column, ColumnId, Rows, Versions};
 use crate::series::SeriesId;
 
@@ -57,6 +63,8 @@ struct RowRef {
     version: Version,
     source: u32,
     row: u32,
+    /// Its position among the rows that are merged.
+    position: u32,
 }
 
 /// Merges sources by the rule above. Sources may be unsorted and contain a point several times; the result is sorted by
@@ -64,20 +72,19 @@ struct RowRef {
 /// value in the result.
 #[must_use]
 pub fn merge(sources: &[&Rows], options: &MergeOptions<'_>) -> Rows {
-    let ids = column_ids(sources, options.columns);
-    let hidden = sources
+    let hidden: Vec<Hidden> = sources
         .iter()
-        .map(|rows| options.tombstones.find_hidden(rows));
-    let hidden: Vec<Hidden> = hidden.collect();
+        .map(|rows| options.tombstones.find_hidden(rows))
+        .collect();
 
     let Some(stretches) = Stretches::find(sources, &hidden, options) else {
         let all = visible_rows(sources, &hidden);
-        return merge_rows(sources, &hidden, &all, &ids, options);
+        return merge_rows(sources, &hidden, &all, options);
     };
     let contested = &stretches.contested;
     let resolved =
-        (!contested.is_empty()).then(|| merge_rows(sources, &hidden, contested, &ids, options));
-    stretches.join(resolved, &ids, options)
+        (!contested.is_empty()).then(|| merge_rows(sources, &hidden, contested, options));
+    stretches.join(resolved, options)
 }
 
 fn visible_rows(sources: &[&Rows], hidden: &[Hidden]) -> Vec<SourceRows> {
@@ -95,28 +102,22 @@ fn merge_rows(
     sources: &[&Rows],
     hidden: &[Hidden],
     visible: &[SourceRows],
-    ids: &[ColumnId],
     options: &MergeOptions<'_>,
 ) -> Rows {
     let row_refs = sorted_row_refs(sources, visible, options);
-    // row_refs[starts[i]..starts[i + 1]] are the source rows that merge into row i of the result.
-    let mut starts = Vec::with_capacity(row_refs.len() + 1);
-    for (index, row_ref) in row_refs.iter().enumerate() {
-        let is_same_point = index > 0 && {
-            let last = &row_refs[index - 1];
-            last.rank == row_ref.rank && last.time == row_ref.time
-        };
-        if !is_same_point {
-            starts.push(index);
-        }
-    }
-    starts.push(row_refs.len());
+    let merge = RowMerge {
+        sources,
+        visible,
+        row_refs: &row_refs,
+        columns: SourceColumns::new(sources, options.columns),
+    };
 
-    let has_no_duplicates = starts.len() == row_refs.len() + 1;
-    if has_no_duplicates && hidden.iter().all(Hidden::affects_only_whole_rows) {
-        return gather(sources, &row_refs, ids);
+    let has_duplicates = merge.points().any(|point| point.len() > 1);
+    if has_duplicates || !hidden.iter().all(Hidden::affects_only_whole_rows) {
+        merge.resolve(hidden, options.keep_empty_rows)
+    } else {
+        merge.gather()
     }
-    resolve(sources, hidden, &row_refs, &starts, ids, options)
 }
 
 impl MergeOptions<'_> {
@@ -131,9 +132,10 @@ fn sorted_row_refs(
     options: &MergeOptions<'_>,
 ) -> Vec<RowRef> {
     let mut row_refs = Vec::with_capacity(visible.iter().map(|part| part.rows.len()).sum());
+    let mut first_position = 0;
     for part in visible {
         let rows = sources[part.source];
-        for row in part.rows.clone() {
+        for (position, row) in (first_position..).zip(part.rows.clone()) {
             let time = rows.times[row];
             if options.time.contains(time) {
                 row_refs.push(RowRef {
@@ -142,9 +144,11 @@ fn sorted_row_refs(
                     version: rows.version(row),
                     source: part.source as u32,
                     row: row as u32,
+                    position,
                 });
             }
         }
+        first_position += part.rows.len() as u32;
     }
 
     let key = |row_ref: &RowRef| {
@@ -163,88 +167,157 @@ fn sorted_row_refs(
     row_refs
 }
 
-fn column_ids(sources: &[&Rows], projection: Option<&[ColumnId]>) -> Vec<ColumnId> {
-    let mut ids: Vec<ColumnId> = sources
-        .iter()
-        .flat_map(|rows| rows.select_columns(projection).map(|column| column.id))
-        .collect();
-    ids.sort_unstable();
-    ids.dedup();
-    ids
+/// The rows of a merge in the order of its result.
+struct RowMerge<'a> {
+    sources: &'a [&'a Rows],
+    visible: &'a [SourceRows],
+    row_refs: &'a [RowRef],
+    columns: SourceColumns<'a>,
 }
 
-/// The arrays of one column, one for each source, with nulls if a source lacks the column.
-fn column_arrays(sources: &[&Rows], id: ColumnId) -> Option<Vec<ArrayRef>> {
-    let data_type: DataType = sources
-        .iter()
-        .find_map(|rows| rows.column(id))?
-        .values
-        .data_type()
-        .clone();
-    let array = |rows: &&Rows| match rows.column(id) {
-        Some(column) => column.values.clone(),
-        None => new_null_array(&data_type, rows.len()),
-    };
-    Some(sources.iter().map(array).collect())
-}
+impl RowMerge<'_> {
+    /// The rows of each point.
+    fn points(&self) -> impl Iterator<Item = &[RowRef]> {
+        self.row_refs
+            .chunk_by(|a, b| a.rank == b.rank && a.time == b.time)
+    }
 
-fn interleave_arrays(arrays: &[ArrayRef], indices: &[(usize, usize)]) -> ArrayRef {
-    let arrays: Vec<&dyn arrow_array::Array> = arrays.iter().map(AsRef::as_ref).collect();
-    // `interleave` fails only for arrays of different types, and all arrays of a column have the same type.
-    interleave(&arrays, indices)
-        .unwrap_or_else(|_| new_null_array(arrays[0].data_type(), indices.len()))
-}
-
-/// The fast path, which only copies rows. It applies if every point occurs once and has no hidden value.
-fn gather(sources: &[&Rows], row_refs: &[RowRef], ids: &[ColumnId]) -> Rows {
-    let indices: Vec<(usize, usize)> = row_refs
-        .iter()
-        .map(|row_ref| (row_ref.source as usize, row_ref.row as usize))
-        .collect();
-
-    let mut columns = Vec::with_capacity(ids.len());
-    for id in ids {
-        long_work::yield_if_due();
-        let Some(arrays) = column_arrays(sources, *id) else {
-            continue;
-        };
-        let values = interleave_arrays(&arrays, &indices);
-        if values.null_count() == values.len() {
-            continue;
+    /// Gives each point one row.
+    fn placement(&self) -> Placement {
+        let row_count = self.visible.iter().map(|part| part.rows.len()).sum();
+        let mut targets = vec![LEFT_OUT; row_count];
+        for (target, point) in (0..).zip(self.points()) {
+            for row_ref in point {
+                targets[row_ref.position as usize] = target;
+            }
         }
 
-        let has_value_versions = sources.iter().any(|rows| {
-            rows.column(*id)
-                .is_some_and(|column| column.value_versions.is_some())
-        });
-        let value_versions = has_value_versions.then(|| {
-            indices
-                .iter()
-                .map(|(source, row)| {
-                    sources[*source]
-                        .column(*id)
-                        .and_then(|column| column.value_versions.as_ref())
-                        .map_or(Version::ZERO, |value_versions| value_versions[*row])
-                })
-                .collect()
-        });
-
-        columns.push(Column {
-            id: *id,
-            values,
-            value_versions,
-        });
+        Placement::new(self.sources.len(), self.visible, targets)
     }
 
-    Rows {
-        series: row_refs
+    /// The series and times of some rows, without columns.
+    fn keys(&self, row_refs: &[RowRef], versions: Vec<Version>) -> Rows {
+        let series =
+            |row_ref: &RowRef| self.sources[row_ref.source as usize].series[row_ref.row as usize];
+
+        Rows {
+            series: row_refs.iter().map(series).collect(),
+            times: row_refs.iter().map(|row_ref| row_ref.time).collect(),
+            versions: collapse_versions(versions),
+            columns: Vec::new(),
+        }
+    }
+
+    /// The fast path, which only copies rows. It applies if every point occurs once and has no hidden value.
+    fn gather(&self) -> Rows {
+        let versions = self.row_refs.iter().map(|row_ref| row_ref.version);
+        let mut result = self.keys(self.row_refs, versions.collect());
+
+        let indices: Vec<(usize, usize)> = self
+            .row_refs
             .iter()
-            .map(|row_ref| sources[row_ref.source as usize].series[row_ref.row as usize])
-            .collect(),
-        times: row_refs.iter().map(|row_ref| row_ref.time).collect(),
-        versions: collapse_versions(row_refs.iter().map(|row_ref| row_ref.version).collect()),
-        columns,
+            .map(|row_ref| (row_ref.source as usize, row_ref.row as usize))
+            .collect();
+        let placement = LazyCell::new(|| self.placement());
+        for columns in self.columns.by_id() {
+            long_work::yield_if_due();
+            let has_sparse_source = columns.iter().any(|found| found.column.values.is_sparse());
+            let column = if has_sparse_source || is_worth_picking(columns, result.len()) {
+                placement.copy_column(columns, &result)
+            } else {
+                gather_dense(self.sources, columns, &indices)
+            };
+            result.columns.extend(column);
+        }
+        result
     }
+
+    /// The general path, which picks the winning value for each point and column.
+    fn resolve(&self, hidden: &[Hidden], keep_empty_rows: bool) -> Rows {
+        let placement = self.placement();
+        // The highest version among the winning values of each point.
+        let mut point_versions: Vec<Option<Version>> = vec![None; self.points().count()];
+        let mut winners = Vec::new();
+        for columns in self.columns.by_id() {
+            long_work::yield_if_due();
+            let id = columns[0].column.id;
+            let mut picks = placement.pick(columns, |source| hidden[source].values(id));
+            keep_winners(&mut picks, columns);
+            for pick in &picks {
+                let version = &mut point_versions[pick.target as usize];
+                *version = Some(pick.version).max(*version);
+            }
+            winners.push(picks);
+        }
+
+        let mut kept = Vec::with_capacity(point_versions.len());
+        let mut versions = Vec::with_capacity(point_versions.len());
+        let mut result_rows = Vec::with_capacity(point_versions.len());
+        for (point, version) in self.points().zip(point_versions) {
+            result_rows.push(kept.len() as u32);
+            if keep_empty_rows || version.is_some() {
+                kept.push(point[0]);
+                versions.push(version.unwrap_or(Version::ZERO));
+            }
+        }
+
+        let mut result = self.keys(&kept, versions);
+        for (columns, mut picks) in self.columns.by_id().zip(winners) {
+            for pick in &mut picks {
+                pick.target = result_rows[pick.target as usize];
+            }
+            let column = build_column(columns, &picks, &result);
+            result.columns.extend(column);
+        }
+        result
+    }
+}
+
+/// Copies the rows at `indices` from dense columns with the same id. Returns `None` if none of them has a value.
+fn gather_dense(
+    sources: &[&Rows],
+    columns: &[SourceColumn<'_>],
+    indices: &[(usize, usize)],
+) -> Option<Column> {
+    let first = columns.first()?.column;
+    let mut by_source: Vec<Option<&Column>> = vec![None; sources.len()];
+    for found in columns {
+        by_source[found.source] = Some(found.column);
+    }
+
+    // One array of nulls serves all sources that lack the column.
+    let lacking = sources
+        .iter()
+        .zip(&by_source)
+        .filter(|(_, column)| column.is_none());
+    let nulls = lacking
+        .map(|(rows, _)| rows.len())
+        .max()
+        .map(|row_count| new_null_array(first.values.data_type(), row_count));
+    let arrays: Vec<&dyn Array> = by_source
+        .iter()
+        .filter_map(|column| column.map(|it| it.values.entries()).or(nulls.as_ref()))
+        .map(AsRef::as_ref)
+        .collect();
+    // `interleave` fails only for arrays of different types, and all arrays of a column have the same type.
+    let values = interleave(&arrays, indices).ok()?;
+    if values.null_count() == values.len() {
+        return None;
+    }
+
+    let own_version = |(source, row): &(usize, usize)| {
+        by_source[*source]
+            .and_then(|column| column.value_versions.as_ref())
+            .map_or(Version::ZERO, |value_versions| value_versions[*row])
+    };
+    let has_value_versions = columns
+        .iter()
+        .any(|found| found.column.value_versions.is_some());
+    Some(Column {
+        id: first.id,
+        values: values.into(),
+        value_versions: has_value_versions.then(|| indices.iter().map(own_version).collect()),
+    })
 }
 
 pub(super) fn collapse_versions(versions: Vec<Version>) -> Versions {
@@ -255,91 +328,30 @@ pub(super) fn collapse_versions(versions: Vec<Version>) -> Versions {
     }
 }
 
-/// The general path, which picks the winning value for each point and column.
-fn resolve(
-    sources: &[&Rows],
-    hidden: &[Hidden],
-    row_refs: &[RowRef],
-    starts: &[usize],
-    ids: &[ColumnId],
-    options: &MergeOptions<'_>,
-) -> Rows {
-    let row_count = starts.len() - 1;
-    let mut row_versions = vec![Version::ZERO; row_count];
-
-    // The winners of each column: their positions and versions.
-    let mut winners: Vec<Vec<Option<(usize, usize, Version)>>> = vec![Vec::new(); ids.len()];
-    for (index, id) in ids.iter().enumerate() {
-        long_work::yield_if_due();
-        let source_columns: Vec<Option<&Column>> =
-            sources.iter().map(|rows| rows.column(*id)).collect();
-        let hidden_values: Vec<Option<&[bool]>> = hidden.iter().map(|it| it.values(*id)).collect();
-        winners[index] = (0..row_count)
-            .map(|row| {
-                let group = &row_refs[starts[row]..starts[row + 1]];
-                let winner = find_winner(sources, &source_columns, group, &hidden_values);
-                if let Some((_, _, version)) = winner {
-                    row_versions[row] = row_versions[row].max(version);
-                }
-                winner
-            })
-            .collect();
-    }
-
-    let live_rows: Vec<usize> = (0..row_count)
-        .filter(|row| {
-            options.keep_empty_rows || winners.iter().any(|winners| winners[*row].is_some())
-        })
-        .collect();
-    let columns = ids
-        .iter()
-        .zip(&winners)
-        .filter_map(|(id, winners)| build_column(sources, *id, winners, &live_rows, &row_versions))
-        .collect();
-
-    let first = |row: &usize| &row_refs[starts[*row]];
-    Rows {
-        series: live_rows
-            .iter()
-            .map(|row| sources[first(row).source as usize].series[first(row).row as usize])
-            .collect(),
-        times: live_rows.iter().map(|row| first(row).time).collect(),
-        versions: collapse_versions(live_rows.iter().map(|row| row_versions[*row]).collect()),
-        columns,
-    }
+/// Of the values for the same row, keeps the one that wins.
+fn keep_winners(picks: &mut Vec<Pick>, columns: &[SourceColumn<'_>]) {
+    picks.dedup_by(|later, best| {
+        let is_same_row = later.target == best.target;
+        if is_same_row && wins(later, best, columns) {
+            *best = *later;
+        }
+        is_same_row
+    });
 }
 
-/// Picks the winning value of one column among the rows of a point, and returns its source, row and version.
-fn find_winner(
-    sources: &[&Rows],
-    columns: &[Option<&Column>],
-    group: &[RowRef],
-    hidden_values: &[Option<&[bool]>],
-) -> Option<(usize, usize, Version)> {
-    let mut best: Option<(usize, usize, Version)> = None;
-    for row_ref in group {
-        let source = row_ref.source as usize;
-        let row = row_ref.row as usize;
-        let Some(column) = columns[source] else {
-            continue;
-        };
-        if column.values.is_null(row) || hidden_values[source].is_some_and(|hidden| hidden[row]) {
-            continue;
-        }
-        let version = sources[source].value_version(column, row);
-        let wins = match best {
-            None => true,
-            Some((_, _, best_version)) if version != best_version || version == Version::ZERO => {
-                version >= best_version
-            }
-            Some((best_source, best_row, _)) => columns[best_source]
-                .is_none_or(|other| is_larger(&column.values, row, &other.values, best_row)),
-        };
-        if wins {
-            best = Some((source, row, version));
-        }
+/// Returns true if a value wins over one that precedes it in the sources.
+fn wins(later: &Pick, earlier: &Pick, columns: &[SourceColumn<'_>]) -> bool {
+    if later.version != earlier.version || later.version == Version::ZERO {
+        return later.version >= earlier.version;
     }
-    best
+
+    let entries = |pick: &Pick| columns[pick.column as usize].column.values.entries();
+    is_larger(
+        entries(later),
+        later.entry as usize,
+        entries(earlier),
+        earlier.entry as usize,
+    )
 }
 
 /// Returns true if a value is larger than another one of the same type. Floats are compared by their bits.
@@ -370,41 +382,6 @@ fn is_larger(values: &ArrayRef, row: usize, others: &ArrayRef, other_row: usize)
             text(values, row) > text(others, other_row)
         }
     }
-}
-
-fn build_column(
-    sources: &[&Rows],
-    id: ColumnId,
-    winners: &[Option<(usize, usize, Version)>],
-    live_rows: &[usize],
-    row_versions: &[Version],
-) -> Option<Column> {
-    if live_rows.iter().all(|row| winners[*row].is_none()) {
-        return None;
-    }
-    let mut arrays = column_arrays(sources, id)?;
-    // An additional array with a single null, for rows without a value.
-    let null_source = arrays.len();
-    arrays.push(new_null_array(arrays[0].data_type(), 1));
-    let indices: Vec<(usize, usize)> = live_rows
-        .iter()
-        .map(|row| winners[*row].map_or((null_source, 0), |(source, row, _)| (source, row)))
-        .collect();
-    let value_versions: Vec<Version> = live_rows
-        .iter()
-        .map(|row| match winners[*row] {
-            Some((_, _, version)) if version != row_versions[*row] => version,
-            _ => Version::ZERO,
-        })
-        .collect();
-    let has_value_versions = value_versions
-        .iter()
-        .any(|version| *version != Version::ZERO);
-    Some(Column {
-        id,
-        values: interleave_arrays(&arrays, &indices),
-        value_versions: has_value_versions.then_some(value_versions),
-    })
 }
 
 #[cfg(test)]

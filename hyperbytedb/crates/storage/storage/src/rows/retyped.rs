@@ -7,7 +7,7 @@
 
 use std::borrow::Cow;
 
-use arrow_array::{Array, ArrayRef, BooleanArray};
+use arrow_array::{ArrayRef, BooleanArray};
 use arrow_select::nullif::nullif;
 use points::FieldType;
 
@@ -38,12 +38,17 @@ pub struct MultiTypeFields {
 
 /// Returns a copy of the column with nulls in the rows for which `is_overwritten` is true.
 fn without_overwritten(column: &Column, is_overwritten: impl Fn(usize) -> bool) -> Column {
+    let column = column.clone().into_dense();
     let mask: Vec<bool> = (0..column.values.len()).map(is_overwritten).collect();
+
     // `nullif` fails only for arrays of different lengths.
-    let values = nullif(&column.values, &BooleanArray::from(mask));
-    Column {
-        values: values.unwrap_or_else(|_| column.values.clone()),
-        ..column.clone()
+    let values = nullif(column.values.entries(), &BooleanArray::from(mask));
+    match values {
+        Ok(values) => Column {
+            values: values.into(),
+            ..column
+        },
+        Err(_) => column,
     }
 }
 
@@ -165,12 +170,12 @@ impl MultiTypeFields {
     pub fn cast(&self, mut rows: Rows) -> Rows {
         for field in &self.declared {
             let latest = field.latest_columns(&rows).into_iter();
-            let casts = latest.map(|column| cast(&column.values, field.field_type));
+            let casts = latest.map(|column| cast(&column.values.to_array(), field.field_type));
             // `coalesce` fails only for arrays of different types or lengths.
             let combine = |first: ArrayRef, second| coalesce(&first, &second).unwrap_or(first);
             let column = casts.reduce(combine).map(|values| Column {
                 id: field.target,
-                values,
+                values: values.into(),
                 value_versions: None,
             });
             replace_columns(&mut rows, &field.sources, column);

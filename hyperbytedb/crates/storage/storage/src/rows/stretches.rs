@@ -5,19 +5,11 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::Range;
 
-use arrow_array::Array;
-
-use crate::rows::concat::{MIN_AVERAGE_PIECE_ROWS, Piece, concat_pieces};
+use crate::rows::concat::{MIN_AVERAGE_PIECE_ROWS, concat_pieces};
 use crate::rows::hidden::Hidden;
 use crate::rows::merge::{MergeOptions, collapse_versions};
-use crate::rows::{ColumnId, Rows, Versions};
-
-/// Consecutive rows of one of the sources of a merge.
-#[derive(Debug, Clone)]
-pub(super) struct SourceRows {
-    pub source: usize,
-    pub rows: Range<usize>,
-}
+use crate::rows::picks::SourceRows;
+use crate::rows::{Rows, Versions};
 
 /// The visible rows of a merge, divided by how they are treated.
 pub(super) struct Stretches<'a> {
@@ -78,12 +70,7 @@ impl<'a> Stretches<'a> {
     }
 
     /// The result of the whole merge, given that of the contested rows.
-    pub fn join(
-        &self,
-        resolved: Option<Rows>,
-        ids: &[ColumnId],
-        options: &MergeOptions<'_>,
-    ) -> Rows {
+    pub fn join(&self, resolved: Option<Rows>, options: &MergeOptions<'_>) -> Rows {
         let resolved = match resolved {
             Some(rows) if self.copied.is_empty() => return rows,
             resolved => resolved,
@@ -100,19 +87,22 @@ impl<'a> Stretches<'a> {
             let count = (next_resolved..source.len()).take_while(is_before).count();
             if count > 0 {
                 let rows = next_resolved..next_resolved + count;
-                pieces.push(Piece { source, rows });
+                pieces.push(SourceRows {
+                    source: self.sources.len(),
+                    rows,
+                });
                 next_resolved += count;
             }
         };
         for part in &self.copied {
             let source = self.sources[part.source];
             push_resolved(&mut pieces, Some(row_key(source, part.rows.start, options)));
-            let rows = part.rows.clone();
-            pieces.push(Piece { source, rows });
+            pieces.push(part.clone());
         }
         push_resolved(&mut pieces, None);
 
-        let mut rows = concat_pieces(&pieces, ids);
+        let sources: Vec<&Rows> = self.sources.iter().copied().chain(&resolved).collect();
+        let mut rows = concat_pieces(&sources, &pieces, options.columns);
         if let Versions::PerRow(versions) = rows.versions {
             rows.versions = collapse_versions(versions);
         }
@@ -144,9 +134,9 @@ fn sorted_parts(
 /// the merged columns, and gives each row the highest version among those values.
 fn is_kept_as_is(sources: &[&Rows], part: &SourceRows, options: &MergeOptions<'_>) -> bool {
     let columns = || sources[part.source].select_columns(options.columns);
-    let Range { start, end } = part.rows;
+
     columns().all(|column| column.value_versions.is_none())
-        && columns().any(|column| column.values.slice(start, end - start).null_count() == 0)
+        && columns().any(|column| column.values.count_values(part.rows.clone()) == part.rows.len())
 }
 
 /// The sorted parts that remain, in the order of their first rows.

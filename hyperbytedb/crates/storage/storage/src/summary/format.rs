@@ -23,6 +23,7 @@ use twox_hash::XxHash3_64;
 use super::chunk::Decimals;
 use super::{BLOCK_LENGTHS, Statistic};
 use crate::catalog::file::FileEntry;
+use crate::parquet::compressors::{ZSTD_LEVEL, compress};
 use crate::parquet::file_series::FileSeries;
 use crate::parquet::series_ranges;
 
@@ -146,7 +147,7 @@ pub struct StoredIndex {
 
 impl StoredIndex {
     pub fn encode(&self) -> io::Result<Vec<u8>> {
-        zstd::bulk::compress(&serde_json::to_vec(self)?, 3)
+        compress(&serde_json::to_vec(self)?, ZSTD_LEVEL)
     }
 }
 

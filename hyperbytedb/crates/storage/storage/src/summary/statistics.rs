@@ -4,12 +4,13 @@ use std::ops::Range;
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
-use arrow_array::{Array, ArrayRef, ArrowNativeTypeOp, StringArray};
+use arrow_array::{Array, ArrowNativeTypeOp, StringArray};
 use arrow_schema::DataType;
 use points::FieldType;
 
 use super::chunk::Decimals;
 use super::format::{FieldInfo, FieldStatistic};
+use crate::rows::values::ColumnValues;
 use crate::simd::position_of_extreme;
 
 /// The maximum number of distinct strings that are kept for `first` and `last` of a field, and their total bytes.
@@ -139,10 +140,17 @@ pub struct BlockRun {
 pub fn add_values(
     blocks: &mut [BlockStatistics],
     field: &mut FieldInfo,
-    (values, times): (&ArrayRef, &[i64]),
+    column: &ColumnValues,
+    times: &[i64],
     runs: &[BlockRun],
 ) {
-    let runs = &without_nulls(runs, values);
+    let sparse_times: Option<Vec<i64>> = column
+        .sparse_rows()
+        .map(|rows| rows.iter().map(|row| times[*row as usize]).collect());
+    let times = sparse_times.as_deref().unwrap_or(times);
+    let values = column.entries();
+    let runs = &entries_with_values(runs, column);
+
     match values.data_type() {
         DataType::Float64 => add_numbers(
             blocks,
@@ -166,21 +174,27 @@ pub fn add_values(
             let numbers: Vec<i64> = values.as_boolean().values().iter().map(i64::from).collect();
             add_numbers(blocks, &numbers, times, runs);
         }
-        _ => add_strings(blocks, field, (values.as_string_opt(), times), runs),
+        _ => add_strings(blocks, field, values.as_string_opt(), times, runs),
     }
     field.value_count += (values.len() - values.null_count()) as u64;
 }
 
-fn without_nulls(runs: &[BlockRun], values: &ArrayRef) -> Vec<BlockRun> {
+/// Turns ranges of rows into ranges of the column's entries, without its nulls.
+fn entries_with_values(runs: &[BlockRun], column: &ColumnValues) -> Vec<BlockRun> {
     let mut valid = Vec::with_capacity(runs.len());
     for BlockRun { block, rows } in runs {
+        let rows = column.entry_range(rows.clone());
+        if rows.is_empty() {
+            continue;
+        }
+
         let mut push = |(from, to): (usize, usize)| {
             valid.push(BlockRun {
                 block: *block,
                 rows: rows.start + from..rows.start + to,
             });
         };
-        match values.nulls() {
+        match column.entries().nulls() {
             Some(nulls) => nulls
                 .slice(rows.start, rows.len())
                 .valid_slices()
@@ -205,7 +219,8 @@ fn add_numbers<T: StoredNumber>(
 fn add_strings(
     blocks: &mut [BlockStatistics],
     field: &mut FieldInfo,
-    (values, times): (Option<&StringArray>, &[i64]),
+    values: Option<&StringArray>,
+    times: &[i64],
     runs: &[BlockRun],
 ) {
     for runs in runs.chunk_by(|a, b| a.block == b.block) {

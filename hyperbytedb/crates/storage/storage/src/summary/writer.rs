@@ -140,6 +140,8 @@ struct SummaryWriter<'a> {
     job: &'a SummaryJob<'a>,
     footer: &'a Footer,
     block_ns: i64,
+    /// The most rows that are read at once.
+    read_rows: u64,
     out: BufWriter<File>,
     written_bytes: u64,
     compressor: Compressor<'static>,
@@ -154,6 +156,7 @@ impl<'a> SummaryWriter<'a> {
             job,
             footer,
             block_ns,
+            read_rows: (READ_BYTES / footer.sparse_row_bytes().max(1)).clamp(64, READ_ROWS),
             out: BufWriter::new(File::create(job.path).map_err(write_error)?),
             written_bytes: 0,
             compressor: Compressor::new(1).map_err(write_error)?,
@@ -220,8 +223,7 @@ impl<'a> SummaryWriter<'a> {
 
     /// Writes the chunks of some series, which have at most `max_blocks` blocks.
     fn write_segment(&mut self, series: Vec<(Vec<u8>, SeriesSpan)>, max_blocks: u64) -> Result<()> {
-        let max_rows = (READ_BYTES / self.footer.row_bytes().max(1)).clamp(64, READ_ROWS);
-        let reads = split_reads(series.iter().map(|(_, span)| *span), max_rows);
+        let reads = split_reads(series.iter().map(|(_, span)| *span), self.read_rows);
         let columns = &self.job.file.columns;
         let fields_per_pass = (MAX_OPEN_BLOCKS / max_blocks.max(1)).max(1) as usize;
         let mut series = Some(series);
@@ -264,12 +266,12 @@ impl<'a> SummaryWriter<'a> {
             if is_cancelled() {
                 return Err(StorageError::Stopped("the summary was cancelled".into()));
             }
-            let selection = (ranges.as_slice(), TimeSpan::ALL);
             let rows = data_files.read(
                 file,
                 self.footer,
                 &projection,
-                selection,
+                ranges,
+                TimeSpan::ALL,
                 ReadMode::UncachedValues,
             )?;
             let runs = blocks.add(&rows, self.block_ns);
@@ -278,7 +280,7 @@ impl<'a> SummaryWriter<'a> {
                 statistics.resize(blocks.rows.len(), BlockStatistics::default());
                 if let Some(column) = rows.column(field as ColumnId) {
                     let info = &mut self.index.fields[field];
-                    add_values(statistics, info, (&column.values, &rows.times), &runs);
+                    add_values(statistics, info, &column.values, &rows.times, &runs);
                 }
             }
         }

@@ -9,6 +9,7 @@
 
 use points::Batch;
 
+use crate::catalog::record::PolicyName;
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
@@ -63,7 +64,8 @@ pub(crate) fn policy_creation_version(
 pub(crate) fn admit(
     state: &EngineState,
     target: &WriteTarget,
-    (mut batch, mut rejected): (Batch, RejectedPoints),
+    mut batch: Batch,
+    mut rejected: RejectedPoints,
     origin: WriteOrigin,
     return_stored: bool,
 ) -> Result<Admission> {
@@ -97,7 +99,8 @@ pub(crate) fn admit(
 
     let stored = return_stored.then(|| batch.clone());
     let names = target.use_stored_names(&mut batch);
-    let encode = |chunk: &Batch| encode_entry(names.0, names.1, origin, target.migrated, chunk);
+    let encode =
+        |chunk: &Batch| encode_entry(names.database, names.policy, origin, target.migrated, chunk);
     let prepare_entry = |(entry, chunk)| PendingEntry {
         entry,
         origin,
@@ -141,7 +144,10 @@ pub(crate) fn admit_replicated(
     let created = policy_creation_version(state, &entry.database, &entry.policy);
     match created.filter(|created| *created < entry.header.stamp.version) {
         Some(created) => {
-            let names = (entry.database.as_str(), entry.policy.as_str());
+            let names = PolicyName {
+                database: &entry.database,
+                policy: &entry.policy,
+            };
             let version = Some(entry.header.row_version());
             PendingEntry {
                 entry: bytes,
@@ -166,7 +172,10 @@ pub(crate) fn admit_rows(
     };
     let created = policy_creation_version(state, &entry.database, &entry.policy);
     let created = created.filter(|created| *created < entry.header.stamp.version)?;
-    let names = (entry.database.as_str(), entry.policy.as_str());
+    let names = PolicyName {
+        database: &entry.database,
+        policy: &entry.policy,
+    };
     let rows = prepare_rows(state, names, entry.batch, entry.versions?, created);
     (!rows.is_empty()).then_some(PendingEntry {
         entry: bytes,

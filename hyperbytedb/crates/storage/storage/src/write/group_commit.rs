@@ -408,8 +408,8 @@ fn prepare_again(
         )));
     }
     let target = WriteTarget::for_entry(state, &mut entry)?;
-    let batch = (entry.batch, std::mem::take(all_rejected));
-    match admit::admit(state, &target, batch, pending.origin, false)? {
+    let rejected = std::mem::take(all_rejected);
+    match admit::admit(state, &target, entry.batch, rejected, pending.origin, false)? {
         Admission::Rejected(rejected) => {
             *all_rejected = rejected;
             Ok(Vec::new())

@@ -115,12 +115,13 @@ pub(crate) fn reject_excess_series(
     if limits.max_series == 0 && limits.max_tag_values == 0 {
         return;
     }
-    let limits = (limits, &state.series_bounds);
+
     let schema = state.schema.read();
     let find_table = |measurement: &str| target.table(&schema, measurement);
     enforce_cardinality_limits(
         &schema,
         limits,
+        &state.series_bounds,
         &target.database,
         find_table,
         batch,
@@ -132,7 +133,8 @@ pub(crate) fn reject_excess_series(
 /// writes do not see each other's new series, so together they may exceed the limits.
 fn enforce_cardinality_limits<'a>(
     schema: &Schema,
-    (limits, bounds): (CardinalityLimits, &SeriesBounds),
+    limits: CardinalityLimits,
+    bounds: &SeriesBounds,
     database: &str,
     find_table: impl Fn(&str) -> Option<&'a Arc<Table>>,
     batch: &mut Batch,
@@ -297,7 +299,8 @@ mod tests {
         };
         enforce_cardinality_limits(
             &Schema::default(),
-            (limits, &SeriesBounds::default()),
+            limits,
+            &SeriesBounds::default(),
             "db",
             |_| None,
             &mut batch,

@@ -4,13 +4,15 @@ use std::sync::Arc;
 
 use arrow_array::{ArrayRef, BooleanArray, Float64Array, Int64Array, StringArray, UInt64Array};
 use arrow_buffer::{BooleanBuffer, Buffer, NullBuffer, OffsetBuffer, ScalarBuffer};
+use points::bits::push_bits;
 use points::{Batch, FieldColumn, Table as PointTable, TagSet, Values};
 
 use crate::catalog::record::{PolicyName, TableName};
 use crate::clock::Version;
 use crate::rows::merge::{MergeOptions, merge};
+use crate::rows::values::are_sparse;
 use crate::rows::{Column, Rows, Versions};
-use crate::series::{SeriesId, encode_key};
+use crate::series::{SeriesId, encode_key, push_key};
 use crate::state::EngineState;
 use crate::table::{RegisteredSeries, Table, TableInner};
 use crate::wal::RowVersions;
@@ -60,7 +62,7 @@ impl PreparedRows {
 /// rows is already known, pass it as `version`: points that a tombstone hides are then left out.
 pub(crate) fn prepare(
     state: &EngineState,
-    names: (&str, &str),
+    names: PolicyName<'_>,
     mut batch: Batch,
     version: Option<Version>,
 ) -> Vec<PreparedRows> {
@@ -77,18 +79,12 @@ pub(crate) fn prepare(
         let existing = state
             .schema
             .read()
-            .find_stored_table(
-                PolicyName {
-                    database: names.0,
-                    policy: names.1,
-                },
-                measurement,
-            )
+            .find_stored_table(names, measurement)
             .cloned();
         let table = existing.unwrap_or_else(|| {
             state.get_or_create_table(&TableName {
-                database: names.0.to_string(),
-                policy: names.1.to_string(),
+                database: names.database.to_string(),
+                policy: names.policy.to_string(),
                 measurement: measurement.clone(),
             })
         });
@@ -107,7 +103,7 @@ pub(crate) fn prepare(
 /// and non-migrated rows with versions at or below `created`.
 pub(crate) fn prepare_rows(
     state: &EngineState,
-    (database, policy): (&str, &str),
+    names: PolicyName<'_>,
     mut batch: Batch,
     mut versions: RowVersions,
     created: Version,
@@ -117,8 +113,8 @@ pub(crate) fn prepare_rows(
     };
 
     let name = TableName {
-        database: database.to_string(),
-        policy: policy.to_string(),
+        database: names.database.to_string(),
+        policy: names.policy.to_string(),
         measurement: part.measurement.clone(),
     };
     let table = state.get_or_create_table(&name);
@@ -253,7 +249,7 @@ fn unsorted_rows(
     let mut columns: Vec<Column> = columns
         .map(|(id, field)| Column {
             id,
-            values: into_array(field),
+            values: into_array(field).into(),
             value_versions: value_versions.next().flatten(),
         })
         .collect();
@@ -270,27 +266,35 @@ fn unsorted_rows(
     (rows, series, drop_count)
 }
 
-/// Merges several sets of rows into a sorted one.
+/// Merges several sets of rows into a sorted one, in which columns with few values are sparse.
 fn merge_sorted(first: Rows, later: &[Rows]) -> Rows {
-    if later.is_empty() && is_sorted(&first) {
+    let has_few_values = |column: &Column| are_sparse(column.values.value_count(), first.len());
+    if later.is_empty() && is_sorted(&first) && !first.columns.iter().any(has_few_values) {
         return first;
     }
+
     let sources: Vec<&Rows> = std::iter::once(&first).chain(later).collect();
     merge(&sources, &MergeOptions::default())
 }
 
 /// Returns the ids of the series, creating them if necessary, and the table's current count of dropped series.
 fn register_series(table: &Table, series: &[TagSet]) -> (RegisteredSeries, u64) {
-    let keys: Vec<Vec<u8>> = series.iter().map(encode_key).collect();
     {
         let inner = table.read();
-        let existing: Option<Vec<SeriesId>> =
-            keys.iter().map(|key| inner.series.find(key)).collect();
+        let mut key = Vec::new();
+        let find = |tags: &TagSet| {
+            key.clear();
+            push_key(&mut key, tags);
+            inner.series.find(&key)
+        };
+        let existing: Option<Vec<SeriesId>> = series.iter().map(find).collect();
         if let Some(ids) = existing {
             let new_ids = Vec::new();
             return (RegisteredSeries { ids, new_ids }, inner.series.drop_count());
         }
     }
+
+    let keys: Vec<Vec<u8>> = series.iter().map(encode_key).collect();
     let mut inner = table.write();
     let registered = inner.register_series(&keys);
     (registered, inner.series.drop_count())
@@ -319,15 +323,21 @@ fn register_columns(table: &Table, fields: &[FieldColumn]) -> Vec<u32> {
     })
 }
 
+fn pack_flags(flags: &[bool]) -> BooleanBuffer {
+    let mut bytes = Vec::with_capacity(flags.len().div_ceil(8));
+    push_bits(&mut bytes, flags);
+    BooleanBuffer::new(Buffer::from_vec(bytes), 0, flags.len())
+}
+
 fn into_array(field: FieldColumn) -> ArrayRef {
     let nulls = field
         .present
-        .map(|present| NullBuffer::new(BooleanBuffer::from(present)));
+        .map(|present| NullBuffer::new(pack_flags(&present)));
     match field.values {
         Values::Float(values) => Arc::new(Float64Array::new(ScalarBuffer::from(values), nulls)),
         Values::Integer(values) => Arc::new(Int64Array::new(ScalarBuffer::from(values), nulls)),
         Values::Unsigned(values) => Arc::new(UInt64Array::new(ScalarBuffer::from(values), nulls)),
-        Values::Boolean(values) => Arc::new(BooleanArray::new(BooleanBuffer::from(values), nulls)),
+        Values::Boolean(values) => Arc::new(BooleanArray::new(pack_flags(&values), nulls)),
         Values::String(strings) => {
             let rows = strings.offsets.len().saturating_sub(1);
             let offsets = OffsetBuffer::new(ScalarBuffer::from(strings.offsets));

@@ -59,7 +59,8 @@ impl WriteTarget {
     /// When the database or policy does not exist, or the database is not the pinned one.
     pub fn for_request(
         state: &EngineState,
-        (database, policy): (&str, Option<&str>),
+        database: &str,
+        policy: Option<&str>,
         origin: WriteOrigin,
         pin: Option<&DatabasePin>,
     ) -> Result<Self> {
@@ -81,7 +82,8 @@ impl WriteTarget {
     /// When the open migration does not copy into this policy, or a later run has begun.
     pub fn for_migration(
         state: &EngineState,
-        (database, policy): (&str, Option<&str>),
+        database: &str,
+        policy: Option<&str>,
         write: MigratedWrite,
     ) -> Result<Self> {
         let schema = state.schema.read();
@@ -165,24 +167,22 @@ impl WriteTarget {
     }
 
     /// The stored names of the database and the policy.
-    fn stored_names(&self) -> (&str, &str) {
-        let database = self.stored_as.as_ref().unwrap_or(&self.database);
-        (database, &self.policy.name)
+    fn stored_names(&self) -> PolicyName<'_> {
+        PolicyName {
+            database: self.stored_as.as_ref().unwrap_or(&self.database),
+            policy: &self.policy.name,
+        }
     }
 
     /// The table of a measurement, if it exists.
     pub fn table<'a>(&self, schema: &'a Schema, measurement: &str) -> Option<&'a Arc<Table>> {
-        let (database, policy) = self.stored_names();
-        schema.find_stored_table(
-            PolicyName { database, policy },
-            self.measurements.stored(measurement),
-        )
+        schema.find_stored_table(self.stored_names(), self.measurements.stored(measurement))
     }
 
     /// The table of a measurement, or an empty stand-in with its declared types.
     pub fn table_or_empty(&self, schema: &Schema, measurement: &str) -> Arc<Table> {
         self.table(schema, measurement).cloned().unwrap_or_else(|| {
-            let (database, policy) = self.stored_names();
+            let PolicyName { database, policy } = self.stored_names();
             Arc::new(schema.empty_table(TableName {
                 database: database.to_string(),
                 policy: policy.to_string(),
@@ -192,7 +192,7 @@ impl WriteTarget {
     }
 
     /// Gives the measurements of a batch their stored names, and returns those of the database and the policy.
-    pub fn use_stored_names(&self, batch: &mut Batch) -> (&str, &str) {
+    pub fn use_stored_names(&self, batch: &mut Batch) -> PolicyName<'_> {
         self.translate(batch, MeasurementNames::stored);
         self.stored_names()
     }

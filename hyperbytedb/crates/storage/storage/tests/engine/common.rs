@@ -339,7 +339,7 @@ pub fn series_label(tags: &TagSet) -> String {
     labels.collect::<Vec<_>>().join(",")
 }
 
-fn collect_values(
+pub fn collect_values(
     view: &storage::ReadView,
     rows: &storage::Rows,
     includes_time: impl Fn(i64) -> bool,
@@ -352,22 +352,17 @@ fn collect_values(
         }
         let host = series_label(&view.table.with_series(|index| index.tags(rows.series[row])));
         for column in &rows.columns {
-            if column.values.is_null(row) {
+            let Some(entry) = column.values.find_entry(row) else {
                 continue;
-            }
-            let value = match column.values.data_type() {
-                DataType::Int64 => Value::Int(column.values.as_primitive::<Int64Type>().value(row)),
-                DataType::Float64 => Value::Float(
-                    column
-                        .values
-                        .as_primitive::<Float64Type>()
-                        .value(row)
-                        .to_bits(),
-                ),
+            };
+            let values = column.values.entries();
+            let value = match values.data_type() {
+                DataType::Int64 => Value::Int(values.as_primitive::<Int64Type>().value(entry)),
+                DataType::Float64 => float(values.as_primitive::<Float64Type>().value(entry)),
                 DataType::UInt64 => {
-                    Value::Int(column.values.as_primitive::<UInt64Type>().value(row) as i64)
+                    Value::Int(values.as_primitive::<UInt64Type>().value(entry) as i64)
                 }
-                _ => Value::Text(column.values.as_string::<i32>().value(row).to_string()),
+                _ => Value::Text(values.as_string::<i32>().value(entry).to_string()),
             };
             let definition = &view.columns[column.id as usize];
             let field = format!("{}:{}", definition.name, definition.field_type);

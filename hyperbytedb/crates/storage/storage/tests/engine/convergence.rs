@@ -7,6 +7,7 @@
 //! before the re-creation.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::path::Path;
 
 use crate::change_helpers::{ApplyChanges, AtVersion, DeleteRequest};
@@ -87,16 +88,19 @@ fn is_in_scope(scope_index: usize, measurement: usize) -> bool {
     scope_index > 1 || scope_index == measurement
 }
 
-fn operation_kind() -> impl Strategy<Value = OperationKind> {
+fn written_point(
+    time: Range<i64>,
+    field: impl Strategy<Value = usize>,
+) -> impl Strategy<Value = WrittenPoint> {
     let point = (
         0..3_usize,
         prop::bool::weighted(0.2),
-        0..6_i64,
-        0..3_usize,
+        time,
+        field,
         prop::bool::weighted(0.3),
         0..1000_i64,
     );
-    let point = point.prop_map(
+    point.prop_map(
         |(host, has_tag_x, time, field, is_float, value)| WrittenPoint {
             host,
             has_tag_x,
@@ -105,14 +109,23 @@ fn operation_kind() -> impl Strategy<Value = OperationKind> {
             is_float,
             value,
         },
-    );
-    let write = (0..2_usize, 0..2_usize, prop::collection::vec(point, 1..6)).prop_map(
-        |(policy, measurement, points)| OperationKind::Write {
+    )
+}
+
+fn operation_kind() -> impl Strategy<Value = OperationKind> {
+    // Many points, of which some repeat, and so few have the other fields that their columns are sparse.
+    let rare_fields = prop_oneof![6 => Just(0), 1 => 1..3_usize];
+    let points = prop_oneof![
+        4 => prop::collection::vec(written_point(0..6, 0..3_usize), 1..6),
+        1 => prop::collection::vec(written_point(0..12, rare_fields), 30..60),
+    ];
+    let write = (0..2_usize, 0..2_usize, points).prop_map(|(policy, measurement, points)| {
+        OperationKind::Write {
             policy,
             measurement,
             points,
-        },
-    );
+        }
+    });
     let time = prop_oneof![
         3 => (0..6_i64, 0..6_i64).prop_map(|(a, b)| (a.min(b), a.max(b))),
         1 => Just((i64::MIN, i64::MAX)),

@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use crate::change_helpers::ApplyChanges;
 use crate::common::{
-    ManualClocks, Value, batch, block_on, delete, list_files_recursively, manual_clock, table,
-    visible_values, visible_values_in, wait_until, write_from,
+    ManualClocks, Point, Value, batch, block_on, delete, list_files_recursively, manual_clock,
+    table, visible_values, visible_values_in, wait_until, write_from,
 };
 use points::{Batch, TagSet, Values};
 use storage::faults::FaultInjector;
@@ -56,6 +56,10 @@ pub struct ExpectedPoints {
     maybe_deleted: BTreeSet<i64>,
 }
 
+/// Each write also has a series and a field of each of these names, which makes their columns sparse. It sets each value
+/// twice.
+const SPARSE_NAMES: [&str; 9] = ["s0", "s1", "s2", "s3", "s4", "s5", "s6", "s7", "s8"];
+
 const HOUR: i64 = 3_600_000_000_000;
 const DAY: i64 = 24 * HOUR;
 
@@ -82,10 +86,14 @@ impl ExpectedPoints {
         let points = [time, time + DAY];
         self.attempted.extend(points);
         let fields = [("v", Value::Int(time))];
-        let batch = batch(
-            self.measurement,
-            &[("a", points[0], &fields), ("a", points[1], &fields)],
-        );
+        let overwritten = SPARSE_NAMES.map(|name| [(name, Value::Int(-1))]);
+        let sparse = SPARSE_NAMES.map(|name| [(name, Value::Int(time))]);
+        let mut rows: Vec<Point<'_>> = vec![("a", points[0], &fields), ("a", points[1], &fields)];
+        for fields in overwritten.iter().chain(&sparse) {
+            rows.push((fields[0].0, time, fields));
+        }
+
+        let batch = batch(self.measurement, &rows);
         if write_from(engine, batch, WriteOrigin::Local).is_ok() {
             self.acknowledged.extend(points);
         }
@@ -104,10 +112,15 @@ impl ExpectedPoints {
     }
 
     pub fn check(&self, engine: &Engine, effect_count: i64) {
-        let visible: BTreeSet<i64> = visible_values(engine, self.measurement)
-            .into_keys()
-            .map(|(_, time, _)| time)
-            .collect();
+        let values = visible_values(engine, self.measurement);
+        let visible: BTreeSet<i64> = values.keys().map(|(_, time, _)| *time).collect();
+        for time in visible.range(..DAY) {
+            for name in SPARSE_NAMES {
+                let value = values.get(&(name.to_string(), *time, format!("{name}:integer")));
+                assert_eq!(value, Some(&Value::Int(*time)), "{name} at {time}");
+            }
+        }
+
         for time in &self.acknowledged {
             let may_be_deleted = self.deleted.contains(time) || self.maybe_deleted.contains(time);
             assert!(

@@ -150,7 +150,7 @@ fn read_file(engine: &Engine) -> Result<String, StorageError> {
     let view = engine.read_view(&table("m"), TimeSpan::ALL)?.unwrap();
     let rows = view.read_file(&view.files[0], &[0])?;
     let series: Vec<_> = rows.by_series().collect();
-    let values = rows.columns[0].values.to_data();
+    let values = rows.columns[0].values.to_array().to_data();
     let checksum = crc32c::crc32c(&values.buffers()[0]);
     let times = rows
         .times

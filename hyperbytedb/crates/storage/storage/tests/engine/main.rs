@@ -42,6 +42,7 @@ mod retention;
 mod row_versions;
 mod schema_simulation;
 mod secrets;
+mod sparse;
 mod startup;
 mod steady_state;
 mod store_failures;

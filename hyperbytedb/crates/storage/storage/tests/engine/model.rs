@@ -417,16 +417,13 @@ fn read_points(view: &ReadView, policy: usize, measurement: usize) -> Result<Poi
         for column in &rows.columns {
             let field = view.columns[column.id as usize].name.as_str();
             let field = FIELDS.iter().position(|name| *name == field);
-            for row in (0..rows.len()).filter(|row| column.values.is_valid(*row)) {
-                let value = match column.values.data_type() {
-                    DataType::Float64 => Value::Float(
-                        column
-                            .values
-                            .as_primitive::<Float64Type>()
-                            .value(row)
-                            .to_bits(),
-                    ),
-                    _ => Value::Int(column.values.as_primitive::<Int64Type>().value(row)),
+            let values = column.values.to_array();
+            for row in (0..rows.len()).filter(|row| values.is_valid(*row)) {
+                let value = match values.data_type() {
+                    DataType::Float64 => {
+                        Value::Float(values.as_primitive::<Float64Type>().value(row).to_bits())
+                    }
+                    _ => Value::Int(values.as_primitive::<Int64Type>().value(row)),
                 };
                 let tags = view.table.with_series(|index| index.tags(rows.series[row]));
                 let field = field.ok_or("found a field that was never written")?;

@@ -236,7 +236,8 @@ impl TestedRows<'_> {
             return None;
         };
         let values = &self.rows.column(column)?.values;
-        let dictionary = values.as_dictionary_opt::<Int32Type>()?;
+        let dictionary = values.entries().as_dictionary_opt::<Int32Type>()?;
+        debug_assert!(!values.is_sparse(), "queries read files into dense columns");
 
         let texts = dictionary.values();
         let matches = test.evaluate(std::slice::from_ref(texts), texts.len());

@@ -6,7 +6,6 @@ use std::collections::HashMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow_array::Array;
 use parking_lot::Mutex;
 use storage::{
     ColumnId, FileHandle, FilePart, ReadView, Rows, RunPart, SeriesId, SeriesSet, SortedRun,
@@ -305,10 +304,7 @@ fn covers_all_series(rows: &Rows, series_count: usize, windows: &[TimeSpan]) -> 
     let has_value = |range: &Range<usize>| {
         rows.columns
             .iter()
-            .all(|column| match column.values.nulls() {
-                None => true,
-                Some(nulls) => nulls.slice(range.start, range.len()).null_count() < range.len(),
-            })
+            .all(|column| column.values.count_values(range.clone()) > 0)
     };
     let mut series_seen = 0;
     for (_, range) in rows.by_series() {
@@ -334,7 +330,7 @@ mod tests {
             versions: Versions::Uniform(storage::Version(1)),
             columns: vec![Column {
                 id: 0,
-                values: Arc::new(Int64Array::from(values)),
+                values: (Arc::new(Int64Array::from(values)) as arrow_array::ArrayRef).into(),
                 value_versions: None,
             }],
         }

@@ -192,7 +192,6 @@ impl LimitScan {
 
 /// Returns true if a row has a value in one of the columns.
 fn has_value(rows: &Rows, row: usize) -> bool {
-    use arrow_array::Array;
     rows.columns
         .iter()
         .any(|column| column.values.is_valid(row))

@@ -256,7 +256,7 @@ fn without_empty_rows(rows: Arc<Rows>) -> Arc<Rows> {
     let values: Vec<ArrayRef> = rows
         .columns
         .iter()
-        .map(|column| column.values.clone())
+        .map(|column| column.values.to_array())
         .collect();
     if values.iter().any(|column| column.null_count() == 0) {
         return rows;

@@ -373,10 +373,19 @@ impl ScanUnits {
     /// filtering.
     #[must_use]
     pub fn as_in_place_run<'a>(&self, unit: &'a ScanUnit) -> Option<&'a RunPart> {
-        match unit {
-            ScanUnit::Run(unit) if self.end.is_none() && self.filter.is_none() => Some(unit),
-            _ => None,
-        }
+        let ScanUnit::Run(unit) = unit else {
+            return None;
+        };
+        // A sparse column would be made dense for all rows of the run, not just for those of the unit.
+        let has_sparse_column = self
+            .layout
+            .fields
+            .iter()
+            .flat_map(|field| &field.columns)
+            .filter_map(|id| unit.run.rows.column(*id))
+            .any(|column| column.values.is_sparse());
+
+        (self.end.is_none() && self.filter.is_none() && !has_sparse_column).then_some(unit)
     }
 
     fn apply_filter(&self, rows: Arc<Rows>) -> Result<Arc<Rows>, QueryError> {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use arrow_array::{Array, ArrayRef, Float64Array, Int64Array, StringArray};
+use arrow_array::{ArrayRef, Float64Array, Int64Array, StringArray};
 use points::{FieldType, TagSet};
 use proptest::prelude::*;
 use test_support::random::SeededRng;
@@ -13,6 +13,7 @@ use crate::catalog::record::{MeasurementScope, SeriesPredicate, Tombstone};
 use crate::clock::Version;
 use crate::faults::NoFaults;
 use crate::files::LocalStore;
+use crate::parquet::encoding::Effort;
 use crate::parquet::read::ReadMode;
 use crate::parquet::writer::{FieldColumn, FileContents, FileSpec, tag_columns};
 use crate::rows::{Column, Versions};
@@ -81,7 +82,7 @@ fn batch(version: u64, with_long_series: bool, rng: &mut SeededRng) -> Rows {
     ];
     let columns = (0..).zip(arrays).map(|(id, values)| Column {
         id,
-        values,
+        values: values.into(),
         value_versions: None,
     });
     Rows {
@@ -173,12 +174,12 @@ fn point_map(rows: &Rows) -> PointMap {
     let mut points = PointMap::new();
     for row in 0..rows.len() {
         let values = rows.columns.iter();
-        let values = values.filter(|column| !column.values.is_null(row));
+        let values = values.filter(|column| column.values.is_valid(row));
         let values = values.map(|column| {
             let version = rows.value_version(column, row);
             (
                 column.id,
-                format!("{:?}", column.values.slice(row, 1)),
+                format!("{:?}", column.values.slice(row..row + 1).to_array()),
                 version,
             )
         });
@@ -203,7 +204,8 @@ fn read_all(data_files: &DataFiles, file: &FileEntry, index: &SeriesIndex) -> Ro
             file,
             &footer,
             &projection,
-            (&ranges, all_time),
+            &ranges,
+            all_time,
             ReadMode::Uncached,
         )
         .unwrap()
@@ -235,6 +237,7 @@ fn merge_to_file(
         group_rows,
         // Small enough that some groups are spilled to a scratch file.
         group_bytes: 8 * group_rows,
+        effort: Effort::Thorough,
         clean_seq: 0,
         partition_ns: None,
     };
@@ -281,6 +284,7 @@ fn check_merge(seed: u64, with_long_series: bool, files: usize, max_rows: u64, g
             columns: &columns,
             series_key: &series_key,
             keep_versions,
+            effort: Effort::Quick,
             clean_seq: 0,
             partition_ns: None,
         };

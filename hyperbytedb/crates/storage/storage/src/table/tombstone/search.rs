@@ -133,12 +133,12 @@ fn find_values(rows: &Rows, covered: Range<usize>, matched: &Match<'_>, hidden: 
             continue;
         }
 
-        for row in covered.clone() {
+        column.values.visit(covered.clone(), |row, entry| {
             let is_row_hidden = deletes_rows && record.hides_version(rows.version(row));
-            if !is_row_hidden && record.hides_version(rows.value_version(column, row)) {
+            if !is_row_hidden && record.hides_version(rows.entry_version(column, row, entry)) {
                 hidden.values_mut(column.id, rows.len())[row] = true;
             }
-        }
+        });
     }
 }
 

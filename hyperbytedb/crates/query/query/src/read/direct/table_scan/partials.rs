@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::Int64Type;
-use arrow_array::{Array, ArrayRef, Int64Array, RecordBatch, TimestampNanosecondArray};
+use arrow_array::{ArrayRef, Int64Array, RecordBatch, TimestampNanosecondArray};
 use storage::{
     ColumnId, ColumnPresence, DuplicateCheck, ReadView, Rows, SeriesId, TimeSpan, tag_array,
 };
