@@ -5,8 +5,10 @@ mod matcher;
 mod messages;
 mod read;
 mod read_request;
+mod samples;
 mod skipped;
 mod symbols;
+mod wire;
 mod write;
 
 pub use messages::{ReadRequest, ReadResponse};

@@ -34,11 +34,28 @@ pub struct Label {
     pub value: String,
 }
 
+/// A label whose texts stay in the message.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct LabelRef<'a> {
+    pub name: &'a str,
+    pub value: &'a str,
+}
+
+impl<'a> From<&'a Label> for LabelRef<'a> {
+    fn from(label: &'a Label) -> Self {
+        Self {
+            name: &label.name,
+            value: &label.value,
+        }
+    }
+}
+
 /// The name of the metric with these labels.
-pub fn metric_name(labels: &[Label]) -> &str {
-    let is_name = |label: &&Label| label.name == NAME_LABEL && !label.value.is_empty();
-    let name = labels.iter().find(is_name);
-    name.map_or(UNNAMED_MEASUREMENT, |label| &label.value)
+pub fn metric_name<'a>(labels: &[LabelRef<'a>]) -> &'a str {
+    labels
+        .iter()
+        .find(|label| label.name == NAME_LABEL && !label.value.is_empty())
+        .map_or(UNNAMED_MEASUREMENT, |label| label.value)
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]

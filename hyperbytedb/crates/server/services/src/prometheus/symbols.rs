@@ -1,23 +1,18 @@
-//! Converts a remote write of version 2, which keeps its strings in a symbol table, to version 1.
+//! Decodes a remote write of version 2, which keeps its strings in a symbol table.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use points::Batch;
 use prost::Message;
 
-use super::messages::{Label, Sample, TimeSeries, metric_name};
+use super::PrometheusError;
+use super::messages::{LabelRef, Sample, metric_name};
+use super::samples::SampleCollector;
 use super::skipped::{SkippedData, is_stale_marker};
-use super::{PrometheusError, decompress};
 
 /// The encoding overhead of a label in version 1: three field numbers and three lengths.
 const LABEL_OVERHEAD_BYTES: usize = 6;
-
-/// A remote write of version 2.
-#[derive(Debug, Clone, PartialEq, Default)]
-pub struct SymbolRequest {
-    pub timeseries: Vec<TimeSeries>,
-    pub skipped: SkippedData,
-}
 
 /// The messages, under the protocol's names because decoding errors quote them.
 mod v2 {
@@ -59,77 +54,81 @@ mod v2 {
     }
 }
 
-impl SymbolRequest {
-    /// Decompresses and decodes a request. A small body can refer to a large symbol many times, so the expanded labels
-    /// count against `limit` too, as they would in version 1.
-    ///
-    /// # Errors
-    /// When the body is invalid or too large.
-    pub fn decode(body: &[u8], limit: usize) -> Result<Self, PrometheusError> {
-        let wire = v2::Request::decode(Bytes::from(decompress(body, limit)?))?;
-        if wire.v1_timeseries.is_some() {
-            let message = "prometheus.WriteRequest";
-            return Err(PrometheusError::WrongVersion { message });
+/// Decodes a decompressed request. A small body can refer to a large symbol many times, so the expanded labels count
+/// against `limit` too, as they would in version 1.
+///
+/// # Errors
+/// When the message is invalid or too large.
+pub fn decode(message: Vec<u8>, limit: usize) -> Result<(Batch, SkippedData), PrometheusError> {
+    let wire = v2::Request::decode(Bytes::from(message))?;
+    if wire.v1_timeseries.is_some() {
+        let message = "prometheus.WriteRequest";
+        return Err(PrometheusError::WrongVersion { message });
+    }
+    let symbol = |reference: u64| {
+        usize::try_from(reference)
+            .ok()
+            .and_then(|index| wire.symbols.get(index))
+            .ok_or(PrometheusError::MissingSymbol(reference))
+    };
+
+    let mut collector = SampleCollector::default();
+    let mut labels = Vec::new();
+    let mut label_bytes = 0;
+    for series in &wire.timeseries {
+        let series = v2::TimeSeries::decode(&**series)?;
+        let (pairs, rest) = series.label_refs.as_chunks::<2>();
+        if let [unpaired] = rest {
+            return Err(PrometheusError::MissingSymbol(*unpaired));
         }
-        let symbol = |reference: u64| {
-            let symbol = usize::try_from(reference)
-                .ok()
-                .and_then(|index| wire.symbols.get(index));
-            symbol.ok_or(PrometheusError::MissingSymbol(reference))
-        };
-        let mut request = SymbolRequest::default();
-        let mut label_bytes = 0;
-        for series in &wire.timeseries {
-            let series = v2::TimeSeries::decode(&**series)?;
-            let (pairs, rest) = series.label_refs.as_chunks::<2>();
-            if let [unpaired] = rest {
-                return Err(PrometheusError::MissingSymbol(*unpaired));
+
+        labels.clear();
+        for [name, value] in pairs {
+            let name = symbol(*name)?;
+            let value = symbol(*value)?;
+            label_bytes += name.len() + value.len() + LABEL_OVERHEAD_BYTES;
+            if label_bytes > limit {
+                return Err(PrometheusError::TooLarge(limit));
             }
-            let mut labels = Vec::new();
-            for [name, value] in pairs {
-                let name = symbol(*name)?;
-                let value = symbol(*value)?;
-                label_bytes += name.len() + value.len() + LABEL_OVERHEAD_BYTES;
-                if label_bytes > limit {
-                    return Err(PrometheusError::TooLarge(limit));
-                }
-                labels.push(Label {
-                    name: name.clone(),
-                    value: value.clone(),
-                });
-            }
-            request.add(series, labels);
+            labels.push(LabelRef { name, value });
         }
-        Ok(request)
+        add_series(&mut collector, &series, &labels);
+    }
+    Ok(collector.finish())
+}
+
+fn add_series<'a>(
+    collector: &mut SampleCollector<'a>,
+    series: &v2::TimeSeries,
+    labels: &[LabelRef<'a>],
+) {
+    let skipped = &mut collector.skipped;
+    skipped.exemplars += series.exemplars.len();
+    for histogram in &series.histograms {
+        if is_stale_marker(histogram.sum) {
+            skipped.stale_histograms += 1;
+        } else {
+            skipped.histograms.add(1, metric_name(labels));
+        }
     }
 
-    fn add(&mut self, series: v2::TimeSeries, labels: Vec<Label>) {
-        let skipped = &mut self.skipped;
-        skipped.exemplars += series.exemplars.len();
-        for histogram in &series.histograms {
-            if is_stale_marker(histogram.sum) {
-                skipped.stale_histograms += 1;
-            } else {
-                skipped.histograms.add(1, metric_name(&labels));
-            }
-        }
-        let samples = series.samples;
-        if samples.is_empty() {
-            return;
-        }
-        if are_valid(&labels) {
-            self.timeseries.push(TimeSeries { labels, samples });
-        } else {
-            let metric = metric_name(&labels);
-            skipped.invalid_labels.add(samples.len(), metric);
-        }
+    let samples = &series.samples;
+    if samples.is_empty() {
+        return;
+    }
+    if are_valid(labels) {
+        collector.add(labels, samples);
+    } else {
+        skipped
+            .invalid_labels
+            .add(samples.len(), metric_name(labels));
     }
 }
 
 /// Returns false for labels that identify no series, or that would lose a label on their way to tags. The specification
 /// also demands sorted names and non-empty values, but nothing depends on that here.
-fn are_valid(labels: &[Label]) -> bool {
-    let names = labels.iter().map(|label| label.name.as_str());
+fn are_valid(labels: &[LabelRef<'_>]) -> bool {
+    let names = labels.iter().map(|label| label.name);
     let are_distinct = names.clone().is_sorted_by(|left, right| left < right)
         || names.clone().collect::<BTreeSet<_>>().len() == labels.len();
     are_distinct && !labels.is_empty() && !names.clone().any(str::is_empty)
@@ -149,7 +148,7 @@ mod tests {
     const LIMIT: usize = 200;
 
     /// Decodes a request with one series.
-    fn decode(label_refs: &[u8], histogram: bool) -> Result<SymbolRequest, PrometheusError> {
+    fn decode(label_refs: &[u8], histogram: bool) -> Result<(Batch, SkippedData), PrometheusError> {
         let sample = [&[0x09][..], &1.5_f64.to_le_bytes(), &[0x10, 7]].concat();
         let mut series = Vec::new();
         put_bytes(1, label_refs, &mut series);
@@ -163,23 +162,21 @@ mod tests {
         for symbol in ["", "__name__", "up", "job", "a", &"x".repeat(100)] {
             put_bytes(4, symbol.as_bytes(), &mut message);
         }
-        let body = snap::raw::Encoder::new().compress_vec(&message).unwrap();
-        SymbolRequest::decode(&body, LIMIT)
+        super::decode(message, LIMIT)
     }
 
     #[test]
     fn labels_resolve_through_symbol_table() {
-        let request = decode(&[1, 2, 3, 4], false).unwrap();
-        let series = &request.timeseries[0];
-        let (label, sample) = (&series.labels[1], &series.samples[0]);
-        assert_eq!((&*label.name, &*label.value), ("job", "a"));
-        assert_eq!((sample.value, sample.timestamp), (1.5, 7));
-        assert_eq!(request.skipped, SkippedData::default());
-        let request = decode(&[1, 2], true).unwrap();
-        assert!(
-            request.skipped.rejections()[0].starts_with("1 native histogram(s), such as \"up\"")
-        );
-        assert!(request.timeseries.is_empty());
+        let (batch, skipped) = decode(&[1, 2, 3, 4], false).unwrap();
+        let table = &batch.tables[0];
+        assert_eq!(table.series[0].get("job"), Some("a"));
+        assert_eq!(table.fields[0].values, points::Values::Float(vec![1.5]));
+        assert_eq!(table.times, [7_000_000]);
+        assert_eq!(skipped, SkippedData::default());
+
+        let (batch, skipped) = decode(&[1, 2], true).unwrap();
+        assert!(skipped.rejections()[0].starts_with("1 native histogram(s), such as \"up\""));
+        assert!(batch.tables.is_empty());
     }
 
     #[test]

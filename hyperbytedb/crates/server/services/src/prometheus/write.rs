@@ -1,13 +1,12 @@
 //! Converts a remote write to a batch of points.
 
-use std::collections::BTreeMap;
+use points::Batch;
+use prost::Message;
 
-use points::{Batch, FieldColumn, Table, TagSet, Values};
-
-use super::messages::{TimeSeries, WriteRequest, metric_name};
-use super::skipped::{SkippedData, is_stale_marker};
-use super::symbols::SymbolRequest;
-use super::{PrometheusError, VALUE_FIELD, decode};
+use super::messages::{LabelRef, WriteRequest};
+use super::samples::SampleCollector;
+use super::skipped::SkippedData;
+use super::{PrometheusError, decompress, symbols, wire};
 
 /// The version of a remote write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -25,90 +24,39 @@ pub fn decode_write(
     body: &[u8],
     limit: usize,
 ) -> Result<(Batch, SkippedData), PrometheusError> {
-    let (timeseries, mut skipped) = match version {
-        RemoteWriteVersion::V1 => {
-            let request: WriteRequest = decode(body, limit)?;
-            if request.v2_timeseries.is_some() && request.timeseries.is_empty() {
-                let message = "io.prometheus.write.v2.Request";
-                return Err(PrometheusError::WrongVersion { message });
-            }
-            (request.timeseries, SkippedData::default())
-        }
-        RemoteWriteVersion::V2 => {
-            let request = SymbolRequest::decode(body, limit)?;
-            (request.timeseries, request.skipped)
-        }
-    };
-    Ok((to_batch(timeseries, &mut skipped), skipped))
-}
+    let message = decompress(body, limit)?;
 
-/// Converts the samples to points with times in nanoseconds.
-fn to_batch(timeseries: Vec<TimeSeries>, skipped: &mut SkippedData) -> Batch {
-    let mut tables: BTreeMap<String, MeasurementRows> = BTreeMap::new();
-    for series in timeseries {
-        let name = metric_name(&series.labels).to_string();
-        tables.entry(name).or_default().add(series, skipped);
+    match version {
+        RemoteWriteVersion::V1 => decode_v1(&message),
+        RemoteWriteVersion::V2 => symbols::decode(message, limit),
     }
-    let tables = tables.into_iter().map(|(measurement, rows)| Table {
-        measurement,
-        series: rows.series,
-        series_indexes: rows.series_indexes,
-        times: rows.times,
-        fields: vec![FieldColumn {
-            name: VALUE_FIELD.to_string(),
-            values: Values::Float(rows.values),
-            present: None,
-        }],
-    });
-    let tables = tables.filter(|table| !table.times.is_empty()).collect();
-    Batch { tables }
 }
 
-/// The rows of one measurement.
-#[derive(Default)]
-struct MeasurementRows {
-    series: Vec<TagSet>,
-    series_indexes: Vec<u32>,
-    times: Vec<i64>,
-    values: Vec<f64>,
-}
-
-impl MeasurementRows {
-    /// Adds those samples of a series that InfluxDB's data model can represent.
-    fn add(&mut self, series: TimeSeries, skipped: &mut SkippedData) {
-        let series_index = u32::try_from(self.series.len()).unwrap_or(u32::MAX);
-        let rows_before = self.times.len();
-        let mut tags = series.labels.iter().filter(|label| !label.value.is_empty());
-        let has_time_tag = tags.any(|label| label.name == "time");
-        for sample in series.samples {
-            match sample.timestamp.checked_mul(1_000_000) {
-                _ if is_stale_marker(sample.value) => skipped.stale_samples += 1,
-                None => skipped.out_of_range.add(1, metric_name(&series.labels)),
-                Some(_) if !sample.value.is_finite() => {
-                    skipped.non_finite.add(1, metric_name(&series.labels))
-                }
-                Some(_) if has_time_tag => skipped.time_label.add(1, metric_name(&series.labels)),
-                Some(time) => {
-                    self.series_indexes.push(series_index);
-                    self.times.push(time);
-                    self.values.push(sample.value);
-                }
-            }
-        }
-        if self.times.len() > rows_before {
-            let labels = series.labels.into_iter();
-            let tags: BTreeMap<String, String> = labels
-                .filter(|label| !label.value.is_empty())
-                .map(|label| (label.name, label.value))
-                .collect();
-            self.series.push(TagSet(tags.into_iter().collect()));
-        }
+fn decode_v1(message: &[u8]) -> Result<(Batch, SkippedData), PrometheusError> {
+    let mut collector = SampleCollector::default();
+    if wire::visit_series(message, |labels, samples| collector.add(labels, samples)).is_some() {
+        return Ok(collector.finish());
     }
+
+    let request = WriteRequest::decode(message)?;
+    if request.v2_timeseries.is_some() && request.timeseries.is_empty() {
+        let message = "io.prometheus.write.v2.Request";
+        return Err(PrometheusError::WrongVersion { message });
+    }
+
+    let mut collector = SampleCollector::default();
+    for series in &request.timeseries {
+        let labels: Vec<LabelRef<'_>> = series.labels.iter().map(LabelRef::from).collect();
+        collector.add(&labels, &series.samples);
+    }
+    Ok(collector.finish())
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::messages::{Label, Sample};
+    use points::TagSet;
+
+    use super::super::messages::{Label, Sample, TimeSeries};
     use super::*;
 
     fn series(labels: &[(&str, &str)], samples: &[(f64, i64)]) -> TimeSeries {
@@ -126,6 +74,34 @@ mod tests {
         }
     }
 
+    fn encode(timeseries: Vec<TimeSeries>) -> Vec<u8> {
+        let request = WriteRequest {
+            timeseries,
+            v2_timeseries: None,
+        };
+        request.encode_to_vec()
+    }
+
+    #[test]
+    fn last_label_with_a_value_wins_among_those_of_one_name() {
+        let labels = [("b", "1"), ("a", "2"), ("b", "3"), ("a", ""), ("c", "")];
+        let (batch, _) = decode_v1(&encode(vec![series(&labels, &[(1.0, 2)])])).unwrap();
+
+        let tags = [("a", "2"), ("b", "3")].map(|(name, value)| (name.into(), value.into()));
+        assert_eq!(batch.tables[0].series, [TagSet(tags.into())]);
+    }
+
+    #[test]
+    fn message_with_a_field_of_a_rare_wire_type_stores_each_sample_once() {
+        let mut message = encode(vec![series(&[("__name__", "up")], &[(1.0, 2)])]);
+        let expected = decode_v1(&message).unwrap();
+        // Field 9 with 32 bits.
+        message.extend([9 << 3 | 5, 0, 0, 0, 0]);
+
+        assert_eq!(decode_v1(&message).unwrap(), expected);
+        assert_eq!(expected.0.rows(), 1);
+    }
+
     #[test]
     fn metric_names_map_to_measurements_and_labels_to_tags() {
         let timeseries = vec![
@@ -133,8 +109,7 @@ mod tests {
             series(&[("job", "b"), ("__name__", "up")], &[(0.0, 3), (1.0, 4)]),
             series(&[("job", "b")], &[(f64::NAN, 3), (5.0, i64::MAX)]),
         ];
-        let mut skipped = SkippedData::default();
-        let batch = to_batch(timeseries, &mut skipped);
+        let (batch, skipped) = decode_v1(&encode(timeseries)).unwrap();
         assert_eq!(skipped.rejections().len(), 2);
         assert_eq!(batch.tables.len(), 1);
         let table = &batch.tables[0];
