@@ -19,6 +19,9 @@ pub const USE_SUBCOLUMNS: &str = "optimize_functions_to_subcolumns";
 /// With this setting, a cast of a field can be null, and so is refused where ClickHouse allows no null.
 pub const CAST_KEEPS_NULL: &str = "cast_keep_nullable";
 
+/// With this setting, `sum(if(a, b, NULL))` computes `b` also where `a` is false, and so may cast a text that is left out.
+pub const MOVE_IF_INTO_AGGREGATE: &str = "optimize_rewrite_aggregate_function_with_if";
+
 /// Adds a condition to each use of a table.
 pub const TABLE_FILTERS: &str = "additional_table_filters";
 

@@ -24,6 +24,7 @@ mod set_operations;
 mod sources;
 mod statistics;
 mod strings;
+mod text_casts;
 mod time_alias;
 mod times;
 mod timestamps;
@@ -43,7 +44,8 @@ pub use self::partials::merge_partials;
 pub use self::timestamps::cast_to_timestamps;
 use crate::error::{code, engine_error};
 use crate::settings::{
-    CAST_KEEPS_NULL, CLICKHOUSE_DEFAULTS, NULL_FOR_EMPTY, STANDARD_SQL, USE_SUBCOLUMNS,
+    CAST_KEEPS_NULL, CLICKHOUSE_DEFAULTS, MOVE_IF_INTO_AGGREGATE, NULL_FOR_EMPTY, STANDARD_SQL,
+    USE_SUBCOLUMNS,
 };
 use crate::statement::{Assignment, Statement, starts_query};
 
@@ -80,6 +82,9 @@ pub fn implied_settings(statement: &Statement<'_>) -> Vec<Assignment> {
         if outline.all().any(|index| outline.is_keyword(index, "over")) {
             implied.push((USE_SUBCOLUMNS, "0"));
         }
+        if has_cast(&outline) {
+            implied.push((MOVE_IF_INTO_AGGREGATE, "0"));
+        }
     } else {
         implied.extend(CLICKHOUSE_DEFAULTS);
     }
@@ -105,8 +110,13 @@ pub fn may_stem_from_cast(error: &EngineError, statement: &Statement<'_>) -> boo
         return false;
     }
 
-    let outline = &Outline::new(statement.body);
-    (outline.all()).any(|index| casts::Cast::at(outline, index).is_some())
+    has_cast(&Outline::new(statement.body))
+}
+
+fn has_cast(outline: &Outline<'_>) -> bool {
+    outline
+        .all()
+        .any(|index| casts::Cast::at(outline, index).is_some())
 }
 
 /// A group of a plain `GROUP BY` always has rows. There, [`NULL_FOR_EMPTY`] would only slow the aggregates down.
@@ -162,6 +172,7 @@ pub fn rewrite(
     // These rules ask about the whole statement, so it must be valid by now.
     epochs::rewrite(&mut rewriter, &times)?;
     let string_calls = strings::calls_on_strings(&mut rewriter)?;
+    let text_casts = text_casts::find(&mut rewriter, statement)?;
     let query = rewriter.query(&rewriter.edits);
     repeats::rewrite(&mut rewriter, &query)?;
 
@@ -176,6 +187,9 @@ pub fn rewrite(
         nulls::quantify_comparison(&mut rewriter, index);
         windows::keep_null_keys_apart(&mut rewriter, index)?;
         correlated::supply_result_of_no_rows(&mut rewriter, &query, index)?;
+        for cast in text_casts.get(&index).into_iter().flatten() {
+            cast.rewrite(&mut rewriter)?;
+        }
     }
 
     units::check(&mut rewriter)?;
@@ -257,8 +271,8 @@ impl<'a> Rewriter<'a> {
         self.copied_bytes += text.len();
         if self.copied_bytes > COPIED_BYTES_MAX {
             return Err(refusal(
-                "the subjects of CASE or the separators of concat_ws are too long to be repeated; compute them in a \
-                 subquery",
+                "the subjects of CASE, the values of casts or the separators of concat_ws are too long to be repeated; \
+                 compute them in a subquery",
             ));
         }
         Ok(text)
@@ -297,7 +311,7 @@ impl<'a> Rewriter<'a> {
         if self.answers.len() >= QUESTIONS_MAX && !self.answers.contains_key(&question) {
             return Err(refusal(&format!(
                 "the statement has more than {QUESTIONS_MAX} different computed intervals, origins, bounds, subqueries \
-                 or arguments of string functions; split it"
+                 or arguments of string functions and casts; split it"
             )));
         }
 

@@ -64,6 +64,36 @@ pub(super) fn operand_before(outline: &Outline<'_>, end: usize) -> Span {
     start..end
 }
 
+/// The name, call, bracket or `CASE` whose last token is at `last`, with the casts and members that follow it.
+pub(super) fn value_ending_at(outline: &Outline<'_>, last: usize) -> Span {
+    let mut start = outline.partner(last).min(last);
+    let mut open_cases = 0;
+    while start > 0 && outline.partner(start - 1) < start {
+        if ends_case(outline, start) {
+            open_cases += 1;
+        } else if open_cases > 0 && starts_case(outline, start) {
+            open_cases -= 1;
+        }
+
+        if open_cases == 0 && begins_value(outline, start) {
+            break;
+        }
+        start = outline.partner(start - 1);
+    }
+    start..last + 1
+}
+
+fn begins_value(outline: &Outline<'_>, index: usize) -> bool {
+    let is_colon = |index: usize| outline.is_symbol(index, ':');
+    let before = index.wrapping_sub(1);
+    let continues_value = outline.is_symbol(before, '.')
+        || is_colon(index)
+        || (is_colon(before) && is_colon(index.wrapping_sub(2)))
+        || outline.is_any_keyword(before, &["over", "filter"]);
+
+    (outline.is_operand(index) || outline.is_keyword(before, "interval")) && !continues_value
+}
+
 pub(super) fn operand_after(outline: &Outline<'_>, start: usize) -> Span {
     let mut end = start;
     while end < outline.tokens.len() && outline.partner(end) >= end && !is_boundary(outline, end) {

@@ -10,6 +10,7 @@ fn expressions_give_the_standard_answers() {
     Databases::with_random_points().check(&[
         cast_to_a_type_without_a_size_keeps_the_digits,
         cast_of_a_missing_field_is_null,
+        cast_of_a_text_field_is_null_without_a_value_and_fails_if_it_does_not_parse,
         cast_takes_the_null_out_of_a_type_where_a_function_allows_none,
         conditions_with_casts_are_pushed_down,
         statistics_of_large_values_keep_their_digits_and_those_of_one_point_are_null,
@@ -50,6 +51,35 @@ fn cast_of_a_missing_field_is_null(databases: &Databases) {
         "SELECT coalesce(depth::bigint, -1), CAST(NULL AS integer) FROM m ORDER BY id",
     ]);
     databases.assert_refused("NULL", &["SELECT up::int FROM m SETTINGS standard_sql = 0"]);
+}
+
+fn cast_of_a_text_field_is_null_without_a_value_and_fails_if_it_does_not_parse(
+    databases: &Databases,
+) {
+    let digits = "(SELECT id, v, depth::text AS digits FROM m) AS t";
+    databases.assert_same(&[
+        &format!("SELECT digits::int, CAST(t.digits AS double), upper(digits)::bigint::text::int, id::int FROM {digits} ORDER BY id"),
+        &format!("SELECT digits::int AS number, count(*) FROM {digits} GROUP BY digits::int ORDER BY number NULLS LAST"),
+        &format!("SELECT sum(digits::int), max(digits::int), count(digits::int) FROM {digits}"),
+        "SELECT CASE WHEN note IS NULL THEN 0 WHEN note = '1' THEN note::int END FROM m ORDER BY id",
+        "SELECT count(CASE WHEN note = '1' THEN note::int END) FROM m",
+    ]);
+
+    databases.assert_refused(
+        "Cannot",
+        &[
+            "SELECT sum(note::int) FROM m",
+            "SELECT CAST(m.note AS double precision), v::int FROM m",
+            "SELECT count() FROM m WHERE upper(note)::Float64 > 1",
+            "SELECT (note || '')::timestamp FROM m",
+            "SELECT CASE WHEN id >= 0 THEN note ELSE '1' END::int FROM m",
+            "SELECT max(note) OVER ()::int FROM m",
+            "SELECT note::text::int FROM m",
+            "SELECT time + INTERVAL note::int SECOND FROM m",
+            "SELECT v::float FROM m UNION ALL SELECT v::float FROM (SELECT note AS v FROM m)",
+            "SELECT a.v::int, b.v::int FROM m a JOIN (SELECT id, note AS v FROM m) b ON a.id = b.id",
+        ],
+    );
 }
 
 fn cast_takes_the_null_out_of_a_type_where_a_function_allows_none(databases: &Databases) {
