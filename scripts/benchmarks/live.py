@@ -30,7 +30,7 @@ APPLICATIONS = ("api", "auth", "billing", "search", "web")
 NAMESPACES = 10
 POD_LIFE_S = 180
 LATE_HOST_EVERY = 20
-LATE_S = 900
+LATE_S = 300
 # Is offline for the last third of the history, and then sends its backlog.
 OFFLINE_HOST = 1
 

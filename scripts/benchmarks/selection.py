@@ -132,7 +132,10 @@ def steady_writes(part: ReportPart, label: str) -> Rows:
 
 def telegraf(part: ReportPart) -> Rows:
     size, request = part.find(r"(\d+ hosts, \d+ minutes)"), part.find(r"(\d+ lines of \d+ measurements)")
-    yield "workloads", (f"{size}; gzip requests with {request}, over one connection per host",)
+    yield "workloads", (
+        f"{size} of data, sent without pauses over as many connections as there are hosts; "
+        f"gzip requests with {request}, each line with 6 to 34 fields",
+    )
     yield from steady_writes(part, "Telegraf's writes")
 
 
@@ -145,7 +148,8 @@ def sparse(part: ReportPart) -> Rows:
 
 
 def live(part: ReportPart) -> Rows:
-    yield "workloads", (f"{hosts_and_hours(part)}; " + part.find(r"([\d,]+ rows and [\d,]+ series of pods)"),)
+    size = part.find(r"([\d,]+ rows and [\d,]+ series of pods)")
+    yield "workloads", (f"{hosts_and_hours(part)}; {size}; each host reports 7 rows of 1 or 2 fields",)
     for panel, _ in part.column("hyperbytedb, ms"):
         cells = part.cells(panel, *INFLUXDB_PANEL, *VICTORIA_METRICS_PANEL)
         yield "shapes", (f"{panel[0].upper()}{panel[1:]}, ms", *cells)

@@ -183,7 +183,7 @@ class Node(Server):
 class Influxd(Server):
     name = "InfluxDB"
     health = "/ping"
-    # Into files soon after the last write, as the node does.
+    # Into files soon after the last write.
     flush_after = "10s"
 
     def __init__(self, directory, data_settings=""):
@@ -330,7 +330,7 @@ def node_version(program_variable=Node.program_variable):
     version = output_of([program, "version"])
     if (directory / "PGO").exists():
         return version
-    if directory.name == "release":
+    if directory.parts[-2:] == ("target", "release"):
         return f"{version} (`target/release` instead of `make dist`, built without PGO)"
     return f"{version} (built without PGO)"
 
