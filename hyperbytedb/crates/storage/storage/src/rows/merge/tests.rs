@@ -158,9 +158,16 @@ proptest! {
 
     #[test]
     fn merge_of_dense_and_sparse_columns_gives_the_values_of_a_model(
-        sources in vec(source(), 1..4),
+        mut sources in vec(source(), 1..4),
         deleted in (0..3_000_i64, 0..500_i64),
     ) {
+        // The parts of one write have no version yet, and are never merged with rows that have one.
+        let is_one_write = sources[0].versions == Versions::Uniform(Version::ZERO);
+        sources.retain(|rows| {
+            let (low, high) = rows.version_bounds();
+            if is_one_write { high == Version::ZERO } else { low > Version::ZERO }
+        });
+
         let deleted = TimeSpan::new(deleted.0, deleted.0 + deleted.1);
         let mut expected = BTreeMap::new();
         for (key, (version, text)) in sources.iter().flat_map(values) {
