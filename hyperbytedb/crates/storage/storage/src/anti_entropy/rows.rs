@@ -45,7 +45,7 @@ pub(crate) fn visit_rows(
     let mut merger = snapshot.merge_rows(&files, time_range, key_filter)?;
     while let Some(chunk) = merger.next_batch()? {
         let (batch, versions) = chunk_to_batch(name, chunk, &snapshot.columns);
-        let entry = encode_rows(name.policy_name(), created, &batch, &versions);
+        let entry = encode_rows(&name.database, &name.policy, created, &batch, &versions);
         if !visit(entry.into()) {
             break;
         }

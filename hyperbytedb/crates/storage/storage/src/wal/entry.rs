@@ -37,7 +37,6 @@ use points::Batch;
 use points::codec::{decode_numbers, encode_numbers};
 
 use super::error::EntryDecodeError;
-use crate::catalog::record::PolicyName;
 use crate::clock::Version;
 
 pub const FORMAT: u8 = 2;
@@ -241,7 +240,8 @@ pub fn encode_marker(origin: WalPosition, gap: Option<WalGap>) -> Vec<u8> {
 /// Otherwise the rows would be mistaken for those of an earlier, dropped policy with the same name.
 #[must_use]
 pub fn encode_rows(
-    name: PolicyName<'_>,
+    database: &str,
+    policy: &str,
     created: Version,
     batch: &Batch,
     versions: &RowVersions,
@@ -264,7 +264,7 @@ pub fn encode_rows(
         ..EntryHeader::default()
     };
     let mut out = header_bytes(&header, FLAG_REPLICATED);
-    push_names(&mut out, name.database, name.policy);
+    push_names(&mut out, database, policy);
     let payload = batch.encode();
     out.extend_from_slice(&(payload.len() as u32).to_le_bytes());
     out.extend_from_slice(&payload);
@@ -570,11 +570,7 @@ mod tests {
             rows: vec![Version(5), Version(u64::MAX), Version(7)],
             values: vec![None, Some(vec![Version(2), Version(0), Version(0)])],
         };
-        let name = PolicyName {
-            database: "db",
-            policy: "rp",
-        };
-        let entry = encode_rows(name, Version::ZERO, &batch, &versions);
+        let entry = encode_rows("db", "rp", Version::ZERO, &batch, &versions);
         let decoded = decode_entry(&entry).unwrap();
         assert_eq!(decoded.header.stamp.version, Version(u64::MAX));
         assert!(decoded.header.replicated && !decoded.header.is_marker);
