@@ -98,7 +98,7 @@ def run(context: Context) -> Section:
         section.text(
             f"{fleet.totals.rows:,} rows and {len(fleet.pods):,} series of pods, each of which lives for "
             f"{POD_LIFE_S // 60} minutes. One host in {LATE_HOST_EVERY} is {LATE_S // 60} minutes late, and another "
-            "has just sent a third of its history. One host's report is written before each query."
+            "has just sent a third of its history. One host's report is written before each pair of queries."
         )
         arrivals = fleet.arrivals(itertools.count(history_s, STEP_S))
 
