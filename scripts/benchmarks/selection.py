@@ -132,10 +132,8 @@ def steady_writes(part: ReportPart, label: str) -> Rows:
 
 def telegraf(part: ReportPart) -> Rows:
     size, request = part.find(r"(\d+ hosts, \d+ minutes)"), part.find(r"(\d+ lines of \d+ measurements)")
-    yield "workloads", (
-        f"{size} of data, sent without pauses over as many connections as there are hosts; "
-        f"gzip requests with {request}, each line with 6 to 34 fields",
-    )
+    pace = "sent without pauses over as many connections as there are hosts"
+    yield "workloads", (f"{size} of data, {pace}; gzip requests with {request}, each line with 6 to 34 fields",)
     yield from steady_writes(part, "Telegraf's writes")
 
 
