@@ -100,17 +100,21 @@ pub(super) fn find(
             .setting_names()
             .any(|name| name == CAST_KEEPS_NULL)
         || all_are(rewriter, &casts, ValueKind::Other)?
-        || !all_are(rewriter, &[], ValueKind::Other)?
     {
         return Ok(BTreeMap::new());
     }
 
-    // Equal values are asked about together, since one of them may be the key of a group.
-    let groups = group_by(&casts, |cast| {
-        let name = outline.column(cast.value.clone());
-        name.map_or_else(|| compact_text(rewriter, cast), String::from)
-    });
-    let mut text_casts = select_texts(rewriter, &groups)?;
+    let mut text_casts = if all_are(rewriter, &[], ValueKind::Other)? {
+        // Equal values are asked about together, since one of them may be the key of a group.
+        let groups = group_by(&casts, |cast| {
+            let name = outline.column(cast.value.clone());
+            name.map_or_else(|| compact_text(rewriter, cast), String::from)
+        });
+        select_texts(rewriter, &groups)?
+    } else {
+        // The statement fails on empty tables, so no type is known. The test for null suits values of any type.
+        casts
+    };
 
     text_casts.sort_by_key(|cast| cast.tail.end);
     let mut by_start: BTreeMap<usize, Vec<TextCast>> = BTreeMap::new();

@@ -64,6 +64,10 @@ fn cast_of_a_text_field_is_null_without_a_value_and_fails_if_it_does_not_parse(
         "SELECT CASE WHEN note IS NULL THEN 0 WHEN note = '1' THEN note::int END FROM m ORDER BY id",
         "SELECT count(CASE WHEN note = '1' THEN note::int END) FROM m",
     ]);
+    databases.assert_equivalent(&[(
+        "SELECT depth::text::int + (SELECT intDiv(0, count()) FROM alarm), id::int FROM m ORDER BY id",
+        "SELECT depth, id FROM m ORDER BY id",
+    )]);
 
     databases.assert_refused(
         "Cannot",
@@ -75,6 +79,7 @@ fn cast_of_a_text_field_is_null_without_a_value_and_fails_if_it_does_not_parse(
             "SELECT CASE WHEN id >= 0 THEN note ELSE '1' END::int FROM m",
             "SELECT max(note) OVER ()::int FROM m",
             "SELECT note::text::int FROM m",
+            "SELECT note::int, (SELECT intDiv(1, count()) FROM alarm) FROM m",
             "SELECT time + INTERVAL note::int SECOND FROM m",
             "SELECT v::float FROM m UNION ALL SELECT v::float FROM (SELECT note AS v FROM m)",
             "SELECT a.v::int, b.v::int FROM m a JOIN (SELECT id, note AS v FROM m) b ON a.id = b.id",
