@@ -90,7 +90,7 @@ audit: ## known vulnerabilities of dependencies; needs the network
 ##@ Measure speed
 
 bench: ## speed, disk space and memory beside InfluxDB 1.x and VictoriaMetrics (over an hour)
-	@scripts/setup tests
+	@scripts/setup bench
 	@$(MAKE) --no-print-directory dist PGO=1
 	@scripts/bench
 

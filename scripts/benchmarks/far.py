@@ -25,10 +25,10 @@ class Service(Server):
         self.url = f"http://{free_address()}"
 
     def command(self):
-        built = pathlib.Path(os.environ["BENCH_CACHE"]).parent.glob("tools/cargo-*/bin/s3s-fs")
+        built = pathlib.Path(os.environ["BENCH_CACHE"]).parent.glob("tools/cargo-*-optimized/bin/s3s-fs")
         program = shutil.which("s3s-fs") or next(map(str, built), None)
         if not program:
-            raise SystemExit("bench: no s3s-fs: cargo install --features binary s3s-fs@0.14.1")
+            raise SystemExit("bench: no s3s-fs (scripts/setup bench)")
         host, port = self.url.removeprefix("http://").split(":")
         keys = ["--access-key", "key", "--secret-key", "secret"]
         return [program, *keys, "--host", host, "--port", port, str(self.directory / "files")]

@@ -17,9 +17,10 @@ DENY=$DENY_DIR/bin/cargo-deny
 
 deny_installed() { [ -x "$DENY" ]; }
 
-# The S3 service of tests and benchmarks. tests/src/tools.rs has this path too.
+# The S3 service of tests and benchmarks. tests/src/tools.rs has the first path too.
 S3S_VERSION=0.14.1
 S3S_DIR=$CACHE/tools/cargo-s3s-fs-$S3S_VERSION
+OPTIMIZED_S3S_DIR=$S3S_DIR-optimized
 
 NEXTEST_VERSION=0.9.143
 NEXTEST_DIR=$CACHE/cargo-nextest/$NEXTEST_VERSION
