@@ -132,6 +132,9 @@ fn update_directory(node: &Node) {
 
 /// Whether peers have entries of this node's WAL that the node itself lacks. If so, its disk was rolled back, and it
 /// would reuse the positions of those entries.
+///
+/// The WAL may have grown past those positions since the database started, so this asks how far it has been streamed.
+/// That shows a rollback only until this process streams it too.
 pub async fn was_rolled_back(node: &Node) -> bool {
     let started_at = Instant::now();
     while !node.directory.has_contacted_all() && started_at.elapsed() < PEER_CONTACT_TIMEOUT {
@@ -143,7 +146,8 @@ pub async fn was_rolled_back(node: &Node) -> bool {
     let Ok(state) = node.database.state().await else {
         return false;
     };
-    let last_position = state.positions.map_or(0, |positions| positions.visible);
+    let wal_end = state.positions.map_or(0, |positions| positions.visible);
+    let last_position = state.shared_through.unwrap_or(wal_end);
     let mut watermarks = heartbeats
         .iter()
         .flat_map(|heartbeat| &heartbeat.introduction.watermarks);

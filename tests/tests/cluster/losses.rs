@@ -200,6 +200,44 @@ fn write_after_a_reset_survives_the_clock_of_the_snapshot() {
     assert!(!cluster.nodes[2].sandbox.data_files(".untrusted").is_empty());
 }
 
+/// The entries of the peers make its WAL longer than it was before the reset.
+#[test]
+fn reset_is_noticed_after_a_backlog_has_arrived_but_a_restarted_replicator_sees_none() {
+    const NOTICE: &str = "the database of this replicator has been replaced or reset";
+    let mut cluster = Cluster::new(3);
+    cluster.set("cluster", "anti_entropy_interval_secs", "3600");
+    let mut cluster = start_with_points(cluster);
+    let write_each = |cluster: &Cluster, index, numbers: std::ops::Range<u64>| {
+        for number in numbers {
+            cluster
+                .client(index)
+                .write("d", &points(number..number + 1));
+        }
+    };
+
+    cluster.nodes[2].kill();
+    let snapshot = DiskSnapshot::take(&cluster.nodes[2].sandbox);
+    cluster.nodes[2].start();
+    write_each(&cluster, 2, 100..105);
+    cluster.wait_for_count(COUNT, 105);
+    cluster.nodes[2].kill_replicator();
+    write_each(&cluster, 2, 105..110);
+    cluster.nodes[2].start_replicator();
+    cluster.wait_for_count(COUNT, 110);
+    assert!(!cluster.nodes[2].replicator_log().contains(NOTICE));
+
+    cluster.nodes[2].kill();
+    snapshot.apply_to(&cluster.nodes[2].sandbox);
+    write_each(&cluster, 0, 110..160);
+    cluster.nodes[2].start_database();
+    wait::until("the backlog has arrived", RECOVERY_TIMEOUT, || {
+        (read_all(&cluster.nodes[2]) == Some(150)).then_some(())
+    });
+    cluster.nodes[2].start_replicator();
+    cluster.wait_for_count(READ_ALL, 160);
+    assert!(cluster.nodes[2].replicator_log().contains(NOTICE));
+}
+
 #[test]
 fn expired_points_do_not_return_with_a_node_that_missed_the_short_duration() {
     let mut cluster = start_with_points(quick_cluster());

@@ -3,6 +3,7 @@
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -65,6 +66,8 @@ pub struct Cluster {
     pub progress: watch::Sender<ReplicatorProgress>,
     /// The number of the current Follow stream. A newer stream ends the older one.
     pub follow_generation: watch::Sender<u64>,
+    /// The last position of the WAL that a replicator may have got, from this process or an earlier one.
+    pub(super) streamed_through: AtomicU64,
     pub read_index: super::schema::ReadIndexRounds,
     pub run_errors: super::last_runs::RunErrors,
     /// Set if the peer port is on loopback by mistake.
@@ -141,6 +144,7 @@ impl Cluster {
         Self {
             started: Instant::now(),
             writes_wait_until: Instant::now() + engine.time_until_version_ceiling(),
+            streamed_through: AtomicU64::new(engine.positions().visible),
             engine,
             config,
             replicator,
@@ -153,6 +157,14 @@ impl Cluster {
             status: tokio::sync::Mutex::new(None),
             recently_dropped: Mutex::new(VecDeque::new()),
         }
+    }
+
+    /// The last position of this node's WAL that a peer can know of, unless the node was reset.
+    pub(super) fn shared_through(&self) -> u64 {
+        // Peers also copy the watermark with which this node closes a gap in its own WAL.
+        let wal_id = self.engine.identity().wal_id;
+        let own_watermark = self.engine.watermark(self.config.node_id.into(), wal_id);
+        own_watermark.max(self.streamed_through.load(Ordering::SeqCst))
     }
 
     /// The configured address of the replicator.

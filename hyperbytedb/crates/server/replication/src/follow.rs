@@ -1,6 +1,7 @@
 //! Streams the node's own WAL entries as they become durable.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use proto::v1::follow_item::Item;
@@ -114,6 +115,7 @@ async fn stream_entries(
             items.push(Item::Advance(batch.through));
         }
         after = batch.through;
+        cluster.streamed_through.fetch_max(after, Ordering::SeqCst);
 
         for item in items {
             let item = FollowItem { item: Some(item) };

@@ -136,6 +136,7 @@ impl DatabaseService {
                 .engine
                 .with_schema(|schema| schema.organization.secrets.is_some()),
             lacks_only_files: facts.is_some_and(|facts| !facts.is_in_initial_sync),
+            shared_through: Some(self.cluster.shared_through()),
             protocol: proto::PROTOCOL_VERSIONS.1,
             release: env!("CARGO_PKG_VERSION").to_string(),
         })
