@@ -137,10 +137,38 @@ fn record_length(bytes: &[u8]) -> Option<usize> {
         .then_some(length)
 }
 
+/// The contents of the intact records of a log. As in RocksDB, a corrupt record costs the rest of its block.
+#[must_use]
+pub fn intact_records(log: &[u8]) -> Vec<Vec<u8>> {
+    let mut records = Vec::new();
+    let mut unfinished: Option<Vec<u8>> = None;
+    for mut block in log.chunks(BLOCK_BYTES) {
+        while let Some(length) = record_length(block) {
+            let record_type = block[TYPE_OFFSET];
+            if matches!(record_type, FULL_TYPE | FIRST_TYPE) {
+                unfinished = Some(Vec::new());
+            }
+            if let Some(record) = &mut unfinished {
+                record.extend_from_slice(&block[HEADER_BYTES..length]);
+            }
+            if matches!(record_type, FULL_TYPE | LAST_TYPE) {
+                records.extend(unfinished.take());
+            }
+            block = &block[length..];
+        }
+
+        // Anything longer than the padding is corrupt, and may have been a fragment.
+        if block.len() >= HEADER_BYTES {
+            unfinished = None;
+        }
+    }
+    records
+}
+
 /// Reads the logs and the MANIFEST of a database.
 ///
 /// # Errors
-/// When the directory or a file cannot be read.
+/// When the directory or a file cannot be read. The message names the file.
 pub fn check_directory(directory: &Path) -> io::Result<DirectoryCheck> {
     let mut corrupt_files = Vec::new();
     let mut log_ends = BTreeMap::new();
@@ -153,7 +181,8 @@ pub fn check_directory(directory: &Path) -> io::Result<DirectoryCheck> {
             continue;
         }
 
-        let check = check_file(&entry.path())?;
+        let check = check_file(&entry.path())
+            .map_err(|error| io::Error::new(error.kind(), format!("{name}: {error}")))?;
         if let Some(number) = log_stem.and_then(|stem| stem.parse::<u64>().ok()) {
             log_ends.insert(number, check.ends_badly);
         }
@@ -278,6 +307,24 @@ mod tests {
         let mut zeros = intact;
         zeros[..4096].fill(0);
         assert!(check_bytes(&zeros).is_mid_file);
+    }
+
+    #[test]
+    fn records_are_joined_from_their_fragments_unless_one_is_corrupt() {
+        let whole_block = BLOCK_BYTES - HEADER_BYTES;
+        let mut log = [
+            record(FULL_TYPE, 3),
+            record(FIRST_TYPE, whole_block - HEADER_BYTES - 3),
+            record(MIDDLE_TYPE, whole_block),
+            record(LAST_TYPE, 10),
+            record(FULL_TYPE, 5),
+        ]
+        .concat();
+        let lengths = |log: &[u8]| intact_records(log).iter().map(Vec::len).collect::<Vec<_>>();
+        assert_eq!(lengths(&log), [3, 2 * whole_block, 5]);
+
+        log[BLOCK_BYTES + 100] ^= 1;
+        assert_eq!(lengths(&log), [3, 5]);
     }
 
     #[test]

@@ -21,5 +21,6 @@ mod migrate;
 mod migrate_model;
 mod node_directories;
 mod prompt;
+mod repairs;
 mod round_trip;
 mod sql;

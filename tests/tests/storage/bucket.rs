@@ -373,6 +373,59 @@ fn node_recovered_from_files_starts_with_new_prefix() {
     );
 }
 
+#[test]
+fn recovery_from_the_bucket_keeps_local_points_and_its_commands_bring_them_back() {
+    let service = S3Service::s3s();
+    let mut sandbox = s3_sandbox(&service);
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", "m v=1 1");
+    wait_for_upload(&sandbox, &node, &service);
+    node.stop();
+
+    sandbox.set("flush", "interval_secs", "3600");
+    sandbox.set("storage.s3", "upload_after", "\"7d\"");
+    let node = sandbox.start();
+    node.client().write("d", "m v=2");
+    node.stop();
+    let node = sandbox.start();
+    node.client().write("d", "m v=3");
+    node.kill();
+    fs::remove_file(sandbox.path().join("meta/CURRENT")).unwrap();
+
+    let (is_recovered, output) = sandbox.run_with_config(&["recover", "--from", "s3", "--force"]);
+    assert!(is_recovered && output.contains("kept: 1 file"), "{output}");
+    let node = sandbox.start();
+    assert_eq!(node.client().rows("d", "SELECT v FROM m").len(), 1);
+
+    // The printed commands, but for the addresses.
+    let config = sandbox.data_dir().join(".replaced-1/node.toml");
+    let config = config.to_str().unwrap();
+    assert!(
+        output.contains(&format!("recover --from files --config {config}")),
+        "{output}"
+    );
+    tools::run(&mut sandbox.command(&["recover", "--from", "files", "--config", config]));
+    let mut second = Sandbox::new();
+    for line in fs::read_to_string(config).unwrap().lines() {
+        if let Some((key, directory)) = line.split_once("_dir = ") {
+            second.set("storage", &format!("{key}_dir"), directory);
+        }
+    }
+    let second_node = second.start();
+    tools::run(&mut sandbox.command(&[
+        "export",
+        "--url",
+        second_node.url(),
+        "--db",
+        "d",
+        "--out",
+        "d.lp",
+    ]));
+    tools::run(&mut sandbox.command(&["import", "d.lp", "--url", node.url()]));
+    assert_eq!(node.client().rows("d", "SELECT sum(v) FROM m")[0][1], 6);
+}
+
 fn flip_bit(path: &Path) {
     let mut bytes = fs::read(path).unwrap();
     bytes[20] ^= 1;

@@ -178,7 +178,6 @@ fn advice_to_a_reset_node_whose_evicted_file_was_replaced_ends_with_a_working_mi
             .contains("cannot be read")
             .then_some(())
     });
-    // The statement may report that it cannot read the file, and removes it all the same.
     let delete = format!("DELETE FROM m WHERE time < {DAY_NS}");
     assert_eq!(client.try_query("d", &delete).unwrap().status, 200);
     fixture.upload_point(&node, DAY_NS);

@@ -201,7 +201,7 @@ fn acknowledged_points_survive_kill_9() {
             "round {round}: killed {moment}, {acknowledged} points acknowledged, {stored} in all"
         );
     }
-    // A clean stop keeps the same points and leaves no orphaned files.
+    // A clean stop keeps the same points and leaves no unfinished files.
     node.stop();
     node = sandbox.start();
     check_points(&node, &ledger);

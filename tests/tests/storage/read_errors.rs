@@ -128,6 +128,23 @@ fn read_error_in_any_file_of_the_catalog_costs_no_point() {
     assert_no_read_error_costs_a_point(&mut killed_node(), "*/meta/*");
 }
 
+#[test]
+fn start_that_cannot_read_a_log_names_it() {
+    let mut sandbox = killed_node();
+    let read = FailingRead::new(&sandbox);
+    for store in ["wal", "meta"] {
+        let log = find_files(&sandbox.path().join(store), ".log")
+            .pop()
+            .unwrap();
+        let name = log.file_name().unwrap().to_str().unwrap();
+        read.select(&mut sandbox, &format!("*/{store}/{name}"), 1);
+        read.arm();
+
+        let output = sandbox.run_until_exit().output;
+        assert!(output.lines().last().unwrap().contains(name), "{output}");
+    }
+}
+
 /// A write that fills the disk leaves such a log, and a start on a full disk keeps it.
 #[test]
 fn read_error_in_an_older_log_with_an_incomplete_record_costs_no_point() {

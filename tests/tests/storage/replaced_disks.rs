@@ -131,6 +131,33 @@ fn node_restarts_not_beneath_its_unmounted_disk_but_once_that_is_back_as_root() 
 }
 
 #[test]
+fn node_does_not_restart_into_a_copy_that_lacks_its_latest_writes() {
+    let mut sandbox = Sandbox::new();
+    let disk = sandbox.path().join("disk");
+    for name in ["wal", "meta"] {
+        sandbox.set(
+            "storage",
+            &format!("{name}_dir"),
+            &quote_path(&disk.join(name)),
+        );
+    }
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", "m v=1 1");
+    let copy = sandbox.path().join("copy");
+    copy_contents(&disk, &copy);
+    node.client().write("d", "m v=1 2");
+
+    node.freeze();
+    fs::rename(&disk, sandbox.path().join("original")).unwrap();
+    fs::rename(copy, &disk).unwrap();
+    node.signal("CONT");
+    wait_for_log(&sandbox, "only an earlier copy of the WAL");
+    assert!(!sandbox.log().contains(RESTART_MESSAGE));
+    assert_eq!(count(&node), 2);
+}
+
+#[test]
 fn node_that_is_stopped_after_its_wal_was_replaced_keeps_the_points_in_memory() {
     let sandbox = machine().with("server", "flush_on_shutdown", "false");
     let node = start_and_break(&sandbox);

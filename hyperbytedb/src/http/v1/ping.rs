@@ -156,9 +156,13 @@ fn data_loss_message(engine: &Engine) -> Option<String> {
         return Some(error.to_string());
     }
     let (file_count, first_error) = engine.corrupt_files()?;
-    Some(format!(
-        "{file_count} data file(s) cannot be read, and queries that need their corrupt parts fail: {first_error}"
-    ))
+    let problem = format!(
+        "{file_count} data file(s) cannot be read, and queries that need their corrupt parts fail"
+    );
+    Some(match engine.recovery_advice() {
+        Some(advice) => format!("{problem}. {advice}. The first error: {first_error}"),
+        None => format!("{problem}: {first_error}"),
+    })
 }
 
 /// The reason why this node cannot store points, if there is one.

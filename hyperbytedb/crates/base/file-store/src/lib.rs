@@ -341,14 +341,21 @@ impl FileStore {
         match self {
             Self::Directory(root) => {
                 let source = root.join(key);
-                // Stored files never change, so a hard link can replace the copy on the same file system.
-                if fs::hard_link(&source, destination).is_err() {
-                    fs::copy(&source, destination).with_path(&source)?;
-                    directory::sync(destination)?;
-                }
-                Ok(())
+                fs::copy(&source, destination).with_path(&source)?;
+                directory::sync(destination)
             }
             Self::Bucket(remote) => remote.fetch(key, destination),
+        }
+    }
+
+    /// Like [`FileStore::fetch`], but makes a hard link on the same file system. Damage then hits both files.
+    ///
+    /// # Errors
+    /// When the file cannot be read or written.
+    pub fn link_or_fetch(&self, key: &str, destination: &Path) -> Result<()> {
+        match self {
+            Self::Directory(root) if fs::hard_link(root.join(key), destination).is_ok() => Ok(()),
+            _ => self.fetch(key, destination),
         }
     }
 

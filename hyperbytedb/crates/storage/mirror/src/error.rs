@@ -84,7 +84,7 @@ fn remedies(location: &str) -> String {
         "To keep both, set another storage.s3.prefix, after copying to it the objects under {FILES_PREFIX} that this \
          node has only in S3. Otherwise, deleting the object {location}{OWNER_KEY} replaces the bucket's data with this \
          node's, and deletes the points that only the bucket has; first stop every other node that uses it. \
-         `hyperbytedb recover --from s3 --force` does the opposite, and discards the points that only this node has"
+         `hyperbytedb recover --from s3 --force` does the opposite, and moves aside the points that only this node has"
     )
 }
 

@@ -1,13 +1,14 @@
 //! Backups: a snapshot of an engine's data, as files and a manifest, and restoring an engine from one.
 
 mod encoding;
-mod files;
 mod recover;
 mod restore;
 
 pub use crate::files::ChecksumWriter;
-pub use recover::{RecoveryReport, recover};
-pub use restore::{ReplacedCatalog, restore, restore_from};
+pub use recover::{
+    CatalogState, RecoveryReport, create_numbered_directory, recover, recover_without_files,
+};
+pub use restore::{ReplacedCatalog, has_more_than, restore, restore_from};
 
 use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;

@@ -305,7 +305,7 @@ impl Catalog {
     }
 
     /// Fails unless the catalog can be used without an upgrade.
-    fn check_format(&self) -> Result<()> {
+    pub(crate) fn check_format(&self) -> Result<()> {
         match self.format()? {
             FORMAT_BASE..=FORMAT_LATEST => Ok(()),
             format if format < FORMAT_BASE => Err(StorageError::OlderFormat { format }),
@@ -365,6 +365,7 @@ impl Catalog {
         self.kv.write(batch, true)?;
         *marks = next_marks;
         commits.record_commit();
+        self.kv.record_progress();
         Ok(())
     }
 

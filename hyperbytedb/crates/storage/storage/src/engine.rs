@@ -2,6 +2,7 @@
 
 mod anti_entropy;
 mod corrupt_wal;
+mod file_check;
 mod history;
 mod listing;
 mod local_files;
@@ -60,6 +61,7 @@ use crate::files::{LocalStore, PurgeMessage, PurgeQueue, RemoteStore};
 use crate::flush::flush_all;
 use crate::flush::merger::merge_loop;
 use crate::flush::worker::flush_loop;
+use crate::kv::check_stores_unmixed;
 use crate::metrics::BackgroundCounters;
 use crate::parquet::access::DataFiles;
 use crate::purge::purge_loop;
@@ -379,6 +381,7 @@ fn build_state(
     purge: PurgeQueue,
     deletes: DeleteQueue,
 ) -> Result<EngineState> {
+    check_stores_unmixed(&config)?;
     let ballast = Ballast::new(&config);
     ballast.release_on_full_disks();
 

@@ -89,7 +89,8 @@ pub enum StorageError {
     #[error("cannot write to {path}: {message}")]
     StoreFailed { path: PathBuf, message: String },
     #[error(
-        "file {path} is corrupt: {message}; restore it from a backup, or remove it and lose its points"
+        "file {path} is corrupt: {message}; unless a peer or an S3 bucket has it, restore it from a backup, \
+         or give up its points as docs/damage.md says"
     )]
     CorruptFile { path: PathBuf, message: String },
     #[error(
@@ -129,7 +130,8 @@ pub enum StorageError {
     DirectoryNotEmpty { path: PathBuf },
     #[error(
         "{path} is empty, but the catalog lists files in it: is its disk mounted? If the files are lost for \
-         good, start the node with storage.data_dir, storage.wal_dir and storage.meta_dir all empty"
+         good, `hyperbytedb recover --from files --force` keeps the schema, the users and the points in the WAL. A \
+         node with S3 uses `--from s3` instead, and a cluster node starts with storage.data_dir, storage.wal_dir and storage.meta_dir all empty"
     )]
     EmptyDataDirectory { path: PathBuf },
     #[error(
@@ -149,6 +151,22 @@ pub enum StorageError {
          other nodes"
     )]
     CorruptCatalog { path: PathBuf, message: String },
+    /// The list of files of the WAL or the catalog is older than it once was.
+    #[error(
+        "{path} has files from different times, as after an archive was unpacked over it, and a start would lose \
+         points. Nothing was changed. Move storage.data_dir, storage.wal_dir and storage.meta_dir aside, and unpack the \
+         archive into new ones. To keep the later points too, run `hyperbytedb recover --from files` instead"
+    )]
+    MixedStore { path: PathBuf },
+    #[error(
+        "the catalog in {path} is intact and none of its files is missing, so there is nothing to rebuild"
+    )]
+    IntactCatalog { path: PathBuf },
+    #[error(
+        "the catalog is intact, and a cluster node fetches the points of its {files} missing file(s) from its peers: \
+         start the node"
+    )]
+    PeersRecover { files: usize },
     #[error("a node is running in {path}: stop it first")]
     NodeRunning { path: PathBuf },
     #[error("the storage engine has stopped: {0}")]
@@ -300,6 +318,9 @@ impl StorageError {
             | StorageError::EvictedFiles { .. }
             | StorageError::LostCatalog { .. }
             | StorageError::CorruptCatalog { .. }
+            | StorageError::MixedStore { .. }
+            | StorageError::IntactCatalog { .. }
+            | StorageError::PeersRecover { .. }
             | StorageError::NodeRunning { .. }
             | StorageError::Stopped(_)
             | StorageError::CorruptReplicatedEntry { .. }

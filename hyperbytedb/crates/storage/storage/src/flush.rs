@@ -158,7 +158,7 @@ fn write_all(
     }
 }
 
-/// Removes files that are not in the catalog. A file that cannot be removed is orphaned, and the next start removes it.
+/// Removes files that are not in the catalog. A file that cannot be removed becomes an orphan.
 fn remove_files<'a>(state: &EngineState, files: impl Iterator<Item = &'a FileEntry>) {
     for file in files {
         if let Err(error) = state.data_files.remove(file) {

@@ -5,6 +5,7 @@
 //! never reopened alone: only the engine's recovery can bring the memory in line with the disk again.
 
 mod directory;
+mod mixture;
 mod tuning;
 
 use std::io::Error;
@@ -18,12 +19,14 @@ use rocksdb::{
 use rocksdb_files::DirectoryCheck;
 
 use self::directory::{check_files, exists};
+use self::mixture::{ProgressMarker, remove_markers};
 use self::tuning::{options, recovery_mode, save_space};
 use crate::disk::free_bytes;
 use crate::error::{Result, StorageError};
 use crate::faults::{FaultInjector, NoFaults, SyncTarget};
 
 pub use self::directory::StoreIdentity;
+pub use self::mixture::{check_stores_unmixed, is_mixed, visit_logged_records};
 pub use self::tuning::KvPurpose;
 
 type Database = DBWithThreadMode<MultiThreaded>;
@@ -41,6 +44,7 @@ pub struct KvStore {
     faults: Arc<dyn FaultInjector>,
     /// The error of the first write that has failed.
     failure: OnceLock<StorageError>,
+    progress: ProgressMarker,
 }
 
 /// An error of RocksDB.
@@ -90,6 +94,8 @@ impl KvStore {
         if exists(path, purpose)? {
             check = check_files(path, purpose)?;
             families = Database::list_cf(&options(purpose), path).map_err(to_error)?;
+        } else {
+            remove_markers(path)?;
         }
 
         let is_tight = free_bytes(path).is_ok_and(|free| free < purpose.tight_disk_bytes());
@@ -123,14 +129,17 @@ impl KvStore {
         let db = opened.map_err(to_error)?;
 
         families.retain(|name| name != DEFAULT_FAMILY);
-        Ok(Self {
+        let store = Self {
             db,
             purpose,
             families,
             path: path.to_path_buf(),
             faults,
             failure: OnceLock::new(),
-        })
+            progress: ProgressMarker::default(),
+        };
+        store.record_progress();
+        Ok(store)
     }
 
     /// Opens the database in `path` for reading while nobody writes to it, or returns `None` if there is none. Nothing
@@ -155,6 +164,7 @@ impl KvStore {
             path: path.to_path_buf(),
             faults: Arc::new(NoFaults),
             failure: OnceLock::new(),
+            progress: ProgressMarker::default(),
         }))
     }
 
@@ -216,6 +226,7 @@ impl KvStore {
                         path: path.to_path_buf(),
                         faults: Arc::new(NoFaults),
                         failure: OnceLock::new(),
+                        progress: ProgressMarker::default(),
                     });
                 }
             }
@@ -226,6 +237,14 @@ impl KvStore {
     /// When a write has failed since the database was opened.
     pub fn check_writable(&self) -> Result<()> {
         self.failure.get().cloned().map_or(Ok(()), Err)
+    }
+
+    /// Makes a later start notice if an archive of an earlier state is unpacked over this one. It costs little unless
+    /// the set of files has changed.
+    pub fn record_progress(&self) {
+        if let Err(error) = self.progress.advance(&self.path) {
+            tracing::debug!(%error, path = %self.path.display(), "cannot record the progress of a store");
+        }
     }
 
     /// Refuses all further writes, as after one that has failed.
@@ -277,7 +296,9 @@ impl KvStore {
             let mut options = options(self.purpose);
             options.set_write_buffer_size(buffer_bytes);
             self.db.create_cf(name, &options).map_err(Error::other)
-        })
+        })?;
+        self.record_progress();
+        Ok(())
     }
 
     /// Removes a column family with all its files. It is not an error if the family does not exist.
@@ -467,6 +488,7 @@ impl KvStore {
         self.write(batch, false)?;
         self.release_memory()?;
         self.db.compact_range(None::<&[u8]>, None::<&[u8]>);
+        self.record_progress();
         Ok(())
     }
 }

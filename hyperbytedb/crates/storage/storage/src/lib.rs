@@ -102,7 +102,7 @@ pub use engine::{
     Unsent, WriteOptions, WriteRequest,
 };
 pub use error::{Loss, MigrationError, OrganizationError, Result, StorageError, TaskRefusal};
-pub use files::{FileHandle, PendingBytes, RemoteStore};
+pub use files::{FileHandle, PendingBytes, RemoteStore, is_data_file_name, is_day_name};
 pub use formats::FormatVersions;
 pub use lock::{DirectoryLock, LOCK_FILE};
 pub use memtable::run::SortedRun;

@@ -1,9 +1,9 @@
-//! Orphaned files: data files that are not in the catalog. A crash between writing and committing a file leaves an
-//! orphan. So does a catalog that has lost records, and such an orphan holds the only copy of its points. A missing
-//! record alone is therefore no reason to remove a file at once.
+//! Orphans: data files that are not in the catalog. A crash between writing and committing a file leaves one. So does a
+//! start from directories that were copied at different times, and such an orphan may hold the only copy of its points.
+//! Nothing tells the two apart: the WAL may confirm a catalog, and both still be older or newer than the files.
 //!
-//! Startup removes an orphan only if the WAL confirms that the catalog has lost no transaction. Otherwise it renames
-//! the file and keeps it for three days.
+//! So a start renames every orphan, and it stays for three days, or until its disk runs short of space. While a file of
+//! the catalog is missing, no orphan is removed at all, since `recover` may need it.
 //!
 //! A sweep may run after the start, while the engine already serves. It compares the directory with the catalog as it
 //! was before any worker ran, and no file is created until it ends. It thus sees only files of earlier processes, even
@@ -13,18 +13,24 @@
 //! start. The sweep is put off if there are at least 500 files, all are on the disk, and the catalog is complete.
 
 use std::fs::File;
+use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use crossbeam_channel::Sender;
 
 use crate::error::{Result, StorageError};
-use crate::files::{DirectoryListing, EVICTED_SUFFIX, LocalStore};
+use crate::files::{DirectoryListing, EVICTED_SUFFIX};
 use crate::state::EngineState;
 
 /// The file name suffix of an orphaned file that is kept for a while.
 pub const ORPHAN_SUFFIX: &str = ".orphan";
+/// Unfinished files, cached blocks of evicted files, and markers.
+const DISPOSABLE_SUFFIXES: [&str; 3] = [".parquet.tmp", ".part", ".parquet.away"];
 /// How long a renamed orphan is kept.
 const ORPHAN_RETENTION: Duration = Duration::from_secs(3 * 24 * 3600);
+
+/// The least free space that counts as enough, for nodes that set no limit of their own.
+const MIN_FREE_BYTES: u64 = 64 << 20;
 
 /// The paths of the files that the catalog lists at startup, as live files or as garbage.
 pub(crate) type CatalogedPaths = foldhash::HashSet<String>;
@@ -46,53 +52,73 @@ impl DeferredSweep {
 
     /// Sweeps the data directory. Orphans cost only disk space, so a failure is logged.
     pub fn run(self, state: &EngineState) {
-        let listing = state.data_files.store().listing();
-        if let Err(error) = listing.and_then(|listing| sweep(state, &listing, &self.cataloged)) {
-            tracing::error!(%error, "cannot remove all files that are not in the catalog; the next start tries again");
+        let store = state.data_files.store();
+        match store.listing() {
+            Ok(listing) => {
+                sweep(state, &listing, &self.cataloged);
+                store.remove_empty_directories(&listing);
+            }
+            Err(error) => {
+                tracing::error!(%error, "cannot look for orphans; the next start tries again");
+            }
         }
     }
 }
 
-/// Removes the unfinished files of a listing. Other orphans are removed if the catalog is known to be complete, and
-/// renamed otherwise.
-///
-/// # Errors
-/// When the directory cannot be changed.
-pub(crate) fn sweep(
-    state: &EngineState,
-    listing: &DirectoryListing,
-    cataloged: &CatalogedPaths,
-) -> Result<()> {
+/// Renames the orphans of a listing, and removes its unfinished files and stray markers. All of them cost only disk
+/// space, so a failure is logged.
+pub(crate) fn sweep(state: &EngineState, listing: &DirectoryListing, cataloged: &CatalogedPaths) {
     let store = state.data_files.store();
-    let is_complete = state.catalog.is_complete();
     let mut orphans = Vec::new();
     for path in listing.paths() {
-        if path.ends_with(ORPHAN_SUFFIX) {
-            orphans.push(path.to_string());
-            continue;
-        }
         // An evicted file leaves a marker here, and possibly cached blocks of its data.
         let file = path.strip_suffix(EVICTED_SUFFIX).unwrap_or(path);
-        let is_unfinished = file.ends_with(".parquet.tmp") || file.ends_with(".part");
-        if cataloged.contains(file) || !is_unfinished && !file.ends_with(".parquet") {
+        if cataloged.contains(file) || store.path(path).is_symlink() {
             continue;
         }
-        // A complete catalog proves that the file was never committed, or has been dropped.
-        if is_unfinished || is_complete {
-            tracing::info!(path, "removed a file left behind by a crash");
-            store.remove(path)?;
-            continue;
+
+        let outcome = if path.ends_with(ORPHAN_SUFFIX) {
+            orphans.push(path.to_string());
+            Ok(())
+        } else if path.ends_with(".parquet") {
+            rename_as_orphan(state, path).map(|orphan| orphans.extend(orphan))
+        } else if DISPOSABLE_SUFFIXES
+            .iter()
+            .any(|suffix| path.ends_with(suffix))
+        {
+            tracing::info!(path, "removing a file left behind by a crash");
+            store.remove(path)
+        } else {
+            Ok(())
+        };
+        if let Err(error) = outcome {
+            tracing::error!(%error, "a file that is not in the catalog stays until the next start");
         }
-        tracing::error!(
-            path,
-            "file is not in the catalog: keeping it as *{ORPHAN_SUFFIX} for three days"
-        );
-        orphans.push(rename_as_orphan(state, store, path)?);
     }
+
     *state.inventory.orphans.lock() = orphans;
-    expire(state)?;
-    store.remove_empty_directories(listing);
-    Ok(())
+    expire(state);
+    warn_of_other_files(state, listing);
+}
+
+fn warn_of_other_files(state: &EngineState, listing: &DirectoryListing) {
+    let config = &state.config;
+    let is_in_store =
+        |path: &PathBuf| path.starts_with(&config.wal_dir) || path.starts_with(&config.meta_dir);
+    let first = listing
+        .others()
+        .iter()
+        .map(|path| config.data_dir.join(path))
+        .filter(|path| !is_in_store(path))
+        .min();
+
+    if let Some(first) = first {
+        tracing::warn!(
+            example = %first.display(),
+            "storage.data_dir has files that are not the node's data files: it leaves them alone, but they are \
+             safer elsewhere"
+        );
+    }
 }
 
 fn system_time(time_ns: i64) -> SystemTime {
@@ -100,47 +126,82 @@ fn system_time(time_ns: i64) -> SystemTime {
     SystemTime::UNIX_EPOCH + since_epoch
 }
 
-/// Renames an orphaned file and sets its modification time, which starts its retention period.
-fn rename_as_orphan(state: &EngineState, store: &LocalStore, path: &str) -> Result<String> {
-    let orphan_path = format!("{path}{ORPHAN_SUFFIX}");
-    let from = store.path(path);
-    let to = store.path(&orphan_path);
-    File::options()
-        .write(true)
-        .open(&from)
+/// Renames an orphan and sets its modification time, which starts its three days. Returns `None` if an earlier orphan
+/// has the name; a start after that one has expired then renames this one.
+fn rename_as_orphan(state: &EngineState, path: &str) -> Result<Option<String>> {
+    let store = state.data_files.store();
+    let file = store.path(path);
+    File::open(&file)
         .and_then(|file| file.set_modified(system_time(state.clock.now_ns())))
-        .and_then(|()| std::fs::rename(&from, to))
-        .map_err(|error| StorageError::io("cannot rename orphaned file", from, error))?;
-    Ok(orphan_path)
+        .map_err(|error| StorageError::io("cannot set the time of", file, error))?;
+
+    tracing::warn!(
+        path,
+        "file is not in the catalog: keeping it as an orphan for three days"
+    );
+    let orphan = format!("{path}{ORPHAN_SUFFIX}");
+    let is_renamed = store.rename_if_free(path, &orphan)?;
+    Ok(is_renamed.then_some(orphan))
 }
 
-/// Removes orphaned files that were kept for long enough, if the clock is trusted.
-///
-/// # Errors
-/// When a file cannot be removed.
-pub(crate) fn expire(state: &EngineState) -> Result<()> {
-    let mut orphans = state.inventory.orphans.lock();
-    if orphans.is_empty() {
-        return Ok(());
-    }
-    let Some(now) = state.expiry_time_ns().map(system_time) else {
-        return Ok(());
-    };
+/// Removes the orphans whose time is up, oldest first, unless a file is missing.
+pub(crate) fn expire(state: &EngineState) {
     let store = state.data_files.store();
-    let is_expired = |path: &String| {
-        let modified = std::fs::metadata(store.path(path)).and_then(|metadata| metadata.modified());
-        modified.is_ok_and(|modified| {
-            now.duration_since(modified)
-                .is_ok_and(|age| age >= ORPHAN_RETENTION)
-        })
-    };
-    for path in orphans.iter().filter(|path| is_expired(path)) {
-        tracing::warn!(
-            path,
-            "removed a file that has not been in the catalog for three days"
-        );
-        store.remove(path)?;
+    let mut orphans: Vec<(SystemTime, String)> = Vec::new();
+    for path in state.inventory.orphans.lock().clone() {
+        let modified = std::fs::metadata(store.path(&path)).and_then(|file| file.modified());
+        orphans.extend(modified.ok().map(|modified| (modified, path)));
     }
-    orphans.retain(|path| store.path(path).exists());
-    Ok(())
+    orphans.sort();
+
+    let is_due = |since: SystemTime| is_too_old(state, since) || is_short_of_space(state);
+    if orphans.first().is_some_and(|(since, _)| is_due(*since)) && !is_any_file_missing(state) {
+        for (_, path) in orphans.iter().take_while(|(since, _)| is_due(*since)) {
+            tracing::warn!(
+                path,
+                "removing an orphan that is three days old, or whose space is needed"
+            );
+            if let Err(error) = store.remove(path) {
+                tracing::error!(%error, "cannot remove an orphan; will retry");
+            }
+        }
+    }
+
+    let mut listed = state.inventory.orphans.lock();
+    listed.retain(|path| store.path(path).exists());
+}
+
+/// Returns false while the clock is not trusted.
+fn is_too_old(state: &EngineState, since: SystemTime) -> bool {
+    state
+        .expiry_time_ns()
+        .and_then(|now_ns| system_time(now_ns).duration_since(since).ok())
+        .is_some_and(|age| age >= ORPHAN_RETENTION)
+}
+
+/// Returns true well before the node would refuse writes.
+fn is_short_of_space(state: &EngineState) -> bool {
+    let margin = state.config.disk_free_bytes_min.max(MIN_FREE_BYTES);
+    !state.disks.has_space_for(&state.config.data_dir, margin)
+}
+
+/// Looks at the disk anew, since a file may have gone or returned since the start. A cluster node has moved the missing
+/// files that it knows of to its record of losses.
+fn is_any_file_missing(state: &EngineState) -> bool {
+    let store = state.data_files.store();
+    let is_present = |path: &str| store.path(path).exists() || store.has_eviction_marker(path);
+    let has_lost_file = state
+        .replication
+        .missing
+        .read()
+        .lost_files()
+        .next()
+        .is_some();
+
+    has_lost_file
+        || state
+            .tables()
+            .iter()
+            .flat_map(|table| table.files())
+            .any(|file| !is_present(&file.path))
 }

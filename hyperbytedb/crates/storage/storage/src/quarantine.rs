@@ -19,7 +19,7 @@ use crate::catalog::missing::LostPoints;
 use crate::catalog::record::{SeriesPredicate, TableName};
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
-use crate::files::{DirectoryListing, FileHandle, SUMMARY_DIRECTORY};
+use crate::files::{DirectoryListing, FileHandle};
 use crate::state::EngineState;
 use crate::table::Table;
 
@@ -29,7 +29,7 @@ const EIO: i32 = 5;
 const QUARANTINE_SUFFIX: &str = ".damaged";
 
 /// At startup, finds files that are missing or have the wrong length. In a cluster they are quarantined; a standalone
-/// node only records the corruption. Call [`check_mounted`] first.
+/// node only records the corruption. Check first that the data directory is mounted.
 ///
 /// # Errors
 /// When the catalog cannot be written.
@@ -45,21 +45,6 @@ pub(crate) fn check_lengths(state: &EngineState, listing: &DirectoryListing) -> 
                 _ => {}
             }
         }
-    }
-    Ok(())
-}
-
-/// Checks that the data directory is not empty: an unmounted disk must not cause all its files to be dropped.
-/// Summaries do not count, since their worker may have created its directory in the mount point.
-///
-/// # Errors
-/// When the directory is empty or cannot be read.
-pub(crate) fn check_mounted(state: &EngineState) -> Result<()> {
-    let root = state.data_files.store().path("");
-    let mut entries = std::fs::read_dir(&root)
-        .map_err(|error| StorageError::io("cannot list directory", &root, error))?;
-    if entries.all(|entry| entry.is_ok_and(|entry| entry.file_name() == SUMMARY_DIRECTORY)) {
-        return Err(StorageError::EmptyDataDirectory { path: root });
     }
     Ok(())
 }
@@ -107,7 +92,7 @@ pub(crate) fn quarantine_failed_file(
     };
     let failed_file = failed_file.filter(is_lost);
     if failed_file.is_some() {
-        check_mounted(state)?;
+        state.data_files.store().check_mounted()?;
     }
     match failed_file {
         Some(file) => quarantine_file(state, table, &file, &error.to_string()),
@@ -182,7 +167,7 @@ pub(crate) fn quarantine_corrupt_files(state: &EngineState) -> Result<()> {
     if state.replication.source.is_none() || data.corrupt_paths().is_empty() {
         return Ok(());
     }
-    check_mounted(state)?;
+    state.data_files.store().check_mounted()?;
     for table in state.tables() {
         for file in table.files() {
             if let Some(error) = data.corruption(&file.path) {

@@ -9,7 +9,7 @@
 //! - `retention`: removes files that are expired or completely deleted.
 //! - `scrub`: verifies the checksums of every file once a week, and those of a corrupt file after it has changed. In a
 //!   cluster it quarantines corrupt files, and takes back lost ones.
-//! - `orphan-sweep`: removes orphaned files after the start, if there are many files.
+//! - `orphan-sweep`: renames orphans after the start, if there are many files.
 //! - `summaries`: summarizes settled files, on a temporary `summarize` thread.
 //! - `ballast`: reserves disk space, and ends once it has.
 //! - `file-purger`: removes replaced files after their last reader is done.

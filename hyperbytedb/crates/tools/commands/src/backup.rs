@@ -29,7 +29,7 @@ pub(crate) use self::layout::{BackupLayout, StoredBackup, list_backup_names};
 use self::prune::prune_backups;
 use self::reuse::{check_all_stored, files_to_copy};
 use super::rate_limit::RateLimit;
-use super::store::{FileStore, open_store};
+use super::store::{FileStore, open_destination, open_store};
 use crate::synced_file::SyncingFile;
 
 /// The timeout for starting a backup. It is long because the node may first have to flush all of its memtables.
@@ -110,7 +110,7 @@ pub fn run(command: &BackupCommand, config: Option<&Path>) -> ExitCode {
         (Some(BackupSubcommand::List { place: location }), _) => {
             open_store(location, config).and_then(|store| print_backups(&store))
         }
-        (None, Some(location)) => open_store(location, config)
+        (None, Some(location)) => open_destination(location, config)
             .and_then(|store| create_backup(command, &store, BackupLayout::Shared)),
         (None, None) => Err("--to is required".into()),
     })

@@ -21,6 +21,8 @@ use hyper::Method;
 use hyper::body::Incoming;
 use ownership::Mark;
 
+use crate::node_directories::warn_if_inside;
+
 /// The timeout for starting an export. It is long because the node first flushes its memtables.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(600);
 
@@ -98,7 +100,11 @@ pub fn run(command: &ExportCommand, config: Option<&Path>) -> ExitCode {
     let result = match &command.to {
         Some(location) if command.iceberg => iceberg::write(command, location, config),
         Some(location) => parquet::write(command, location, config),
-        None => write_line_protocol(command),
+        None if command.out == Path::new("-") => write_line_protocol(command),
+        None => {
+            warn_if_inside(&command.out, config);
+            write_line_protocol(command)
+        }
     };
     report_outcome(result)
 }

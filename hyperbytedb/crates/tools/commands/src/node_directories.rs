@@ -2,28 +2,32 @@
 //!
 //! Relative paths in a configuration depend on the current directory, so they may well lead to somebody else's files.
 
+use std::borrow::Cow;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use client::output::CommandError;
+use client::output::{CommandError, warn};
 use config::Config;
 use storage::inspect::inspect_file;
-use storage::{BALLAST_FILE, EngineConfig, LOCK_FILE};
+use storage::{BALLAST_FILE, EngineConfig, LOCK_FILE, is_data_file_name, is_day_name};
 use storage_settings::engine_config;
 
 /// The subdirectory of the data directory that holds the files of a backup until all have arrived.
 pub(crate) const STAGING_DIR: &str = ".restoring";
+/// The subdirectories, each with a number, that hold what a recovery from the bucket has replaced. No database has such a
+/// directory, since a leading dot is encoded.
+pub(crate) const REPLACED_DIR: &str = ".replaced";
 const SUMMARY_DIR: &str = ".summaries";
 /// What a node keeps in its data directory besides data files.
 const DATA_ENTRIES: [&str; 2] = [SUMMARY_DIR, ".writable"];
-/// The least number of digits in the id of a data file.
-const DATA_ID_DIGITS: usize = 12;
+/// Data files with these suffixes may hold the only copy of their points, and stay until an operator removes them.
+const KEPT_SUFFIXES: [&str; 3] = [".damaged", ".untrusted", ".unreadable"];
 /// The least number of digits in the names of RocksDB's files.
 const STORE_ID_DIGITS: usize = 6;
 /// What a node keeps next to its WAL and its catalog, in the notation of [`name_pattern`]. Directories for temporary
 /// files are left out, since the node clears them when it starts.
-const STORE_ENTRIES: [&str; 14] = [
+const STORE_ENTRIES: [&str; 15] = [
     "CURRENT",
     "IDENTITY",
     "MANIFEST-000000",
@@ -35,6 +39,7 @@ const STORE_ENTRIES: [&str; 14] = [
     "000000.dbtmp",
     "damaged",
     "damaged-0",
+    "rebuilding-0",
     "bucket-predecessors",
     "bucket-uploads",
     "first-start-incomplete",
@@ -133,40 +138,90 @@ pub(crate) fn foreign_error(file: &Path) -> CommandError {
     .into()
 }
 
-/// Removes the files of a node, and no others. The three directories stay, since they may be mount points.
-pub(crate) fn remove_node(config: &EngineConfig) -> io::Result<()> {
+/// Lists what must go before another node can take the directories, and no files of others.
+pub(crate) fn node_entries(config: &EngineConfig) -> io::Result<Vec<PathBuf>> {
     let store = store_entries(config)?;
     check_store_can_be_created(config, &store)?;
-    let is_configured = |path: &Path| {
-        let directories = [&config.data_dir, &config.wal_dir, &config.meta_dir];
-        directories
-            .iter()
-            .any(|directory| directory.starts_with(path))
-    };
+
     // Beside a catalog or a WAL the name is enough, so that corrupt files go too.
     let is_data_file = if has_store(config)? {
         has_data_file_name
     } else {
         is_proven_data_file
     };
-    let data = data_entries(&config.data_dir, 1, is_data_file)?;
-    for path in [store, data].concat() {
-        if is_configured(&path) {
-            continue;
-        }
+    let mut data = data_entries(&config.data_dir, 1, is_data_file)?;
+    data.retain(|path| {
+        let name = file_name(path);
+        path.is_dir() || !KEPT_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
+    });
+
+    let mut entries = [store, data].concat();
+    entries.retain(|path| !is_configured(config, path));
+    Ok(entries)
+}
+
+/// Returns true for the three directories and their parents. They stay, since they may be mount points.
+fn is_configured(config: &EngineConfig, path: &Path) -> bool {
+    [&config.data_dir, &config.wal_dir, &config.meta_dir]
+        .iter()
+        .any(|directory| directory.starts_with(path))
+}
+
+/// Removes the files of a node, and no others.
+pub(crate) fn remove_node(config: &EngineConfig) -> io::Result<()> {
+    remove_entries(config, &node_entries(config)?)
+}
+
+/// Removes some of the [`node_entries`], and the directories that are empty afterwards.
+pub(crate) fn remove_entries(config: &EngineConfig, entries: &[PathBuf]) -> io::Result<()> {
+    for path in entries {
         if path.symlink_metadata()?.is_dir() {
-            fs::remove_dir_all(&path)?;
+            fs::remove_dir_all(path)?;
         } else {
-            fs::remove_file(&path)?;
+            fs::remove_file(path)?;
         }
-        // This stops at the first directory that is not empty.
-        for parent in path.ancestors().skip(1) {
-            if is_configured(parent) || fs::remove_dir(parent).is_err() {
-                break;
-            }
-        }
+        remove_empty_parents(config, path);
     }
     fs::create_dir_all(&config.data_dir)
+}
+
+pub(crate) fn remove_empty_parents(config: &EngineConfig, path: &Path) {
+    for parent in path.ancestors().skip(1) {
+        if is_configured(config, parent) || fs::remove_dir(parent).is_err() {
+            break;
+        }
+    }
+}
+
+/// Warns if a backup or an export is about to be written into the directories of the configured node.
+pub(crate) fn warn_if_inside(place: &Path, config_file: Option<&Path>) {
+    // The command itself may need no configuration, and the node may be on another machine.
+    let Ok(config) = config::load(config_file) else {
+        return;
+    };
+    let Some(place) = resolve_existing_part(place) else {
+        return;
+    };
+
+    let engine = engine_config(&config);
+    let enclosing = [engine.data_dir, engine.wal_dir, engine.meta_dir]
+        .into_iter()
+        .filter_map(|directory| directory.canonicalize().ok())
+        .find(|directory| place.starts_with(directory));
+    if let Some(directory) = enclosing {
+        warn(&format!(
+            "warning: this place is inside {}, a directory of the node, and would be lost with it: choose another one",
+            directory.display()
+        ));
+    }
+}
+
+/// The longest beginning of a path that exists, without links.
+fn resolve_existing_part(path: &Path) -> Option<PathBuf> {
+    std::path::absolute(path)
+        .ok()?
+        .ancestors()
+        .find_map(|ancestor| ancestor.canonicalize().ok())
 }
 
 /// Fails if the removal of `store` would leave a file that the storage engine takes for the rest of a corrupt catalog
@@ -215,16 +270,23 @@ fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
         // A database, a policy or a measurement may have the name of these files. The other names would be encoded.
         let has_no_content =
             (path.ends_with(LOCK_FILE) || path.ends_with(BALLAST_FILE)) && !path.is_dir();
-        if !has_no_content && !path.ends_with(STAGING_DIR) && !path.ends_with("lost+found") {
+        let is_left_over = path.ends_with(STAGING_DIR)
+            || path.ends_with("lost+found")
+            || file_name(&path).starts_with(REPLACED_DIR);
+        if !has_no_content && !is_left_over {
             paths.push(path);
         }
     }
     Ok(paths)
 }
 
+fn file_name(path: &Path) -> Cow<'_, str> {
+    path.file_name().unwrap_or_default().to_string_lossy()
+}
+
 /// The last part of a path, with `0` in place of each digit, and with longer numbers cut to `max_digits`.
 fn name_pattern(path: &Path, max_digits: usize) -> String {
-    let name = path.file_name().unwrap_or_default().to_string_lossy();
+    let name = file_name(path);
     let longest_number = "0".repeat(max_digits);
     let mut pattern = String::new();
     for character in name.chars() {
@@ -237,16 +299,8 @@ fn name_pattern(path: &Path, max_digits: usize) -> String {
     pattern
 }
 
-/// Returns true if a file is named like the data file of a day, an hour or several days.
 fn has_data_file_name(path: &Path) -> bool {
-    let pattern = name_pattern(path, DATA_ID_DIGITS);
-    // Temporary, evicted, orphaned and corrupt files have further extensions.
-    let (stem, extensions) = pattern.split_once('.').unwrap_or_default();
-    let is_span = |span: &str| {
-        matches!(span, "" | "00-") || span.starts_with('0') && span.trim_start_matches('0') == "d-"
-    };
-    let span = stem.strip_suffix(&"0".repeat(DATA_ID_DIGITS));
-    span.is_some_and(is_span) && extensions.contains("parquet")
+    is_data_file_name(&file_name(path))
 }
 
 /// Returns true if a file has the name and the footer of a data file, or marks one that is only in the bucket.
@@ -277,14 +331,14 @@ fn data_entries(
 ) -> io::Result<Vec<PathBuf>> {
     let mut paths = Vec::new();
     for path in list(directory)? {
-        let pattern = name_pattern(&path, DATA_ID_DIGITS);
+        let name = file_name(&path).into_owned();
         if depth > DAY_DEPTH {
             if is_data_file(&path) {
                 paths.push(path);
             }
-        } else if depth == 1 && DATA_ENTRIES.contains(&pattern.as_str()) {
+        } else if depth == 1 && DATA_ENTRIES.contains(&name.as_str()) {
             paths.push(path);
-        } else if path.is_dir() && (depth < DAY_DEPTH || pattern == "0000-00-00") {
+        } else if path.is_dir() && (depth < DAY_DEPTH || is_day_name(&name)) {
             let inner = data_entries(&path, depth + 1, is_data_file)?;
             // Nothing is removed through a link, which may lead to another node.
             if path.is_symlink() && !inner.is_empty() {
@@ -300,23 +354,6 @@ fn data_entries(
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn data_file_names_need_the_widths_that_a_node_writes() {
-        for (name, is_data_file) in [
-            ("000000000001.parquet", true),
-            ("1234567890123.parquet.orphan", true),
-            ("07-000000000001.parquet.away", true),
-            ("512d-000000000001.scratch.parquet.tmp", true),
-            ("1.parquet", false),
-            ("20260101.parquet", false),
-            ("2026-000000000001.parquet", false),
-            ("d-000000000001.parquet", false),
-            ("000000000001.csv", false),
-        ] {
-            assert_eq!(has_data_file_name(Path::new(name)), is_data_file, "{name}");
-        }
-    }
 
     #[test]
     fn data_files_of_every_earlier_format_are_recognized_without_a_catalog() {

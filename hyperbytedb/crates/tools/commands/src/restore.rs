@@ -1,7 +1,9 @@
 //! `hyperbytedb restore`: restores nodes and databases from backups.
 
 mod copy;
+mod fetch;
 mod recover;
+mod replaced;
 
 use std::fs;
 use std::path::Path;
@@ -12,14 +14,13 @@ use bytes::Bytes;
 use clap::Args;
 use client::connection::{Connection, HttpSession};
 use client::output::{CommandError, PartialFailure, format_count, print, report_outcome, warn};
-use client::progress::ProgressDisplay;
 use config::Config;
 use export_formats::create_statements;
 use hyper::{Method, StatusCode};
 use influxql::quote_ident;
 use mirror::{MirrorError, Predecessors};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use storage::backup::{self, Manifest, ReplacedCatalog, verify_copy};
+use storage::backup::{self, Manifest, ReplacedCatalog};
 use storage::{
     Database, DeclaredType, DirectoryLock, Engine, EngineConfig, PolicyName, Privilege, ResourceId,
     Streams,
@@ -28,6 +29,7 @@ use storage_settings::{MirrorSettings, mirror_settings};
 use task_script::deactivate_senders;
 use tempfile::TempDir;
 
+use self::fetch::{copy_files, link_files};
 pub use self::recover::{RecoverCommand, run_recover};
 use super::backup::{StoredBackup, list_backup_names};
 use super::node_directories::{
@@ -74,7 +76,7 @@ fn lock_for_replacement(config: &Config, force: bool) -> Result<DirectoryLock, C
     let lock = DirectoryLock::acquire(&engine_config)?;
     if contents == Contents::Node && !force {
         return Err(
-            "these directories are not empty; use --force to delete the node's data".into(),
+            "these directories are not empty; use --force to replace the node's data".into(),
         );
     }
     if contents == Contents::Nothing && force && Path::new(&config.storage.data_dir).is_relative() {
@@ -139,8 +141,10 @@ fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), Command
     let name = &stored.name;
     let manifest = &stored.manifest;
     print(&format!("{}\n", describe_directories(config)));
-    let _lock = lock_for_replacement(config, command.force)?;
     let bucket = mirror_settings(config);
+    // This comes before the lock, whose errors would advise stopping the node and adding `--force`.
+    check_no_other_data(&command.from, &stored, &absolute_engine_config(config))?;
+    let _lock = lock_for_replacement(config, command.force)?;
     let config = absolute_engine_config(config);
     let replaced = ReplacedCatalog::read(&config, TempDir::new()?.path(), manifest);
     let predecessors = match &bucket {
@@ -153,7 +157,7 @@ fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), Command
         fs::remove_dir_all(&staging_dir)?;
     }
     fs::create_dir_all(&staging_dir)?;
-    fetch_files(&store, &stored, &staging_dir)?;
+    copy_files(&store, &stored, &staging_dir, config.disk_free_bytes_min)?;
     remove_node(&config)?;
     move_contents(&staging_dir, &config.data_dir)?;
     backup::restore(&config, manifest)?;
@@ -166,6 +170,30 @@ fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), Command
     let files = format_count(manifest.files().count() as u64, "file");
     print(&format!("{name}: {files}; start the node\n"));
     Ok(())
+}
+
+/// Fails if the backup of one database would replace more than that database.
+fn check_no_other_data(
+    location: &str,
+    stored: &StoredBackup,
+    config: &EngineConfig,
+) -> Result<(), CommandError> {
+    let Some(database) = &stored.manifest.database else {
+        return Ok(());
+    };
+    if examine(config)? != Contents::Node
+        || !backup::has_more_than(config, TempDir::new()?.path(), &stored.manifest)?
+    {
+        return Ok(());
+    }
+
+    Err(format!(
+        "this backup has only the database {database}, and would delete this node's other databases and its users. \
+         Restore it to empty directories, or to the running node with `hyperbytedb restore --from {location} \
+         --manifest {} --database {database} --as NEW_NAME`",
+        stored.name
+    )
+    .into())
 }
 
 /// Names what sends the points of a restored node to other servers. Their URLs are left out, since they may contain
@@ -235,31 +263,6 @@ fn check_bucket(
         )),
     }
     Ok(force.then_some(predecessors))
-}
-
-/// Copies the files of a backup into a directory.
-fn fetch_files(
-    store: &FileStore,
-    stored: &StoredBackup,
-    directory: &Path,
-) -> Result<(), CommandError> {
-    let manifest = &stored.manifest;
-    let mut progress = ProgressDisplay::new(Some(manifest.files().map(|file| file.bytes).sum()));
-    for file in manifest.files() {
-        let destination = directory.join(&file.path);
-        fs::create_dir_all(
-            destination
-                .parent()
-                .ok_or("file path has no parent directory")?,
-        )?;
-        let result = store.fetch(&stored.file_key(file), &destination);
-        result.map_err(|error| format!("{}: {error}", file.path))?;
-        if let Some(corruption) = verify_copy(directory, file)? {
-            return Err(format!("{}: {corruption}", file.path).into());
-        }
-        progress.add(file.bytes);
-    }
-    Ok(())
 }
 
 /// Restores one database to a running node.
@@ -376,7 +379,7 @@ fn open_backup(
     };
     let engine_config = EngineConfig::in_directory(scratch.path());
     fs::create_dir_all(&engine_config.data_dir)?;
-    fetch_files(store, stored, &engine_config.data_dir)?;
+    link_files(store, stored, &engine_config.data_dir)?;
     backup::restore(&engine_config, &stored.manifest)?;
     Ok((scratch, Engine::open(engine_config)?))
 }

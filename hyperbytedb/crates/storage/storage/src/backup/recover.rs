@@ -1,212 +1,220 @@
-//! Rebuilds a lost or corrupt catalog from data files.
+//! Rebuilds the catalog of a stopped node from its data files, its WAL, and whatever its old catalog still says.
+//!
+//! It deletes nothing. A file that it does not take in gets a suffix, unless other files have its points, and a store
+//! that it replaces stays in a subdirectory. The stores change only at the end, so a failed attempt can be repeated.
 
-use std::collections::HashSet;
-use std::path::{Path, PathBuf};
+mod file_entry;
+mod files;
+mod old_catalog;
+mod old_wal;
+mod replacement;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::Arc;
 
-use super::{Manifest, restore};
-use crate::ballast::BALLAST_FILE;
-use crate::catalog::database::{Database, Policy};
-use crate::catalog::file::FileEntry;
-use crate::catalog::migration::Migration;
-use crate::catalog::names::unused_name;
+use self::files::FoundFiles;
+pub use self::old_catalog::CatalogState;
+use self::old_catalog::OldCatalog;
+use self::replacement::Replacement;
+pub use self::replacement::create_numbered_directory;
+use super::{MANIFEST_FORMAT, Manifest, restore};
+use crate::catalog::database::{DEFAULT_POLICY, Database, Policy};
 use crate::catalog::organization::Organization;
-use crate::catalog::record::{LastRun, TableName, Tombstone, User};
-use crate::catalog::{Catalog, CatalogVisitor, TableRecord};
+use crate::catalog::{Catalog, CatalogTransaction};
+use crate::clock::Version;
 use crate::config::EngineConfig;
 use crate::error::{Result, StorageError};
 use crate::faults::NoFaults;
-use crate::files::LocalStore;
-use crate::lock::LOCK_FILE;
-use crate::orphans::ORPHAN_SUFFIX;
-use crate::series::load::KeyBatch;
+use crate::files::{DirectoryListing, LocalStore};
+use crate::kv::is_mixed;
+use crate::parquet::access::DataFiles;
 use crate::wal::Wal;
-
-/// The subdirectory of the catalog directory to which a corrupt catalog is moved.
-const CORRUPT_CATALOG_DIR: &str = "damaged";
 
 /// The result of rebuilding a catalog.
 #[derive(Debug)]
 pub struct RecoveryReport {
-    pub databases: usize,
-    pub files: usize,
+    /// The contents of the new catalog.
+    pub manifest: Manifest,
+    pub old_catalog: CatalogState,
+    /// The directories that hold the stores which were replaced.
+    pub replaced: Vec<PathBuf>,
+    /// The missing files of the old catalog. Other files or the WAL may have their points.
+    pub given_up: Vec<String>,
+    /// The new paths of the files whose database, policy, measurement or field seems to have been dropped.
+    pub left_out: Vec<String>,
     /// The new paths of unreadable files, with the reasons.
     pub unreadable: Vec<(PathBuf, String)>,
-    /// The location of the corrupt catalog, if there was one. Databases, policies, users, deletes and continuous
-    /// queries are restored from its readable records.
-    pub corrupt_catalog: Option<PathBuf>,
+    /// The number of files whose checksums the old catalog did not have.
+    pub new_checksums: usize,
+    /// Each database that the old catalog did not have, with the policy that has become its default.
+    pub guessed_defaults: Vec<(String, String)>,
 }
 
-/// Rebuilds the catalog of a stopped engine from its data files and its WAL. A corrupt catalog is kept next to the new
-/// one and supplies the information that the files lack. If there is no old catalog, policies keep points forever,
-/// there are no users, and deleted points that were not yet removed from files become visible again.
+/// Rebuilds a catalog that is lost or corrupt, or whose files are missing. Points that were deleted may return.
 ///
 /// # Errors
-/// When the existing catalog is intact, or a directory cannot be used.
+/// When there is nothing to rebuild, peers or a bucket are the better source, or a directory cannot be used. Also when
+/// the data directory is empty although the old catalog lists files.
 pub fn recover(config: &EngineConfig) -> Result<RecoveryReport> {
-    let corrupt_catalog = match check_catalog(config) {
-        Ok(false) => None,
-        Ok(true) => {
-            return Err(StorageError::DirectoryNotEmpty {
-                path: config.meta_dir.clone(),
-            });
-        }
-        Err(StorageError::CorruptCatalog { .. } | StorageError::CorruptRecord { .. }) => {
-            Some(move_catalog(&config.meta_dir)?)
-        }
-        Err(error) => return Err(error),
-    };
-    restore_orphans(&config.data_dir)?;
-    let salvaged = corrupt_catalog.as_deref().map(SalvagedCatalog::read);
-    let salvaged = salvaged.unwrap_or_default();
-    let (mut manifest, unreadable) = Manifest::from_data_files(config, &salvaged.garbage)?;
-    let unreadable = unreadable.into_iter().map(|(file, reason)| {
-        // Rename the file, because startup examines every file with the data file extension.
-        let from = config.data_dir.join(file);
-        let mut to = from.clone().into_os_string();
-        to.push(".unreadable");
-        std::fs::rename(&from, &to)
-            .map_err(|error| StorageError::io("cannot rename file", from, error))?;
-        Ok((to.into(), reason))
-    });
-    let unreadable = unreadable.collect::<Result<_>>()?;
-    salvaged.add_to(&mut manifest);
-    restore(config, &manifest)?;
-    Ok(RecoveryReport {
-        databases: manifest.databases.len(),
-        files: manifest.files().count(),
-        unreadable,
-        corrupt_catalog,
-    })
+    rebuild(config, LocalStore::check_mounted)
 }
 
-/// Checks that all records of the catalog are readable. Returns false if the catalog has no databases.
-fn check_catalog(config: &EngineConfig) -> Result<bool> {
-    let wal = Arc::new(Wal::open(&config.wal_dir, Arc::new(NoFaults))?);
-    let catalog = Catalog::open_with_wal(&config.meta_dir, &wal, Arc::new(NoFaults))?;
-    catalog.visit(&mut SalvagedCatalog::default())?;
-    catalog.users()?;
-    catalog.organization()?;
-    Ok(!catalog.databases()?.is_empty())
+/// Like [`recover`], but takes an empty data directory to mean that all files are lost.
+///
+/// # Errors
+/// See [`recover`].
+pub fn recover_without_files(config: &EngineConfig) -> Result<RecoveryReport> {
+    rebuild(config, |_| Ok(()))
 }
 
-/// Gives orphans their original names back. If the catalog lost records, startup has renamed valid files as orphans.
-fn restore_orphans(data_dir: &Path) -> Result<()> {
-    let store = LocalStore::open_read_only(data_dir)?;
-    for path in store.list()? {
-        let Some(name) = path.strip_suffix(ORPHAN_SUFFIX) else {
-            continue;
-        };
-        std::fs::rename(store.path(&path), store.path(name))
-            .map_err(|error| StorageError::io("cannot rename file", store.path(&path), error))?;
+fn rebuild(
+    config: &EngineConfig,
+    check_mounted: fn(&LocalStore) -> Result<()>,
+) -> Result<RecoveryReport> {
+    let new_wal = is_mixed(&config.wal_dir)
+        .then(|| old_wal::unmix(&config.wal_dir))
+        .transpose()?;
+    let wal_dir = new_wal.as_ref().map_or(&*config.wal_dir, Replacement::path);
+    let wal = Arc::new(Wal::open(wal_dir, Arc::new(NoFaults))?);
+    let mut old = OldCatalog::read(&config.meta_dir, &wal, new_wal.is_some())?;
+
+    let store = LocalStore::open(&config.data_dir, Arc::new(NoFaults))?;
+    let data = DataFiles::new(store, 0, 0);
+    let listing = data.store().listing()?;
+    check_need(config, &old, &listing)?;
+    data.set_evicted(listing.evicted_files())?;
+    if !old.files.is_empty() {
+        check_mounted(data.store())?;
+    }
+
+    let mut policies = BTreeSet::new();
+    if old.state == CatalogState::Intact {
+        old.known_through = old.known_through.max(old_wal::newest_version(&wal)?);
+        old.hide_tables(old_wal::dropped_tables(&wal, &old)?);
+    } else {
+        policies = old_wal::policies(&wal)?;
+    }
+
+    let found = FoundFiles::collect(&data, &listing, &old)?;
+    let tables = found.tables.iter().map(|table| &table.name);
+    policies.extend(tables.map(|name| (name.database.clone(), name.policy.clone())));
+    let mut report = describe(found, &policies, old);
+
+    if report.old_catalog == CatalogState::Lost {
+        restore(config, &report.manifest)?;
+    } else {
+        let old_catalog = replace_catalog(config, &report.manifest)?;
+        report.replaced.push(old_catalog);
+    }
+
+    // Until here, its lock has kept a node from starting.
+    drop(wal);
+    if let Some(new_wal) = new_wal {
+        report.replaced.push(new_wal.swap()?);
+    }
+    Ok(report)
+}
+
+/// Fails if the node does better with the catalog that it has.
+fn check_need(config: &EngineConfig, old: &OldCatalog, listing: &DirectoryListing) -> Result<()> {
+    if old.state != CatalogState::Intact {
+        return Ok(());
+    }
+
+    let files = old
+        .files
+        .keys()
+        .filter(|path| listing.is_missing(path))
+        .count();
+    if files == 0 {
+        let path = config.meta_dir.clone();
+        return Err(StorageError::IntactCatalog { path });
+    }
+    if config.replication.is_some() {
+        return Err(StorageError::PeersRecover { files });
     }
     Ok(())
 }
 
-/// Moves the files of a catalog into a subdirectory, and returns its path.
-fn move_catalog(meta_dir: &Path) -> Result<PathBuf> {
-    let io_error =
-        |error: std::io::Error| StorageError::io("cannot move files of", meta_dir, error);
-    let candidates = (1..).map(|number| meta_dir.join(format!("{CORRUPT_CATALOG_DIR}-{number}")));
-    let target = candidates.into_iter().find(|path| !path.exists());
-    let target = target.unwrap_or_else(|| meta_dir.join(CORRUPT_CATALOG_DIR));
-    std::fs::create_dir_all(&target).map_err(io_error)?;
-    for entry in std::fs::read_dir(meta_dir).map_err(io_error)? {
-        let path = entry.map_err(io_error)?.path();
-        let name = path.file_name().unwrap_or_default();
-        if path.is_file() && name != LOCK_FILE && name != BALLAST_FILE {
-            std::fs::rename(&path, target.join(name)).map_err(io_error)?;
-        }
-    }
-    Ok(target)
-}
+/// Builds the new catalog's contents. `policies` has the database and the policy of all points.
+fn describe(
+    found: FoundFiles,
+    policies: &BTreeSet<(String, String)>,
+    old: OldCatalog,
+) -> RecoveryReport {
+    let files = found.tables.iter().flat_map(|table| &table.files);
+    let newest_file = files.map(|file| file.max_version).max();
+    let mut manifest = Manifest {
+        format: MANIFEST_FORMAT,
+        organization: Organization::default(),
+        db_id: 0,
+        lineage: None,
+        database: None,
+        taken_ns: 0,
+        version: newest_file.unwrap_or_default(),
+        databases: databases_from_policies(policies),
+        users: Vec::new(),
+        tombstones: Vec::new(),
+        last_runs: Vec::new(),
+        migration: None,
+        tables: found.tables,
+    };
 
-/// The records salvaged from a corrupt catalog. They hold what cannot be derived from data files.
-#[derive(Default)]
-struct SalvagedCatalog {
-    databases: Vec<Database>,
-    users: Vec<User>,
-    organization: Organization,
-    last_runs: Vec<LastRun>,
-    migration: Option<Migration>,
-    tombstones: Vec<(String, Tombstone)>,
-    /// Files whose points are also in other files.
-    garbage: HashSet<String>,
-}
+    let old_catalog = old.state;
+    let known = old.stored_names();
+    old.add_to(&mut manifest);
+    let guessed_defaults = manifest
+        .databases
+        .iter()
+        .filter(|database| !known.contains(database.stored_name()))
+        .map(|database| (database.name.clone(), database.default_policy.clone()))
+        .collect();
 
-impl CatalogVisitor for SalvagedCatalog {
-    fn visit_table(&mut self, _: TableName, _: TableRecord) -> Result<()> {
-        Ok(())
-    }
-
-    fn visit_series(&mut self, _: TableName, _: &mut dyn Iterator<Item = KeyBatch>) -> Result<()> {
-        Ok(())
-    }
-
-    fn visit_file(&mut self, _: TableName, _: FileEntry) -> Result<()> {
-        Ok(())
-    }
-
-    fn visit_tombstone(&mut self, database: &str, tombstone: Tombstone) -> Result<()> {
-        self.tombstones.push((database.to_string(), tombstone));
-        Ok(())
-    }
-
-    fn visit_garbage(&mut self, file: FileEntry) -> Result<()> {
-        self.garbage.insert(file.path);
-        Ok(())
+    RecoveryReport {
+        manifest,
+        old_catalog,
+        replaced: Vec::new(),
+        given_up: found.given_up,
+        left_out: found.left_out,
+        unreadable: found.unreadable,
+        new_checksums: found.new_checksums,
+        guessed_defaults,
     }
 }
 
-impl SalvagedCatalog {
-    /// Reads as much as possible from a corrupt catalog.
-    fn read(path: &Path) -> Self {
-        let mut salvaged = Self::default();
-        let result = Catalog::repair(path).and_then(|catalog| {
-            salvaged.databases = catalog.databases()?;
-            salvaged.users = catalog.users()?;
-            salvaged.last_runs = catalog.last_runs()?;
-            salvaged.migration = catalog.migration()?;
-            catalog.visit(&mut salvaged)?;
-            salvaged.organization = catalog.organization()?;
-            Ok(())
+/// Creates the databases that contain these (database, policy) pairs.
+fn databases_from_policies(policies: &BTreeSet<(String, String)>) -> Vec<Database> {
+    let mut databases: BTreeMap<&str, Database> = BTreeMap::new();
+    for (database, policy) in policies {
+        let database = databases.entry(database).or_insert_with(|| Database {
+            name: database.clone(),
+            default_policy: policy.clone(),
+            ..Database::default()
         });
-        if let Err(error) = result {
-            tracing::warn!(%error, "the corrupt catalog is only partly readable");
+        database.policies.push(Policy {
+            name: policy.clone(),
+            ..Policy::autogen(Version::ZERO)
+        });
+        if policy == DEFAULT_POLICY {
+            database.default_policy.clone_from(policy);
         }
-        salvaged
     }
+    databases.into_values().collect()
+}
 
-    /// Replaces the defaults inferred from data files with the salvaged records.
-    fn add_to(self, manifest: &mut Manifest) {
-        for database in self.databases {
-            // A database inferred from files is named after their directory, but the salvaged database may have taken
-            // that name since. Give the inferred one an unused name.
-            let others = manifest.databases.iter_mut();
-            for other in others.filter(|other| other.name == database.name) {
-                other.set_name(&unused_name(&database.name, database.created));
-            }
-            let inferred = manifest.databases.iter_mut();
-            let mut inferred =
-                inferred.filter(|inferred| inferred.stored_name() == database.stored_name());
-            match inferred.next() {
-                None => manifest.databases.push(database),
-                Some(inferred) => {
-                    let policies = std::mem::replace(inferred, database.clone()).policies;
-                    let is_new = |policy: &Policy| database.policy(Some(&policy.name)).is_err();
-                    inferred
-                        .policies
-                        .extend(policies.into_iter().filter(is_new));
-                }
-            }
-        }
-        manifest.organization = self.organization;
-        // Otherwise a later user with the name of a lost one would get its tokens.
-        let tokens = &mut manifest.organization.tokens;
-        tokens.retain(|_, token| self.users.iter().any(|user| user.name == token.user));
-        manifest.users = self.users;
-        manifest.migration = self.migration;
-        manifest.last_runs = self.last_runs;
-        manifest.tombstones = self.tombstones;
-    }
+/// Returns the directory of the old catalog.
+fn replace_catalog(config: &EngineConfig, manifest: &Manifest) -> Result<PathBuf> {
+    let replacement = Replacement::begin(&config.meta_dir)?;
+    let staging = EngineConfig {
+        meta_dir: replacement.path().to_path_buf(),
+        ..config.clone()
+    };
+    restore(&staging, manifest)?;
+
+    // The node's earlier backups stay its own.
+    let mut transaction = CatalogTransaction::default();
+    transaction.put_lineage(manifest.lineage);
+    Catalog::open(&staging.meta_dir, Arc::new(NoFaults))?.commit(transaction)?;
+    replacement.swap()
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::thread::ScopedJoinHandle;
 
 use super::Manifest;
+use crate::catalog::database::Database;
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::{TableName, Tombstone};
 use crate::catalog::stream::Streams;
@@ -13,9 +14,12 @@ use crate::clock::{SystemClock, WallClock};
 use crate::config::EngineConfig;
 use crate::error::{Result, StorageError};
 use crate::faults::NoFaults;
-use crate::files::{LocalStore, RemoteStore, parse_file_id};
+use crate::files::{LocalStore, RemoteStore, encode_name, parse_file_id};
 use crate::parquet::access::DataFiles;
 use crate::parquet::footer::Footer;
+
+/// A node fills this database by itself, with its statistics.
+const INTERNAL_DATABASE: &str = "_internal";
 
 /// The number of bytes that are written at once.
 const BATCH_BYTES: usize = 1 << 20;
@@ -78,6 +82,49 @@ impl ReplacedCatalog {
         transaction.put_lineage(self.lineage);
         Catalog::open(&config.meta_dir, Arc::new(NoFaults))?.commit(transaction)
     }
+}
+
+/// Returns true if a node, which may be running, has users or databases that a manifest lacks. If its catalog is lost
+/// or corrupt, its files tell. `scratch` is an empty directory for temporary files.
+///
+/// # Errors
+/// When the data directory cannot be read either.
+pub fn has_more_than(config: &EngineConfig, scratch: &Path, manifest: &Manifest) -> Result<bool> {
+    let records = Catalog::open_read_only(&config.meta_dir, scratch)
+        .and_then(|catalog| Ok((catalog.users()?, catalog.databases()?)));
+    let (users, databases) = records.unwrap_or_default();
+    if users.len() > manifest.users.len() {
+        return Ok(true);
+    }
+    // A start that has found no catalog leaves an empty one.
+    if databases.is_empty() {
+        return has_files_of_other_databases(&config.data_dir, manifest);
+    }
+
+    let is_other = |database: &Database| {
+        let mut own = manifest.databases.iter();
+        database.name != INTERNAL_DATABASE && !own.any(|own| own.name == database.name)
+    };
+    Ok(databases.iter().any(is_other))
+}
+
+fn has_files_of_other_databases(data_dir: &Path, manifest: &Manifest) -> Result<bool> {
+    if !data_dir.exists() {
+        return Ok(false);
+    }
+
+    let own: Vec<String> = manifest
+        .databases
+        .iter()
+        .map(Database::stored_name)
+        .chain([INTERNAL_DATABASE])
+        .map(|name| format!("{}/", encode_name(name)))
+        .collect();
+    let is_own = |path: &String| own.iter().any(|directory| path.starts_with(directory));
+    Ok(!LocalStore::open_read_only(data_dir)?
+        .list()?
+        .iter()
+        .all(is_own))
 }
 
 /// Writes the catalog of an engine whose data directory already contains the files of a manifest. The series are read

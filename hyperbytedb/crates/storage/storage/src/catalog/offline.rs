@@ -8,6 +8,7 @@ use super::{Catalog, CatalogTransaction};
 use crate::config::EngineConfig;
 use crate::error::{Result, StorageError};
 use crate::faults::NoFaults;
+use crate::kv::check_stores_unmixed;
 use crate::lock::DirectoryLock;
 use crate::wal::Wal;
 
@@ -18,6 +19,7 @@ use crate::wal::Wal;
 /// When the node is running, the catalog is corrupt or has another format, or the user does not exist.
 pub fn set_password_offline(config: &EngineConfig, name: &str, hash: &str) -> Result<LastApplied> {
     let _lock = DirectoryLock::acquire(config)?;
+    check_stores_unmixed(config)?;
     // A node that was restored and has not started yet may have no WAL.
     let catalog = if config.wal_dir.join("CURRENT").exists() {
         let wal = Arc::new(Wal::open(&config.wal_dir, Arc::new(NoFaults))?);

@@ -105,7 +105,7 @@ pub(crate) fn run_without(
 }
 
 /// New files that are not in the catalog yet. They are removed if the compaction stops early, even by a panic; a file
-/// that cannot be removed is orphaned, and the next start removes it.
+/// that cannot be removed becomes an orphan.
 struct PendingFiles<'a> {
     state: &'a EngineState,
     files: Vec<FileEntry>,

@@ -124,7 +124,8 @@ pub(crate) fn delete(
     request_flush(state, request.database);
     state
         .deletes
-        .schedule_cleanup(tombstone, tables, state.config.delete_timeout)
+        .schedule_cleanup(tombstone, tables, state.config.delete_timeout);
+    Ok(())
 }
 
 /// Binds a tombstone to the current names of a database. Returns the database, and the tables that it applies to.
@@ -245,7 +246,7 @@ pub(crate) fn delete_cleanup_loop(state: &EngineState, deletes: &Receiver<Option
         if has_fully_deleted_file(&pending.tables) {
             state.retention.signal.notify();
         }
-        state.deletes.complete(pending, outcome);
+        state.deletes.complete(pending);
     }
 }
 

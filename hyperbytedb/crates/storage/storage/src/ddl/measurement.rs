@@ -81,6 +81,6 @@ pub(crate) fn drop_measurement(
 
     state
         .deletes
-        .schedule_cleanup(tombstone, surviving, state.config.delete_timeout)?;
+        .schedule_cleanup(tombstone, surviving, state.config.delete_timeout);
     Ok(())
 }

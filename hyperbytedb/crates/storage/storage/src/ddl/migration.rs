@@ -323,7 +323,8 @@ fn replace_range(
 
     state
         .deletes
-        .schedule_cleanup(tombstone, tables, state.config.delete_timeout)
+        .schedule_cleanup(tombstone, tables, state.config.delete_timeout);
+    Ok(())
 }
 
 /// Extends a time range to include adjacent tombstones of the same run, so that thousands of replaced shards leave only

@@ -79,7 +79,7 @@ pub(crate) fn install(state: &EngineState, snapshot: &SchemaSnapshot) -> Result<
     for (tombstone, tables) in pending_deletes {
         state
             .deletes
-            .schedule_cleanup(tombstone, tables, state.config.delete_timeout)?;
+            .schedule_cleanup(tombstone, tables, state.config.delete_timeout);
     }
     claimed
 }

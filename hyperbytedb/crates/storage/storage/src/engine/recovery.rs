@@ -21,12 +21,14 @@ use crate::clock::Version;
 use crate::ddl::field::free_all_field_types;
 use crate::ddl::index_cleanup::remove_deleted_series;
 use crate::engine::corrupt_wal::{self, EntryPosition, MissingEntries};
+use crate::engine::file_check::{check_files, purge_later};
 use crate::engine::progress::{StartupProgress, StartupStep};
 use crate::error::{Result, StorageError};
-use crate::files::{DirectoryListing, EVICTED_SUFFIX, FileHandle, PurgeMessage, PurgeQueue};
+use crate::files::{DirectoryListing, EVICTED_SUFFIX, FileHandle, PurgeQueue};
 use crate::flush::merger::merge_table;
+use crate::flush::truncate::truncate;
 use crate::memtable::run::SortedRun;
-use crate::orphans::{self, CatalogedPaths, DeferredSweep};
+use crate::orphans::{CatalogedPaths, DeferredSweep};
 use crate::quarantine;
 use crate::rows::Versions;
 use crate::rows::hidden::TombstoneFilter;
@@ -42,8 +44,8 @@ use crate::write::prepare::{prepare, prepare_rows};
 /// With fewer files, a sweep takes only a few milliseconds and is not deferred.
 const MIN_FILES_TO_DEFER_SWEEP: usize = 500;
 
-/// Reads the catalog, replays the WAL entries that are not in files yet, and removes orphaned files. If it returns a
-/// sweep, the caller must run it to remove them.
+/// Reads the catalog, replays the WAL entries that are not in files yet, and sweeps the data directory. If it
+/// returns a sweep, the caller must run it.
 pub(crate) fn recover(
     state: &EngineState,
     progress: &StartupProgress,
@@ -61,9 +63,9 @@ pub(crate) fn recover(
     };
 
     let is_matching_wal = load_or_create_identity(state)?;
-    let mut cataloged = load_catalog(state, position, progress)?;
+    let garbage = load_catalog(state, position, progress)?;
     // A lost file that was put back is no orphan.
-    cataloged.extend(quarantine::load_missing_points(state)?);
+    let mut cataloged = CatalogedPaths::from_iter(quarantine::load_missing_points(state)?);
 
     let mut files = Vec::new();
     for table in state.tables() {
@@ -86,13 +88,20 @@ pub(crate) fn recover(
     })?;
     state.resume_clock()?;
 
-    if let Some(listing) = &listing {
-        state.data_files.set_evicted(listing.evicted_files())?;
-        if !files.is_empty() {
-            quarantine::check_mounted(state)?;
+    let sweep = match listing {
+        Some(listing) => {
+            check_files(state, &listing, &files, garbage, cataloged)?;
+            None
         }
-        orphans::sweep(state, listing, &cataloged)?;
-        quarantine::check_lengths(state, listing)?;
+        None => {
+            cataloged.extend(garbage.iter().map(|file| file.path.clone()));
+            purge_later(state, garbage);
+            Some(DeferredSweep::new(state, cataloged))
+        }
+    };
+    if state.replication.source.is_none() {
+        // The previous process may have stopped before it removed all flushed entries.
+        truncate(state)?;
     }
 
     // The previous release has stored such files without raising the format.
@@ -102,9 +111,7 @@ pub(crate) fn recover(
         .protect_row_versions(state.config.layout, entries)?;
 
     clean_up_deletes(state);
-    Ok(listing
-        .is_none()
-        .then(|| DeferredSweep::new(state, cataloged)))
+    Ok(sweep)
 }
 
 fn warn_of_missing_checksums(files: &[Arc<FileHandle>]) {
@@ -130,12 +137,12 @@ fn list_if_needed(
     (!can_defer).then(|| store.listing()).transpose()
 }
 
-/// Loads the catalog into the state. Returns the paths of the files that it lists as garbage.
+/// Loads the catalog into the state. Returns the files that it lists as garbage.
 fn load_catalog(
     state: &EngineState,
     position: FlushPosition,
     progress: &StartupProgress,
-) -> Result<CatalogedPaths> {
+) -> Result<Vec<FileEntry>> {
     let (applied, results) = state.catalog.applied()?;
     state.clock.observe(applied.version);
     state.applied.set(applied, results);
@@ -164,7 +171,7 @@ fn load_catalog(
         max_file_version: Version::ZERO,
         max_file_id: 0,
         max_tombstone_seq: 0,
-        garbage: CatalogedPaths::default(),
+        garbage: Vec::new(),
         purge: state.inventory.purge.clone(),
         meta_dir: state.config.meta_dir.clone(),
         series_count: 0,
@@ -223,7 +230,7 @@ fn load_catalog(
     Ok(loader.garbage)
 }
 
-/// Fails if the catalog is new but points already exist. Otherwise all data files would be removed as orphans, and the
+/// Fails if the catalog is new but points already exist. Otherwise all data files would become orphans, and the
 /// WAL would drop its entries. A restored catalog has no id yet, but it has databases and so does not count as new.
 fn check_catalog_not_lost(state: &EngineState) -> Result<()> {
     if state.catalog.identity()?.is_some() || !state.catalog.databases()?.is_empty() {
@@ -281,8 +288,7 @@ struct CatalogLoader<'a> {
     max_file_version: Version,
     max_file_id: u64,
     max_tombstone_seq: u64,
-    /// Files that the purger removes as soon as it starts.
-    garbage: CatalogedPaths,
+    garbage: Vec<FileEntry>,
     purge: PurgeQueue,
     meta_dir: PathBuf,
     series_count: usize,
@@ -337,8 +343,7 @@ impl CatalogVisitor for CatalogLoader<'_> {
 
     fn visit_garbage(&mut self, file: FileEntry) -> Result<()> {
         self.max_file_id = self.max_file_id.max(file.id);
-        self.garbage.insert(file.path.clone());
-        let _stopped = self.purge.send(PurgeMessage::File(Box::new(file)));
+        self.garbage.push(file);
         Ok(())
     }
 }
@@ -453,11 +458,6 @@ fn replay(
     })?;
 
     let last = last.max(state.wal.last().unwrap_or(0));
-    if state.replication.source.is_none() {
-        // The previous process may have stopped before it removed all flushed entries.
-        state.wal.truncate(flushed)?;
-    }
-
     let first = state.wal.first_retained()?;
     let mut positions = state.positions.lock();
     positions.visible = last;

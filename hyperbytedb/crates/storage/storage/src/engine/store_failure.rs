@@ -16,6 +16,7 @@ use crate::engine::Engine;
 use crate::error::{Result, StorageError};
 use crate::faults::FaultInjector;
 use crate::state::DataIdentity;
+use crate::wal::Wal;
 
 /// More files than RocksDB creates when it opens a database. They take inodes and file descriptors.
 const TEST_FILES: usize = 16;
@@ -82,20 +83,29 @@ impl Engine {
         if positions.flushed == positions.visible {
             return Ok(identity.without_wal());
         }
-        if is_wal_replaced {
+        // A copy that was made while clients wrote has the right identity, but not the latest entries.
+        if is_wal_replaced || last_entry_on_disk(&state.config.wal_dir)? < positions.visible {
             let cause = format!(
                 "only memory has the latest points, and they cannot be flushed ({error}). If that lasts, query them, \
                  and restart the node yourself"
             );
-            return Err(StorageError::io(
-                "there is no WAL in",
-                &state.config.wal_dir,
-                cause,
-            ));
+            let operation = if is_wal_replaced {
+                "there is no WAL in"
+            } else {
+                "there is only an earlier copy of the WAL in"
+            };
+            return Err(StorageError::io(operation, &state.config.wal_dir, cause));
         }
         tracing::warn!(%error, "cannot flush before the restart; the WAL still has all points");
         Ok(identity)
     }
+}
+
+/// The position of the last entry that the next start would find.
+fn last_entry_on_disk(wal_dir: &Path) -> Result<u64> {
+    // A reader that logs to this process creates no temporary file.
+    let wal = Wal::open_read_only(wal_dir, wal_dir)?;
+    Ok(wal.last().unwrap_or(0))
 }
 
 /// The length of RocksDB's logs in a directory.

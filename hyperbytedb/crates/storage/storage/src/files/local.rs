@@ -208,6 +208,38 @@ impl LocalStore {
         }
     }
 
+    /// Gives a file another name. Returns false, and changes nothing, if that name is taken.
+    ///
+    /// # Errors
+    /// When the file cannot be renamed.
+    pub fn rename_if_free(&self, from: &str, to: &str) -> Result<bool> {
+        let from = self.path(from);
+        let to = self.path(to);
+        // Not every file system can refuse to replace a file, and nobody else creates one meanwhile.
+        if to.symlink_metadata().is_ok() {
+            return Ok(false);
+        }
+
+        fs::rename(&from, to)
+            .map(|()| true)
+            .map_err(|error| StorageError::io("cannot rename file", from, error))
+    }
+
+    /// Checks that the directory is not empty: an unmounted disk must not cause all its files to be given up.
+    /// Summaries do not count, since their worker may have created its directory in the mount point.
+    ///
+    /// # Errors
+    /// When the directory is empty or cannot be read.
+    pub fn check_mounted(&self) -> Result<()> {
+        let path = self.root.clone();
+        let mut entries = fs::read_dir(&path)
+            .map_err(|error| StorageError::io("cannot list directory", &path, error))?;
+        if entries.all(|entry| entry.is_ok_and(|entry| entry.file_name() == SUMMARY_DIRECTORY)) {
+            return Err(StorageError::EmptyDataDirectory { path });
+        }
+        Ok(())
+    }
+
     /// Removes a directory below the root if it is empty, and then its empty parents. Failures are ignored, since the
     /// next start cleans up.
     fn remove_if_empty(&self, directory: &Path) {
@@ -272,7 +304,7 @@ impl LocalStore {
         Ok(self.listing()?.evicted_files())
     }
 
-    /// The paths of all files in the [`LocalStore::listing`], sorted.
+    /// The paths of the node's files in the [`LocalStore::listing`], sorted.
     ///
     /// # Errors
     /// When a directory cannot be read.
@@ -314,7 +346,7 @@ impl PendingFile {
     /// # Errors
     /// When the file cannot be created.
     pub fn scratch_file(&self) -> Result<File> {
-        // A crash between creating and unlinking the file leaves an orphan, which the next startup removes.
+        // A crash between creating and unlinking the file leaves an unfinished file, which the next start removes.
         let path = self.target.with_extension("scratch.parquet.tmp");
         let mut options = File::options();
         options.read(true).write(true).create(true).truncate(true);
@@ -342,7 +374,7 @@ impl PendingFile {
 impl Drop for PendingFile {
     fn drop(&mut self) {
         // After a publish the temporary file is gone and this does nothing. If the removal fails, the next start
-        // removes the orphaned file.
+        // removes it.
         let _ignored = fs::remove_file(&self.temp_path);
     }
 }
@@ -403,7 +435,8 @@ mod tests {
         ];
         let exists = paths.map(|name| store.path(name).exists());
         assert_eq!(exists, [false, false, true, true, true]);
-        assert_eq!(store.list().unwrap(), ["db/rp/n/kept"]);
+        let listing = store.listing().unwrap();
+        assert_eq!(listing.others(), [PathBuf::from("db/rp/n/kept")]);
     }
 
     #[test]

@@ -11,6 +11,8 @@ use crate::catalog::record::TableName;
 const ESCAPED_CHARS: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
 /// The maximum length of a path component that every file system accepts, leaving space for a suffix.
 const MAX_COMPONENT_BYTES: usize = 200;
+/// The least number of digits in the id of a data file.
+const ID_DIGITS: usize = 12;
 
 /// Encodes the name of a database, policy or measurement as a path component.
 #[must_use]
@@ -56,12 +58,59 @@ pub fn data_file_path(table: &TableName, from_ns: i64, partition_ns: i64, id: u6
     } else {
         String::new()
     };
-    format!(
-        "{}/{}/{}/{year:04}-{month:02}-{day:02}/{span}{id:012}.parquet",
-        encode_name(&table.database),
-        encode_name(&table.policy),
-        encode_name(&table.measurement),
-    )
+    let directory = table_directory(table);
+    format!("{directory}/{year:04}-{month:02}-{day:02}/{span}{id:0ID_DIGITS$}.parquet")
+}
+
+/// The directory that holds the days of a table.
+#[must_use]
+pub fn table_directory(table: &TableName) -> String {
+    [&table.database, &table.policy, &table.measurement]
+        .map(|name| encode_name(name))
+        .join("/")
+}
+
+/// The [`table_directory`] in the path of a data file.
+#[must_use]
+pub fn table_directory_of(path: &str) -> &str {
+    path.rsplitn(3, '/').last().unwrap_or(path)
+}
+
+fn is_number(text: &str) -> bool {
+    !text.is_empty() && text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+/// Returns true if a directory is named like those that hold the data files of a day.
+#[must_use]
+pub fn is_day_name(name: &str) -> bool {
+    name.split('-').all(is_number) && name.split('-').map(str::len).eq([4, 2, 2])
+}
+
+/// Returns true if a file is named like the data file of a day, an hour or several days. Unfinished, evicted, orphaned
+/// and corrupt files have further extensions.
+#[must_use]
+pub fn is_data_file_name(name: &str) -> bool {
+    let (stem, extensions) = name.split_once('.').unwrap_or_default();
+    let is_id = |id: &str| is_number(id) && id.len() >= ID_DIGITS;
+    let is_span = |span: &str| match span.strip_suffix('d') {
+        Some(days) => is_number(days),
+        None => is_number(span) && span.len() == 2,
+    };
+
+    let has_id = match stem.split_once('-') {
+        Some((span, id)) => is_span(span) && is_id(id),
+        None => is_id(stem),
+    };
+    has_id && extensions.contains("parquet")
+}
+
+/// The path of a data file, with the next higher id.
+#[must_use]
+pub fn with_next_file_id(path: &str) -> String {
+    let id = parse_file_id(path).unwrap_or(0).wrapping_add(1);
+    let stem = path.strip_suffix(".parquet").unwrap_or(path);
+    let prefix = stem.trim_end_matches(|character: char| character.is_ascii_digit());
+    format!("{prefix}{id:0ID_DIGITS$}.parquet")
 }
 
 /// Parses the id of a file from the end of its path.
@@ -75,6 +124,45 @@ pub fn parse_file_id(path: &str) -> Option<u64> {
 mod tests {
     use super::*;
     use std::collections::HashSet;
+
+    #[test]
+    fn data_file_names_need_the_widths_that_a_node_writes() {
+        for (name, is_data_file) in [
+            ("000000000001.parquet", true),
+            ("1234567890123.parquet.orphan", true),
+            ("07-000000000001.parquet.away", true),
+            ("512d-000000000001.scratch.parquet.tmp", true),
+            ("1.parquet", false),
+            ("20260101.parquet", false),
+            ("2026-000000000001.parquet", false),
+            ("d-000000000001.parquet", false),
+            ("-000000000001.parquet", false),
+            ("000000000001.csv", false),
+        ] {
+            assert_eq!(is_data_file_name(name), is_data_file, "{name}");
+        }
+    }
+
+    #[test]
+    fn path_of_any_time_and_span_is_recognized() {
+        let table = TableName {
+            database: "d".into(),
+            policy: "p".into(),
+            measurement: "a/b".into(),
+        };
+        for from_ns in [i64::MIN, -1, 0, i64::MAX] {
+            for partition_ns in [DAY_NS / 24, DAY_NS, 512 * DAY_NS] {
+                let path = data_file_path(&table, from_ns, partition_ns, 9);
+                let parts: Vec<&str> = path.split('/').collect();
+                assert!(is_day_name(parts[3]), "{path}");
+                assert!(is_data_file_name(parts[4]), "{path}");
+                assert_eq!(table_directory_of(&path), table_directory(&table));
+
+                let next = data_file_path(&table, from_ns, partition_ns, 10);
+                assert_eq!(with_next_file_id(&path), next);
+            }
+        }
+    }
 
     #[test]
     fn distinct_names_get_distinct_paths() {

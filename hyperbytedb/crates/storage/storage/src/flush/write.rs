@@ -45,6 +45,7 @@ struct TableFlush<'a> {
     /// The position of each series in the sort order of data files, indexed by series id.
     ranks: Vec<u32>,
     tombstones: Tombstones,
+    newest_file_version: Version,
     split_rules: SplitRules,
 }
 
@@ -52,7 +53,7 @@ struct TableFlush<'a> {
 /// rows.
 ///
 /// # Errors
-/// When a file cannot be written. Files written earlier become orphans, which the caller or the next start removes.
+/// When a file cannot be written. Files written earlier become orphans, unless the caller removes them.
 pub(crate) fn write_frozen(state: &EngineState, frozen: &FrozenTable) -> Result<Vec<FileEntry>> {
     let FrozenTable { table, runs, .. } = frozen;
     let series: SeriesSet = runs
@@ -76,6 +77,7 @@ pub(crate) fn write_frozen(state: &EngineState, frozen: &FrozenTable) -> Result<
         series,
         ranks,
         tombstones,
+        newest_file_version: newest_file_version(table),
         split_rules: split_rules_for(state, table),
     };
     let rows: usize = runs.iter().map(|run| run.rows.len()).sum();
@@ -85,6 +87,12 @@ pub(crate) fn write_frozen(state: &EngineState, frozen: &FrozenTable) -> Result<
     }
 }
 
+fn newest_file_version(table: &Table) -> Version {
+    let inner = table.read();
+    let versions = inner.files.iter().map(|file| file.max_version);
+    versions.max().unwrap_or_default()
+}
+
 impl TableFlush<'_> {
     /// The partition that contains all rows, if there is a single one.
     fn single_partition(&self) -> Option<TimeSlot> {
@@ -92,6 +100,16 @@ impl TableFlush<'_> {
         let last = self.runs.iter().map(|run| run.max_time).max()?;
         let slot = TimeSlot::containing(TimeSpan::new(first, last), self.split_rules.partition_ns);
         (slot.level == 0).then_some(slot)
+    }
+
+    /// Without versions, all rows of a file get its highest one. After a rebuild of the catalog, the WAL may bring rows
+    /// that are older than a file, and these must go on losing to it.
+    fn needs_versions(&self, (oldest, newest): (Version, Version)) -> bool {
+        let is_older_than_a_file = self.newest_file_version > oldest && oldest != newest;
+        is_older_than_a_file
+            || self
+                .state
+                .needs_versions(&self.table.stored_name, (oldest, newest))
     }
 
     fn merge_rows(&self, sources: &[&Rows]) -> Rows {
@@ -121,9 +139,7 @@ impl TableFlush<'_> {
                 rows: &rows,
                 columns: &self.columns,
                 series_key: &series_key,
-                keep_versions: self
-                    .state
-                    .needs_versions(&self.table.stored_name, rows.version_bounds()),
+                keep_versions: self.needs_versions(rows.version_bounds()),
                 effort: self.effort(slot),
                 clean_seq: self.tombstones.newest_seq(),
                 partition_ns: (slot.level > 0).then_some(self.split_rules.partition_ns),
@@ -194,7 +210,7 @@ impl TableFlush<'_> {
     fn file_spec(&self, slot: TimeSlot, series_key: &dyn Fn(SeriesId) -> Vec<u8>) -> FileSpec {
         let (id, path) = self.next_id_and_path(slot);
         let versions = Version::bounds(self.runs.iter().map(SortedRun::versions));
-        let keep_versions = self.state.needs_versions(&self.table.stored_name, versions);
+        let keep_versions = self.needs_versions(versions);
         let columns = self.runs.iter().flat_map(|run| &run.rows.columns);
         let columns: BTreeSet<ColumnId> = columns.map(|column| column.id).collect();
         let fields = columns.into_iter().map(|id| FieldColumn {

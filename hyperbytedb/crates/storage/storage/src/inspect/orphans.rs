@@ -15,7 +15,7 @@ const GRACE_PERIOD: Duration = Duration::from_secs(600);
 /// The differences between disk and catalog.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 pub struct OrphanReport {
-    /// Orphaned files. The next startup removes those left by a crash, and keeps the others for three days.
+    /// Orphaned files. The next start renames them, and keeps them for three days.
     pub orphans: Vec<String>,
     /// The size of the orphaned files in bytes.
     pub bytes: u64,

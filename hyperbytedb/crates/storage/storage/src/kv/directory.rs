@@ -11,7 +11,7 @@ use super::{KvPurpose, corruption_error};
 use crate::error::{Result, StorageError};
 
 /// The file that marks a complete database: RocksDB writes it last when it creates one. It names the MANIFEST.
-const CURRENT_FILE: &str = "CURRENT";
+pub(super) const CURRENT_FILE: &str = "CURRENT";
 /// The file with the random id that RocksDB gives a new database.
 const IDENTITY_FILE: &str = "IDENTITY";
 
@@ -39,9 +39,7 @@ impl StoreIdentity {
             bytes.map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
         };
 
-        let current = read(CURRENT_FILE)?;
-        let number = current.trim().strip_prefix("MANIFEST-");
-        let Some(manifest) = number.and_then(|number| number.parse().ok()) else {
+        let Some(manifest) = parse_manifest_number(read(CURRENT_FILE)?.trim()) else {
             let message = format!("its file {CURRENT_FILE} is corrupt");
             return Err(corruption_error(purpose, path, message));
         };
@@ -56,6 +54,11 @@ impl StoreIdentity {
     pub fn continues(&self, earlier: &Self) -> bool {
         self.id == earlier.id && self.manifest >= earlier.manifest
     }
+}
+
+/// The number in the name of a MANIFEST.
+pub(super) fn parse_manifest_number(name: &str) -> Option<u64> {
+    name.strip_prefix("MANIFEST-")?.parse().ok()
 }
 
 /// Returns true if there is a database in a directory.

@@ -181,8 +181,7 @@ fn retry_blocked_deletes(state: &EngineState, tables: &[Arc<Table>]) {
                     .affected_tables(&table.stored_name.database, &tombstone);
                 watch_tables(&tombstone, affected)
             };
-            // Nobody waits for the result; an error is logged.
-            let _completion = state
+            state
                 .deletes
                 .schedule_cleanup(tombstone, tables, Duration::ZERO);
         }

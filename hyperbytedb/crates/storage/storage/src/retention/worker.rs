@@ -8,6 +8,8 @@ use crate::state::EngineState;
 
 /// The minimum interval between two unrequested checks.
 const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// Orphans must give way soon if the disk fills up.
+const ORPHAN_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// The maximum wait after an error that may pass.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
 
@@ -33,8 +35,9 @@ pub(crate) fn retention_loop(state: &EngineState) {
                 interval = interval.min(RETRY_DELAY);
             }
         }
-        if let Err(error) = orphans::expire(state) {
-            tracing::error!(%error, "cannot remove a file that is not in the catalog; will retry");
+        orphans::expire(state);
+        if !state.inventory.orphans.lock().is_empty() {
+            interval = interval.min(ORPHAN_CHECK_INTERVAL);
         }
         let now_ns = state.clock.now_ns();
         let remaining_ns = expired

@@ -1,4 +1,6 @@
 //! Takes a lost file into the catalog again once an operator has put an intact copy at its path, or S3 has one.
+//!
+//! A single node keeps a corrupt or missing file in its catalog, so there the copy from S3 only takes the file's place.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -35,8 +37,11 @@ impl ReturnedFiles {
         let missing = state.replication.missing.read().clone();
         self.downloads
             .retain(|_, time| time.elapsed() < DOWNLOAD_INTERVAL);
+        self.replace_corrupt_files(state);
         for (lost, file) in missing.lost_files() {
-            self.try_download(state, file);
+            if !state.data_files.local_path(file).exists() {
+                self.try_download(state, file);
+            }
             let copy = file_state(&state.data_files.local_path(file));
             // A shorter file may still be being copied.
             let Some(copy) = copy.filter(|copy| copy.bytes == file.bytes) else {
@@ -58,18 +63,37 @@ impl ReturnedFiles {
         Ok(())
     }
 
+    fn replace_corrupt_files(&mut self, state: &EngineState) {
+        let data = &state.data_files;
+        let is_single_node = state.replication.source.is_none();
+        if !is_single_node || data.remote().is_none() || data.corrupt_paths().is_empty() {
+            return;
+        }
+
+        for file in state.tables().iter().flat_map(|table| table.files()) {
+            // The objects of evicted files have their own check.
+            if data.corruption(&file.path).is_some() && !data.is_evicted(&file) {
+                self.try_download(state, &file);
+                data.recheck(&file);
+            }
+        }
+    }
+
+    /// The object takes the file's path only once all of it has passed the file's checksums.
     fn try_download(&mut self, state: &EngineState, file: &FileEntry) {
         let data = &state.data_files;
         // Without checksums, the object could be another file with the same name.
         let can_verify = data.remote().is_some() && !file.crc32c.is_empty();
-        if !can_verify
-            || self.downloads.contains_key(&file.path)
-            || data.local_path(file).exists()
-            || state.scrub.is_stopped()
-        {
+        if !can_verify || self.downloads.contains_key(&file.path) || state.scrub.is_stopped() {
+            return;
+        }
+        if state.check_data_disk_mounted().is_err() {
+            // The file may be intact on that disk, and a copy beneath it would make the directory look mounted.
             return;
         }
 
+        // A sweep would take the partial copy for a leftover.
+        data.store().await_sweep();
         if let Err(error) = data.download(file) {
             tracing::debug!(%error, "S3 has no usable copy of a lost file");
         }

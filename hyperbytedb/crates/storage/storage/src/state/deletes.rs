@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 use crossbeam_channel::{Sender, bounded};
 use parking_lot::{Condvar, Mutex};
 
-use crate::error::Result;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
 use crate::table::watch::WriteWatch;
@@ -21,8 +20,8 @@ pub(crate) struct PendingDelete {
     pub tombstone: Arc<DatabaseTombstone>,
     pub tables: Vec<WatchedTable>,
     sequence: u64,
-    /// Receives the result, if anybody waits for it.
-    reply: Sender<Result<()>>,
+    /// Learns of the end, if anybody waits for it.
+    reply: Sender<()>,
 }
 
 /// Passes deletes to the thread that cleans up the index, in order.
@@ -46,16 +45,14 @@ impl DeleteQueue {
     }
 
     /// Schedules the index cleanup of a delete and waits for it, up to `timeout`. If the delete affects few series, the
-    /// cleanup thus finishes before the client's next query.
-    ///
-    /// # Errors
-    /// When a file is corrupt or the catalog cannot be written.
+    /// cleanup thus finishes before the client's next query. The delete has worked even if the cleanup fails, so that is
+    /// only logged, and tried again.
     pub fn schedule_cleanup(
         &self,
         tombstone: Arc<DatabaseTombstone>,
         tables: Vec<WatchedTable>,
         timeout: Duration,
-    ) -> Result<()> {
+    ) {
         let (reply, outcome) = bounded(1);
         let sequence = {
             let mut pending = self.pending.lock();
@@ -72,7 +69,7 @@ impl DeleteQueue {
         };
         // If the thread has exited, the engine is stopping; the cleanup then runs at the next startup.
         let _ignored = self.queue.send(Some(delete));
-        outcome.recv_timeout(timeout).unwrap_or(Ok(()))
+        let _timed_out = outcome.recv_timeout(timeout);
     }
 
     /// Ends the thread after the current delete.
@@ -85,12 +82,12 @@ impl DeleteQueue {
         self.stopped.load(Ordering::Acquire)
     }
 
-    /// Records the result of a delete.
-    pub fn complete(&self, delete: PendingDelete, outcome: Result<()>) {
+    /// Records that the cleanup of a delete has ended.
+    pub fn complete(&self, delete: PendingDelete) {
         self.pending.lock().remove(&delete.sequence);
         self.completed.notify_all();
-        // The caller may have stopped waiting; any error has been logged.
-        let _ignored = delete.reply.send(outcome);
+        // The caller may have stopped waiting.
+        let _ignored = delete.reply.send(());
     }
 
     /// Waits until all earlier deletes are cleaned up, or until `timeout` has passed.

@@ -188,6 +188,14 @@ impl EngineState {
         self.directories.mount_points.check(&self.config)
     }
 
+    pub fn check_data_disk_mounted(&self) -> Result<()> {
+        self.directories
+            .mount_points
+            .data
+            .check(&self.config.data_dir)?;
+        self.data_files.store().check_mounted()
+    }
+
     /// Returns true if the WAL's path no longer leads to the files that are open. A read error proves nothing.
     pub fn is_wal_detached(&self) -> bool {
         let Some(opened) = self.directories.wal_lock else {

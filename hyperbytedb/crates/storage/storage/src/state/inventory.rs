@@ -17,6 +17,8 @@ pub(crate) struct FileInventory {
     pub purge: PurgeQueue,
     /// Orphaned files, which may still hold points.
     pub orphans: Mutex<Vec<String>>,
+    /// The files that the start found missing, and whose points orphans or the WAL may hold.
+    pub recoverable: Mutex<Vec<String>>,
     /// Digests of files, for comparison with other nodes.
     pub digests: DigestCache,
 }
@@ -28,6 +30,7 @@ impl FileInventory {
             last_tombstone: AtomicU64::new(0),
             purge,
             orphans: Mutex::default(),
+            recoverable: Mutex::default(),
             digests: DigestCache::default(),
         }
     }

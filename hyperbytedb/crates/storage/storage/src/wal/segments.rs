@@ -9,6 +9,7 @@
 //!
 //! Truncated entries stay on disk until their segment is dropped. docs/sizing.md allows 128 MiB for them.
 
+use std::collections::HashSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -18,8 +19,8 @@ use serde::{Deserialize, Serialize};
 use super::entry::{WalEntry, decode_entry, decode_header};
 use crate::config::WAL_BUFFER_BYTES;
 use crate::error::{Result, StorageError};
-use crate::faults::FaultInjector;
-use crate::kv::{DEFAULT_FAMILY, KvPurpose, KvStore};
+use crate::faults::{FaultInjector, NoFaults};
+use crate::kv::{DEFAULT_FAMILY, KvPurpose, KvStore, visit_logged_records};
 
 /// The approximate size at which a segment ends, in bytes of entries. Truncated entries stay on disk until their whole
 /// segment is truncated, so this limits the space that they take.
@@ -27,6 +28,8 @@ const SEGMENT_BYTES: u64 = 32 << 20;
 /// The newest segment is kept even when fully truncated, as long as its entries take at most this many bytes. This
 /// avoids creating a new segment, which costs two small files.
 const MAX_RETAINED_SEGMENT_BYTES: u64 = 1 << 20;
+/// RocksDB begins a new log whenever a buffer is full, so the progress of the store is recorded after this many bytes.
+const PROGRESS_STEP_BYTES: u64 = 1 << 20;
 /// The prefix of segment names.
 const SEGMENT_PREFIX: &str = "segment-";
 /// The key under which the number of the last truncated entry is stored. It sorts after the keys of entries.
@@ -79,6 +82,9 @@ struct Segments {
     last: Option<u64>,
     /// Whether the default column family still has entries.
     has_legacy_entries: bool,
+    /// The number of segments at the beginning that no truncation removes; `None` if none is protected, nor the
+    /// legacy entries.
+    kept_count: Option<usize>,
 }
 
 fn entry_key(sequence: u64) -> [u8; 8] {
@@ -122,6 +128,30 @@ impl Wal {
         Self::from_kv(KvStore::open_secondary(path, scratch, KvPurpose::Wal)?)
     }
 
+    /// Calls `visit` with every entry in the files of a WAL that cannot be opened, once and in no particular order. It
+    /// changes those files, so `path` must be a copy.
+    ///
+    /// # Errors
+    /// When a file cannot be read, or when `visit` fails.
+    pub fn salvage(path: &Path, mut visit: impl FnMut(&[u8]) -> Result<()>) -> Result<()> {
+        let mut seen = HashSet::new();
+        let mut visit_once = |sequence: u64, entry: &[u8]| {
+            // Two runs from the same state give their entries the same numbers.
+            let is_new = decode_header(entry)
+                .is_some_and(|header| seen.insert((sequence, header.stamp.version)));
+            if is_new { visit(entry) } else { Ok(()) }
+        };
+
+        // A repair would drop what the logs have of segments that are in no table file yet.
+        visit_logged_records(path, |key, entry| {
+            decode_sequence(key).map_or(Ok(()), |sequence| visit_once(sequence, entry))
+        })?;
+        KvStore::repair(path, KvPurpose::Wal)?;
+        Self::open(path, Arc::new(NoFaults))?.scan(0, |sequence, entry| {
+            visit_once(sequence, entry).map(|()| true)
+        })
+    }
+
     fn from_kv(kv: KvStore) -> Result<Self> {
         let parse_start = |name: &String| name.strip_prefix(SEGMENT_PREFIX)?.parse::<u64>().ok();
         let mut starts: Vec<u64> = kv.families().iter().filter_map(parse_start).collect();
@@ -137,6 +167,7 @@ impl Wal {
             bytes: 0,
             last,
             has_legacy_entries: last_legacy.is_some(),
+            kept_count: None,
         });
         Ok(Self {
             kv,
@@ -185,7 +216,11 @@ impl Wal {
             (key, entry)
         });
         let result = self.kv.write_into(&segment, numbered, sync);
+        let steps_before = segments.bytes / PROGRESS_STEP_BYTES;
         segments.bytes += bytes;
+        if segments.bytes / PROGRESS_STEP_BYTES > steps_before {
+            self.kv.record_progress();
+        }
         if result.is_ok() {
             segments.last = Some(next - 1);
         }
@@ -256,7 +291,9 @@ impl Wal {
     pub fn set_catalog_checkpoint(&self, checkpoint: CatalogCheckpoint) -> Result<()> {
         let record = checkpoint.to_bytes();
         let records = std::iter::once((CATALOG_KEY, record.as_slice()));
-        self.kv.write_into(DEFAULT_FAMILY, records, false)
+        self.kv.write_into(DEFAULT_FAMILY, records, false)?;
+        self.kv.record_progress();
+        Ok(())
     }
 
     /// Calls `visit` for each entry from `from` on.
@@ -359,6 +396,17 @@ impl Wal {
         Ok(millis)
     }
 
+    /// Protects the entries that exist now from truncation, for as long as the WAL is open. Later ones are truncated as
+    /// usual, so the WAL does not grow. Call it before the first append.
+    pub fn keep_existing_entries(&self) {
+        let mut segments = self.segments.lock();
+        let last = segments.last;
+        let count = segments
+            .starts
+            .partition_point(|first| Some(*first) <= last);
+        segments.kept_count = Some(count);
+    }
+
     /// Removes the entries up to and including `through` from disk, except those that share a segment with later
     /// entries.
     ///
@@ -368,7 +416,9 @@ impl Wal {
         let (truncated, has_legacy) = {
             let mut segments = self.segments.lock();
             let truncated = segments.take_truncated(through);
-            (truncated, std::mem::take(&mut segments.has_legacy_entries))
+            let has_legacy =
+                segments.kept_count.is_none() && std::mem::take(&mut segments.has_legacy_entries);
+            (truncated, has_legacy)
         };
         if truncated.is_empty() && !has_legacy {
             return Ok(());
@@ -415,7 +465,8 @@ impl Segments {
             count += 1;
             self.is_open = false;
         }
-        self.starts.drain(..count).collect()
+        let kept_count = self.kept_count.unwrap_or(0).min(count);
+        self.starts.drain(kept_count..count).collect()
     }
 
     /// Restores segments that could not be removed.

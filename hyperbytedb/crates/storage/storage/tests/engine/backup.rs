@@ -102,11 +102,8 @@ fn catalog_is_recovered_from_data_files() {
     for lost_dir in ["meta", "wal"] {
         fs::remove_dir_all(directory.path().join(lost_dir)).unwrap();
     }
-    fs::write(
-        directory.path().join("data/db/autogen/m/broken.parquet"),
-        "x",
-    )
-    .unwrap();
+    let day = directory.path().join("data/db/autogen/m/1970-01-01");
+    fs::write(day.join("000000000001.parquet"), "x").unwrap();
     let config = EngineConfig::in_directory(directory.path());
     let recovered = recover(&config).unwrap();
     assert_eq!(recovered.unreadable.len(), 1, "{recovered:?}");

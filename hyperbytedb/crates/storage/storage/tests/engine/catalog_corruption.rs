@@ -58,7 +58,7 @@ pub fn rocksdb_files(directory: &Path) -> Vec<PathBuf> {
         let name = path.file_name().unwrap().to_string_lossy().into_owned();
         name.ends_with(".log")
             || name.ends_with(".sst")
-            || name.starts_with("MANIFEST")
+            || name.starts_with("MANIFEST") && !name.contains(".old.")
             || name == "CURRENT"
     };
     list_files_recursively(directory)
@@ -270,7 +270,7 @@ fn recover_rejects_healthy_catalog() {
     let node = killed_node();
     let error = recover(&EngineConfig::in_directory(node.directory.path())).unwrap_err();
     assert!(
-        matches!(error, StorageError::DirectoryNotEmpty { .. }),
+        matches!(error, StorageError::IntactCatalog { .. }),
         "{error}"
     );
 }

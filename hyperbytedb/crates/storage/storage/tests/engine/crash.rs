@@ -186,6 +186,7 @@ pub fn check_expectations(expected: &[ExpectedPoints; 2], engine: &Engine, effec
     for points in expected {
         points.check(engine, effect_count);
     }
+    assert_eq!(engine.corrupt_files(), None, "after {effect_count} effects");
 }
 
 #[test]
@@ -224,7 +225,7 @@ fn crash_at_any_step_loses_no_acknowledged_write() {
     );
 }
 
-/// Checks that the files on disk are exactly those in the catalog.
+/// Checks that the files on disk are exactly those in the catalog, and the orphans that the engine will remove.
 pub fn check_disk_matches_catalog(engine: &Engine, directory: &Path) {
     let catalog_files = || -> BTreeSet<PathBuf> {
         let tables = engine.with_schema(|schema| schema.tables(None));
@@ -235,7 +236,11 @@ pub fn check_disk_matches_catalog(engine: &Engine, directory: &Path) {
     };
     // Files whose points are all deleted may be removed meanwhile.
     wait_until("the disk has the files of the catalog", || {
-        list_files_recursively(&directory.join("data")) == catalog_files()
+        let (orphans, files): (BTreeSet<_>, BTreeSet<_>) =
+            list_files_recursively(&directory.join("data"))
+                .into_iter()
+                .partition(|file| file.extension().is_some_and(|suffix| suffix == "orphan"));
+        files == catalog_files() && orphans.len() == engine.status().orphaned_files
     });
 }
 

@@ -31,23 +31,24 @@ fn corrupt_file_does_not_prevent_startup_and_can_be_deleted() {
     write(&engine, batch("m", &points));
     engine.flush().unwrap();
     fs::write(file_for_day(&engine, directory.path(), 0), "damaged").unwrap();
-    // The delete reports an error: its index cleanup cannot read the file to see whether host a has other points.
+    // The delete succeeds, although its index cleanup cannot read the file to see whether host a has other points.
     delete(
         &engine,
         "m",
         &host_predicate("a"),
         TimeSpan::new(i64::MIN, 1),
     )
-    .unwrap_err();
+    .unwrap();
     drop(engine);
     let engine = open(directory.path(), |_| {});
     assert_eq!(visible_values_between(&engine, "m", DAY, i64::MAX).len(), 1);
-    let _result = delete(
+    delete(
         &engine,
         "m",
         &SeriesPredicate::All,
         TimeSpan::new(0, DAY - 1),
-    );
+    )
+    .unwrap();
     let data = directory.path().join("data");
     wait_until("the corrupt file is gone", || {
         list_files_recursively(&data).len() == 1

@@ -114,15 +114,18 @@ fn file_not_in_the_catalog_is_reported_as_an_orphan_unless_it_is_recent() {
     let directory = tempfile::tempdir().unwrap();
     drop(open(directory.path(), |_| {}));
     let data = directory.path().join("data");
-    fs::File::create(data.join("new.parquet")).unwrap();
-    let old = fs::File::create(data.join("old.parquet")).unwrap();
+    let day = "db/autogen/m/1970-01-01";
+    let [old_path, new_path] = [1, 2].map(|id| format!("{day}/{id:012}.parquet"));
+    fs::create_dir_all(data.join(day)).unwrap();
+    fs::File::create(data.join(&new_path)).unwrap();
+    let old = fs::File::create(data.join(&old_path)).unwrap();
     let now = old.metadata().unwrap().modified().unwrap();
     old.set_modified(now - Duration::from_secs(3600)).unwrap();
     let (inspector, _scratch) = open_inspector(directory.path());
     let report = inspector.orphans().unwrap();
     assert_eq!(
         (report.orphans, report.recent),
-        (vec!["old.parquet".into()], vec!["new.parquet".into()])
+        (vec![old_path], vec![new_path])
     );
 }
 

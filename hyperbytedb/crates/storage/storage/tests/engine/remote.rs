@@ -99,3 +99,47 @@ fn evicted_files_are_read_from_bucket() {
         list_files_recursively(&data).iter().all(is_parquet)
     });
 }
+
+#[test]
+fn single_node_replaces_a_corrupt_or_missing_file_only_with_an_intact_object() {
+    let node_dir = tempfile::tempdir().unwrap();
+    let bucket_dir = tempfile::tempdir().unwrap();
+    let remote = Arc::new(FakeBucket {
+        directory: bucket_dir.path().to_path_buf(),
+        bytes_read: AtomicU64::new(0),
+    });
+    let engine = open(node_dir.path(), Some(remote.clone())).unwrap();
+    engine.create_database("db", None).unwrap();
+    for day in 0..3 {
+        write(
+            &engine,
+            batch("m", &[("a", day * DAY, &[("v", float(1.0))])]),
+        );
+        engine.flush().unwrap();
+    }
+    drop(engine);
+
+    let data = node_dir.path().join("data");
+    let files = Vec::from_iter(list_files_recursively(&data));
+    let contents = files
+        .iter()
+        .map(|file| std::fs::read(file).unwrap())
+        .collect::<Vec<_>>();
+    for (index, file) in files.iter().enumerate() {
+        let name = file.strip_prefix(&data).unwrap().display().to_string();
+        let mut object = contents[index].clone();
+        object[10] ^= u8::from(index == 0);
+        std::fs::write(bucket_dir.path().join(name.replace('/', "+")), object).unwrap();
+        std::fs::write(file, "corrupt").unwrap();
+    }
+    std::fs::remove_file(&files[2]).unwrap();
+
+    let engine = open(node_dir.path(), Some(remote)).unwrap();
+    wait_until("two files are fetched", || {
+        engine.corrupt_files().is_some_and(|(count, _)| count == 1)
+    });
+    let expected = [&b"corrupt"[..], &contents[1], &contents[2]];
+    for (file, expected) in files.iter().zip(expected) {
+        assert_eq!(std::fs::read(file).unwrap(), expected);
+    }
+}

@@ -145,8 +145,6 @@ fn file_quarantined_at_startup_is_not_an_orphan() {
     let database_dir = directory.path().join("data/db");
     let file = list_files_recursively(&database_dir).pop_first().unwrap();
     fs::write(&file, "truncated").unwrap();
-    // Without the WAL to confirm the catalog, the sweep renames orphans, which fails for a file that is gone.
-    fs::remove_dir_all(directory.path().join("wal")).unwrap();
     let engine = open(directory.path(), in_cluster(1));
     assert!(engine.is_syncing());
     assert_eq!(engine.status().orphaned_files, 0);
@@ -157,7 +155,7 @@ fn file_quarantined_at_startup_is_not_an_orphan() {
 }
 
 #[test]
-fn deferred_sweep_removes_orphans_but_not_new_files_with_their_ids() {
+fn deferred_sweep_renames_orphans_but_not_new_files_with_their_ids() {
     /// Enough for the sweep to be deferred.
     const FILES: usize = 500;
     let directory = tempfile::tempdir().unwrap();
@@ -180,11 +178,11 @@ fn deferred_sweep_removes_orphans_but_not_new_files_with_their_ids() {
     let engine = open(directory.path(), |_| {});
     write_point(&engine, "a", 1);
     engine.flush().unwrap();
-    wait_until("the orphans are removed", || {
-        !policy_dir.join("gone").exists()
+    wait_until("the orphans are renamed", || {
+        engine.status().orphaned_files == 2
     });
     drop(engine);
-    assert_eq!(list_files_recursively(&policy_dir).len(), FILES + 1);
+    assert_eq!(list_files_recursively(&policy_dir).len(), FILES + 3);
     let engine = open(directory.path(), |_| {});
     assert_eq!(engine.corrupt_files(), None);
     assert_eq!(visible_values(&engine, "m").len(), 1);

@@ -17,7 +17,7 @@ use ownership::Mark;
 use serde::de::DeserializeOwned;
 
 use super::{EXPORT_TIMEOUT, ExportCommand, describe_changes, mark_parameter, read_export};
-use crate::store::open_store;
+use crate::store::open_destination;
 
 const DEFAULT_KEEP: Duration = Duration::from_secs(24 * 3600);
 
@@ -32,7 +32,7 @@ pub fn write(
     location: &str,
     config: Option<&Path>,
 ) -> Result<(), CommandError> {
-    let store = open_store(location, config)?;
+    let store = open_destination(location, config)?;
     let options = ExportOptions {
         databases: command.database.iter().cloned().collect(),
         policy: command.retention.clone(),

@@ -40,7 +40,7 @@ use self::owner::{Claim, Refused};
 use self::rewrite::{RewrittenFile, read_columns, rewrite};
 use self::state::ExportState;
 use super::{EXPORT_TIMEOUT, ExportCommand, describe_changes};
-use crate::store::{FileStore, open_store};
+use crate::store::{FileStore, open_destination};
 
 /// The number of files after which the state is written, so that an interrupted export can resume there.
 const CHECKPOINT_FILES: usize = 256;
@@ -78,7 +78,7 @@ pub fn write(
     location: &str,
     config: Option<&Path>,
 ) -> Result<(), CommandError> {
-    let store = open_store(location, config)?;
+    let store = open_destination(location, config)?;
     let mut state = ExportState::read(&store)?;
     let mut session = command.connection.session()?;
     let path = format!("{}&format=days", command.request_path());

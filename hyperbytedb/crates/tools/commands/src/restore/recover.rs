@@ -8,29 +8,40 @@ use client::output::{
     CommandError, format_bytes, format_count, format_time, print, report_outcome, warn,
 };
 use config::Config;
+use influxql::quote_ident;
 use mirror::OwnerEnd;
-use storage::backup::{self, ReplacedCatalog};
+use storage::backup::{self, CatalogState, RecoveryReport, ReplacedCatalog};
 use storage::{DirectoryLock, EngineConfig, StorageError};
 use storage_settings::mirror_settings;
 use tempfile::TempDir;
 
+use super::replaced::move_node_aside;
 use super::{lock_for_replacement, print_destinations};
 use crate::node_directories::{
-    Contents, absolute_engine_config, describe_directories, examine, foreign_error, remove_node,
+    Contents, absolute_engine_config, describe_directories, examine, foreign_error,
 };
 
-/// Recover an empty node from its bucket, or rebuild a lost catalog from the data files.
+/// What only the catalog has.
+const CATALOG_CONTENTS: &str = "users and their privileges, tokens, bucket ids and mappings, tasks, secrets, \
+    continuous queries, subscriptions, replication streams, renames, changes of field types, the durations of retention \
+    policies, and which policy is the default";
+
+/// Recover a node from its bucket, or rebuild its catalog from the data files.
 ///
 /// A recovery from the bucket is refused while the node that owns it is running.
 ///
-/// A catalog that is rebuilt from the data files and the WAL lacks users, the durations of retention policies, and
-/// deletes that had not been applied to the files yet.
+/// `--from files` is for a catalog that is lost or corrupt, or whose files are missing. It reads the data files, the
+/// orphans, the WAL, and all that the old catalog still has. Deleted points may return.
+///
+/// Without an old catalog, these are lost: users and their privileges, tokens, bucket ids and mappings, tasks, secrets,
+/// continuous queries, subscriptions, replication streams, renames, changes of field types, the durations of retention
+/// policies, and which policy is the default.
 #[derive(Debug, Clone, Args)]
 pub struct RecoverCommand {
     /// Source to recover from
     #[arg(long, value_parser = ["files", "s3"])]
     from: String,
-    /// With `s3`: delete the node's data first
+    /// With `s3`: replace the node, and move aside what the bucket lacks. With `files`: accept an empty data directory
     #[arg(long)]
     force: bool,
 }
@@ -44,6 +55,7 @@ pub fn run_recover(recover: &RecoverCommand, config: &Config) -> ExitCode {
         _ => recover_from_files(
             &absolute_engine_config(config),
             mirror_settings(config).is_some(),
+            recover.force,
         ),
     })
 }
@@ -56,7 +68,7 @@ fn recover_from_bucket(config: &Config, force: bool) -> Result<(), CommandError>
     let remote = runtime.block_on(mirror::find_mirrored_node(&settings))?;
     let _lock = lock_for_replacement(config, force)?;
 
-    // No local data is removed until the bucket is known to be complete, and its owner to be gone.
+    // No local data is touched until the bucket is known to be complete, and its owner to be gone.
     let on_wait = |silence: Duration| {
         warn(&format!(
             "the bucket's owner has not stopped cleanly: watching for {} s whether it is still running",
@@ -67,7 +79,7 @@ fn recover_from_bucket(config: &Config, force: bool) -> Result<(), CommandError>
     let senders = task_script::deactivate_senders(&mut recovery.manifest.organization);
     let replaced =
         ReplacedCatalog::read(&engine_config, TempDir::new()?.path(), &recovery.manifest);
-    remove_node(&engine_config)?;
+    move_node_aside(&engine_config, &recovery.manifest)?;
     runtime.block_on(recovery.restore(&engine_config, &settings))?;
     replaced.pass_on_lineage(&engine_config)?;
 
@@ -91,7 +103,11 @@ fn recover_from_bucket(config: &Config, force: bool) -> Result<(), CommandError>
     Ok(())
 }
 
-fn recover_from_files(config: &EngineConfig, has_bucket: bool) -> Result<(), CommandError> {
+fn recover_from_files(
+    config: &EngineConfig,
+    has_bucket: bool,
+    force: bool,
+) -> Result<(), CommandError> {
     match examine(config)? {
         Contents::Node => {}
         Contents::Foreign(file) => return Err(foreign_error(&file)),
@@ -103,46 +119,96 @@ fn recover_from_files(config: &EngineConfig, has_bucket: bool) -> Result<(), Com
     }
 
     let _lock = DirectoryLock::acquire(config)?;
-    let recovered = match backup::recover(config) {
-        Err(StorageError::EvictedFiles { files }) => {
-            return Err(format!(
-                "{files} data file(s) are only in the bucket, so the files on this disk are incomplete: use \
-                 `hyperbytedb recover --from s3 --force`, which loses the points that have not reached the bucket"
-            )
-            .into());
-        }
-        recovered => recovered?,
+    let recovered = if force {
+        backup::recover_without_files(config)
+    } else {
+        backup::recover(config)
     };
-
-    for (path, reason) in &recovered.unreadable {
-        print(&format!("skipped {}: {reason}\n", path.display()));
+    if let Err(StorageError::EvictedFiles { files }) = recovered {
+        return Err(format!(
+            "{files} data file(s) are only in the bucket, so the files on this disk are incomplete: use \
+             `hyperbytedb recover --from s3 --force`, which moves aside what has not reached the bucket, and says how \
+             to get it back"
+        )
+        .into());
     }
-    warn(
-        "warning: the checksums of the data files were lost with the catalog, and are computed from the files as they \
-         are now. Earlier damage to them can give wrong values; if the disk is faulty, restore a backup instead",
-    );
+    let report = recovered?;
 
-    let schema_advice = match &recovered.corrupt_catalog {
-        None => {
-            "retention policies now have infinite durations and there are no users: set both, then start the node".to_string()
-        }
-        Some(corrupt_catalog) => format!(
-            "policies, users and continuous queries were salvaged where possible from the corrupt catalog, which \
-             was moved to {}: review them once the node is running",
-            corrupt_catalog.display()
-        ),
+    print_files(&report);
+    print_losses(&report);
+    print_destinations(&report.manifest, &[]);
+    // Taking over the bucket would delete the copies of any files that this disk has lost.
+    let next_step = if has_bucket {
+        "the bucket belongs to the old catalog, so set a new storage.s3.prefix, and start the node"
+    } else {
+        "start the node"
     };
     print(&format!(
-        "{} of {}; {schema_advice}\n",
-        format_count(recovered.files as u64, "file"),
-        format_count(recovered.databases as u64, "database"),
+        "{} of {}; {next_step}\n",
+        format_count(report.manifest.files().count() as u64, "file"),
+        format_count(report.manifest.databases.len() as u64, "database"),
     ));
+    Ok(())
+}
 
-    if has_bucket {
-        // Do not take over the bucket: that would delete the copies of any files this disk lost along with its catalog.
-        warn(
-            "the bucket belongs to the lost catalog: set a new storage.s3.prefix before you start the node",
+fn print_files(report: &RecoveryReport) {
+    for path in &report.given_up {
+        print(&format!(
+            "given up: {path}, which is missing; other files or the WAL may have had its points\n"
+        ));
+    }
+    for path in &report.left_out {
+        print(&format!(
+            "set aside: {path}, whose database, policy, measurement or field seems to have been dropped\n"
+        ));
+    }
+    for (path, reason) in &report.unreadable {
+        print(&format!("skipped {}: {reason}\n", path.display()));
+    }
+    for directory in &report.replaced {
+        print(&format!(
+            "the replaced files are in {}\n",
+            directory.display()
+        ));
+    }
+
+    if report.new_checksums > 0 || report.old_catalog == CatalogState::Lost {
+        warn(&format!(
+            "warning: the checksums of {} were not in the catalog, and are computed from the files as they are now. \
+             Earlier damage to them can give wrong values; if the disk is faulty, restore a backup instead",
+            format_count(report.new_checksums as u64, "data file")
+        ));
+    }
+}
+
+/// The node is stopped, so all that its owner can do comes after the start.
+fn print_losses(report: &RecoveryReport) {
+    warn("warning: points that were deleted or dropped may have returned");
+    match report.old_catalog {
+        CatalogState::Intact => {
+            print("kept: the schema, users, tokens, tasks and continuous queries\n")
+        }
+        CatalogState::Corrupt => print(&format!(
+            "taken from the corrupt catalog where it was readable: {CATALOG_CONTENTS}. Review them after the start\n"
+        )),
+        CatalogState::Lost => print(&format!(
+            "lost with the catalog: {CATALOG_CONTENTS}. Create them again after the start; until then, retention \
+             policies keep their points forever\n"
+        )),
+    }
+
+    for (database, policy) in &report.guessed_defaults {
+        let [database, policy] = [database, policy].map(|name| quote_ident(name));
+        print(&format!(
+            "the default policy of {database} is now {policy}; if that is wrong, run ALTER RETENTION POLICY … ON \
+             {database} DEFAULT after the start, before clients write\n"
+        ));
+    }
+    if report.old_catalog != CatalogState::Intact
+        && !report.manifest.users.iter().any(|user| user.admin)
+    {
+        print(
+            "there is no administrator: with authentication, anybody can become one, so create yours right after the start\n",
         );
     }
-    Ok(())
 }

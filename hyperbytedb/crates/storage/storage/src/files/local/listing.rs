@@ -1,6 +1,9 @@
 //! Lists the data directory. Startup needs the listing to find evicted files, orphans, wrong lengths and empty
 //! directories. Almost every file has a directory of its own, which makes the walk slow. It is therefore done once for
 //! all these purposes, on several threads.
+//!
+//! Owners keep other things there too, such as backups. A file is the node's only if it has the depth, the day and the
+//! name of a data file.
 
 use std::collections::HashSet;
 use std::ffi::OsStr;
@@ -15,9 +18,12 @@ use rustix::io::Errno;
 
 use super::{EVICTED_SUFFIX, SUMMARY_DIRECTORY};
 use crate::error::{Result, StorageError};
+use crate::files::{is_data_file_name, is_day_name};
 
 /// The depth of the directories that contain data files: database, policy, measurement, day.
 const DAY_DIRECTORY_DEPTH: usize = 4;
+/// No database has these names, which would be encoded. Only root may read the second one.
+const SKIPPED_DIRECTORIES: [&str; 2] = [SUMMARY_DIRECTORY, "lost+found"];
 /// Reading fewer directories takes less time than starting a thread saves.
 const MIN_DIRECTORIES_PER_THREAD: usize = 64;
 /// The maximum number of threads that read directories.
@@ -26,8 +32,10 @@ const MAX_THREADS: usize = 8;
 /// The contents of a data directory, without its summaries. Paths are relative, like those in the catalog.
 #[derive(Debug, Default)]
 pub struct DirectoryListing {
-    /// The length of each file in bytes; `None` if it could not be read.
+    /// The length of each of the node's files in bytes; `None` if it could not be read.
     files: foldhash::HashMap<String, Option<u64>>,
+    /// The files that are not the node's, and the directories that cannot hold any of the node's.
+    others: Vec<PathBuf>,
     pub(super) empty_day_directories: Vec<PathBuf>,
 }
 
@@ -40,29 +48,62 @@ struct DirectoryEntries {
 }
 
 impl DirectoryListing {
-    /// Walks `root` level by level. Follows symbolic links, and tolerates directories that disappear.
+    /// Walks `root` level by level, down to the days. Follows symbolic links, and tolerates directories that disappear.
     pub(super) fn read(root: &Path) -> Result<Self> {
         let mut listing = Self::default();
         let mut directories = vec![PathBuf::new()];
-        let mut depth = 0;
-        while !directories.is_empty() {
+        for depth in 0..DAY_DIRECTORY_DEPTH {
             for entries in read_in_parallel(root, &std::mem::take(&mut directories))? {
-                listing.files.extend(entries.files);
+                let files = entries.files.into_iter().map(|(path, _)| path.into());
+                listing.others.extend(files);
                 directories.extend(entries.subdirectories);
-                if depth == DAY_DIRECTORY_DEPTH {
-                    let empty = entries.empty_directories;
-                    listing.empty_day_directories.extend(empty);
-                }
             }
-            directories.retain(|directory| directory.as_os_str() != SUMMARY_DIRECTORY);
-            depth += 1;
+            if depth == 0 {
+                directories.retain(|path| {
+                    !SKIPPED_DIRECTORIES
+                        .iter()
+                        .any(|name| path == Path::new(name))
+                });
+            }
+        }
+
+        let (days, others): (Vec<_>, Vec<_>) = directories
+            .into_iter()
+            .partition(|path| is_day_name(file_name(path)));
+        listing.others.extend(others);
+        for entries in read_in_parallel(root, &days)? {
+            listing.add_days(entries);
         }
         Ok(listing)
     }
 
-    /// The paths of all files, in no particular order.
+    fn add_days(&mut self, entries: DirectoryEntries) {
+        for (path, length) in entries.files {
+            if is_data_file_name(file_name(Path::new(&path))) {
+                self.files.insert(path, length);
+            } else {
+                self.others.push(path.into());
+            }
+        }
+        self.others.extend(entries.subdirectories);
+        self.empty_day_directories.extend(entries.empty_directories);
+    }
+
+    /// The paths of the node's files, in no particular order.
     pub fn paths(&self) -> impl Iterator<Item = &str> {
         self.files.keys().map(String::as_str)
+    }
+
+    /// The files and directories that are not the node's.
+    #[must_use]
+    pub fn others(&self) -> &[PathBuf] {
+        &self.others
+    }
+
+    /// Returns true if a data file is neither on this disk nor evicted.
+    #[must_use]
+    pub fn is_missing(&self, path: &str) -> bool {
+        self.length(path).is_none() && !self.files.contains_key(&format!("{path}{EVICTED_SUFFIX}"))
     }
 
     /// The length of a file in bytes; `None` if it is missing or its length could not be read.
@@ -80,6 +121,10 @@ impl DirectoryListing {
             .map(str::to_string)
             .collect()
     }
+}
+
+fn file_name(path: &Path) -> &str {
+    path.file_name().and_then(OsStr::to_str).unwrap_or_default()
 }
 
 /// Reads directories, on several threads if there are many.
@@ -183,7 +228,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let mut expected = BTreeMap::new();
         for id in 0..3 * MIN_DIRECTORIES_PER_THREAD as u64 + 1 {
-            let path = format!("db/rp/m{}/day{id}/{id}.parquet", id % 7);
+            let path = format!("db/rp/m{}/{id:04}-01-01/{id:012}.parquet", id % 7);
             write_file(root.path(), &path, id);
             expected.insert(path, Some(id));
         }
@@ -193,28 +238,33 @@ mod tests {
 
     #[test]
     fn listing_follows_symbolic_links() {
-        let (root, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-        write_file(other.path(), "rp/1.parquet", 5);
-        for (target, link) in [("", "db"), ("rp/1.parquet", "file"), ("gone", "dangling")] {
-            symlink(other.path().join(target), root.path().join(link)).unwrap();
-        }
-        let expected = [
-            ("dangling", None),
-            ("db/rp/1.parquet", Some(5)),
-            ("file", Some(5)),
-        ];
-        let expected = expected.map(|(path, length)| (path.to_string(), length));
+        let root = tempfile::tempdir().unwrap();
+        let other = tempfile::tempdir().unwrap();
+        let in_day = |id: u64| format!("rp/m/2026-01-01/{id:012}.parquet");
+        write_file(other.path(), &in_day(1), 5);
+        symlink(other.path(), root.path().join("db")).unwrap();
+        symlink(other.path().join(in_day(1)), other.path().join(in_day(2))).unwrap();
+        symlink("gone", other.path().join(in_day(3))).unwrap();
+
+        let expected = [(1, Some(5)), (2, Some(5)), (3, None)];
+        let expected = expected.map(|(id, length)| (format!("db/{}", in_day(id)), length));
         assert_eq!(lengths(root.path()), BTreeMap::from(expected));
     }
 
     #[test]
-    fn marked_file_is_evicted_only_without_local_copy() {
+    fn marked_file_is_evicted_only_without_local_copy_and_at_the_place_of_a_data_file() {
         let root = tempfile::tempdir().unwrap();
-        for path in ["1.parquet", "1.parquet.away", "2.parquet.away", "3.parquet"] {
-            write_file(root.path(), path, 0);
+        let path = |id: u64| format!("db/rp/m/2026-01-01/{id:012}.parquet");
+        let marker = |id: u64| format!("{}{EVICTED_SUFFIX}", path(id));
+        let copied_marker = format!("copy/{}", marker(4));
+        for path in [path(1), marker(1), marker(2), path(3), copied_marker] {
+            write_file(root.path(), &path, 0);
         }
-        let evicted = DirectoryListing::read(root.path()).unwrap().evicted_files();
-        assert_eq!(evicted, HashSet::from(["2.parquet".to_string()]));
+
+        let listing = DirectoryListing::read(root.path()).unwrap();
+        assert_eq!(listing.evicted_files(), HashSet::from([path(2)]));
+        let missing = [1, 2, 3, 4].map(|id| listing.is_missing(&path(id)));
+        assert_eq!(missing, [false, false, false, true]);
     }
 
     #[test]

@@ -1,0 +1,218 @@
+//! An owner follows the messages of a node and of its commands. That must harm nothing that is still intact.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::time::Duration;
+
+use process_tests::cluster::wipe;
+use process_tests::node::find_files;
+use process_tests::{Node, Sandbox, tools, wait};
+
+const RECOVER: [&str; 3] = ["recover", "--from", "files"];
+
+fn node_with_points(sandbox: &Sandbox) -> Node {
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d WITH NAME raw");
+    node.client().write("d", "m v=1 1");
+    node.client().flush();
+    node
+}
+
+fn count(node: &Node, database: &str) -> usize {
+    node.client().rows(database, "SELECT v FROM m").len()
+}
+
+#[track_caller]
+fn succeed(sandbox: &Sandbox, arguments: &[&str]) -> String {
+    let (is_success, output) = sandbox.run_with_config(arguments);
+    assert!(is_success, "{output}");
+    output
+}
+
+#[track_caller]
+fn assert_mentions(output: &str, words: &[&str]) {
+    for word in words {
+        assert!(output.contains(word), "{word}: {output}");
+    }
+}
+
+#[test]
+fn backup_and_export_in_the_data_directory_get_a_warning_and_survive_a_start() {
+    let sandbox = Sandbox::new();
+    let node = node_with_points(&sandbox);
+    for command in [
+        &["backup", "--to", "data/backups"][..],
+        &["export", "--db", "d", "--parquet", "--to", "data/export"],
+        &["export", "--db", "d", "--out", "data/d.lp"],
+    ] {
+        let output = succeed(&sandbox, &[command, &["--url", node.url()]].concat());
+        assert_mentions(&output, &["a directory of the node"]);
+    }
+    let output = succeed(&sandbox, &["backup", "--to", "data-2", "--url", node.url()]);
+    assert!(!output.contains("warning"), "{output}");
+
+    node.stop();
+    let files = sandbox.data_files(".parquet");
+    sandbox.start().stop();
+    assert_eq!(sandbox.data_files(".parquet"), files);
+    assert_eq!(
+        sandbox.log().matches("not the node's data files").count(),
+        1
+    );
+    tools::run(&mut sandbox.command(&["backup", "verify", "data/backups"]));
+}
+
+#[test]
+fn health_of_a_node_with_a_missing_file_advises_a_rebuild_that_keeps_its_schema() {
+    let sandbox = Sandbox::new();
+    let node = node_with_points(&sandbox);
+    let client = node.client();
+    client.run("CREATE USER u WITH PASSWORD 'p'");
+    client.run("CREATE RETENTION POLICY hourly ON d DURATION 9d REPLICATION 1");
+    client.run(
+        "CREATE CONTINUOUS QUERY q ON d BEGIN SELECT mean(v) INTO n FROM m GROUP BY time(1h) END",
+    );
+    client.query("d", "ALTER MEASUREMENT m RENAME TO renamed");
+    let task = r#"{"flux": "option task = {name: \"copy\", every: 1h} from(bucket: \"d\") |> range(start: -1h)"}"#;
+    assert_eq!(
+        client
+            .send("POST", "/api/v2/tasks", &[], task)
+            .unwrap()
+            .status,
+        201
+    );
+    let describe = |node: &Node| {
+        let queries =
+            "SHOW USERS; SHOW RETENTION POLICIES; SHOW CONTINUOUS QUERIES; SELECT v FROM renamed";
+        node.client().query("d", queries)
+    };
+    let before = describe(&node);
+    node.stop();
+
+    let (is_success, output) = sandbox.run_with_config(&RECOVER);
+    assert!(
+        !is_success && output.contains("nothing to rebuild"),
+        "{output}"
+    );
+    let file = sandbox.data_files(".parquet").remove(0);
+    fs::remove_file(&file).unwrap();
+    let node = sandbox.start_unready();
+    let health = wait::eventually(Duration::from_secs(60), || {
+        let health = node.client().get("/health").text();
+        assert_mentions(&health, &["recover --from files"]);
+        health
+    });
+    assert!(!health.contains("remove it"), "{health}");
+    node.stop();
+
+    let name = file.file_name().unwrap().to_str().unwrap();
+    assert_mentions(
+        &succeed(&sandbox, &RECOVER),
+        &["given up", name, "may have returned"],
+    );
+    let node = sandbox.start();
+    assert_eq!(describe(&node), before);
+    assert_mentions(&node.client().get("/api/v2/tasks").text(), &["copy"]);
+}
+
+#[test]
+fn rebuild_without_a_catalog_names_all_that_is_lost_and_each_default_policy() {
+    let sandbox = Sandbox::new();
+    node_with_points(&sandbox).stop();
+    wipe(sandbox.path(), &["meta"]);
+
+    let lost = [
+        "users",
+        "tokens",
+        "tasks",
+        "continuous queries",
+        "renames",
+        "default",
+    ];
+    let output = succeed(&sandbox, &RECOVER);
+    assert_mentions(&output, &lost);
+    assert_mentions(
+        &output,
+        &["the default policy of d is now raw", "no administrator"],
+    );
+    let help = tools::run(&mut sandbox.command(&["recover", "--help"]));
+    assert_mentions(
+        &help.split_whitespace().collect::<Vec<_>>().join(" "),
+        &lost,
+    );
+}
+
+#[test]
+fn restored_files_are_copies_unless_there_is_no_room_and_damaged_files_stay() {
+    let mut sandbox = Sandbox::new();
+    let node = node_with_points(&sandbox);
+    succeed(
+        &sandbox,
+        &["backup", "--to", "backups", "--url", node.url()],
+    );
+    node.stop();
+    let damaged = sandbox.data_files(".parquet")[0].with_extension("parquet.damaged");
+    fs::write(&damaged, "the only copy").unwrap();
+
+    let restore = ["restore", "--from", "backups", "--force"];
+    let backed_up = find_files(&sandbox.path().join("backups"), ".parquet").remove(0);
+    let link_count = |path: &Path| fs::metadata(path).unwrap().nlink();
+    assert!(!succeed(&sandbox, &restore).contains("linked"));
+    assert_eq!(link_count(&backed_up), 1);
+    assert!(damaged.exists());
+
+    sandbox.set("storage", "disk_min_free_mb", "1000000000");
+    assert_mentions(&succeed(&sandbox, &restore), &["warning", "linked"]);
+    assert_eq!(link_count(&backed_up), 2);
+}
+
+#[test]
+fn backup_of_one_database_replaces_only_a_node_that_has_nothing_else() {
+    for (other, lost) in [
+        ("CREATE DATABASE other", &[][..]),
+        ("CREATE DATABASE other", &["meta"]),
+        ("CREATE USER u WITH PASSWORD 'p'", &[]),
+    ] {
+        let sandbox = Sandbox::new();
+        let node = node_with_points(&sandbox);
+        let backup = [
+            "backup",
+            "--to",
+            "backups",
+            "--db",
+            "d",
+            "--url",
+            node.url(),
+        ];
+        let output = succeed(&sandbox, &backup);
+        let name = output.split(':').next().unwrap();
+        let restore = [
+            "restore",
+            "--from",
+            "backups",
+            "--manifest",
+            name,
+            "--force",
+        ];
+        node.stop();
+        succeed(&sandbox, &restore);
+
+        let node = sandbox.start();
+        node.client().run(other);
+        let _only_if_it_exists = node.client().try_write("other", "m v=1 1");
+        node.stop();
+        wipe(sandbox.path(), lost);
+        if !lost.is_empty() {
+            assert_mentions(&sandbox.run_until_exit().output, &["no catalog"]);
+        }
+        let files = sandbox.data_files(".parquet");
+        let (is_success, output) = sandbox.run_with_config(&restore);
+        assert!(!is_success && output.contains("--database d"), "{output}");
+        assert_eq!(sandbox.data_files(".parquet"), files);
+
+        wipe(sandbox.path(), &["data", "meta", "wal"]);
+        succeed(&sandbox, &restore[..5]);
+        assert_eq!(count(&sandbox.start(), "d"), 1);
+    }
+}
