@@ -136,7 +136,7 @@ pub enum StorageError {
     EmptyDataDirectory { path: PathBuf },
     #[error(
         "there is no catalog in {meta_dir}, but there are points in {data_path}, which starting without the catalog \
-         would remove: is the disk of storage.meta_dir mounted, and is the path correct? If the catalog is \
+         would give up: is the disk of storage.meta_dir mounted, and is the path correct? If the catalog is \
          lost, `hyperbytedb recover --from files` rebuilds it from the data files and the WAL"
     )]
     LostCatalog {

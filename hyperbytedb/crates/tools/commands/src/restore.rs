@@ -128,7 +128,9 @@ fn select_backup(
         return Ok(candidates.swap_remove(0));
     }
     let description = match &command.database {
-        None => "of a whole node".to_string(),
+        None => {
+            "of a whole node; for that of one database, pass --database or --manifest".to_string()
+        }
         Some(database) => format!("that contains the database {database}"),
     };
     Err(format!("{} has no backup {description}", command.from).into())

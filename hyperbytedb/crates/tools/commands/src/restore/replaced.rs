@@ -116,13 +116,15 @@ fn write_config(node_dir: &Path, wal_dir: &Path) -> io::Result<PathBuf> {
 fn print_way_back(file_count: usize, node_dir: &Path, wal_dir: &Path, config_file: &Path) {
     let config_file = config_file.display();
     print(&format!(
-        "kept: {} that the bucket lacks in {}, and the WAL in {}. To get their points back, start this node, serve \
-         them with a second one, and copy each database under a new name. The copy has the first names of \
-         renamed databases and measurements, and may have deleted or outdated points, so review it. Then remove the \
-         kept directories.\n  \
+        "kept: {} that the bucket lacks in {}, and the WAL in {}. To get their points back, start this node, and \
+         serve them with a temporary one, which has no users:\n  \
          hyperbytedb recover --from files --config {config_file}\n  \
-         hyperbytedb serve --config {config_file} &\n  \
-         hyperbytedb export --url http://127.0.0.1:{SECOND_PORT} --db NAME | hyperbytedb import --db NAME_kept -\n",
+         hyperbytedb serve --config {config_file}\n\
+         In another terminal, copy each database to this node, by its address:\n  \
+         hyperbytedb export --url http://127.0.0.1:{SECOND_PORT} --db NAME --out NAME.lp\n  \
+         hyperbytedb import NAME.lp --db NAME_kept --url URL\n\
+         The copy has the first names of renamed databases and measurements, and may have deleted or outdated points. \
+         If it is right, import it again without --db. Then stop the temporary node, and remove the kept directories.\n",
         format_count(file_count as u64, "file"),
         node_dir.display(),
         wal_dir.display(),
