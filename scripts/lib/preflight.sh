@@ -15,7 +15,7 @@ compiler() { if [ -n "$CROSS" ]; then echo "$CROSS-g++"; else echo c++; fi; }
 check_compiler() {
     local package=build-essential macros clang gcc
     [ -z "$CROSS" ] || package=g++-${CROSS//_/-}
-    macros=$(echo __clang_major__ __GNUC__ | "$(compiler)" -E -P -x c++ -) ||
+    macros=$("$(compiler)" -E -P -x c++ - <<<'__clang_major__ __GNUC__') ||
         die "$(compiler) is missing or cannot read C++: please install a C++ compiler, which Debian calls $package"
     read -r clang gcc <<<"${macros##*$'\n'}"
 
