@@ -28,10 +28,11 @@ setup: ## install what a build needs
 FEATURES := --features storage/test-hooks,process-tests/test-clock
 BUILD := cargo build --release --workspace $(FEATURES) --bins
 
-# FAST=1 compiles our own crates without optimization. Cargo keeps the results of each wrapper apart, and shares the
-# dependencies.
+# FAST=1 compiles our own crates incrementally and without optimization. Cargo keeps the results of each wrapper apart,
+# and shares the dependencies.
 ifeq ($(FAST),1)
 build run test test-quick test-root test-all: export RUSTC_WORKSPACE_WRAPPER := $(CURDIR)/scripts/lib/rustc-unoptimized
+build run test test-quick test-root test-all: export CARGO_INCREMENTAL ?= 1
 endif
 
 # Leaves the SQL engine out if scripts/setup could not get what it needs, which scripts/absent then says. Make expands a

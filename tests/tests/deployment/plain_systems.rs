@@ -217,6 +217,38 @@ fn cargo_gets_no_more_jobs_than_fit_unless_the_user_names_a_number() {
 }
 
 #[test]
+fn only_a_fast_build_is_incremental_unless_the_user_says_otherwise() {
+    let system = System::complete();
+    system.replace("cargo", "echo cargo 1.999.0 \"[$CARGO_INCREMENTAL]\"");
+    for (commands, incremental) in [
+        ("make build", "[]"),
+        ("make build FAST=1", "[1]"),
+        ("CARGO_INCREMENTAL=0 make build FAST=1", "[0]"),
+    ] {
+        let build = system.run(commands);
+        assert!(build.last_line().ends_with(incremental), "{build:#?}");
+    }
+}
+
+#[test]
+fn crate_is_one_unit_on_a_small_machine_unless_cargo_has_other_plans() {
+    let system = System::complete();
+    // The processors, the arguments from Cargo, and those that the compiler gets.
+    let cases = [
+        (4, "a.rs", "a.rs -Ccodegen-units=1"),
+        (5, "a.rs", "a.rs"),
+        (4, "-C incremental=cache", "-C incremental=cache"),
+        (4, "-C codegen-units=8", "-C codegen-units=8"),
+    ];
+
+    for (processors, given, passed) in cases {
+        system.replace("nproc", &format!("echo {processors}"));
+        let compiler = system.run(&format!("scripts/lib/rustc-wrapper echo {given}"));
+        assert_eq!(compiler.last_line(), passed, "{processors} processors");
+    }
+}
+
+#[test]
 fn missing_tool_costs_its_own_tests_and_they_are_counted() {
     let system = System::complete();
     system.remove(&["caddy"]);
