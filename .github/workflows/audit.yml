@@ -1,5 +1,5 @@
 # Dependencies get old by themselves: once a week, what is known of them now, and whether a program can still be made of
-# what registries have.
+# what registries have. The long suites also run, since the tests of a commit always take the same seeds.
 name: Audit
 
 on:
@@ -24,3 +24,17 @@ jobs:
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       - run: make installed
+
+  seeds:
+    strategy:
+      fail-fast: false
+      matrix:
+        suite: [sim, laws, damage]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    env:
+      # A thousand seeds that no earlier run has tried.
+      FIRST_SEED: ${{ github.run_number }}000
+    steps:
+      - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
+      - run: make ${{ matrix.suite }}

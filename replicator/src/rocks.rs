@@ -80,6 +80,7 @@ pub fn sync_write_options() -> WriteOptions {
 mod tests {
     use std::cell::Cell;
 
+    use process_tests::random::seeds;
     use rand::rngs::StdRng;
     use rand::{RngExt, SeedableRng};
 
@@ -147,10 +148,8 @@ mod tests {
     /// `DAMAGE_SEEDS=1000` runs 1000 seeds. `make damage` selects this test by the word "damage" in its name.
     #[test]
     fn damaged_database_keeps_all_records_or_none() {
-        let seeds = std::env::var("DAMAGE_SEEDS").ok();
-        let seeds = seeds.and_then(|seeds| seeds.parse().ok()).unwrap_or(40);
         let crashed_dir = crashed_directory();
-        for seed in 0..seeds {
+        for seed in seeds("DAMAGE_SEEDS", 40) {
             let directory = tempfile::tempdir().unwrap();
             copy(crashed_dir.path(), directory.path());
             let description = flip_random_bit(directory.path(), &mut StdRng::seed_from_u64(seed));

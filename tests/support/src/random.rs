@@ -80,12 +80,18 @@ pub fn seed() -> u64 {
     seed_or(setting::env_number("DEFAULT_TEST_SEED", new_seed))
 }
 
-/// The seeds to run. If `TEST_SEED` is set, only that seed. Otherwise `0..n`, where `n` is read from the environment
-/// variable `count_variable`.
+/// The seeds to run. If `TEST_SEED` is set, only that seed. Otherwise as many as the environment variable
+/// `count_variable` says, from [`first_seed`] on.
 #[must_use]
 pub fn seeds(count_variable: &str, default_count: u64) -> Range<u64> {
     match env_seed() {
         Some(seed) => seed..seed + 1,
-        None => 0..setting::env_number(count_variable, default_count),
+        None => first_seed()..first_seed() + setting::env_number(count_variable, default_count),
     }
+}
+
+/// Where a range of seeds begins: at `FIRST_SEED`, or at 0. The weekly workflow sets it, to try new seeds each time.
+#[must_use]
+pub fn first_seed() -> u64 {
+    setting::env_number("FIRST_SEED", 0)
 }
