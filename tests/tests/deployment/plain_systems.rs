@@ -256,13 +256,49 @@ fn missing_tool_costs_its_own_tests_and_they_are_counted() {
     let test = system.run("make test");
     assert!(test.succeeded, "{test:#?}");
     let run = test.calls.lines().find(|call| call.contains("nextest run"));
-    assert!(run.unwrap().contains("not (test(/^proxies::caddy_/))"));
+    let left_out = "not ((binary_id(=process-tests::manual) & test(/^proxies::/)))";
+    assert!(run.unwrap().contains(left_out), "{test:#?}");
     let count = "test: 2 left out, not passed, for lack of caddy: install what Debian calls caddy";
     assert!(test.output.contains(count), "{test:#?}");
     assert!(test.last_line().contains("left out"), "{test:#?}");
 
     system.replace("cargo-nextest", r#"[ "$2" != run ] || exit 100"#);
     assert!(!system.run("make test").succeeded);
+}
+
+#[test]
+fn row_of_tools_that_matches_no_test_fails_a_full_run() {
+    // `tl` is only the beginning of a module's name, and `tls` is a module of another program.
+    for row in ["auth tl", "api tls", "gone *"] {
+        let system = System::complete();
+        let test = system.run(&format!(
+            "echo '{row} curl' >>scripts/lib/test-tools.txt; make test"
+        ));
+
+        assert!(!test.succeeded, "{test:#?}");
+        let error = format!("no test matches the row \"process-tests::{row}\"");
+        assert!(test.output.contains(&error), "{test:#?}");
+        assert_eq!(test.output.matches("no test matches").count(), 1);
+    }
+}
+
+#[test]
+fn run_that_selects_or_builds_fewer_tests_blames_no_row() {
+    let system = System::complete();
+    let fast = system.run("make test FAST=1 PACKAGING=0");
+    assert!(fast.succeeded, "{fast:#?}");
+    let listing = fast.calls.lines().find(|call| call.contains("human"));
+    assert!(!listing.unwrap().contains("--filterset"), "{fast:#?}");
+
+    for commands in [
+        "make test ONLY=one",
+        "make test-quick",
+        "scripts/test user --test api",
+        "rm programs/pkg-config; make test",
+    ] {
+        let test = system.run(&format!(": >listing; {commands}"));
+        assert!(test.succeeded, "{commands}: {test:#?}");
+    }
 }
 
 #[test]

@@ -25,12 +25,20 @@ const STAND_INS: [(&str, &str); 14] = [
     ("go", ""),
     ("influxd", ""),
     ("python3", ""),
-    // Two of its three tests match every filter.
-    (
-        "cargo-nextest",
-        r#"[ "$2" != list ] || echo '{"status":"matches"} {"status":"mismatch"} {"status":"matches"}'"#,
-    ),
+    ("cargo-nextest", NEXTEST),
 ];
+
+/// Lists the tests in the file `listing`. Of three tests, two match every filter.
+const NEXTEST: &str = r#"case "$*" in
+    *"--message-format human"*) cat listing ;;
+    *"--message-format json"*) echo '{"status":"matches"} {"status":"mismatch"} {"status":"matches"}' ;;
+    esac"#;
+
+/// Writes that file as nextest would, with one test for each row of the table of tools.
+const LIST_TESTS: &str = r#"awk '/^[^#]/ {
+        print ($1 ~ /::/ ? "" : "process-tests::") $1 ":"
+        print "    " ($2 == "*" ? "" : $2 "::") "works"
+    }' scripts/lib/test-tools.txt >listing"#;
 
 /// Fills the cache as earlier runs of `scripts/setup` would have.
 const PREPARE: &str = r#". scripts/lib/machine.sh; . scripts/lib/cache.sh
@@ -75,8 +83,10 @@ impl System {
         system.replace("../scripts/rocksdb", "");
         system.replace("../scripts/environment", "");
         system.replace("../scripts/compose", "");
-        let prepared = system.run(PREPARE);
-        assert!(prepared.succeeded, "{prepared:#?}");
+        for commands in [PREPARE, LIST_TESTS] {
+            let prepared = system.run(commands);
+            assert!(prepared.succeeded, "{prepared:#?}");
+        }
         system
     }
 
