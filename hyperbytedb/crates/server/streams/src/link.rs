@@ -1,6 +1,6 @@
 //! A sender's way to its destination. It blocks the thread, and gives up as soon as the sender must stop.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use http_common::write_response::{WriteOutcome, WriteResponse};
 use storage::{Remote, Stream, StreamDefinition};
@@ -20,8 +20,8 @@ pub(crate) struct Link {
     stop: watch::Receiver<()>,
     /// The status of the last response.
     pub status: Option<u16>,
-    /// When a request has last succeeded. `None` after a failure.
-    pub last_success: Option<Instant>,
+    /// When a request has last succeeded, by the node's clock. `None` after a failure.
+    pub last_success_ns: Option<i64>,
     has_stored_lines: bool,
 }
 
@@ -50,7 +50,7 @@ impl Link {
             destination: None,
             stop,
             status: stream.progress.status,
-            last_success: None,
+            last_success_ns: None,
             has_stored_lines: false,
         }
     }
@@ -59,9 +59,11 @@ impl Link {
         wait(&mut self.stop, async { tokio::time::sleep(duration).await })
     }
 
+    /// Also true once the clock was set back by that much, which costs only an early probe.
     pub fn last_success_older_than(&self, duration: Duration) -> bool {
-        self.last_success
-            .is_none_or(|time| time.elapsed() >= duration)
+        let now_ns = self.service.engine.now_ns();
+        self.last_success_ns
+            .is_none_or(|time_ns| Duration::from_nanos(now_ns.abs_diff(time_ns)) >= duration)
     }
 
     /// What the destination has last said that it feeds; see [`crate::ring`].
@@ -80,7 +82,7 @@ impl Link {
         let response = self.send(&[])?;
         // A destination may refuse empty writes in any words, and yet take lines.
         if self.has_stored_lines && response.outcome == WriteOutcome::BadRequest {
-            self.last_success = Some(Instant::now());
+            self.last_success_ns = Some(self.service.engine.now_ns());
             return Ok(());
         }
         check_probe(response)
@@ -109,7 +111,7 @@ impl Link {
         self.has_stored_lines |= response.outcome == WriteOutcome::Stored && !lines.is_empty();
         if response.outcome == WriteOutcome::Stored || lines.is_empty() && response.accepts_probe()
         {
-            self.last_success = Some(Instant::now());
+            self.last_success_ns = Some(self.service.engine.now_ns());
         }
         Ok(response)
     }

@@ -195,7 +195,7 @@ impl Sender {
             }
             Err(failure) => failure,
         };
-        self.link.last_success = None;
+        self.link.last_success_ns = None;
         self.expiry_reasons = ExpiryReasons::LowDiskOrAge;
         if let Failure::Send(SendError::Status(response)) = failure
             && let Some(pause) = response.retry_after

@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use flate2::read::GzDecoder;
+use process_tests::clock::FakeClock;
 use process_tests::http_faults::HttpFaultProxy;
 use process_tests::influxdb::InfluxDb;
 use process_tests::{tools, wait};
@@ -95,7 +96,8 @@ fn destination_that_refuses_empty_writes_gets_the_points() {
 #[test]
 fn destination_that_refuses_empty_writes_in_unknown_words_shows_no_error_once_it_has_stored_lines()
 {
-    let sandbox = secured();
+    let mut sandbox = secured();
+    let clock = FakeClock::install(&mut sandbox);
     let (_node, source) = set_up(&sandbox);
     let far = Destination::start();
     let probes = Arc::new(AtomicUsize::new(0));
@@ -115,6 +117,7 @@ fn destination_that_refuses_empty_writes_in_unknown_words_shows_no_error_once_it
 
     // An idle stream probes once a minute.
     let earlier_probes = probes.load(Ordering::Relaxed);
+    clock.set(60);
     wait::until("the idle stream has probed", 2 * TIMEOUT, || {
         (probes.load(Ordering::Relaxed) > earlier_probes).then_some(())
     });
