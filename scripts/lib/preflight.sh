@@ -9,6 +9,9 @@ MIN_CLANG=10
 # What a first build leaves in the build directory, and in the cache.
 BUILD_MB=6000
 CACHE_MB=1000
+# The same after the first `make test`, with the test programs and their tools.
+TESTS_BUILD_MB=7000
+TESTS_CACHE_MB=3000
 
 compiler() { if [ -n "$CROSS" ]; then echo "$CROSS-g++"; else echo c++; fi; }
 
@@ -56,19 +59,27 @@ require_free_mb() {
     read -r free < <(disk_column avail "$2") || true
     [[ $free =~ ^[0-9]+$ ]] || return 0
     [ "$free" -ge "$1" ] ||
-        die "the first build needs $1 MB on the disk of $2, which has $free MB free." \
+        die "this build needs $1 MB on the disk of $2, which has $free MB free." \
             "Free some, set CARGO_TARGET_DIR or HYPERBYTEDB_CACHE, or try it anyway with SKIP_DISK_CHECK=1"
 }
 
-# Only before the first build: later ones mostly replace files, and a node that is built must start on a tight disk too.
+# check_disk_space WHAT, which is the argument of scripts/setup. Only before the first build, and before the first run of
+# the tests: later ones mostly replace files, and a node that is built must start on a tight disk too.
 check_disk_space() {
-    local target=${CARGO_TARGET_DIR:-$PWD/target} build_mb cache_mb
-    if [ "${SKIP_DISK_CHECK:-}" = 1 ] || [ -e "$target/release/hyperbytedb" ]; then
+    local target=${CARGO_TARGET_DIR:-$PWD/target}
+    local build_mb=$BUILD_MB cache_mb=$CACHE_MB earlier_result=$target/release/hyperbytedb
+    if [[ $1 == *tests ]]; then
+        build_mb=$TESTS_BUILD_MB
+        cache_mb=$TESTS_CACHE_MB
+        # nextest writes here even if CARGO_TARGET_DIR is set.
+        earlier_result=target/nextest
+    fi
+    if [ "${SKIP_DISK_CHECK:-}" = 1 ] || [ -e "$earlier_result" ]; then
         return
     fi
 
-    build_mb=$(still_needed_mb $BUILD_MB "$target")
-    cache_mb=$(still_needed_mb $CACHE_MB "$CACHE")
+    build_mb=$(still_needed_mb "$build_mb" "$target")
+    cache_mb=$(still_needed_mb "$cache_mb" "$CACHE")
     if [ "$(disk_column target "$target")" = "$(disk_column target "$CACHE")" ]; then
         require_free_mb $((build_mb + cache_mb)) "$target"
     else

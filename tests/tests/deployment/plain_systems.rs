@@ -169,6 +169,18 @@ fn small_disk_is_refused_only_before_the_first_build() {
 }
 
 #[test]
+fn small_disk_is_refused_before_the_first_tests_even_after_a_build() {
+    let system = System::complete();
+    system.replace("df", "echo heading; echo 3000");
+    let checked_test =
+        "mkdir -p target/release; touch target/release/hyperbytedb; SKIP_DISK_CHECK= make test";
+    assert_refused_before_compiling(&system.run(checked_test), "which has 3000 MB free");
+
+    assert!(system.run("SKIP_DISK_CHECK=1 make test").succeeded);
+    assert!(system.run(checked_test).succeeded);
+}
+
+#[test]
 fn compilers_fit_into_the_memory_and_into_every_cgroup_above_them() {
     let system = System::complete();
     let four_gib = "4294967296";
