@@ -142,9 +142,12 @@ fn old_or_missing_compiler_is_refused_before_anything_is_compiled() {
 #[test]
 fn compiler_that_ends_before_its_input_is_written_is_not_missing() {
     let system = System::complete();
-    // Holds each `echo` of the scripts back until the compiler, which reads nothing, has closed its input.
     system.replace("c++", "exec <&-; echo __clang_major__ 12; touch closed");
-    let commands = r#"echo() { until [ -e closed ]; do sleep 0.01; done; builtin echo "$@"; }
+    // An `echo` of the compiler's input would wait until nothing reads it any more.
+    let commands = r#"echo() {
+            while [[ $1 == __clang* && ! -e closed ]]; do sleep 0.01; done
+            builtin echo "$@"
+        }
         set -o pipefail; . scripts/lib/packages.sh; . scripts/lib/preflight.sh; check_compiler"#;
 
     let check = system.run(commands);
