@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
+use process_tests::clock::FakeClock;
 use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT, STATE_DIRS, wipe};
 use process_tests::random::SeededRng;
 use process_tests::{Cluster, WriterPool, tools, wait};
@@ -281,7 +282,10 @@ fn lost_file_and_flipped_bit_are_repaired() {
 /// Tombstones are purged once all nodes have the data that precedes them. The deleted points must not reappear.
 #[test]
 fn tombstones_are_purged_without_resurrecting_points() {
-    let mut cluster = eager_sync_cluster(3).start_all();
+    let mut cluster = eager_sync_cluster(3);
+    let sandboxes = cluster.nodes.iter_mut().map(|node| &mut node.sandbox);
+    let clocks: Vec<FakeClock> = sandboxes.map(FakeClock::install).collect();
+    let mut cluster = cluster.start_all();
     cluster.create_database("d");
     cluster.client(0).write("d", "m,h=a v=1 1\nm,h=b v=2 2");
     cluster.wait_converged("d", "SELECT count(v) FROM m", has_count(2));
@@ -298,7 +302,10 @@ fn tombstones_are_purged_without_resurrecting_points() {
             .find(|line| line.starts_with("hyperbytedb_tombstones "));
         line.and_then(|line| line.rsplit(' ').next()?.parse::<f64>().ok()) == Some(0.0)
     };
-    // Tombstones are purged once every 60 anti-entropy intervals.
+    // Tombstones are purged once every 60 anti-entropy intervals. Running nodes would distrust a jump of their clocks.
+    cluster.nodes.iter_mut().for_each(ClusterNode::kill);
+    clocks.iter().for_each(|clock| clock.set(60));
+    let mut cluster = cluster.start_all();
     wait::until("all tombstones are purged", RECOVERY_TIMEOUT * 3, || {
         cluster.client(0).write("d", "n v=1");
         std::thread::sleep(Duration::from_millis(200));
