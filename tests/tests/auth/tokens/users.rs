@@ -1,6 +1,7 @@
 //! Users, their roles, and logins for 1.x clients.
 
 use process_tests::cluster::RECOVERY_TIMEOUT;
+use process_tests::raw::RawConnection;
 use process_tests::{Cluster, wait};
 use serde_json::{Value, json};
 
@@ -473,5 +474,40 @@ fn only_a_user_who_gives_the_current_password_can_change_it() {
         ("root:password", [true, true]),
     ] {
         assert_eq!(rights(&operator, pair), expected, "{pair}");
+    }
+}
+
+#[test]
+fn agents_that_share_a_password_are_all_served_after_a_restart() {
+    /// More than the checks that may be pending.
+    const AGENTS: usize = 300;
+    let sandbox = secured();
+    let (node, operator) = set_up(&sandbox);
+    let permissions = [on_bucket("write", &first_bucket(&operator))];
+    create_user_with_role(&operator, "otto", "owners");
+    create_login(
+        &operator,
+        &json!({ "token": "otto", "permissions": permissions }),
+        "weighs-sacks",
+    );
+    node.stop();
+
+    // The login's password first fails the check for the user of the same name.
+    let node = sandbox.start();
+    for credentials in ["u=root&p=password", "u=otto&p=weighs-sacks"] {
+        let target = format!("/write?db=first&{credentials}");
+        let mut agents: Vec<_> = (0..AGENTS)
+            .map(|_| RawConnection::connect(node.address()).unwrap())
+            .collect();
+
+        // The node finds all requests at once.
+        node.freeze();
+        for agent in &mut agents {
+            agent.send_request("POST", &target, "m v=1").unwrap();
+        }
+        node.signal("CONT");
+        for agent in &mut agents {
+            assert_eq!(agent.read_reply().unwrap().status, 204, "{credentials}");
+        }
     }
 }

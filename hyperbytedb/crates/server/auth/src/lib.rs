@@ -13,6 +13,7 @@
 
 mod authorize;
 mod credentials;
+mod equal_logins;
 mod error;
 mod identity;
 mod jwt;

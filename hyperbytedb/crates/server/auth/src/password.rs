@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use super::AuthError;
+use super::equal_logins::{CredentialsKey, EqualLogins};
 
 /// The maximum number of users with a cached check.
 const MAX_CACHED_USERS: usize = 10_000;
@@ -97,6 +98,7 @@ pub struct PasswordChecker {
     running_checks: Arc<Semaphore>,
     /// Bounds the pending checks.
     pending_checks: Semaphore,
+    equal_logins: EqualLogins,
     /// The hash to compare with if the user is unknown.
     dummy_hash: String,
 }
@@ -121,6 +123,7 @@ impl PasswordChecker {
             cache: Mutex::default(),
             running_checks: Arc::new(Semaphore::new(running_max.max(1))),
             pending_checks: Semaphore::new(MAX_PENDING_CHECKS),
+            equal_logins: EqualLogins::default(),
             dummy_hash: dummy_hash(),
         }
     }
@@ -131,6 +134,22 @@ impl PasswordChecker {
     /// # Errors
     /// When too many checks are pending ([`AuthError::Busy`]).
     pub async fn check(
+        &self,
+        user: &str,
+        password: &str,
+        hash: Option<&str>,
+    ) -> Result<bool, AuthError> {
+        if hash.is_some_and(|hash| self.is_known(user, password, hash)) {
+            return Ok(true);
+        }
+
+        let key = self.credentials_key(user, password);
+        let check = self.check_in_queue(user, password, hash);
+        self.equal_logins.check_after_first(key, check).await
+    }
+
+    /// Takes a place among the pending checks, unless the password has been cached by now.
+    async fn check_in_queue(
         &self,
         user: &str,
         password: &str,
@@ -148,7 +167,7 @@ impl PasswordChecker {
             .map_err(|_| AuthError::Busy)?;
         let permit = self.running_checks.clone().acquire_owned().await;
         let permit = permit.map_err(|_| AuthError::Busy)?;
-        // Agents that share a login arrive together after a restart, and one of them may have been checked by now.
+        // Another request with this password may have been checked during the wait.
         if is_cached() {
             return Ok(true);
         }
@@ -225,6 +244,10 @@ impl PasswordChecker {
         self.cache.lock().len()
     }
 
+    pub(crate) fn credentials_key(&self, user: &str, password: &str) -> CredentialsKey {
+        self.mac(user, password).finalize_fixed().into()
+    }
+
     fn mac(&self, user: &str, password: &str) -> Blake2sMac256 {
         // The key has the length that the algorithm requires.
         let mut mac = <Blake2sMac256 as KeyInit>::new((&self.key).into());
@@ -265,6 +288,9 @@ impl PasswordChecker {
 
 #[cfg(test)]
 mod tests {
+    use tokio::sync::oneshot;
+    use tokio::task::JoinHandle;
+
     use super::*;
 
     #[test]
@@ -320,6 +346,82 @@ mod tests {
             },
         );
         assert_eq!((same, other, unknown), (Ok(true), Ok(false), Ok(false)));
+    }
+
+    /// Starts a check of each password while none can run, and returns when all wait or have been refused.
+    async fn start_checks(
+        passwords: &Arc<PasswordChecker>,
+        attempts: impl Iterator<Item = String>,
+    ) -> Vec<JoinHandle<Result<bool, AuthError>>> {
+        let hash = bcrypt::hash("secret", 4).unwrap();
+        let _permit = passwords.running_checks.acquire().await.unwrap();
+
+        let mut checks = Vec::new();
+        for attempt in attempts {
+            let passwords = passwords.clone();
+            let hash = hash.clone();
+            let (started, has_started) = oneshot::channel();
+            checks.push(tokio::spawn(async move {
+                started.send(()).unwrap();
+                passwords.check("me", &attempt, Some(&hash)).await
+            }));
+            has_started.await.unwrap();
+        }
+        checks
+    }
+
+    async fn outcomes(
+        checks: Vec<JoinHandle<Result<bool, AuthError>>>,
+    ) -> Vec<Result<bool, AuthError>> {
+        let mut outcomes = Vec::new();
+        for check in checks {
+            outcomes.push(check.await.unwrap());
+        }
+        outcomes
+    }
+
+    #[tokio::test]
+    async fn equal_logins_take_one_place_even_if_the_first_is_cancelled() {
+        let passwords = Arc::new(PasswordChecker::new(1));
+        let attempts = std::iter::repeat_n("secret".to_string(), 2 * MAX_PENDING_CHECKS);
+        let mut checks = start_checks(&passwords, attempts).await;
+        assert_eq!(
+            passwords.pending_checks.available_permits(),
+            MAX_PENDING_CHECKS - 1
+        );
+
+        checks.remove(0).abort();
+        assert_eq!(
+            outcomes(checks).await,
+            vec![Ok(true); 2 * MAX_PENDING_CHECKS - 1]
+        );
+    }
+
+    #[tokio::test]
+    async fn different_wrong_passwords_beyond_the_limit_are_refused() {
+        let passwords = Arc::new(PasswordChecker::new(1));
+        let attempts = (0..=MAX_PENDING_CHECKS).map(|number| number.to_string());
+        let checks = start_checks(&passwords, attempts).await;
+
+        let mut expected = vec![Ok(false); MAX_PENDING_CHECKS];
+        expected.push(Err(AuthError::Busy));
+        assert_eq!(outcomes(checks).await, expected);
+    }
+
+    #[tokio::test]
+    async fn equal_wrong_passwords_each_need_a_place_of_their_own() {
+        let passwords = Arc::new(PasswordChecker::new(1));
+        let attempts = std::iter::repeat_n("wrong".to_string(), MAX_PENDING_CHECKS + 2);
+        let mut checks = start_checks(&passwords, attempts).await;
+
+        // This gets its turn after the first check, and holds up the others until the last has found no place.
+        let permit = passwords.running_checks.acquire().await.unwrap();
+        assert_eq!(checks.pop().unwrap().await.unwrap(), Err(AuthError::Busy));
+        drop(permit);
+        assert_eq!(
+            outcomes(checks).await,
+            vec![Ok(false); MAX_PENDING_CHECKS + 1]
+        );
     }
 
     #[tokio::test]

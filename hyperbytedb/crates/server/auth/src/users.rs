@@ -6,9 +6,10 @@ use std::time::Instant;
 
 use hyper::header::ORIGIN;
 use hyper::http::request::Parts;
-use storage::{Engine, ResourceId, TaskOwner};
+use storage::{Engine, ResourceId, TaskOwner, User};
 
 use super::credentials::{header_token, session_key};
+use super::equal_logins::EqualLogins;
 use super::rights_cache::RightsCache;
 use super::sessions::Sessions;
 use super::token::find_token;
@@ -41,6 +42,8 @@ pub struct Authenticator {
     store_hash: StoreHashFn,
     settings: AuthSettings,
     passwords: PasswordChecker,
+    /// For names that a user and a login share. Even a right password fails the check of one of them.
+    namesake_logins: EqualLogins,
     sessions: Arc<Sessions>,
     token_rights: RightsCache,
     /// True while the server itself is about to create the first admin, so clients must not.
@@ -59,6 +62,7 @@ impl Authenticator {
             engine,
             store_hash: Arc::new(store_hash),
             passwords: PasswordChecker::new(settings.password_checks_max),
+            namesake_logins: EqualLogins::default(),
             sessions: Arc::default(),
             token_rights: RightsCache::default(),
             settings,
@@ -194,17 +198,29 @@ impl Authenticator {
         let login = self.engine.with_schema(|schema| {
             let login = schema.user_by_login_name(name);
             let login = login.filter(|login| login.name != name && schema.may_log_in(login))?;
-            Some((login.name.clone(), login.hash.clone(), login.id()))
+            Some(login.clone())
         });
-        let Some((stored_name, login_hash, login_id)) = login else {
+        let Some(login) = login else {
             return Ok(self.log_in(name, password).await?.1);
         };
 
+        let key = self.passwords.credentials_key(name, password);
+        let check = self.log_in_namesakes(name, password, &login);
+        self.namesake_logins.check_after_first(key, check).await
+    }
+
+    /// Checks a password against the user `name`, and against the `login` that clients know by the same name.
+    async fn log_in_namesakes(
+        &self,
+        name: &str,
+        password: &str,
+        login: &User,
+    ) -> Result<AuthenticatedUser, AuthError> {
         // In a fixed order, each request of the second would pay for a failed check.
-        let [first, second] = if self.passwords.is_known(&stored_name, password, &login_hash) {
-            [stored_name.as_str(), name]
+        let [first, second] = if self.passwords.is_known(&login.name, password, &login.hash) {
+            [login.name.as_str(), name]
         } else {
-            [name, stored_name.as_str()]
+            [name, login.name.as_str()]
         };
         let (hash, authenticated) = match self.log_in(first, password).await {
             Err(AuthError::Failed) => return Ok(self.log_in(second, password).await?.1),
@@ -229,7 +245,9 @@ impl Authenticator {
         self.engine.with_schema(|schema| {
             let user = schema.user(name).ok();
             let user = user.filter(|user| user.created == created);
-            let login = Login::SharedPassword { login_id };
+            let login = Login::SharedPassword {
+                login_id: login.id(),
+            };
             Ok(AuthenticatedUser::for_user(
                 user.ok_or(AuthError::Failed)?,
                 login,
