@@ -58,7 +58,7 @@ x-environment: &environment
   HYPERBYTEDB__SERVER__TLS_CLIENT_CA_PATH: ${TLS_CA_PATH:-}
   HYPERBYTEDB__CLUSTER__TLS_CA_PATH: ${TLS_CA_PATH:-}
 
-# What the databases create at the cluster's first start.
+# What the databases create at the cluster's first start. Later starts create only a missing administrator.
 x-first-start: &first-start
   INFLUXDB_ADMIN_USER: ${ADMIN_USER:-}
   INFLUXDB_ADMIN_PASSWORD: ${ADMIN_PASSWORD:-}

@@ -32,7 +32,7 @@ replicator:
 
 auth:
   enabled: true
-  # The administrator, who is created when the release first starts with empty volumes.
+  # The administrator, who is created at a start if the database has none.
   adminUser: admin
   # A Secret whose key `password` holds the administrator's password. Empty = the chart generates one.
   existingSecret: ""

@@ -9,7 +9,7 @@ mod peer_process;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
-use bootstrap::{FirstStart, FirstStartError};
+use bootstrap::{FirstAdmin, FirstStart, FirstStartError};
 use config::Config;
 use config::influxdb2::FOLLOWS_FILE_MARKER;
 use daemon::throttle::SOCKET_ERROR_PAUSE;
@@ -26,8 +26,8 @@ const DEFAULT_SCRIPT_PORT: u16 = 8086;
 /// The variable that names another port; 0 picks a free one.
 const SCRIPT_PORT_VARIABLE: &str = "HYPERBYTEDB_INIT_PORT";
 
-/// Sets up a new node, and does nothing on any other. No listener but `servers` may be open yet. They are started
-/// anew if they had to make way for scripts.
+/// Sets up a new node, and gives any node that requires credentials the admin that it lacks. No listener but `servers`
+/// may be open yet. They are started anew if they had to make way for scripts.
 pub(super) async fn run(
     config: &Config,
     services: &NodeServices,
@@ -36,21 +36,47 @@ pub(super) async fn run(
     with_users: bool,
 ) -> Result<(), AppError> {
     let engine = &services.components.engine;
-    if !engine.is_new()? {
+    let first_start = if engine.is_new()? {
+        Some(prepare(config, with_users)?)
+    } else {
+        None
+    };
+    let first_admin = config.auth.enabled.then(FirstAdmin::from_environment);
+
+    if let Some(cluster) = services.components.cluster.clone() {
+        let service = services.query.clone();
+        let authenticator = services.authenticator.clone();
+        bootstrap::spawn_in_cluster(first_start, first_admin, service, authenticator, cluster)?;
         return Ok(());
     }
-    let meta_dir = Path::new(&config.storage.meta_dir);
+
+    if let Some(first_start) = first_start {
+        run_standalone(first_start, config, services, http, servers).await?;
+    }
+    if let Some(first_admin) = first_admin {
+        first_admin.create_standalone(engine, &services.query).await;
+    }
+    Ok(())
+}
+
+/// Reads the steps for a new node, and marks one that takes the place of an InfluxDB 2.x.
+fn prepare(config: &Config, with_users: bool) -> Result<FirstStart, FirstStartError> {
     if config.influxdb2.is_replaced {
-        let path = meta_dir.join(FOLLOWS_FILE_MARKER);
+        let path = Path::new(&config.storage.meta_dir).join(FOLLOWS_FILE_MARKER);
         std::fs::write(&path, "").map_err(|error| FirstStartError::Io { path, error })?;
     }
-    let cluster = services.components.cluster.clone();
-    let first_start = FirstStart::from_environment(with_users, cluster.is_some())?;
-    if let Some(cluster) = cluster {
-        let authenticator = services.authenticator.clone();
-        first_start.spawn_in_cluster(services.query.clone(), authenticator, cluster)?;
-        return Ok(());
-    }
+    FirstStart::from_environment(with_users, config.cluster.enabled)
+}
+
+async fn run_standalone(
+    first_start: FirstStart,
+    config: &Config,
+    services: &NodeServices,
+    http: &HttpService,
+    servers: &mut HttpServers,
+) -> Result<(), AppError> {
+    let engine = &services.components.engine;
+    let meta_dir = Path::new(&config.storage.meta_dir);
     if !first_start.has_scripts() {
         first_start
             .run_standalone(engine, &services.query, meta_dir, 0)

@@ -197,6 +197,7 @@ impl RouteBackends {
             cluster: self.cluster.as_deref(),
             panicked_workers: &self.panicked_workers,
             mirror: &self.mirror,
+            auth_enabled: self.auth_enabled,
         }
     }
 

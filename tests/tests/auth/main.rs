@@ -5,6 +5,7 @@
 
 mod auth_states;
 mod authorization;
+mod first_admin;
 mod late_requests;
 mod private_files;
 mod secured_cluster;

@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use auth::NO_ADMIN_WARNING;
 use daemon::worker::PanickedWorkers;
 use http_server::layers::VERSION;
 use hyper::{Response, StatusCode};
 use mirror::MirrorStatus;
 use replication::{Cluster, MemberState};
 use services::monitor::Diagnostics;
-use storage::Engine;
+use storage::{Engine, Schema};
 
 use crate::http::common::error::HttpError;
 use crate::http::common::request::RequestParameters;
@@ -31,6 +32,7 @@ pub struct HealthProbe<'a> {
     pub cluster: Option<&'a Cluster>,
     pub panicked_workers: &'a PanickedWorkers,
     pub mirror: &'a MirrorStatus,
+    pub auth_enabled: bool,
 }
 
 impl HealthProbe<'_> {
@@ -119,6 +121,9 @@ fn ready_message(probe: &HealthProbe<'_>) -> String {
     let engine = probe.engine;
     let mirror = probe.mirror;
     let mut message = "ready for queries and writes".to_string();
+    if probe.auth_enabled && !engine.with_schema(Schema::has_admin) {
+        message = format!("{message}; warning: {NO_ADMIN_WARNING}");
+    }
     if let Some(warning) = probe.cluster.and_then(Cluster::unconfirmed_warning) {
         message = format!("{message}; warning: {warning}");
     }

@@ -42,4 +42,4 @@ pub use rights::Rights;
 pub use scope::{RequestNames, Scope, ScopedStatement, default_policy_name, is_about_points};
 pub use slots::{FairSlots, Slot, SlotShare};
 pub use token::{generate_id, generate_token, hash_token, is_token_hash};
-pub use users::{AuthSettings, Authenticator, RehashedPassword};
+pub use users::{AuthSettings, Authenticator, NO_ADMIN_WARNING, RehashedPassword};

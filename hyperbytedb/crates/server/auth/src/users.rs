@@ -15,6 +15,10 @@ use super::sessions::Sessions;
 use super::token::find_token;
 use super::{AuthError, AuthenticatedUser, Credentials, Identity, Login, PasswordChecker, jwt};
 
+/// What the log and `/health` say while authentication is on and no admin exists.
+pub const NO_ADMIN_WARNING: &str = "no admin exists, so anybody can become one: create the first with \
+    CREATE USER … WITH ALL PRIVILEGES, or restart with INFLUXDB_ADMIN_USER and INFLUXDB_ADMIN_PASSWORD";
+
 /// The settings of the `[auth]` section.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct AuthSettings {

@@ -10,7 +10,10 @@
 //!
 //! The nodes of a cluster must serve each other before they can change the schema, and none of them knows whether it is
 //! the first. Each therefore runs the statements in the background, and scripts that need a process are refused.
+//!
+//! Later starts only create a missing admin (`first_admin`).
 
+mod first_admin;
 mod processes;
 mod scripts;
 mod v2;
@@ -32,6 +35,7 @@ use query::kind::{StatementExecutor, statement_kind};
 use replication::{Cluster, ReplicationError, SchemaChanger};
 use storage::{Engine, StorageError};
 
+pub use first_admin::FirstAdmin;
 use processes::{ScriptMode, ScriptRunner};
 pub use scripts::SCRIPTS_VARIABLE;
 use services::statements::QueryService;
@@ -160,6 +164,11 @@ pub struct FirstStart {
     credentials: Credentials,
 }
 
+/// An empty variable counts as not set, since Compose passes on those that have no value.
+fn environment_variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
 /// Generates a password for a variable that is not set, and logs it.
 fn generate_password(variable: &str) -> Result<String> {
     let password = uuid::Uuid::new_v4().simple().to_string();
@@ -173,14 +182,13 @@ impl FirstStart {
     /// # Errors
     /// When a file cannot be read, a statement cannot be parsed, or a cluster node lacks a password or has a script.
     pub fn from_environment(with_users: bool, in_cluster: bool) -> Result<Self> {
-        let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-        let v2_setup = V2Setup::read(&variable)?;
+        let v2_setup = V2Setup::read(&environment_variable)?;
         // Compose files for 2.x often have such variables left over. Its image creates no user from them.
         let get_variable = |name: &str| {
             if v2_setup.is_some() {
                 return None;
             }
-            variable(&format!("INFLUXDB_{name}"))
+            environment_variable(&format!("INFLUXDB_{name}"))
         };
         let missing_password = |variable: &str| {
             if in_cluster {
@@ -272,39 +280,21 @@ impl FirstStart {
         Ok(())
     }
 
-    /// Runs the statements on a cluster node, in the background. Other nodes run them too, so a failure is only logged.
-    /// Until the statements have finished, only an existing admin can create another admin.
-    ///
-    /// # Errors
-    /// When the engine cannot record that there is nothing to do.
-    pub fn spawn_in_cluster(
-        self,
-        service: QueryService,
-        authenticator: Arc<Authenticator>,
-        cluster: Arc<Cluster>,
-    ) -> Result<()> {
-        if self.is_empty() {
-            return Ok(cluster.engine.finish_first_start()?);
+    /// Runs the statements on a cluster node. Other nodes run them too, so a failure is only logged.
+    async fn run_in_cluster(self, service: &QueryService, cluster: &Arc<Cluster>) {
+        wait_until_current(cluster).await;
+
+        // By now, a node that joined an existing cluster no longer counts as new.
+        let result = match cluster.engine.is_new() {
+            Ok(true) => {
+                self.run_with_retries(service, cluster).await;
+                cluster.engine.finish_first_start()
+            }
+            other => other.map(|_| ()),
+        };
+        if let Err(error) = result {
+            tracing::error!(%error, "cannot record the first start; the next start will repeat it");
         }
-        authenticator.expect_admin(true);
-        tokio::spawn(async move {
-            while cluster.catch_up().await.is_err() {
-                tokio::time::sleep(RETRY_DELAY).await;
-            }
-            // By now, a node that joined an existing cluster no longer counts as new.
-            let result = match cluster.engine.is_new() {
-                Ok(true) => {
-                    self.run_with_retries(&service, &cluster).await;
-                    cluster.engine.finish_first_start()
-                }
-                other => other.map(|_| ()),
-            };
-            if let Err(error) = result {
-                tracing::error!(%error, "cannot record the first start; the next start will repeat it");
-            }
-            authenticator.expect_admin(false);
-        });
-        Ok(())
     }
 
     async fn run_with_retries(&self, service: &QueryService, cluster: &Arc<Cluster>) {
@@ -334,6 +324,44 @@ impl FirstStart {
                 }
             }
         }
+    }
+}
+
+/// Sets up a cluster node in the background: first as `first_start` says if it is new, then with `first_admin` if it
+/// requires credentials. While either may still create an admin, only an existing admin can create another.
+///
+/// # Errors
+/// When the engine cannot record that the first start has nothing to do.
+pub fn spawn_in_cluster(
+    first_start: Option<FirstStart>,
+    first_admin: Option<FirstAdmin>,
+    service: QueryService,
+    authenticator: Arc<Authenticator>,
+    cluster: Arc<Cluster>,
+) -> Result<()> {
+    if first_start.as_ref().is_some_and(FirstStart::is_empty) {
+        cluster.engine.finish_first_start()?;
+    }
+    let first_start = first_start.filter(|first_start| !first_start.is_empty());
+
+    let has_admin_variables = first_admin.as_ref().is_some_and(FirstAdmin::is_configured);
+    authenticator.expect_admin(first_start.is_some() || has_admin_variables);
+    tokio::spawn(async move {
+        if let Some(first_start) = first_start {
+            first_start.run_in_cluster(&service, &cluster).await;
+        }
+        if let Some(first_admin) = first_admin {
+            first_admin.create_in_cluster(&cluster, &service).await;
+        }
+        authenticator.expect_admin(false);
+    });
+    Ok(())
+}
+
+/// Waits until this node has all schema changes of its cluster.
+async fn wait_until_current(cluster: &Cluster) {
+    while cluster.catch_up().await.is_err() {
+        tokio::time::sleep(RETRY_DELAY).await;
     }
 }
 

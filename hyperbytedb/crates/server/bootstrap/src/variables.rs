@@ -148,7 +148,7 @@ let later = &variables[index];
 }
 
 /// The password in a variable, or in the file that the variable with the suffix `_FILE` names.
-fn read_password(
+pub(super) fn read_password(
     variable: &str,
     get_variable: &dyn Fn(&str) -> Option<String>,
     missing_password: &dyn Fn(&str) -> Result<String>,
