@@ -3,6 +3,7 @@
 mod inbox;
 mod model;
 mod origins;
+mod retries;
 mod waits;
 
 use std::sync::{Arc, Barrier};

@@ -268,6 +268,20 @@ impl Task {
         self.finished.iter().rfind(|run| run.lost_requests() > 0)
     }
 
+    /// The runs that stay listed however old they are: the last with lost requests, so that it can be retried, and
+    /// the last successful one for the same time, which tells whether a retry has delivered them.
+    fn kept_run_ids(&self) -> Vec<u64> {
+        let Some(lossy) = self.last_run_with_lost_requests() else {
+            return Vec::new();
+        };
+
+        let retry = self
+            .finished
+            .iter()
+            .rfind(|run| run.scheduled_for_ns == lossy.scheduled_for_ns && run.error.is_none());
+        [lossy].into_iter().chain(retry).map(|run| run.id).collect()
+    }
+
     fn update(&mut self, definition: &TaskDefinition, updated_ns: i64) {
         // The runs that an inactive task or another schedule left out were not missed.
         if !self.definition.is_active || definition.schedule != self.definition.schedule {
@@ -288,10 +302,13 @@ impl Task {
             }
         }
 
+        let kept_ids = self.kept_run_ids();
         while self.finished.len() > MAX_FINISHED_RUNS {
-            let kept_id = self.last_run_with_lost_requests().map(|run| run.id);
-            let keeps_oldest = kept_id == Some(self.finished[0].id);
-            self.finished.remove(usize::from(keeps_oldest));
+            let oldest = self
+                .finished
+                .iter()
+                .position(|run| !kept_ids.contains(&run.id));
+            self.finished.remove(oldest.unwrap_or(0));
         }
 
         if let Some(completed_ns) = completed_ns {

@@ -1,5 +1,7 @@
 //! `task log`, `task run` and `task retry-failed`.
 
+use std::collections::HashSet;
+
 use api_types::{LogEvent, LogList, Run, RunBody, RunList, TaskList};
 use client::output::{format_count, print};
 
@@ -47,7 +49,7 @@ pub(super) const COMMANDS: &[Command] = &[
     },
     Command {
         words: &[TASK_WORD, &["retry-failed", "rtf"]],
-        help: "Request the failed runs of tasks again",
+        help: "Request the failed runs of tasks again, and those with undelivered requests. Each sends all its requests again",
         operands: None,
         flags: &[
             Flag::id("only this task"),
@@ -149,12 +151,31 @@ fn select_tasks(call: &Call<'_>) -> Result<Vec<String>> {
     Ok(ids.take(limit.unwrap_or(usize::MAX)).collect())
 }
 
+/// The runs that `retry-failed` repeats, among those of one task. Both lists begin with the newest.
+fn runs_to_repeat(runs: &[Run]) -> Vec<&Run> {
+    // Only the newest run for a time tells what is still undelivered, and one retry for that time sends it.
+    let mut settled_times: HashSet<&str> = runs
+        .iter()
+        .filter(|run| run.status == "failed")
+        .map(|run| run.scheduled_for.as_str())
+        .collect();
+
+    let mut repeated = Vec::new();
+    for run in runs.iter().filter(|run| run.status != "canceled") {
+        let decides_its_time = settled_times.insert(&run.scheduled_for);
+        if run.status == "failed" || (decides_its_time && run.undelivered_requests.is_some()) {
+            repeated.push(run);
+        }
+    }
+    repeated
+}
+
 fn retry_failed(call: &Call<'_>) -> Result {
     let is_dry_run = call.flags.is_set("dry-run");
     let mut failed_count = 0;
     for task in select_tasks(call)? {
-        let mut runs = select_runs(call, &task, "run-limit")?;
-        runs.retain(|run| run.status == "failed");
+        let listed = select_runs(call, &task, "run-limit")?;
+        let runs = runs_to_repeat(&listed);
         failed_count += runs.len() as u64;
 
         // A finished retry pushes the oldest run out of the node's list, so that one is requested first.
@@ -176,4 +197,45 @@ fn retry_failed(call: &Call<'_>) -> Result {
         ));
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The positions of the repeated runs. Each run is a scheduled time and an outcome, and the newest comes first.
+    fn repeated(history: &[(&str, &str)]) -> Vec<String> {
+        let runs: Vec<Run> = history
+            .iter()
+            .enumerate()
+            .map(|(position, (time, outcome))| Run {
+                id: position.to_string(),
+                scheduled_for: (*time).to_string(),
+                status: outcome.replace("refused", "success"),
+                undelivered_requests: (*outcome == "refused").then_some(1),
+                ..Run::default()
+            })
+            .collect();
+        runs_to_repeat(&runs)
+            .into_iter()
+            .map(|run| run.id.clone())
+            .collect()
+    }
+
+    #[test]
+    fn undelivered_requests_get_one_retry_unless_another_run_for_their_time_sends_them() {
+        assert_eq!(repeated(&[("b", "success"), ("a", "refused")]), ["1"]);
+        assert_eq!(repeated(&[("a", "refused"), ("a", "success")]), ["0"]);
+        assert_eq!(repeated(&[("a", "refused"), ("a", "refused")]), ["0"]);
+        assert_eq!(repeated(&[("a", "canceled"), ("a", "refused")]), ["1"]);
+        assert_eq!(repeated(&[("a", "refused"), ("a", "failed")]), ["1"]);
+        assert!(repeated(&[("a", "success"), ("a", "refused")]).is_empty());
+        assert!(repeated(&[("a", "scheduled"), ("a", "refused")]).is_empty());
+    }
+
+    #[test]
+    fn every_failed_run_is_repeated_whatever_followed_it() {
+        let history = [("a", "success"), ("a", "failed"), ("a", "failed")];
+        assert_eq!(repeated(&history), ["1", "2"]);
+    }
 }
