@@ -8,8 +8,6 @@ export interface Template {
   script(bucket: string): string
 }
 
-const FILTER = 'filter(fn: (r) => r._measurement == "measurement" and r._field == "field")'
-
 const DOWNSAMPLING: Template = {
   id: 'downsampling',
   label: 'Downsampling',
@@ -20,7 +18,7 @@ option task = {name: "Hourly means", every: 1h, offset: 5m}
 // Put in your measurement and field.
 from(bucket: ${fluxString(bucket)})
   |> range(start: date.truncate(t: -task.every, unit: task.every)) // from a full hour, also for "Run now"
-  |> ${FILTER}
+  |> filter(fn: (r) => r._measurement == "measurement" and r._field == "field")
   |> aggregateWindow(every: task.every, fn: mean, timeSrc: "_start", createEmpty: false)
   |> map(fn: (r) => ({r with _measurement: r._measurement + "_hourly"}))
   |> to(bucket: ${fluxString(bucket)})
@@ -34,28 +32,49 @@ const THRESHOLD: Template = {
 import "influxdata/influxdb/secrets"
 import "slack"
 
-option task = {name: "Threshold alert", every: 1m, offset: 10s}
+option task = {name: "Threshold alert", every: 1m}
+
+// Put in your measurement, field and threshold.
+// A series gets one message when its latest value is above the threshold, and one when it is back.
+// A spike between two runs is not reported.
+measurement = "measurement"
+field = "field"
+threshold = 90.0
 
 // Below the editor, store the URL of your Slack webhook as the secret "webhook".
 tell = slack.endpoint(url: secrets.get(key: "webhook"))
 
-// Put in your measurement, field and threshold.
-// A series gets one message when it rises above the threshold, and one when it is back.
-from(bucket: ${fluxString(bucket)})
-  |> range(start: date.scale(d: task.every, n: -60)) // far enough to find the value before a gap
-  |> ${FILTER}
-  |> aggregateWindow(every: task.every, fn: max, createEmpty: false)
-  |> stateCount(fn: (r) => r._value > 90.0, column: "high")
-  |> duplicate(column: "high", as: "change")
-  |> difference(columns: ["change"], keepFirst: true)
-  |> filter(fn: (r) => r._time > date.sub(from: now(), d: task.every) and (r.high == 1 or r.change < 0))
+// What has been told is stored in the measurement "told", so the next run makes up for a late point or a refusal.
+state = "\${measurement} \${field} above \${threshold}"
+
+current = from(bucket: ${fluxString(bucket)})
+  |> range(start: date.scale(d: task.every, n: -60))
+  |> filter(fn: (r) => r._measurement == measurement and r._field == field)
+  |> last()
+  |> drop(columns: ["_start", "_stop"])
+  |> map(fn: (r) => ({r with _time: now(), _measurement: "told", _field: state, _latest: r._value, _value: r._value > threshold}))
+
+told = from(bucket: ${fluxString(bucket)})
+  |> range(start: -30d)
+  |> filter(fn: (r) => r._measurement == "told" and r._field == state)
+  |> last()
+  |> drop(columns: ["_start", "_stop"])
+  |> rename(columns: {_value: "_was"})
+
+union(tables: [told, current])
+  |> sort(columns: ["_time"])
+  |> fill(column: "_was", usePrevious: true)
+  |> filter(fn: (r) => exists r._latest and r._value != (exists r._was and r._was))
   |> tell(
     mapFn: (r) => ({
       channel: "",
-      text: "\${if exists r.host then r.host else r._measurement}: \${r._field} is \${r._value}",
-      color: if r.high == 1 then "danger" else "good",
+      text: "\${if exists r.host then r.host else measurement}: \${field} is \${r._latest}",
+      color: if r._value then "danger" else "good",
     }),
   )()
+  |> filter(fn: (r) => r._sent == "true")
+  |> drop(columns: ["_latest", "_was", "_sent", "_status"])
+  |> to(bucket: ${fluxString(bucket)})
 `,
 }
 

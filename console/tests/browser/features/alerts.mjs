@@ -39,7 +39,7 @@ async function setWebhook(page, url) {
   await submit(page, 'Set secret')
 }
 
-export const the_threshold_template_leads_to_a_message_and_shows_one_that_was_refused = (browser, node) =>
+export const the_threshold_template_tells_each_change_once_and_shows_a_message_that_was_refused = (browser, node) =>
   withReceiver(node, (receiver) =>
     withTasks(browser, node, async (page) => {
       const sending = page.getByRole('region', { name: 'Sending' })
@@ -48,20 +48,30 @@ export const the_threshold_template_leads_to_a_message_and_shows_one_that_was_re
       await setWebhook(page, `${receiver.origin}/${KEY}`)
       await sending.getByText('webhook', { exact: true }).waitFor()
 
-      // No scheduled run must come between those of the test, and its points must stay in the latest interval.
-      await replace(page, ['every: 1m, offset: 10s', 'every: 1h, offset: 1000h'])
+      // No scheduled run must come between those of the test.
+      await replace(page, ['every: 1m', 'every: 1h, offset: 1000h'])
       await script(page).press('Control+Enter')
       await page.getByRole('heading', { name: NAME }).waitFor()
-      const earlier = nanoseconds(Date.now() - 5 * 3600 * 1000)
-      await write(node, [`m,host=a v=10i ${earlier}`, `m,host=b v=99i ${earlier}`])
+      const firstRunMs = Date.now()
       await runNow(page, 'succeeded')
-      deepEqual(receiver.messages, [
-        [`/${KEY}`, 'danger', 'a: v is 95'],
-        [`/${KEY}`, 'good', 'b: v is 10'],
-      ])
+      await runNow(page, 'succeeded')
+      deepEqual(receiver.messages.splice(0), [[`/${KEY}`, 'danger', 'a: v is 95']])
 
+      // These points are older than the last run, and their messages are refused at first.
+      const late = nanoseconds(firstRunMs - 1000)
+      await write(node, [`m,host=a v=20i ${late}`, `m,host=b v=99i ${late}`])
       receiver.status = 404
       await runNow(page, '2 not delivered')
+      const refused = receiver.messages.splice(0)
+      receiver.status = 200
+      await runNow(page, 'succeeded')
+      await runNow(page, 'succeeded')
+      deepEqual(receiver.messages, refused)
+      deepEqual(refused, [
+        [`/${KEY}`, 'good', 'a: v is 20'],
+        [`/${KEY}`, 'danger', 'b: v is 99'],
+      ])
+
       await page.getByText(/^Not delivered: 2 in all.*last status 404/).waitFor()
       await assertAccessible(page, 'task-undelivered')
       equal((await page.content()).includes(KEY), false)

@@ -1,6 +1,7 @@
 //! An alert is delivered, or somebody learns that it was not. Tasks send only to receivers that the tests start.
 
 mod inbox;
+mod manual;
 mod model;
 mod origins;
 mod retries;
