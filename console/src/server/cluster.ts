@@ -50,7 +50,7 @@ export interface Membership {
   isReplicatorDown: boolean
   /** The address of the Raft leader: `null` if there is none, `undefined` if this node could not tell. */
   leader?: string | null
-  /** The problems that this node's replicator reports. */
+  /** The problems that this node reports, which `hyperbytedb cluster status` prints too. */
   problems: string[]
 }
 
@@ -72,7 +72,7 @@ export async function membership(signal?: AbortSignal): Promise<Membership | und
     const { nodes, replicator } = await get<{ nodes: Node[]; replicator?: string }>('nodes')
     if (replicator === 'down') return { nodes, peers: [], isReplicatorDown: true, problems: [] }
     const [metrics, leader] = await Promise.all([
-      get<{ peers: Peer[]; replicator: string; degraded: string[] }>('metrics'),
+      get<{ peers: Peer[]; replicator: string; problems: string[] }>('metrics'),
       get<{ leader_addr: string | null }>('leader').catch(() => undefined),
     ])
     return {
@@ -80,7 +80,7 @@ export async function membership(signal?: AbortSignal): Promise<Membership | und
       peers: metrics.peers,
       isReplicatorDown: metrics.replicator === 'down',
       leader: leader?.leader_addr,
-      problems: metrics.degraded,
+      problems: metrics.problems,
     }
   } catch (error) {
     if (hasStatus(error, 404)) return undefined

@@ -43,7 +43,7 @@ const day = {
 /** The responses of a cluster in which the third node is in its initial sync. */
 export const SYNCING = {
   nodes: { nodes: [member(1, 'active'), member(2, 'active'), member(3, 'syncing')] },
-  metrics: { replicator: 'up', degraded: [], peers: [peer(2), peer(3, 1213, 'connection refused')] },
+  metrics: { replicator: 'up', problems: [], peers: [peer(2), peer(3, 1213, 'connection refused')] },
   leader: { leader_addr: address(2) },
   replicas: { peers: [comparison(2, 'equal'), comparison(3, 'differs', { differing: [day] })] },
 }

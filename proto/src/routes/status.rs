@@ -23,10 +23,30 @@ pub struct Metrics {
     pub membership_version: u64,
     pub schema_index: u64,
     pub clock_offset_ms: i64,
-    /// A description of each current problem.
+    /// A description of each current problem of the node itself.
     pub degraded: Vec<String>,
+    /// The result of [`Metrics::list_problems`], for the console. `None` from early releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub problems: Option<Vec<String>>,
     pub peer_count: usize,
     pub peers: Vec<PeerMetrics>,
+}
+
+impl Metrics {
+    /// What `cluster status` and the console report: the node's own problems, and why replication to a peer fails
+    /// unless one of them says so.
+    #[must_use]
+    pub fn list_problems(&self) -> Vec<String> {
+        let mut problems = self.degraded.clone();
+        for peer in &self.peers {
+            let addr = &peer.addr;
+            let error = peer.error.trim_start_matches(&format!("{addr}: "));
+            if !error.is_empty() && !problems.contains(&format!("{addr}: {error}")) {
+                problems.push(format!("cannot replicate to {addr}: {error}"));
+            }
+        }
+        problems
+    }
 }
 
 /// The progress of replication to a peer.

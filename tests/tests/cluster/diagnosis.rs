@@ -183,6 +183,17 @@ fn stopped_peer_is_logged_once_and_is_no_reason_to_rebuild() {
     let (_, text) = wait_for_status(leader, &[], &format!("! cannot replicate to {address}"));
     assert!(!text.contains("force-new-cluster"), "{text}");
 
+    // The console shows this list.
+    wait::eventually(RECOVERY_TIMEOUT, || {
+        let status = leader.run("cluster status");
+        let printed: Vec<&str> = status
+            .lines()
+            .filter_map(|line| line.strip_prefix("! "))
+            .collect();
+        let metrics = leader.client().get("/cluster/metrics").json();
+        assert_eq!(metrics["problems"], serde_json::json!(printed));
+    });
+
     // On a busy machine, the third node may miss a heartbeat too.
     let count_lines = |log: &str, words: &str| {
         let lines = log.lines().filter(|line| line.contains(address));

@@ -61,6 +61,15 @@ export const cluster_shows_a_dead_node_as_unknown = (browser, node) =>
     await page.locator('.verdict.bad', { hasText: 'The replicator of this node does not respond' }).waitFor()
   })
 
+export const cluster_is_not_green_while_an_idle_peer_cannot_be_reached = (browser, node) =>
+  withConsole(browser, node, async (page) => {
+    const responses = await openHealthyCluster(page)
+    const problem = 'cannot replicate to db3.example.com:8086: connection refused'
+    responses.metrics = { ...HEALTHY.metrics, problems: [problem], peers: [peer(2), peer(3, 0, 'connection refused')] }
+    await reload(page)
+    await page.locator('.verdict.doubtful', { hasText: problem }).waitFor()
+  })
+
 export const cluster_shows_a_frozen_peer_while_the_comparison_hangs = (browser, node) =>
   withConsole(browser, node, async (page) => {
     const responses = await openHealthyCluster(page)

@@ -552,7 +552,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     },
     Route {
         description: "Returns this node's view of its peers: the state of each peer, the versions of its two \
-        processes, and its replication lag, measured in WAL entries.",
+        processes, and its replication lag, measured in WAL entries. `problems` has the warnings of \
+        `cluster status`.",
         ..Route::for_admins(
             "/cluster/metrics",
             "GET",

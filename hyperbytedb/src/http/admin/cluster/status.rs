@@ -36,7 +36,7 @@ pub(super) async fn metrics(cluster: &Cluster) -> Metrics {
     let warnings = cluster.engine.loss_warnings();
     degraded.extend(warnings.iter().map(storage::Loss::warning));
 
-    Metrics {
+    let mut metrics = Metrics {
         mode: "master-master".to_string(),
         node_id: cluster.config.node_id,
         node_addr: cluster.config.cluster_addr.clone(),
@@ -49,9 +49,12 @@ pub(super) async fn metrics(cluster: &Cluster) -> Metrics {
         schema_index: cluster.engine.last_applied().schema_index,
         clock_offset_ms: status.clock_offset_ms,
         degraded,
+        problems: None,
         peer_count: status.peers.len(),
         peers: status.peers.into_iter().map(peer_metrics).collect(),
-    }
+    };
+    metrics.problems = Some(metrics.list_problems());
+    metrics
 }
 
 fn peer_metrics(peer: PeerStatus) -> PeerMetrics {

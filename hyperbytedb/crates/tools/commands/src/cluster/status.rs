@@ -50,7 +50,7 @@ pub fn format_status(metrics: &Metrics, leader: Option<&Leader>) -> String {
         Some(address) => text.push_str(&format!("{address} is the leader\n")),
         None => text.push_str("no leader: schema changes are unavailable\n"),
     }
-    for problem in problems(metrics) {
+    for problem in metrics.list_problems() {
         text.push_str(&format!("! {problem}\n"));
     }
     text
@@ -70,19 +70,6 @@ fn format_node_id(id: u32) -> String {
         0 => "unknown".to_string(),
         id => id.to_string(),
     }
-}
-
-/// The node's warnings, and why replication to a peer fails unless one of them says so.
-fn problems(metrics: &Metrics) -> Vec<String> {
-    let mut problems = metrics.degraded.clone();
-    for peer in &metrics.peers {
-        let addr = &peer.addr;
-        let error = peer.error.trim_start_matches(&format!("{addr}: "));
-        if !error.is_empty() && !problems.contains(&format!("{addr}: {error}")) {
-            problems.push(format!("cannot replicate to {addr}: {error}"));
-        }
-    }
-    problems
 }
 
 #[cfg(test)]
