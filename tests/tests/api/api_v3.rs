@@ -1,11 +1,14 @@
 //! `/api/v3/write_lp`, the write route of InfluxDB 3.
 
 use std::collections::BTreeMap;
+use std::future::poll_fn;
 
 use process_tests::client::url_encode;
 use process_tests::random::{SeededRng, seed_or};
 use process_tests::{Client, Reply, Sandbox};
 use serde_json::{Value, json};
+use tonic::codegen::{Body, Service, http};
+use tonic::transport::Endpoint;
 
 const PARTIAL_WRITE: &str = "partial write of line protocol occurred";
 
@@ -240,4 +243,32 @@ fn partial_write_accounts_for_every_rejected_line() {
         count.map_or(1, |(_, count)| count.parse::<usize>().unwrap())
     });
     assert_eq!(counts.sum::<usize>(), 5003);
+}
+
+#[test]
+fn flight_query_gets_a_grpc_error_that_names_the_query_routes() {
+    let sandbox = Sandbox::new().with("auth", "enabled", "true");
+    let node = sandbox.start();
+    let target = format!("{}/arrow.flight.protocol.FlightService/DoGet", node.url());
+    let request = http::Request::post(target).header("content-type", "application/grpc");
+
+    let response = tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let endpoint = Endpoint::from_shared(node.url().to_string()).unwrap();
+        let mut channel = endpoint.connect().await.unwrap();
+        poll_fn(|context| channel.poll_ready(context))
+            .await
+            .unwrap();
+        channel
+            .call(request.body(tonic::body::Body::empty()).unwrap())
+            .await
+            .unwrap()
+    });
+
+    // gRPC takes a status from the headers only if they end the response.
+    assert!(response.body().is_end_stream());
+    let status = tonic::Status::from_header_map(response.headers()).unwrap();
+    assert_eq!(status.code(), tonic::Code::Unimplemented);
+    for part in ["InfluxDB 3", "/api/v1/sql", "/query"] {
+        assert!(status.message().contains(part), "{status}");
+    }
 }

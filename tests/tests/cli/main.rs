@@ -3,6 +3,7 @@
 // Clippy allows `unwrap` in tests, but not in their helpers.
 #![allow(clippy::unwrap_used)]
 
+mod advice;
 mod backup;
 mod backup_history;
 mod backup_repair;

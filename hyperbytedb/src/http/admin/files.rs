@@ -59,6 +59,7 @@ fn file_list_json(file_list: &FileList, data_dir: &Path) -> Value {
     });
     json!({
         "data_dir": data_dir,
+        "measurement_exists": file_list.has_measurement,
         "cutoff": time_json(file_list.cutoff),
         "exact_until": time_json(file_list.exact_until.map(floor_to_microseconds)),
         "columns": describe_columns(&file_list.files),

@@ -19,6 +19,7 @@ use replication::{Cluster, Duty};
 use services::monitor::Statistics;
 use storage::{Engine, Schema};
 
+use super::flight;
 use crate::http::common::client::ClientKind;
 use crate::http::common::cors;
 use crate::http::common::error::HttpError;
@@ -196,6 +197,12 @@ impl AuthGate<ResponseBody> for HttpGate {
             self.statistics.requests.add(1);
             self.statistics.client_errors.add(1);
             return Err(reject(request, &HttpError::Head(*error), false));
+        }
+        // No credentials would help, so none are asked for.
+        if let Some(response) = flight::refusal(request.uri.path()) {
+            self.statistics.requests.add(1);
+            self.statistics.client_errors.add(1);
+            return Err(response);
         }
         let identity = self.identify(request).await.map_err(|error| {
             self.statistics.requests.add(1);

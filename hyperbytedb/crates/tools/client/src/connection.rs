@@ -32,6 +32,9 @@ pub const FORM_CONTENT_TYPE: &str = "application/x-www-form-urlencoded";
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
 /// The maximum wait for the next chunk of a response.
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
+/// Part of the refusal of a server that has no admin. The words are InfluxDB's, so they do not change.
+const NO_ADMIN_MESSAGE: &str = "create admin user first";
+const FIRST_ADMIN_ADVICE: &str = "create one with `hyperbytedb query \"CREATE USER admin WITH PASSWORD '…' WITH ALL PRIVILEGES\"`";
 
 /// The node that a command connects to, and the credentials.
 #[derive(Debug, Clone, Args)]
@@ -542,25 +545,47 @@ impl Connection {
         if !is_access_denied(status) {
             return ConnectionError::Rejected(format!("{status}: {message}"));
         }
-        let (server, prefix, variable) = match self.server {
-            ServerKind::Node | ServerKind::Other => ("the node", "--", "HYPERBYTEDB_PASSWORD"),
-            ServerKind::InfluxDb => ("InfluxDB", "--from-", "INFLUX_PASSWORD"),
-            ServerKind::NodeWithAdvice(advice) => {
-                let url = self.redacted_url();
-                return ConnectionError::Rejected(format!(
-                    "the node at {url} rejected the request ({status}: {message}); {advice}"
-                ));
-            }
+
+        let server = match self.server {
+            ServerKind::InfluxDb => "InfluxDB",
+            _ => "the node",
         };
+        ConnectionError::Rejected(format!(
+            "{server} at {} rejected the request ({status}: {message}); {}",
+            self.redacted_url(),
+            self.access_advice(status, message)
+        ))
+    }
+
+    /// What to do after a server has denied access.
+    fn access_advice(&self, status: u16, message: &str) -> String {
+        let (prefix, variable) = match self.server {
+            ServerKind::Node if message.contains(NO_ADMIN_MESSAGE) => {
+                return FIRST_ADMIN_ADVICE.to_string();
+            }
+            ServerKind::Node | ServerKind::Other => ("--", "HYPERBYTEDB_PASSWORD"),
+            ServerKind::InfluxDb => ("--from-", "INFLUX_PASSWORD"),
+            ServerKind::NodeWithAdvice(advice) => return advice.to_string(),
+        };
+
+        let sources = format!("in {variable} or with {prefix}password-file");
         let user = match status {
+            401 if self.lacks_password() => {
+                return format!("the password is missing: pass it {sources}");
+            }
             401 => "a user",
             _ => "a user who has that privilege",
         };
-        ConnectionError::Rejected(format!(
-            "{server} at {} rejected the request ({status}: {message}); specify {user} with {prefix}user, and pass the \
-             password in {variable} or with {prefix}password-file",
-            self.redacted_url()
-        ))
+        format!("specify {user} with {prefix}user, and pass the password {sources}")
+    }
+
+    /// Returns true if requests name a user, but have no password.
+    fn lacks_password(&self) -> bool {
+        self.credential_header.is_none()
+            && self.password_file.is_none()
+            && self
+                .credentials()
+                .is_some_and(|(_, password)| password.is_empty())
     }
 
     /// The credentials from the options, otherwise those from the URL.

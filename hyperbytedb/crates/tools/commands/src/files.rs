@@ -83,9 +83,17 @@ pub fn run(command: &FilesCommand) -> ExitCode {
         Ok(listing) => listing,
         Err(error) => return report_outcome(Err::<(), _>(error)),
     };
+
+    let is_unknown = listing["measurement_exists"] == false;
     if command.format == FilesFormat::Json {
         print_json(&listing);
+        if is_unknown {
+            warn(&unknown_measurement_message(command));
+        }
         return ExitCode::SUCCESS;
+    }
+    if is_unknown {
+        return fail(&unknown_measurement_message(command));
     }
 
     let time_bounds = match covered_bounds(&listing, command) {
@@ -118,6 +126,17 @@ pub fn run(command: &FilesCommand) -> ExitCode {
         ));
     }
     ExitCode::SUCCESS
+}
+
+fn unknown_measurement_message(command: &FilesCommand) -> String {
+    let policy = match &command.retention {
+        Some(name) => format!("the retention policy {name:?}"),
+        None => "the default retention policy".to_string(),
+    };
+    format!(
+        "there is no measurement {:?} in {policy} of {:?}; check the name with SHOW MEASUREMENTS, and --rp",
+        command.measurement, command.database
+    )
 }
 
 /// The times that a statement selects, in microseconds since 1970.

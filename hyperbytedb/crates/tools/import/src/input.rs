@@ -18,6 +18,8 @@ use super::signals;
 
 const GZIP_MAGIC: &[u8] = &[0x1f, 0x8b];
 const BUFFER_BYTES: usize = 1 << 20;
+const POINT_AS_PATH_ADVICE: &str = "points come from a file or from standard input, as in \
+    `echo 'weather v=1' | hyperbytedb write --db DATABASE`";
 
 /// A file, standard input, or several inputs that are read as one.
 pub struct InputFile {
@@ -207,7 +209,12 @@ impl InputFile {
         } else {
             File::open(&self.path)
         };
-        let file = file.map_err(|error| self.error(error))?;
+        let file = file.map_err(|error| {
+            if looks_like_a_point(&self.path) {
+                return self.error(format!("{error}; {POINT_AS_PATH_ADVICE}"));
+            }
+            self.error(error)
+        })?;
 
         let metadata = file.metadata()?;
         if metadata.is_dir() {
@@ -284,6 +291,12 @@ impl InputFile {
 
 fn is_standard_input(path: &Path) -> bool {
     path == Path::new("-")
+}
+
+/// Returns true for a path that has a space and then an equals sign, as line protocol does.
+fn looks_like_a_point(path: &Path) -> bool {
+    let parts = path.to_str().and_then(|text| text.split_once(' '));
+    parts.is_some_and(|(_, fields)| fields.contains('='))
 }
 
 /// Standard input without the buffer of [`io::stdin`], in which bytes would hide from `poll`.

@@ -16,6 +16,8 @@ use crate::table::TableInner;
 /// The files of one measurement at one moment.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct FileList {
+    /// False if the policy has no such measurement, as opposed to one without files.
+    pub has_measurement: bool,
     pub files: Vec<FileEntry>,
     /// Points before this time (in nanoseconds) have expired, although the files may still contain them.
     pub cutoff: Option<i64>,
@@ -68,6 +70,7 @@ impl Engine {
             first_inexact_time(&inner, &files).filter(|from| *from <= time_range.last);
         let cutoff = policy.cutoff(self.now_ns());
         Ok(FileList {
+            has_measurement: true,
             files: files
                 .into_iter()
                 .map(|file| FileEntry::clone(file))

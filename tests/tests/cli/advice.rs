@@ -1,0 +1,68 @@
+//! The mistakes of a newcomer get an answer that names the next step.
+
+use process_tests::{Sandbox, tools};
+
+use crate::influx::assert_failure;
+
+#[test]
+fn point_in_place_of_a_file_gets_advice_on_standard_input() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let write = |file| sandbox.command(&["write", "--url", node.url(), "--db", "d", file]);
+
+    assert_failure(
+        &mut write("weather v=1"),
+        1,
+        "from a file or from standard input",
+    );
+    let message = assert_failure(&mut write("my points.lp"), 1, "No such file");
+    assert!(!message.contains("standard input"), "{message}");
+}
+
+#[test]
+fn files_tells_a_misspelt_measurement_from_one_without_files() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", "weather v=1");
+    let files = |measurement, format| {
+        let options = [
+            "--db",
+            "d",
+            "--measurement",
+            measurement,
+            "--format",
+            format,
+        ];
+        sandbox.command(&[&["files", "--url", node.url()], &options[..]].concat())
+    };
+
+    assert_failure(&mut files("wether", "json"), 0, "no measurement \"wether\"");
+    assert_failure(
+        &mut files("wether", "duckdb"),
+        1,
+        "no measurement \"wether\"",
+    );
+    assert_failure(&mut files("weather", "duckdb"), 1, "no files yet");
+    assert!(files("weather", "json").output().unwrap().stderr.is_empty());
+}
+
+#[test]
+fn denied_command_names_the_missing_admin_and_then_the_missing_password() {
+    let sandbox = Sandbox::new().with("auth", "enabled", "true");
+    let node = sandbox.start();
+    let command =
+        |arguments: &[&str]| sandbox.command(&[arguments, &["--url", node.url()]].concat());
+
+    let create = "CREATE USER admin WITH PASSWORD '…' WITH ALL PRIVILEGES";
+    assert_failure(&mut command(&["cluster", "status"]), 1, create);
+    tools::run(&mut command(&["query", create]));
+
+    let mut query = command(&["query", "--user", "admin", "SHOW USERS"]);
+    assert_failure(&mut query, 1, "the password is missing");
+    assert_failure(
+        query.env("HYPERBYTEDB_PASSWORD", "wrong"),
+        1,
+        "specify a user",
+    );
+}
