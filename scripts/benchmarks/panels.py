@@ -12,6 +12,8 @@ from .report import Section
 from .servers import Client, Server, VictoriaMetrics
 from .side_by_side import DATABASE, comparable_series, is_same
 
+# A ratio is a median over pairs of turns, which one slow query must not decide.
+MIN_TURNS = 10
 MAX_TURNS = 40
 # For one panel on the node and one peer.
 BUDGET_S = 2
@@ -92,7 +94,8 @@ def compare(
         cells: list[str] = []
         for peer in peers:
             check_results(section, panel, node, peer)
-            ours, theirs = interleave.measure((node, peer), turns(panel.path(node), panel.path(peer)), BUDGET_S)
+            paths = turns(panel.path(node), panel.path(peer))
+            ours, theirs = interleave.measure((node, peer), paths, BUDGET_S, MIN_TURNS)
             our_seconds += ours
             cells += [interleave.median_ms(theirs), f"{interleave.median_ratio(theirs, ours):,.2f}"]
         rows.append((panel.name, interleave.median_ms(our_seconds), *cells))
