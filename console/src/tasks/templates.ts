@@ -45,6 +45,7 @@ threshold = 90.0
 tell = slack.endpoint(url: secrets.get(key: "webhook"))
 
 // What has been told is stored in the measurement "told", so the next run makes up for a late point or a refusal.
+// Do not retry an old run: it would send stale news that no later run corrects.
 state = "\${measurement} \${field} above \${threshold}"
 
 current = from(bucket: ${fluxString(bucket)})
@@ -55,11 +56,12 @@ current = from(bucket: ${fluxString(bucket)})
   |> map(fn: (r) => ({r with _time: now(), _measurement: "told", _field: state, _latest: r._value, _value: r._value > threshold}))
 
 told = from(bucket: ${fluxString(bucket)})
-  |> range(start: -30d)
+  |> range(start: -30d, stop: 1s) // includes what was told at now()
   |> filter(fn: (r) => r._measurement == "told" and r._field == state)
   |> last()
   |> drop(columns: ["_start", "_stop"])
   |> rename(columns: {_value: "_was"})
+  |> map(fn: (r) => ({r with _time: time(v: 0)})) // sorts before the current row
 
 union(tables: [told, current])
   |> sort(columns: ["_time"])

@@ -138,6 +138,10 @@ fn threshold_alert_tells_each_change_of_a_room_once_despite_late_points_and_refu
         }
         expected.sort();
         assert_eq!(home.run(minute, is_refused), expected, "minute {minute}");
+
+        if !is_refused && !expected.is_empty() {
+            assert!(home.run(minute, false).is_empty(), "minute {minute} again");
+        }
     }
 }
 
@@ -155,6 +159,7 @@ fn silence_alert_tells_each_silence_of_a_sensor_once_despite_missed_runs_and_ref
     assert!(run(5, false).is_empty());
     assert_eq!(run(9, true), SILENT);
     assert_eq!(run(10, false), SILENT);
+    assert!(run(10, false).is_empty());
     assert!(run(11, false).is_empty());
     assert!(run(20, false).is_empty());
 
