@@ -15,6 +15,10 @@ use crate::http::common::error::HttpError;
 use crate::http::common::request::RequestParameters;
 use crate::http::common::response::{HttpResponse, ResponseBody, json, no_content};
 
+/// A cluster node without an admin may only be behind its cluster, or about to create one.
+const NO_KNOWN_ADMIN_WARNING: &str = "no admin exists on this node yet. Unless its cluster has one or is creating \
+    one, anybody can become one: create the first with CREATE USER … WITH ALL PRIVILEGES";
+
 /// `/ping`: 204, or the version if `verbose` is set.
 pub fn ping(parameters: &RequestParameters) -> HttpResponse {
     match parameters.get("verbose") {
@@ -122,7 +126,12 @@ fn ready_message(probe: &HealthProbe<'_>) -> String {
     let mirror = probe.mirror;
     let mut message = "ready for queries and writes".to_string();
     if probe.auth_enabled && !engine.with_schema(Schema::has_admin) {
-        message = format!("{message}; warning: {NO_ADMIN_WARNING}");
+        let warning = if probe.cluster.is_some() {
+            NO_KNOWN_ADMIN_WARNING
+        } else {
+            NO_ADMIN_WARNING
+        };
+        message = format!("{message}; warning: {warning}");
     }
     if let Some(warning) = probe.cluster.and_then(Cluster::unconfirmed_warning) {
         message = format!("{message}; warning: {warning}");
