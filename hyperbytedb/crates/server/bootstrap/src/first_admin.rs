@@ -27,14 +27,18 @@ enum NotCreated {
     Statement(#[from] QueryError),
 }
 
-/// The admin that `INFLUXDB_ADMIN_USER` and its password describe, or the reason why they describe none.
-pub struct FirstAdmin(Result<CreateUser, NotCreated>);
+/// The admin that `INFLUXDB_ADMIN_USER` and its password describe.
+pub struct FirstAdmin {
+    name: Option<String>,
+}
 
 impl FirstAdmin {
-    /// Reads the environment of this process. Its faults are reported only if no admin exists.
+    /// Reads the environment of this process. The password is read only if no admin exists: its file may be a pipe.
     #[must_use]
     pub fn from_environment() -> Self {
-        Self(read_user())
+        Self {
+            name: get_variable("ADMIN_USER"),
+        }
     }
 
     /// Creates the admin on a standalone node that has none, and that does not serve clients yet.
@@ -43,7 +47,7 @@ impl FirstAdmin {
             return;
         }
 
-        let outcome = match self.0 {
+        let outcome = match read_user(self.name) {
             Ok(user) => create(&user, engine, service).await,
             Err(reason) => Err(reason),
         };
@@ -55,7 +59,11 @@ impl FirstAdmin {
     /// Creates the admin if the cluster has none. Only the cluster can tell, since this node may have been wiped,
     /// restored or down, so this waits for as long as the cluster does not respond.
     pub(super) async fn create_in_cluster(self, cluster: &Cluster, service: &QueryService) {
-        let outcome = match self.0 {
+        if cluster_has_admin(cluster).await {
+            return;
+        }
+
+        let outcome = match read_user(self.name) {
             Ok(user) => create_with_retries(&user, cluster, service).await,
             Err(reason) => Err(reason),
         };
@@ -69,13 +77,18 @@ impl FirstAdmin {
     }
 
     pub(super) fn is_configured(&self) -> bool {
-        self.0.is_ok()
+        let password =
+            get_variable("ADMIN_PASSWORD").or_else(|| get_variable("ADMIN_PASSWORD_FILE"));
+        self.name.is_some() && password.is_some()
     }
 }
 
-fn read_user() -> Result<CreateUser, NotCreated> {
-    let get_variable = |name: &str| environment_variable(&format!("INFLUXDB_{name}"));
-    let name = get_variable("ADMIN_USER").ok_or(NotCreated::NoName)?;
+fn get_variable(name: &str) -> Option<String> {
+    environment_variable(&format!("INFLUXDB_{name}"))
+}
+
+fn read_user(name: Option<String>) -> Result<CreateUser, NotCreated> {
+    let name = name.ok_or(NotCreated::NoName)?;
     let password =
         variables::read_password("ADMIN_PASSWORD", &get_variable, &|_| Ok(String::new()))?;
     if password.is_empty() {
