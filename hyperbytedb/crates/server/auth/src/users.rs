@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use hyper::header::ORIGIN;
 use hyper::http::request::Parts;
-use storage::{Engine, ResourceId, TaskOwner, User};
+use storage::{Engine, ResourceId, TaskOwner};
 
 use super::credentials::{header_token, session_key};
 use super::equal_logins::EqualLogins;
@@ -15,9 +15,17 @@ use super::sessions::Sessions;
 use super::token::find_token;
 use super::{AuthError, AuthenticatedUser, Credentials, Identity, Login, PasswordChecker, jwt};
 
-/// What the log and `/health` say while authentication is on and no admin exists.
+/// What the log and a standalone node's `/health` say while authentication is on and no admin exists.
 pub const NO_ADMIN_WARNING: &str = "no admin exists, so anybody can become one: create the first with \
     CREATE USER … WITH ALL PRIVILEGES, or restart with INFLUXDB_ADMIN_USER and INFLUXDB_ADMIN_PASSWORD";
+
+/// What a password check needs of a login that has the name of a user.
+struct NamesakeLogin {
+    /// The name under which it is stored.
+    name: String,
+    hash: String,
+    id: ResourceId,
+}
 
 /// The settings of the `[auth]` section.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -202,7 +210,11 @@ impl Authenticator {
         let login = self.engine.with_schema(|schema| {
             let login = schema.user_by_login_name(name);
             let login = login.filter(|login| login.name != name && schema.may_log_in(login))?;
-            Some(login.clone())
+            Some(NamesakeLogin {
+                name: login.name.clone(),
+                hash: login.hash.clone(),
+                id: login.id(),
+            })
         });
         let Some(login) = login else {
             return Ok(self.log_in(name, password).await?.1);
@@ -218,7 +230,7 @@ impl Authenticator {
         &self,
         name: &str,
         password: &str,
-        login: &User,
+        login: &NamesakeLogin,
     ) -> Result<AuthenticatedUser, AuthError> {
         // In a fixed order, each request of the second would pay for a failed check.
         let [first, second] = if self.passwords.is_known(&login.name, password, &login.hash) {
@@ -249,9 +261,7 @@ impl Authenticator {
         self.engine.with_schema(|schema| {
             let user = schema.user(name).ok();
             let user = user.filter(|user| user.created == created);
-            let login = Login::SharedPassword {
-                login_id: login.id(),
-            };
+            let login = Login::SharedPassword { login_id: login.id };
             Ok(AuthenticatedUser::for_user(
                 user.ok_or(AuthError::Failed)?,
                 login,
