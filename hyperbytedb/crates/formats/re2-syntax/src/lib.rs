@@ -7,9 +7,12 @@
 
 mod class;
 mod escape;
+mod list;
 mod unicode;
 
 use std::fmt::Write as _;
+
+pub use list::listed_texts;
 
 /// The reason why a regular expression is invalid, with the offending part.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

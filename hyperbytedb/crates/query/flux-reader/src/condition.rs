@@ -12,7 +12,7 @@ use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
 use arrow_array::{Array, ArrayRef, ArrowPrimitiveType};
 use arrow_buffer::BooleanBuffer;
 use arrow_schema::DataType;
-use flux::{FieldValue, Predicate, TextTest};
+use flux::{FieldValue, PatternForm, Predicate, TextTest};
 use query::scan::{self, Condition, FieldComparison, FieldRef, Number, RowTest, TestInput};
 use storage::{SeriesFilter, ValuePattern};
 
@@ -96,7 +96,10 @@ fn tag_filter(key: &str, test: &TextTest) -> SeriesFilter {
         },
         TextTest::Matches(pattern) | TextTest::NotMatches(pattern) => SeriesFilter::Match {
             key,
-            pattern: ValuePattern::new(pattern.regex().clone()),
+            pattern: match pattern.form() {
+                PatternForm::Regex(regex) => ValuePattern::new(regex.clone()),
+                PatternForm::List(texts) => ValuePattern::one_of(texts.to_vec()),
+            },
         },
         TextTest::OneOf(values) | TextTest::NoneOf(values) => SeriesFilter::Match {
             key,

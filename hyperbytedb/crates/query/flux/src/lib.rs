@@ -39,7 +39,7 @@ pub use csv::{Annotation, Dialect};
 pub use error::{Error, ErrorKind, MAX_QUOTED_CHARS, Result};
 pub use functions::{Function, Parameter, functions};
 pub use limits::Limits;
-pub use pattern::Pattern;
+pub use pattern::{Pattern, PatternForm};
 pub use plan::{Options, Plan, compile};
 pub use program::{MissingFeature, TaskFeatures, may_write, missing};
 pub use storage::{

@@ -3,6 +3,8 @@
 //! `re2_syntax` translates them, as for InfluxQL, so a pattern means the same here and in a filter that the node's
 //! reader runs.
 
+use std::sync::OnceLock;
+
 use foldhash::HashMap;
 use regex::{Regex, RegexBuilder};
 use regex_syntax::hir::{Hir, HirKind};
@@ -22,10 +24,31 @@ const UNICODE_CLASS_STEPS: usize = 1000;
 /// The steps charged for each wide class that ignores case.
 const FOLDED_CLASS_STEPS: usize = 20_000;
 
-/// A compiled regular expression.
+/// A regular expression.
 #[derive(Debug)]
 pub struct Pattern {
     source: Box<str>,
+    matcher: Matcher,
+}
+
+#[derive(Debug)]
+enum Matcher {
+    Compiled(CompiledPattern),
+    /// The sorted texts of a pattern that only lists some. It is compiled only for a function that needs its groups.
+    List(Vec<String>, OnceLock<CompiledPattern>),
+}
+
+/// How a [`Pattern`] decides whether a text matches.
+#[derive(Debug, Clone, Copy)]
+pub enum PatternForm<'a> {
+    Regex(&'a Regex),
+    /// The texts that match, sorted.
+    List(&'a [String]),
+}
+
+/// A regular expression that can find its matches within a text.
+#[derive(Debug)]
+pub(crate) struct CompiledPattern {
     regex: Regex,
     group_numbers: HashMap<String, usize>,
     /// The positions in the pattern that a search may have to try for each byte.
@@ -39,13 +62,85 @@ impl PartialEq for Pattern {
 }
 
 impl Pattern {
-    /// Compiles a pattern under growing size limits, so that a small one costs few steps. `charge` gets the steps of
-    /// each attempt beforehand, and can stop it.
+    /// `charge` gets the steps of each stage of the work beforehand, and can stop it.
     pub(crate) fn compile(
         source: &str,
         mut charge: impl FnMut(usize) -> Result<()>,
     ) -> Result<Self> {
         charge(source.len())?;
+        let matcher = match re2_syntax::listed_texts(source) {
+            Some(texts) => Matcher::List(texts, OnceLock::new()),
+            None => Matcher::Compiled(CompiledPattern::new(source, charge)?),
+        };
+
+        Ok(Self {
+            source: source.into(),
+            matcher,
+        })
+    }
+
+    /// InfluxDB accepts a literal only if Rust's parser does too.
+    pub(crate) fn check_literal(source: &str) -> Result<()> {
+        let parsed = regex_syntax::ast::parse::Parser::new().parse(source);
+        parsed
+            .map(drop)
+            .map_err(|error| invalid(&error.kind().to_string()))
+    }
+
+    /// The pattern as the script wrote it.
+    #[must_use]
+    pub fn source(&self) -> &str {
+        &self.source
+    }
+
+    /// What storage needs in order to find the texts that match.
+    #[must_use]
+    pub fn form(&self) -> PatternForm<'_> {
+        match &self.matcher {
+            Matcher::Compiled(compiled) => PatternForm::Regex(&compiled.regex),
+            Matcher::List(texts, _) => PatternForm::List(texts),
+        }
+    }
+
+    #[must_use]
+    pub fn is_match(&self, text: &str) -> bool {
+        match &self.matcher {
+            Matcher::Compiled(compiled) => compiled.regex.is_match(text),
+            Matcher::List(texts, _) => texts
+                .binary_search_by(|listed| listed.as_str().cmp(text))
+                .is_ok(),
+        }
+    }
+
+    /// What [`Pattern::is_match`] costs at worst for so many bytes.
+    pub(crate) fn match_steps(&self, bytes: usize) -> usize {
+        match &self.matcher {
+            Matcher::Compiled(compiled) => compiled.search_steps(bytes),
+            Matcher::List(..) => bytes / 64,
+        }
+    }
+
+    /// The form that finds matches. `charge` is as in [`Pattern::compile`].
+    pub(crate) fn compiled(
+        &self,
+        charge: impl FnMut(usize) -> Result<()>,
+    ) -> Result<&CompiledPattern> {
+        let cell = match &self.matcher {
+            Matcher::Compiled(compiled) => return Ok(compiled),
+            Matcher::List(_, cell) => cell,
+        };
+        if let Some(compiled) = cell.get() {
+            return Ok(compiled);
+        }
+
+        let compiled = CompiledPattern::new(&self.source, charge)?;
+        Ok(cell.get_or_init(|| compiled))
+    }
+}
+
+impl CompiledPattern {
+    /// Compiles a pattern under growing size limits, so that a small one costs few steps.
+    fn new(source: &str, mut charge: impl FnMut(usize) -> Result<()>) -> Result<Self> {
         let translated = re2_syntax::translate_regex_for_search(source)
             .map_err(|error| Error::script(error.to_string()))?;
         charge(class_steps(&translated.pattern))?;
@@ -75,7 +170,6 @@ impl Pattern {
                     let tree = regex_syntax::parse(&translated.pattern)
                         .map_err(|error| invalid(&error.to_string()))?;
                     return Ok(Self {
-                        source: source.into(),
                         regex,
                         group_numbers,
                         expanded_size: expanded_size(&tree).saturating_mul(1 + groups / 16),
@@ -100,20 +194,6 @@ impl Pattern {
         ))
     }
 
-    /// InfluxDB accepts a literal only if Rust's parser does too.
-    pub(crate) fn check_literal(source: &str) -> Result<()> {
-        let parsed = regex_syntax::ast::parse::Parser::new().parse(source);
-        parsed
-            .map(drop)
-            .map_err(|error| invalid(&error.kind().to_string()))
-    }
-
-    /// The pattern as the script wrote it.
-    #[must_use]
-    pub fn source(&self) -> &str {
-        &self.source
-    }
-
     /// What a search of so many bytes costs at worst. It cannot be interrupted, so it is charged beforehand.
     pub(crate) fn search_steps(&self, bytes: usize) -> usize {
         bytes.saturating_mul(self.expanded_size.saturating_add(4)) / 256
@@ -123,8 +203,7 @@ impl Pattern {
         self.group_numbers.get(name).copied()
     }
 
-    #[must_use]
-    pub fn regex(&self) -> &Regex {
+    pub(crate) fn regex(&self) -> &Regex {
         &self.regex
     }
 }

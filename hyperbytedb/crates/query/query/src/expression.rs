@@ -19,7 +19,7 @@ use self::value::Value;
 use crate::error::QueryError;
 use crate::scan::{Comparison, FieldComparison, Number};
 use binary::evaluate_binary;
-pub use pattern::compile as compile_regex;
+pub use pattern::{TextPattern, compile as compile_regex};
 pub(crate) use types::{call_type, column_type, expression_type, type_name};
 
 /// The names of the calls that [`integer_cast`] builds. Statements cannot call them.
@@ -77,7 +77,7 @@ pub struct Expression {
 enum ExprNode {
     Column(usize),
     Literal(Value),
-    Regex(regex::Regex),
+    Regex(TextPattern),
     Math(MathFunction, Vec<ExprNode>),
     Cast(DataType, Box<ExprNode>),
     Binary {
@@ -192,7 +192,7 @@ impl ExprNode {
             Expr::Unsigned(v) => ExprNode::Literal(Value::Unsigned(*v)),
             Expr::String(v) => ExprNode::Literal(Value::String(v.clone())),
             Expr::Boolean(v) => ExprNode::Literal(Value::Boolean(*v)),
-            Expr::Regex(pattern) => ExprNode::Regex(pattern::compile(pattern)?),
+            Expr::Regex(pattern) => ExprNode::Regex(TextPattern::new(pattern)?),
             Expr::Paren(inner) => ensure_stack(|| ExprNode::build(inner, lookup))?,
             Expr::Binary { op, lhs, rhs } => ExprNode::Binary {
                 op: *op,

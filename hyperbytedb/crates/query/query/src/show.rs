@@ -16,8 +16,8 @@ use storage::IndexBudget;
 
 use crate::context::QueryContext;
 use crate::error::QueryError;
+use crate::expression::TextPattern;
 use crate::expression::column::{Column, ColumnBuilder};
-use crate::expression::compile_regex;
 use crate::expression::value::Value;
 use crate::output::{SeriesChunk, SeriesKey};
 use crate::plan::sources::resolve_policy;
@@ -142,7 +142,7 @@ pub(super) enum MeasurementFilter {
 
 pub(super) enum NameMatcher {
     Exact(String),
-    Regex(regex::Regex),
+    Regex(TextPattern),
 }
 
 impl MeasurementFilter {
@@ -153,7 +153,7 @@ impl MeasurementFilter {
         for measurement in measurements {
             names.push(match &measurement.name {
                 MeasurementName::Name(name) => NameMatcher::Exact(name.clone()),
-                MeasurementName::Regex(pattern) => NameMatcher::Regex(compile_regex(pattern)?),
+                MeasurementName::Regex(pattern) => NameMatcher::Regex(TextPattern::new(pattern)?),
                 MeasurementName::BackReference => NameMatcher::Exact(String::new()),
             });
         }

@@ -7,7 +7,7 @@ use super::declare::declare;
 use super::strings::parts_between;
 use super::{Call, Function};
 use crate::error::Result;
-use crate::pattern::Pattern;
+use crate::pattern::{CompiledPattern, Pattern};
 use crate::value::{Array, Value};
 
 /// Finding one match can read all the remaining text. It seldom does, so this many matches count as one such search.
@@ -22,9 +22,9 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     /// The text of a regular expression that matches exactly `v`.
     "regexp.quoteMeta"(v: Text) => call.new_string(quote_meta(v));
     /// Whether `v` has a match.
-    "regexp.matchRegexpString"(r: Regex, v: Text) => Ok(search(call, r, v)?.is_match(v).into());
+    "regexp.matchRegexpString"(r: Regex, v: Text) => is_match(call, r, v);
     /// The first match, or the empty string.
-    "regexp.findString"(r: Regex, v: Text) => call.new_string(search(call, r, v)?.find(v).map_or("", |found| found.as_str()));
+    "regexp.findString"(r: Regex, v: Text) => call.new_string(search(call, r, v)?.regex().find(v).map_or("", |found| found.as_str()));
     /// The start and the end of the first match, or an empty array.
     "regexp.findStringIndex"(r: Regex, v: Text) => find_index(call, r, v);
     /// Replaces every match by `t`, in which `$1` and `$name` stand for groups.
@@ -33,10 +33,16 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     "regexp.splitRegexp"(r: Regex, v: Text, i: MaxCount) => split(call, r, v, i);
 };
 
+fn is_match(call: &Call<'_>, pattern: &Pattern, text: &str) -> Result<Value> {
+    call.charge_steps(pattern.match_steps(text.len()))?;
+    Ok(pattern.is_match(text).into())
+}
+
 /// Charges the steps for a search in `text`, and returns the expression to search with.
-fn search<'a>(call: &Call<'_>, pattern: &'a Pattern, text: &str) -> Result<&'a regex::Regex> {
-    call.charge_steps(pattern.search_steps(text.len()))?;
-    Ok(pattern.regex())
+fn search<'a>(call: &Call<'_>, pattern: &'a Pattern, text: &str) -> Result<&'a CompiledPattern> {
+    let compiled = pattern.compiled(|steps| call.charge_steps(steps))?;
+    call.charge_steps(compiled.search_steps(text.len()))?;
+    Ok(compiled)
 }
 
 fn quote_meta(text: &str) -> String {
@@ -51,7 +57,7 @@ fn quote_meta(text: &str) -> String {
 }
 
 fn find_index(call: &Call<'_>, pattern: &Pattern, text: &str) -> Result<Value> {
-    let found = search(call, pattern, text)?.find(text);
+    let found = search(call, pattern, text)?.regex().find(text);
     let ends = found
         .into_iter()
         .flat_map(|found| [found.start(), found.end()]);
@@ -61,12 +67,14 @@ fn find_index(call: &Call<'_>, pattern: &Pattern, text: &str) -> Result<Value> {
 }
 
 fn split(call: &Call<'_>, pattern: &Pattern, text: &str, max_parts: usize) -> Result<Value> {
+    let compiled = search(call, pattern, text)?;
     // An empty match at either end separates nothing.
-    let matches = search(call, pattern, text)?
+    let matches = compiled
+        .regex()
         .find_iter(text)
         .filter(|found| found.end() > 0 && found.start() < text.len());
     let gaps = matches.map(|found| {
-        call.charge_steps(pattern.search_steps(text.len() - found.start()) / MATCHES_PER_SEARCH)?;
+        call.charge_steps(compiled.search_steps(text.len() - found.start()) / MATCHES_PER_SEARCH)?;
         Ok(found.range())
     });
     let has_parts = !text.is_empty() || !pattern.source().is_empty();
@@ -136,13 +144,14 @@ fn parse_template<'a>(
 }
 
 fn replace_all(call: &Call<'_>, pattern: &Pattern, text: &str, template: &str) -> Result<Value> {
-    let template = parse_template(template, |name| pattern.group_number(name));
+    let compiled = search(call, pattern, text)?;
+    let template = parse_template(template, |name| compiled.group_number(name));
     let mut replaced = String::new();
     let mut copied = 0;
     let mut allowed_bytes = text.len();
-    for captures in search(call, pattern, text)?.captures_iter(text) {
+    for captures in compiled.regex().captures_iter(text) {
         call.charge_steps(
-            template.len() + pattern.search_steps(text.len() - copied) / MATCHES_PER_SEARCH,
+            template.len() + compiled.search_steps(text.len() - copied) / MATCHES_PER_SEARCH,
         )?;
         let found = captures.get_match();
         replaced.push_str(&text[copied..found.start()]);

@@ -169,7 +169,7 @@ pub(super) fn binary(
 
     if let Value::String(text) = left {
         machine.charge_steps(match right {
-            Value::Regex(pattern) => pattern.search_steps(text.len()),
+            Value::Regex(pattern) => pattern.match_steps(text.len()),
             _ => text.len() / 256,
         })?;
     }
@@ -181,7 +181,7 @@ pub(super) fn binary(
     Ok(match (comparison(operator), cells, right) {
         (Some(comparison), (left, right), _) => Value::Bool(comparison.accepts(order(left, right))),
         (_, (Cell::String(text), _), Value::Regex(pattern)) => {
-            Value::Bool(pattern.regex().is_match(text) == (operator == BinaryOperator::Matches))
+            Value::Bool(pattern.is_match(text) == (operator == BinaryOperator::Matches))
         }
         (_, (Cell::String(left), Cell::String(right)), _) => {
             machine.reserve_string(left.len() + right.len())?;

@@ -81,8 +81,8 @@ impl TextTest {
         match self {
             Self::Equal(other) => text == &**other,
             Self::NotEqual(other) => text != &**other,
-            Self::Matches(pattern) => pattern.regex().is_match(text),
-            Self::NotMatches(pattern) => !pattern.regex().is_match(text),
+            Self::Matches(pattern) => pattern.is_match(text),
+            Self::NotMatches(pattern) => !pattern.is_match(text),
             Self::OneOf(texts) | Self::NoneOf(texts) => {
                 texts.binary_search_by(|other| (**other).cmp(text)).is_ok()
                     == matches!(self, Self::OneOf(_))

@@ -10,6 +10,7 @@ use influxql::ast::{BinaryOp, DataType};
 
 use super::Operand;
 use super::column::Column;
+use super::pattern::TextPattern;
 use super::value::Value;
 
 /// A numeric operand: one value per row, or a constant for all rows.
@@ -70,7 +71,7 @@ pub(super) fn evaluate_binary(
 pub(super) fn evaluate_regex(
     op: BinaryOp,
     lhs: &Operand,
-    pattern: &regex::Regex,
+    pattern: &TextPattern,
     len: usize,
 ) -> Operand {
     let should_match = match op {

@@ -5,8 +5,9 @@ use std::sync::LazyLock;
 
 use lru::LruCache;
 use parking_lot::Mutex;
-use re2_syntax::translate_regex;
+use re2_syntax::{listed_texts, translate_regex};
 use regex::{Regex, RegexBuilder};
+use storage::ValuePattern;
 
 use crate::error::QueryError;
 
@@ -19,8 +20,62 @@ const MAX_CACHED_PATTERNS: NonZeroUsize = NonZeroUsize::new(64).unwrap();
 /// The maximum size of a cached pattern, and of its DFA cache, in bytes.
 const MAX_CACHED_PATTERN_BYTES: usize = 256 << 10;
 
-static PATTERN_CACHE: LazyLock<Mutex<LruCache<String, Regex>>> =
+/// The memory of a listed text apart from its characters.
+const LISTED_TEXT_BYTES: usize = 32;
+
+type PatternCache<T> = LazyLock<Mutex<LruCache<String, T>>>;
+
+static PATTERN_CACHE: PatternCache<Regex> =
     LazyLock::new(|| Mutex::new(LruCache::new(MAX_CACHED_PATTERNS)));
+static LIST_CACHE: PatternCache<ValuePattern> =
+    LazyLock::new(|| Mutex::new(LruCache::new(MAX_CACHED_PATTERNS)));
+
+/// A pattern that tells whether a text matches. A list of texts is a set, which needs no compiling.
+#[derive(Debug, Clone)]
+pub enum TextPattern {
+    List(ValuePattern),
+    Regex(Regex),
+}
+
+impl TextPattern {
+    /// Parses a pattern in InfluxDB's syntax.
+    ///
+    /// # Errors
+    /// As [`compile`].
+    pub fn new(pattern: &str) -> Result<Self, QueryError> {
+        if let Some(list) = LIST_CACHE.lock().get(pattern) {
+            return Ok(Self::List(list.clone()));
+        }
+        let Some(texts) = listed_texts(pattern) else {
+            return compile(pattern).map(Self::Regex);
+        };
+
+        // A statement asks for its patterns again for each measurement.
+        let bytes = 2 * pattern.len() + texts.len() * LISTED_TEXT_BYTES;
+        let list = ValuePattern::one_of(texts);
+        if bytes <= MAX_CACHED_PATTERN_BYTES {
+            LIST_CACHE.lock().put(pattern.to_string(), list.clone());
+        }
+        Ok(Self::List(list))
+    }
+
+    #[must_use]
+    pub fn is_match(&self, text: &str) -> bool {
+        match self {
+            Self::List(list) => list.is_match(text),
+            Self::Regex(regex) => regex.is_match(text),
+        }
+    }
+
+    /// The pattern for a search in the series index.
+    #[must_use]
+    pub fn for_index(self) -> ValuePattern {
+        match self {
+            Self::List(list) => list,
+            Self::Regex(regex) => ValuePattern::new(regex),
+        }
+    }
+}
 
 /// Compiles a pattern in InfluxDB's syntax. The result only tells whether a text matches.
 ///
@@ -52,7 +107,9 @@ pub fn compile(pattern: &str) -> Result<Regex, QueryError> {
 
 #[cfg(test)]
 mod tests {
-    use super::compile;
+    use test_support::random::{SeededRng, seed};
+
+    use super::{TextPattern, compile};
 
     fn matches(pattern: &str, text: &str) -> bool {
         compile(pattern).expect("a valid pattern").is_match(text)
@@ -96,6 +153,50 @@ mod tests {
     fn non_boundary_inside_a_character_hides_no_match() {
         assert!(!matches(r"\B", "aéa"));
         assert!(matches(r"\B|aéa", "aéa"));
+    }
+
+    #[test]
+    fn random_pattern_that_is_taken_for_a_list_matches_what_its_regex_does() {
+        const PARTS: [&str; 24] = [
+            "a", "a", "b", "é", "|", "|", "|", r"\.", r"\|", r"\x61", r"\)", "]", "}", r"\", ".",
+            "(", ")", "?", "$", "^", "{1}", r"\d", "(?i)", "?i:",
+        ];
+        const FRAMES: [(&str, &str); 7] = [
+            ("^(", ")$"),
+            ("^(?:", ")$"),
+            ("^(?:(", "))$"),
+            ("^", "$"),
+            ("(", ")$"),
+            ("^(", ")"),
+            ("(?m)^(", ")$"),
+        ];
+        const LETTERS: [&str; 11] = ["", "a", "A", "b", "é", ".", "|", ")", "]", "1", "\n"];
+        let mut rng = SeededRng::new(seed());
+        let mut lists = 0;
+        for _ in 0..3_000 {
+            let (start, end) = FRAMES[rng.below(FRAMES.len())];
+            let inner: String = (0..rng.below(5))
+                .map(|_| PARTS[rng.below(PARTS.len())])
+                .collect();
+            let source = format!("{start}{inner}{end}");
+            let Ok(list @ TextPattern::List(_)) = TextPattern::new(&source) else {
+                continue;
+            };
+
+            lists += 1;
+            let regex = compile(&source).unwrap();
+            for text in LETTERS
+                .iter()
+                .flat_map(|one| LETTERS.map(|other| format!("{one}{other}")))
+            {
+                assert_eq!(
+                    list.is_match(&text),
+                    regex.is_match(&text),
+                    "{source} on {text:?}"
+                );
+            }
+        }
+        assert!(lists > 300, "{lists}");
     }
 
     #[test]

@@ -5,7 +5,7 @@ use influxql::ensure_stack;
 
 use super::types::SourceColumns;
 use crate::error::QueryError;
-use crate::expression::compile_regex;
+use crate::expression::TextPattern;
 
 /// Replaces wildcards and patterns by columns.
 ///
@@ -43,7 +43,7 @@ pub(super) fn expand_wildcards(
         for dimension in &select.dimensions {
             let pattern = match dimension {
                 Expr::Wildcard(_) => None,
-                Expr::Regex(pattern) => Some(compile_regex(pattern)?),
+                Expr::Regex(pattern) => Some(TextPattern::new(pattern)?),
                 other => {
                     dimensions.push(other.clone());
                     continue;
@@ -131,7 +131,7 @@ fn expand_field(
             out.extend(matching.map(to_field));
         }
         Expr::Regex(pattern) => {
-            let pattern = compile_regex(pattern)?;
+            let pattern = TextPattern::new(pattern)?;
             let matching = columns.iter().filter(|(name, _)| pattern.is_match(name));
             out.extend(matching.map(to_field));
         }
@@ -174,7 +174,7 @@ fn expand_call(
             )));
         }
         Expr::Wildcard(_) => None,
-        Expr::Regex(pattern) => Some(compile_regex(pattern)?),
+        Expr::Regex(pattern) => Some(TextPattern::new(pattern)?),
         _ => {
             out.push(field.clone());
             return Ok(());

@@ -5,7 +5,7 @@ use influxql::ensure_stack;
 
 use super::SourceTable;
 use crate::error::QueryError;
-use crate::expression::{Expression, column_type, compile_regex, integer_cast};
+use crate::expression::{Expression, TextPattern, column_type, integer_cast};
 use crate::system_names::MEASUREMENT_KEY;
 
 /// What remains of a condition after it has been simplified for one table.
@@ -242,7 +242,7 @@ fn simplify_binary(op: BinaryOp, lhs: TypedExpr, rhs: TypedExpr) -> Result<Typed
 
     if let Expr::Regex(pattern) = &rhs.expr {
         // Report an invalid pattern here, so that readers do not have to.
-        compile_regex(pattern)?;
+        TextPattern::new(pattern)?;
     }
 
     let combined = TypedExpr {

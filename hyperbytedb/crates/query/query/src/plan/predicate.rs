@@ -5,11 +5,11 @@ use std::sync::Arc;
 use arrow_array::ArrayRef;
 use arrow_buffer::BooleanBuffer;
 use influxql::ast::{BinaryOp, DataType, Expr};
-use storage::{SeriesFilter, ValuePattern};
+use storage::SeriesFilter;
 
 use crate::error::QueryError;
 use crate::expression::column::Column;
-use crate::expression::{Expression, compile_regex};
+use crate::expression::{Expression, TextPattern};
 use crate::scan::{
     Comparison, Condition, FieldComparison, FieldRef, FieldType, Number, Predicate, RowTest,
     TestInput,
@@ -102,7 +102,7 @@ fn tag_comparison(
             Some(SeriesFilter::Equal { key, value }.negated_unless(op == BinaryOp::Eq))
         }
         (BinaryOp::EqRegex | BinaryOp::NotEqRegex, Expr::Regex(pattern)) => {
-            let pattern = ValuePattern::new(compile_regex(pattern)?);
+            let pattern = TextPattern::new(pattern)?.for_index();
             Some(SeriesFilter::Match { key, pattern }.negated_unless(op == BinaryOp::EqRegex))
         }
         _ => None,

@@ -5,7 +5,7 @@ use influxql::ast::{Measurement, MeasurementName, Source as AstSource};
 use super::{PlanSource, Planner, SourceTable};
 use crate::context::QueryContext;
 use crate::error::QueryError;
-use crate::expression::compile_regex;
+use crate::expression::TextPattern;
 use crate::scan::TableName;
 use crate::schema::{SchemaView, TableInfo};
 use crate::shard::WEEK_NS;
@@ -97,7 +97,7 @@ pub(crate) fn resolve_tables(
     let names = match &measurement.name {
         MeasurementName::Name(name) => vec![name.clone()],
         MeasurementName::Regex(pattern) => {
-            let pattern = compile_regex(pattern)?;
+            let pattern = TextPattern::new(pattern)?;
             let mut names = schema.measurements(&database, Some(&policy));
             names.retain(|name| pattern.is_match(name));
             names

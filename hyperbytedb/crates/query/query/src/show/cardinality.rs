@@ -11,8 +11,8 @@ use super::predicate::TagPredicate;
 use super::tags::KeyFilter;
 use super::{MeasurementFilter, ShowContext, result_chunk, source_measurements, time_bounds};
 use crate::error::QueryError;
+use crate::expression::TextPattern;
 use crate::expression::column::Column;
-use crate::expression::compile_regex;
 use crate::expression::value::Value;
 use crate::output::{SeriesChunk, SeriesKey};
 use crate::scan::TimeSpan;
@@ -87,7 +87,7 @@ impl ShowContext<'_> {
                     keys.insert(name.clone());
                     continue;
                 }
-                Expr::Regex(pattern) => Some(compile_regex(pattern)?),
+                Expr::Regex(pattern) => Some(TextPattern::new(pattern)?),
                 _wildcard => None,
             };
             for name in self.matching_measurements(database, None, measurements) {

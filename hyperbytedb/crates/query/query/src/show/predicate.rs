@@ -2,10 +2,10 @@
 
 use influxql::ast::{BinaryOp, Expr};
 use influxql::ensure_stack;
-use storage::{SeriesFilter, ValuePattern};
+use storage::SeriesFilter;
 
 use crate::error::QueryError;
-use crate::expression::compile_regex;
+use crate::expression::TextPattern;
 use crate::schema::{SeriesSelection, TagValuesRequest};
 use crate::system_names::{MEASUREMENT_KEY, TAG_KEY};
 
@@ -276,7 +276,7 @@ fn build(expr: &Expr, depth_left: usize) -> Result<SeriesFilter, QueryError> {
         },
         Expr::Regex(pattern) => SeriesFilter::Match {
             key,
-            pattern: ValuePattern::new(compile_regex(pattern)?),
+            pattern: TextPattern::new(pattern)?.for_index(),
         },
         // InfluxDB does not compare the values of two tags: `=` requires both tags, `!=` the first without the second.
         Expr::VarRef { name, .. } if key != MEASUREMENT_KEY && name != MEASUREMENT_KEY => {

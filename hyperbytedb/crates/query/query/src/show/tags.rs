@@ -11,8 +11,8 @@ use super::{
     string_column, time_bounds,
 };
 use crate::error::QueryError;
+use crate::expression::TextPattern;
 use crate::expression::column::Column;
-use crate::expression::compile_regex;
 use crate::output::SeriesChunk;
 use crate::schema::{SeriesSelection, TagValuesRequest};
 
@@ -20,7 +20,7 @@ use crate::schema::{SeriesSelection, TagValuesRequest};
 pub(super) enum KeyFilter {
     All,
     In(Vec<String>, bool),
-    Matching(regex::Regex, bool),
+    Matching(TextPattern, bool),
 }
 
 impl KeyFilter {
@@ -31,10 +31,10 @@ impl KeyFilter {
             Some(TagKeyFilter::NotEq(key)) => KeyFilter::In(vec![key.clone()], false),
             Some(TagKeyFilter::In(keys)) => KeyFilter::In(keys.clone(), true),
             Some(TagKeyFilter::EqRegex(pattern)) => {
-                KeyFilter::Matching(compile_regex(pattern)?, true)
+                KeyFilter::Matching(TextPattern::new(pattern)?, true)
             }
             Some(TagKeyFilter::NotEqRegex(pattern)) => {
-                KeyFilter::Matching(compile_regex(pattern)?, false)
+                KeyFilter::Matching(TextPattern::new(pattern)?, false)
             }
         })
     }

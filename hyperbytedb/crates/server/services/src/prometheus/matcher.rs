@@ -1,10 +1,9 @@
 //! The label matchers of a remote read. Most become conditions of the statement; the others filter its result.
 
 use influxql::ast::{BinaryOp, DataType, Expr, MeasurementName};
-use query::expression::compile_regex;
+use query::expression::TextPattern;
 use query::output::SeriesKey;
 use query::system_names::{MEASUREMENT_KEY, listing_statement};
-use regex::Regex;
 
 use super::messages::{LabelMatcher, MatchType};
 use super::{NAME_LABEL, PrometheusError};
@@ -14,7 +13,7 @@ pub(super) struct Matcher<'a> {
     label: &'a str,
     value: &'a str,
     /// Set if `value` is a pattern.
-    regex: Option<Regex>,
+    regex: Option<TextPattern>,
     is_negated: bool,
 }
 
@@ -31,7 +30,7 @@ impl<'a> Matcher<'a> {
         let regex = matches!(kind, MatchType::Regex | MatchType::NotRegex).then(|| {
             // On its own, `a)|(b` is invalid. Between the anchors it would be valid, and escape from them.
             re2_syntax::translate_regex(&matcher.value).map_err(|error| error.to_string())?;
-            compile_regex(&anchor_pattern(&matcher.value)).map_err(|error| error.to_string())
+            TextPattern::new(&anchor_pattern(&matcher.value)).map_err(|error| error.to_string())
         });
         Ok(Self {
             label: &matcher.name,

@@ -5,7 +5,7 @@ use influxql::quote_ident;
 use points::TagSet;
 use points::line_protocol::{DecodeOptions, FieldValue, decode, write_line};
 use query::error::QueryError;
-use query::expression::compile_regex;
+use query::expression::TextPattern;
 use storage::Schema;
 
 /// Applies InfluxDB's rule for the names of databases and retention policies.
@@ -167,7 +167,7 @@ fn reads_measurement(select: &mut SelectStatement, name: &str, schema: &Schema) 
             && match &source.name {
                 MeasurementName::Name(source_name) => source_name == name,
                 MeasurementName::Regex(pattern) => {
-                    compile_regex(pattern).is_ok_and(|regex| regex.is_match(name))
+                    TextPattern::new(pattern).is_ok_and(|regex| regex.is_match(name))
                 }
                 MeasurementName::BackReference => false,
             };

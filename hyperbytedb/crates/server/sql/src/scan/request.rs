@@ -8,14 +8,14 @@ use arrow_array::types::{Float64Type, Int64Type};
 use arrow_array::{ArrayRef, Float64Array};
 use arrow_schema::{DataType, Field, Schema, TimeUnit};
 use points::FieldType;
-use query::expression::compile_regex;
+use query::expression::TextPattern;
 use query::read::{
     NewestPoints, PartialAggregates, PointOrder, TableColumn, TablePeriod, TableRange, TopPoints,
 };
 use query::scan::{AggregateCall, AggregateFunction, BucketInterval};
 use query::scan_stats::Pushdown;
 use sql_protocol::{OpenScan, PartialCall, PartialFunction, Period, ScanRange, TopRows};
-use storage::{SeriesFilter, TimeSpan, ValuePattern, arrow_type};
+use storage::{SeriesFilter, TimeSpan, arrow_type};
 
 use crate::error::SqlError;
 use crate::table::SqlColumn;
@@ -313,7 +313,7 @@ impl RangeTranslator<'_> {
         }
         Some(SeriesFilter::Match {
             key: key.to_string(),
-            pattern: ValuePattern::new(compile_regex(pattern).ok()?),
+            pattern: TextPattern::new(pattern).ok()?.for_index(),
         })
     }
 }
