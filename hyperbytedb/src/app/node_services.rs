@@ -109,6 +109,7 @@ impl NodeServices {
             components.engine.clone(),
             components.cluster.clone(),
             config.server.max_points_per_request,
+            config.memory().copied_tag_bytes_max(),
             config.write.unsigned_integers,
             components.subscriber.clone(),
             components.statistics.clone(),

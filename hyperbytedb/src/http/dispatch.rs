@@ -366,7 +366,8 @@ impl RouteBackends {
             }
             RouteAction::Digest => Box::pin(backup::digest(&self.reads, engine, request)).await,
             RouteAction::Migration => {
-                Box::pin(migration::handle(&self.migration, engine, request)).await
+                let writes = self.write.unguarded();
+                Box::pin(migration::handle(&self.migration, writes, engine, request)).await
             }
             RouteAction::Console => console::page(&request.headers, self.console_enabled),
             RouteAction::Root => {

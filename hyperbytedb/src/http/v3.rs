@@ -169,6 +169,7 @@ pub async fn write(
         consistency: parameters.consistency,
         format: BodyFormat::LineProtocolV3(parameters.options),
         body: body.clone(),
+        decoded_memory: None,
     });
 
     match write.await {

@@ -59,6 +59,7 @@ pub async fn handle(
         consistency,
         format: BodyFormat::LineProtocol,
         body: Bytes::new(),
+        decoded_memory: None,
     };
 
     let runtime = Handle::current();

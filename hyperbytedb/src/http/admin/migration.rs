@@ -13,7 +13,7 @@ use points::columnar::{self, ColumnarOptions};
 use points::line_protocol::Precision;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use services::write::WriteError;
+use services::write::{WriteError, WriteService};
 use storage::migration::{MigrationStep, VerifyScope};
 use storage::{Engine, StorageError};
 
@@ -26,6 +26,7 @@ use crate::http::route_table;
 /// When the operation is unknown, its body is invalid, or it fails.
 pub async fn handle(
     service: &MigrationService,
+    writes: &WriteService,
     engine: &Arc<Engine>,
     request: &mut HttpRequest,
 ) -> Result<HttpResponse, HttpError> {
@@ -38,8 +39,14 @@ pub async fn handle(
     let body = request.decompressed_body().await?;
     let service = service.clone();
     let engine = engine.clone();
+    let tag_bytes_max = writes.copied_tag_bytes_max();
     let response = tokio::task::spawn_blocking(move || match operation.as_str() {
-        "compare" => compare(&engine, &parse_json(scope.as_bytes())?, &body),
+        "compare" => compare(
+            &engine,
+            &parse_json(scope.as_bytes())?,
+            &body,
+            tag_bytes_max,
+        ),
         "digests" => digests(&engine, &parse_json(&body)?),
         "surplus" => surplus(&engine, parse_json(&body)?),
         _ => run_cluster_operation(&service, &operation, &body),
@@ -105,11 +112,17 @@ fn surplus(engine: &Engine, request: SurplusRequest) -> Result<Value, HttpError>
 }
 
 /// Compares a body of columnar MessagePack with the stored points.
-fn compare(engine: &Engine, scope: &VerifyScope, body: &[u8]) -> Result<Value, HttpError> {
+fn compare(
+    engine: &Engine,
+    scope: &VerifyScope,
+    body: &[u8],
+    copied_tag_bytes_max: usize,
+) -> Result<Value, HttpError> {
     let options = ColumnarOptions {
         precision: Precision::Nanosecond,
         default_time_ns: 0,
         max_points: usize::MAX,
+        copied_tag_bytes_max,
         allow_unsigned: true,
         allow_stored_names: false,
     };

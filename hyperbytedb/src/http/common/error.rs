@@ -298,7 +298,8 @@ impl HttpError {
             | HttpError::BodyOverSetting(_)
             | HttpError::Receive(ReceiveError::TooLarge) => "body_too_large",
             HttpError::Receive(ReceiveError::Timeout) => "body_too_slow",
-            HttpError::Receive(ReceiveError::MemoryLimit) => "body_memory",
+            HttpError::Receive(ReceiveError::MemoryLimit)
+            | HttpError::Write(WriteError::BodyMemory(_)) => "body_memory",
             HttpError::Receive(ReceiveError::ReadFailed(_)) => "body_broken",
             _ => return None,
         })
@@ -426,6 +427,7 @@ fn write_status(error: &WriteError) -> StatusCode {
         | WriteError::Partial { .. }
         | WriteError::Lines(_) => StatusCode::BAD_REQUEST,
         WriteError::TooManyPoints(_) => StatusCode::PAYLOAD_TOO_LARGE,
+        WriteError::BodyMemory(_) => StatusCode::SERVICE_UNAVAILABLE,
         WriteError::Forbidden(_) => StatusCode::FORBIDDEN,
         WriteError::OldName { .. } => StatusCode::CONFLICT,
         WriteError::Replication(error) => replication_status(error),

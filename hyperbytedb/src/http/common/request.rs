@@ -2,7 +2,7 @@
 
 use auth::Identity;
 use bytes::Bytes;
-use http_server::layers::{BodyMemory, Replicated, RequestId, query_string};
+use http_server::layers::{BodyMemory, DecodedMemory, Replicated, RequestId, query_string};
 use hyper::header::{CONTENT_ENCODING, CONTENT_TYPE, HeaderMap};
 use hyper::http::request::Parts;
 use hyper::{Method, Request, Uri};
@@ -143,6 +143,14 @@ impl HttpRequest {
         }
         let task = tokio::task::spawn_blocking(move || inflate(&body, limit, memory.as_ref()));
         task.await.unwrap_or(Err(HttpError::Internal))
+    }
+
+    /// The memory for the points of a body, of which `kept_bytes` stay reserved meanwhile. `None` if there is no body.
+    pub fn decoded_memory(&self, kept_bytes: usize) -> Option<DecodedMemory> {
+        Some(DecodedMemory {
+            memory: self.memory.clone()?,
+            bytes_max: self.max_decompressed_bytes.saturating_sub(kept_bytes),
+        })
     }
 
     /// The maximum size of a body after decompression, in bytes.

@@ -42,7 +42,7 @@ pub fn check(
 /// Stores the samples of a remote write.
 ///
 /// # Errors
-/// Like [`check`], and when the body is invalid or the write fails.
+/// Like [`check`], and when the body is invalid, its samples find no memory, or the write fails.
 pub async fn handle(
     service: &WriteService,
     request: &mut HttpRequest,
@@ -55,6 +55,12 @@ pub async fn handle(
     let (target, version) = check(&request.parameters, headers, identity, engine)?;
     let (batch, skipped) = decode_write(version, &body, limit)
         .map_err(|error| check_format(headers).err().unwrap_or(error.into()))?;
+    drop(body);
+    let memory = request.decoded_memory(0);
+    let _reservation = memory
+        .map(|memory| memory.reserve(batch.memory_bytes()))
+        .transpose()?;
+
     let rows = batch.rows();
     let old_names = parse_forward_param(&request.parameters)?;
     let mut destination = WriteDestination::new(target.database, target.policy, old_names);

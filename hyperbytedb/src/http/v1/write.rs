@@ -232,6 +232,10 @@ async fn store(
         format => format,
     };
     let body = request.decompressed_body().await?;
+    let decoded_memory = match format {
+        BodyFormat::Columns => request.decoded_memory(body.len()),
+        _ => None,
+    };
 
     let origin = match request.headers.contains_key(IMPORT_HEADER) {
         _ if request.replicated => WriteOrigin::Forwarded,
@@ -270,6 +274,7 @@ async fn store(
             consistency,
             format,
             body,
+            decoded_memory,
         })
         .await
         .map_err(|error| match error {

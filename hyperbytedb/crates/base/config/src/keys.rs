@@ -145,7 +145,8 @@ section! {
         /// Seconds after which an idle connection is closed.
         pub idle_timeout_secs: u64 = 180,
         /// Maximum total memory in MiB for the bodies of all requests in progress. Both the compressed and the
-        /// decompressed form of a body count. A request that would exceed the limit gets 503.
+        /// decompressed form of a body count, and the decoded points of a remote write or of MessagePack columns.
+        /// A request that would exceed the limit gets 503.
         /// Lower by default on [small machines](sizing.md#memory-limits).
         pub body_memory_max_mb: usize = 512,
         /// Memory in MiB that the node may use, from which the [default limits](sizing.md#memory-limits) are derived.

@@ -45,6 +45,10 @@ const MB_PER_WAL_BUFFER_MB: usize = 128;
 /// Replication streams share a sixteenth of the memory, up to [`STREAMS_MAX_MB`].
 const MB_PER_STREAMS_MB: usize = 16;
 const STREAMS_MAX_MB: usize = 256;
+/// The tags that one MessagePack body repeats may take this fraction of the memory, up to [`COPIED_TAGS_MAX_MB`]. Like the
+/// other limits, they reach that with 8 GB, of which the kernel leaves less than 8 GiB.
+const MB_PER_COPIED_TAGS_MB: usize = 28;
+const COPIED_TAGS_MAX_MB: usize = 256;
 const CONNECTIONS_PER_MB: usize = 8;
 
 /// The limits that depend on the machine, for the log.
@@ -112,6 +116,12 @@ impl MachineMemory {
     #[must_use]
     pub fn stream_bytes_max(self) -> usize {
         (self.mebibytes() / MB_PER_STREAMS_MB).min(STREAMS_MAX_MB) << 20
+    }
+
+    /// The memory that the series of one MessagePack body may take for copies of the tags that they share.
+    #[must_use]
+    pub fn copied_tag_bytes_max(self) -> usize {
+        (self.mebibytes() / MB_PER_COPIED_TAGS_MB).min(COPIED_TAGS_MAX_MB) << 20
     }
 
     /// The number of passwords that may be checked concurrently.

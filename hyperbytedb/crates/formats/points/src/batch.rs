@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+/// The approximate size of a decoded tag in addition to its text.
+pub(crate) const TAG_OVERHEAD_BYTES: usize = 64;
+
 /// One write: rows of one or more measurements.
 #[derive(Debug, Clone, PartialEq, Default)]
 pub struct Batch {
@@ -101,12 +104,32 @@ impl Batch {
     pub fn rows(&self) -> usize {
         self.tables.iter().map(Table::rows).sum()
     }
+
+    /// The approximate size in memory.
+    pub fn memory_bytes(&self) -> usize {
+        self.tables.iter().map(Table::memory_bytes).sum()
+    }
 }
 
 impl Table {
     /// The number of rows.
     pub fn rows(&self) -> usize {
         self.times.len()
+    }
+
+    fn memory_bytes(&self) -> usize {
+        let tag_bytes: usize = self
+            .series
+            .iter()
+            .flat_map(|tags| &tags.0)
+            .map(|(key, value)| key.len() + value.len() + TAG_OVERHEAD_BYTES)
+            .sum();
+        let field_bytes: usize = self.fields.iter().map(FieldColumn::memory_bytes).sum();
+        let key_bytes = size_of_val(&*self.series)
+            + size_of_val(&*self.series_indexes)
+            + size_of_val(&*self.times);
+
+        size_of::<Self>() + key_bytes + tag_bytes + field_bytes
     }
 }
 
@@ -129,6 +152,18 @@ impl FieldColumn {
     /// The type of the values.
     pub fn field_type(&self) -> FieldType {
         self.values.field_type()
+    }
+
+    fn memory_bytes(&self) -> usize {
+        let value_bytes = match &self.values {
+            Values::Boolean(values) => values.len(),
+            Values::String(texts) => size_of_val(&*texts.offsets) + texts.data.len(),
+            numbers => numbers.len() * size_of::<u64>(),
+        };
+        size_of::<Self>()
+            + self.name.len()
+            + value_bytes
+            + self.present.as_ref().map_or(0, Vec::len)
     }
 }
 

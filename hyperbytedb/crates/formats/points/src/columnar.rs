@@ -46,6 +46,8 @@ pub struct ColumnarOptions {
     pub default_time_ns: i64,
     /// The maximum number of rows in all tables.
     pub max_points: usize,
+    /// The memory that the series' copies of their tags may take, beyond a multiple of the body's size.
+    pub copied_tag_bytes_max: usize,
     /// Whether unsigned integers are stored as such; otherwise they are rejected.
     pub allow_unsigned: bool,
     /// Whether names may be empty, and fields be called `time`. Remote write and `INTO` can store such names, so a
@@ -97,7 +99,7 @@ type Result<T> = std::result::Result<T, ColumnarError>;
 pub fn decode(body: &[u8], options: &ColumnarOptions) -> Result<Batch> {
     let mut reader = MsgpackReader::new(body);
     let mut batch = Batch::default();
-    let mut budget = tags::TagSetBudget::for_body(body);
+    let mut budget = tags::TagSetBudget::for_body(body, options.copied_tag_bytes_max);
     match reader.read_item()? {
         MsgpackItem::Map(length) => {
             batch.tables.push(table::read_table(

@@ -45,7 +45,7 @@ pub use origin::{
 };
 pub use rate_limit::{RateLimit, RateLimitLayer, RateLimited};
 pub use receive::{
-    BodyMemory, BodyReservation, Receive, ReceiveError, ReceiveLayer, ReceiveLimits,
+    BodyMemory, BodyReservation, DecodedMemory, Receive, ReceiveError, ReceiveLayer, ReceiveLimits,
 };
 pub use shed::{Overloaded, Shed, ShedLayer, ShedLimits};
 pub use staged::StagedFuture;

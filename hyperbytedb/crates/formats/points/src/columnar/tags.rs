@@ -6,7 +6,7 @@ use super::column::read_integers;
 use super::reader::{MsgpackItem, MsgpackReader};
 use super::table::{check_row_count, map_array};
 use super::{ColumnarError, Result};
-use crate::batch::TagSet;
+use crate::batch::{TAG_OVERHEAD_BYTES, TagSet};
 
 /// The values of a tag.
 #[derive(Debug, Clone, PartialEq)]
@@ -110,23 +110,21 @@ fn read_dictionary_tag(
 pub struct TagSetBudget(usize);
 
 impl TagSetBudget {
-    /// The bytes that any request may use.
-    const BASE_BYTES: usize = 256 << 20;
     /// The additional bytes for each byte of the body.
     const BODY_FACTOR: usize = 16;
-    /// The approximate size of a tag in addition to its text.
-    const TAG_OVERHEAD_BYTES: usize = 64;
 
-    pub fn for_body(body: &[u8]) -> Self {
-        Self(Self::BASE_BYTES + body.len() * Self::BODY_FACTOR)
+    /// `base_bytes` is what any request may use.
+    pub fn for_body(body: &[u8], base_bytes: usize) -> Self {
+        Self(base_bytes.saturating_add(body.len() * Self::BODY_FACTOR))
     }
 
     fn copy_tag(&mut self, key: &str, value: &str) -> Result<(String, String)> {
-        let bytes = key.len() + value.len() + Self::TAG_OVERHEAD_BYTES;
-        self.0 = self
-            .0
-            .checked_sub(bytes)
-            .ok_or_else(|| ColumnarError::new("too many series with long tags for one request"))?;
+        let bytes = key.len() + value.len() + TAG_OVERHEAD_BYTES;
+        self.0 = self.0.checked_sub(bytes).ok_or_else(|| {
+            ColumnarError::new(
+                "too many series with long tags for one request; send smaller batches",
+            )
+        })?;
         Ok((key.to_owned(), value.to_owned()))
     }
 }

@@ -68,6 +68,7 @@ fn options() -> ColumnarOptions {
         precision: Precision::Second,
         default_time_ns: 5,
         max_points: 10,
+        copied_tag_bytes_max: 256 << 20,
         allow_unsigned: true,
         allow_stored_names: false,
     }

@@ -11,7 +11,6 @@ use futures_util::{FutureExt, TryFutureExt};
 use http_body_util::BodyExt;
 use hyper::Request;
 use hyper::body::{Body, Frame};
-use hyper::header::CONTENT_ENCODING;
 use metrics::{Gauge, gauge};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tower::{BoxError, Layer, Service};
@@ -119,9 +118,7 @@ where
             Some(_) => self.settings.limits.peer_body_bytes_max,
             None => self.settings.limits.body_bytes_max,
         };
-        if head.headers.contains_key(CONTENT_ENCODING) {
-            head.extensions.insert(self.settings.memory.clone());
-        }
+        head.extensions.insert(self.settings.memory.clone());
         let mut reader = BodyReader::new(&self.settings, body_bytes_max);
         let mut inner = take_ready(&mut self.inner);
         StagedFuture::waiting(async move {
@@ -142,10 +139,11 @@ where
 }
 
 /// The memory budget shared by the bodies of all requests. It is passed on as a request extension, so that inner
-/// services can count decompressed bodies against it as well.
-#[derive(Clone)]
+/// services can count decompressed and decoded bodies against it as well.
+#[derive(Debug, Clone)]
 pub struct BodyMemory(Arc<BodyMemoryPool>);
 
+#[derive(Debug)]
 struct BodyMemoryPool {
     /// In units of [`UNIT_BYTES`].
     free: Arc<Semaphore>,
@@ -168,6 +166,24 @@ impl BodyMemory {
             memory: self.clone(),
             permit: None,
         }
+    }
+}
+
+/// Counts the points that are decoded from a body against the memory for bodies, while they wait to be stored.
+#[derive(Debug, Clone)]
+pub struct DecodedMemory {
+    pub memory: BodyMemory,
+    /// The most that is reserved. The memory for bodies has this much room beside the body, so a lone request fits.
+    pub bytes_max: usize,
+}
+
+impl DecodedMemory {
+    /// # Errors
+    /// When the memory limit is reached ([`ReceiveError::MemoryLimit`]).
+    pub fn reserve(&self, bytes: usize) -> Result<BodyReservation, ReceiveError> {
+        let mut reservation = self.memory.empty_reservation();
+        reservation.grow(bytes.min(self.bytes_max))?;
+        Ok(reservation)
     }
 }
 

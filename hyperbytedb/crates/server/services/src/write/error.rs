@@ -1,6 +1,7 @@
 //! The errors of writes, with InfluxDB's messages.
 
 use auth::Forbidden;
+use http_server::layers::ReceiveError;
 use points::line_protocol::InvalidPrecision;
 use replication::ReplicationError;
 use storage::{StorageError, WriteReport};
@@ -78,6 +79,9 @@ pub enum WriteError {
         "the request has more than {0} points (server.max_points_per_request); send smaller batches"
     )]
     TooManyPoints(usize),
+    /// The decoded points find no room in the memory for bodies.
+    #[error("{0}")]
+    BodyMemory(#[from] ReceiveError),
     #[error("{0}")]
     Storage(#[from] StorageError),
     #[error("{0}")]

@@ -7,7 +7,7 @@ use std::time::Instant;
 use auth::{Forbidden, Identity, may_use_policy};
 use bytes::Bytes;
 use http_server::detach::DetachOnDrop;
-use http_server::layers::Authorizable;
+use http_server::layers::{Authorizable, DecodedMemory};
 use points::Batch;
 use points::columnar::{self, ColumnarError, ColumnarOptions};
 use points::line_protocol::{DecodeOptions, DecodeResult, Precision, decode_with_aliases};
@@ -50,6 +50,8 @@ pub struct WriteRequest {
     pub consistency: ConsistencyLevel,
     pub format: BodyFormat,
     pub body: Bytes,
+    /// Set for a format whose points may take far more memory than the body.
+    pub decoded_memory: Option<DecodedMemory>,
 }
 
 /// The format of a body.
@@ -111,6 +113,7 @@ struct WriteState {
     /// `None` for a standalone node.
     cluster: Option<Arc<Cluster>>,
     max_points: usize,
+    copied_tag_bytes_max: usize,
     accepts_unsigned: bool,
     subscriber: Subscriber,
     statistics: Arc<Statistics>,
@@ -120,11 +123,13 @@ struct WriteState {
 
 impl WriteService {
     /// `max_points` limits the points of one request (0 = no limit). `accepts_unsigned` accepts integers such as `42u`.
+    /// See [`ColumnarOptions`] for `copied_tag_bytes_max`.
     #[must_use]
     pub fn new(
         engine: Arc<Engine>,
         cluster: Option<Arc<Cluster>>,
         max_points: usize,
+        copied_tag_bytes_max: usize,
         accepts_unsigned: bool,
         subscriber: Subscriber,
         statistics: Arc<Statistics>,
@@ -137,6 +142,7 @@ impl WriteService {
             } else {
                 max_points
             },
+            copied_tag_bytes_max,
             accepts_unsigned,
             subscriber,
             statistics,
@@ -148,6 +154,12 @@ impl WriteService {
     #[must_use]
     pub fn accepts_unsigned(&self) -> bool {
         self.0.accepts_unsigned
+    }
+
+    /// See [`ColumnarOptions`].
+    #[must_use]
+    pub fn copied_tag_bytes_max(&self) -> usize {
+        self.0.copied_tag_bytes_max
     }
 
     /// Stores points that did not arrive as line protocol.
@@ -299,6 +311,7 @@ impl WriteState {
             precision: request.precision,
             default_time_ns,
             max_points: self.max_points,
+            copied_tag_bytes_max: self.copied_tag_bytes_max,
             allow_unsigned: self.accepts_unsigned || request.origin == WriteOrigin::Imported,
             allow_stored_names: request.origin == WriteOrigin::Imported,
         };
@@ -370,7 +383,16 @@ impl WriteState {
         if decoded.points == 0 {
             return write_result(request.format, &mut decoded, None);
         }
+
         let batch = std::mem::take(&mut decoded.batch);
+        // The body is reserved already.
+        let extra_bytes = || batch.memory_bytes().saturating_sub(request.body.len());
+        let _reservation = request
+            .decoded_memory
+            .as_ref()
+            .map(|memory| memory.reserve(extra_bytes()))
+            .transpose()?;
+
         let report = self
             .write_to_engine(destination, batch, request.origin, &request.delivered_by)
             .await?;

@@ -105,6 +105,7 @@ impl Fixture {
                 engine.clone(),
                 None,
                 0,
+                0,
                 false,
                 subscriber,
                 statistics.clone(),
