@@ -5,13 +5,14 @@ mod matcher;
 mod messages;
 mod read;
 mod read_request;
+mod response;
 mod samples;
 mod skipped;
 mod symbols;
 mod wire;
 mod write;
 
-pub use messages::{ReadRequest, ReadResponse};
+pub use messages::ReadRequest;
 use prost::Message;
 use query::error::QueryError;
 pub use read_request::RemoteRead;
@@ -69,16 +70,6 @@ fn decompress(body: &[u8], limit: usize) -> Result<Vec<u8>, PrometheusError> {
     snap::raw::Decoder::new()
         .decompress_vec(body)
         .map_err(|_| PrometheusError::InvalidSnappy)
-}
-
-/// Encodes and compresses a response.
-///
-/// # Errors
-/// When the response is larger than Snappy supports.
-pub fn encode(response: &ReadResponse) -> Result<Vec<u8>, PrometheusError> {
-    snap::raw::Encoder::new()
-        .compress_vec(&response.encode_to_vec())
-        .map_err(|_| PrometheusError::ResponseTooLarge)
 }
 
 #[cfg(test)]

@@ -121,19 +121,6 @@ impl MatchType {
     }
 }
 
-/// The response to a remote read, with one result per query.
-#[derive(Clone, PartialEq, Message)]
-pub struct ReadResponse {
-    #[prost(message, repeated, tag = "1")]
-    pub results: Vec<QueryResult>,
-}
-
-#[derive(Clone, PartialEq, Message)]
-pub struct QueryResult {
-    #[prost(message, repeated, tag = "1")]
-    pub timeseries: Vec<TimeSeries>,
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -150,12 +137,12 @@ mod tests {
                 timestamp: 7,
             }],
         };
-        let result = QueryResult {
+        let request = WriteRequest {
             timeseries: vec![series.clone()],
+            v2_timeseries: None,
         };
         let bytes = b"\x0a\x17\x0a\x08\x0a\x03job\x12\x01a\x12\x0b\x09\0\0\0\0\0\0\0\x80\x10\x07";
-        assert_eq!(result.encode_to_vec(), bytes);
-        // A result has the same structure as a write.
+        assert_eq!(request.encode_to_vec(), bytes);
         let request = WriteRequest::decode(&bytes[..]).unwrap();
         assert_eq!(request.timeseries, [series]);
     }

@@ -6,24 +6,26 @@ use influxql::ast::{
 };
 use query::error::QueryError;
 use query::expression::column::Column;
+use query::memory_budget::Reservation;
 use query::output::SeriesChunk;
 
 use super::matcher::Matcher;
-use super::messages::{Label, Query, QueryResult, ReadResponse, Sample, TimeSeries};
+use super::messages::{Label, Query, Sample};
+use super::response::ResponseWriter;
 use super::{NAME_LABEL, PrometheusError, RemoteRead, VALUE_FIELD};
 use crate::statements::{QueryService, RunningRead};
 
 /// The maximum number of samples in a response, which is Prometheus' own limit for a remote read.
 const MAX_SAMPLES: usize = 50_000_000;
 
-/// Executes all queries of a remote read.
+/// Executes all queries of a remote read, and returns the compressed response. It counts towards the memory of each query.
 ///
 /// # Errors
 /// When a matcher is invalid or a query fails.
 pub fn execute_read(
     running: &RunningRead<RemoteRead>,
     service: &QueryService,
-) -> Result<ReadResponse, PrometheusError> {
+) -> Result<Vec<u8>, PrometheusError> {
     let RemoteRead {
         message: request,
         database,
@@ -32,15 +34,18 @@ pub fn execute_read(
     } = &running.request;
     let policy = policy.as_deref();
 
-    let mut results = Vec::new();
+    let mut response = ResponseWriter::default();
     let mut sample_count = 0;
     for query in &request.queries {
         let matchers = Matcher::compile_all(&query.matchers)?;
         let select = build_select(query, &matchers, database, policy);
+        let context = running.context(service);
+        let mut memory = Reservation::new(&context);
+        memory.grow(response.bytes())?;
 
-        let mut timeseries: Vec<TimeSeries> = Vec::new();
+        response.begin_result();
         let mut last_chunk: Option<SeriesChunk> = None;
-        service.select(&select, running, &mut |chunk| {
+        service.select(&select, running, &context, &mut |chunk| {
             if !matchers.iter().all(|matcher| matcher.accepts(&chunk.key)) {
                 return Ok(());
             }
@@ -52,26 +57,22 @@ pub fn execute_read(
                 )));
             }
 
+            let samples = chunk_samples(&chunk);
+            if samples.is_empty() {
+                return Ok(());
+            }
             if !last_chunk
                 .as_ref()
                 .is_some_and(|last| chunk.continues(last))
             {
-                timeseries.push(TimeSeries {
-                    labels: chunk_labels(&chunk),
-                    samples: Vec::new(),
-                });
+                response.begin_series(chunk_labels(&chunk));
             }
-            if let Some(series) = timeseries.last_mut() {
-                add_samples(&chunk, &mut series.samples);
-            }
+            response.add_samples(samples);
             last_chunk = Some(chunk);
-            Ok(())
+            memory.resize(response.bytes())
         })?;
-
-        timeseries.retain(|series| !series.samples.is_empty());
-        results.push(QueryResult { timeseries });
     }
-    Ok(ReadResponse { results })
+    response.finish()
 }
 
 fn chunk_labels(chunk: &SeriesChunk) -> Vec<Label> {
@@ -89,23 +90,21 @@ fn chunk_labels(chunk: &SeriesChunk) -> Vec<Label> {
     labels
 }
 
-fn add_samples(chunk: &SeriesChunk, samples: &mut Vec<Sample>) {
-    let Some(times) = &chunk.times else {
-        return;
-    };
-    let Some(values) = chunk.values.first() else {
-        return;
+fn chunk_samples(chunk: &SeriesChunk) -> Vec<Sample> {
+    let (Some(times), Some(values)) = (&chunk.times, chunk.values.first()) else {
+        return Vec::new();
     };
     let Column::Float(values) = values.cast(DataType::Float) else {
-        return;
+        return Vec::new();
     };
-    let rows = times.iter().zip(values.iter());
-    samples.extend(rows.filter_map(|(time, value)| {
+
+    let sample = |(time, value): (&i64, Option<f64>)| {
         Some(Sample {
             value: value?,
             timestamp: time.div_euclid(1_000_000),
         })
-    }));
+    };
+    times.iter().zip(values.iter()).filter_map(sample).collect()
 }
 
 /// Builds the statement that reads at least the series that satisfy the matchers.

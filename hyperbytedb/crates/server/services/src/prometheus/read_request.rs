@@ -9,7 +9,7 @@ use query::error::QueryError;
 use storage::Action;
 
 use super::read::{build_select, execute_read};
-use super::{PrometheusError, ReadRequest, encode};
+use super::{PrometheusError, ReadRequest};
 use crate::statements::{
     QueryPermit, QueryService, Read, ReadOrigin, ReadResponse, RunningQueries, RunningRead,
     RunningText, SlotPools, SummaryUnit, panic_error, spawn_in_span,
@@ -71,7 +71,7 @@ impl Read for RemoteRead {
         let permit = slot.ok_or(QueryError::Killed)?;
         let thread = spawn_in_span(move || {
             let _permit = permit;
-            encode(&execute_read(&running, &service)?)
+            execute_read(&running, &service)
         });
         let encoded = thread.await.unwrap_or_else(|_| Err(panic_error()))?;
         Ok(ReadResponse::Complete(encoded.into()))

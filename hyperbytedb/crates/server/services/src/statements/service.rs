@@ -147,16 +147,16 @@ impl QueryService {
         &self,
         select: &SelectStatement,
         running: &RunningRead<impl Read>,
+        context: &QueryContext,
         visit: &mut dyn FnMut(SeriesChunk) -> Result<(), QueryError>,
     ) -> Result<(), QueryError> {
         let origin = running.request.origin();
-        let context = running.context(self);
         let statement = Statement::Select(Box::new(select.clone()));
         let permit = self.permit(origin.identity, &statement, real_names(origin.database))?;
         running.list_as(RunningText::InfluxQl(Arc::new(Query {
             statements: vec![statement.clone()],
         })));
-        running.select_statement(&statement, &context, |rows| {
+        running.select_statement(&statement, context, |rows| {
             let schema = self.schema_for(&permit);
             let reader = self.reader.as_ref();
             // A scope names the policy in full, so that a change of the default cannot redirect the read.
@@ -164,7 +164,7 @@ impl QueryService {
                 Some(Statement::Select(scoped)) => &**scoped,
                 _ => select,
             };
-            let output = execute_select(select, schema.as_ref(), reader, &context)?;
+            let output = execute_select(select, schema.as_ref(), reader, context)?;
             for chunk in output.with_row_counter(rows.clone()).chunks {
                 permit.verify(&self.engine)?;
                 visit(chunk?)?;
