@@ -1,6 +1,6 @@
 //! Reads points: one scan for each measurement, whose series are then taken apart by field.
 //!
-//! Fields share the rows of a scan, so each field drops the rows in which it is null or fails its own predicate.
+//! Fields may share the rows of a scan, so each field drops the rows in which it is null or fails its own predicate.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use arrow_buffer::BooleanBuffer;
 use arrow_select::filter::filter;
 use flux::{Predicate, Read, Series, Tags};
 use query::error::QueryError;
-use query::read::{SeriesPoints, SeriesScan};
+use query::read::{FieldPoints, SeriesPoints, SeriesScan};
 use storage::tag_pairs;
 
 use crate::condition::{matching_values, scan_filter};
@@ -70,7 +70,13 @@ pub fn split_fields(
         Some(tag.map_or("", |(_, value)| &**value))
     };
     let mut series = Vec::new();
-    for (field, values) in table.fields.iter().zip(&points.fields) {
+    for FieldPoints {
+        field,
+        times,
+        values,
+    } in &points.fields
+    {
+        let field = &table.fields[*field];
         let predicate = if is_filtered {
             Predicate::Constant(true)
         } else {
@@ -83,7 +89,7 @@ pub fn split_fields(
                 field: field.name.clone(),
                 field_type: field.field_type,
                 tags: tags.clone(),
-                times: rows.integers(&points.times)?,
+                times: rows.integers(times)?,
                 values: rows.values(values)?,
                 counts: None,
             });

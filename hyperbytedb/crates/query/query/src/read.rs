@@ -9,8 +9,8 @@ mod open;
 mod plan;
 
 pub use direct::{
-    Contest, DirectReader, GroupSlice, GroupSlices, NewestPoints, PartialAggregates, PointOrder,
-    SeriesPoints, SeriesScan, SeriesStream, TableColumn, TablePeriod, TableRange, TopPoints,
-    aggregate_table, scan_table,
+    Contest, DirectReader, FieldPoints, GroupSlice, GroupSlices, NewestPoints, PartialAggregates,
+    PointOrder, SeriesPoints, SeriesScan, SeriesStream, TableColumn, TablePeriod, TableRange,
+    TopPoints, aggregate_table, scan_table,
 };
 pub use open::Snapshot;

@@ -121,7 +121,7 @@ pub use read::summary_part::{BlockValues, SummaryBlocks, SummaryPart};
 pub use read::summary_plan::{SummaryCall, SummaryPlan, SummaryQuery};
 pub use read::view::ReadView;
 pub use rows::convert::{coalesce, convert};
-pub use rows::values::ColumnValues;
+pub use rows::values::{ColumnValues, are_sparse};
 pub use rows::{Column, ColumnId, Rows, Versions, arrow_type};
 pub use series::budget::IndexBudget;
 pub use series::filter::{SeriesFilter, ValuePattern};

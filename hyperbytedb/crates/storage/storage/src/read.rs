@@ -26,7 +26,8 @@
 //! # Three ways to merge in bounded memory
 //!
 //! - `merge_part` takes a few series at a time from all overlapping files. Files are sorted by series, so this avoids
-//!   decoding the same pages again for every slice of time. Queries use it where they can.
+//!   decoding the same pages again for every slice of time. Queries use it where they can, and cut a series that is
+//!   too large by time.
 //! - `ReadView::merge_slice` takes all selected series for a slice of time. It is the fallback for windows without
 //!   files, for very long series, and for many small files.
 //! - `series_merge` streams sources of any size in the order of series keys, which is the order in which files are
@@ -49,5 +50,6 @@ mod series_times;
 pub mod series_with_points;
 pub mod summary_part;
 pub mod summary_plan;
+mod time_cuts;
 pub mod view;
 mod windows;

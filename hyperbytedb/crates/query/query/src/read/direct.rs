@@ -19,6 +19,7 @@ mod samples;
 mod series;
 mod slices;
 mod slots;
+mod source_part;
 mod statistics;
 mod summaries;
 mod sums;
@@ -41,7 +42,7 @@ use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::scan::{BatchStream, Scan, ScanOutput, ScanPlan, ScanReader, TableName, TimeSpan};
 
-pub use series::{SeriesPoints, SeriesScan, SeriesStream};
+pub use series::{FieldPoints, SeriesPoints, SeriesScan, SeriesStream};
 pub use slices::{GroupSlice, GroupSlices};
 pub use table_scan::{
     NewestPoints, PartialAggregates, PointOrder, TableColumn, TablePeriod, TableRange, TopPoints,

@@ -56,6 +56,23 @@ pub struct RowRange {
     pub times: Option<TimeSpan>,
 }
 
+impl RowRange {
+    /// Cuts the range into ranges of at most `max_rows` rows, which must not be 0.
+    pub fn split(self, max_rows: u64) -> impl Iterator<Item = RowRange> {
+        let end = self.first_row + self.rows;
+        let times = self.times.filter(|_| self.rows <= max_rows);
+
+        (self.first_row..end)
+            .step_by(max_rows as usize)
+            .map(move |first_row| RowRange {
+                series: self.series,
+                first_row,
+                rows: max_rows.min(end - first_row),
+                times,
+            })
+    }
+}
+
 /// Finds the rows whose times may lie in the inclusive range `time`. A `selection` of `None` means all series.
 pub fn select_rows(
     footer: &Footer,

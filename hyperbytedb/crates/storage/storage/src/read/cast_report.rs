@@ -76,7 +76,7 @@ impl CastReport {
                 continue;
             }
             for part in view.file_parts(file, PART_ROWS)? {
-                add(view.outside_windows(view.read_part_to_merge(&part, columns)?))?;
+                add(view.outside_windows(view.read_part_to_merge(&part, view.time, columns)?))?;
             }
         }
 

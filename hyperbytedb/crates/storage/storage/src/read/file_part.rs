@@ -77,28 +77,8 @@ impl FilePart {
     /// Splits the part into parts of at most `max_rows` rows, which must not be 0. Only longer series are cut.
     #[must_use]
     pub fn split(&self, max_rows: u64) -> Vec<FilePart> {
-        let mut parts: Vec<FilePart> = Vec::new();
-        for range in &self.ranges {
-            let end = range.first_row + range.rows;
-            for first_row in (range.first_row..end).step_by(max_rows as usize) {
-                let rows = max_rows.min(end - first_row);
-                let piece = RowRange {
-                    series: range.series,
-                    first_row,
-                    rows,
-                    times: if rows == range.rows {
-                        range.times
-                    } else {
-                        None
-                    },
-                };
-                match parts.last_mut() {
-                    Some(part) if part.rows + rows <= max_rows => part.push(piece),
-                    _ => parts.push(FilePart::new(self.file.clone(), piece)),
-                }
-            }
-        }
-        parts
+        let pieces = self.ranges.iter().flat_map(|range| range.split(max_rows));
+        Self::from_ranges(&self.file, pieces.collect(), max_rows)
     }
 
     /// The number of series in the part.
@@ -374,7 +354,13 @@ impl ReadView {
     }
 
     /// Like [`ReadView::read_part`], but returns the columns as stored, without casts, and with versions for merging.
-    pub(crate) fn read_part_to_merge(&self, part: &FilePart, columns: &[ColumnId]) -> Result<Rows> {
+    /// `time` must lie within the view's time range.
+    pub(crate) fn read_part_to_merge(
+        &self,
+        part: &FilePart,
+        time: TimeSpan,
+        columns: &[ColumnId],
+    ) -> Result<Rows> {
         let footer = self.data_files.footer_for_rows(&part.file)?;
         let file = &part.file;
         let projection = self.file_projection(file, columns);
@@ -384,7 +370,7 @@ impl ReadView {
             &footer,
             &projection,
             &part.ranges,
-            self.time,
+            time,
             ReadMode::WithVersions,
         )
     }

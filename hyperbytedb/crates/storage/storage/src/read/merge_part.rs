@@ -1,6 +1,8 @@
 //! Reads overlapping files a few series at a time. Each file is read once, and its rows are merged with those of other
 //! sources where they overlap.
 
+mod split;
+
 use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -19,7 +21,7 @@ use crate::rows::{ColumnId, Rows, push_range};
 use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
 
-/// The maximum number of rows that one series may have in a merge part. A series is never split across parts.
+/// The maximum number of rows that one series may have in a merge part. A plan never splits a series across parts.
 const MAX_SERIES_ROWS: u64 = 1 << 20;
 /// The maximum number of parts that may read the same page for different series.
 const MAX_PARTS_PER_PAGE: u64 = 4;
@@ -30,51 +32,28 @@ pub struct MergePart {
     files: Vec<FilePart>,
     /// The series in this part. Their in-memory rows within the windows are merged with their rows from `files`.
     series: SeriesSet,
+    /// The times of the rows to read. The windows lie within it.
+    time: TimeSpan,
     windows: Vec<TimeSpan>,
     /// The number of rows in the files.
     pub rows: u64,
+    /// The approximate number of rows that all series together have in memory within the windows.
+    run_rows: u64,
 }
 
 impl MergePart {
-    /// The time range of the part's whole files; empty if it has none.
+    /// The time range of the part's windows and whole files.
     #[must_use]
-    pub fn file_time_span(&self) -> TimeSpan {
-        let spans = self.files.iter().map(FilePart::file_time_span);
-        spans.fold(TimeSpan::new(i64::MAX, i64::MIN), |all, span| {
-            TimeSpan::new(all.first.min(span.first), all.last.max(span.last))
-        })
+    pub fn source_time_span(&self) -> TimeSpan {
+        let files = self.files.iter().map(FilePart::file_time_span);
+        let spans = files.chain(self.windows.iter().copied());
+        spans.reduce(TimeSpan::hull).unwrap_or(self.time)
     }
 
-    /// Splits a part that has files into parts with at most `max_rows` rows in them, or with a single series.
+    /// An estimate of the most rows that reading the part may take from files and memory.
     #[must_use]
-    pub fn split(&self, max_rows: u64) -> Vec<MergePart> {
-        let series_rows = || self.files.iter().flat_map(FilePart::series_rows);
-        let mut totals: HashMap<SeriesId, u64> = HashMap::new();
-        for (series, rows) in series_rows() {
-            *totals.entry(series).or_default() += rows;
-        }
-        // In the order of the files, so that each part reads adjacent pages.
-        let ordered = series_rows().filter_map(|(series, _)| totals.remove_entry(&series));
-        let mut groups: Vec<(SeriesSet, u64)> = Vec::new();
-        for (series, rows) in ordered {
-            match groups.last_mut() {
-                Some((members, total)) if *total + rows <= max_rows => {
-                    members.insert(series);
-                    *total += rows;
-                }
-                _ => groups.push((std::iter::once(series).collect(), rows)),
-            }
-        }
-        let build = |(series, rows): (SeriesSet, u64)| {
-            let files = self.files.iter().map(|file| file.for_series(&series));
-            MergePart {
-                files: files.filter(|file| file.rows > 0).collect(),
-                series,
-                windows: self.windows.clone(),
-                rows,
-            }
-        };
-        groups.into_iter().map(build).collect()
+    pub fn max_rows(&self) -> u64 {
+        self.rows + self.run_rows
     }
 }
 
@@ -208,14 +187,21 @@ impl ReadView {
         let run_rows_per_series = run_rows / series.len().max(1);
         plan.run_rows += run_rows;
 
+        let build_part = |entries: &[FileRowRange]| MergePart {
+            files: file_parts(entries, &files),
+            series: entries.iter().map(|entry| entry.range.series).collect(),
+            time: self.time,
+            windows: windows.clone(),
+            rows: count_rows(entries),
+            run_rows,
+        };
         let mut start = 0;
         let mut end = 0;
         let mut part_rows = 0;
         for series in by_series() {
             let series_row_count = count_rows(series) + run_rows_per_series;
             if part_rows > 0 && part_rows + series_row_count > max_rows {
-                let part = build_merge_part(&entries[start..end], &files, &windows);
-                plan.parts.push(part);
+                plan.parts.push(build_part(&entries[start..end]));
                 start = end;
                 part_rows = 0;
             }
@@ -223,8 +209,7 @@ impl ReadView {
             part_rows += series_row_count;
         }
         if start < end {
-            let part = build_merge_part(&entries[start..end], &files, &windows);
-            plan.parts.push(part);
+            plan.parts.push(build_part(&entries[start..end]));
         }
 
         // Series that are in none of the files may still have rows in memory.
@@ -234,8 +219,10 @@ impl ReadView {
             plan.parts.extend(slices.map(|slice| MergePart {
                 files: Vec::new(),
                 series: run_only_series.clone(),
+                time: self.time,
                 windows: vec![slice],
                 rows: 0,
+                run_rows,
             }));
         }
         Ok(())
@@ -280,7 +267,7 @@ impl ReadView {
         let mut merge_inputs = Vec::new();
 
         for file in &part.files {
-            let rows = self.read_part_to_merge(file, columns)?;
+            let rows = self.read_part_to_merge(file, part.time, columns)?;
             let window_ranges = ranges_within(&rows, &part.windows);
             if !window_ranges.is_empty() {
                 merge_inputs.push(rows.take_ranges(&window_ranges, None));
@@ -333,12 +320,8 @@ impl ReadView {
     }
 }
 
-/// Builds a merge part from the row ranges of consecutive series.
-fn build_merge_part(
-    entries: &[FileRowRange],
-    files: &[Arc<FileHandle>],
-    windows: &[TimeSpan],
-) -> MergePart {
+/// Groups the row ranges of consecutive series by their files.
+fn file_parts(entries: &[FileRowRange], files: &[Arc<FileHandle>]) -> Vec<FilePart> {
     let mut by_row: Vec<&FileRowRange> = entries.iter().collect();
     by_row.sort_unstable_by_key(|entry| (entry.file, entry.range.first_row));
     let file_part = |group: &[&FileRowRange]| {
@@ -349,13 +332,10 @@ fn build_merge_part(
         }
         part
     };
-    let files = by_row.chunk_by(|a, b| a.file == b.file).map(file_part);
-    MergePart {
-        files: files.collect(),
-        series: entries.iter().map(|entry| entry.range.series).collect(),
-        windows: windows.to_vec(),
-        rows: entries.iter().map(|entry| entry.range.rows).sum(),
-    }
+    by_row
+        .chunk_by(|a, b| a.file == b.file)
+        .map(file_part)
+        .collect()
 }
 
 /// The rows whose times are in one of the ranges of time.

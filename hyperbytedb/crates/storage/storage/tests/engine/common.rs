@@ -307,9 +307,19 @@ fn visible_values_by_parts(
     let mut visible = VisibleValues::new();
     let plan = view.read_plan(max_rows).unwrap();
     for part in &plan.parts {
+        let mut whole = VisibleValues::new();
         for rows in view.read_merge_part(part, columns).unwrap() {
-            collect_values(view, &rows, |_| true, &mut visible);
+            collect_values(view, &rows, |_| true, &mut whole);
         }
+
+        let mut in_pieces = VisibleValues::new();
+        for piece in view.split_merge_part(part, 1 + part.rows / 4).unwrap() {
+            for rows in view.read_merge_part(&piece, columns).unwrap() {
+                collect_values(view, &rows, |_| true, &mut in_pieces);
+                collect_values(view, &rows, |_| true, &mut visible);
+            }
+        }
+        assert_eq!(in_pieces, whole);
     }
     for file in &plan.files {
         for part in view.file_parts(file, max_rows).unwrap() {

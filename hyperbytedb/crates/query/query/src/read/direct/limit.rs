@@ -6,10 +6,11 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use storage::{ColumnId, FilePart, ReadView, Rows, RunPart, SeriesId, SeriesSet};
+use storage::{ColumnId, ReadView, Rows, SeriesId, SeriesSet};
 
 use super::first_last::{self, SeriesEnd};
 use super::groups::{NO_GROUP, SeriesGroups};
+use super::source_part::SourcePart;
 use super::units::{ScanUnit, ScanUnits, map_units};
 use crate::context::QueryContext;
 use crate::error::QueryError;
@@ -195,56 +196,6 @@ fn has_value(rows: &Rows, row: usize) -> bool {
     rows.columns
         .iter()
         .any(|column| column.values.is_valid(row))
-}
-
-/// A subset of the series and rows of one source.
-trait SourcePart: Sized {
-    fn series_rows(&self) -> Vec<(SeriesId, u64)>;
-    fn take_end_rows(&self, last: bool, rows: u64) -> Self;
-    fn for_series(&self, series: &SeriesSet) -> Self;
-    /// Reads its rows that need no merging.
-    fn read(&self, view: &ReadView, columns: &[ColumnId]) -> Result<Rows, QueryError>;
-}
-
-impl SourcePart for FilePart {
-    fn series_rows(&self) -> Vec<(SeriesId, u64)> {
-        self.series_rows().collect()
-    }
-
-    fn take_end_rows(&self, last: bool, rows: u64) -> Self {
-        self.first_or_last_rows(last, rows)
-    }
-
-    fn for_series(&self, series: &SeriesSet) -> Self {
-        self.for_series(series)
-    }
-
-    fn read(&self, view: &ReadView, columns: &[ColumnId]) -> Result<Rows, QueryError> {
-        let rows = view.read_part(self, columns)?;
-        Ok(if view.windows.is_empty() {
-            rows
-        } else {
-            view.outside_windows(rows)
-        })
-    }
-}
-
-impl SourcePart for RunPart {
-    fn series_rows(&self) -> Vec<(SeriesId, u64)> {
-        self.series_rows()
-    }
-
-    fn take_end_rows(&self, last: bool, rows: u64) -> Self {
-        self.first_or_last_rows(last, rows)
-    }
-
-    fn for_series(&self, series: &SeriesSet) -> Self {
-        self.for_series(series)
-    }
-
-    fn read(&self, _: &ReadView, columns: &[ColumnId]) -> Result<Rows, QueryError> {
-        Ok(self.read(columns))
-    }
 }
 
 /// Tracks the rows found so far for each group.

@@ -3,22 +3,20 @@
 //! Storage keeps the rows of a series together, so unlike a scan of rows, this sorts no rows and repeats no tags. If the
 //! points do not fit into a share of the memory limit, the series are read in several parts.
 
-use std::ops::Range;
-use std::sync::Arc;
+mod builder;
+mod part;
 
-use arrow_array::{Array, ArrayRef, Int64Array, UInt64Array};
-use arrow_select::concat::concat;
-use arrow_select::take::take;
+use arrow_array::{ArrayRef, Int64Array};
 use parking_lot::Mutex;
-use storage::{ReadView, Rows, SeriesId};
+use storage::{ReadView, SeriesId};
 
+use self::builder::{FieldRows, PartBuilder};
+use self::part::Part;
 use super::DirectReader;
 use super::units::{ScanUnits, map_units};
 use crate::context::QueryContext;
 use crate::error::QueryError;
-use crate::expression::column::arrow_error;
-use crate::memory_budget::{Reservation, available_bytes};
-use crate::read::field::field_array;
+use crate::memory_budget::available_bytes;
 use crate::read::open::open_view;
 use crate::read::plan::base_plan;
 use crate::scan::{FieldRef, Predicate, Scan, ScanOutput, TableName, TimeSpan};
@@ -46,10 +44,19 @@ pub struct SeriesScan {
 pub struct SeriesPoints {
     /// The tags, for [`storage::tag_pairs`].
     pub key: Vec<u8>,
+    /// In the order of the scan's fields. Fields without a value may be left out.
+    pub fields: Vec<FieldPoints>,
+}
+
+/// The values of one field of a series.
+#[derive(Debug)]
+pub struct FieldPoints {
+    /// An index into [`SeriesScan::fields`].
+    pub field: usize,
     /// Ascending.
     pub times: Int64Array,
-    /// An array for each field of the scan; null where a point lacks the field.
-    pub fields: Vec<ArrayRef>,
+    /// Null at times at which only other fields have a value.
+    pub values: ArrayRef,
 }
 
 /// The series of a scan, in the order of their tags.
@@ -64,24 +71,6 @@ pub struct SeriesStream {
     /// The series of the parts that are not read yet, last part first.
     pending: Vec<Vec<SeriesId>>,
     part: Option<Part>,
-}
-
-/// The rows of some series.
-struct Part {
-    /// The series and times of each set of rows, with the values of the scan's fields.
-    rows: Vec<(Arc<Rows>, Vec<ArrayRef>)>,
-    /// The series that are not returned yet, last first, each with its pieces in the order of their first times.
-    series: Vec<Vec<Piece>>,
-    _memory: Reservation,
-}
-
-/// Adjacent rows of one series.
-#[derive(Clone)]
-struct Piece {
-    series: SeriesId,
-    /// An index into [`Part::rows`].
-    source: usize,
-    rows: Range<usize>,
 }
 
 impl DirectReader {
@@ -216,47 +205,25 @@ impl SeriesStream {
 
     fn read(&self, units: &ScanUnits, max_bytes: usize) -> Result<Part, QueryError> {
         let context = &self.context;
-        let fields = &self.fields;
-        let memory = Mutex::new(Reservation::new(context));
-        let keep = |mut rows: Arc<Rows>| {
-            let values = field_arrays(&rows, fields, units)?;
-            // A filtered column still holds the texts of the rows that did not match, and those are not counted.
-            if let Some(rows) = Arc::get_mut(&mut rows) {
-                rows.columns.clear();
-            }
+        let builder = Mutex::new(PartBuilder::new(max_bytes, context));
+        let columns = builder::field_columns(&self.fields, &units.layout)?;
 
-            let sizes = values
-                .iter()
-                .map(|array| array.to_data().get_slice_memory_size());
-            let bytes = rows.len() * ROW_BYTES + sizes.flatten().sum::<usize>();
-            let mut memory = memory.lock();
-            if memory.bytes() + bytes > max_bytes {
-                return Err(QueryError::MemoryLimit {
-                    limit_bytes: context.max_memory_bytes,
-                });
-            }
-            memory.grow(bytes)?;
-            Ok((rows, values))
-        };
-        let rows = map_units(&units.all(), units.threads, context, |(view, unit)| {
-            let row_sets = units.read(view, unit, &context.scan_budget)?.into_iter();
-            row_sets.map(&keep).collect::<Result<Vec<_>, _>>()
+        map_units(&units.all(), units.threads, context, |(view, unit)| {
+            units.visit_while(view, unit, context, &mut |rows| {
+                let rows = FieldRows::new(rows, &columns)?;
+                builder.lock().add(rows).map(|()| true)
+            })
         })?;
-        let rows: Vec<_> = rows.into_iter().flatten().collect();
-        Ok(Part {
-            series: pieces_by_series(&rows, &units.view),
-            rows,
-            _memory: memory.into_inner(),
-        })
+        builder.into_inner().finish(&units.view)
     }
 
     fn next_series(&mut self) -> Result<Option<SeriesPoints>, QueryError> {
         loop {
             if let Some(part) = &mut self.part
-                && let Some(pieces) = part.series.pop()
+                && let Some((series, fields)) = part.take_series()?
             {
-                let key = self.view.table.series_key(pieces[0].series);
-                return part.join(&pieces, key).map(Some);
+                let key = self.view.table.series_key(series);
+                return Ok(Some(SeriesPoints { key, fields }));
             }
             self.part = None;
             let Some(series) = self.pending.pop() else {
@@ -277,88 +244,5 @@ impl Iterator for SeriesStream {
             self.pending = Vec::new();
         }
         next.transpose()
-    }
-}
-
-fn field_arrays(
-    rows: &Rows,
-    fields: &[FieldRef],
-    units: &ScanUnits,
-) -> Result<Vec<ArrayRef>, QueryError> {
-    let array = |FieldRef { name, field_type }: &FieldRef| {
-        let index = units.layout.field_index(name, *field_type).ok_or_else(|| {
-            QueryError::Internal(format!("field {name} is missing from the scan layout"))
-        })?;
-        field_array(&units.layout.fields[index], rows).map_err(|error| arrow_error(&error))
-    };
-    fields.iter().map(array).collect()
-}
-
-/// The pieces of each selected series, in descending order of the series' tags.
-fn pieces_by_series(sources: &[(Arc<Rows>, Vec<ArrayRef>)], view: &ReadView) -> Vec<Vec<Piece>> {
-    let mut pieces = Vec::new();
-    for (source, (rows, _)) in sources.iter().enumerate() {
-        for (series, rows) in rows.by_series() {
-            if view
-                .selection()
-                .is_none_or(|selected| selected.contains(series))
-            {
-                pieces.push(Piece {
-                    series,
-                    source,
-                    rows,
-                });
-            }
-        }
-    }
-    let first_time = |piece: &Piece| sources[piece.source].0.times[piece.rows.start];
-    pieces.sort_unstable_by_key(|piece| (piece.series, first_time(piece)));
-    let series = pieces.chunk_by(|a, b| a.series == b.series);
-    let mut series: Vec<Vec<Piece>> = series.map(<[Piece]>::to_vec).collect();
-    view.table.with_series(|index| {
-        series.sort_unstable_by(|a, b| index.key(b[0].series).cmp(index.key(a[0].series)));
-    });
-    series
-}
-
-impl Part {
-    /// Copies the pieces of a series, so that a consumer that keeps one series does not keep the whole part.
-    fn join(&self, pieces: &[Piece], key: Vec<u8>) -> Result<SeriesPoints, QueryError> {
-        let mut times = Vec::with_capacity(pieces.iter().map(|piece| piece.rows.len()).sum());
-        for piece in pieces {
-            times.extend_from_slice(&self.rows[piece.source].0.times[piece.rows.clone()]);
-        }
-        // Sources without equal times are not merged, so their pieces may interleave.
-        let order = (!times.is_sorted()).then(|| {
-            let mut order: Vec<u64> = (0..times.len() as u64).collect();
-            order.sort_by_key(|row| times[*row as usize]);
-            times.sort_unstable();
-            UInt64Array::from(order)
-        });
-        let join_field = |field: usize| {
-            let slice = |piece: &Piece| {
-                self.rows[piece.source].1[field].slice(piece.rows.start, piece.rows.len())
-            };
-            let mut slices: Vec<ArrayRef> = pieces.iter().map(slice).collect();
-            // `concat` would not copy a single slice.
-            slices.push(slices[0].slice(0, 0));
-            let joined = concat(
-                &slices
-                    .iter()
-                    .map(AsRef::as_ref)
-                    .collect::<Vec<&dyn Array>>(),
-            )?;
-            match &order {
-                Some(order) => take(&joined, order, None),
-                None => Ok(joined),
-            }
-        };
-        let fields = (0..self.rows[pieces[0].source].1.len()).map(join_field);
-        let fields = fields.collect::<Result<_, _>>();
-        Ok(SeriesPoints {
-            key,
-            times: times.into(),
-            fields: fields.map_err(|error| arrow_error(&error))?,
-        })
     }
 }

@@ -117,18 +117,19 @@ impl<'a> PointReader<'a> {
         mut visit: impl FnMut(&Rows, &ScanUnits) -> Result<bool, QueryError>,
     ) -> Result<bool, QueryError> {
         let context = self.context;
-        let budget = &context.scan_budget;
         view.keep_points_without_columns();
         let units = ScanUnits::from_view(view, &self.scan, true, 1, context)?;
+        let mut visit_points = |mut rows: Arc<Rows>| {
+            if self.checks_points {
+                rows = without_empty_rows(rows);
+            }
+            Ok(rows.is_empty() || visit(&rows, &units)?)
+        };
+
         for (view, unit) in units.all() {
             context.check()?;
-            for mut rows in units.read(view, unit, budget)? {
-                if self.checks_points {
-                    rows = without_empty_rows(rows);
-                }
-                if !rows.is_empty() && !visit(&rows, &units)? {
-                    return Ok(false);
-                }
+            if !units.visit_while(view, unit, context, &mut visit_points)? {
+                return Ok(false);
             }
         }
         Ok(true)

@@ -9,6 +9,7 @@ use test_support::random::{SeededRng, seeds};
 
 use self::live_table::{LiveTable, Shape};
 use self::questions::Question;
+use super::units::{ScanUnit, ScanUnits};
 
 /// How many scans took each of the paths that the model is meant to cover.
 #[derive(Debug, Default)]
@@ -17,6 +18,14 @@ struct Coverage {
     split: usize,
     narrowed: usize,
     streamed: usize,
+    merged_in_pieces: usize,
+}
+
+/// Returns true if some rows are too large to be merged at once.
+fn merges_in_pieces(table: &LiveTable, units: &ScanUnits) -> bool {
+    let max_rows = units.piece_rows(units.view.time, &table.context()).unwrap();
+    let is_long = |unit: &ScanUnit| matches!(unit, ScanUnit::Merge(part) if part.rows > max_rows);
+    units.all().into_iter().any(|(_, unit)| is_long(unit))
 }
 
 /// Changes a table at random, and compares the answers to random scans with a model after each change.
@@ -39,6 +48,7 @@ fn run_model(shape: Shape, default_seeds: u64, changes: usize) -> Coverage {
                 coverage.summarized_beside_merge += usize::from(has_merge && has_summary);
                 coverage.split += usize::from(units.view.split_by_merging().is_some());
                 coverage.narrowed += usize::from(units.series.len() < units.view.series().len());
+                coverage.merged_in_pieces += usize::from(merges_in_pieces(&table, &units));
                 coverage.streamed += units
                     .lists
                     .iter()
@@ -69,4 +79,10 @@ fn scans_of_streamed_files_match_a_model_after_late_points_deletes_and_casts() {
     let coverage = run_model(Shape::Devices, 1, 6);
     assert!(coverage.streamed > 0, "{coverage:?}");
     assert!(coverage.split > 0, "{coverage:?}");
+}
+
+#[test]
+fn scans_of_long_texts_and_sparse_fields_match_a_model_after_late_points_deletes_and_casts() {
+    let coverage = run_model(Shape::Logs, 2, 12);
+    assert!(coverage.merged_in_pieces > 0, "{coverage:?}");
 }

@@ -8,14 +8,15 @@ use arrow_array::Array;
 use parking_lot::Mutex;
 use storage::long_work;
 use storage::{
-    ColumnId, DuplicateCheck, FilePart, MergePart, ReadView, Rows, RunPart, SeriesId, SeriesSet,
-    SummaryPart, TimeSpan,
+    DuplicateCheck, FilePart, MergePart, ReadView, Rows, RunPart, SeriesId, SeriesSet, SummaryPart,
+    TimeSpan,
 };
 
 use super::counts;
 use super::filter::{RowFilter, set_indices};
 use super::first_last::{self, SeriesEnd, required_end};
 use super::limit::LimitScan;
+use super::source_part::SourcePart;
 use super::summaries;
 use super::unit_list::{UnitList, examine_overlaps, should_stream, split_by_merging};
 use crate::context::QueryContext;
@@ -280,12 +281,11 @@ impl ScanUnits {
         self.filter.is_some()
     }
 
-    /// Reads the rows of one unit that are in the view's time range and match the filter. Each returned set of rows is
-    /// sorted by series and time. `view` is that of the unit's list, or a selection of its series.
+    /// Reads a unit at once, whatever its size. Only [`ScanUnits::visit_while`] may call this, since it bounds the size.
     ///
     /// # Errors
     /// When a file is missing or corrupt.
-    pub fn read(
+    pub(super) fn read_piece(
         &self,
         view: &ReadView,
         unit: &ScanUnit,
@@ -297,9 +297,9 @@ impl ScanUnits {
         let columns = self.layout.column_ids();
         let row_sets = match unit {
             ScanUnit::Slice(slice) => vec![view.merge_slice(*slice, &columns)?],
-            ScanUnit::File(unit) => vec![self.read_file_part(view, unit, &columns)?],
+            ScanUnit::File(unit) => vec![unit.read(view, &columns)?],
             ScanUnit::Merge(unit) => view.read_merge_part(unit, &columns)?,
-            ScanUnit::Run(unit) => vec![self.read_run_part(unit, &columns)],
+            ScanUnit::Run(unit) => vec![unit.read(&columns)],
         };
         let filtered = row_sets
             .into_iter()
@@ -329,7 +329,7 @@ impl ScanUnits {
         let rows = if view.windows.is_empty() {
             view.read_part_to_filter(&part, &columns)?
         } else {
-            self.read_file_part(view, &part, &columns)?
+            part.read(view, &columns)?
         };
         Ok(vec![self.count_and_filter(Arc::new(rows), budget)?])
     }
@@ -341,32 +341,6 @@ impl ScanUnits {
     ) -> Result<Arc<Rows>, QueryError> {
         budget.add(rows.len() as u64, rows.data_bytes() as u64);
         self.apply_filter(rows)
-    }
-
-    fn read_file_part(
-        &self,
-        view: &ReadView,
-        unit: &FilePart,
-        columns: &[ColumnId],
-    ) -> Result<Rows, QueryError> {
-        if let Some(end) = self.end
-            && let Some(rows) = first_last::read_file_ends(view, unit, end, columns)?
-        {
-            return Ok(rows);
-        }
-        let rows = view.read_part(unit, columns)?;
-        Ok(if view.windows.is_empty() {
-            rows
-        } else {
-            view.outside_windows(rows)
-        })
-    }
-
-    fn read_run_part(&self, unit: &RunPart, columns: &[ColumnId]) -> Rows {
-        let ends = self
-            .end
-            .and_then(|end| first_last::read_run_ends(unit, end, columns));
-        ends.unwrap_or_else(|| unit.read(columns))
     }
 
     /// Returns the unit's run part if it can be read in place, which requires that it is in memory and needs no

@@ -66,6 +66,32 @@ fn other_series_keep_their_summaries_after_an_event_in_one() {
 }
 
 #[test]
+fn first_and_last_values_of_a_sparse_field_are_found_without_reading_the_whole_series() {
+    for is_flushed in [false, true] {
+        let rng = &mut SeededRng::new(1);
+        let mut table = LiveTable::new(Shape::Logs, rng);
+        let day = TimeSpan::new(END + DAY, END + 2 * DAY - 1);
+        table.write(
+            (0..30_000).map(|second| (0, day.first + second * MINUTE / 60)),
+            rng,
+        );
+        if is_flushed {
+            table.compact();
+        }
+
+        for function in [AggregateFunction::First, AggregateFunction::Last] {
+            let question = Question {
+                time: day,
+                output: Output::Aggregates(vec![function], None),
+                ..daily_sums(Filter::None)
+            };
+            let rows = rows_read(&table, &question);
+            assert!((130..3_000).contains(&rows), "{function:?}: {rows}");
+        }
+    }
+}
+
+#[test]
 fn recent_range_groups_only_the_series_that_have_rows_in_it() {
     let table = LiveTable::new(Shape::Pods, &mut SeededRng::new(1));
     let question = Question {

@@ -28,6 +28,8 @@ pub enum Shape {
     Pods,
     /// So many series in one file that its list is streamed.
     Devices,
+    /// Series whose texts must be read in pieces, with fields that few of their points have.
+    Logs,
 }
 
 impl Shape {
@@ -36,33 +38,35 @@ impl Shape {
             Shape::Meters => 5,
             Shape::Pods => 400,
             Shape::Devices => 36_000,
+            Shape::Logs => 2,
         }
     }
 
     pub fn seeds_variable(self) -> &'static str {
         match self {
-            Shape::Meters | Shape::Pods => "READ_SEEDS",
+            Shape::Meters | Shape::Pods | Shape::Logs => "READ_SEEDS",
             Shape::Devices => "STREAMED_READ_SEEDS",
         }
     }
 
     pub fn questions_per_change(self) -> usize {
         match self {
-            Shape::Meters | Shape::Pods => 8,
+            Shape::Meters | Shape::Pods | Shape::Logs => 8,
             Shape::Devices => 3,
         }
     }
 
     fn first_times(self, host: Host) -> Vec<i64> {
-        let steps = (END - START) / STEP;
+        let step = if self == Shape::Logs { STEP / 4 } else { STEP };
+        let steps = (END - START) / step;
         let host = host.cast_signed();
         let numbers = match self {
-            Shape::Meters => 0..steps,
+            Shape::Meters | Shape::Logs => 0..steps,
             Shape::Pods => host * steps / 400..host * steps / 400 + 4,
             Shape::Devices => host % 100..host % 100 + 1,
         };
         // Some hosts do not report at regular intervals.
-        let time = |number: i64| START + number * STEP + host % 2 * (number * number % 7);
+        let time = |number: i64| START + number * step + host % 2 * (number * number % 7);
         numbers.map(time).collect()
     }
 }
@@ -126,9 +130,11 @@ impl LiveTable {
 
     pub fn context(&self) -> QueryContext {
         let mut context = crate::tests::context();
-        if self.shape == Shape::Devices {
+        match self.shape {
             // Files are streamed only if listing their units would take much of the limit.
-            context.max_memory_bytes = 10 << 20;
+            Shape::Devices => context.max_memory_bytes = 10 << 20,
+            Shape::Logs => context.max_memory_bytes = 8 << 20,
+            Shape::Meters | Shape::Pods => {}
         }
         context
     }
@@ -216,13 +222,7 @@ impl LiveTable {
         let has_every_v = self.model.0.is_empty() || rng.below(3) > 0;
         let mut lines = String::new();
         for (host, time) in points {
-            let v = (has_every_v || rng.below(2) == 0).then(|| rng.below_u64(100).cast_signed());
-            let fields = Fields {
-                v,
-                w: (v.is_none() || rng.below(3) == 0).then(|| rng.next_u64().cast_signed() >> 30),
-                s: (rng.below(4) > 0).then(|| format!("é{}", rng.below_u64(self.text_count))),
-                b: (rng.below(4) > 0).then(|| rng.below(2) == 0),
-            };
+            let fields = self.random_fields(has_every_v, rng);
             let (name, site) = (host_name(host), site_name(host));
             writeln!(
                 lines,
@@ -244,6 +244,26 @@ impl LiveTable {
         let mut runtime = tokio::runtime::Builder::new_current_thread();
         let runtime = runtime.enable_time().build().unwrap();
         runtime.block_on(written).unwrap();
+    }
+
+    fn random_fields(&self, has_v: bool, rng: &mut SeededRng) -> Fields {
+        let is_log = self.shape == Shape::Logs;
+        let v = (has_v || rng.below(2) == 0).then(|| rng.below_u64(100).cast_signed());
+        let has_w = v.is_none() || rng.below(if is_log { 400 } else { 3 }) == 0;
+        let has_b = if is_log {
+            rng.below(10) == 0
+        } else {
+            rng.below(4) > 0
+        };
+
+        let number = rng.below_u64(self.text_count);
+        let padding = "x".repeat(if is_log && number != 1 { 1_200 } else { 0 });
+        Fields {
+            v,
+            w: has_w.then(|| rng.next_u64().cast_signed() >> 30),
+            s: (rng.below(4) > 0).then(|| format!("é{padding}{number}")),
+            b: has_b.then(|| rng.below(2) == 0),
+        }
     }
 
     fn print(&self, fields: &Fields) -> String {

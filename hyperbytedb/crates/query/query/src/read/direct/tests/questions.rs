@@ -12,7 +12,7 @@ use test_support::random::SeededRng;
 use super::live_table::{LiveTable, Shape};
 use super::model::{DAY, END, Fields, HOUR, Host, START, host_name, site_name};
 use crate::plan::predicate::translate;
-use crate::read::{PartialAggregates, TablePeriod, TableRange, aggregate_table};
+use crate::read::{PartialAggregates, SeriesScan, TablePeriod, TableRange, aggregate_table};
 use crate::scan::{
     AggregateCall, AggregateFunction, BucketInterval, FieldRef, Scan, ScanOutput, ScanReader,
     ScanWindow,
@@ -205,6 +205,56 @@ impl Question {
         if matches!(self.filter, Filter::None) {
             self.check_partial_aggregates(table, about);
         }
+        self.check_series(table, about);
+    }
+
+    /// Flux reads the values of each series field by field.
+    fn check_series(&self, table: &LiveTable, about: &str) {
+        let scan = self.scan(table);
+        let ScanOutput::Rows { fields, .. } = scan.output else {
+            return;
+        };
+        let request = SeriesScan {
+            table: scan.table,
+            time: scan.time,
+            filter: scan.filter,
+            fields,
+        };
+
+        let mut actual = Vec::new();
+        for series in table
+            .reader
+            .scan_series(request, &table.context())
+            .unwrap()
+            .unwrap()
+        {
+            let series = series.unwrap();
+            let (_, host) = storage::tag_pairs(&series.key).next().unwrap();
+            for points in &series.fields {
+                let rows = (0..points.times.len()).filter(|row| points.values.is_valid(*row));
+                let value = |row| {
+                    (
+                        host.to_string(),
+                        points.field,
+                        points.times.value(row),
+                        cell(&points.values, row),
+                    )
+                };
+                actual.extend(rows.map(value));
+            }
+        }
+
+        let mut expected = Vec::new();
+        for (&(host, time), fields) in &table.model.0 {
+            if self.time.contains(time) && self.filter.accepts(host, fields) {
+                let values = (0..)
+                    .zip(show_fields(fields))
+                    .filter(|(_, value)| value != "null");
+                expected.extend(values.map(|(field, value)| (host_name(host), field, time, value)));
+            }
+        }
+        expected.sort();
+        assert!(actual == expected, "series, {about}");
     }
 
     /// SQL counts points, whichever fields they have.
@@ -291,12 +341,7 @@ impl Question {
                 }
                 points.truncate(limit.unwrap_or(u64::MAX) as usize);
                 let row = |(time, host, fields): (i64, Host, &Fields)| {
-                    let values = [
-                        show(fields.v),
-                        show(fields.w),
-                        show(fields.s.as_ref()),
-                        show(fields.b),
-                    ];
+                    let values = show_fields(fields);
                     [&[time.to_string()][..], &values, &[host_name(host)]].concat()
                 };
                 points.into_iter().map(row).collect()
@@ -339,6 +384,15 @@ fn reduce(
             .map(|it| it.1),
         _ => timed.max().map(|(_, value)| value),
     }
+}
+
+fn show_fields(fields: &Fields) -> [String; 4] {
+    [
+        show(fields.v),
+        show(fields.w),
+        show(fields.s.as_ref()),
+        show(fields.b),
+    ]
 }
 
 fn show(value: Option<impl ToString>) -> String {
