@@ -262,8 +262,8 @@ pub async fn export(
         text: "EXPORT lines",
         content_type: "text/plain; charset=utf-8",
         failure_line: incomplete_marker,
-        write: Box::new(move |_cancelled, send| {
-            let result = write_lines(&engine, &selection, send);
+        write: Box::new(move |query, send| {
+            let result = write_lines(&engine, &selection, query.max_memory_bytes, send);
             result.map(drop).map_err(|error| error.to_string())
         }),
     };
@@ -309,8 +309,15 @@ pub async fn digest(
         text: "EXPORT digest",
         content_type: "application/x-ndjson",
         failure_line: |error| format!("{}\n", json!({ "error": error })),
-        write: Box::new(move |_cancelled, send| {
-            write_digests(&engine, &selection, granularity, send).map_err(|error| error.to_string())
+        write: Box::new(move |query, send| {
+            write_digests(
+                &engine,
+                &selection,
+                granularity,
+                query.max_memory_bytes,
+                send,
+            )
+            .map_err(|error| error.to_string())
         }),
     };
     export.send(reads, request).await
@@ -347,8 +354,16 @@ fn export_parquet(
         text: "EXPORT parquet",
         content_type: "application/vnd.apache.parquet",
         failure_line: incomplete_marker,
-        write: Box::new(move |_cancelled, send| {
-            let result = write_parquet(&engine, &name, selection.time, unit, context, send);
+        write: Box::new(move |query, send| {
+            let result = write_parquet(
+                &engine,
+                &name,
+                selection.time,
+                unit,
+                context,
+                query.max_memory_bytes,
+                send,
+            );
             result.map_err(|error| error.to_string())
         }),
     })

@@ -34,6 +34,7 @@ const CHUNK_BYTES: usize = 256 << 10;
 pub struct NodeSource {
     engine: Arc<Engine>,
     cancelled: Arc<AtomicBool>,
+    memory_bytes_max: usize,
 }
 
 /// The points of one day at one moment.
@@ -47,7 +48,20 @@ impl NodeSource {
     /// Setting `cancelled` ends the export with [`IcebergError::Cancelled`].
     #[must_use]
     pub fn new(engine: Arc<Engine>, cancelled: Arc<AtomicBool>) -> Self {
-        Self { engine, cancelled }
+        Self {
+            engine,
+            cancelled,
+            memory_bytes_max: usize::MAX,
+        }
+    }
+
+    /// Makes scans read batches that suit the memory limit of a query.
+    #[must_use]
+    pub fn with_memory_limit(self, memory_bytes_max: usize) -> Self {
+        Self {
+            memory_bytes_max,
+            ..self
+        }
     }
 
     fn check_ready(&self) -> Result<()> {
@@ -103,8 +117,7 @@ impl NodeSource {
             policy: None,
             now_ns: self.engine.now_ns(),
             deadline: None,
-            // A table scan holds one batch at a time.
-            max_memory_bytes: usize::MAX,
+            max_memory_bytes: self.memory_bytes_max,
             max_buckets: 0,
             cancelled: self.cancelled.clone(),
             scan_budget: Arc::default(),

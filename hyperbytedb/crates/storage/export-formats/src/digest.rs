@@ -29,6 +29,7 @@ pub fn write_digests(
     engine: &Engine,
     request: &ExportRequest,
     granularity: DigestGranularity,
+    memory_bytes_max: usize,
     send: &mut dyn FnMut(Bytes) -> bool,
 ) -> Result<(), StorageError> {
     engine.flush()?;
@@ -45,7 +46,7 @@ pub fn write_digests(
         let mut series = TagSet::default();
         let mut fields = FieldDigests::new();
 
-        engine.visit_points(stored_table, request.time, &mut |table| {
+        engine.visit_points(stored_table, request.time, memory_bytes_max, &mut |table| {
             visit_digests(&table, &mut |series_index, field, digest| {
                 total.add(digest);
                 if granularity == DigestGranularity::Field {

@@ -19,6 +19,7 @@ use super::{CHUNK_BYTES, ExportRequest, selected_tables};
 pub fn write_lines(
     engine: &Engine,
     request: &ExportRequest,
+    memory_bytes_max: usize,
     send: &mut dyn FnMut(Bytes) -> bool,
 ) -> Result<(), StorageError> {
     engine.flush()?;
@@ -35,16 +36,21 @@ pub fn write_lines(
             lines.extend_from_slice(context_header(name).as_bytes());
             policy = Some(&name.policy);
         }
-        engine.visit_points(stored_table, request.time, &mut |table: Table| {
-            let omitted_rows: Vec<usize> = (0..table.rows())
-                .filter(|row| !write_point(&table, *row, &mut lines))
-                .collect();
-            omitted.describe(&name.policy, &table, &omitted_rows, &mut lines);
-            if lines.len() >= CHUNK_BYTES {
-                is_connected = send(std::mem::take(&mut lines).into());
-            }
-            is_connected
-        })?;
+        engine.visit_points(
+            stored_table,
+            request.time,
+            memory_bytes_max,
+            &mut |table: Table| {
+                let omitted_rows: Vec<usize> = (0..table.rows())
+                    .filter(|row| !write_point(&table, *row, &mut lines))
+                    .collect();
+                omitted.describe(&name.policy, &table, &omitted_rows, &mut lines);
+                if lines.len() >= CHUNK_BYTES {
+                    is_connected = send(std::mem::take(&mut lines).into());
+                }
+                is_connected
+            },
+        )?;
         if !is_connected {
             return Ok(());
         }

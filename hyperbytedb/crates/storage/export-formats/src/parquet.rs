@@ -20,6 +20,9 @@ use storage::{Engine, StorageError, TableName, TimeSpan, arrow_type, coalesce, c
 /// Sent if there are no points, since an empty response would indicate a failure.
 pub const NO_POINTS: &[u8] = b"no points";
 
+/// A row group is in memory until it ends, and then twice. It may take this fraction of the memory limit.
+const ROW_GROUP_DIVISOR: usize = 4;
+
 /// The columns of a file, taken from the measurement at the start of the export.
 struct FileColumns {
     schema: SchemaRef,
@@ -40,6 +43,7 @@ pub fn write_parquet(
     time: TimeSpan,
     unit: TimeUnit,
     context: FileContext,
+    memory_bytes_max: usize,
     send: &mut dyn FnMut(Bytes) -> bool,
 ) -> Result<(), StorageError> {
     let table = engine.with_schema(|schema| schema.table(name).cloned());
@@ -50,8 +54,13 @@ pub fn write_parquet(
     let columns = FileColumns::new(table.tag_keys(), table.fields(), unit, context);
     let mut writer: Option<ArrowWriter<Vec<u8>>> = None;
     let mut outcome = Ok(());
-    engine.visit_points(&table, time, &mut |points| {
-        outcome = write_points(&columns, &mut writer, &points);
+    engine.visit_points(&table, time, memory_bytes_max, &mut |points| {
+        outcome = write_points(
+            &columns,
+            &mut writer,
+            &points,
+            memory_bytes_max / ROW_GROUP_DIVISOR,
+        );
         if outcome.is_err() {
             return false;
         }
@@ -77,6 +86,7 @@ fn write_points(
     columns: &FileColumns,
     writer: &mut Option<ArrowWriter<Vec<u8>>>,
     points: &Table,
+    group_bytes_max: usize,
 ) -> parquet::errors::Result<()> {
     let writer = match writer {
         Some(writer) => writer,
@@ -87,7 +97,12 @@ fn write_points(
             writer.insert(new_writer)
         }
     };
-    writer.write(&columns.to_batch(points)?)
+    writer.write(&columns.to_batch(points)?)?;
+
+    if writer.in_progress_size() > group_bytes_max {
+        writer.flush()?;
+    }
+    Ok(())
 }
 
 impl FileColumns {

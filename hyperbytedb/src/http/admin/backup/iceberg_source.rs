@@ -47,8 +47,9 @@ pub(super) fn rows(
         text: "EXPORT iceberg_rows",
         content_type: "application/vnd.apache.arrow.stream",
         failure_line: incomplete_marker,
-        write: Box::new(move |cancelled, send| {
-            let mut source = NodeSource::new(engine.clone(), cancelled.clone());
+        write: Box::new(move |query, send| {
+            let mut source = NodeSource::new(engine.clone(), query.cancelled.clone())
+                .with_memory_limit(query.max_memory_bytes);
             write_day_stream(&mut source, &name, day, send).map_err(|error| error.to_string())
         }),
     })

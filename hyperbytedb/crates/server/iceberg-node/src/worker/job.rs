@@ -141,7 +141,8 @@ impl ExportJobs {
             take_over: matches!(trigger, Trigger::Request { take_over: true }),
             ..ExportOptions::default()
         };
-        let mut source = NodeSource::new(engine.clone(), cancelled);
+        let mut source = NodeSource::new(engine.clone(), cancelled)
+            .with_memory_limit(self.config.query.memory_max_mb << 20);
         Ok(iceberg::export(&mut source, self.store.get()?, &options)?)
     }
 

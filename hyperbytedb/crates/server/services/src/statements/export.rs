@@ -1,12 +1,13 @@
 //! Exports and digests as requests to the read service. The caller supplies the writer of the format.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use auth::{Forbidden, Identity, may_read};
 use bytes::Bytes;
 use http_server::layers::RequestId;
+use query::context::QueryContext;
 use query::error::QueryError;
 
 use super::admission::QueryPermit;
@@ -22,9 +23,9 @@ use super::stream::ResultStream;
 /// asks for that.
 pub type SendChunk<'a> = &'a mut dyn FnMut(Bytes) -> bool;
 
-/// Writes an export, or returns why it cannot. The flag is set when it must stop.
+/// Writes an export, or returns why it cannot. The context has its memory limit, and tells when it must stop.
 pub type ExportWriter =
-    Box<dyn Fn(&Arc<AtomicBool>, SendChunk<'_>) -> Result<(), String> + Send + Sync>;
+    Box<dyn Fn(&QueryContext, SendChunk<'_>) -> Result<(), String> + Send + Sync>;
 
 /// A request for all points of a selection.
 pub struct ExportRead {
@@ -93,7 +94,7 @@ fn run(running: &RunningRead<ExportRead>, service: &QueryService, mut stream: Re
         }
         goes_on
     };
-    let result = (request.write)(&running.cancelled, &mut send);
+    let result = (request.write)(&context, &mut send);
     // A writer that was told to stop reports no error.
     let is_cancelled = running.cancelled.load(Ordering::Relaxed);
     let error = match result {

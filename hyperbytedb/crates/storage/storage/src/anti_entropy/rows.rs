@@ -20,6 +20,9 @@ use crate::wal::{RowVersions, encode_rows};
 use crate::write::admit::policy_creation_version;
 use crate::write::dropped_fields::remove_empty_rows;
 
+/// An export copies each batch several times, so that one takes this fraction of its memory limit at most.
+const EXPORT_BATCH_DIVISOR: usize = 8;
+
 /// Passes the rows in an inclusive range of hours to `visit`, with their versions, until it returns false. `series`
 /// holds the hashes of the series to read; an empty set selects all series.
 pub(crate) fn visit_rows(
@@ -59,10 +62,13 @@ pub(crate) fn visit_points(
     snapshot: &TableSnapshot<'_>,
     name: &TableName,
     time_range: TimeSpan,
+    memory_bytes_max: usize,
     visit: &mut dyn FnMut(PointTable) -> bool,
 ) -> Result<()> {
     let files = snapshot.files_within(time_range);
-    let mut merger = snapshot.merge_rows(&files, time_range, None)?;
+    let mut merger = snapshot
+        .merge_rows(&files, time_range, None)?
+        .with_strict_limit((memory_bytes_max / EXPORT_BATCH_DIVISOR) as u64);
     while let Some(mut chunk) = merger.next_batch()? {
         chunk.rows = snapshot.multi_type_fields.cast(chunk.rows);
         let (mut batch, _) = chunk_to_batch(name, chunk, &snapshot.columns);

@@ -97,7 +97,7 @@ impl Engine {
     }
 
     /// Passes a measurement's flushed points in an inclusive time range to `visit` until it returns false. The points
-    /// are sorted by tags, then by time. Expired points are left out.
+    /// are sorted by tags, then by time. Expired points are left out. Each batch takes a small part of `memory_bytes_max`.
     ///
     /// # Errors
     /// When a file is missing or corrupt.
@@ -105,6 +105,7 @@ impl Engine {
         &self,
         table: &Table,
         time_range: TimeSpan,
+        memory_bytes_max: usize,
         visit: &mut dyn FnMut(points::Table) -> bool,
     ) -> Result<()> {
         let Some(policy) = self.state.policy_for(&table.stored_name) else {
@@ -117,6 +118,7 @@ impl Engine {
             &snapshot,
             &table.name(),
             TimeSpan::new(time_range.first.max(cutoff), time_range.last),
+            memory_bytes_max,
             visit,
         )
     }

@@ -15,6 +15,7 @@ use crate::parquet::access::DataFiles;
 use crate::parquet::footer::Footer;
 use crate::parquet::read::{ReadMode, RowRange, select_series_rows};
 use crate::parquet::series_ranges::{SeriesReader, SeriesSpan};
+use crate::read::time_cuts::TimeSample;
 use crate::rows::hidden::{Hidden, TombstoneFilter};
 use crate::rows::merge::{MergeOptions, merge};
 use crate::rows::{ColumnId, Rows};
@@ -69,6 +70,8 @@ pub struct SeriesMerger<'a> {
     sources: Vec<MergeSource<'a>>,
     /// The approximate number of rows in a batch, within both limits of the spec.
     batch_rows: u64,
+    /// Whether a batch may have fewer rows than a page.
+    cuts_pages: bool,
     /// The remaining slices of a series that is split by time.
     split: Option<SplitSeries>,
 }
@@ -130,6 +133,7 @@ impl<'a> SeriesMerger<'a> {
             batch_rows: batch_rows(&spec, &sources, Footer::row_bytes),
             spec,
             sources,
+            cuts_pages: false,
             split: None,
         })
     }
@@ -138,6 +142,15 @@ impl<'a> SeriesMerger<'a> {
     #[must_use]
     pub fn keeping_sparse_columns(mut self) -> Self {
         self.batch_rows = batch_rows(&self.spec, &self.sources, Footer::sparse_row_bytes);
+        self
+    }
+
+    /// Lowers the memory limit of a batch, and keeps to it even if a page of large rows must be decoded several times.
+    #[must_use]
+    pub fn with_strict_limit(mut self, max_bytes: u64) -> Self {
+        self.spec.max_bytes = self.spec.max_bytes.min(max_bytes);
+        self.batch_rows = batch_rows(&self.spec, &self.sources, Footer::row_bytes);
+        self.cuts_pages = self.batch_rows < PAGE_ROWS as u64;
         self
     }
 
@@ -188,7 +201,11 @@ impl<'a> SeriesMerger<'a> {
                 self.sources[entry.source].advance(self.spec.data_files)?;
             }
             if series_rows > self.batch_rows {
-                let slices = self.time_slices(&key_spans);
+                let slices = if self.cuts_pages {
+                    self.slices_within_pages(&key_spans)?
+                } else {
+                    self.time_slices(&key_spans)
+                };
                 self.split = Some(SplitSeries {
                     key,
                     spans: key_spans,
@@ -243,6 +260,18 @@ impl<'a> SeriesMerger<'a> {
         slices.push(TimeSpan::new(from, to));
         slices.reverse();
         slices
+    }
+
+    /// As [`SeriesMerger::time_slices`], but reads the times in order to cut between any rows.
+    fn slices_within_pages(&self, spans: &[SourceSpan]) -> Result<Vec<TimeSpan>> {
+        let mut sample = TimeSample::new(self.batch_rows);
+        for entry in spans {
+            self.sources[entry.source].sample(&self.spec, entry.span, &mut sample)?;
+        }
+
+        let mut slices = sample.into_slices(self.spec.time);
+        slices.reverse();
+        Ok(slices)
     }
 
     fn merge_batch(
@@ -392,6 +421,37 @@ impl<'a> MergeSource<'a> {
                 pages.extend(page_ends);
             }
         }
+    }
+
+    /// Adds the times of a series to a sample.
+    fn sample(
+        &self,
+        spec: &SeriesMergeSpec<'_>,
+        span: SeriesSpan,
+        sample: &mut TimeSample,
+    ) -> Result<()> {
+        match self {
+            MergeSource::File { file, footer, .. } => {
+                let mut ranges = Vec::new();
+                select_series_rows(footer, span, 0, spec.time, &mut ranges);
+                for range in ranges
+                    .iter()
+                    .flat_map(|range| range.split(PAGE_ROWS as u64))
+                {
+                    let rows = spec.data_files.read(
+                        file,
+                        footer,
+                        &[],
+                        &[range],
+                        spec.time,
+                        ReadMode::UncachedValues,
+                    )?;
+                    sample.add(&rows.times);
+                }
+            }
+            MergeSource::Run { rows, .. } => sample.add(&rows.times[row_range(span)]),
+        }
+        Ok(())
     }
 
     /// Reads the rows in the given spans, and labels each row with the series id that is paired with its span.

@@ -37,7 +37,7 @@ pub fn copy_points(
     for table in engine.with_schema(|schema| schema.tables(Some(database))) {
         sender.set_target(database, policy.unwrap_or(&table.name().policy))?;
         let mut result = Ok(());
-        engine.visit_points(&table, TimeSpan::ALL, &mut |chunk| {
+        engine.visit_points(&table, TimeSpan::ALL, usize::MAX, &mut |chunk| {
             result = uniform_parts(chunk)
                 .into_iter()
                 .try_for_each(|part| sender.push(part));
