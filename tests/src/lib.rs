@@ -23,6 +23,7 @@ pub mod network;
 pub mod node;
 pub mod privileges;
 pub mod prometheus;
+pub mod protobuf;
 pub mod raw;
 pub mod s3_service;
 pub mod snapshot;

@@ -1,9 +1,8 @@
 //! The label matchers of Prometheus remote read.
 
+use process_tests::protobuf::{bytes_field, decompress, fields, snappy, take_varint};
 use process_tests::random::{SeededRng, seed_or};
 use process_tests::{Client, Reply, Sandbox};
-
-use crate::remote_write::{bytes_field, snappy};
 
 /// The number of a match type, a label, and a value.
 type Matcher = (u8, &'static str, &'static str);
@@ -35,43 +34,6 @@ fn read(client: &Client, matchers: &[Matcher]) -> Reply {
     client
         .send("POST", "/api/v1/prom/read?db=db", &[], &*body)
         .unwrap()
-}
-
-fn take_varint(bytes: &mut &[u8]) -> usize {
-    let length = bytes.iter().position(|byte| *byte < 0x80).unwrap() + 1;
-    let digits = bytes.split_off(..length).unwrap().iter().rev();
-    digits.fold(0, |number, byte| number << 7 | usize::from(byte & 0x7f))
-}
-
-fn decompress(mut block: &[u8]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(take_varint(&mut block));
-    while let Some(tag) = block.split_off_first() {
-        let (kind, size) = (tag & 3, usize::from(tag >> 2));
-        let width = [size.saturating_sub(59), 1, 2, 4][usize::from(kind)];
-        let digits = block.split_off(..width).unwrap().iter().rev();
-        let number = digits.fold(0, |number, byte| number << 8 | usize::from(*byte));
-        let (length, distance) = match kind {
-            0 => {
-                let last = if width == 0 { size } else { number };
-                out.extend(block.split_off(..=last).unwrap());
-                continue;
-            }
-            1 => ((size & 7) + 4, (size >> 3) << 8 | number),
-            _ => (size + 1, number),
-        };
-        (0..length).for_each(|_| out.push(out[out.len() - distance]));
-    }
-    out
-}
-
-/// The fields with this number of a message that has only strings and messages.
-fn fields(mut message: &[u8], number: usize) -> Vec<&[u8]> {
-    let mut found = Vec::new();
-    while !message.is_empty() {
-        let (key, length) = (take_varint(&mut message), take_varint(&mut message));
-        found.extend(message.split_off(..length).filter(|_| key >> 3 == number));
-    }
-    found
 }
 
 /// The times in milliseconds of the samples in a response, sorted. Each series has one.

@@ -3,6 +3,7 @@
 
 use std::time::SystemTime;
 
+use process_tests::protobuf::{bytes_field, snappy, varint};
 use process_tests::random::{SeededRng, seed_or};
 use process_tests::{Client, Reply, Sandbox};
 use serde_json::json;
@@ -25,20 +26,6 @@ const TEXT: &[u8] = &[1, 3];
 const WITH_TIME: &[u8] = &[1, 2, 7, 5];
 const INVALID_LABELS: [&[u8]; 3] = [&[1, 2, 4, 5, 4, 6], &[0, 5, 1, 2], &[]];
 
-fn varint(mut number: u64) -> Vec<u8> {
-    let mut bytes = Vec::new();
-    while number >= 0x80 {
-        bytes.push(number as u8 | 0x80);
-        number >>= 7;
-    }
-    bytes.push(number as u8);
-    bytes
-}
-
-pub fn bytes_field(number: u8, bytes: &[u8]) -> Vec<u8> {
-    [&[number << 3 | 2], &*varint(bytes.len() as u64), bytes].concat()
-}
-
 fn double_field(number: u8, value: f64) -> Vec<u8> {
     [&[number << 3 | 1][..], &value.to_le_bytes()].concat()
 }
@@ -54,16 +41,6 @@ fn histogram(sum: f64) -> Vec<u8> {
 
 fn exemplar() -> Vec<u8> {
     bytes_field(4, &double_field(2, 1.0))
-}
-
-/// A Snappy block that consists of literals.
-pub fn snappy(message: &[u8]) -> Vec<u8> {
-    let mut block = varint(message.len() as u64);
-    for literal in message.chunks(60) {
-        block.push((literal.len() as u8 - 1) << 2);
-        block.extend(literal);
-    }
-    block
 }
 
 /// A request from the label references and the encoded elements of each series.

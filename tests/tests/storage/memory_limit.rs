@@ -3,6 +3,10 @@
 mod cgroup;
 mod load;
 mod queries;
+mod readers;
+mod reads;
+mod shapes;
+mod writes;
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
@@ -28,6 +32,8 @@ fn run_clients(load: &Load, cgroup: &MemoryCgroup, seed: u64, duration: Duration
             scope.spawn(|| repeat(every(1), end, || load.refresh_dashboard(&mut rng))),
             scope.spawn(|| repeat(every(11), end, || load.write_burst())),
             scope.spawn(|| repeat(every(13), end, || load.send_oversized_queries())),
+            scope.spawn(|| repeat(every(17), end, || load.read_shapes())),
+            scope.spawn(|| repeat(every(5), end, || load.write_samples())),
             scope.spawn(|| repeat(every(47), end, || load.stall_readers())),
         ];
         while !clients.iter().all(thread::ScopedJoinHandle::is_finished) {
@@ -54,6 +60,7 @@ fn node_survives_writes_and_dashboards_in_256_mib_measured_as_root() {
     for _ in 0..HISTORY_ROUNDS {
         load.write_round();
     }
+    load.write_shapes();
     let peak_bytes = run_clients(&load, &cgroup, seed, Duration::from_secs(seconds));
     load.assert_stored(node.client());
 

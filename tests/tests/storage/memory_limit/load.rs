@@ -17,6 +17,10 @@ use process_tests::random::SeededRng;
 use process_tests::{Client, Node, wait};
 use serde_json::Value;
 
+use super::readers::{BROKEN_RESPONSE, READERS, Reader};
+use super::shapes::{Digest, Points, SHAPES, Selection};
+use super::writes::remote_write;
+
 pub const DATABASE: &str = "d";
 pub const HOSTS: u64 = 10_000;
 pub const FIELDS: u64 = 10;
@@ -29,6 +33,7 @@ const DASHBOARD_ROUNDS: u64 = 12;
 /// About 4 MB, near the largest body that a node with 256 MiB accepts.
 const BULK_LINES: u64 = 30_000;
 const BULK_CLIENTS: u64 = 4;
+const PROMETHEUS_AGENTS: usize = 12;
 /// Each of them holds a range of rows and the buffers of its response.
 const STALLED_CLIENTS: usize = 16;
 const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
@@ -145,6 +150,84 @@ impl Load {
                 scope.spawn(move || write(client % 2 == 0));
             }
         });
+    }
+
+    /// Sends Prometheus's usual batch from more agents at once than the node has room for.
+    pub fn write_samples(&self) {
+        let write = || {
+            wait::until("a remote write is accepted", RETRY_TIMEOUT, || {
+                let status = remote_write(&self.client, 2_000).unwrap().status;
+                assert!(matches!(status, 204 | 503), "{status}");
+                (status == 204).then_some(())
+            });
+        };
+        thread::scope(|scope| {
+            for _ in 0..PROMETHEUS_AGENTS {
+                scope.spawn(write);
+            }
+        });
+    }
+
+    fn shapes(&self) -> [Points; 3] {
+        SHAPES.map(|shape| Points {
+            shape,
+            seed: self.seed,
+            has_repeats: false,
+        })
+    }
+
+    pub fn write_shapes(&self) {
+        for points in self.shapes() {
+            points.write_bodies(|body| self.write(&[], body.as_bytes()));
+        }
+    }
+
+    /// Repeats some points of logs, sparse fields and a long series, and then reads all three at once in several ways.
+    pub fn read_shapes(&self) {
+        let read = |mut points: Points| {
+            self.write(&[], points.repeated_body().as_bytes());
+            let expected = points.expected();
+
+            // SQL is off on this node. The other reads of whole measurements take too long beside this load.
+            let is_used = |reader: &Reader| match reader {
+                Reader::Flux(_) | Reader::RemoteRead => reader.can_read(points.shape),
+                Reader::InfluxQl(selection) => *selection != Selection::All,
+                _ => false,
+            };
+            for reader in READERS.into_iter().filter(is_used) {
+                match self.read_shape(reader, points) {
+                    Ok(digest) => assert_eq!(
+                        digest,
+                        expected.of(reader.selection()),
+                        "{reader:?} of {points:?}"
+                    ),
+                    Err(error) => {
+                        let is_justified = reader.has_too_large_result(points.shape)
+                            && error.contains("query.memory_max_mb");
+                        assert!(is_justified, "{reader:?} of {points:?}: {error}");
+                    }
+                }
+            }
+        };
+        thread::scope(|scope| {
+            for points in self.shapes() {
+                scope.spawn(move || read(points));
+            }
+        });
+    }
+
+    /// A read that the node stops to protect itself is repeated, and counted.
+    fn read_shape(&self, reader: Reader, points: Points) -> Result<Digest, String> {
+        wait::until("a read ends", RETRY_TIMEOUT, || {
+            match reader.read(&self.client, points.shape.measurement(), points.shape) {
+                Err(error) if error.contains(LOW_MEMORY) || error.starts_with(BROKEN_RESPONSE) => {
+                    assert_eq!(self.client.get("/ping").status, 204);
+                    increment(&self.retried_queries);
+                    None
+                }
+                result => Some(result),
+            }
+        })
     }
 
     /// The series of a result. A query that the node stops to protect itself is repeated, and counted.

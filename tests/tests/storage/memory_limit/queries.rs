@@ -11,7 +11,7 @@ const DATABASE: &str = "d";
 const MINUTE_NS: u64 = 60_000_000_000;
 const LINES_PER_WRITE: usize = 5_000;
 /// A long query has a low priority, so on a busy machine the largest ones take minutes.
-const QUERY_TIMEOUT: Duration = Duration::from_secs(600);
+pub const QUERY_TIMEOUT: Duration = Duration::from_secs(600);
 
 fn write(node: &Node, lines: impl Iterator<Item = String>) {
     for lines in lines.collect::<Vec<_>>().chunks(LINES_PER_WRITE) {
@@ -45,7 +45,7 @@ fn write_logs(node: &Node, name: &str, hosts: u64, minutes: Range<u64>, rng: &mu
 }
 
 /// Nothing but queries changes the files or takes memory.
-fn quiet_sandbox() -> Sandbox {
+pub fn quiet_sandbox() -> Sandbox {
     Sandbox::new().with("compaction", "enabled", "false").with(
         "storage",
         "summary_max_percent",
@@ -116,7 +116,7 @@ fn small_limit_gives_the_same_results_as_a_large_one() {
 }
 
 /// The most memory that a node has had, in MiB.
-fn peak_mib(node: &Node) -> u64 {
+pub fn peak_mib(node: &Node) -> u64 {
     let status = fs::read_to_string(format!("/proc/{}/status", node.pid())).unwrap();
     let line = status.lines().find(|line| line.starts_with("VmHWM:"));
     let kilobytes = line.unwrap().split_whitespace().nth(1).unwrap();
