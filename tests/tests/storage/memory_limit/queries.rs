@@ -177,3 +177,40 @@ fn heavy_statements_take_at_most_twice_the_limit_at_one_and_ten_times_the_size_m
     }
     assert!(failures.is_empty(), "{failures:#?}");
 }
+
+#[test]
+fn list_of_hosts_too_long_to_compile_selects_those_hosts_and_the_series_without_one() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run(&format!("CREATE DATABASE {DATABASE}"));
+    client.write(
+        DATABASE,
+        "m,host=a.b v=1 0\nm,host=axb v=2 0\nm,host=a.bc v=4 0\nm v=8 0",
+    );
+    let mut rng = SeededRng::new(random::seed());
+    let others: Vec<String> = (0..10_000).map(|_| rng.text(40)).collect();
+    let pattern = format!(r"/^(a\.b||{})$/", others.join("|"));
+
+    for (operator, sum) in [("=~", 9), ("!~", 6)] {
+        let statement = format!("SELECT sum(v) FROM m WHERE host {operator} {pattern}");
+        let headers = [("Content-Type", "application/vnd.influxql")];
+        let reply = client.send(
+            "POST",
+            &format!("/query?db={DATABASE}"),
+            &headers,
+            &statement,
+        );
+        let result = &reply.unwrap().json()["results"][0];
+        assert_eq!(result["series"][0]["values"][0][1], sum, "{operator}");
+
+        let script = format!(
+            r#"from(bucket: "{DATABASE}") |> range(start: 0) |> filter(fn: (r) => r.host {operator} {pattern})
+                |> group() |> sum() |> keep(columns: ["_value"])"#
+        );
+        let headers = [("Content-Type", "application/vnd.flux")];
+        let reply = client.send("POST", "/api/v2/query", &headers, &script);
+        let text = reply.unwrap().text();
+        assert!(text.trim_end().ends_with(&format!(",{sum}")), "{text:.300}");
+    }
+}

@@ -67,6 +67,7 @@ fn other_series_keep_their_summaries_after_an_event_in_one() {
 
 #[test]
 fn first_and_last_values_of_a_sparse_field_are_found_without_reading_the_whole_series() {
+    let mut most_rows = 0;
     for is_flushed in [false, true] {
         let rng = &mut SeededRng::new(1);
         let mut table = LiveTable::new(Shape::Logs, rng);
@@ -86,9 +87,11 @@ fn first_and_last_values_of_a_sparse_field_are_found_without_reading_the_whole_s
                 ..daily_sums(Filter::None)
             };
             let rows = rows_read(&table, &question);
-            assert!((130..3_000).contains(&rows), "{function:?}: {rows}");
+            assert!((2..3_000).contains(&rows), "{function:?}: {rows}");
+            most_rows = most_rows.max(rows);
         }
     }
+    assert!(most_rows > 500, "no search took a third step");
 }
 
 #[test]

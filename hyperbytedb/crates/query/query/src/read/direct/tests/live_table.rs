@@ -248,7 +248,7 @@ impl LiveTable {
 
     fn random_fields(&self, has_v: bool, rng: &mut SeededRng) -> Fields {
         let is_log = self.shape == Shape::Logs;
-        let v = (has_v || rng.below(2) == 0).then(|| rng.below_u64(100).cast_signed());
+        let v = (has_v || is_log || rng.below(2) == 0).then(|| rng.below_u64(100).cast_signed());
         let has_w = v.is_none() || rng.below(if is_log { 400 } else { 3 }) == 0;
         let has_b = if is_log {
             rng.below(10) == 0
