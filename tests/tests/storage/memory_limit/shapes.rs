@@ -2,6 +2,7 @@
 //!
 //! Each has one series on the first day of 1970. Every value is a function of its line's number.
 
+use std::collections::HashMap;
 use std::fmt::Write;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
@@ -141,7 +142,10 @@ impl Points {
         let mut body = String::new();
         for line in 0..self.shape.lines() {
             self.write_line(line, &mut body);
-            if body.len() > BODY_BYTES || line + 1 == self.shape.lines() || line % 5_000 == 0 {
+            if body.len() > BODY_BYTES
+                || line + 1 == self.shape.lines()
+                || line.is_multiple_of(5_000)
+            {
                 write(&std::mem::take(&mut body));
             }
         }
@@ -160,7 +164,7 @@ impl Points {
 
     pub fn expected(self) -> Expected {
         let mut expected = Expected::default();
-        let mut last_values = std::collections::HashMap::new();
+        let mut last_values = HashMap::new();
         for line in 0..self.shape.lines() {
             let (field, value) = self.field(line);
             let time_ms = self.shape.time_ms(line);

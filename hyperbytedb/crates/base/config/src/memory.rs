@@ -45,8 +45,8 @@ const MB_PER_WAL_BUFFER_MB: usize = 128;
 /// Replication streams share a sixteenth of the memory, up to [`STREAMS_MAX_MB`].
 const MB_PER_STREAMS_MB: usize = 16;
 const STREAMS_MAX_MB: usize = 256;
-/// The tags that one MessagePack body repeats may take this fraction of the memory, up to [`COPIED_TAGS_MAX_MB`]. Like the
-/// other limits, they reach that with 8 GB, of which the kernel leaves less than 8 GiB.
+/// The tags that one MessagePack body repeats may take this fraction of the memory, up to [`COPIED_TAGS_MAX_MB`].
+/// Like the other limits, they reach that with 8 GB, of which the kernel leaves less than 8 GiB.
 const MB_PER_COPIED_TAGS_MB: usize = 28;
 const COPIED_TAGS_MAX_MB: usize = 256;
 const CONNECTIONS_PER_MB: usize = 8;

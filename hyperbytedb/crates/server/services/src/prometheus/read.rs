@@ -18,7 +18,7 @@ use crate::statements::{QueryService, RunningRead};
 /// The maximum number of samples in a response, which is Prometheus' own limit for a remote read.
 const MAX_SAMPLES: usize = 50_000_000;
 
-/// Executes all queries of a remote read, and returns the compressed response. It counts towards the memory of each query.
+/// Executes all queries of a remote read, and returns the compressed response. It counts towards each query's memory.
 ///
 /// # Errors
 /// When a matcher is invalid or a query fails.

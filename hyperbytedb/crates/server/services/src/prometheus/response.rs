@@ -1,8 +1,8 @@
 //! Writes the response to a remote read series by series, and keeps only its compressed form.
 //!
 //! The response is one raw Snappy block: its length, and then elements that each add bytes or repeat earlier ones. The
-//! elements of separately compressed fragments can therefore follow each other. In protocol buffers, each message follows
-//! its length, which is known only at its end and is then inserted as a fragment of its own.
+//! elements of separately compressed fragments can therefore follow each other. In protocol buffers, each message
+//! follows its length, which is known only at its end and is then inserted as a fragment of its own.
 
 use points::varint::{push_varint, take_varint};
 use prost::Message;

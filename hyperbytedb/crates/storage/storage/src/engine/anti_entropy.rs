@@ -97,7 +97,8 @@ impl Engine {
     }
 
     /// Passes a measurement's flushed points in an inclusive time range to `visit` until it returns false. The points
-    /// are sorted by tags, then by time. Expired points are left out. Each batch takes a small part of `memory_bytes_max`.
+    /// are sorted by tags, then by time. Expired points are left out. Each batch takes a small part of
+    /// `memory_bytes_max`.
     ///
     /// # Errors
     /// When a file is missing or corrupt.

@@ -129,7 +129,7 @@ impl ValueSearch<'_> {
         Ok(rows)
     }
 
-    /// Adds the missing values that `rows` have to `found`. Returns the positions of those closest to the end, ascending.
+    /// Adds the missing values that `rows` have to `found`. Returns their positions, ascending.
     fn find_values(
         &self,
         rows: &Rows,
