@@ -57,7 +57,7 @@ pub async fn handle(
         .map_err(|error| check_format(headers).err().unwrap_or(error.into()))?;
     drop(body);
     let memory = request.decoded_memory(0);
-    let _reservation = memory
+    let reservation = memory
         .map(|memory| memory.reserve(batch.memory_bytes()))
         .transpose()?;
 
@@ -66,7 +66,9 @@ pub async fn handle(
     let mut destination = WriteDestination::new(target.database, target.policy, old_names);
     let level = request.parameters.get("consistency").unwrap_or_default();
     destination.consistency = Consistency::parse(level)?;
-    let result = service.store(identity.clone(), destination, batch).await;
+    let result = service
+        .store_reserved(identity.clone(), destination, batch, reservation)
+        .await;
     match version {
         RemoteWriteVersion::V1 => {
             skipped.v1_result(result)?;

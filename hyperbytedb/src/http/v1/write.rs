@@ -233,7 +233,7 @@ async fn store(
     };
     let body = request.decompressed_body().await?;
     let decoded_memory = match format {
-        BodyFormat::Columns => request.decoded_memory(body.len()),
+        BodyFormat::Columns | BodyFormat::Rows => request.decoded_memory(body.len()),
         _ => None,
     };
 

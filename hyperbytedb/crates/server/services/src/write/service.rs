@@ -7,7 +7,7 @@ use std::time::Instant;
 use auth::{Forbidden, Identity, may_use_policy};
 use bytes::Bytes;
 use http_server::detach::DetachOnDrop;
-use http_server::layers::{Authorizable, DecodedMemory};
+use http_server::layers::{Authorizable, BodyReservation, DecodedMemory};
 use points::Batch;
 use points::columnar::{self, ColumnarError, ColumnarOptions};
 use points::line_protocol::{DecodeOptions, DecodeResult, Precision, decode_with_aliases};
@@ -169,8 +169,24 @@ impl WriteService {
     pub async fn store(
         &self,
         identity: Identity,
+        destination: WriteDestination,
+        batch: Batch,
+    ) -> Result<(), WriteError> {
+        self.store_reserved(identity, destination, batch, None)
+            .await
+    }
+
+    /// Like [`WriteService::store`], and frees the batch's `reservation` as soon as this node has the points. The entries
+    /// of peers need the same memory, and a quorum may wait for them.
+    ///
+    /// # Errors
+    /// See [`WriteService::store`].
+    pub async fn store_reserved(
+        &self,
+        identity: Identity,
         mut destination: WriteDestination,
         batch: Batch,
+        reservation: Option<BodyReservation>,
     ) -> Result<(), WriteError> {
         let state = self.0.clone();
         // A separate task, so that a panic does not take down a caller that stores many batches.
@@ -182,6 +198,7 @@ impl WriteService {
             let report = state
                 .write_to_engine(destination, batch, WriteOrigin::Local, "")
                 .await?;
+            drop(reservation);
             if let Some(cluster) = &state.cluster {
                 cluster.wait_for_nodes(report.position, consistency).await?;
             }
@@ -387,7 +404,7 @@ impl WriteState {
         let batch = std::mem::take(&mut decoded.batch);
         // The body is reserved already.
         let extra_bytes = || batch.memory_bytes().saturating_sub(request.body.len());
-        let _reservation = request
+        let reservation = request
             .decoded_memory
             .as_ref()
             .map(|memory| memory.reserve(extra_bytes()))
@@ -396,6 +413,8 @@ impl WriteState {
         let report = self
             .write_to_engine(destination, batch, request.origin, &request.delivered_by)
             .await?;
+        // The entries of peers need the same memory, and a quorum may wait for them.
+        drop(reservation);
         if let Some(cluster) = self.cluster.as_ref()
             && is_new_to_cluster(request.origin)
         {

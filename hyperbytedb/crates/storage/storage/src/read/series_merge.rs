@@ -55,6 +55,8 @@ pub struct SeriesMergeSpec<'a> {
 
 /// The minimum number of rows that are read at once.
 const MIN_BATCH_ROWS: u64 = 256;
+/// The same under a strict limit, where a row may have a text of 64 KiB.
+const MIN_STRICT_BATCH_ROWS: u64 = 16;
 
 /// Merged rows of some series.
 pub struct MergedBatch {
@@ -130,7 +132,7 @@ impl<'a> SeriesMerger<'a> {
         }
 
         Ok(Self {
-            batch_rows: batch_rows(&spec, &sources, Footer::row_bytes),
+            batch_rows: batch_rows(&spec, &sources, Footer::row_bytes, MIN_BATCH_ROWS),
             spec,
             sources,
             cuts_pages: false,
@@ -141,7 +143,12 @@ impl<'a> SeriesMerger<'a> {
     /// Allows larger batches, for a caller that does not make sparse columns dense.
     #[must_use]
     pub fn keeping_sparse_columns(mut self) -> Self {
-        self.batch_rows = batch_rows(&self.spec, &self.sources, Footer::sparse_row_bytes);
+        self.batch_rows = batch_rows(
+            &self.spec,
+            &self.sources,
+            Footer::sparse_row_bytes,
+            MIN_BATCH_ROWS,
+        );
         self
     }
 
@@ -149,7 +156,12 @@ impl<'a> SeriesMerger<'a> {
     #[must_use]
     pub fn with_strict_limit(mut self, max_bytes: u64) -> Self {
         self.spec.max_bytes = self.spec.max_bytes.min(max_bytes);
-        self.batch_rows = batch_rows(&self.spec, &self.sources, Footer::row_bytes);
+        self.batch_rows = batch_rows(
+            &self.spec,
+            &self.sources,
+            Footer::row_bytes,
+            MIN_STRICT_BATCH_ROWS,
+        );
         self.cuts_pages = self.batch_rows < PAGE_ROWS as u64;
         self
     }
@@ -308,6 +320,7 @@ fn batch_rows(
     spec: &SeriesMergeSpec<'_>,
     sources: &[MergeSource<'_>],
     file_row_bytes: fn(&Footer) -> u64,
+    min_rows: u64,
 ) -> u64 {
     let row_bytes = |source: &MergeSource<'_>| match source {
         MergeSource::File { footer, .. } => file_row_bytes(footer),
@@ -315,7 +328,7 @@ fn batch_rows(
     };
     let largest_row_bytes = sources.iter().map(row_bytes).max().unwrap_or(0);
 
-    let rows_in_budget = (spec.max_bytes / largest_row_bytes.max(1)).max(MIN_BATCH_ROWS);
+    let rows_in_budget = (spec.max_bytes / largest_row_bytes.max(1)).max(min_rows);
     spec.max_rows.min(rows_in_budget)
 }
 
