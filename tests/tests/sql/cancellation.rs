@@ -79,7 +79,7 @@ fn kill_query_ends_a_statement_whose_client_does_not_read() {
 
 #[test]
 fn timeout_ends_the_statement_and_its_engine_measured() {
-    // The start of an engine counts too, and takes seconds on a busy machine.
+    // Even a short statement can take seconds on a busy machine.
     let sandbox = Sandbox::new().with("server", "query_timeout_secs", "10");
     let (_node, sql, engine) = start_with_engine(&sandbox);
     let error = sql.error(ENDLESS, 503);

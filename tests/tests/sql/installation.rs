@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::os::unix::fs::symlink;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use process_tests::{Node, Sandbox, binary, tools};
 
@@ -32,13 +32,13 @@ fn install(program: &Path, directory: &Path) {
     }
 }
 
-#[test]
-fn node_says_what_is_missing_and_needs_no_restart_once_it_is_installed() {
-    let mut sandbox = Sandbox::new();
+/// Returns the directory of the program, which is the only place in which the node looks for an engine.
+fn install_node_alone(sandbox: &mut Sandbox) -> PathBuf {
     let directory = sandbox.path().join("bin");
     fs::create_dir(&directory).unwrap();
     let server = binary::hyperbytedb().canonicalize().unwrap();
     install(&server, &directory);
+
     // The shell replaces the harness's program with the installed one, and empties the places that the node searches.
     let script = format!(
         "shift; PATH=/nonexistent HYPERBYTEDB_CACHE=\"$0\" exec \"$0/{}\" \"$@\"",
@@ -47,6 +47,34 @@ fn node_says_what_is_missing_and_needs_no_restart_once_it_is_installed() {
     sandbox.launcher = ["sh", "-c", &script, directory.to_str().unwrap()]
         .map(str::to_string)
         .into();
+    directory
+}
+
+#[test]
+fn engine_that_starts_for_longer_than_the_timeout_runs_the_statement() {
+    const TIMEOUT_SECS: u32 = 5;
+    let mut sandbox =
+        Sandbox::new().with("server", "query_timeout_secs", &TIMEOUT_SECS.to_string());
+    let directory = install_node_alone(&mut sandbox);
+    symlink(tools::clickhouse_library(), directory.join("libchdb.so")).unwrap();
+
+    // Another process writes the script, for the reason given in `install`.
+    let script = format!(
+        "#!/bin/sh\n/bin/sleep {TIMEOUT_SECS}\nexec '{}'\n",
+        binary::engine().display()
+    );
+    let mut writer = std::process::Command::new("sh");
+    writer.args(["-c", "printf %s \"$1\" > \"$0\" && chmod +x \"$0\""]);
+    tools::run(writer.arg(directory.join("hyperbytedb-engine")).arg(script));
+
+    let (_node, sql) = start_with_database(&sandbox);
+    assert_eq!(sql.value("SELECT 1"), 1);
+}
+
+#[test]
+fn node_says_what_is_missing_and_needs_no_restart_once_it_is_installed() {
+    let mut sandbox = Sandbox::new();
+    let directory = install_node_alone(&mut sandbox);
     let (node, sql) = start_with_database(&sandbox);
     assert_only_sql_is_refused(&node, &sql, &["hyperbytedb-engine", "docs/install.md"]);
     install(&binary::engine(), &directory);

@@ -155,12 +155,13 @@ impl ScanBudget {
     }
 
     /// Stops the statement's clock while `wait` runs, for a statement whose other threads go on checking its deadline.
-    pub fn exclude_wait(&self, wait: impl FnOnce()) {
+    pub fn exclude_wait<T>(&self, wait: impl FnOnce() -> T) -> T {
         self.is_waiting.store(true, Ordering::Release);
         let started = Instant::now();
-        wait();
+        let result = wait();
         self.add_wait(started.elapsed());
         self.is_waiting.store(false, Ordering::Release);
+        result
     }
 
     #[must_use]

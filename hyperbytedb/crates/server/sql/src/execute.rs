@@ -76,7 +76,16 @@ pub fn execute(
         &statement.database,
     )?;
 
-    let mut session = slot.check_out(&visible.user)?;
+    // A timeout kills the engine, so a start that counted would have to be repeated for every statement. It has a limit
+    // of its own. For the same reason, a statement that was cancelled meanwhile leaves the engine running.
+    let mut session = context
+        .scan_budget
+        .exclude_wait(|| slot.check_out(&visible.user))?;
+    if let Err(error) = context.check() {
+        slot.check_in(session);
+        return Err(error.into());
+    }
+
     let run = Run {
         changes: Some(session.catalog.update(&visible)),
         text: statement.text.clone(),
