@@ -29,6 +29,7 @@ mod time_alias;
 mod times;
 mod timestamps;
 mod trials;
+mod types;
 mod units;
 mod windows;
 
@@ -61,7 +62,15 @@ pub trait Analyzer {
     fn answer(&self, sql: &str) -> Option<String>;
 
     /// As [`Self::answer`], but the query may read tables, which are empty.
-    fn answer_without_rows(&self, sql: &str) -> Option<String>;
+    ///
+    /// # Errors
+    /// When the query fails.
+    fn analyze(&self, sql: &str) -> Result<String, EngineError>;
+
+    /// As [`Self::analyze`], without the error.
+    fn answer_without_rows(&self, sql: &str) -> Option<String> {
+        self.analyze(sql).ok()
+    }
 
     /// The names of the aggregate functions, in lower case.
     ///
@@ -171,8 +180,8 @@ pub fn rewrite(
 
     // These rules ask about the whole statement, so it must be valid by now.
     epochs::rewrite(&mut rewriter, &times)?;
-    let string_calls = strings::calls_on_strings(&mut rewriter)?;
-    let text_casts = text_casts::find(&mut rewriter, statement)?;
+    let string_calls = strings::calls_on_strings(&mut rewriter);
+    let text_casts = text_casts::find(&mut rewriter, statement);
     let query = rewriter.query(&rewriter.edits);
     repeats::rewrite(&mut rewriter, &query)?;
 

@@ -9,9 +9,8 @@ use sql_protocol::EngineError;
 use sql_syntax::quote_string;
 
 use super::Rewriter;
-use super::edits::Edits;
 use super::outline::{Outline, Span};
-use super::trials::{self, Trial};
+use super::types::{self, base_type};
 
 /// The names of each function in lower case, and its counterpart.
 #[rustfmt::skip]
@@ -105,35 +104,30 @@ impl StringCall {
     }
 }
 
-impl Trial for StringCall {
-    fn call(&self) -> (&'static str, Span) {
-        (self.counterpart, self.subject.clone())
-    }
-
-    /// `substringUTF8` takes only a `String` or a `Dynamic`, which may hold an array. `toLowCardinality` refuses that
-    /// one, and the array undoes it.
-    fn edit(&self, edits: &mut Edits) {
-        let subject = self.subject.clone();
-        edits.wrap(subject, "substringUTF8([toLowCardinality(", ")][1], 1)");
-    }
-}
-
 /// The calls that work on text, by the token of their name.
-pub(super) fn calls_on_strings(
-    rewriter: &mut Rewriter<'_>,
-) -> Result<BTreeMap<usize, StringCall>, EngineError> {
+pub(super) fn calls_on_strings(rewriter: &mut Rewriter<'_>) -> BTreeMap<usize, StringCall> {
     let outline = rewriter.outline;
-    let tokens = outline.outside_apply().into_iter();
-    let calls = tokens.filter_map(|index| StringCall::at(outline, index));
-    let mut calls: Vec<_> = calls.filter(|call| !call.is_binary(outline)).collect();
+    let calls: Vec<_> = (outline.outside_apply().into_iter())
+        .filter_map(|index| StringCall::at(outline, index))
+        .filter(|call| !call.is_binary(outline))
+        .collect();
+    let probes: Vec<_> = calls.iter().map(|it| vec![it.subject.clone()]).collect();
 
-    if let Some(passed) = trials::passing(rewriter, &calls)? {
-        calls = passed;
-    } else {
-        // An array must not become the cause of the statement's error.
-        calls.retain(|call| !matches!(call.counterpart, "lengthUTF8" | "reverseUTF8"));
-    }
-    Ok(calls.into_iter().map(|call| (call.index, call)).collect())
+    let mut on_strings = Vec::new();
+    let wanted = r"^(Nullable\()?String";
+    let unknown = types::inspect(rewriter, &probes, wanted, |_, number, types| {
+        if types.iter().all(|name| base_type(name) == "String") {
+            on_strings.push(number);
+        }
+    });
+
+    // An array must not become the cause of the statement's error.
+    let takes_no_array =
+        |&number: &usize| !matches!(calls[number].counterpart, "lengthUTF8" | "reverseUTF8");
+    on_strings.extend(unknown.into_iter().filter(takes_no_array));
+    (on_strings.into_iter())
+        .map(|number| (calls[number].index, calls[number].clone()))
+        .collect()
 }
 
 /// `trim` removes any of the bytes of the given characters, and so can cut other characters in half. Only constants are

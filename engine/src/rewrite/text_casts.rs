@@ -8,14 +8,12 @@ use std::collections::BTreeMap;
 
 use sql_protocol::EngineError;
 
-use super::Rewriter;
 use super::casts::Cast;
 use super::operands::value_ending_at;
-use super::outline::{Outline, Select, Span};
+use super::outline::{Outline, Span};
+use super::{Rewriter, types};
 use crate::settings::CAST_KEEPS_NULL;
 use crate::statement::Statement;
-
-const NULLABLE_TEXT_TYPES: &str = "('Nullable(String)', 'LowCardinality(Nullable(String))')";
 
 /// Casts to these types parse nothing, ask for null, or cannot give null.
 #[rustfmt::skip]
@@ -86,121 +84,32 @@ fn type_end(outline: &Outline<'_>, start: usize) -> usize {
 pub(super) fn find(
     rewriter: &mut Rewriter<'_>,
     statement: &Statement<'_>,
-) -> Result<BTreeMap<usize, Vec<TextCast>>, EngineError> {
+) -> BTreeMap<usize, Vec<TextCast>> {
+    if (statement.setting_names()).any(|name| name == CAST_KEEPS_NULL) {
+        return BTreeMap::new();
+    }
+
     let outline = rewriter.outline;
-    let casts: Vec<TextCast> = outline
-        .outside_apply()
-        .into_iter()
+    let casts: Vec<TextCast> = (outline.outside_apply().into_iter())
         .filter_map(|index| TextCast::at(outline, index))
         .collect();
+    let probes: Vec<_> = casts.iter().map(|it| vec![it.value.clone()]).collect();
 
-    // Most statements cast only numbers and times, which one question shows.
-    if casts.is_empty()
-        || statement
-            .setting_names()
-            .any(|name| name == CAST_KEEPS_NULL)
-        || all_are(rewriter, &casts, ValueKind::Other)?
-    {
-        return Ok(BTreeMap::new());
-    }
+    let mut texts = Vec::new();
+    let wanted = r"^Nullable\(String";
+    let unknown = types::inspect(rewriter, &probes, wanted, |_, number, types| {
+        if types == ["Nullable(String)"] {
+            texts.push(number);
+        }
+    });
+    // The test for null suits values of any type.
+    texts.extend(unknown);
+    texts.sort_by_key(|&number| casts[number].tail.end);
 
-    let mut text_casts = if all_are(rewriter, &[], ValueKind::Other)? {
-        // Equal values are asked about together, since one of them may be the key of a group.
-        let groups = group_by(&casts, |cast| {
-            let name = outline.column(cast.value.clone());
-            name.map_or_else(|| compact_text(rewriter, cast), String::from)
-        });
-        select_texts(rewriter, &groups)?
-    } else {
-        // The statement fails on empty tables, so no type is known. The test for null suits values of any type.
-        casts
-    };
-
-    text_casts.sort_by_key(|cast| cast.tail.end);
     let mut by_start: BTreeMap<usize, Vec<TextCast>> = BTreeMap::new();
-    for cast in text_casts {
+    for number in texts {
+        let cast = casts[number].clone();
         by_start.entry(cast.head.start).or_default().push(cast);
     }
-    Ok(by_start)
-}
-
-/// Finds the casts of texts by halving, so that a few among many take few questions.
-fn select_texts(
-    rewriter: &mut Rewriter<'_>,
-    groups: &[Vec<TextCast>],
-) -> Result<Vec<TextCast>, EngineError> {
-    let casts = groups.concat();
-    if all_are(rewriter, &casts, ValueKind::Other)? {
-        return Ok(Vec::new());
-    }
-    if all_are(rewriter, &casts, ValueKind::NullableText)? {
-        return Ok(casts);
-    }
-
-    if groups.len() > 1 {
-        let (first, second) = groups.split_at(groups.len() / 2);
-        return Ok([
-            select_texts(rewriter, first)?,
-            select_texts(rewriter, second)?,
-        ]
-        .concat());
-    }
-
-    // One name may stand for columns of several tables.
-    let parts = group_by(&casts, |cast| {
-        let select = rewriter
-            .outline
-            .selects
-            .iter()
-            .map(Select::span)
-            .filter(|span| span.contains(&cast.value.start))
-            .map(|span| span.start)
-            .max();
-        (select, compact_text(rewriter, cast))
-    });
-    if parts.len() > 1 {
-        select_texts(rewriter, &parts)
-    } else {
-        Ok(Vec::new())
-    }
-}
-
-fn group_by<K: Ord>(casts: &[TextCast], key: impl Fn(&TextCast) -> K) -> Vec<Vec<TextCast>> {
-    let mut groups: BTreeMap<K, Vec<TextCast>> = BTreeMap::new();
-    for cast in casts {
-        groups.entry(key(cast)).or_default().push(cast.clone());
-    }
-    groups.into_values().collect()
-}
-
-fn compact_text(rewriter: &Rewriter<'_>, cast: &TextCast) -> String {
-    rewriter
-        .text(cast.value.clone())
-        .replace(char::is_whitespace, "")
-}
-
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum ValueKind {
-    NullableText,
-    Other,
-}
-
-/// Returns true if the statement is valid, and the values of all these casts are of one kind. Tokens do not tell a
-/// type, so each value is put beside a cast to a type that exists only then.
-fn all_are(
-    rewriter: &mut Rewriter<'_>,
-    casts: &[TextCast],
-    kind: ValueKind,
-) -> Result<bool, EngineError> {
-    let expects_text = kind == ValueKind::NullableText;
-    let mut edits = rewriter.edits.clone();
-    for cast in casts {
-        let value = rewriter.copy(cast.value.clone())?;
-        let is_text = format!("toTypeName({value}) IN {NULLABLE_TEXT_TYPES}");
-        let after =
-            format!(", CAST('', if(({is_text}) = {expects_text}, 'String', 'NoSuchType'))), 1)");
-        edits.wrap(cast.value.clone(), "tupleElement(tuple(", &after);
-    }
-
-    rewriter.is_valid(&rewriter.query(&edits))
+    by_start
 }

@@ -8,6 +8,7 @@ use sql_syntax::{TokenKind, quote_identifier, quote_string};
 use super::Analyzer;
 use super::edits::Edits;
 use super::outline::Outline;
+use super::types::columns;
 
 /// A cast cannot change a time inside these.
 const OPAQUE_TYPES: [&str; 3] = ["AggregateFunction", "JSON", "Variant"];
@@ -50,18 +51,6 @@ fn without_subquery_numbers(name: &str) -> String {
         parts.map(|part| part.trim_start_matches(|c: char| c == '_' || c.is_ascii_digit())),
     );
     plain
-}
-
-/// The name and the type of each column; `None` if the query is invalid. Both can contain tabs and line breaks.
-fn columns(query: &str, analyzer: &dyn Analyzer) -> Option<Vec<(String, String)>> {
-    let description = format!("DESCRIBE ({query}) FORMAT JSONEachRow");
-    let column = |line: &str| {
-        let row: serde_json::Value = serde_json::from_str(line).ok()?;
-        let text = |member: &str| row[member].as_str().map(str::to_owned);
-        text("name").zip(text("type"))
-    };
-    let rows = analyzer.answer_without_rows(&description)?;
-    rows.lines().map(column).collect()
 }
 
 /// The type with `DateTime64(0)` for each `DateTime` in it, if it has one.

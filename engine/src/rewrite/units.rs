@@ -13,6 +13,7 @@ use super::comparisons::{comparisons_at, is_clock};
 use super::operands::{operand_before, operator_at};
 use super::outline::{Outline, Span};
 use super::times::{Times, is_interval};
+use super::types::tree::{element_type, first_arguments};
 use super::{Rewriter, refusal};
 
 #[rustfmt::skip]
@@ -201,41 +202,6 @@ fn has_hours_and_minutes(rewriter: &Rewriter<'_>) -> bool {
         !rewriter.edits.is_replaced(index) && is_hours_and_minutes(&outline.tokens[index].value())
     };
     outline.all().any(is_left) || (rewriter.parameters.values()).any(|v| is_hours_and_minutes(v))
-}
-
-/// The lines of the first two arguments of each call of the functions in the output of `EXPLAIN QUERY TREE`. That of a
-/// missing argument is empty.
-fn first_arguments<'a>(tree: &'a str, functions: &[&str]) -> Vec<[&'a str; 2]> {
-    // The lines `ARGUMENTS` and `LIST` lie between a function and its arguments.
-    const ARGUMENT_INDENT: usize = 6;
-    let indent = |line: &str| line.len() - line.trim_start().len();
-    let lines: Vec<_> = tree.lines().collect();
-
-    let call = |(position, line): (usize, &&str)| {
-        let (_, rest) = line.split_once("function_name: ")?;
-        let (function, _) = rest.split_once(',')?;
-        if !functions.contains(&function) {
-            return None;
-        }
-
-        let below = lines[position + 1..].iter().copied();
-        let mut arguments = below
-            .take_while(|inner| indent(inner) > indent(line))
-            .filter(|inner| indent(inner) == indent(line) + ARGUMENT_INDENT);
-        Some([arguments.next()?, arguments.next().unwrap_or_default()])
-    };
-    lines.iter().enumerate().filter_map(call).collect()
-}
-
-/// The end of a node's line, from its type or that of its first element. A subquery and `NULL` have none.
-fn element_type(node: &str) -> Option<&str> {
-    let (_, mut name) = (node.rsplit_once("result_type: "))
-        .or_else(|| node.rsplit_once("constant_value_type: "))?;
-    let wrappers = ["Nullable(", "LowCardinality(", "Tuple(", "Array("];
-    while let Some(inner) = wrappers.iter().find_map(|start| name.strip_prefix(start)) {
-        name = inner;
-    }
-    (!name.starts_with("Nothing")).then_some(name)
 }
 
 fn is_interval_node(node: &str) -> Option<bool> {

@@ -342,13 +342,26 @@ struct PlanningRunner<'a> {
     catalog: &'a Catalog,
 }
 
+impl PlanningRunner<'_> {
+    fn run(&self, sql: &str, scans: Option<&ScanPlan>) -> Result<String, EngineError> {
+        if let Some(plan) = scans {
+            self.scans.allow(plan.clone(), current_second());
+        }
+        let result = self.connection.query(sql);
+        match self.scans.finish() {
+            Some(failure) => Err(scan_error(failure)),
+            None => result,
+        }
+    }
+}
+
 impl Analyzer for PlanningRunner<'_> {
     fn answer(&self, sql: &str) -> Option<String> {
         self.query(sql, None)
     }
 
-    fn answer_without_rows(&self, sql: &str) -> Option<String> {
-        self.query(sql, Some(&ScanPlan::without_rows()))
+    fn analyze(&self, sql: &str) -> Result<String, EngineError> {
+        self.run(sql, Some(&ScanPlan::without_rows()))
     }
 
     fn aggregate_functions(&self) -> Result<&BTreeSet<String>, EngineError> {
@@ -358,15 +371,7 @@ impl Analyzer for PlanningRunner<'_> {
 
 impl QueryRunner for PlanningRunner<'_> {
     fn query(&self, sql: &str, scans: Option<&ScanPlan>) -> Option<String> {
-        if let Some(plan) = scans {
-            self.scans.allow(plan.clone(), current_second());
-        }
-        let result = self.connection.query(sql);
-        let failure = self.scans.finish();
-        if failure.is_some() {
-            return None;
-        }
-        result.ok()
+        self.run(sql, scans).ok()
     }
 }
 

@@ -79,6 +79,8 @@ fn cast_of_a_text_field_is_null_without_a_value_and_fails_if_it_does_not_parse(
             "SELECT CASE WHEN id >= 0 THEN note ELSE '1' END::int FROM m",
             "SELECT max(note) OVER ()::int FROM m",
             "SELECT note::text::int FROM m",
+            "SELECT avg(x) FROM (SELECT argMax(note, time)::float AS x FROM m GROUP BY host)",
+            "SELECT CAST(upper(max(note)) AS int), max(id)::int FROM m",
             "SELECT note::int, (SELECT intDiv(1, count()) FROM alarm) FROM m",
             "SELECT time + INTERVAL note::int SECOND FROM m",
             "SELECT v::float FROM m UNION ALL SELECT v::float FROM (SELECT note AS v FROM m)",
@@ -147,6 +149,7 @@ fn string_functions_count_characters(databases: &Databases) {
         "SELECT trim(BOTH 'ü' FROM city), trim(LEADING 'Zä' FROM city), rtrim(note, 'аü]'), ltrim(city, 'p') FROM m ORDER BY id",
         "SELECT lower(city), count(*) FROM m WHERE upper(city) <> 'ZÜRICH' GROUP BY lower(city) ORDER BY min(id)",
         // Arrays beside strings.
+        "SELECT length(x), (SELECT max(length(x)) FROM (SELECT [id] AS x FROM m)) FROM (SELECT id, city AS x FROM m) ORDER BY id",
         "SELECT length(city), length([id, 1]), count(*) FROM m GROUP BY length(city), length([id, 1]) ORDER BY 1",
     ]);
     databases.assert_equivalent(&[(

@@ -1,0 +1,137 @@
+//! The types of expressions, which tokens do not tell. No other module asks ClickHouse for one inside a statement.
+//!
+//! [`inspect`] plants a probe beside each expression, which folds into a constant that names the type. The query tree
+//! shows all those constants at once. An invalid statement has no tree, so there a probe raises an error that names the
+//! type, as soon as ClickHouse reaches it. [`tree`] reads the types of calls that have no tokens of their own.
+
+pub(super) mod tree;
+
+use std::collections::BTreeMap;
+
+use sql_syntax::quote_string;
+
+use super::edits::Edits;
+use super::outline::Span;
+use super::{Analyzer, COPIED_BYTES_MAX, QUESTIONS_MAX, Rewriter};
+
+/// Begins the report of a probe, which goes on with its number, `_`, and its types in hexadecimal.
+const REPORT: &str = "NoSuchType_";
+
+/// Expressions whose types are wanted together. They are in one scope, and in the order of their tokens.
+pub(super) type Probe = Vec<Span>;
+
+/// Calls `receive` with the number of a probe and its types, which have no `LowCardinality`. Edits that it makes may
+/// let ClickHouse reach further probes.
+///
+/// Returns the numbers of the probes about which nothing is known, because the statement is invalid or fails on empty
+/// tables. Of the others, those may be left out whose types, separated by tabs, do not match the expression `wanted`.
+pub(super) fn inspect(
+    rewriter: &mut Rewriter<'_>,
+    probes: &[Probe],
+    wanted: &str,
+    mut receive: impl FnMut(&mut Rewriter<'_>, usize, &[String]),
+) -> Vec<usize> {
+    let mut pending: BTreeMap<usize, &Probe> = probes.iter().enumerate().collect();
+
+    // The tree lacks some expressions, such as a selected one that equals the key of a group.
+    let mut reads_tree = true;
+    for _ in 0..QUESTIONS_MAX {
+        let raising = (!reads_tree).then_some(wanted);
+        let Some(edits) = plant(rewriter, &pending, raising) else {
+            break;
+        };
+
+        let query = rewriter.query(&edits);
+        let question = format!("EXPLAIN QUERY TREE passes = 1 {query}");
+        let answer = match rewriter.analyzer.analyze(&question) {
+            Ok(_) if !reads_tree => return Vec::new(),
+            Ok(tree) => tree,
+            Err(error) => error.message,
+        };
+
+        let count = pending.len();
+        for (number, types) in answer.split(REPORT).skip(1).filter_map(read_report) {
+            if pending.remove(&number).is_some() {
+                receive(rewriter, number, &types);
+            }
+        }
+        if !reads_tree && pending.len() == count {
+            break;
+        }
+        reads_tree = false;
+    }
+    pending.into_keys().collect()
+}
+
+/// The edits so far, with the probes. Those whose types match `raising` raise their report as an error. `None` if there
+/// are no probes, or if their text is too long.
+fn plant(
+    rewriter: &Rewriter<'_>,
+    probes: &BTreeMap<usize, &Probe>,
+    raising: Option<&str>,
+) -> Option<Edits> {
+    let mut edits = rewriter.edits.clone();
+    let mut copied_bytes = 0;
+    for (number, values) in probes {
+        let list = |element: &dyn Fn(usize) -> String, separator: &str| {
+            let elements: Vec<_> = (0..values.len()).map(element).collect();
+            elements.join(separator)
+        };
+        let names = list(&|n| format!("_{n}"), ", ");
+        let types = list(&|n| format!("toTypeName(_{n})"), r" || '\t' || ");
+        let arrays = list(&|n| format!("[{}]", rewriter.text(values[n].clone())), ", ");
+
+        copied_bytes += arrays.len();
+        if copied_bytes > COPIED_BYTES_MAX {
+            return None;
+        }
+
+        let mut report = format!("'{REPORT}{number}_' || hex({types})");
+        if let Some(pattern) = raising.map(quote_string) {
+            report = format!("CAST('', if(match({types}, {pattern}), {report}, 'String'))");
+        }
+        // The type of an aggregate is a constant only inside a lambda. The lambda's own type is taken, so that a constant
+        // stays one.
+        let after = format!(", toTypeName(arrayMap(({names}) -> {report}, {arrays}))), 1)");
+        edits.wrap(values.last()?.clone(), "tupleElement(tuple(", &after);
+    }
+    (!probes.is_empty()).then_some(edits)
+}
+
+/// Reads what follows [`REPORT`]. The text of the probe itself has no types.
+fn read_report(text: &str) -> Option<(usize, Vec<String>)> {
+    let (number, rest) = text.split_once('_')?;
+    let pairs = rest.as_bytes().chunks_exact(2);
+    let bytes: Vec<u8> = pairs
+        .map_while(|pair| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok())
+        .collect();
+    if bytes.is_empty() {
+        return None;
+    }
+
+    let types = String::from_utf8_lossy(&bytes);
+    let types = types.split('\t').map(String::from).collect();
+    Some((number.parse().ok()?, types))
+}
+
+/// The type without `LowCardinality` and `Nullable` around it.
+pub(super) fn base_type(data_type: &str) -> &str {
+    ["LowCardinality(", "Nullable("]
+        .iter()
+        .fold(data_type, |name, wrapper| {
+            let inner = name.strip_prefix(wrapper);
+            inner.and_then(|it| it.strip_suffix(')')).unwrap_or(name)
+        })
+}
+
+/// The name and the type of each column; `None` if the query is invalid. Both can contain tabs and line breaks.
+pub(super) fn columns(query: &str, analyzer: &dyn Analyzer) -> Option<Vec<(String, String)>> {
+    let description = format!("DESCRIBE ({query}) FORMAT JSONEachRow");
+    let column = |line: &str| {
+        let row: serde_json::Value = serde_json::from_str(line).ok()?;
+        let text = |member: &str| row[member].as_str().map(str::to_owned);
+        text("name").zip(text("type"))
+    };
+    let rows = analyzer.answer_without_rows(&description)?;
+    rows.lines().map(column).collect()
+}
