@@ -11,19 +11,36 @@ pub mod code {
     pub const CANNOT_READ_ALL_DATA: u32 = 33;
     pub const BAD_ARGUMENTS: u32 = 36;
     pub const ILLEGAL_TYPE_OF_ARGUMENT: u32 = 43;
+    pub const ILLEGAL_COLUMN: u32 = 44;
+    pub const UNKNOWN_FUNCTION: u32 = 46;
+    pub const UNKNOWN_IDENTIFIER: u32 = 47;
+    pub const NOT_IMPLEMENTED: u32 = 48;
+    pub const LOGICAL_ERROR: u32 = 49;
+    pub const UNKNOWN_TYPE: u32 = 50;
+    pub const TYPE_MISMATCH: u32 = 53;
+    pub const ILLEGAL_TYPE_OF_COLUMN_FOR_FILTER: u32 = 59;
     pub const UNKNOWN_TABLE: u32 = 60;
     pub const SYNTAX_ERROR: u32 = 62;
+    pub const ARGUMENT_OUT_OF_BOUND: u32 = 69;
+    pub const CANNOT_CONVERT_TYPE: u32 = 70;
     pub const UNKNOWN_FORMAT: u32 = 73;
     pub const SAMPLING_NOT_SUPPORTED: u32 = 141;
     pub const READONLY: u32 = 164;
+    pub const BAD_TYPE_OF_FIELD: u32 = 169;
+    pub const BAD_GET: u32 = 170;
     pub const CANNOT_ALLOCATE_MEMORY: u32 = 173;
+    pub const MULTIPLE_EXPRESSIONS_FOR_ALIAS: u32 = 179;
+    pub const NOT_AN_AGGREGATE: u32 = 215;
     pub const MEMORY_LIMIT_EXCEEDED: u32 = 241;
     pub const NOT_ENOUGH_SPACE: u32 = 243;
+    pub const NO_COMMON_TYPE: u32 = 386;
     pub const THROW_IF: u32 = 395;
     pub const TOO_MANY_ROWS_OR_BYTES: u32 = 396;
     pub const SYSTEM_ERROR: u32 = 425;
+    pub const INVALID_LIMIT_EXPRESSION: u32 = 440;
     pub const SETTING_CONSTRAINT_VIOLATION: u32 = 452;
     pub const BAD_QUERY_PARAMETER: u32 = 457;
+    pub const INVALID_WITH_FILL_EXPRESSION: u32 = 475;
     pub const ACCESS_DENIED: u32 = 497;
     pub const STD_EXCEPTION: u32 = 1001;
 }
@@ -34,6 +51,31 @@ pub fn engine_error(code: u32, message: impl Into<String>) -> EngineError {
         code,
         message: message.into(),
     }
+}
+
+/// Returns true for an error about the types or the form of expressions. Some functions raise these for a value, too.
+#[must_use]
+pub fn is_type_error(error: &EngineError) -> bool {
+    matches!(
+        error.code,
+        code::BAD_ARGUMENTS
+            | code::ILLEGAL_TYPE_OF_ARGUMENT
+            | code::ILLEGAL_COLUMN
+            | code::NOT_IMPLEMENTED
+            | code::LOGICAL_ERROR
+            | code::TYPE_MISMATCH
+            | code::ILLEGAL_TYPE_OF_COLUMN_FOR_FILTER
+            | code::SYNTAX_ERROR
+            | code::ARGUMENT_OUT_OF_BOUND
+            | code::CANNOT_CONVERT_TYPE
+            | code::BAD_TYPE_OF_FIELD
+            | code::BAD_GET
+            | code::MULTIPLE_EXPRESSIONS_FOR_ALIAS
+            | code::NOT_AN_AGGREGATE
+            | code::NO_COMMON_TYPE
+            | code::INVALID_LIMIT_EXPRESSION
+            | code::INVALID_WITH_FILL_EXPRESSION
+    )
 }
 
 #[must_use]

@@ -13,6 +13,9 @@ pub const STANDARD_SQL: &str = "standard_sql";
 /// Without this setting, `max(time)` of no rows is 1970.
 pub const NULL_FOR_EMPTY: &str = "aggregate_functions_null_for_empty";
 
+/// Without this setting, the total of a `ROLLUP` looks like the group of a missing tag.
+pub const NULL_KEYS_OF_TOTALS: &str = "group_by_use_nulls";
+
 /// With this setting, `count` of a field over a window looks for a column that was not read.
 pub const USE_SUBCOLUMNS: &str = "optimize_functions_to_subcolumns";
 
@@ -30,7 +33,7 @@ pub const CLICKHOUSE_DEFAULTS: [(&str, &str); 5] = [
     ("union_default_mode", ""),
     ("except_default_mode", "ALL"),
     ("intersect_default_mode", "ALL"),
-    ("group_by_use_nulls", "0"),
+    (NULL_KEYS_OF_TOTALS, "0"),
     (CAST_KEEPS_NULL, "0"),
 ];
 
@@ -39,8 +42,7 @@ const DEFAULTS: [(&str, &str); 12] = [
     ("union_default_mode", "DISTINCT"),
     ("except_default_mode", "DISTINCT"),
     ("intersect_default_mode", "DISTINCT"),
-    // Otherwise the total of a `ROLLUP` looks like the group of a missing tag.
-    ("group_by_use_nulls", "1"),
+    (NULL_KEYS_OF_TOTALS, "1"),
     // Otherwise an outer join fills in 0 and 1970.
     ("join_use_nulls", "1"),
     // Otherwise a cast of a field fails at the first point that lacks it.

@@ -10,6 +10,7 @@ use chrono::DateTime;
 use sql_syntax::quote_string;
 
 use super::Rewriter;
+use super::corrections::Rule;
 use super::operands::{operand_after, operand_before, operator_at};
 use super::outline::{Outline, Span};
 use super::times::Times;
@@ -99,6 +100,10 @@ fn fix_clock(rewriter: &mut Rewriter<'_>, operand: Span, now: i64) {
     if (clock + 1..operand.end).any(|index| is_clock(index) || outline.is_symbol(index, '%')) {
         return;
     }
+    if !rewriter.corrects(Rule::TimeConstant, operand) {
+        return;
+    }
+
     let start = format!("fromUnixTimestamp64Nano({now}");
     if is_call {
         let has_zone = !outline.is_symbol(clock + 2, ')');
@@ -124,5 +129,7 @@ fn type_printed_time(rewriter: &mut Rewriter<'_>, operand: Span) {
         Ok(seconds) if time.timestamp_subsec_nanos() == 0 => format!("toDateTime({seconds})"),
         _ => format!("parseDateTime64BestEffort({}, 9)", quote_string(&text)),
     };
-    rewriter.edits.replace_all(operand, &constant);
+    if rewriter.corrects(Rule::TimeConstant, operand.clone()) {
+        rewriter.edits.replace_all(operand, &constant);
+    }
 }

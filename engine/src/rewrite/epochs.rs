@@ -2,65 +2,36 @@
 
 use sql_protocol::EngineError;
 
-use super::edits::Edits;
+use super::corrections::Rule;
 use super::outline::{Outline, Span};
 use super::times::{Times, is_interval};
-use super::trials::{self, Trial};
 use super::{Rewriter, refusal};
-
-#[derive(Clone)]
-struct Epoch {
-    /// The token of the function's name.
-    index: usize,
-    value: Span,
-    /// What takes the place of the call's tokens before and after the value.
-    before: String,
-    after: String,
-}
-
-impl Trial for Epoch {
-    fn call(&self) -> (&'static str, Span) {
-        ("epoch", self.value.clone())
-    }
-
-    fn edit(&self, edits: &mut Edits) {
-        edits.replace_all(self.index..self.value.start, &self.before);
-        edits.replace(self.value.end, &self.after);
-    }
-}
 
 pub(super) fn rewrite(rewriter: &mut Rewriter<'_>, times: &Times<'_>) -> Result<(), EngineError> {
     const ORIGIN: &str = "toDateTime64(0, 9, 'UTC')";
 
     let outline = rewriter.outline;
-    let mut epochs = Vec::new();
     for index in outline.outside_apply() {
         let Some(value) = argument(outline, index) else {
             continue;
         };
         let is_time = times.is_time(value.clone(), &rewriter.edits)
             || outline.column(value.clone()).as_deref() == Some("time");
-        // A float cannot hold more digits of a time, and ClickHouse would round twice if it were given them.
-        let digits = if is_time { 6 } else { 9 };
-        let mut epoch = Epoch {
-            index,
-            value: value.clone(),
-            before: "toFloat64(toDateTime64(".to_owned(),
-            after: format!(", {digits}))"),
-        };
 
-        if !is_time && is_fixed_interval(rewriter, value)? {
-            epoch.before = format!("toFloat64({ORIGIN} + (");
-            epoch.after = format!(") - {ORIGIN})");
-            epoch.edit(&mut rewriter.edits);
+        let (before, after) = if !is_time && is_fixed_interval(rewriter, value.clone())? {
+            (format!("toFloat64({ORIGIN} + ("), format!(") - {ORIGIN})"))
+        } else if rewriter.corrects(Rule::Epoch, value.clone()) {
+            // A float cannot hold more digits of a time, and ClickHouse would round twice if it were given them.
+            let digits = if is_time { 6 } else { 9 };
+            (
+                "toFloat64(toDateTime64(".to_owned(),
+                format!(", {digits}))"),
+            )
         } else {
-            epochs.push(epoch);
-        }
-    }
-
-    // Where only an integer will do, as in `fromUnixTimestamp`, ClickHouse's whole seconds are meant.
-    for epoch in trials::passing(rewriter, &epochs)?.unwrap_or(epochs) {
-        epoch.edit(&mut rewriter.edits);
+            continue;
+        };
+        rewriter.edits.replace_all(index..value.start, &before);
+        rewriter.edits.replace(value.end, &after);
     }
     Ok(())
 }

@@ -6,7 +6,9 @@
 mod buckets;
 mod casts;
 mod comparisons;
+mod corrections;
 mod correlated;
+mod defaults;
 mod edits;
 mod epochs;
 mod fill;
@@ -15,6 +17,7 @@ mod grid;
 mod interval;
 mod means;
 mod names;
+mod nullable_casts;
 mod nulls;
 mod operands;
 mod outline;
@@ -24,11 +27,9 @@ mod set_operations;
 mod sources;
 mod statistics;
 mod strings;
-mod text_casts;
 mod time_alias;
 mod times;
 mod timestamps;
-mod trials;
 mod types;
 mod units;
 mod windows;
@@ -38,17 +39,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use sql_protocol::EngineError;
 use sql_syntax::TokenKind;
 
+use self::corrections::{Correction, Rule};
+pub use self::corrections::{Corrections, faulty_corrections};
+pub use self::defaults::implied_settings;
 use self::edits::Edits;
 pub use self::means::widen_means;
 use self::outline::{Clause, Outline, Select, Span};
 pub use self::partials::merge_partials;
 pub use self::timestamps::cast_to_timestamps;
 use crate::error::{code, engine_error};
-use crate::settings::{
-    CAST_KEEPS_NULL, CLICKHOUSE_DEFAULTS, MOVE_IF_INTO_AGGREGATE, NULL_FOR_EMPTY, STANDARD_SQL,
-    USE_SUBCOLUMNS,
-};
-use crate::statement::{Assignment, Statement, starts_query};
+use crate::settings::STANDARD_SQL;
+use crate::statement::{Statement, starts_query};
 
 /// Each question may repeat much of the statement.
 const QUESTIONS_MAX: usize = 200;
@@ -79,109 +80,54 @@ pub trait Analyzer {
     fn aggregate_functions(&self) -> Result<&BTreeSet<String>, EngineError>;
 }
 
-/// The settings that the statement gets besides its own.
-#[must_use]
-pub fn implied_settings(statement: &Statement<'_>) -> Vec<Assignment> {
-    let mut implied = Vec::new();
-    if statement.is_standard {
-        let outline = Outline::new(statement.body);
-        if may_aggregate_no_rows(&outline) {
-            implied.push((NULL_FOR_EMPTY, "1"));
-        }
-        if outline.all().any(|index| outline.is_keyword(index, "over")) {
-            implied.push((USE_SUBCOLUMNS, "0"));
-        }
-        if has_cast(&outline) {
-            implied.push((MOVE_IF_INTO_AGGREGATE, "0"));
-        }
-    } else {
-        implied.extend(CLICKHOUSE_DEFAULTS);
-    }
-
-    let is_set = |name: &str| {
-        statement
-            .settings
-            .iter()
-            .any(|setting| setting.name == name)
-    };
-    (implied.iter().filter(|(name, _)| !is_set(name)))
-        .map(|(name, value)| Assignment::new(name, value))
-        .collect()
+/// What a rewrite depends on besides the statement.
+pub struct Circumstances<'a> {
+    pub parameters: &'a BTreeMap<String, String>,
+    /// In nanoseconds since 1970.
+    pub now: i64,
+    /// The corrections to leave out.
+    pub dropped: &'a Corrections,
+    /// Whether the text will only be planned, and so needs just the right types.
+    pub is_rehearsal: bool,
 }
 
-/// Returns true if the error refuses a nullable type, and a cast has got [`CAST_KEEPS_NULL`] without the user asking.
-#[must_use]
-pub fn may_stem_from_cast(error: &EngineError, statement: &Statement<'_>) -> bool {
-    let type_errors = [code::BAD_ARGUMENTS, code::ILLEGAL_TYPE_OF_ARGUMENT];
-    let refuses_null = type_errors.contains(&error.code) && error.message.contains("Nullable");
-    let is_set = (statement.setting_names()).any(|name| name == CAST_KEEPS_NULL);
-    if !refuses_null || is_set || !statement.is_standard {
-        return false;
-    }
-
-    has_cast(&Outline::new(statement.body))
+#[derive(Default)]
+pub struct Rewritten {
+    /// The text to run in place of the statement's body, if that differs.
+    pub text: Option<String>,
+    /// Those that can be dropped.
+    pub corrections: Corrections,
 }
 
-fn has_cast(outline: &Outline<'_>) -> bool {
-    outline
-        .all()
-        .any(|index| casts::Cast::at(outline, index).is_some())
-}
-
-/// A group of a plain `GROUP BY` always has rows. There, [`NULL_FOR_EMPTY`] would only slow the aggregates down.
-fn may_aggregate_no_rows(outline: &Outline<'_>) -> bool {
-    const KEYWORDS: [&str; 8] = [
-        "over", "filter", "rollup", "cube", "grouping", "totals", "apply", "fill",
-    ];
-    let selects_rows = |index: usize| {
-        outline.is_any_keyword(index, &KEYWORDS)
-            || (outline.function(index)).is_some_and(|name| name.ends_with("if"))
-    };
-    let has_one_group = |select: &Select| {
-        let has_keys = select.clause(Clause::GroupBy).is_some_and(|keys| {
-            !outline.is_keyword(keys.start, "all") && !outline.is_symbol(keys.start, '(')
-        });
-        let clauses = select.clauses(&[Clause::With, Clause::Select, Clause::Having]);
-        let mut tokens = clauses.flat_map(|span| outline.own_tokens(span));
-        !has_keys
-            && tokens.any(|index| outline.is_operand(index) && outline.function(index).is_some())
-    };
-    // ClickHouse cannot combine the setting with this combinator.
-    let conflicts =
-        |index: usize| (outline.function(index)).is_some_and(|name| name.contains("simplestate"));
-    (outline.all().any(selects_rows) || outline.selects.iter().any(has_one_group))
-        && !outline.all().any(conflicts)
-}
-
-/// Returns the text to run in place of the statement's body, if that differs. `now` is in nanoseconds since 1970.
-///
 /// # Errors
 /// When the statement would give a wrong answer and cannot be rewritten.
 pub fn rewrite(
     statement: &Statement<'_>,
-    parameters: &BTreeMap<String, String>,
-    now: i64,
+    circumstances: &Circumstances<'_>,
     analyzer: &dyn Analyzer,
-) -> Result<Option<String>, EngineError> {
+) -> Result<Rewritten, EngineError> {
     if !statement.is_standard {
-        return Ok(None);
+        return Ok(Rewritten::default());
     }
     let outline = &Outline::new(statement.body);
     set_operations::check(outline)?;
 
-    let mut rewriter = Rewriter::new(outline, analyzer, parameters.clone());
+    let mut rewriter = Rewriter::new(outline, analyzer, circumstances.parameters.clone());
+    rewriter.dropped = circumstances.dropped.clone();
+    rewriter.made.extend(defaults::corrections(outline));
+
     let times = times::Times::new(outline);
     for select in &outline.selects {
         correlated::uncover_outer_tables(&mut rewriter, select);
     }
     casts::rewrite(&mut rewriter);
     statistics::rewrite(&mut rewriter);
-    repair(&mut rewriter, statement, &times, now)?;
+    repair(&mut rewriter, statement, &times, circumstances.now)?;
+    epochs::rewrite(&mut rewriter, &times)?;
 
     // These rules ask about the whole statement, so it must be valid by now.
-    epochs::rewrite(&mut rewriter, &times)?;
+    let tested_casts = nullable_casts::find(&mut rewriter, statement, circumstances.is_rehearsal);
     let string_calls = strings::calls_on_strings(&mut rewriter);
-    let text_casts = text_casts::find(&mut rewriter, statement);
     let query = rewriter.query(&rewriter.edits);
     repeats::rewrite(&mut rewriter, &query)?;
 
@@ -196,22 +142,23 @@ pub fn rewrite(
         nulls::quantify_comparison(&mut rewriter, index);
         windows::keep_null_keys_apart(&mut rewriter, index)?;
         correlated::supply_result_of_no_rows(&mut rewriter, &query, index)?;
-        for cast in text_casts.get(&index).into_iter().flatten() {
-            cast.rewrite(&mut rewriter)?;
+        for cast in tested_casts.get(&index).into_iter().flatten() {
+            nullable_casts::test_for_null(&mut rewriter, cast)?;
         }
     }
-
     units::check(&mut rewriter)?;
-    if rewriter.edits.is_empty() {
-        return Ok(None);
-    }
 
-    // The repairs alone give names to the columns if ClickHouse refuses the original. Their answers are known by now.
-    let edits = std::mem::take(&mut rewriter.edits);
-    let is_repaired = repair(&mut rewriter, statement, &times, now).is_ok();
-    let repairs = std::mem::replace(&mut rewriter.edits, edits);
-    names::keep(&mut rewriter, is_repaired.then_some(&repairs));
-    Ok(Some(rewriter.text(outline.all())))
+    if !rewriter.edits.is_empty() && !circumstances.is_rehearsal {
+        // The repairs alone give names to the columns if ClickHouse refuses the original. Their answers are known by now.
+        let edits = std::mem::take(&mut rewriter.edits);
+        let is_repaired = repair(&mut rewriter, statement, &times, circumstances.now).is_ok();
+        let repairs = std::mem::replace(&mut rewriter.edits, edits);
+        names::keep(&mut rewriter, is_repaired.then_some(&repairs));
+    }
+    Ok(Rewritten {
+        text: (!rewriter.edits.is_empty()).then(|| rewriter.text(outline.all())),
+        corrections: rewriter.made,
+    })
 }
 
 /// The rules without which ClickHouse may refuse the statement.
@@ -251,6 +198,8 @@ struct Rewriter<'a> {
     /// By whether tables may be read, and the query.
     answers: BTreeMap<(bool, String), Option<String>>,
     copied_bytes: usize,
+    dropped: Corrections,
+    made: Corrections,
 }
 
 impl<'a> Rewriter<'a> {
@@ -266,7 +215,19 @@ impl<'a> Rewriter<'a> {
             parameters,
             answers: BTreeMap::new(),
             copied_bytes: 0,
+            dropped: Corrections::new(),
+            made: Corrections::new(),
         }
+    }
+
+    /// Returns true if the rule is to correct the expression, and notes that it does.
+    fn corrects(&mut self, rule: Rule, expression: Span) -> bool {
+        let correction = Correction::new(rule, self.outline, expression);
+        let is_kept = !self.dropped.contains(&correction);
+        if is_kept {
+            self.made.insert(correction);
+        }
+        is_kept
     }
 
     /// The text of some tokens, with the edits so far.

@@ -4,6 +4,7 @@ use sql_protocol::EngineError;
 use sql_syntax::TokenKind;
 
 use super::Rewriter;
+use super::corrections::Rule;
 use super::names::is_matcher;
 use super::operands::{operand_before, operator_at, simple_case};
 use super::outline::Span;
@@ -20,7 +21,9 @@ pub(super) fn spell_out_case(rewriter: &mut Rewriter<'_>, index: usize) -> Resul
             || outline.is_symbol(token, '-')
             || outline.is_any_keyword(token, &["true", "false"])
     };
-    if values.iter().cloned().flatten().all(is_in_literal) {
+    if values.iter().cloned().flatten().all(is_in_literal)
+        || !rewriter.corrects(Rule::SimpleCase, subject.clone())
+    {
         return Ok(());
     }
 
@@ -48,7 +51,10 @@ pub(super) fn skip_in_concat_ws(
     let is_several_columns = |value: &Span| {
         is_matcher(outline, value.clone()) || outline.is_keyword(value.start, "untuple")
     };
-    if values.is_empty() || values.iter().any(is_several_columns) {
+    if values.is_empty()
+        || values.iter().any(is_several_columns)
+        || !rewriter.corrects(Rule::ConcatWs, index..outline.call_end(index))
+    {
         return Ok(());
     }
 
@@ -104,6 +110,10 @@ pub(super) fn quantify_comparison(rewriter: &mut Rewriter<'_>, index: usize) {
     };
 
     let comparison = left.start..outline.partner(open) + 1;
+    if !rewriter.corrects(Rule::QuantifiedComparison, comparison.clone()) {
+        return;
+    }
+
     let start = format!("arrayMap((_value, _rows) -> {condition}, [");
     rewriter.edits.wrap(comparison, &start, ")[1]])[1]");
     (rewriter.edits).replace_all(index..open, &format!("], [(SELECT {SUMMARY} FROM"));

@@ -13,6 +13,10 @@ const BOUNDARIES: [&str; 27] = [
     "full", "on", "group", "by", "window", "qualify", "order", "limit", "settings", "union", "except", "intersect",
 ];
 
+/// A value follows these keywords, although the outline takes them for aliases.
+#[rustfmt::skip]
+const BEFORE_VALUE: [&str; 9] = ["limit", "offset", "to", "step", "staleness", "rows", "range", "for", "placing"];
+
 /// The symbols of the comparison that begins at `index`.
 pub(super) fn operator_at(outline: &Outline<'_>, index: usize) -> Option<(Span, String)> {
     if !is_comparison(outline, index) || is_comparison(outline, index.wrapping_sub(1)) {
@@ -91,7 +95,21 @@ fn begins_value(outline: &Outline<'_>, index: usize) -> bool {
         || (is_colon(before) && is_colon(index.wrapping_sub(2)))
         || outline.is_any_keyword(before, &["over", "filter"]);
 
-    (outline.is_operand(index) || outline.is_keyword(before, "interval")) && !continues_value
+    let follows_keyword = outline.is_keyword(before, "interval")
+        || (outline.is_any_keyword(before, &BEFORE_VALUE) && !outline.is_operand(before));
+
+    (outline.is_operand(index) || follows_keyword) && !continues_value
+}
+
+/// The token after the type that begins at `start`.
+pub(super) fn type_end(outline: &Outline<'_>, start: usize) -> usize {
+    let mut end = start + 1;
+    while outline.is_symbol(end, '(')
+        || outline.is_any_keyword(end, &["precision", "signed", "unsigned"])
+    {
+        end = outline.partner(end) + 1;
+    }
+    end
 }
 
 pub(super) fn operand_after(outline: &Outline<'_>, start: usize) -> Span {

@@ -4,6 +4,7 @@
 //! keep the digits. They give infinity for too few values, where standard SQL has null.
 
 use super::Rewriter;
+use super::corrections::Rule;
 
 /// The names of each function in lower case, and its stable counterpart.
 const FUNCTIONS: [(&[&str], &str); 7] = [
@@ -34,14 +35,20 @@ pub(super) fn rewrite(rewriter: &mut Rewriter<'_>) {
         let Some((_, stable)) = function else {
             continue;
         };
-        let combinators = &name[stem.len()..];
-        (rewriter.edits).replace(index, &format!("{stable}{combinators}"));
-
         let mut end = outline.call_end(index);
         if outline.is_keyword(end, "over") {
             end = outline.partner(end + 1) + 1;
         }
-        if lowercase == "corr" {
+        if !rewriter.corrects(Rule::StableStatistic, index..end) {
+            continue;
+        }
+
+        let combinators = &name[stem.len()..];
+        (rewriter.edits).replace(index, &format!("{stable}{combinators}"));
+
+        if !rewriter.corrects(Rule::NullableStatistic, index..end) {
+            rewriter.edits.wrap(index..end, "ifNotFinite(", ", nan)");
+        } else if lowercase == "corr" {
             // The correlation with a constant is null, too.
             rewriter.edits.wrap(index..end, "ifNotFinite(", ", NULL)");
         } else {

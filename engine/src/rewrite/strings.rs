@@ -9,6 +9,7 @@ use sql_protocol::EngineError;
 use sql_syntax::quote_string;
 
 use super::Rewriter;
+use super::corrections::Rule;
 use super::outline::{Outline, Span};
 use super::types::{self, base_type};
 
@@ -90,6 +91,10 @@ impl StringCall {
     }
 
     pub fn rewrite(&self, rewriter: &mut Rewriter<'_>) -> Result<(), EngineError> {
+        if !rewriter.corrects(Rule::Characters, self.subject.clone()) {
+            return Ok(());
+        }
+
         rewriter.edits.replace(self.index, self.counterpart);
         for &keyword in &self.keywords {
             rewriter.edits.replace(keyword, ",");
@@ -160,6 +165,10 @@ pub(super) fn trim_characters(rewriter: &mut Rewriter<'_>, index: usize) {
     let Some(characters) = characters.filter(|text| !text.is_ascii()) else {
         return;
     };
+
+    if !rewriter.corrects(Rule::Characters, subject.clone()) {
+        return;
+    }
 
     let escape = |character: char| format!(r"\x{{{:x}}}", u32::from(character));
     let set = characters.chars().map(escape).collect::<Vec<_>>().concat();

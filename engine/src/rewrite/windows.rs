@@ -3,6 +3,7 @@
 use sql_protocol::EngineError;
 use sql_syntax::quote_string;
 
+use super::corrections::Rule;
 use super::outline::{Outline, Span};
 use super::{Rewriter, refusal};
 
@@ -30,7 +31,10 @@ pub(super) fn make_neighbours_nullable(rewriter: &mut Rewriter<'_>) -> Result<()
         let arguments = outline.arguments(index);
         let has_default =
             (arguments.get(2)).is_some_and(|default| !outline.is_keyword(default.start, "null"));
-        if !has_default && let Some(value) = arguments.first() {
+        if !has_default
+            && let Some(value) = arguments.first()
+            && rewriter.corrects(Rule::NullableNeighbour, value.clone())
+        {
             // Unlike `toNullable`, this also takes the types that cannot be null, such as arrays.
             (rewriter.edits).wrap(value.clone(), "arrayElementOrNull([", "], 1)");
         }
@@ -57,7 +61,9 @@ pub(super) fn keep_null_keys_apart(
     let has_modifier = |keywords: &[&str]| {
         (order.modifiers.clone()).any(|index| outline.is_any_keyword(index, keywords))
     };
-    if has_modifier(&["desc", "descending"]) != has_modifier(&["first"]) {
+    if has_modifier(&["desc", "descending"]) != has_modifier(&["first"])
+        || !rewriter.corrects(Rule::NullKeysInRange, order.key.clone())
+    {
         return Ok(());
     }
 

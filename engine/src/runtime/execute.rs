@@ -11,10 +11,8 @@ use hyperbytedb_engine::addresses;
 use hyperbytedb_engine::error::{self, code, engine_error, read_only};
 use hyperbytedb_engine::parameters;
 use hyperbytedb_engine::pushdown::{Planner, QueryRunner, ScanPlan, table_filters};
-use hyperbytedb_engine::rewrite::{self, Analyzer};
-use hyperbytedb_engine::settings::{
-    CAST_KEEPS_NULL, counts_rows, limits_result, prevents_planning,
-};
+use hyperbytedb_engine::rewrite::{self, Analyzer, Circumstances, Corrections, Rewritten};
+use hyperbytedb_engine::settings::{counts_rows, limits_result, prevents_planning};
 use hyperbytedb_engine::statement::{Statement, lists_databases};
 use sql_protocol::{Done, EngineError, Run, Start};
 use sql_syntax::{StatementParts, quote_string};
@@ -39,8 +37,8 @@ enum Attempt {
     },
     /// chDB asked for a column that its plan had not shown, and no output has been sent.
     MissedColumn(EngineError),
-    /// A type was refused that may be nullable only through [`CAST_KEEPS_NULL`], and no output has been sent.
-    NullableCast,
+    /// One of these corrections may have caused a type error, and no output has been sent.
+    TypeError(EngineError, Corrections),
 }
 
 impl Executor {
@@ -70,32 +68,65 @@ impl Executor {
     }
 
     fn run(&mut self, run: &Run) -> Result<u64, EngineError> {
-        let attempt = match self.attempt(run, true)? {
-            Attempt::MissedColumn(_) => self.attempt(run, false)?,
-            other => other,
-        };
+        let mut attempt = self.attempt(run, &Corrections::new())?;
+        if let Attempt::TypeError(_, made) = &attempt
+            && let Some(faulty) =
+                rewrite::faulty_corrections(made, |dropped| self.rehearse(run, dropped).err())
+        {
+            attempt = self.attempt(run, &faulty)?;
+        }
+
         match attempt {
             Attempt::Finished { rows } => Ok(rows),
-            Attempt::MissedColumn(error) => Err(error),
-            // ClickHouse's users cast a field to be rid of null, as in `JSONExtractKeys(note::String)`.
-            Attempt::NullableCast => {
-                let mut run = run.clone();
-                (run.settings).insert(CAST_KEEPS_NULL.to_owned(), "0".to_owned());
-                self.run(&run)
-            }
+            Attempt::MissedColumn(error) | Attempt::TypeError(error, _) => Err(error),
         }
     }
 
-    fn attempt(&mut self, run: &Run, may_plan: bool) -> Result<Attempt, EngineError> {
-        let is_checked = !self.start.skip_statement_checks;
-        let lists_databases = lists_databases(&run.text);
-        let database = match run.database.as_str() {
-            // The current database must exist, and so would be listed.
-            "" if lists_databases => "system",
-            "" => FALLBACK_DATABASE,
-            database => database,
+    fn attempt(&mut self, run: &Run, dropped: &Corrections) -> Result<Attempt, EngineError> {
+        match self.attempt_once(run, dropped, true)? {
+            Attempt::MissedColumn(_) => self.attempt_once(run, dropped, false),
+            other => Ok(other),
+        }
+    }
+
+    /// Plans the statement without the `dropped` corrections, and runs only its scalar subqueries.
+    fn rehearse(&mut self, run: &Run, dropped: &Corrections) -> Result<(), EngineError> {
+        let mut connection = self.connect(run)?;
+        let statement = Statement::parse(run)?;
+        configure(&mut connection, &statement, run, dropped)?;
+
+        let rewritten = self.rewrite(&connection, &statement, run, dropped, true)?;
+        let rewritten = self.checked(&connection, &statement, rewritten.text)?;
+        let body = rewritten.as_deref().unwrap_or(statement.body);
+        let sql = if statement.is_query() {
+            format!("EXPLAIN PIPELINE {}", body.trim_end_matches(','))
+        } else {
+            body.to_owned()
         };
-        let mut connection = self.catalog.connect(database, is_checked)?;
+
+        let runner = self.runner(&connection);
+        match runner.analyze(&sql) {
+            // Some statements fail on empty tables, as by dividing by a count.
+            Err(error) if !error::is_type_error(&error) => {
+                runner.run(&sql, Some(&ScanPlan::default())).map(drop)
+            }
+            result => result.map(drop),
+        }
+    }
+
+    fn connect(&mut self, run: &Run) -> Result<Connection, EngineError> {
+        let is_checked = !self.start.skip_statement_checks;
+        self.catalog.connect(current_database(run), is_checked)
+    }
+
+    fn attempt_once(
+        &mut self,
+        run: &Run,
+        dropped: &Corrections,
+        may_plan: bool,
+    ) -> Result<Attempt, EngineError> {
+        let is_checked = !self.start.skip_statement_checks;
+        let mut connection = self.connect(run)?;
         if is_checked {
             check_read_only(&connection, &run.text)?;
         } else if connection.classify(&run.text)?.class != QueryClass::ReadOnly {
@@ -107,22 +138,37 @@ impl Executor {
         if is_checked {
             self.check_parts(&connection, &statement, run)?;
         }
-        if lists_databases {
-            self.catalog.hide_internal_databases(database)?;
+        if lists_databases(&run.text) {
+            self.catalog
+                .hide_internal_databases(current_database(run))?;
         }
-        connection.bind(&run.parameters);
+        configure(&mut connection, &statement, run, dropped)?;
 
-        let settings = |late: bool| {
-            (statement.settings.iter()).filter(move |setting| limits_result(&setting.name) == late)
+        let Rewritten { text, corrections } =
+            self.rewrite(&connection, &statement, run, dropped, false)?;
+        let rewritten = match self.checked(&connection, &statement, text) {
+            Err(error) if error::is_type_error(&error) => {
+                return Ok(Attempt::TypeError(error, corrections));
+            }
+            other => other?,
         };
-        let implied = rewrite::implied_settings(&statement);
-        connection.set(implied.iter().chain(settings(false)))?;
-        let rewritten = self.rewrite(&connection, &statement, run)?;
         let original = statement.body;
         let statement = Statement {
             body: rewritten.as_deref().unwrap_or(original),
-            ..statement.clone()
+            ..statement
         };
+        self.plan_and_run(connection, statement, run, may_plan, original, corrections)
+    }
+
+    fn plan_and_run(
+        &mut self,
+        connection: Connection,
+        statement: Statement<'_>,
+        run: &Run,
+        may_plan: bool,
+        original: &str,
+        corrections: Corrections,
+    ) -> Result<Attempt, EngineError> {
         let planned_at = current_second();
         let (plan, merging) = may_plan
             .then(|| self.plan(&connection, &statement, run))
@@ -142,7 +188,8 @@ impl Executor {
             body: fitted.as_deref().unwrap_or(statement.body),
             ..statement
         };
-        connection.set(settings(true))?;
+        connection
+            .set((statement.settings.iter()).filter(|setting| limits_result(&setting.name)))?;
 
         let planned_tables: Vec<u32> = plan.tables.keys().copied().collect();
         self.scans.allow(plan, planned_at);
@@ -163,19 +210,17 @@ impl Executor {
         if let Some(failure) = self.scans.finish() {
             return Err(scan_error(failure));
         }
-        match result {
+        let error = match result {
+            Ok(rows) => return Ok(Attempt::Finished { rows }),
+            Err(error) if statement.body != original => error::quote_original(error, original),
+            Err(error) => error,
+        };
+        if bytes == 0 && error.code == code::THERE_IS_NO_COLUMN && !planned_tables.is_empty() {
+            Ok(Attempt::MissedColumn(error))
+        } else if bytes == 0 && error::is_type_error(&error) {
+            Ok(Attempt::TypeError(error, corrections))
+        } else {
             Err(error)
-                if error.code == code::THERE_IS_NO_COLUMN
-                    && bytes == 0
-                    && !planned_tables.is_empty() =>
-            {
-                Ok(Attempt::MissedColumn(error))
-            }
-            Err(error) if bytes == 0 && rewrite::may_stem_from_cast(&error, &statement) => {
-                Ok(Attempt::NullableCast)
-            }
-            Err(error) if statement.body != original => Err(error::quote_original(error, original)),
-            result => result.map(|rows| Attempt::Finished { rows }),
         }
     }
 
@@ -184,12 +229,17 @@ impl Executor {
         connection: &Connection,
         statement: &Statement<'_>,
         run: &Run,
-    ) -> Result<Option<String>, EngineError> {
+        dropped: &Corrections,
+        is_rehearsal: bool,
+    ) -> Result<Rewritten, EngineError> {
         let elapsed = SystemTime::now().duration_since(UNIX_EPOCH);
-        let now = i64::try_from(elapsed.unwrap_or_default().as_nanos()).unwrap_or(i64::MAX);
-        let runner = self.runner(connection);
-        let rewritten = rewrite::rewrite(statement, &run.parameters, now, &runner)?;
-        self.checked(connection, statement, rewritten)
+        let circumstances = Circumstances {
+            parameters: &run.parameters,
+            now: i64::try_from(elapsed.unwrap_or_default().as_nanos()).unwrap_or(i64::MAX),
+            dropped,
+            is_rehearsal,
+        };
+        rewrite::rewrite(statement, &circumstances, &self.runner(connection))
     }
 
     fn widen_means(
@@ -373,6 +423,29 @@ impl QueryRunner for PlanningRunner<'_> {
     fn query(&self, sql: &str, scans: Option<&ScanPlan>) -> Option<String> {
         self.run(sql, scans).ok()
     }
+}
+
+fn current_database(run: &Run) -> &str {
+    match run.database.as_str() {
+        // The current database must exist, and so would be listed.
+        "" if lists_databases(&run.text) => "system",
+        "" => FALLBACK_DATABASE,
+        database => database,
+    }
+}
+
+/// Gives the connection the statement's parameters, and those of its settings that apply to planning.
+fn configure(
+    connection: &mut Connection,
+    statement: &Statement<'_>,
+    run: &Run,
+    dropped: &Corrections,
+) -> Result<(), EngineError> {
+    connection.bind(&run.parameters);
+
+    let implied = rewrite::implied_settings(statement, dropped);
+    let own = (statement.settings.iter()).filter(|setting| !limits_result(&setting.name));
+    connection.set(implied.iter().chain(own))
 }
 
 /// Accepts one statement that only reads. This runs none of the text.

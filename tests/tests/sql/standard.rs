@@ -2,6 +2,7 @@
 //!
 //! The cases of a file share one test, because starting the two databases would otherwise take most of the time.
 
+mod dropped;
 mod duckdb;
 mod expressions;
 mod fill;
