@@ -225,7 +225,7 @@ pub fn explain_cause(error: EngineError, limits: &Start) -> EngineError {
 
 /// How to write a form of standard SQL that ClickHouse has refused.
 fn advice_on_standard_form(error: &EngineError) -> Option<&'static str> {
-    let EngineError { code, message } = error;
+    let message = &error.message;
     if message.starts_with("Correlated subqueries in ORDER BY")
         || message.starts_with("Cannot evaluate correlated")
     {
@@ -240,19 +240,9 @@ fn advice_on_standard_form(error: &EngineError) -> Option<&'static str> {
         Some(
             "use a window function such as lag, an ASOF JOIN, or ORDER BY time DESC LIMIT 1 BY host",
         )
-    } else if *code == code::SYNTAX_ERROR && limits_query_in_brackets(message) {
-        Some("to sort or limit all rows, write SELECT * FROM (… UNION SELECT …) ORDER BY … LIMIT …")
     } else {
         None
     }
-}
-
-/// Returns true if the syntax error lies at the `ORDER BY` or the like in `(a) UNION (b) ORDER BY …`.
-fn limits_query_in_brackets(message: &str) -> bool {
-    let message = message.to_ascii_lowercase();
-    let places = ["(order): ", "(limit): ", "(offset): ", "(fetch): "];
-    message.contains("expected one of: union, except, intersect")
-        && places.iter().any(|place| message.contains(place))
 }
 
 #[cfg(test)]

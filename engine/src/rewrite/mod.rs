@@ -46,6 +46,7 @@ use self::edits::Edits;
 pub use self::means::widen_means;
 use self::outline::{Clause, Outline, Select, Span};
 pub use self::partials::merge_partials;
+pub use self::set_operations::{enclose_set_operations, explain_enclosed_error};
 pub use self::timestamps::cast_to_timestamps;
 use crate::error::{code, engine_error};
 use crate::settings::STANDARD_SQL;
@@ -110,7 +111,6 @@ pub fn rewrite(
         return Ok(Rewritten::default());
     }
     let outline = &Outline::new(statement.body);
-    set_operations::check(outline)?;
 
     let mut rewriter = Rewriter::new(outline, analyzer, circumstances.parameters.clone());
     rewriter.dropped = circumstances.dropped.clone();
@@ -124,6 +124,7 @@ pub fn rewrite(
     statistics::rewrite(&mut rewriter);
     repair(&mut rewriter, statement, &times, circumstances.now)?;
     epochs::rewrite(&mut rewriter, &times)?;
+    set_operations::tell_columns_apart(&mut rewriter);
 
     // These rules ask about the whole statement, so it must be valid by now.
     let tested_casts = nullable_casts::find(&mut rewriter, statement, circumstances.is_rehearsal);

@@ -116,17 +116,24 @@ impl<'a> Outline<'a> {
             tokens,
             selects: Vec::new(),
         };
-        let brackets = (outline.all())
-            .filter(|&index| outline.is_symbol(index, ')'))
-            .map(|close| outline.partner(close) + 1..close);
-        let levels = brackets.chain([outline.all()]);
-        let selects = levels.flat_map(|span| outline.find_selects(span)).collect();
+        let selects = outline
+            .levels()
+            .flat_map(|span| outline.find_selects(span))
+            .collect();
         outline.selects = selects;
         outline
     }
 
     pub fn all(&self) -> Span {
         0..self.tokens.len()
+    }
+
+    /// The insides of all round brackets, inner ones first, and then all tokens.
+    pub fn levels(&self) -> impl Iterator<Item = Span> {
+        (self.all())
+            .filter(|&index| self.is_symbol(index, ')'))
+            .map(|close| self.partner(close) + 1..close)
+            .chain([self.all()])
     }
 
     /// The tokens that are not in the brackets of an `APPLY`. Its columns take no alias, so an edit would rename them.

@@ -124,6 +124,15 @@ pub(super) fn base_type(data_type: &str) -> &str {
         })
 }
 
+/// As [`columns`], for a table or a query of the statement, with the edits so far.
+pub(super) fn source_columns(
+    rewriter: &Rewriter<'_>,
+    source: Span,
+) -> Option<Vec<(String, String)>> {
+    let all = format!("* FROM {}", rewriter.text(source.clone()));
+    columns(&rewriter.query_at(source.start, &all), rewriter.analyzer)
+}
+
 /// The name and the type of each column; `None` if the query is invalid. Both can contain tabs and line breaks.
 pub(super) fn columns(query: &str, analyzer: &dyn Analyzer) -> Option<Vec<(String, String)>> {
     let description = format!("DESCRIBE ({query}) FORMAT JSONEachRow");

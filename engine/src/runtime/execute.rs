@@ -68,6 +68,25 @@ impl Executor {
     }
 
     fn run(&mut self, run: &Run) -> Result<u64, EngineError> {
+        let is_standard = Statement::parse(run).is_ok_and(|statement| statement.is_standard);
+        let Some(text) = rewrite::enclose_set_operations(&run.text).filter(|_| is_standard) else {
+            return self.run_with_corrections(run);
+        };
+
+        let enclosed = Run {
+            text,
+            ..run.clone()
+        };
+        self.run_with_corrections(&enclosed).or_else(|error| {
+            if error.code == code::SYNTAX_ERROR {
+                // Its position must be one in the user's text.
+                check_read_only(&self.connect(run)?, &run.text)?;
+            }
+            Err(rewrite::explain_enclosed_error(error, &run.text))
+        })
+    }
+
+    fn run_with_corrections(&mut self, run: &Run) -> Result<u64, EngineError> {
         let mut attempt = self.attempt(run, &Corrections::new())?;
         if let Attempt::TypeError(_, made) = &attempt
             && let Some(faulty) =

@@ -6,7 +6,7 @@ use crate::request::cost;
 #[test]
 fn subqueries_set_operations_and_windows_are_right_or_refused() {
     Databases::with_random_points().check(&[
-        order_or_limit_after_a_set_operation_is_refused_and_the_named_forms_work,
+        order_or_limit_after_a_set_operation_applies_to_all_rows,
         subquery_that_names_the_outer_table_sees_the_outer_row,
         correlated_aggregate_that_matches_no_row_has_the_value_of_no_rows,
         correlated_aggregate_sees_each_row_once_although_outer_rows_are_alike,
@@ -19,19 +19,27 @@ fn subqueries_set_operations_and_windows_are_right_or_refused() {
     ]);
 }
 
-fn order_or_limit_after_a_set_operation_is_refused_and_the_named_forms_work(databases: &Databases) {
+fn order_or_limit_after_a_set_operation_applies_to_all_rows(databases: &Databases) {
     databases.assert_refused(
-        "SELECT * FROM (… UNION SELECT …)",
+        "UNION (SELECT … ORDER BY …)",
         &[
-            "SELECT id FROM m UNION ALL SELECT id FROM alarm ORDER BY id",
-            "SELECT id FROM m EXCEPT SELECT id FROM alarm LIMIT 5",
-            "SELECT count() FROM ((SELECT id FROM m LIMIT 1) INTERSECT SELECT id FROM alarm OFFSET 1)",
-            "WITH c AS (SELECT 1 UNION SELECT 2 UNION SELECT 3 LIMIT 1) SELECT * FROM c",
-            "(SELECT id FROM m) UNION (SELECT id FROM alarm) ORDER BY id",
-            "SELECT count() FROM (SELECT id FROM m UNION (SELECT id FROM alarm) limit 3)",
+            "SELECT id FROM m UNION ALL SELECT id FROM alarm ORDER BY level",
+            "SELECT id FROM m UNION ALL SELECT id FROM alarm GROUP BY id ORDER BY count()",
         ],
     );
+    databases.assert_refused("line 1, column 31", &["SELECT 1 UNION SELECT 2 LIMIT )"]);
+    databases.assert_names_stay(&[
+        "SELECT id + 1, upper(city) FROM m UNION ALL SELECT id, host FROM alarm LIMIT 3",
+    ]);
     databases.assert_same(&[
+        "SELECT id FROM m UNION ALL SELECT id FROM alarm ORDER BY id",
+        "SELECT count(*) FROM (SELECT id FROM m EXCEPT SELECT id FROM alarm LIMIT 5)",
+        "SELECT count(*) FROM ((SELECT id FROM m ORDER BY id LIMIT 3) INTERSECT SELECT id FROM alarm OFFSET 1)",
+        "WITH c AS (SELECT 1 UNION SELECT 2 UNION SELECT 3 ORDER BY 1 DESC LIMIT 1) SELECT * FROM c",
+        "WITH c AS (SELECT id FROM alarm) SELECT id FROM c UNION ALL SELECT id + 3 FROM c ORDER BY id LIMIT 9",
+        "(SELECT id FROM m) UNION (SELECT id FROM alarm) ORDER BY id DESC",
+        "SELECT count(*) FROM (SELECT id FROM m UNION (SELECT id FROM alarm) limit 3)",
+        "SELECT 0, 0 UNION ALL SELECT id + 1, id + 2 FROM alarm ORDER BY 2",
         "SELECT * FROM (SELECT id FROM m UNION ALL SELECT id FROM alarm) ORDER BY id LIMIT 5",
         "SELECT sum(id) FROM (SELECT id FROM m UNION ALL (SELECT id FROM alarm ORDER BY id DESC LIMIT 2))",
     ]);
