@@ -25,6 +25,9 @@ pub const CAST_KEEPS_NULL: &str = "cast_keep_nullable";
 /// With this setting, `sum(if(a, b, NULL))` computes `b` also where `a` is false, and so may cast a text that is left out.
 pub const MOVE_IF_INTO_AGGREGATE: &str = "optimize_rewrite_aggregate_function_with_if";
 
+/// With this setting, values without a common type become a `Variant`. Without it, they are refused.
+pub const MAKES_VARIANTS: &str = "use_variant_as_common_type";
+
 /// Adds a condition to each use of a table.
 pub const TABLE_FILTERS: &str = "additional_table_filters";
 

@@ -20,6 +20,7 @@ const GUESSES_MAX: usize = 32;
 /// Where dropping either of two corrections would do, the earlier rule is kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Rule {
+    MixedNumbers,
     NullForEmpty,
     NullKeysOfTotals,
     NullKeysInRange,

@@ -16,6 +16,7 @@ mod fractions;
 mod grid;
 mod interval;
 mod means;
+mod mixed_numbers;
 mod names;
 mod nullable_casts;
 mod nulls;
@@ -124,6 +125,7 @@ pub fn rewrite(
     statistics::rewrite(&mut rewriter);
     repair(&mut rewriter, statement, &times, circumstances.now)?;
     epochs::rewrite(&mut rewriter, &times)?;
+    mixed_numbers::rewrite(&mut rewriter, statement);
     set_operations::tell_columns_apart(&mut rewriter);
 
     // These rules ask about the whole statement, so it must be valid by now.

@@ -122,28 +122,68 @@ pub(super) fn operand_after(outline: &Outline<'_>, start: usize) -> Span {
 
 /// The subject and the values of `CASE subject WHEN value THEN …`, whose first keyword is at `index`.
 pub(super) fn simple_case(outline: &Outline<'_>, index: usize) -> Option<(Span, Vec<Span>)> {
-    if !starts_case(outline, index) || outline.is_keyword(index + 1, "when") {
+    let parts = case_parts(outline, index)?;
+    let subject = parts.first().filter(|subject| !subject.is_empty())?.clone();
+    let is_value = |part: &Span| outline.is_keyword(part.start - 1, "when");
+    Some((subject, parts.into_iter().filter(is_value).collect()))
+}
+
+/// What lies between the keywords of the `CASE` at `index`, beginning with its subject, which may be empty.
+fn case_parts(outline: &Outline<'_>, index: usize) -> Option<Vec<Span>> {
+    if !starts_case(outline, index) {
         return None;
     }
 
-    let mut values = Vec::new();
-    let mut value_start = None;
+    let mut parts = Vec::new();
+    let mut start = index + 1;
     let mut inner_cases = 0;
     for token in outline.level(index + 1..outline.tokens.len()) {
+        let is_separator = outline.is_keyword(token, "when")
+            || (outline.is_any_keyword(token, &["then", "else"]) && !outline.is_operand(token));
         if outline.partner(token) < token {
             break;
         } else if starts_case(outline, token) {
             inner_cases += 1;
         } else if inner_cases > 0 {
             inner_cases -= usize::from(ends_case(outline, token));
-        } else if outline.is_keyword(token, "when") {
-            value_start = Some(token + 1);
-        } else if outline.is_keyword(token, "then") && !outline.is_operand(token) {
-            values.push(value_start?..token);
+        } else if is_separator {
+            parts.push(start..token);
+            start = token + 1;
         } else if ends_case(outline, token) {
-            let subject = index + 1..values.first()?.start - 1;
-            return Some((subject, values));
+            parts.push(start..token);
+            return (parts.len() > 1).then_some(parts);
         }
     }
     None
+}
+
+/// The values of which one is the result of the `CASE`, the `?` or the function such as `coalesce` at `index`.
+pub(super) fn alternatives(outline: &Outline<'_>, index: usize) -> Vec<Span> {
+    if let Some(mut parts) = case_parts(outline, index) {
+        parts.retain(|part| outline.is_any_keyword(part.start - 1, &["then", "else"]));
+        return parts;
+    }
+    if outline.is_symbol(index, '?') {
+        let first = operand_after(outline, index + 1);
+        let second = operand_after(outline, first.end + 1);
+        let goes_on = outline.is_symbol(second.end, '?')
+            || is_comparison(outline, second.end)
+            || outline.is_any_keyword(second.end, &["and", "or", "between", "in", "is"]);
+        let is_whole = outline.is_symbol(first.end, ':') && !goes_on;
+        return if is_whole {
+            vec![first, second]
+        } else {
+            Vec::new()
+        };
+    }
+
+    match outline.call(index).as_deref() {
+        Some("coalesce" | "ifnull") => outline.arguments(index),
+        Some("if" | "multiif") => {
+            let arguments = outline.arguments(index);
+            let results = arguments.chunks(2).filter_map(<[Span]>::last);
+            results.cloned().collect()
+        }
+        _ => Vec::new(),
+    }
 }

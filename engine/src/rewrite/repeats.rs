@@ -5,7 +5,7 @@
 //! an identity: `count` counts the identities, and other aggregates fail if they meet one twice.
 
 use sql_protocol::EngineError;
-use sql_syntax::{quote_identifier, quote_string};
+use sql_syntax::quote_string;
 
 use super::correlated::{is_correlated, is_in_expression};
 use super::outline::{Clause, Outline, Select};
@@ -89,14 +89,7 @@ fn identify_rows(rewriter: &mut Rewriter<'_>, select: &Select) -> Result<String,
             "(SELECT *, {} AS {column} FROM ",
             identity(outline, &source)
         );
-        let after = match (&source.table, &source.alias) {
-            (Some(table), None) => {
-                drop_databases(rewriter, select, table);
-                format!(") AS {}", quote_identifier(table))
-            }
-            _ => ")".to_owned(),
-        };
-        rewriter.edits.wrap(source.span, &before, &after);
+        source.enclose(rewriter, select, &before);
         columns.push(column);
     }
 
@@ -113,19 +106,6 @@ fn is_query_without_groups(outline: &Outline<'_>, source: &Source<'_>) -> bool {
         && selects.any(|select| {
             source.span.contains(&select.scope.start) && select.clause(Clause::GroupBy).is_none()
         })
-}
-
-/// Shortens `database.table.column`, since the subquery that takes the table's place belongs to no database.
-fn drop_databases(rewriter: &mut Rewriter<'_>, select: &Select, table: &str) {
-    let outline = rewriter.outline;
-    for index in select.span() {
-        let is_full_name = outline.is_symbol(index + 1, '.')
-            && outline.name(index + 2).as_deref() == Some(table)
-            && outline.is_symbol(index + 3, '.');
-        if is_full_name {
-            rewriter.edits.replace_all(index..index + 2, "");
-        }
-    }
 }
 
 /// The rows of a table all differ. A random value serves for any rows, but prevents pushdown.

@@ -2,6 +2,9 @@
 
 use std::borrow::Cow;
 
+use sql_syntax::quote_identifier;
+
+use super::Rewriter;
 use super::outline::{Clause, Outline, Select, Span};
 
 /// These follow a table, and would pass for its alias.
@@ -51,6 +54,31 @@ impl<'a> Source<'a> {
     /// The name of the column that [`super::repeats`] adds to tell its rows apart.
     pub fn identity_column(&self) -> String {
         format!("_row_{}", self.span.start)
+    }
+
+    /// Puts a subquery of the same name in its place in `select`. `before` is its text from the bracket to `FROM`.
+    pub fn enclose(&self, rewriter: &mut Rewriter<'_>, select: &Select, before: &str) {
+        let after = match (&self.table, &self.alias) {
+            (Some(table), None) => {
+                drop_databases(rewriter, select, table);
+                format!(") AS {}", quote_identifier(table))
+            }
+            _ => ")".to_owned(),
+        };
+        rewriter.edits.wrap(self.span.clone(), before, &after);
+    }
+}
+
+/// Shortens `database.table.column`, since the subquery that takes the table's place belongs to no database.
+fn drop_databases(rewriter: &mut Rewriter<'_>, select: &Select, table: &str) {
+    let outline = rewriter.outline;
+    for index in select.span() {
+        let is_full_name = outline.is_symbol(index + 1, '.')
+            && outline.name(index + 2).as_deref() == Some(table)
+            && outline.is_symbol(index + 3, '.');
+        if is_full_name {
+            rewriter.edits.replace_all(index..index + 2, "");
+        }
     }
 }
 

@@ -124,13 +124,23 @@ pub(super) fn base_type(data_type: &str) -> &str {
         })
 }
 
-/// As [`columns`], for a table or a query of the statement, with the edits so far.
+/// As [`columns`], for a source of the statement, with the edits so far.
 pub(super) fn source_columns(
     rewriter: &Rewriter<'_>,
     source: Span,
 ) -> Option<Vec<(String, String)>> {
     let all = format!("* FROM {}", rewriter.text(source.clone()));
     columns(&rewriter.query_at(source.start, &all), rewriter.analyzer)
+}
+
+/// As [`columns`], for a query of the statement.
+pub(super) fn query_columns(
+    rewriter: &Rewriter<'_>,
+    edits: &Edits,
+    query: Span,
+) -> Option<Vec<(String, String)>> {
+    let all = format!("* FROM ({})", edits.apply(rewriter.outline, query.clone()));
+    columns(&rewriter.query_at(query.start, &all), rewriter.analyzer)
 }
 
 /// The name and the type of each column; `None` if the query is invalid. Both can contain tabs and line breaks.

@@ -6,6 +6,7 @@ mod dropped;
 mod duckdb;
 mod expressions;
 mod fill;
+mod numbers;
 mod queries;
 mod times;
 

@@ -1,0 +1,267 @@
+//! An integer beside a float becomes a float.
+//!
+//! ClickHouse finds no common type for a float and an integer of 64 bits. It then makes a `Variant`, whose nulls are
+//! counted and whose values equal none of the other type, or refuses the statement. Later versions have the setting
+//! `allow_lossy_numeric_supertype`, which can replace [`convert_operands`] except for joins.
+
+use sql_syntax::{TokenKind, quote_identifier};
+
+use super::Rewriter;
+use super::corrections::Rule;
+use super::names::is_matcher;
+use super::operands::{alternatives, operand_after, operand_before, operator_at};
+use super::outline::{Clause, Outline, Select, Span};
+use super::set_operations::{bare_select, distinct_names, operations};
+use super::sources::sources;
+use super::types::{self, Probe, base_type};
+use crate::settings::MAKES_VARIANTS;
+use crate::statement::Statement;
+
+/// A float cannot hold all values of these, or of `UInt32` together with a signed type.
+const WIDE_INTEGERS: [&str; 7] = [
+    "UInt32", "Int64", "UInt64", "Int128", "UInt128", "Int256", "UInt256",
+];
+/// ClickHouse gives a literal with fewer digits a type that fits into a float.
+const WIDE_LITERAL_DIGITS: usize = 10;
+
+pub(super) fn rewrite(rewriter: &mut Rewriter<'_>, statement: &Statement<'_>) {
+    // A user who sets this has chosen what such values become.
+    if (statement.setting_names()).any(|name| name == MAKES_VARIANTS) {
+        return;
+    }
+
+    // The types of expressions and those of columns depend on each other.
+    convert_operands(rewriter);
+    while convert_columns(rewriter) {
+        convert_operands(rewriter);
+    }
+}
+
+/// The positions of the integers that must become floats.
+fn integers_beside_float<'a>(types: impl Iterator<Item = &'a str>) -> Vec<usize> {
+    let types: Vec<_> = types.map(base_type).collect();
+    // Such a `Variant` is about to become a float itself.
+    let members = types.iter().flat_map(|name| {
+        let inner = name
+            .strip_prefix("Variant(")
+            .and_then(|it| it.strip_suffix(')'));
+        inner.unwrap_or(name).split(", ")
+    });
+    let is_number = |name: &str| {
+        ["Float", "UInt", "Bool", "Nothing"]
+            .iter()
+            .any(|start| name.starts_with(start))
+            || (name.starts_with("Int") && !name.starts_with("Interval"))
+    };
+    if !members.clone().all(is_number) || !members.clone().any(|name| name.starts_with("Float")) {
+        return Vec::new();
+    }
+
+    (0..types.len())
+        .filter(|&position| WIDE_INTEGERS.contains(&types[position]))
+        .collect()
+}
+
+fn convert_operands(rewriter: &mut Rewriter<'_>) {
+    let outline = rewriter.outline;
+    let expressions = (outline.outside_apply().into_iter()).map(|index| operands(outline, index));
+    let keys = (outline.selects.iter()).flat_map(|select| join_keys(outline, select));
+    let probes: Vec<Probe> = (expressions.chain(keys))
+        .filter(|values| may_be_mixed(outline, values))
+        .collect();
+
+    let wanted = "Float.*Int(32|64|128|256)|Int(32|64|128|256).*Float";
+    types::inspect(rewriter, &probes, wanted, |rewriter, number, types| {
+        for position in integers_beside_float(types.iter().map(String::as_str)) {
+            let value = probes[number][position].clone();
+            if rewriter.corrects(Rule::MixedNumbers, value.clone()) {
+                rewriter.edits.wrap(value, "toFloat64(", ")");
+            }
+        }
+    });
+}
+
+/// The values for which the expression at `index` needs a common type.
+fn operands(outline: &Outline<'_>, index: usize) -> Vec<Span> {
+    let is_array = outline.is_symbol(index, '[')
+        && (outline.is_operand(index) || outline.is_keyword(index.wrapping_sub(1), "array"));
+    if is_array {
+        return outline.split(index + 1..outline.partner(index));
+    }
+
+    let arguments = || outline.arguments(index).into_iter();
+    match outline.call(index).as_deref() {
+        Some("array" | "greatest" | "least") => arguments().collect(),
+        Some("map") => arguments().skip(1).step_by(2).collect(),
+        Some("lag" | "lead" | "laginframe" | "leadinframe") => arguments().step_by(2).collect(),
+        _ => alternatives(outline, index),
+    }
+}
+
+/// The operands of each comparison in `ON` that can be a key.
+fn join_keys(outline: &Outline<'_>, select: &Select) -> Vec<Vec<Span>> {
+    let from = select.clause(Clause::From).unwrap_or_default();
+    let is_asof = (outline.level(from.clone())).any(|index| outline.is_keyword(index, "asof"));
+    let operator = |index: usize| {
+        if outline.is_keyword(index, "is") && outline.is_keyword(index + 2, "distinct") {
+            return Some(index..index + 4);
+        }
+        let (span, symbols) = operator_at(outline, index)?;
+        (is_asof || ["=", "==", "<=>"].contains(&symbols.as_str())).then_some(span)
+    };
+
+    (outline.own_tokens(from))
+        .filter_map(operator)
+        .map(|span| {
+            vec![
+                operand_before(outline, span.start),
+                operand_after(outline, span.end),
+            ]
+        })
+        .collect()
+}
+
+/// Returns false if the tokens show that there is nothing to convert, which spares most statements the question.
+fn may_be_mixed(outline: &Outline<'_>, values: &[Span]) -> bool {
+    let mut open_values = 0;
+    let mut may_have_integer = false;
+    for value in values {
+        if value.is_empty()
+            || is_matcher(outline, value.clone())
+            || outline.column(value.clone()).as_deref() == Some("time") && value.len() > 1
+        {
+            return false;
+        }
+
+        match &outline.tokens[value.clone()] {
+            [text] if text.kind == TokenKind::String => return false,
+            [null] if null.is_keyword("null") => {}
+            [number]
+                if number.kind == TokenKind::Number && number.text.len() < WIDE_LITERAL_DIGITS =>
+            {
+                open_values += usize::from(number.text.parse::<u32>().is_err());
+            }
+            _ => {
+                open_values += 1;
+                may_have_integer = true;
+            }
+        }
+    }
+    may_have_integer && open_values > 1
+}
+
+/// Converts the columns of set operations and of `USING`. Returns true if there was one.
+fn convert_columns(rewriter: &mut Rewriter<'_>) -> bool {
+    let outline = rewriter.outline;
+    let operations = operations(outline);
+    let has_using = outline
+        .all()
+        .any(|index| outline.is_keyword(index, "using"));
+    if operations.is_empty() && !has_using {
+        return false;
+    }
+
+    let query = rewriter.query(&rewriter.edits);
+    let question = format!("DESCRIBE ({query}) SETTINGS {MAKES_VARIANTS} = 0");
+    if rewriter.analyzer.analyze(&question).is_ok() {
+        return false;
+    }
+
+    let count = rewriter.made.len();
+    for sides in operations {
+        convert_sides(rewriter, &sides);
+    }
+    for select in &outline.selects {
+        convert_using(rewriter, select);
+    }
+    rewriter.made.len() > count
+}
+
+/// Each side with such integers becomes a subquery, so that its own clauses still see them as integers.
+fn convert_sides(rewriter: &mut Rewriter<'_>, sides: &[Span]) -> Option<()> {
+    let outline = rewriter.outline;
+    // The other sides can use the names in the `WITH` of the first.
+    let without_with = |side: &Span| {
+        let definitions = bare_select(outline, side).and_then(|select| select.clause(Clause::With));
+        definitions.map_or(side.start, |span| span.end)..side.end
+    };
+    let sides: Vec<_> = sides.iter().map(without_with).collect();
+    let columns = (sides.iter())
+        .map(|side| types::query_columns(rewriter, &rewriter.edits, side.clone()))
+        .collect::<Option<Vec<_>>>()?;
+
+    let mut integers = vec![Vec::new(); sides.len()];
+    for position in 0..columns.iter().map(Vec::len).min()? {
+        let types = columns.iter().map(|side| side[position].1.as_str());
+        for side in integers_beside_float(types) {
+            integers[side].push(position);
+        }
+    }
+
+    for ((side, columns), integers) in sides.into_iter().zip(columns).zip(integers) {
+        if integers.is_empty() || !rewriter.corrects(Rule::MixedNumbers, side.clone()) {
+            continue;
+        }
+
+        // Edits would show in the names.
+        let original = types::query_columns(rewriter, &Default::default(), side.clone());
+        let names: Vec<_> = (original.unwrap_or(columns).into_iter())
+            .map(|(name, _)| name)
+            .collect();
+        let names = distinct_names(&names);
+
+        let floats = integers.iter().filter_map(|&position| names.get(position));
+        let after = format!(") AS _side({})", names.join(", "));
+        rewriter.edits.wrap(
+            side,
+            &format!("{} (", select_floats(floats, "_side.")),
+            &after,
+        );
+    }
+    Some(())
+}
+
+fn convert_using(rewriter: &mut Rewriter<'_>, select: &Select) {
+    let outline = rewriter.outline;
+    let from = select.clause(Clause::From).unwrap_or_default();
+    let mut keys: Vec<_> = (outline.level(from))
+        .filter(|&index| outline.is_keyword(index, "using"))
+        .flat_map(|index| index + 1..=outline.partner(index + 1))
+        .filter_map(|index| outline.name(index))
+        .collect();
+    keys.sort();
+    keys.dedup();
+    if keys.is_empty() {
+        return;
+    }
+
+    let sources = sources(outline, select);
+    let columns: Vec<_> = (sources.iter())
+        .map(|source| types::source_columns(rewriter, source.span.clone()).unwrap_or_default())
+        .collect();
+    let mut integers = vec![Vec::new(); sources.len()];
+    for key in keys {
+        let types = columns.iter().map(|columns| {
+            let column = columns.iter().find(|(name, _)| *name == key);
+            column.map_or("Nothing", |(_, data_type)| data_type.as_str())
+        });
+        for source in integers_beside_float(types) {
+            integers[source].push(quote_identifier(&key));
+        }
+    }
+
+    for (source, integers) in sources.into_iter().zip(integers) {
+        if !integers.is_empty() && rewriter.corrects(Rule::MixedNumbers, source.span.clone()) {
+            let before = format!("({} ", select_floats(integers.iter(), ""));
+            source.enclose(rewriter, select, &before);
+        }
+    }
+}
+
+/// The beginning of a query that converts these columns, up to `FROM`.
+fn select_floats<'a>(names: impl Iterator<Item = &'a String>, qualifier: &str) -> String {
+    let conversions: Vec<_> = names
+        .map(|name| format!("toFloat64({qualifier}{name}) AS {name}"))
+        .collect();
+    format!("SELECT * REPLACE ({}) FROM", conversions.join(", "))
+}

@@ -1,0 +1,92 @@
+//! Integers beside floats, and decimals.
+
+use process_tests::random::{SeededRng, seed_or};
+use serde_json::json;
+
+use super::Databases;
+use crate::random::Choose;
+
+#[test]
+fn numbers_of_different_types_give_the_standard_answers() {
+    Databases::with_random_points().check(&[
+        integer_beside_a_float_is_a_float_in_any_expression,
+        integer_beside_a_float_is_a_float_in_set_operations_and_joins,
+        integers_alone_keep_their_digits_and_a_variant_can_still_be_asked_for,
+    ]);
+}
+
+fn random_choice(rng: &mut SeededRng, depth: u32) -> String {
+    if depth == 0 {
+        let values = [
+            "v",
+            "depth",
+            "bytes",
+            "id",
+            "0.5",
+            "7",
+            "5000000000",
+            "round(v)::int",
+        ];
+        return rng.pick(&values).to_string();
+    }
+
+    let a = random_choice(rng, depth - 1);
+    let b = random_choice(rng, depth - 1);
+    match rng.below(6) {
+        0 => format!("coalesce({a}, {b})"),
+        1 => format!("ifNull({a}, {b}) + 1"),
+        2 => format!("if(id % 2 = 0, {a}, {b})"),
+        3 => format!("CASE host WHEN 'a' THEN {a} WHEN 'b' THEN {b} END"),
+        4 => format!("greatest({a}, {b})"),
+        _ => format!("[{a}, {b}][id % 2 + 1]"),
+    }
+}
+
+fn integer_beside_a_float_is_a_float_in_any_expression(databases: &Databases) {
+    let mut rng = SeededRng::new(seed_or(1));
+    for depth in [1, 2, 3].repeat(6) {
+        let value = random_choice(&mut rng, depth);
+        databases.assert_same(&[&format!(
+            "SELECT count(x), min(x), max(x) FROM (SELECT {value} AS x FROM m)"
+        )]);
+    }
+
+    databases.assert_same(&[
+        "SELECT coalesce(depth, 0.5), count(*) FROM m GROUP BY coalesce(m.depth, 0.5) ORDER BY 1",
+        "SELECT least(sum(depth), avg(v)), upper(min(city)) FROM m GROUP BY host ORDER BY host",
+        "SELECT avg(coalesce(depth, v)), (SELECT 8 / count(*) FROM alarm) FROM m",
+    ]);
+    databases.assert_equivalent(&[(
+        "SELECT count(id % 2 ? depth : v), avg(multiIf(id < 9, depth, id < 30, v, 0)) FROM m",
+        "SELECT count(if(id % 2, depth, v)), avg(CASE WHEN id < 9 THEN depth WHEN id < 30 THEN v ELSE 0 END) FROM m",
+    )]);
+    databases.assert_names_stay(&["SELECT coalesce(depth, v), [id, v] FROM m"]);
+}
+
+fn integer_beside_a_float_is_a_float_in_set_operations_and_joins(databases: &Databases) {
+    let floats = "(SELECT id, floor(v / 10) AS level FROM m)";
+    databases.assert_same(&[
+        "SELECT count(x), avg(x) FROM (SELECT depth AS x FROM m UNION ALL SELECT v FROM m)",
+        "SELECT depth FROM m INTERSECT SELECT floor(v / 10) FROM m ORDER BY 1 NULLS LAST",
+        "WITH c AS (SELECT * FROM m) SELECT id, v FROM c UNION (SELECT v, id FROM c) EXCEPT SELECT 0, 0 ORDER BY 1, 2",
+        "SELECT max(greatest(x, id)) FROM (SELECT id, coalesce(depth, 0.5) AS x FROM m UNION SELECT id, level FROM alarm)",
+        &format!("SELECT a.id, f.id FROM alarm a JOIN {floats} f ON f.level = a.level ORDER BY 1, 2"),
+        &format!("SELECT alarm.id, f.id, level FROM alarm LEFT JOIN {floats} f USING (level) ORDER BY 1, 2"),
+    ]);
+    databases.assert_names_stay(&[
+        "SELECT id + 1, upper(city), * EXCEPT (id) FROM m UNION ALL SELECT v, city, * EXCEPT (id) FROM m",
+    ]);
+}
+
+fn integers_alone_keep_their_digits_and_a_variant_can_still_be_asked_for(databases: &Databases) {
+    let statement = "SELECT toString(coalesce(big, id)), toTypeName(if(up, big, toUInt64(id))), coalesce(id, 0.5), \
+                     variantType(if(id > 0, v, id)) FROM (SELECT *, id + 9007199254740993 AS big FROM m) WHERE id = 0";
+    assert_eq!(
+        databases.sql.rows(statement),
+        json!([["9007199254740993", "Variant(Int64, UInt64)", 0, "Int64"]])
+    );
+
+    let chosen =
+        "SELECT toTypeName(coalesce(id, v)) FROM m LIMIT 1 SETTINGS use_variant_as_common_type = 1";
+    assert_eq!(databases.sql.value(chosen), "Variant(Float64, Int64)");
+}
