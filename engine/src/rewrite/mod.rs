@@ -21,6 +21,7 @@ mod names;
 mod nullable_casts;
 mod nulls;
 mod operands;
+mod origins;
 mod outline;
 mod partials;
 mod repeats;

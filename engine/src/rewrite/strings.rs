@@ -9,7 +9,10 @@ use sql_protocol::EngineError;
 use sql_syntax::quote_string;
 
 use super::Rewriter;
+use super::casts::Cast;
 use super::corrections::Rule;
+use super::operands::alternatives;
+use super::origins::stems_from;
 use super::outline::{Outline, Span};
 use super::types::{self, base_type};
 
@@ -36,6 +39,13 @@ const FUNCTIONS: [(&[&str], &str); 13] = [
 const BINARY_SOURCES: [&str; 15] = [
     "unhex", "unbin", "char", "byteslice", "reinterpretasstring", "randomstring", "encrypt", "aes_encrypt_mysql",
     "base32decode", "base58decode", "base64decode", "base64urldecode", "trybase58decode", "trybase64decode", "from_base64",
+];
+
+/// These return their first argument, or one of its values.
+#[rustfmt::skip]
+const PASSING_FUNCTIONS: [&str; 18] = [
+    "assumenotnull", "tonullable", "nullif", "tostring", "materialize", "min", "max", "any", "anylast", "any_value",
+    "argmin", "argmax", "first_value", "last_value", "lag", "lead", "laginframe", "leadinframe",
 ];
 
 #[derive(Clone)]
@@ -87,7 +97,23 @@ impl StringCall {
 
     fn is_binary(&self, outline: &Outline<'_>) -> bool {
         let mut functions = self.subject.clone().filter_map(|index| outline.call(index));
-        functions.any(|name| BINARY_SOURCES.contains(&name.as_str()))
+        if functions.any(|name| BINARY_SOURCES.contains(&name.as_str())) {
+            return true;
+        }
+
+        // Only text has a case. And `char(10)` is the usual way to put a line break into it.
+        let changes_case = ["upperUTF8", "lowerUTF8", "initcapUTF8"].contains(&self.counterpart);
+        let decodes = |span: Span| {
+            whole_call(outline, &span)
+                .is_some_and(|name| name != "char" && BINARY_SOURCES.contains(&name.as_str()))
+        };
+        !changes_case
+            && stems_from(
+                outline,
+                self.subject.clone(),
+                |span| passed_on(outline, span),
+                decodes,
+            )
     }
 
     pub fn rewrite(&self, rewriter: &mut Rewriter<'_>) -> Result<(), EngineError> {
@@ -106,6 +132,40 @@ impl StringCall {
             rewriter.edits.wrap(self.subject.clone(), "", &argument);
         }
         Ok(())
+    }
+}
+
+/// The name of the function, if the expression is one call.
+fn whole_call(outline: &Outline<'_>, span: &Span) -> Option<String> {
+    let end = outline.call_end(span.start);
+    let is_whole = end == span.end || outline.is_keyword(end, "over");
+    outline.call(span.start).filter(|_| is_whole)
+}
+
+/// The parts of an expression whose bytes can become those of its result.
+fn passed_on(outline: &Outline<'_>, span: Span) -> Vec<Span> {
+    let is_bar =
+        |&index: &usize| outline.is_symbol(index, '|') && outline.is_symbol(index + 1, '|');
+    if let Some(bar) = outline.level(span.clone()).find(is_bar) {
+        return vec![span.start..bar, bar + 2..span.end];
+    }
+
+    let mut casts = outline
+        .level(span.clone())
+        .filter_map(|index| Cast::at(outline, index));
+    if let Some(cast) = casts.find(|cast| cast.span(outline) == span) {
+        return vec![cast.value(outline)];
+    }
+    if let Some(call) = StringCall::at(outline, span.start) {
+        return vec![call.subject];
+    }
+
+    match whole_call(outline, &span).as_deref() {
+        Some("concat") => outline.arguments(span.start),
+        Some(name) if PASSING_FUNCTIONS.contains(&name) => {
+            outline.arguments(span.start).into_iter().take(1).collect()
+        }
+        _ => alternatives(outline, span.start),
     }
 }
 

@@ -16,6 +16,7 @@ fn expressions_give_the_standard_answers() {
         statistics_of_large_values_keep_their_digits_and_those_of_one_point_are_null,
         string_functions_count_characters,
         string_functions_of_other_types_and_those_named_after_bytes_count_bytes,
+        decoded_bytes_stay_bytes_under_any_name_and_texts_beside_them_do_not,
         simple_case_does_not_match_null_with_null,
         concat_ws_leaves_out_nulls,
         corrections_and_names_hold_in_a_statement_that_clickhouse_alone_refuses,
@@ -193,6 +194,53 @@ fn string_functions_of_other_types_and_those_named_after_bytes_count_bytes(datab
         .sql
         .send("SELECT upper(city), sum(v) FROM m GROUP BY 1");
     assert!(grouped.header("Server-Timing").contains("aggregates"));
+}
+
+fn decoded_bytes_stay_bytes_under_any_name_and_texts_beside_them_do_not(databases: &Databases) {
+    // These bytes are also the two characters of the text.
+    let decoded = "(SELECT unhex('C3A4C3B6') AS frame, 'äö' AS text)";
+    for (statement, length) in [
+        (format!("SELECT length(frame) FROM {decoded}"), 4),
+        (format!("SELECT length(text) FROM {decoded}"), 2),
+        (
+            format!(
+                "WITH c AS {decoded} SELECT length(b.part) FROM (SELECT substring(frame, 2) part FROM (SELECT * FROM c)) b"
+            ),
+            3,
+        ),
+        (
+            format!(
+                "SELECT length(x) FROM (SELECT '' AS x WHERE 0 UNION ALL SELECT any(coalesce(frame, ''))::String FROM {decoded})"
+            ),
+            4,
+        ),
+        (
+            format!("SELECT length(frame) FROM (SELECT text AS frame FROM {decoded})"),
+            2,
+        ),
+        (
+            format!(
+                "SELECT length(x) FROM (SELECT if(length(frame) = 4, text, '') AS x FROM {decoded})"
+            ),
+            2,
+        ),
+        (
+            format!("SELECT length(x) FROM (SELECT text || char(10) AS x FROM {decoded})"),
+            3,
+        ),
+        (
+            "WITH base64Decode('w6Q=') AS frame SELECT (SELECT length(frame))".to_owned(),
+            2,
+        ),
+    ] {
+        assert_eq!(databases.sql.value(&statement), length, "{statement}");
+    }
+    assert_eq!(
+        databases
+            .sql
+            .value(&format!("SELECT upper(frame) FROM {decoded}")),
+        "ÄÖ"
+    );
 }
 
 fn simple_case_does_not_match_null_with_null(databases: &Databases) {
