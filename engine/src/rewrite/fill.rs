@@ -195,23 +195,50 @@ fn check_clock_changes(
     } else {
         (from, to)
     };
-    let start = start.unwrap_or(USUAL_TIMES.start);
-    let end = end.unwrap_or(USUAL_TIMES.end);
-
-    if !grid.is_left_by(rewriter, &rewriter.text(step.clone()), start, end)? {
+    let usual = start.unwrap_or(USUAL_TIMES.start)..end.unwrap_or(USUAL_TIMES.end);
+    if keep_on_grid(rewriter, grid, step.clone(), usual)? {
         return Ok(());
     }
-    if let Some(days) = in_calendar_days(rewriter, step.clone())?
-        && !grid.is_left_by(rewriter, &days, start, end)?
-    {
-        rewriter.edits.replace_all(step, &days);
+
+    // Without a bound, only the buckets between the rows are filled.
+    let rows = grid.times_of_rows(rewriter, USUAL_TIMES)?;
+    if keep_on_grid(
+        rewriter,
+        grid,
+        step,
+        start.unwrap_or(rows.start)..end.unwrap_or(rows.end),
+    )? {
         return Ok(());
     }
     Err(refusal(
         "the STEP of WITH FILL would miss the buckets once the clocks of their time zone change; fill days as \
-         toDate(time, zone) with STEP INTERVAL 1 DAY, and shorter buckets in UTC or by single hours, or give a FROM \
-         and a TO between which the clocks do not change",
+         toDate(time, zone) with STEP INTERVAL 1 DAY, and shorter buckets in UTC or by single hours, or give bounds \
+         in WHERE, or a FROM and a TO, between which the clocks do not change",
     ))
+}
+
+/// Returns true if the step stays on the grid during these times, as it is or as a number of days.
+fn keep_on_grid(
+    rewriter: &mut Rewriter<'_>,
+    grid: &Grid,
+    step: Span,
+    times: Range<i64>,
+) -> Result<bool, EngineError> {
+    if !grid.is_left_by(
+        rewriter,
+        &rewriter.text(step.clone()),
+        times.start,
+        times.end,
+    )? {
+        return Ok(true);
+    }
+    if let Some(days) = in_calendar_days(rewriter, step.clone())?
+        && !grid.is_left_by(rewriter, &days, times.start, times.end)?
+    {
+        rewriter.edits.replace_all(step, &days);
+        return Ok(true);
+    }
+    Ok(false)
 }
 
 /// A step such as 86400 or `INTERVAL 24 HOUR` as an interval of days, which follows the clocks.

@@ -3,25 +3,15 @@
 //! ClickHouse computes every bucket here, since another copy of a zone's rules could differ from its own. Times are
 //! nanoseconds since 1970, and a date is its midnight in UTC.
 
+use std::ops::Range;
+
 use sql_protocol::EngineError;
-use sql_syntax::{TokenKind, quote_string};
+use sql_syntax::quote_string;
 
 use super::Rewriter;
 use super::interval::{DAY, SECOND};
-use super::outline::{Clause, Outline, Select, Span};
-use super::sources::{Source, query_bracket, sources};
-use super::times::cast_to_time;
-
-/// The beginnings of the names of functions that round a time down, and leave the start of a bucket as it is.
-#[rustfmt::skip]
-const ROUNDING_PREFIXES: [&str; 9] = [
-    "tostartof", "todate", "tomonday", "totimezone", "date_trunc", "datetrunc", "date_bin", "time_bucket", "timeslot",
-];
-/// Aliases can refer to each other in circles.
-const SEARCH_STEPS_MAX: usize = 256;
-
-/// Stands for the column in [`Grid::rounding`].
-const TIME: &str = "_fill_time";
+use super::key_search::{Search, TIME};
+use super::outline::{Select, Span};
 
 /// A bound of `WITH FILL`.
 #[derive(Clone, Copy)]
@@ -39,6 +29,8 @@ pub(super) struct Grid {
     /// `None` if the key is a date.
     zone: Option<String>,
     data_type: String,
+    /// Bounds that the column keeps in all rows, as conditions on [`TIME`].
+    conditions: Vec<String>,
 }
 
 impl Grid {
@@ -48,17 +40,14 @@ impl Grid {
         select: &Select,
         key: Span,
     ) -> Result<Option<Self>, EngineError> {
-        let mut search = Search {
-            rewriter,
-            steps: 0,
-            position: key.start,
-        };
+        let mut search = Search::new(rewriter, key.start);
         let Some(rounding) = search.expression(select, key) else {
             return Ok(None);
         };
         let mut grid = Self {
             rounding,
             position: search.position,
+            conditions: search.conditions(select),
             zone: None,
             data_type: String::new(),
         };
@@ -160,6 +149,40 @@ impl Grid {
         }
     }
 
+    /// The part of `times` in which the buckets of the rows lie, as far as the constant bounds in `WHERE` tell.
+    pub fn times_of_rows(
+        &self,
+        rewriter: &mut Rewriter<'_>,
+        mut times: Range<i64>,
+    ) -> Result<Range<i64>, EngineError> {
+        // A bound may be on a rounded time, so ClickHouse tries it on both ends of each half hour.
+        const CELL: i64 = 1800 * SECOND;
+        let cells = format!(
+            "numbers({}, {})",
+            times.start / CELL,
+            (times.end - times.start) / CELL
+        );
+        let ends = format!("toInt64(number * {CELL} + arrayJoin([0, {}]))", CELL - 1);
+        let samples =
+            format!("SELECT number, fromUnixTimestamp64Nano({ends}, 'UTC') AS {TIME} FROM {cells}");
+
+        for condition in &self.conditions {
+            let query = format!(
+                "min(number), max(number) FROM ({samples}) WHERE {condition} HAVING count() > 0"
+            );
+            let answer = rewriter
+                .ask(rewriter.query_at(self.position, &query))?
+                .unwrap_or_default();
+            let cells: Vec<i64> = answer.split_whitespace().flat_map(str::parse).collect();
+            if let [first, last] = cells[..] {
+                times = times.start.max(first * CELL)..times.end.min((last + 1) * CELL);
+            }
+        }
+
+        let start = self.bucket(rewriter, times.start)?;
+        Ok(start.unwrap_or(times.start)..times.end)
+    }
+
     /// Returns true if a step that leads from bucket to bucket misses one between two times, because the clocks change.
     pub fn is_left_by(
         &self,
@@ -225,106 +248,4 @@ pub(super) fn resolution_ns(data_type: &str) -> i64 {
         None if data_type.contains("DateTime") => SECOND,
         None => DAY,
     }
-}
-
-/// Follows a key through functions, aliases and subqueries down to the column. Each method returns the text of what it
-/// is given, as an expression of [`TIME`].
-struct Search<'a> {
-    rewriter: &'a Rewriter<'a>,
-    steps: usize,
-    /// The last name that was looked up.
-    position: usize,
-}
-
-impl Search<'_> {
-    fn expression(&mut self, select: &Select, span: Span) -> Option<String> {
-        let outline = self.rewriter.outline;
-        let span = outline.without_brackets(span);
-        self.take_step()?;
-        if let Some(name) = outline.column(span.clone()) {
-            return self.reference(select, span, &name);
-        }
-
-        let mut values = rounded_values(outline, span.clone()).into_iter();
-        values.find_map(|value| {
-            let rounding = self.expression(select, value.clone())?;
-            let mut edits = self.rewriter.edits.clone();
-            edits.replace_all(value, &format!("({rounding})"));
-            Some(edits.apply(outline, span.clone()))
-        })
-    }
-
-    fn take_step(&mut self) -> Option<()> {
-        self.steps += 1;
-        (self.steps <= SEARCH_STEPS_MAX).then_some(())
-    }
-
-    fn reference(&mut self, select: &Select, span: Span, name: &str) -> Option<String> {
-        let outline = self.rewriter.outline;
-        self.position = span.start;
-        if span.len() > 1 {
-            let qualifier = outline.name(span.end - 3)?;
-            let mut sources = sources(outline, select).into_iter();
-            let source = sources.find(|source| source.qualifier() == Some(&qualifier))?;
-            return self.source_column(&source, name);
-        }
-
-        // An alias hides no column from its own definition, nor where the rule for `time` has said so.
-        let is_column = self.rewriter.edits.is_replaced(span.start);
-        match definition(outline, select, name) {
-            Some(value) if !is_column && !value.contains(&span.start) => {
-                self.expression(select, value)
-            }
-            _ => self.input_column(select, name),
-        }
-    }
-
-    fn input_column(&mut self, select: &Select, name: &str) -> Option<String> {
-        let sources = sources(self.rewriter.outline, select);
-        (sources.iter()).find_map(|source| self.source_column(source, name))
-    }
-
-    fn source_column(&mut self, source: &Source<'_>, name: &str) -> Option<String> {
-        let outline = self.rewriter.outline;
-        self.take_step()?;
-        let Some(open) = query_bracket(outline, source) else {
-            return (source.table.is_some() && name == "time").then(|| TIME.to_owned());
-        };
-
-        let select = (outline.selects.iter()).find(|select| select.scope.start == open + 1)?;
-        match definition(outline, select, name) {
-            Some(value) => self.expression(select, value),
-            None => self.input_column(select, name),
-        }
-    }
-}
-
-/// The arguments of which one is the time that the expression rounds, if it is such an expression.
-fn rounded_values(outline: &Outline<'_>, span: Span) -> Vec<Span> {
-    let zone_clause = span.end.saturating_sub(4);
-    if zone_clause > span.start
-        && outline.is_keyword(zone_clause, "at")
-        && outline.is_kind(span.end - 1, TokenKind::String)
-    {
-        let value = span.start..zone_clause;
-        return vec![value];
-    }
-    if let Some(value) = cast_to_time(outline, span.clone()) {
-        return vec![value];
-    }
-
-    let function = outline.call(span.start).unwrap_or_default();
-    let rounds = (ROUNDING_PREFIXES.iter()).any(|prefix| function.starts_with(prefix));
-    if !rounds || outline.partner(span.start + 1) + 1 != span.end {
-        return Vec::new();
-    }
-    outline.arguments(span.start).into_iter().take(2).collect()
-}
-
-/// The expression to which the query gives the alias.
-fn definition(outline: &Outline<'_>, select: &Select, alias: &str) -> Option<Span> {
-    let clauses = [Clause::Select, Clause::With, Clause::GroupBy].into_iter();
-    let mut items = clauses.flat_map(|clause| outline.items(select, clause));
-    let item = items.find(|item| item.alias.as_deref() == Some(alias))?;
-    Some(item.expression)
 }

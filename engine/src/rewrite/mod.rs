@@ -15,6 +15,7 @@ mod fill;
 mod fractions;
 mod grid;
 mod interval;
+mod key_search;
 mod means;
 mod mixed_numbers;
 mod names;

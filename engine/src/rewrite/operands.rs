@@ -120,6 +120,33 @@ pub(super) fn operand_after(outline: &Outline<'_>, start: usize) -> Span {
     start..end
 }
 
+/// The terms that `AND` joins in a condition. A part with `OR` or a choice in it has none.
+pub(super) fn conjuncts(outline: &Outline<'_>, condition: Span) -> Vec<Span> {
+    let condition = outline.without_brackets(condition);
+    let mut terms = Vec::new();
+    let mut start = condition.start;
+    let mut is_in_between = false;
+    for index in outline.level(condition.clone()) {
+        if outline.is_any_keyword(index, &["or", "case", "select"]) || outline.is_symbol(index, '?')
+        {
+            return Vec::new();
+        } else if outline.is_keyword(index, "between") {
+            is_in_between = true;
+        } else if outline.is_keyword(index, "and") && !std::mem::take(&mut is_in_between) {
+            terms.push(start..index);
+            start = index + 1;
+        }
+    }
+    if terms.is_empty() {
+        return vec![condition];
+    }
+
+    terms.push(start..condition.end);
+    (terms.into_iter())
+        .flat_map(|term| conjuncts(outline, term))
+        .collect()
+}
+
 /// The subject and the values of `CASE subject WHEN value THEN …`, whose first keyword is at `index`.
 pub(super) fn simple_case(outline: &Outline<'_>, index: usize) -> Option<(Span, Vec<Span>)> {
     let parts = case_parts(outline, index)?;

@@ -56,6 +56,7 @@ fn fill_invents_no_bucket_in_any_time_zone() {
         date_without_a_time_is_the_local_day,
         step_is_refused_only_if_a_change_of_the_clocks_takes_it_off_the_buckets,
         step_of_24_hours_follows_the_local_days,
+        bounds_in_where_tell_whether_the_clocks_change,
     ]);
 }
 
@@ -193,4 +194,43 @@ fn step_of_24_hours_follows_the_local_days(databases: &Databases) {
         (statement, &expected)
     });
     databases.assert_equivalent(&pairs);
+}
+
+fn bounds_in_where_tell_whether_the_clocks_change(databases: &Databases) {
+    // London's clocks change on the 29th of March and the 25th of October.
+    let filled = |source: &str| {
+        format!(
+            "SELECT count() FROM (SELECT time_bucket('3 hours', m.time, 'Europe/London') AS t FROM {source} \
+             GROUP BY t ORDER BY t WITH FILL STEP INTERVAL 3 HOUR)"
+        )
+    };
+    let summer = "time >= '2026-04-01' AND time < '2026-10-01'";
+    let bucket = |time: &str| format!("floor((epoch({time}) + 3600) / 10800)");
+    let expected = format!(
+        "SELECT {} - {} + 1 FROM m WHERE {summer}",
+        bucket("max(time)"),
+        bucket("min(time)")
+    );
+
+    let sources = [
+        format!("m WHERE {summer}"),
+        format!("(SELECT * FROM m WHERE id >= 0 AND ({summer})) AS m"),
+        "m WHERE toDate(time) BETWEEN '2026-04-01' AND '2026-09-30'".to_owned(),
+        "(SELECT time FROM m WHERE toDate('2026-10-01') > time) AS m WHERE time >= '2026-04-01'"
+            .to_owned(),
+    ];
+    databases.assert_equivalent(&sources.map(|source| (filled(&source), &expected)));
+
+    for source in [
+        "m WHERE time >= '2026-03-01' AND time < '2026-10-01'".to_owned(),
+        "m WHERE time >= '2026-04-01' AND toStartOfMonth(time) <= '2026-10-01'".to_owned(),
+        format!("m WHERE {summer} OR id = 0"),
+        format!("(SELECT time FROM m WHERE {summer} UNION ALL SELECT time FROM m) AS m"),
+        "m, m AS other WHERE other.time BETWEEN '2026-04-01' AND '2026-10-01'".to_owned(),
+    ] {
+        databases.assert_refused(
+            "once the clocks of their time zone change",
+            &[&filled(&source)],
+        );
+    }
 }
