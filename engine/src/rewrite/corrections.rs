@@ -21,6 +21,7 @@ const GUESSES_MAX: usize = 32;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Rule {
     MixedNumbers,
+    Decimals,
     NullForEmpty,
     NullKeysOfTotals,
     NullKeysInRange,

@@ -8,6 +8,7 @@ mod casts;
 mod comparisons;
 mod corrections;
 mod correlated;
+mod decimals;
 mod defaults;
 mod edits;
 mod epochs;
@@ -128,6 +129,7 @@ pub fn rewrite(
     repair(&mut rewriter, statement, &times, circumstances.now)?;
     epochs::rewrite(&mut rewriter, &times)?;
     mixed_numbers::rewrite(&mut rewriter, statement);
+    decimals::rewrite(&mut rewriter);
     set_operations::tell_columns_apart(&mut rewriter);
 
     // These rules ask about the whole statement, so it must be valid by now.

@@ -101,6 +101,48 @@ fn begins_value(outline: &Outline<'_>, index: usize) -> bool {
     (outline.is_operand(index) || follows_keyword) && !continues_value
 }
 
+/// The value that begins at `start`, with its signs and with the casts and members that follow it.
+pub(super) fn value_starting_at(outline: &Outline<'_>, start: usize) -> Span {
+    let mut first = start;
+    while outline.is_symbol(first, '-') || outline.is_symbol(first, '+') {
+        first += 1;
+    }
+
+    let last_of_case = case_parts(outline, first).and_then(|parts| Some(parts.last()?.end));
+    let mut end = last_of_case.unwrap_or(outline.partner(first)) + 1;
+    loop {
+        end = if outline.is_symbol(end, '(') || outline.is_symbol(end, '[') {
+            outline.partner(end) + 1
+        } else if outline.is_symbol(end, ':') && outline.is_symbol(end + 1, ':') {
+            type_end(outline, end + 2)
+        } else if outline.is_symbol(end, '.')
+            || outline.is_any_keyword(end, &["over", "filter", "respect", "ignore"])
+        {
+            outline.partner(end + 1) + 1
+        } else {
+            return start..end.min(outline.tokens.len());
+        };
+    }
+}
+
+/// The left operand of the `*` or `/` at `index`.
+pub(super) fn product_before(outline: &Outline<'_>, index: usize) -> Span {
+    let mut operator = index;
+    loop {
+        let mut start = value_ending_at(outline, operator.saturating_sub(1)).start;
+        while start > 0 && outline.is_symbol(start - 1, '-') && outline.is_operand(start - 1) {
+            start -= 1;
+        }
+
+        operator = start.wrapping_sub(1);
+        let is_product = "*/%".chars().any(|c| outline.is_symbol(operator, c))
+            || outline.is_any_keyword(operator, &["div", "mod"]);
+        if !is_product || operator == 0 {
+            return start..index;
+        }
+    }
+}
+
 /// The token after the type that begins at `start`.
 pub(super) fn type_end(outline: &Outline<'_>, start: usize) -> usize {
     let mut end = start + 1;

@@ -12,6 +12,8 @@ fn numbers_of_different_types_give_the_standard_answers() {
         integer_beside_a_float_is_a_float_in_any_expression,
         integer_beside_a_float_is_a_float_in_set_operations_and_joins,
         integers_alone_keep_their_digits_and_a_variant_can_still_be_asked_for,
+        cast_to_a_decimal_rounds_a_half_away_from_zero,
+        quotient_of_a_decimal_keeps_its_digits,
     ]);
 }
 
@@ -89,4 +91,33 @@ fn integers_alone_keep_their_digits_and_a_variant_can_still_be_asked_for(databas
     let chosen =
         "SELECT toTypeName(coalesce(id, v)) FROM m LIMIT 1 SETTINGS use_variant_as_common_type = 1";
     assert_eq!(databases.sql.value(chosen), "Variant(Float64, Int64)");
+}
+
+fn cast_to_a_decimal_rounds_a_half_away_from_zero(databases: &Databases) {
+    // DuckDB rounds a text exactly, as PostgreSQL does the printed digits of a float.
+    databases.assert_equivalent(&[(
+        "SELECT v::numeric(10, 2), CAST(-v AS DECIMAL(30, 1)), v::text::dec(9), v::numeric(9, 3)::numeric(9, 2) FROM m ORDER BY id",
+        "SELECT v::text::numeric(10, 2), (-v)::text::DECIMAL(30, 1), v::text::dec(9), v::text::numeric(9, 2) FROM m ORDER BY id",
+    )]);
+    databases.assert_refused("Cannot", &["SELECT note::numeric(10, 2) FROM m"]);
+    databases.assert_names_stay(&["SELECT v::numeric(10, 2) / 3 FROM m"]);
+
+    let exact = "SELECT toString(12345678901234567.895::numeric(20, 2)), CAST(1.005 AS numeric(5, 2)), \
+                 sum(CAST(0.1 AS numeric(5, 2))) = 6::numeric(5, 2), toTypeName(1::numeric(10, 2)), \
+                 CAST(0.29 AS Decimal(10, 2)), toDecimal64(1, 2) / 300 FROM m";
+    assert_eq!(
+        databases.sql.rows(exact),
+        json!([["12345678901234567.9", 1.01, 1, "Decimal(10, 2)", 0.28, 0]])
+    );
+}
+
+fn quotient_of_a_decimal_keeps_its_digits(databases: &Databases) {
+    databases.assert_same(&[
+        "SELECT CAST(1 AS DECIMAL(10, 2)) / 300 * 100, 1 / 300::numeric(10, 2), 2 * -1::numeric(5, 1) / -3 / 7",
+        "SELECT sum(depth::numeric(10, 2)) / count(*) FILTER (WHERE up) FROM m",
+        "WITH c AS (SELECT id, depth::numeric(10, 2) AS d FROM m) SELECT (c.d + 1) / (id + 1), d / 0.7 FROM c ORDER BY id",
+    ]);
+
+    let exact = "SELECT 0.3::numeric(5, 2) / 3 = 0.1::numeric(5, 2)";
+    assert_eq!(databases.sql.value(exact), 1);
 }

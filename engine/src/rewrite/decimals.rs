@@ -1,0 +1,168 @@
+//! Decimals in the standard's spelling, such as `numeric(10, 2)`.
+//!
+//! ClickHouse cuts off the digits that a cast has no room for, and gives a quotient no more digits than its dividend.
+
+use sql_syntax::TokenKind;
+
+use super::Rewriter;
+use super::casts::Cast;
+use super::corrections::Rule;
+use super::operands::{product_before, value_starting_at};
+use super::origins::stems_from;
+use super::outline::{Outline, Span};
+use super::types::{self, Probe, base_type};
+
+/// The most digits of a decimal in 64, 128 and 256 bits.
+const DIGITS_64: u32 = 18;
+const DIGITS_128: u32 = 38;
+const DIGITS_256: u32 = 76;
+/// The digits after the point that a quotient has at least.
+const QUOTIENT_SCALE: u32 = 16;
+
+struct DecimalCast {
+    cast: Cast,
+    data_type: Span,
+    precision: u32,
+    scale: u32,
+}
+
+impl DecimalCast {
+    fn at(outline: &Outline<'_>, index: usize) -> Option<Self> {
+        let cast = Cast::at(outline, index)?;
+        let start = cast.data_type;
+        let is_standard = outline.is_any_keyword(start, &["numeric", "decimal", "dec"])
+            && outline.tokens[start].text != "Decimal";
+        if !is_standard || !outline.is_symbol(start + 1, '(') {
+            return None;
+        }
+
+        let sizes = outline.arguments(start);
+        let number = |size: &Span| outline.tokens[size.start].text.parse().ok();
+        Some(Self {
+            cast,
+            data_type: start..outline.partner(start + 1) + 1,
+            precision: number(sizes.first()?)?,
+            scale: sizes.get(1).map_or(Some(0), number)?,
+        })
+    }
+
+    /// ClickHouse reads the digits of a number before `::` without making a float of them.
+    fn is_of_digits(&self, outline: &Outline<'_>) -> bool {
+        let value = self.cast.value(outline);
+        self.cast.is_operator()
+            && value.len() == 1
+            && outline.is_kind(value.start, TokenKind::Number)
+    }
+}
+
+pub(super) fn rewrite(rewriter: &mut Rewriter<'_>) {
+    let outline = rewriter.outline;
+    let casts: Vec<_> = (outline.outside_apply().into_iter())
+        .filter_map(|index| DecimalCast::at(outline, index))
+        .collect();
+    if !casts.is_empty() {
+        round_casts(rewriter, &casts);
+        widen_quotients(rewriter, &casts);
+    }
+}
+
+fn round_casts(rewriter: &mut Rewriter<'_>, casts: &[DecimalCast]) {
+    let outline = rewriter.outline;
+    let mut probes: Vec<Probe> = Vec::new();
+    for decimal in casts {
+        let value = decimal.cast.value(outline);
+        if decimal.scale >= DIGITS_256 || !rewriter.corrects(Rule::Decimals, value.clone()) {
+            continue;
+        }
+
+        // One more digit decides which way to round.
+        let digits = if decimal.precision <= DIGITS_64 {
+            DIGITS_128
+        } else {
+            DIGITS_256
+        };
+        let wider = format!("Decimal({digits}, {})", decimal.scale + 1);
+        let after = format!(
+            ", {}) AS {})",
+            decimal.scale,
+            rewriter.text(decimal.data_type.clone())
+        );
+        rewriter
+            .edits
+            .replace_all(decimal.data_type.clone(), &wider);
+        rewriter
+            .edits
+            .wrap(decimal.cast.span(outline), "CAST(round(", &after);
+
+        if !decimal.cast.is_literal && !decimal.is_of_digits(outline) {
+            probes.push(vec![value]);
+        }
+    }
+
+    // A float stands for the digits that it prints. Its binary value may lie just below them, as that of 1.005 does.
+    types::inspect(rewriter, &probes, "Float", |rewriter, number, types| {
+        if types
+            .iter()
+            .all(|name| base_type(name).starts_with("Float"))
+        {
+            rewriter
+                .edits
+                .wrap(probes[number][0].clone(), "toString(", ")");
+        }
+    });
+}
+
+fn widen_quotients(rewriter: &mut Rewriter<'_>, casts: &[DecimalCast]) {
+    let outline = rewriter.outline;
+    let has_cast = |span: Span| casts.iter().any(|it| span.contains(&it.data_type.start));
+    let probes: Vec<Probe> = (outline.outside_apply().into_iter())
+        .filter(|&index| outline.is_symbol(index, '/'))
+        .map(|slash| {
+            vec![
+                product_before(outline, slash),
+                value_starting_at(outline, slash + 1),
+            ]
+        })
+        .filter(|operands| {
+            let quotient = operands[0].start..operands[1].end;
+            stems_from(outline, quotient, |span| names_in(outline, span), has_cast)
+        })
+        .collect();
+
+    types::inspect(rewriter, &probes, "Decimal", |rewriter, number, types| {
+        let dividend = probes[number][0].clone();
+        if loses_digits(types) && rewriter.corrects(Rule::Decimals, dividend.clone()) {
+            let after = format!(", {QUOTIENT_SCALE})");
+            rewriter.edits.wrap(dividend, "toDecimal256(", &after);
+        }
+    });
+}
+
+/// The names in an expression, with their qualifiers.
+fn names_in(outline: &Outline<'_>, span: Span) -> Vec<Span> {
+    span.filter(|&index| {
+        outline.is_operand(index) && !outline.is_symbol(index.wrapping_sub(1), '.')
+    })
+    .filter(|&index| outline.name(index).is_some() && outline.function(index).is_none())
+    .map(|start| {
+        let dots = (start + 1..)
+            .step_by(2)
+            .take_while(|&dot| outline.is_symbol(dot, '.'));
+        start..start + 2 * dots.count() + 1
+    })
+    .collect()
+}
+
+/// Returns true if a dividend and a divisor of these types give a decimal with few digits. A float among them gives a
+/// float.
+fn loses_digits(types: &[String]) -> bool {
+    let scale = |name: &str| {
+        let (_, scale) = base_type(name).strip_prefix("Decimal(")?.split_once(", ")?;
+        scale.trim_end_matches(')').parse::<u32>().ok()
+    };
+    let is_exact = |name: &String| scale(name).is_some() || base_type(name).contains("Int");
+
+    types.iter().all(is_exact)
+        && types.iter().any(|name| scale(name).is_some())
+        && scale(&types[0]).unwrap_or(0) < QUOTIENT_SCALE
+}
