@@ -13,6 +13,7 @@ use super::Rewriter;
 use super::corrections::Rule;
 use super::operands::{operand_after, operand_before, operator_at};
 use super::outline::{Outline, Span};
+use super::time_literals::limit_to_range;
 use super::times::Times;
 
 const CLOCKS: [&str; 3] = ["now", "current_timestamp", "localtimestamp"];
@@ -25,9 +26,10 @@ pub(super) fn rewrite(rewriter: &mut Rewriter<'_>, times: &Times<'_>, now: i64) 
                 continue;
             }
             match operator {
-                Operator::Order => fix_clock(rewriter, other, now),
-                Operator::Equality => type_printed_time(rewriter, other),
+                Operator::Order => fix_clock(rewriter, other.clone(), now),
+                Operator::Equality => type_printed_time(rewriter, other.clone()),
             }
+            limit_to_range(rewriter, other);
         }
     }
 }

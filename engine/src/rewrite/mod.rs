@@ -32,6 +32,7 @@ mod sources;
 mod statistics;
 mod strings;
 mod time_alias;
+mod time_literals;
 mod times;
 mod timestamps;
 mod types;
@@ -125,6 +126,7 @@ pub fn rewrite(
         correlated::uncover_outer_tables(&mut rewriter, select);
     }
     casts::rewrite(&mut rewriter);
+    time_literals::read_in_zones(&mut rewriter);
     statistics::rewrite(&mut rewriter);
     repair(&mut rewriter, statement, &times, circumstances.now)?;
     epochs::rewrite(&mut rewriter, &times)?;

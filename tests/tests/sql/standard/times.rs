@@ -11,6 +11,8 @@ fn times_keep_their_fractions_and_units() {
         epoch_is_a_number_of_seconds_with_its_fraction,
         epoch_is_whole_where_a_function_takes_only_integers,
         timestamp_literal_keeps_its_fraction,
+        literal_at_a_time_zone_is_local_unless_it_has_an_offset,
+        text_outside_the_range_of_time_can_be_compared_with_it,
         difference_of_times_is_compared_with_the_length_of_an_interval,
         time_of_day_without_seconds_is_hours_and_minutes,
     ]);
@@ -89,6 +91,38 @@ fn timestamp_literal_keeps_its_fraction(databases: &Databases) {
         "SELECT count(*) FROM burst WHERE time >= TIMESTAMP '2026-01-01 00:00:00'",
     ]);
     assert_eq!(cost(&databases.sql.send(after), "rows"), 1);
+}
+
+fn literal_at_a_time_zone_is_local_unless_it_has_an_offset(databases: &Databases) {
+    databases.assert_same(&[
+        "SELECT count(*) FROM m WHERE time >= TIMESTAMP '2026-01-01 05:00:00' AT TIME ZONE 'America/New_York'",
+        "SELECT extract(epoch FROM '2026-07-01 00:00:00.5'::timestamp AT TIME ZONE 'Europe/Oslo'), \
+         extract(epoch FROM (CAST('2026-07-01' AS timestamp)) AT TIME ZONE 'Asia/Tokyo')",
+    ]);
+    databases.assert_equivalent(&[(
+        "SELECT extract(epoch FROM TIMESTAMP '2026-01-01 09:00:00' AT TIME ZONE 'Asia/Tokyo' AT TIME ZONE 'Europe/Oslo'), \
+         extract(epoch FROM TIMESTAMP '2026-01-01T01:00:00+01:00' AT TIME ZONE 'Asia/Tokyo'), \
+         extract(epoch FROM min(time AT TIME ZONE 'Asia/Tokyo')) FROM burst",
+        "SELECT epoch(min(time)), epoch(min(time)), epoch(min(time)) FROM burst",
+    )]);
+}
+
+fn text_outside_the_range_of_time_can_be_compared_with_it(databases: &Databases) {
+    for condition in [
+        "time < '9999-12-31'",
+        "time >= '9999-12-31 23:59:59'",
+        "'0001-01-01T00:00:00Z' <= time",
+        "time BETWEEN '2026-01-01 09:00:00' AND '2262-04-11 23:59:59'",
+        "time NOT IN ('9999-12-31', '1000-01-01')",
+        "time < TIMESTAMP '9999-12-31 23:59:59.999'",
+        "date_trunc('day', time) <> '9999-12-31' AND time::date > '0001-01-01'",
+    ] {
+        databases.assert_same(&[&format!("SELECT count(*) FROM m WHERE {condition}")]);
+    }
+
+    let open_end =
+        "SELECT id FROM burst WHERE time BETWEEN '2026-01-01 00:00:00.6' AND '9999-12-31'";
+    assert_eq!(cost(&databases.sql.send(open_end), "rows"), 1);
 }
 
 fn difference_of_times_is_compared_with_the_length_of_an_interval(databases: &Databases) {
