@@ -6,6 +6,7 @@
 #![forbid(unsafe_code)]
 
 pub mod addresses;
+pub mod equivalents;
 pub mod error;
 pub mod parameters;
 pub mod pushdown;

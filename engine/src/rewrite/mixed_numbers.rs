@@ -126,10 +126,7 @@ fn may_be_mixed(outline: &Outline<'_>, values: &[Span]) -> bool {
     let mut open_values = 0;
     let mut may_have_integer = false;
     for value in values {
-        if value.is_empty()
-            || is_matcher(outline, value.clone())
-            || outline.column(value.clone()).as_deref() == Some("time") && value.len() > 1
-        {
+        if value.is_empty() || is_matcher(outline, value.clone()) {
             return false;
         }
 

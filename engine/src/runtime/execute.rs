@@ -8,6 +8,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use chdb_rust::admin::QueryClass;
 use hyperbytedb_engine::addresses;
+use hyperbytedb_engine::equivalents::name_equivalents;
 use hyperbytedb_engine::error::{self, code, engine_error, read_only};
 use hyperbytedb_engine::parameters;
 use hyperbytedb_engine::pushdown::{Planner, QueryRunner, ScanPlan, table_filters};
@@ -401,7 +402,7 @@ impl Executor {
             message = message.replace(&format!("{FALLBACK_DATABASE}."), "");
             message.push_str(". No database is selected: choose one, or write database.table");
         }
-        EngineError { code, message }
+        name_equivalents(EngineError { code, message }, &run.text)
     }
 }
 

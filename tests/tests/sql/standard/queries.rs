@@ -16,6 +16,7 @@ fn subqueries_set_operations_and_windows_are_right_or_refused() {
         sparse_field_is_counted_over_a_window,
         range_frame_leaves_out_the_rows_whose_key_is_null_or_is_refused,
         equivalents_in_the_manual_give_the_answers_of_the_refused_forms,
+        error_for_a_form_of_another_dialect_names_its_equivalent,
     ]);
 }
 
@@ -276,4 +277,43 @@ fn equivalents_in_the_manual_give_the_answers_of_the_refused_forms(databases: &D
         "SELECT sum(id) OVER (ORDER BY toUnixTimestamp64Milli(time) RANGE 3600000 PRECEDING) FROM m ORDER BY id",
         "SELECT sum(id) OVER (ORDER BY time RANGE INTERVAL '1 hour' PRECEDING) FROM m ORDER BY id",
     )]);
+}
+
+fn error_for_a_form_of_another_dialect_names_its_equivalent(databases: &Databases) {
+    for (rest, equivalent) in [
+        ("MEAN(v) FROM m", "write avg(v)"),
+        ("first(v) FROM m", "argMin(v, time)"),
+        ("last(v, time) OVER () FROM m", "argMax(v, time)"),
+        ("top(v, 3) FROM m", "LIMIT 3"),
+        ("count() FROM m GROUP BY time(10m)", "time_bucket"),
+        (
+            "count() FROM m GROUP BY time(10m) fill(0)",
+            "WITH FILL STEP",
+        ),
+        ("v FROM m WHERE time > now() - 7d", "INTERVAL 1 HOUR"),
+        ("v FROM m WHERE host =~ /a/", "match("),
+        (
+            "percentile_cont(0.9) WITHIN GROUP (ORDER BY v) FROM m",
+            "quantileExactInclusive",
+        ),
+        ("string_agg(host, ',' ORDER BY time) FROM m", "arraySort"),
+        (
+            "sum(v) OVER (ORDER BY time RANGE INTERVAL '1 hour' PRECEDING) FROM m",
+            "RANGE 3600000",
+        ),
+        ("time + id * INTERVAL '1 hour' FROM m", "toIntervalHour(n)"),
+        ("id = ANY (ARRAY[1, 2]) FROM m", "IN (1, 2)"),
+        ("v::float8 FROM m", "write double"),
+    ] {
+        let error = databases.sql.error(&format!("SELECT {rest}"), 400);
+        assert!(
+            error.contains(equivalent) && !error.contains("Maybe"),
+            "{error}"
+        );
+    }
+
+    let unrelated = databases
+        .sql
+        .error("SELECT avg(v) AS mean, '^', absent(v) FROM m", 400);
+    assert!(!unrelated.contains("write"), "{unrelated}");
 }
