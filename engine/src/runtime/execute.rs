@@ -1,8 +1,6 @@
 //! Runs one statement: checks and rewrites it, plans its scans and forwards its result. Each gets a new connection, so
 //! that no setting outlives it.
 
-use std::collections::BTreeSet;
-use std::fmt::Display;
 use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -11,7 +9,7 @@ use hyperbytedb_engine::addresses;
 use hyperbytedb_engine::equivalents::name_equivalents;
 use hyperbytedb_engine::error::{self, code, engine_error, read_only};
 use hyperbytedb_engine::parameters;
-use hyperbytedb_engine::pushdown::{Planner, QueryRunner, ScanPlan, table_filters};
+use hyperbytedb_engine::pushdown::{Planner, ScanPlan, table_filters};
 use hyperbytedb_engine::rewrite::{self, Analyzer, Circumstances, Corrections, Rewritten};
 use hyperbytedb_engine::settings::{counts_rows, limits_result, prevents_planning};
 use hyperbytedb_engine::statement::{Statement, lists_databases};
@@ -21,6 +19,7 @@ use sql_syntax::{StatementParts, quote_string};
 use super::catalog::{Catalog, FALLBACK_DATABASE};
 use super::connection::Connection;
 use super::control::Control;
+use super::runner::{PlanningRunner, scan_error};
 use super::scans::{Scans, current_second};
 use super::{output, spill, system_error};
 
@@ -164,8 +163,18 @@ impl Executor {
         }
         configure(&mut connection, &statement, run, dropped)?;
 
-        let Rewritten { text, corrections } =
-            self.rewrite(&connection, &statement, run, dropped, false)?;
+        let rewritten = self.rewrite(&connection, &statement, run, dropped, false)?;
+        self.plan_and_run(connection, statement, rewritten, run, may_plan)
+    }
+
+    fn plan_and_run(
+        &mut self,
+        connection: Connection,
+        statement: Statement<'_>,
+        Rewritten { text, corrections }: Rewritten,
+        run: &Run,
+        may_plan: bool,
+    ) -> Result<Attempt, EngineError> {
         let rewritten = match self.checked(&connection, &statement, text) {
             Err(error) if error::is_type_error(&error) => {
                 return Ok(Attempt::TypeError(error, corrections));
@@ -177,18 +186,7 @@ impl Executor {
             body: rewritten.as_deref().unwrap_or(original),
             ..statement
         };
-        self.plan_and_run(connection, statement, run, may_plan, original, corrections)
-    }
 
-    fn plan_and_run(
-        &mut self,
-        connection: Connection,
-        statement: Statement<'_>,
-        run: &Run,
-        may_plan: bool,
-        original: &str,
-        corrections: Corrections,
-    ) -> Result<Attempt, EngineError> {
         let planned_at = current_second();
         let (plan, merging) = may_plan
             .then(|| self.plan(&connection, &statement, run))
@@ -406,45 +404,6 @@ impl Executor {
     }
 }
 
-struct PlanningRunner<'a> {
-    connection: &'a Connection,
-    scans: &'a Scans,
-    catalog: &'a Catalog,
-}
-
-impl PlanningRunner<'_> {
-    fn run(&self, sql: &str, scans: Option<&ScanPlan>) -> Result<String, EngineError> {
-        if let Some(plan) = scans {
-            self.scans.allow(plan.clone(), current_second());
-        }
-        let result = self.connection.query(sql);
-        match self.scans.finish() {
-            Some(failure) => Err(scan_error(failure)),
-            None => result,
-        }
-    }
-}
-
-impl Analyzer for PlanningRunner<'_> {
-    fn answer(&self, sql: &str) -> Option<String> {
-        self.query(sql, None)
-    }
-
-    fn analyze(&self, sql: &str) -> Result<String, EngineError> {
-        self.run(sql, Some(&ScanPlan::without_rows()))
-    }
-
-    fn aggregate_functions(&self) -> Result<&BTreeSet<String>, EngineError> {
-        self.catalog.aggregate_functions()
-    }
-}
-
-impl QueryRunner for PlanningRunner<'_> {
-    fn query(&self, sql: &str, scans: Option<&ScanPlan>) -> Option<String> {
-        self.run(sql, scans).ok()
-    }
-}
-
 fn current_database(run: &Run) -> &str {
     match run.database.as_str() {
         // The current database must exist, and so would be listed.
@@ -489,11 +448,4 @@ fn syntax_error(connection: &Connection, text: &str) -> EngineError {
         Err(error) => error::locate_syntax_error(&error, text),
         Ok(_) => read_only("send one SELECT, SHOW, DESCRIBE, EXISTS or EXPLAIN per request"),
     }
-}
-
-fn scan_error(cause: impl Display) -> EngineError {
-    engine_error(
-        code::CANNOT_READ_ALL_DATA,
-        format!("cannot read rows from the node: {cause}"),
-    )
 }

@@ -6,6 +6,7 @@ mod control;
 mod execute;
 mod output;
 pub mod process;
+mod runner;
 mod sandbox;
 mod scans;
 mod self_test;
