@@ -22,14 +22,14 @@ pub(super) fn rewrite(rewriter: &mut Rewriter<'_>, times: &Times<'_>, now: i64) 
     let outline = rewriter.outline;
     for index in outline.all() {
         for (operator, subject, other) in comparisons_at(outline, index) {
-            if !times.is_time(subject, &rewriter.edits) {
+            if !times.is_time(subject.clone(), &rewriter.edits) {
                 continue;
             }
             match operator {
                 Operator::Order => fix_clock(rewriter, other.clone(), now),
                 Operator::Equality => type_printed_time(rewriter, other.clone()),
             }
-            limit_to_range(rewriter, other);
+            limit_to_range(rewriter, subject, other);
         }
     }
 }

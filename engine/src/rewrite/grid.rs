@@ -155,27 +155,30 @@ impl Grid {
         rewriter: &mut Rewriter<'_>,
         mut times: Range<i64>,
     ) -> Result<Range<i64>, EngineError> {
-        // A bound may be on a rounded time, so ClickHouse tries it on both ends of each half hour.
-        const CELL: i64 = 1800 * SECOND;
-        let cells = format!(
-            "numbers({}, {})",
-            times.start / CELL,
-            (times.end - times.start) / CELL
-        );
-        let ends = format!("toInt64(number * {CELL} + arrayJoin([0, {}]))", CELL - 1);
-        let samples =
-            format!("SELECT number, fromUnixTimestamp64Nano({ends}, 'UTC') AS {TIME} FROM {cells}");
+        // A bound may be on a rounded time, so ClickHouse tries it on both ends of each day, and then of each half hour
+        // in the days that are left.
+        for cell in [DAY, 1800 * SECOND] {
+            for condition in &self.conditions {
+                let cells = format!(
+                    "numbers({}, {})",
+                    times.start / cell,
+                    (times.end - times.start).max(0) / cell
+                );
+                let ends = format!("toInt64(number * {cell} + arrayJoin([0, {}]))", cell - 1);
+                let samples = format!(
+                    "SELECT number, fromUnixTimestamp64Nano({ends}, 'UTC') AS {TIME} FROM {cells}"
+                );
+                let query = format!(
+                    "min(number), max(number) FROM ({samples}) WHERE {condition} HAVING count() > 0"
+                );
 
-        for condition in &self.conditions {
-            let query = format!(
-                "min(number), max(number) FROM ({samples}) WHERE {condition} HAVING count() > 0"
-            );
-            let answer = rewriter
-                .ask(rewriter.query_at(self.position, &query))?
-                .unwrap_or_default();
-            let cells: Vec<i64> = answer.split_whitespace().flat_map(str::parse).collect();
-            if let [first, last] = cells[..] {
-                times = times.start.max(first * CELL)..times.end.min((last + 1) * CELL);
+                let answer = rewriter
+                    .ask(rewriter.query_at(self.position, &query))?
+                    .unwrap_or_default();
+                let cells: Vec<i64> = answer.split_whitespace().flat_map(str::parse).collect();
+                if let [first, last] = cells[..] {
+                    times = first * cell..(last + 1) * cell;
+                }
             }
         }
 

@@ -8,6 +8,7 @@ use sql_syntax::{TokenKind, quote_identifier};
 
 use super::Rewriter;
 use super::corrections::Rule;
+use super::edits::Edits;
 use super::names::is_matcher;
 use super::operands::{alternatives, operand_after, operand_before, operator_at};
 use super::outline::{Clause, Outline, Select, Span};
@@ -25,8 +26,14 @@ const WIDE_INTEGERS: [&str; 7] = [
 const WIDE_LITERAL_DIGITS: usize = 10;
 
 pub(super) fn rewrite(rewriter: &mut Rewriter<'_>, statement: &Statement<'_>) {
-    // A user who sets this has chosen what such values become.
-    if (statement.setting_names()).any(|name| name == MAKES_VARIANTS) {
+    // A user who sets this, or reads a member as in `value.Int64`, has chosen what such values become.
+    let outline = rewriter.outline;
+    let reads_member = outline.all().any(|index| {
+        outline.is_symbol(index, '.')
+            && (outline.name(index + 1))
+                .is_some_and(|name| name == "Float64" || WIDE_INTEGERS.contains(&&*name))
+    });
+    if reads_member || (statement.setting_names()).any(|name| name == MAKES_VARIANTS) {
         return;
     }
 
@@ -195,27 +202,80 @@ fn convert_sides(rewriter: &mut Rewriter<'_>, sides: &[Span]) -> Option<()> {
         }
     }
 
-    for ((side, columns), integers) in sides.into_iter().zip(columns).zip(integers) {
-        if integers.is_empty() || !rewriter.corrects(Rule::MixedNumbers, side.clone()) {
-            continue;
-        }
+    // Leading sides are combined as integers, unless the operator after them binds more tightly.
+    let mut leading = integers.iter().take_while(|it| **it == integers[0]).count();
+    if leading == sides.len() || outline.is_keyword(sides[leading - 1].end, "intersect") {
+        leading = 1;
+    }
+    let first = sides[0].start..sides[leading - 1].end;
+    let names = original_names(rewriter, &sides[0], &columns[0]);
+    convert_side(rewriter, first, &names, &integers[0]);
 
-        // Edits would show in the names.
-        let original = types::query_columns(rewriter, &Default::default(), side.clone());
-        let names: Vec<_> = (original.unwrap_or(columns).into_iter())
-            .map(|(name, _)| name)
+    for position in leading..sides.len() {
+        let names: Vec<_> = columns[position]
+            .iter()
+            .map(|(name, _)| name.clone())
             .collect();
-        let names = distinct_names(&names);
-
-        let floats = integers.iter().filter_map(|&position| names.get(position));
-        let after = format!(") AS _side({})", names.join(", "));
-        rewriter.edits.wrap(
-            side,
-            &format!("{} (", select_floats(floats, "_side.")),
-            &after,
+        convert_side(
+            rewriter,
+            sides[position].clone(),
+            &names,
+            &integers[position],
         );
     }
     Some(())
+}
+
+/// The names of the side's columns without the edits that show in those of `columns`.
+fn original_names(
+    rewriter: &Rewriter<'_>,
+    side: &Span,
+    columns: &[(String, String)],
+) -> Vec<String> {
+    let outline = rewriter.outline;
+    let unedited = Edits::default();
+    if let Some(original) = types::query_columns(rewriter, &unedited, side.clone()) {
+        return original.into_iter().map(|(name, _)| name).collect();
+    }
+
+    // ClickHouse has no name for what it would have refused.
+    let mut names: Vec<_> = columns.iter().map(|(name, _)| name.clone()).collect();
+    let items = bare_select(outline, side).map(|select| outline.items(select, Clause::Select));
+    let items = items.filter(|items| items.len() == names.len());
+    for (name, item) in names.iter_mut().zip(items.into_iter().flatten()) {
+        if item.alias.is_none() && rewriter.edits.touches(item.expression.clone()) {
+            *name = unedited.apply(outline, item.expression);
+        }
+    }
+    names
+}
+
+fn convert_side(rewriter: &mut Rewriter<'_>, side: Span, names: &[String], integers: &[usize]) {
+    if integers.is_empty() || !rewriter.corrects(Rule::MixedNumbers, side.clone()) {
+        return;
+    }
+
+    let distinct = distinct_names(names);
+    let floats = integers
+        .iter()
+        .filter_map(|&position| distinct.get(position));
+    let before = format!("{} (", select_floats(floats, "_side."));
+    let after = format!(") AS _side({})", distinct.join(", "));
+    rewriter.edits.wrap(side.clone(), &before, &after);
+
+    // Columns of one name have equal values, unless one of them is converted. Repeating the first keeps that name.
+    let repeated: Vec<_> = names.iter().map(|name| quote_identifier(name)).collect();
+    let is_unique = |&position: &usize| {
+        names
+            .iter()
+            .filter(|name| Some(*name) == names.get(position))
+            .count()
+            == 1
+    };
+    if repeated != distinct && integers.iter().all(is_unique) {
+        let before = format!("SELECT _side.{} FROM (", repeated.join(", _side."));
+        rewriter.edits.wrap(side, &before, ") AS _side");
+    }
 }
 
 fn convert_using(rewriter: &mut Rewriter<'_>, select: &Select) {

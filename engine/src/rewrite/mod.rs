@@ -326,10 +326,20 @@ impl<'a> Rewriter<'a> {
 
     /// `SELECT rest`, behind the `WITH` clauses whose names the token at `index` can use.
     fn query_at(&self, index: usize, rest: &str) -> String {
-        let around = self.outline.selects.iter().rev();
-        let definitions: Vec<_> = around
+        let outline = self.outline;
+        // Inside its own definition, the name of a query is still that of a table.
+        let is_own = |element: &Span| {
+            element.contains(&index) && outline.is_keyword(element.start + 1, "as")
+        };
+        let definitions: Vec<_> = (outline.selects.iter().rev())
             .filter(|select| select.scope.contains(&index))
-            .filter_map(|select| Some(self.text(select.clause(Clause::With)?)))
+            .filter_map(|select| select.clause(Clause::With))
+            .flat_map(|clause| {
+                let is_recursive = outline.is_keyword(clause.start, "recursive");
+                let elements = outline.split(clause).into_iter();
+                elements.filter(move |element| is_recursive || !is_own(element))
+            })
+            .map(|element| self.text(element))
             .collect();
         if definitions.is_empty() {
             format!("SELECT {rest}")

@@ -69,8 +69,15 @@ fn is_local(text: &str) -> bool {
 
 /// A time such as `'9999-12-31'` overflows in a comparison with the column. It becomes the first or the last nanosecond
 /// that can be counted, at which no point may lie.
-pub(super) fn limit_to_range(rewriter: &mut Rewriter<'_>, operand: Span) {
-    let operand = rewriter.outline.without_brackets(operand);
+pub(super) fn limit_to_range(rewriter: &mut Rewriter<'_>, mut subject: Span, operand: Span) {
+    let outline = rewriter.outline;
+    // These types reach further than the column.
+    let wider_types = ["toDateTime64", "DateTime64", "toDate32", "Date32"];
+    if subject.any(|index| outline.is_any_keyword(index, &wider_types)) {
+        return;
+    }
+
+    let operand = outline.without_brackets(operand);
     let text = rewriter
         .literal_text(operand.clone())
         .or_else(|| timestamp_text(rewriter, operand.clone()));

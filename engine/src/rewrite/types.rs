@@ -101,8 +101,9 @@ fn plant(
 /// Reads what follows [`REPORT`]. The text of the probe itself has no types.
 fn read_report(text: &str) -> Option<(usize, Vec<String>)> {
     let (number, rest) = text.split_once('_')?;
-    let pairs = rest.as_bytes().chunks_exact(2);
+    let (pairs, _) = rest.as_bytes().as_chunks::<2>();
     let bytes: Vec<u8> = pairs
+        .iter()
         .map_while(|pair| u8::from_str_radix(str::from_utf8(pair).ok()?, 16).ok())
         .collect();
     if bytes.is_empty() {

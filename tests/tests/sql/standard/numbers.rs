@@ -69,6 +69,7 @@ fn integer_beside_a_float_is_a_float_in_set_operations_and_joins(databases: &Dat
     let floats = "(SELECT id, floor(v / 10) AS level FROM m)";
     databases.assert_same(&[
         "SELECT count(x), avg(x) FROM (SELECT depth AS x FROM m UNION ALL SELECT v FROM m)",
+        "WITH alarm AS (SELECT level FROM alarm UNION ALL SELECT v FROM m) SELECT count(level) FROM alarm",
         "SELECT depth FROM m INTERSECT SELECT floor(v / 10) FROM m ORDER BY 1 NULLS LAST",
         "WITH c AS (SELECT * FROM m) SELECT id, v FROM c UNION (SELECT v, id FROM c) EXCEPT SELECT 0, 0 ORDER BY 1, 2",
         "SELECT max(greatest(x, id)) FROM (SELECT id, coalesce(depth, 0.5) AS x FROM m UNION SELECT id, level FROM alarm)",
@@ -76,6 +77,7 @@ fn integer_beside_a_float_is_a_float_in_set_operations_and_joins(databases: &Dat
         &format!("SELECT alarm.id, f.id, level FROM alarm LEFT JOIN {floats} f USING (level) ORDER BY 1, 2"),
     ]);
     databases.assert_names_stay(&[
+        "SELECT count(), 0, 0 FROM m UNION ALL SELECT 0.5, 1, 2",
         "SELECT id + 1, upper(city), * EXCEPT (id) FROM m UNION ALL SELECT v, city, * EXCEPT (id) FROM m",
     ]);
 }
@@ -87,6 +89,12 @@ fn integers_alone_keep_their_digits_and_a_variant_can_still_be_asked_for(databas
         databases.sql.rows(statement),
         json!([["9007199254740993", "Variant(Int64, UInt64)", 0, "Int64"]])
     );
+
+    let difference = "SELECT count() FROM (SELECT 9007199254740993 EXCEPT SELECT 9007199254740992 UNION ALL SELECT 0.5)";
+    assert_eq!(databases.sql.value(difference), 2);
+    let member =
+        "SELECT count(x.Int64) FROM (SELECT coalesce(if(id < 3, id, NULL), v) AS x FROM m)";
+    assert_eq!(databases.sql.value(member), 3);
 
     let chosen =
         "SELECT toTypeName(coalesce(id, v)) FROM m LIMIT 1 SETTINGS use_variant_as_common_type = 1";
