@@ -99,8 +99,8 @@ impl Sign {
 /// The name in lower case.
 fn unknown_function(error: &EngineError) -> Option<String> {
     let (_, rest) = error.message.split_once("unction with name ")?;
-    let name = rest.split(' ').next()?.trim_matches(['`', '\'']);
-    (error.code == code::UNKNOWN_FUNCTION).then(|| name.to_ascii_lowercase())
+    let (name, _) = rest.split_once(" does not exist")?;
+    Some(name.trim_matches(['`', '\'']).to_ascii_lowercase())
 }
 
 /// The tokens as in a pattern, with a space at each end. A string is just `'`.

@@ -12,7 +12,6 @@ pub mod code {
     pub const BAD_ARGUMENTS: u32 = 36;
     pub const ILLEGAL_TYPE_OF_ARGUMENT: u32 = 43;
     pub const ILLEGAL_COLUMN: u32 = 44;
-    pub const UNKNOWN_FUNCTION: u32 = 46;
     pub const UNKNOWN_IDENTIFIER: u32 = 47;
     pub const NOT_IMPLEMENTED: u32 = 48;
     pub const LOGICAL_ERROR: u32 = 49;

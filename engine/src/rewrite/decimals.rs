@@ -8,7 +8,7 @@ use super::Rewriter;
 use super::casts::Cast;
 use super::corrections::Rule;
 use super::operands::{product_before, value_starting_at};
-use super::origins::stems_from;
+use super::origins::depends_on;
 use super::outline::{Outline, Span};
 use super::types::{self, Probe, base_type};
 
@@ -114,7 +114,7 @@ fn round_casts(rewriter: &mut Rewriter<'_>, casts: &[DecimalCast]) {
 
 fn widen_quotients(rewriter: &mut Rewriter<'_>, casts: &[DecimalCast]) {
     let outline = rewriter.outline;
-    let has_cast = |span: Span| casts.iter().any(|it| span.contains(&it.data_type.start));
+    let type_tokens: Vec<_> = casts.iter().map(|it| it.data_type.start).collect();
     let probes: Vec<Probe> = (outline.outside_apply().into_iter())
         .filter(|&index| outline.is_symbol(index, '/'))
         .map(|slash| {
@@ -123,10 +123,7 @@ fn widen_quotients(rewriter: &mut Rewriter<'_>, casts: &[DecimalCast]) {
                 value_starting_at(outline, slash + 1),
             ]
         })
-        .filter(|operands| {
-            let quotient = operands[0].start..operands[1].end;
-            stems_from(outline, quotient, |span| names_in(outline, span), has_cast)
-        })
+        .filter(|operands| depends_on(outline, operands[0].start..operands[1].end, &type_tokens))
         .collect();
 
     types::inspect(rewriter, &probes, "Decimal", |rewriter, number, types| {
@@ -136,21 +133,6 @@ fn widen_quotients(rewriter: &mut Rewriter<'_>, casts: &[DecimalCast]) {
             rewriter.edits.wrap(dividend, "toDecimal256(", &after);
         }
     });
-}
-
-/// The names in an expression, with their qualifiers.
-fn names_in(outline: &Outline<'_>, span: Span) -> Vec<Span> {
-    span.filter(|&index| {
-        outline.is_operand(index) && !outline.is_symbol(index.wrapping_sub(1), '.')
-    })
-    .filter(|&index| outline.name(index).is_some() && outline.function(index).is_none())
-    .map(|start| {
-        let dots = (start + 1..)
-            .step_by(2)
-            .take_while(|&dot| outline.is_symbol(dot, '.'));
-        start..start + 2 * dots.count() + 1
-    })
-    .collect()
 }
 
 /// Returns true if a dividend and a divisor of these types give a decimal with few digits. A float among them gives a

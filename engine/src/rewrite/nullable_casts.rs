@@ -13,6 +13,7 @@ use sql_protocol::EngineError;
 
 use super::casts::Cast;
 use super::corrections::Rule;
+use super::origins::depends_on;
 use super::outline::Outline;
 use super::{Rewriter, types};
 use crate::settings::CAST_KEEPS_NULL;
@@ -57,7 +58,15 @@ pub(super) fn find(
     });
     // The test suits values of any type.
     tested.extend(unknown);
+    if is_setting_off {
+        // The result of another cast cannot be null until that one has got its test.
+        let type_tokens: Vec<_> = casts.iter().map(|cast| cast.data_type).collect();
+        let follows_cast =
+            |&number: &usize| depends_on(outline, casts[number].value(outline), &type_tokens);
+        tested.extend((0..casts.len()).filter(follows_cast));
+    }
     tested.sort_by_key(|&number| casts[number].span(outline).end);
+    tested.dedup();
 
     let mut by_start: BTreeMap<usize, Vec<Cast>> = BTreeMap::new();
     for cast in tested.into_iter().map(|number| casts[number]) {

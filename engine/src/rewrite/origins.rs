@@ -38,6 +38,32 @@ pub(super) fn stems_from(
     false
 }
 
+/// Returns true if one of the tokens is in the expression, or in the definition of a name that it uses.
+pub(super) fn depends_on(outline: &Outline<'_>, expression: Span, tokens: &[usize]) -> bool {
+    let has_token = |span: Span| tokens.iter().any(|token| span.contains(token));
+    stems_from(
+        outline,
+        expression,
+        |span| names_in(outline, span),
+        has_token,
+    )
+}
+
+/// The names in an expression, with their qualifiers.
+fn names_in(outline: &Outline<'_>, span: Span) -> Vec<Span> {
+    span.filter(|&index| {
+        outline.is_operand(index) && !outline.is_symbol(index.wrapping_sub(1), '.')
+    })
+    .filter(|&index| outline.name(index).is_some() && outline.function(index).is_none())
+    .map(|start| {
+        let dots = (start + 1..)
+            .step_by(2)
+            .take_while(|&dot| outline.is_symbol(dot, '.'));
+        start..start + 2 * dots.count() + 1
+    })
+    .collect()
+}
+
 /// There are several if the name is that of a column of a set operation, and none for a column of a table.
 fn definitions(outline: &Outline<'_>, reference: Span, name: &str) -> Vec<Span> {
     let qualifier = (reference.len() > 1)

@@ -59,7 +59,7 @@ fn integer_beside_a_float_is_a_float_in_any_expression(databases: &Databases) {
         "SELECT avg(coalesce(depth, v)), (SELECT 8 / count(*) FROM alarm) FROM m",
     ]);
     databases.assert_equivalent(&[(
-        "SELECT count(id % 2 ? depth : v), avg(multiIf(id < 9, depth, id < 30, v, 0)) FROM m",
+        "SELECT count(id % 2 = 1 ? depth : v), avg(multiIf(id < 9, depth, id < 30, v, 0)) FROM m",
         "SELECT count(if(id % 2, depth, v)), avg(CASE WHEN id < 9 THEN depth WHEN id < 30 THEN v ELSE 0 END) FROM m",
     )]);
     databases.assert_names_stay(&["SELECT coalesce(depth, v), [id, v] FROM m"]);
@@ -108,7 +108,7 @@ fn cast_to_a_decimal_rounds_a_half_away_from_zero(databases: &Databases) {
         "SELECT v::text::numeric(10, 2), (-v)::text::DECIMAL(30, 1), v::text::dec(9), v::text::numeric(9, 2) FROM m ORDER BY id",
     )]);
     databases.assert_refused("Cannot", &["SELECT note::numeric(10, 2) FROM m"]);
-    databases.assert_names_stay(&["SELECT v::numeric(10, 2) / 3 FROM m"]);
+    databases.assert_names_stay(&["SELECT id::numeric(10, 2) / 3 FROM m"]);
 
     let exact = "SELECT toString(12345678901234567.895::numeric(20, 2)), CAST(1.005 AS numeric(5, 2)), \
                  sum(CAST(0.1 AS numeric(5, 2))) = 6::numeric(5, 2), toTypeName(1::numeric(10, 2)), \
