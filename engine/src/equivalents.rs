@@ -23,7 +23,8 @@ enum Sign {
 #[rustfmt::skip]
 const EQUIVALENTS: &[(&[Sign], &str, &str)] = &[
     (&[Functions(&["mean"])], "`mean(v)`", "`avg(v)`"),
-    (&[Functions(&["first", "last", "arg_min", "arg_max", "selector_first", "selector_last"])],
+    (&[Functions(&["first", "last", "arg_min", "arg_max", "selector_first", "selector_last"]),
+        Syntax(&["first ( … order by", "last ( … order by"])],
         "`first(v)`, `last(v, time)`", "`argMin(v, time)`, `argMax(v, time)`"),
     (&[Functions(&["spread"])], "`spread(v)`", "`max(v) - min(v)`"),
     (&[Functions(&["difference", "non_negative_difference"])], "`difference(v)`", "`v - lag(v) OVER (ORDER BY time)`"),

@@ -55,6 +55,11 @@ pub fn engine_error(code: u32, message: impl Into<String>) -> EngineError {
 /// Returns true for an error about the types or the form of expressions. Some functions raise these for a value, too.
 #[must_use]
 pub fn is_type_error(error: &EngineError) -> bool {
+    // Bounds in the wrong order have this code too, and empty tables can put them so.
+    if error.code == code::INVALID_WITH_FILL_EXPRESSION {
+        return error.message.contains(" type");
+    }
+
     matches!(
         error.code,
         code::BAD_ARGUMENTS
@@ -73,7 +78,6 @@ pub fn is_type_error(error: &EngineError) -> bool {
             | code::NOT_AN_AGGREGATE
             | code::NO_COMMON_TYPE
             | code::INVALID_LIMIT_EXPRESSION
-            | code::INVALID_WITH_FILL_EXPRESSION
     )
 }
 

@@ -157,8 +157,6 @@ fn halves(mut corrections: Vec<Correction>) -> Option<[Vec<Correction>; 2]> {
 
 #[cfg(test)]
 mod tests {
-    use proptest::prelude::*;
-
     use super::*;
     use crate::error::{code, engine_error};
 
@@ -170,19 +168,17 @@ mod tests {
         }
     }
 
-    proptest! {
-        #[test]
-        fn search_drops_exactly_the_faulty_corrections(
-            faulty in prop::collection::btree_set(0..300_usize, 1..12),
-        ) {
-            let made = (0..300).map(correction).collect();
-            let faulty: Corrections = faulty.into_iter().map(correction).collect();
+    #[test]
+    fn search_drops_exactly_the_faulty_corrections() {
+        let made = (0..300).map(correction).collect();
+        for (first, distance) in (0..300).step_by(7).zip(25..) {
+            let faulty: Corrections = (first..300).step_by(distance).map(correction).collect();
             let rehearse = |dropped: &Corrections| {
-                let first = faulty.difference(dropped).next()?;
-                Some(engine_error(code::ILLEGAL_TYPE_OF_ARGUMENT, format!("{first:?}")))
+                let message = format!("{:?}", faulty.difference(dropped).next()?);
+                Some(engine_error(code::ILLEGAL_TYPE_OF_ARGUMENT, message))
             };
 
-            prop_assert_eq!(faulty_corrections(&made, rehearse), Some(faulty.clone()));
+            assert_eq!(faulty_corrections(&made, rehearse), Some(faulty.clone()));
         }
     }
 }

@@ -42,7 +42,11 @@ pub(super) fn inspect(
         };
 
         let query = rewriter.query(&edits);
-        let question = format!("EXPLAIN QUERY TREE passes = 1 {query}");
+        let question = if reads_tree {
+            format!("EXPLAIN QUERY TREE passes = 1 {query}")
+        } else {
+            format!("DESCRIBE ({query})")
+        };
         let answer = match rewriter.analyzer.analyze(&question) {
             Ok(_) if !reads_tree => return Vec::new(),
             Ok(tree) => tree,
