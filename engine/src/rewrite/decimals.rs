@@ -16,8 +16,6 @@ use super::types::{self, Probe, base_type};
 const DIGITS_64: u32 = 18;
 const DIGITS_128: u32 = 38;
 const DIGITS_256: u32 = 76;
-/// The digits after the point that a quotient has at least.
-const QUOTIENT_SCALE: u32 = 16;
 
 struct DecimalCast {
     cast: Cast,
@@ -55,18 +53,22 @@ impl DecimalCast {
     }
 }
 
-pub(super) fn rewrite(rewriter: &mut Rewriter<'_>) {
+/// Returns the values of the casts, for [`read_floats_as_printed`].
+pub(super) fn rewrite(rewriter: &mut Rewriter<'_>) -> Vec<Probe> {
     let outline = rewriter.outline;
     let casts: Vec<_> = (outline.outside_apply().into_iter())
         .filter_map(|index| DecimalCast::at(outline, index))
         .collect();
-    if !casts.is_empty() {
-        round_casts(rewriter, &casts);
-        widen_quotients(rewriter, &casts);
+    if casts.is_empty() {
+        return Vec::new();
     }
+
+    let values = round_casts(rewriter, &casts);
+    divide_as_floats(rewriter, &casts);
+    values
 }
 
-fn round_casts(rewriter: &mut Rewriter<'_>, casts: &[DecimalCast]) {
+fn round_casts(rewriter: &mut Rewriter<'_>, casts: &[DecimalCast]) -> Vec<Probe> {
     let outline = rewriter.outline;
     let mut probes: Vec<Probe> = Vec::new();
     for decimal in casts {
@@ -98,9 +100,12 @@ fn round_casts(rewriter: &mut Rewriter<'_>, casts: &[DecimalCast]) {
             probes.push(vec![value]);
         }
     }
+    probes
+}
 
-    // A float stands for the digits that it prints. Its binary value may lie just below them, as that of 1.005 does.
-    types::inspect(rewriter, &probes, "Float", |rewriter, number, types| {
+/// A float stands for the digits that it prints. Its binary value may lie just below them, as that of 1.005 does.
+pub(super) fn read_floats_as_printed(rewriter: &mut Rewriter<'_>, probes: &[Probe]) {
+    types::inspect(rewriter, probes, "Float", |rewriter, number, types| {
         if types
             .iter()
             .all(|name| base_type(name).starts_with("Float"))
@@ -112,39 +117,19 @@ fn round_casts(rewriter: &mut Rewriter<'_>, casts: &[DecimalCast]) {
     });
 }
 
-fn widen_quotients(rewriter: &mut Rewriter<'_>, casts: &[DecimalCast]) {
+/// A decimal with more digits would not do: the digits of its products add up, until they wrap around.
+fn divide_as_floats(rewriter: &mut Rewriter<'_>, casts: &[DecimalCast]) {
     let outline = rewriter.outline;
     let type_tokens: Vec<_> = casts.iter().map(|it| it.data_type.start).collect();
-    let probes: Vec<Probe> = (outline.outside_apply().into_iter())
-        .filter(|&index| outline.is_symbol(index, '/'))
-        .map(|slash| {
-            vec![
-                product_before(outline, slash),
-                value_starting_at(outline, slash + 1),
-            ]
-        })
-        .filter(|operands| depends_on(outline, operands[0].start..operands[1].end, &type_tokens))
-        .collect();
-
-    types::inspect(rewriter, &probes, "Decimal", |rewriter, number, types| {
-        let dividend = probes[number][0].clone();
-        if loses_digits(types) && rewriter.corrects(Rule::Decimals, dividend.clone()) {
-            let after = format!(", {QUOTIENT_SCALE})");
-            rewriter.edits.wrap(dividend, "toDecimal256(", &after);
+    let slashes =
+        (outline.outside_apply().into_iter()).filter(|&index| outline.is_symbol(index, '/'));
+    for slash in slashes {
+        let dividend = product_before(outline, slash);
+        let quotient = dividend.start..value_starting_at(outline, slash + 1).end;
+        if depends_on(outline, quotient, &type_tokens)
+            && rewriter.corrects(Rule::Decimals, dividend.clone())
+        {
+            rewriter.edits.wrap(dividend, "toFloat64(", ")");
         }
-    });
-}
-
-/// Returns true if a dividend and a divisor of these types give a decimal with few digits. A float among them gives a
-/// float.
-fn loses_digits(types: &[String]) -> bool {
-    let scale = |name: &str| {
-        let (_, scale) = base_type(name).strip_prefix("Decimal(")?.split_once(", ")?;
-        scale.trim_end_matches(')').parse::<u32>().ok()
-    };
-    let is_exact = |name: &String| scale(name).is_some() || base_type(name).contains("Int");
-
-    types.iter().all(is_exact)
-        && types.iter().any(|name| scale(name).is_some())
-        && scale(&types[0]).unwrap_or(0) < QUOTIENT_SCALE
+    }
 }

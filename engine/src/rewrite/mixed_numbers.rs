@@ -44,7 +44,7 @@ pub(super) fn rewrite(rewriter: &mut Rewriter<'_>, statement: &Statement<'_>) {
     }
 }
 
-/// The positions of the integers that must become floats.
+/// The positions of the integers that must become floats. Decimals count too, since their own quotients are floats.
 fn integers_beside_float<'a>(types: impl Iterator<Item = &'a str>) -> Vec<usize> {
     let types: Vec<_> = types.map(base_type).collect();
     // Such a `Variant` is about to become a float itself.
@@ -52,10 +52,12 @@ fn integers_beside_float<'a>(types: impl Iterator<Item = &'a str>) -> Vec<usize>
         let inner = name
             .strip_prefix("Variant(")
             .and_then(|it| it.strip_suffix(')'));
-        inner.unwrap_or(name).split(", ")
+        let parts = inner.unwrap_or(name).split(", ");
+        // The scale in `Decimal(10, 2)` is no member.
+        parts.filter(|part| !part.starts_with(|c: char| c.is_ascii_digit()))
     });
     let is_number = |name: &str| {
-        ["Float", "UInt", "Bool", "Nothing"]
+        ["Float", "Decimal", "UInt", "Bool", "Nothing"]
             .iter()
             .any(|start| name.starts_with(start))
             || (name.starts_with("Int") && !name.starts_with("Interval"))
@@ -65,7 +67,9 @@ fn integers_beside_float<'a>(types: impl Iterator<Item = &'a str>) -> Vec<usize>
     }
 
     (0..types.len())
-        .filter(|&position| WIDE_INTEGERS.contains(&types[position]))
+        .filter(|&position| {
+            WIDE_INTEGERS.contains(&types[position]) || types[position].starts_with("Decimal")
+        })
         .collect()
 }
 
@@ -77,7 +81,7 @@ fn convert_operands(rewriter: &mut Rewriter<'_>) {
         .filter(|values| may_be_mixed(outline, values))
         .collect();
 
-    let wanted = "Float.*Int(32|64|128|256)|Int(32|64|128|256).*Float";
+    let wanted = "Float.*(Decimal|Int(32|64|128|256))|(Decimal|Int(32|64|128|256)).*Float";
     types::inspect(rewriter, &probes, wanted, |rewriter, number, types| {
         for position in integers_beside_float(types.iter().map(String::as_str)) {
             let value = probes[number][position].clone();
@@ -90,6 +94,10 @@ fn convert_operands(rewriter: &mut Rewriter<'_>) {
 
 /// The values for which the expression at `index` needs a common type.
 fn operands(outline: &Outline<'_>, index: usize) -> Vec<Span> {
+    if is_list_of_in(outline, index) {
+        return Vec::new();
+    }
+
     let is_array = outline.is_symbol(index, '[')
         && (outline.is_operand(index) || outline.is_keyword(index.wrapping_sub(1), "array"));
     if is_array {
@@ -103,6 +111,17 @@ fn operands(outline: &Outline<'_>, index: usize) -> Vec<Span> {
         Some("lag" | "lead" | "laginframe" | "leadinframe") => arguments().step_by(2).collect(),
         _ => alternatives(outline, index),
     }
+}
+
+/// The values of an array after `IN` need no common type, since each is converted to that of the left side.
+fn is_list_of_in(outline: &Outline<'_>, index: usize) -> bool {
+    let is_opening =
+        |token: usize| outline.is_symbol(token, '(') || outline.is_keyword(token, "array");
+
+    (outline.is_symbol(index, '[') || outline.is_keyword(index, "array"))
+        && (0..index)
+            .rfind(|&token| !is_opening(token))
+            .is_some_and(|token| outline.is_keyword(token, "in"))
 }
 
 /// The operands of each comparison in `ON` that can be a key.

@@ -130,8 +130,11 @@ pub fn rewrite(
     statistics::rewrite(&mut rewriter);
     repair(&mut rewriter, statement, &times, circumstances.now)?;
     epochs::rewrite(&mut rewriter, &times)?;
+
+    // Each of these makes floats that the next must see.
+    let cast_values = decimals::rewrite(&mut rewriter);
     mixed_numbers::rewrite(&mut rewriter, statement);
-    decimals::rewrite(&mut rewriter);
+    decimals::read_floats_as_printed(&mut rewriter, &cast_values);
     set_operations::tell_columns_apart(&mut rewriter);
 
     // These rules ask about the whole statement, so it must be valid by now.

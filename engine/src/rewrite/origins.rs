@@ -7,14 +7,15 @@ use super::operands::operand_before;
 use super::outline::{Clause, Outline, Select, Span};
 use super::sources::{query_bracket, sources};
 
-/// Returns true if `is_origin` holds for the expression, or for one that it leads to. A name leads to its definitions,
-/// and any other expression to its `parts`.
-pub(super) fn stems_from(
+/// The expressions that this one leads to, and that lead no further or for which `is_origin` holds. A name leads to its
+/// definitions, and any other expression to its `parts`.
+pub(super) fn origins(
     outline: &Outline<'_>,
     expression: Span,
     parts: impl Fn(Span) -> Vec<Span>,
     is_origin: impl Fn(Span) -> bool,
-) -> bool {
+) -> Vec<Span> {
+    let mut found = Vec::new();
     // Aliases can refer to each other in circles.
     let mut seen = BTreeSet::new();
     let mut pending = vec![expression];
@@ -24,29 +25,35 @@ pub(super) fn stems_from(
             continue;
         }
         if is_origin(span.clone()) {
-            return true;
+            found.push(span);
+            continue;
         }
 
-        pending.extend(match outline.column(span.clone()) {
-            Some(name) => definitions(outline, span, &name),
+        let next = match outline.column(span.clone()) {
+            Some(name) => definitions(outline, span.clone(), &name),
             None if outline.is_any_keyword(span.start, &["select", "with"]) => {
-                selected(outline, span, None)
+                selected(outline, span.clone(), None)
             }
-            None => parts(span),
-        });
+            None => parts(span.clone()),
+        };
+        if next.is_empty() {
+            found.push(span);
+        }
+        pending.extend(next);
     }
-    false
+    found
 }
 
 /// Returns true if one of the tokens is in the expression, or in the definition of a name that it uses.
 pub(super) fn depends_on(outline: &Outline<'_>, expression: Span, tokens: &[usize]) -> bool {
     let has_token = |span: Span| tokens.iter().any(|token| span.contains(token));
-    stems_from(
+    let found = origins(
         outline,
         expression,
         |span| names_in(outline, span),
         has_token,
-    )
+    );
+    found.into_iter().any(has_token)
 }
 
 /// The names in an expression, with their qualifiers.

@@ -153,5 +153,6 @@ pub fn explain_enclosed_error(error: EngineError, written: &str) -> EngineError 
 
     let advice = "an ORDER BY after a UNION, EXCEPT or INTERSECT sorts all rows, and sees only the columns of the result; \
                   to sort the last SELECT, write … UNION (SELECT … ORDER BY …)";
-    engine_error(error.code, format!("{}; {advice}", error.message))
+    let message = error.message.replace(&format!("{ALL_ROWS}."), "");
+    engine_error(error.code, format!("{message}; {advice}"))
 }

@@ -6,13 +6,13 @@
 use std::collections::BTreeMap;
 
 use sql_protocol::EngineError;
-use sql_syntax::quote_string;
+use sql_syntax::{TokenKind, quote_string};
 
 use super::Rewriter;
 use super::casts::Cast;
 use super::corrections::Rule;
 use super::operands::alternatives;
-use super::origins::stems_from;
+use super::origins::origins;
 use super::outline::{Outline, Span};
 use super::types::{self, base_type};
 
@@ -101,19 +101,9 @@ impl StringCall {
             return true;
         }
 
-        // Only text has a case. And `char(10)` is the usual way to put a line break into it.
+        // Only text has a case.
         let changes_case = ["upperUTF8", "lowerUTF8", "initcapUTF8"].contains(&self.counterpart);
-        let decodes = |span: Span| {
-            whole_call(outline, &span)
-                .is_some_and(|name| name != "char" && BINARY_SOURCES.contains(&name.as_str()))
-        };
-        !changes_case
-            && stems_from(
-                outline,
-                self.subject.clone(),
-                |span| passed_on(outline, span),
-                decodes,
-            )
+        !changes_case && is_decoded(outline, self.subject.clone())
     }
 
     pub fn rewrite(&self, rewriter: &mut Rewriter<'_>) -> Result<(), EngineError> {
@@ -133,6 +123,27 @@ impl StringCall {
         }
         Ok(())
     }
+}
+
+/// Returns true if the expression stems from decoded bytes, and otherwise only from literals.
+fn is_decoded(outline: &Outline<'_>, expression: Span) -> bool {
+    let decodes = |span: Span| {
+        whole_call(outline, &span).is_some_and(|name| BINARY_SOURCES.contains(&name.as_str()))
+    };
+    let is_literal = |span: &Span| match &outline.tokens[span.clone()] {
+        [token] => token.kind == TokenKind::String || token.is_keyword("null"),
+        // `char(10)` is the usual way to put a line break into a text.
+        _ => whole_call(outline, span).as_deref() == Some("char"),
+    };
+
+    let mut found = origins(
+        outline,
+        expression,
+        |span| passed_on(outline, span),
+        decodes,
+    );
+    found.retain(|span| !is_literal(span));
+    !found.is_empty() && found.into_iter().all(decodes)
 }
 
 /// The name of the function, if the expression is one call.

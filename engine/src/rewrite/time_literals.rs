@@ -1,5 +1,7 @@
 //! Literal times that ClickHouse would read in another zone, or not at all.
 
+use std::ops::Range;
+
 use chrono::{DateTime, NaiveDate, NaiveDateTime, NaiveTime};
 use sql_syntax::{TokenKind, quote_string};
 
@@ -9,6 +11,9 @@ use super::corrections::Rule;
 use super::grid::instant;
 use super::operands::{value_ending_at, value_starting_at};
 use super::outline::Span;
+
+/// A `DateTime`, which more functions accept than a `DateTime64`, holds these years in any zone.
+const DATE_TIME_YEARS: Range<&str> = "1971".."2106";
 
 /// The text in `TIMESTAMP '…'`, or in a cast of a literal to `timestamp`.
 fn timestamp_text(rewriter: &Rewriter<'_>, span: Span) -> Option<String> {
@@ -51,8 +56,10 @@ pub(super) fn read_in_zones(rewriter: &mut Rewriter<'_>) {
         let zone = rewriter.text(value_starting_at(outline, at + 3));
         let time = if text.contains('.') {
             format!("toDateTime64({}, 9, {zone})", quote_string(&text))
-        } else {
+        } else if DATE_TIME_YEARS.contains(&text.as_str()) {
             format!("toDateTime({}, {zone})", quote_string(&text))
+        } else {
+            format!("toDateTime64({}, 0, {zone})", quote_string(&text))
         };
         rewriter.edits.replace_all(value, &time);
     }

@@ -229,6 +229,14 @@ fn decoded_bytes_stay_bytes_under_any_name_and_texts_beside_them_do_not(database
             3,
         ),
         (
+            "SELECT max(length(x)) FROM (SELECT coalesce(host || 'ü', base64Decode('w6Q=')) AS x FROM alarm)".to_owned(),
+            2,
+        ),
+        (
+            "SELECT max(length(x)) FROM (SELECT host || 'ü' AS x FROM alarm UNION ALL SELECT unhex('41'))".to_owned(),
+            2,
+        ),
+        (
             "WITH base64Decode('w6Q=') AS frame SELECT (SELECT length(frame))".to_owned(),
             2,
         ),

@@ -12,8 +12,9 @@ fn numbers_of_different_types_give_the_standard_answers() {
         integer_beside_a_float_is_a_float_in_any_expression,
         integer_beside_a_float_is_a_float_in_set_operations_and_joins,
         integers_alone_keep_their_digits_and_a_variant_can_still_be_asked_for,
+        integer_in_an_array_after_in_keeps_its_digits_beside_a_float,
         cast_to_a_decimal_rounds_a_half_away_from_zero,
-        quotient_of_a_decimal_keeps_its_digits,
+        quotient_of_a_decimal_is_a_float,
     ]);
 }
 
@@ -101,6 +102,16 @@ fn integers_alone_keep_their_digits_and_a_variant_can_still_be_asked_for(databas
     assert_eq!(databases.sql.value(chosen), "Variant(Float64, Int64)");
 }
 
+fn integer_in_an_array_after_in_keeps_its_digits_beside_a_float(databases: &Databases) {
+    let statement = "SELECT big IN [9007199254740993, 1e3], big NOT IN [9007199254740993, 1e3], \
+                     big IN ([9007199254740993, 1e3]) AS brackets, big IN array(9007199254740993, 1e3) AS spelled \
+                     FROM (SELECT id + 9007199254740992 AS big FROM burst WHERE id < 2) ORDER BY big";
+    assert_eq!(
+        databases.sql.rows(statement),
+        json!([[0, 1, 0, 0], [1, 0, 1, 1]])
+    );
+}
+
 fn cast_to_a_decimal_rounds_a_half_away_from_zero(databases: &Databases) {
     // DuckDB rounds a text exactly, as PostgreSQL does the printed digits of a float.
     databases.assert_equivalent(&[(
@@ -119,13 +130,21 @@ fn cast_to_a_decimal_rounds_a_half_away_from_zero(databases: &Databases) {
     );
 }
 
-fn quotient_of_a_decimal_keeps_its_digits(databases: &Databases) {
+fn quotient_of_a_decimal_is_a_float(databases: &Databases) {
     databases.assert_same(&[
         "SELECT CAST(1 AS DECIMAL(10, 2)) / 300 * 100, 1 / 300::numeric(10, 2), 2 * -1::numeric(5, 1) / -3 / 7",
         "SELECT sum(depth::numeric(10, 2)) / count(*) FILTER (WHERE up) FROM m",
         "WITH c AS (SELECT id, depth::numeric(10, 2) AS d FROM m) SELECT (c.d + 1) / (id + 1), d / 0.7 FROM c ORDER BY id",
     ]);
 
-    let exact = "SELECT 0.3::numeric(5, 2) / 3 = 0.1::numeric(5, 2)";
-    assert_eq!(databases.sql.value(exact), 1);
+    let product = "SELECT q * q * q * q FROM (SELECT 6000::numeric(20, 2) / 2 AS q)";
+    assert_eq!(databases.sql.value(product), 81_000_000_000_000_u64);
+
+    let cast_back = "SELECT (0.3::numeric(5, 2) / 3)::numeric(5, 2) = 0.1::numeric(5, 2), \
+                     (2.01::numeric(5, 2) / 2)::numeric(5, 2)";
+    assert_eq!(databases.sql.rows(cast_back), json!([[1, 1.01]]));
+
+    let beside_others = "SELECT count(coalesce(d / 2, d)), sum(if(id = 1, d / 2, d)), sum(coalesce(d / 2, id)) \
+                         FROM (SELECT id, nullIf(id, 3)::numeric(10, 2) AS d FROM burst)";
+    assert_eq!(databases.sql.rows(beside_others), json!([[3, 2.5, 4.5]]));
 }

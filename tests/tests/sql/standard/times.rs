@@ -98,6 +98,8 @@ fn literal_at_a_time_zone_is_local_unless_it_has_an_offset(databases: &Databases
         "SELECT count(*) FROM m WHERE time >= TIMESTAMP '2026-01-01 05:00:00' AT TIME ZONE 'America/New_York'",
         "SELECT extract(epoch FROM '2026-07-01 00:00:00.5'::timestamp AT TIME ZONE 'Europe/Oslo'), \
          extract(epoch FROM (CAST('2026-07-01' AS timestamp)) AT TIME ZONE 'Asia/Tokyo')",
+        "SELECT extract(epoch FROM TIMESTAMP '1970-01-01 00:00:00' AT TIME ZONE 'Asia/Tokyo'), \
+         extract(epoch FROM TIMESTAMP '2200-01-01' AT TIME ZONE 'Asia/Tokyo')",
     ]);
     databases.assert_equivalent(&[(
         "SELECT extract(epoch FROM TIMESTAMP '2026-01-01 09:00:00' AT TIME ZONE 'Asia/Tokyo' AT TIME ZONE 'Europe/Oslo'), \
