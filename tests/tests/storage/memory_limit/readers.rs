@@ -32,7 +32,7 @@ pub enum Reader {
     IcebergExport,
 }
 
-/// The exports come last, because they flush the memtables.
+/// The export of lines comes late, because it flushes the memtables. That of Parquet reads only flushed points.
 pub const READERS: [Reader; 12] = [
     Reader::InfluxQl(Selection::All),
     Reader::InfluxQl(Selection::Search),
@@ -44,8 +44,8 @@ pub const READERS: [Reader; 12] = [
     Reader::Sql(Selection::Search),
     Reader::RemoteRead,
     Reader::IcebergExport,
-    Reader::ParquetExport,
     Reader::LinesExport,
+    Reader::ParquetExport,
 ];
 
 impl Reader {
