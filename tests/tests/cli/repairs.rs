@@ -73,7 +73,7 @@ fn health_of_a_node_with_a_missing_file_advises_a_rebuild_that_keeps_its_schema(
     client.run(
         "CREATE CONTINUOUS QUERY q ON d BEGIN SELECT mean(v) INTO n FROM m GROUP BY time(1h) END",
     );
-    client.query("d", "ALTER MEASUREMENT m RENAME TO renamed");
+    let _checked_below = client.query("d", "ALTER MEASUREMENT m RENAME TO renamed");
     let task = r#"{"flux": "option task = {name: \"copy\", every: 1h} from(bucket: \"d\") |> range(start: -1h)"}"#;
     assert_eq!(
         client

@@ -108,7 +108,7 @@ fn waiting_writes_count_with_their_decoded_size() {
             let client = node.client().clone();
             let sender = sender.clone();
             // The writes that wait lose their connections at the end.
-            thread::spawn(move || sender.send(write(&client, 5_500)));
+            thread::spawn(move || sender.send(write(&client, 5_500)).is_ok());
         }
 
         for _ in 0..CLIENTS - 3 {
