@@ -231,11 +231,16 @@ impl PasswordChecker {
             return Ok(true);
         }
 
+        self.record_mismatch(user, hash, namesake_hash);
+        Ok(false)
+    }
+
+    /// Records that the password which has matched `hash` of `user` does not match the hash of a namesake.
+    pub(crate) fn record_mismatch(&self, user: &str, hash: &str, namesake_hash: &str) {
         let mut cache = self.cache.lock();
         if let Some(entry) = cache.get_mut(user).filter(|entry| entry.hash == hash) {
             entry.mismatch = Some(namesake_hash.to_string());
         }
-        Ok(false)
     }
 
     /// The number of users with a cached check.

@@ -238,8 +238,16 @@ impl Authenticator {
         } else {
             [name, login.name.as_str()]
         };
+        let first_hash = self.find_user(first).map(|(hash, _)| hash);
         let (hash, authenticated) = match self.log_in(first, password).await {
-            Err(AuthError::Failed) => return Ok(self.log_in(second, password).await?.1),
+            Err(AuthError::Failed) => {
+                let (hash, authenticated) = self.log_in(second, password).await?;
+                // Otherwise all the requests that wait would repeat the failed check at once.
+                if let Some(first_hash) = first_hash {
+                    self.passwords.record_mismatch(second, &hash, &first_hash);
+                }
+                return Ok(authenticated);
+            }
             outcome => outcome?,
         };
         let Some((other_hash, other)) = self.find_user(second) else {
