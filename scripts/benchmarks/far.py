@@ -25,8 +25,9 @@ class Service(Server):
         self.url = f"http://{free_address()}"
 
     def command(self):
-        built = pathlib.Path(os.environ["BENCH_CACHE"]).parent.glob("tools/cargo-*-optimized/bin/s3s-fs")
-        program = shutil.which("s3s-fs") or next(map(str, built), None)
+        built = pathlib.Path(os.environ["BENCH_CACHE"]).parent.glob("tools/cargo-*/bin/s3s-fs")
+        # The optimized build sorts last. The fuzzer of summaries has only that of the tests.
+        program = shutil.which("s3s-fs") or next(map(str, sorted(built, reverse=True)), None)
         if not program:
             raise SystemExit("bench: no s3s-fs (scripts/setup bench)")
         host, port = self.url.removeprefix("http://").split(":")
