@@ -7,11 +7,11 @@ MIN_GCC=11
 MIN_CLANG=10
 
 # What a first build leaves in the build directory, and in the cache.
-BUILD_MB=6000
+BUILD_MB=2500
 CACHE_MB=1000
 # The same after the first `make test`, with the test programs and their tools.
-TESTS_BUILD_MB=7000
-TESTS_CACHE_MB=3000
+TESTS_BUILD_MB=3500
+TESTS_CACHE_MB=2500
 
 compiler() { if [ -n "$CROSS" ]; then echo "$CROSS-g++"; else echo c++; fi; }
 
