@@ -1,6 +1,6 @@
 //! What to write for the forms of other dialects that ClickHouse refuses.
 //!
-//! Errors and the table in docs/sql.md both come from [`EQUIVALENTS`].
+//! Errors and the table in docs/sql.md both come from `EQUIVALENTS`.
 
 use sql_protocol::EngineError;
 use sql_syntax::{Token, TokenKind, tokenize};
