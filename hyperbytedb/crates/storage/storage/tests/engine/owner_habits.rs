@@ -140,7 +140,8 @@ impl Owner {
         self.assert_has(&after, &before, "a start has deleted the last copy");
 
         opened?;
-        self.engine = Some(Engine::open(self.config()).unwrap());
+        // If files are missing, the first start may have purged the only other one, and the second is then refused.
+        self.engine = Some(Engine::open(self.config())?);
         Ok(())
     }
 
