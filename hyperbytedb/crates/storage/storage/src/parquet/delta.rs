@@ -16,9 +16,10 @@ pub enum BitWidths {
 }
 
 /// The number of differences in a block, which share one offset.
-const BLOCK_LEN: usize = 512;
-/// The number of differences in a miniblock, which share one width.
-const MINIBLOCK_LEN: usize = 128;
+const BLOCK_LEN: usize = 256;
+/// The number of differences in a miniblock, which share one width. Parquet allows more, but Rust's library before
+/// 59.3.2, and so DataFusion, can skip rows only in miniblocks of 32 or 64.
+const MINIBLOCK_LEN: usize = 64;
 const MINIBLOCK_COUNT: usize = BLOCK_LEN / MINIBLOCK_LEN;
 /// The smallest block that Parquet allows. Used for pages of few values, which would be mostly padding otherwise, and
 /// for pages of several series, since a jump between series widens a whole block.
@@ -321,6 +322,19 @@ mod tests {
                 decode(&bytes, limit, &mut out).unwrap();
                 prop_assert_eq!(&out, &values[..limit]);
                 prop_assert_eq!(decode(&bytes, values.len() + 1, &mut Vec::new()), None);
+            }
+        }
+
+        #[test]
+        fn every_page_has_valid_blocks_with_miniblocks_of_32_or_64(values in numbers()) {
+            for widths in [BitWidths::Exact, BitWidths::Aligned] {
+                let mut bytes = Vec::new();
+                encode(&values, widths, &mut bytes);
+                let mut header = bytes.as_slice();
+                let block_len = take_varint(&mut header).unwrap();
+                let miniblock_count = take_varint(&mut header).unwrap();
+                prop_assert_eq!(block_len % 128, 0);
+                prop_assert!([32 * miniblock_count, 64 * miniblock_count].contains(&block_len));
             }
         }
 

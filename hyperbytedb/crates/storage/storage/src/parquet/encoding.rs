@@ -156,6 +156,7 @@ mod tests {
     use arrow_schema::DataType;
     use parquet::basic::{Encoding, Type as PhysicalType};
     use parquet::schema::types::{ColumnDescriptor, ColumnPath, Type};
+    use test_support::random::SeededRng;
 
     use super::*;
 
@@ -197,9 +198,11 @@ mod tests {
 
     #[test]
     fn values_with_small_steps_are_encoded_as_aligned_deltas() {
+        // The lowest bits of `pseudo_random` repeat in a way that compression finds.
+        let mut rng = SeededRng::new(1);
         let mut value = 0;
-        let walk = Int64Array::from_iter_values((0..24_000).map(|n| {
-            value += i64::from((pseudo_random(n) % 4 + pseudo_random(n + 50_000) % 4) as i32 - 3);
+        let walk = Int64Array::from_iter_values((0..24_000).map(|_| {
+            value += (rng.below_u64(4) + rng.below_u64(4)).cast_signed() - 3;
             value
         }));
 
