@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use storage::{ReadView, Rows, TimeSpan};
+use storage::{ColumnId, ReadView, Rows, TimeSpan};
 
 use super::units::{ScanUnit, ScanUnits};
 use crate::context::QueryContext;
@@ -28,8 +28,21 @@ impl ScanUnits {
     /// # Errors
     /// When a file is missing or corrupt.
     pub fn piece_rows(&self, time: TimeSpan, context: &QueryContext) -> Result<u64, QueryError> {
+        self.piece_rows_of(&self.layout.column_ids(), time, context)
+    }
+
+    /// As [`ScanUnits::piece_rows`], for a read of only some columns.
+    ///
+    /// # Errors
+    /// When a file is missing or corrupt.
+    pub fn piece_rows_of(
+        &self,
+        columns: &[ColumnId],
+        time: TimeSpan,
+        context: &QueryContext,
+    ) -> Result<u64, QueryError> {
         let bytes = context.max_memory_bytes / LIMIT_DIVISOR / self.threads.max(1);
-        let row_bytes = self.view.row_bytes(time, &self.layout.column_ids())?;
+        let row_bytes = self.view.row_bytes(time, columns)?;
         Ok((bytes.max(MIN_PIECE_BYTES) as u64).div_ceil(row_bytes))
     }
 

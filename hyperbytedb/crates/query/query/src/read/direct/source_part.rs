@@ -1,7 +1,8 @@
 //! What parts of files and of runs have in common, for the readers that begin at one end of each series.
 
 use storage::{
-    ColumnId, ColumnPresence, FilePart, ReadView, Rows, RunPart, SeriesId, SeriesSet, TimeSpan,
+    ColumnId, ColumnPresence, FilePart, PAGE_ROWS, ReadView, Rows, RunPart, SeriesId, SeriesSet,
+    TimeSpan,
 };
 
 use crate::error::QueryError;
@@ -16,6 +17,8 @@ pub trait SourcePart: Sized {
     fn source_time_span(&self) -> TimeSpan;
     /// Returns false if the source has no value in a column.
     fn has_column(&self, view: &ReadView, column: ColumnId) -> Result<bool, QueryError>;
+    /// Leaves out rows that are known to have no value in any of the columns.
+    fn skip_nulls(self, view: &ReadView, columns: &[ColumnId]) -> Result<Self, QueryError>;
     /// Reads its rows that need no merging.
     fn read(&self, view: &ReadView, columns: &[ColumnId]) -> Result<Rows, QueryError>;
 }
@@ -43,6 +46,22 @@ impl SourcePart for FilePart {
 
     fn has_column(&self, view: &ReadView, column: ColumnId) -> Result<bool, QueryError> {
         Ok(view.column_presence(self.file(), column)? != ColumnPresence::None)
+    }
+
+    fn skip_nulls(self, view: &ReadView, columns: &[ColumnId]) -> Result<Self, QueryError> {
+        if self.rows <= PAGE_ROWS as u64 {
+            return Ok(self);
+        }
+
+        let mut kept = Vec::new();
+        for &column in columns {
+            let part = view.retain_pages(&self, column, &|_| true)?;
+            if part.rows == self.rows {
+                return Ok(self);
+            }
+            kept.push(part);
+        }
+        Ok(self.within_any(&kept))
     }
 
     fn read(&self, view: &ReadView, columns: &[ColumnId]) -> Result<Rows, QueryError> {
@@ -78,6 +97,11 @@ impl SourcePart for RunPart {
 
     fn has_column(&self, _: &ReadView, column: ColumnId) -> Result<bool, QueryError> {
         Ok(self.run.rows.column(column).is_some())
+    }
+
+    fn skip_nulls(self, _: &ReadView, _: &[ColumnId]) -> Result<Self, QueryError> {
+        // Columns with few values are sparse in memory, so their nulls cost nothing.
+        Ok(self)
     }
 
     fn read(&self, _: &ReadView, columns: &[ColumnId]) -> Result<Rows, QueryError> {

@@ -1,7 +1,8 @@
 //! Searches a part of a source for the first or last value of each series in each column.
 //!
 //! One row of each series is usually enough. Otherwise the search goes on in growing steps, and only for the series and
-//! columns that still lack a value. Its cost thus depends on the age of the values, not on the size of the source.
+//! columns that still lack a value. Its cost thus depends on the age of the values, not on the size of the source. If a
+//! series never has a number field that other series of its file have, its pages of nulls are skipped.
 
 use std::collections::BTreeMap;
 
@@ -68,13 +69,9 @@ impl ValueSearch<'_> {
             // A step that is not much smaller than the last one would save little.
             let is_long = |(_, rows): &(_, u64)| *rows > step_rows * GROWTH_FACTOR;
             if !open.series_rows().iter().any(is_long) {
-                return self.read_step(&open, &mut missing, visit);
+                return self.read_step(open, &mut missing, visit);
             }
-            self.read_step(
-                &open.take_end_rows(from_end, step_rows),
-                &mut missing,
-                visit,
-            )?;
+            self.read_step(open.take_end_rows(from_end, step_rows), &mut missing, visit)?;
             step_rows *= GROWTH_FACTOR;
         }
         Ok(())
@@ -98,14 +95,14 @@ impl ValueSearch<'_> {
 
     fn read_step(
         &self,
-        part: &impl SourcePart,
+        part: impl SourcePart,
         missing: &mut SeriesByColumn,
         visit: &mut RowVisitor<'_>,
     ) -> Result<(), QueryError> {
         let columns: Vec<ColumnId> = missing.keys().copied().collect();
-        let max_rows = self
-            .units
-            .piece_rows(part.source_time_span(), self.context)?;
+        let time = part.source_time_span();
+        let max_rows = self.units.piece_rows_of(&columns, time, self.context)?;
+        let part = part.skip_nulls(self.view, &columns)?;
 
         // A later piece of the same series may have a closer value, so a value counts only after the whole step.
         let mut found = SeriesByColumn::new();

@@ -6,7 +6,7 @@ use points::TimeSpan;
 use test_support::random::SeededRng;
 
 use super::live_table::{LiveTable, STEP, Shape};
-use super::model::{DAY, END, HOUR, MINUTE, START};
+use super::model::{DAY, END, Fields, HOUR, MINUTE, START};
 use super::questions::{Filter, Output, Question};
 use crate::context::QueryContext;
 use crate::error::QueryError;
@@ -92,6 +92,39 @@ fn first_and_last_values_of_a_sparse_field_are_found_without_reading_the_whole_s
         }
     }
     assert!(most_rows > 500, "no search took a third step");
+}
+
+#[test]
+fn search_for_a_field_that_only_another_series_has_skips_the_pages_of_nulls() {
+    const ROWS: i64 = 160_000;
+    let mut table = LiveTable::new(Shape::Meters, &mut SeededRng::new(1));
+    let day = TimeSpan::new(END + DAY, END + 2 * DAY - 1);
+    let point = |host, row: i64, w| {
+        let fields = Fields {
+            v: Some(row),
+            w,
+            s: None,
+            b: None,
+        };
+        (host, day.first + row * MINUTE / 120, fields)
+    };
+
+    // The first series has the field once, far from both ends. The last one never has it.
+    let rare = (0..ROWS / 4).map(|row| point(0, row, (row == ROWS / 8).then_some(7)));
+    let never = (0..ROWS).map(|row| point(1, row, None));
+    table.write_fields(rare.chain(never).collect());
+    table.compact();
+
+    for function in [AggregateFunction::First, AggregateFunction::Last] {
+        let question = Question {
+            time: day,
+            dimension: Some("host"),
+            output: Output::Aggregates(vec![function], None),
+            ..daily_sums(Filter::None)
+        };
+        let rows = rows_read(&table, &question);
+        assert!(rows < ROWS as u64 / 3, "{function:?}: {rows}");
+    }
 }
 
 #[test]

@@ -220,9 +220,17 @@ impl LiveTable {
     /// Writes points with random values in one request. Any field may be missing.
     pub fn write(&mut self, points: impl IntoIterator<Item = (Host, i64)>, rng: &mut SeededRng) {
         let has_every_v = self.model.0.is_empty() || rng.below(3) > 0;
+        let points = points
+            .into_iter()
+            .map(|(host, time)| (host, time, self.random_fields(has_every_v, rng)))
+            .collect();
+        self.write_fields(points);
+    }
+
+    /// Writes points in one request.
+    pub fn write_fields(&mut self, points: Vec<(Host, i64, Fields)>) {
         let mut lines = String::new();
-        for (host, time) in points {
-            let fields = self.random_fields(has_every_v, rng);
+        for (host, time, fields) in points {
             let (name, site) = (host_name(host), site_name(host));
             writeln!(
                 lines,

@@ -222,12 +222,8 @@ impl Question {
         };
 
         let mut actual = Vec::new();
-        for series in table
-            .reader
-            .scan_series(request, &table.context())
-            .unwrap()
-            .unwrap()
-        {
+        let stream = table.reader.scan_series(request, &table.context()).unwrap();
+        for series in stream.into_iter().flatten() {
             let series = series.unwrap();
             let (_, host) = storage::tag_pairs(&series.key).next().unwrap();
             for points in &series.fields {
@@ -277,11 +273,8 @@ impl Question {
             }],
             max_threads: 1,
         };
-        let view = table
-            .engine
-            .read_view(&LiveTable::name(), time)
-            .unwrap()
-            .unwrap();
+        // Deletes may have removed the whole table.
+        let view = table.engine.read_view(&LiveTable::name(), time).unwrap();
         let ranges = [TableRange { time, series: None }];
 
         let mut actual = [0, 0];
@@ -292,7 +285,9 @@ impl Question {
             }
             true
         };
-        aggregate_table(&view, &partials, &ranges, &table.context(), add).unwrap();
+        if let Some(view) = view {
+            aggregate_table(&view, &partials, &ranges, &table.context(), add).unwrap();
+        }
 
         let points = table
             .model
