@@ -15,6 +15,25 @@ enum Value<'a> {
     Bytes(&'a [u8]),
 }
 
+/// The latest label at each position of a series, with its encoding. Neighbouring series share most labels, and to
+/// compare one is quicker than to read it and check its UTF-8.
+#[derive(Default)]
+struct RecentLabels<'a>(Vec<(&'a [u8], LabelRef<'a>)>);
+
+impl<'a> RecentLabels<'a> {
+    fn read(&mut self, position: usize, message: &'a [u8]) -> Option<LabelRef<'a>> {
+        if position >= self.0.len() {
+            self.0.resize(position + 1, Default::default());
+        }
+
+        let recent = &mut self.0[position];
+        if recent.0 != message {
+            *recent = (message, read_label(message)?);
+        }
+        Some(recent.1)
+    }
+}
+
 /// Calls `visit` with the labels and samples of each series. Returns `None` if the general decoder is needed, possibly
 /// after some calls.
 pub fn visit_series<'a>(
@@ -23,12 +42,13 @@ pub fn visit_series<'a>(
 ) -> Option<()> {
     let mut labels = Vec::new();
     let mut samples = Vec::new();
+    let mut recent = RecentLabels::default();
     while !message.is_empty() {
         match take_field(&mut message)? {
             (1, Value::Bytes(series)) => {
                 labels.clear();
                 samples.clear();
-                read_series(series, &mut labels, &mut samples)?;
+                read_series(series, &mut recent, &mut labels, &mut samples)?;
                 visit(&labels, &samples);
             }
             (1 | V2_SERIES_FIELD, _) => return None,
@@ -40,12 +60,13 @@ pub fn visit_series<'a>(
 
 fn read_series<'a>(
     mut message: &'a [u8],
+    recent: &mut RecentLabels<'a>,
     labels: &mut Vec<LabelRef<'a>>,
     samples: &mut Vec<Sample>,
 ) -> Option<()> {
     while !message.is_empty() {
         match take_field(&mut message)? {
-            (1, Value::Bytes(label)) => labels.push(read_label(label)?),
+            (1, Value::Bytes(label)) => labels.push(recent.read(labels.len(), label)?),
             (2, Value::Bytes(sample)) => samples.push(read_sample(sample)?),
             (1 | 2, _) => return None,
             _ => {}
