@@ -155,6 +155,18 @@ fn columns_named_like_directory_keys_survive() {
 }
 
 #[test]
+fn export_of_a_single_file_has_the_unflushed_points() {
+    let fixture = ExportedNode::start();
+    fixture.write("m v=1", JANUARY);
+
+    let url = "/api/v1/export?db=db&rp=autogen&measurement=m&format=parquet";
+    let path = fixture.sandbox.path().join("single.parquet");
+    fs::write(&path, fixture.node.client().get(url).body).unwrap();
+    let rows = QueryEngine::duckdb().query(&format!("SELECT v FROM '{}'", path.display()));
+    assert_eq!(json!(rows), json!([{"v": 1.0}]));
+}
+
+#[test]
 fn duckdb_distinguishes_fields_differing_only_in_case() {
     let fixture = ExportedNode::start();
     fixture.write("m v=1", JANUARY);

@@ -32,7 +32,7 @@ pub enum Reader {
     IcebergExport,
 }
 
-/// The export of lines comes late, because it flushes the memtables. That of Parquet reads only flushed points.
+/// The exports of lines and Parquet come last, because they flush the memtables.
 pub const READERS: [Reader; 12] = [
     Reader::InfluxQl(Selection::All),
     Reader::InfluxQl(Selection::Search),
