@@ -1,6 +1,6 @@
 //! Tracks the contents of a bucket and how they differ from the node's files.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::time::{Duration, Instant};
 
 use storage::backup::{Manifest, ManifestTable};
@@ -16,7 +16,7 @@ pub struct BucketContents {
     /// The time ranges covered by the files of each measurement, in nanoseconds, both ends inclusive.
     time_ranges: HashMap<TableName, Vec<TimeSpan>>,
     /// Files that are no longer needed, and since when.
-    obsolete: Vec<(Instant, String)>,
+    obsolete: BTreeMap<String, Instant>,
 }
 
 /// Tells apart different files with the same path. Paths can collide after a restore from another node's backup.
@@ -63,7 +63,9 @@ impl BucketContents {
                 Some(file) if file.bytes == bytes => {
                     contents.files.insert(path, Fingerprint::new(file));
                 }
-                _ => contents.obsolete.push((now, path)),
+                _ => {
+                    contents.obsolete.insert(path, now);
+                }
             }
         }
         contents
@@ -71,11 +73,8 @@ impl BucketContents {
 
     /// Takes over since when files have been obsolete. Otherwise daily listings would keep a longer delay from ending.
     pub fn continue_delays(&mut self, earlier: &Self) {
-        let earlier = earlier.obsolete.iter();
-        let earlier: HashMap<&String, Instant> =
-            earlier.map(|(since, path)| (path, *since)).collect();
-        for (since, path) in &mut self.obsolete {
-            *since = earlier.get(&*path).copied().unwrap_or(*since);
+        for (path, since) in &mut self.obsolete {
+            *since = earlier.obsolete.get(path).copied().unwrap_or(*since);
         }
     }
 
@@ -139,30 +138,30 @@ impl BucketContents {
         let obsolete = self.files.extract_if(|path, _| is_obsolete(path));
         let obsolete = obsolete.map(|(path, _)| path);
         let obsolete = obsolete.chain(self.unconfirmed.extract_if(is_obsolete));
-        self.obsolete.extend(obsolete.map(|path| (now, path)));
+        self.obsolete.extend(obsolete.map(|path| (path, now)));
     }
 
     /// Returns the files that have been obsolete for at least `delay` and can now be deleted.
     pub fn due_for_deletion(&mut self, now: Instant, delay: Duration) -> Vec<String> {
         // A restored node may have reused a file name.
         let files = &self.files;
-        self.obsolete.retain(|(_, path)| !files.contains_key(path));
+        self.obsolete.retain(|path, _| !files.contains_key(path));
         let due = self.obsolete.iter();
-        due.filter(|(since, _)| now.saturating_duration_since(*since) >= delay)
-            .map(|(_, path)| path.clone())
+        due.filter(|(_, since)| now.saturating_duration_since(**since) >= delay)
+            .map(|(path, _)| path.clone())
             .collect()
     }
 
     /// Starts the delay of all obsolete files anew.
     pub fn postpone_deletions(&mut self, now: Instant) {
-        for (since, _) in &mut self.obsolete {
+        for since in self.obsolete.values_mut() {
             *since = now;
         }
     }
 
     /// Records that a file was deleted.
     pub fn record_deleted(&mut self, deleted_path: &str) {
-        self.obsolete.retain(|(_, path)| path != deleted_path);
+        self.obsolete.remove(deleted_path);
     }
 }
 

@@ -19,6 +19,7 @@ mod eviction;
 mod judgement;
 mod owner;
 mod pass;
+mod price;
 mod recover;
 mod remote;
 mod status;

@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 
 use super::claim::BucketClaim;
 use super::contents::BucketContents;
+use super::price::DailyUploads;
 use super::uploads::UploadJournal;
 use super::{
     CONCURRENT_UPLOADS, MANIFEST_KEY, MirrorError, MirrorStatus, encode_manifest, eviction,
@@ -29,6 +30,9 @@ pub const BYTES_WAITING: &str = "hyperbytedb_bucket_waiting_bytes";
 
 /// How often the bucket is listed to find objects that it has lost.
 const LISTING_INTERVAL: Duration = Duration::from_secs(24 * 3600);
+
+/// A pass starts no delete after this time, because new points exist only on this node until the next pass.
+const DELETE_TIME: Duration = Duration::from_secs(5);
 
 /// The errors of the files that could not be uploaded, by path.
 type LeftOut = BTreeMap<String, StorageError>;
@@ -66,8 +70,11 @@ pub(super) struct Uploader {
     /// The hash of the manifest that this process has uploaded.
     manifest_hash: Option<u64>,
     uploads: UploadJournal,
+    daily_uploads: DailyUploads,
     /// The time that the last pass needed to list the node's files.
     pub scan_duration: Duration,
+    /// Whether the last pass ran out of time for its deletes.
+    pub has_deletes_left: bool,
 }
 
 impl Uploader {
@@ -91,7 +98,9 @@ impl Uploader {
             manifest: None,
             manifest_hash: None,
             uploads: UploadJournal::open(&settings.meta_dir),
+            daily_uploads: DailyUploads::new(Instant::now()),
             scan_duration: Duration::ZERO,
+            has_deletes_left: false,
         }
     }
 
@@ -191,6 +200,8 @@ impl Uploader {
         let missing = self.contents.missing(&manifest);
         self.prepare_uploads(&missing).await?;
         let left_out = upload_files(&self.bucket, &backup, &missing, &mut self.contents).await?;
+        let uploaded_count = missing.len() - left_out.len();
+        self.daily_uploads.record(uploaded_count, Instant::now());
 
         let paths = left_out.keys().map(String::as_str).collect();
         unreadable::leave_out(&mut manifest, &paths, self.manifest.as_ref());
@@ -236,6 +247,7 @@ impl Uploader {
 
     async fn delete_obsolete_files(&mut self) -> Result<(), MirrorError> {
         let now = Instant::now();
+        self.has_deletes_left = false;
         if may_lack_points(&self.engine) {
             self.contents.postpone_deletions(now);
             return Ok(());
@@ -247,10 +259,15 @@ impl Uploader {
         if !due.is_empty() {
             self.renew_claim().await?;
         }
-        for path in due {
+
+        let started = Instant::now();
+        for paths in due.chunks(CONCURRENT_UPLOADS) {
+            if started.elapsed() >= DELETE_TIME {
+                self.has_deletes_left = true;
+                break;
+            }
             self.check_claim()?;
-            self.bucket.delete(&object_key(&path)).await?;
-            self.contents.record_deleted(&path);
+            delete_files(&self.bucket, paths, &mut self.contents).await?;
         }
         Ok(())
     }
@@ -322,6 +339,26 @@ async fn upload_files(
         }
     }
     Ok(left_out)
+}
+
+/// Deletes the objects of files, all at once.
+async fn delete_files(
+    bucket: &Bucket,
+    paths: &[String],
+    contents: &mut BucketContents,
+) -> Result<(), MirrorError> {
+    let mut deletes = JoinSet::new();
+    for path in paths {
+        let bucket = bucket.clone();
+        let path = path.clone();
+        deletes.spawn(async move { bucket.delete(&object_key(&path)).await.map(|()| path) });
+    }
+
+    while let Some(result) = deletes.join_next().await {
+        let task_failed = |_| MirrorError::TaskFailed("deleting a file failed");
+        contents.record_deleted(&result.map_err(task_failed)??);
+    }
+    Ok(())
 }
 
 /// Uploads a file if it is intact. Returns it with the result of its verification.

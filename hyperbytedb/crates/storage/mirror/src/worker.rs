@@ -43,10 +43,10 @@ pub struct Mirror {
     status: MirrorStatus,
 }
 
-/// Returns the delay after a sync pass that took `scan_duration`. The delay is shorter when the disk is full, because
-/// a pass can free space by evicting the local copies of mirrored files.
-fn poll_interval(scan_duration: Duration, has_failed: bool, is_disk_full: bool) -> Duration {
-    match (has_failed, is_disk_full) {
+/// Returns the delay after a sync pass that took `scan_duration`. The next pass is urgent if deletes are left, or if
+/// the disk is full, because a pass can free space by evicting the local copies of mirrored files.
+fn poll_interval(scan_duration: Duration, has_failed: bool, is_urgent: bool) -> Duration {
+    match (has_failed, is_urgent) {
         (true, _) => RETRY_DELAY,
         (false, true) => scan_duration.clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX),
         (false, false) => {
@@ -174,11 +174,15 @@ impl Worker for Mirror {
     async fn wait_until_due(&mut self) {
         let started = Instant::now();
         let has_failed = self.status.last_error().is_some();
-        let scan_duration = self.uploader.lock().await.scan_duration;
+        let uploader = self.uploader.lock().await;
+        let scan_duration = uploader.scan_duration;
+        let has_deletes_left = uploader.has_deletes_left;
+        drop(uploader);
+
         loop {
             // The disk may fill up during the delay.
-            let is_disk_full = self.engine.disk_full().is_some();
-            let interval = poll_interval(scan_duration, has_failed, is_disk_full);
+            let is_urgent = has_deletes_left || self.engine.disk_full().is_some();
+            let interval = poll_interval(scan_duration, has_failed, is_urgent);
             let remaining = interval.saturating_sub(started.elapsed());
             if remaining.is_zero() {
                 return;
@@ -193,7 +197,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn full_disk_shortens_poll_interval() {
+    fn urgent_work_shortens_poll_interval() {
         let scan_duration = Duration::from_secs(2);
         assert_eq!(
             poll_interval(scan_duration, false, false),
