@@ -14,7 +14,7 @@ use serde_json::Value;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The names of the files that the bucket's manifest lists, from which a node could be restored.
-fn manifest_files(service: &S3Service) -> BTreeSet<String> {
+pub fn manifest_files(service: &S3Service) -> BTreeSet<String> {
     let compressed = service.read("some/where/node-1/manifest.json.gz");
     let mut text = String::new();
     let result = flate2::read::GzDecoder::new(compressed.as_slice()).read_to_string(&mut text);
@@ -34,7 +34,7 @@ fn file_name(path: &str) -> String {
 }
 
 /// A sandbox whose node uses this bucket.
-fn s3_sandbox(service: &S3Service) -> Sandbox {
+pub fn s3_sandbox(service: &S3Service) -> Sandbox {
     service
         .configure(Sandbox::new())
         .with("flush", "interval_secs", "1")

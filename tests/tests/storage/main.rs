@@ -20,5 +20,6 @@ mod read_errors;
 mod replaced_disks;
 mod shutdown;
 mod slow_start;
+mod small_tables;
 mod summaries;
 mod wal_disk_space;

@@ -272,7 +272,8 @@ section! {
         /// Seconds between checks for files to compact. Each flush also triggers a check.
         pub interval_secs: u64 = 300,
         /// While a day is still receiving writes, its files are compacted once this many of them have a similar size.
-        pub min_files_to_compact: usize = 4,
+        /// 0 = automatic: 4, or 12 under 64 KiB.
+        pub min_files_to_compact: usize = 0,
         /// Approximate maximum size of a compacted file in MiB.
         pub target_file_size_mb: u64 = 256,
         /// Seconds that a day must go without writes before its final compaction. That compaction merges all the day's
@@ -324,6 +325,9 @@ section! {
     pub struct Flush {
         /// Seconds after which a point in memory is written to a file.
         pub interval_secs: u64 = 600,
+        /// Seconds up to which a flush of [many small measurements](storage.md#many-small-measurements) waits. The
+        /// default is `flush.interval_secs` if that is set, or with S3.
+        pub max_interval_secs: u64 = 14_400,
         /// Flush early when the points in memory reach this size in MiB. Must not exceed `storage.cache_max_memory_mb`.
         /// Lower by default on [small machines](sizing.md#memory-limits).
         pub wal_size_threshold_mb: usize = 64,

@@ -124,6 +124,12 @@ pub fn load_with_warnings(file: Option<&Path>) -> Result<LoadedConfig, ConfigErr
     config.has_peer_port =
         !settings.contains("server.bind_address") && peer_port::is_possible(&config);
 
+    // A node must not wait longer than its user has chosen, nor move its recovery point in S3 unasked.
+    let keeps_interval = settings.contains("flush.interval_secs") || config.storage.backend == "s3";
+    if keeps_interval && !settings.contains("flush.max_interval_secs") {
+        config.flush.max_interval_secs = config.flush.interval_secs;
+    }
+
     let machine = config.memory();
     let limits = memory::derive_limits(&mut config, machine, &|key| settings.contains(key));
 

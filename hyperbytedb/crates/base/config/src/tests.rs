@@ -17,6 +17,28 @@ fn empty_file_yields_defaults() {
 }
 
 #[test]
+fn longest_flush_interval_is_the_usual_one_if_that_is_set_or_the_node_has_a_bucket() {
+    let bucket = "[storage]\nbackend = \"s3\"\n[storage.s3]\nbucket = \"b\"\n";
+    let bucket_with_limit = format!("{bucket}[flush]\nmax_interval_secs = 3600");
+
+    for (text, seconds) in [
+        ("", 14_400),
+        ("[flush]\ninterval_secs = 600", 600),
+        ("[flush]\ninterval_secs = 86400", 86_400),
+        ("[flush]\ninterval_secs = 60\nmax_interval_secs = 90", 90),
+        (bucket, 600),
+        (&bucket_with_limit, 3_600),
+    ] {
+        let config = load_text(text).unwrap();
+        assert_eq!(config.flush.max_interval_secs, seconds, "{text}");
+    }
+
+    let error = load_text("[flush]\nmax_interval_secs = 60").unwrap_err();
+    let expected = "flush.max_interval_secs: must not be below flush.interval_secs";
+    assert_eq!(error.0, [expected]);
+}
+
+#[test]
 fn reports_all_errors_with_their_keys() {
     let error = load_text(
         "[server]\nprt = 1\nport = \"x\"\n[flush]\ninterval_secs = true\n[nosuch]\na = 1\n",

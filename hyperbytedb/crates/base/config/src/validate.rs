@@ -203,6 +203,10 @@ fn check_storage(config: &Config, check: &mut impl FnMut(bool, String)) {
         config.flush.wal_size_threshold_mb <= storage.cache_max_memory_mb,
         "flush.wal_size_threshold_mb: must not be above storage.cache_max_memory_mb".into(),
     );
+    check(
+        config.flush.max_interval_secs >= config.flush.interval_secs,
+        "flush.max_interval_secs: must not be below flush.interval_secs".into(),
+    );
 
     check(
         ["always", "interval", "off"].contains(&config.wal.sync.as_str()),
@@ -221,8 +225,8 @@ fn check_storage(config: &Config, check: &mut impl FnMut(bool, String)) {
         "compaction.interval_secs: must be above 0".into(),
     );
     check(
-        config.compaction.min_files_to_compact >= 2,
-        "compaction.min_files_to_compact: must be 2 or more".into(),
+        config.compaction.min_files_to_compact != 1,
+        "compaction.min_files_to_compact: must be 2 or more, or 0".into(),
     );
     check(
         (1..=1 << 20).contains(&config.compaction.target_file_size_mb),

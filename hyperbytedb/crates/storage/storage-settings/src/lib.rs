@@ -62,6 +62,7 @@ pub fn engine_config(config: &Config) -> EngineConfig {
     engine.cache_bytes_max = config.storage.cache_max_memory_mb << 20;
     engine.flush_bytes = config.flush.wal_size_threshold_mb << 20;
     engine.flush_age = Duration::from_secs(config.flush.interval_secs);
+    engine.flush_age_max = Duration::from_secs(config.flush.max_interval_secs);
     engine.write_timeout = Duration::from_millis(config.flush.wal_enqueue_timeout_ms);
     engine.delete_timeout = DELETE_TIMEOUT;
 
@@ -99,7 +100,11 @@ pub fn engine_config(config: &Config) -> EngineConfig {
     engine.compaction = CompactionConfig {
         enabled: compaction.enabled,
         interval: Duration::from_secs(compaction.interval_secs),
-        files_min: compaction.min_files_to_compact,
+        files_min: match compaction.min_files_to_compact {
+            0 => CompactionConfig::default().files_min,
+            files => files,
+        },
+        lets_tiny_files_wait: compaction.min_files_to_compact == 0,
         target_bytes: compaction.target_file_size_mb << 20,
         idle_time: Duration::from_secs(compaction.rest_secs),
         memory_bytes_max: compaction.memory_max_mb << 20,

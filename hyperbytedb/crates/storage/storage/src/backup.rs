@@ -10,8 +10,9 @@ pub use recover::{
 };
 pub use restore::{ReplacedCatalog, has_more_than, restore, restore_from};
 
+use std::collections::HashMap;
 use std::path::{Component, Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use serde::{Deserialize, Serialize};
 
@@ -122,7 +123,9 @@ impl Manifest {
 pub struct Backup {
     pub manifest: Manifest,
     data: Arc<DataFiles>,
-    _files: Vec<Arc<FileHandle>>,
+    files: Vec<Arc<FileHandle>>,
+    /// Indexes into `files`, by path. Most backups are those of the mirror, which never needs them.
+    file_indexes: OnceLock<HashMap<String, usize>>,
 }
 
 impl Backup {
@@ -164,10 +167,14 @@ impl Backup {
     /// # Errors
     /// When the file cannot be fetched or is corrupt.
     pub fn fetch_file(&self, file: &str) -> Result<Option<PathBuf>> {
-        let mut files = self.manifest.files();
-        let Some(file) = files.find(|entry| entry.path == file) else {
+        let indexes = self.file_indexes.get_or_init(|| {
+            let paths = self.files.iter().map(|file| file.path.clone());
+            paths.zip(0..).collect()
+        });
+        let Some(file) = indexes.get(file).map(|index| &self.files[*index]) else {
             return Ok(None);
         };
+
         self.data.ensure_local(file)?;
         self.verify(file)?;
         Ok(Some(self.data.local_path(file)))
@@ -257,7 +264,8 @@ impl Engine {
         Ok(Backup {
             manifest,
             data: state.data_files.clone(),
-            _files: files,
+            files,
+            file_indexes: OnceLock::new(),
         })
     }
 }

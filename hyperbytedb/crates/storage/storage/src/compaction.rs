@@ -22,6 +22,8 @@ pub(crate) use worker::compact_fully;
 pub(crate) struct CompactionLimits {
     /// The minimum number of files of similar size that are compacted together.
     pub min_files: usize,
+    /// If true, tiny files wait for more of their kind than `min_files`.
+    pub lets_tiny_files_wait: bool,
     /// The approximate size of the largest file that compaction writes, in bytes.
     pub target_bytes: u64,
     /// Milliseconds without a write after which all files of a slot are compacted.

@@ -82,6 +82,8 @@ pub struct CompactionConfig {
     pub interval: Duration,
     /// The minimum number of files of similar size that are compacted together while their partition is written to.
     pub files_min: usize,
+    /// If true, tiny files wait for more of their kind than `files_min`.
+    pub lets_tiny_files_wait: bool,
     /// The approximate size of the largest file that compaction writes, in bytes.
     pub target_bytes: u64,
     /// The time after the last write to a partition until all its files are compacted.
@@ -108,6 +110,7 @@ impl Default for CompactionConfig {
             enabled: false,
             interval: Duration::from_secs(300),
             files_min: 4,
+            lets_tiny_files_wait: false,
             target_bytes: 256 << 20,
             idle_time: Duration::from_secs(3600),
             memory_bytes_max: 128 << 20,
@@ -135,6 +138,10 @@ impl Default for RetentionConfig {
     }
 }
 
+/// A file below this size is tiny, and so is a table with less in memory. Creating and syncing such a file costs the
+/// disk about as much as its contents, or many times more.
+pub(crate) const TINY_BYTES: usize = 64 << 10;
+
 /// The default of [`EngineConfig::wal_buffer_bytes`].
 pub const WAL_BUFFER_BYTES: usize = 16 << 20;
 
@@ -157,8 +164,12 @@ pub struct EngineConfig {
     /// The approximate number of rows that a flush merges at once. These are the only rows that it holds in memory
     /// besides the unflushed ones.
     pub flush_rows: usize,
-    /// Age of the oldest unflushed point at which a flush begins.
+    /// Age of the oldest unflushed point at which a flush begins, unless it is postponed.
     pub flush_age: Duration,
+    /// The age up to which a flush of many tiny tables is postponed.
+    pub flush_age_max: Duration,
+    /// Such a flush waits for one `flush_age` for each so many tiny tables.
+    pub tiny_tables_per_flush_age: usize,
     /// The time that a write waits for a flush before it is rejected.
     pub write_timeout: Duration,
     /// How long a delete waits for emptied series to be removed from the index. After this timeout the delete returns,
@@ -209,6 +220,8 @@ impl EngineConfig {
             flush_bytes: 64 << 20,
             flush_rows: 1 << 17,
             flush_age: Duration::from_secs(600),
+            flush_age_max: Duration::from_secs(4 * 3600),
+            tiny_tables_per_flush_age: 250,
             write_timeout: Duration::from_secs(5),
             delete_timeout: Duration::from_secs(60),
             layout: FileLayout::default(),

@@ -120,6 +120,11 @@ fn mark_files_as_garbage(transaction: &mut CatalogTransaction, tables: &[Arc<Tab
 fn discard_tables(state: &EngineState, tables: &[Arc<Table>]) {
     for table in tables {
         let mut inner = table.write();
+        if inner.unflushed_bytes() > 0 {
+            // The points stay in the WAL until the next flush.
+            state.flush.forbid_postponing();
+        }
+
         state.adjust_unflushed_bytes(inner.unflushed_bytes(), 0);
         inner.memtable.take();
         inner.frozen.clear();

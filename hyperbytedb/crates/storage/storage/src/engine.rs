@@ -60,6 +60,7 @@ use crate::faults::{FaultInjector, NoFaults};
 use crate::files::{LocalStore, PurgeMessage, PurgeQueue, RemoteStore};
 use crate::flush::flush_all;
 use crate::flush::merger::merge_loop;
+use crate::flush::schedule::FlushSchedule;
 use crate::flush::worker::flush_loop;
 use crate::kv::check_stores_unmixed;
 use crate::metrics::BackgroundCounters;
@@ -286,6 +287,20 @@ impl Engine {
         let mut tables = self.state.tables();
         tables.retain(|table| is_selected(table));
         compacted.and(summarize_now(&self.state, &tables))
+    }
+
+    /// Flushes if the age or the size of the points in memory calls for it, as the background worker does.
+    ///
+    /// # Errors
+    /// See [`Engine::flush`].
+    pub fn flush_if_due(&self) -> Result<()> {
+        if FlushSchedule::default().is_due(&self.state) {
+            return flush_all(&self.state);
+        }
+
+        // The worker may have come first.
+        drop(self.state.flush.running.lock());
+        Ok(())
     }
 
     /// Runs the compactions that are due, as the background workers do. Returns false if none is due.

@@ -13,6 +13,7 @@ mod freeze;
 mod helper_thread;
 pub(crate) mod merger;
 mod new_series;
+pub(crate) mod schedule;
 mod split;
 pub(crate) mod truncate;
 pub(crate) mod worker;

@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use crate::config::TINY_BYTES;
 use crate::memtable::run::SortedRun;
 use crate::rows::Rows;
 use crate::rows::merge::{MergeOptions, merge};
@@ -47,6 +48,10 @@ impl Memtable {
     #[must_use]
     pub fn runs(&self) -> &[SortedRun] {
         &self.runs
+    }
+
+    pub(crate) fn tiny_runs(&self) -> impl Iterator<Item = &SortedRun> {
+        self.runs.iter().filter(|run| run.bytes < TINY_BYTES)
     }
 
     #[must_use]

@@ -18,10 +18,9 @@
 //! 5. `Table::inner` (read-write): one table's columns, series index, memtable and file list.
 //! 6. All other locks: `Catalog::commits`, `Wal::segments`, watermarks, caches and wake-up signals.
 //!
-//! Locks of rank 6 are never held while taking a lock of ranks 1 to 5. They nest with each other in only three orders:
+//! Locks of rank 6 are never held while taking a lock of ranks 1 to 5. They nest with each other in only two orders:
 //!
 //! - `Catalog::commits`, then `Catalog::marks`, then `Wal::segments`.
-//! - `FlushState::request`, then `FlushState::oldest_unflushed`.
 //! - The open-file cache or a remote file's `blocks`, then the read-ahead queue `PREFETCHES` or `DataFiles::evicted`.
 //!
 //! Three more rules apply:

@@ -32,7 +32,7 @@ pub(crate) fn summary_loop(state: &EngineState) {
                 tracing::warn!(%error, "cannot remove stray summaries");
             }
         }
-        let _logged = summarize_files(state, &state.tables(), |file| is_due(state, file));
+        let _logged = summarize_files(state, &state.tables(), is_due);
         signal.wait(generation, interval);
     }
 }
@@ -43,7 +43,9 @@ pub(crate) fn summary_loop(state: &EngineState) {
 /// Returns the first failure, after trying all files.
 pub(crate) fn summarize_now(state: &EngineState, tables: &[Arc<Table>]) -> Result<()> {
     sweep(state)?;
-    summarize_files(state, tables, |file| !state.data_files.is_evicted(file))
+    summarize_files(state, tables, |state, _, file| {
+        !state.data_files.is_evicted(file)
+    })
 }
 
 fn sweep(state: &EngineState) -> Result<()> {
@@ -60,12 +62,25 @@ fn settling_time(state: &EngineState) -> Duration {
     compaction.idle_time.saturating_add(search_delay)
 }
 
-fn is_due(state: &EngineState, file: &FileHandle) -> bool {
+/// Returns true if a file's settling time has passed, and the points of its partitions that arrived meanwhile are
+/// flushed. Later points do not count, or the large files of a busy day would have no summary until its end.
+fn has_settled(state: &EngineState, table: &Table, file: &FileHandle) -> bool {
+    let partition_ns = state.partition_ns(&table.stored_name);
+    let first_unflushed_ms = table.read().first_unflushed_ms(file, partition_ns);
+    let flushed_until_ms = state
+        .clock
+        .now_ms()
+        .min(first_unflushed_ms.unwrap_or(u64::MAX));
+
+    let age = Duration::from_millis(flushed_until_ms.saturating_sub(file.arrived_ms()));
+    age >= settling_time(state)
+}
+
+fn is_due(state: &EngineState, table: &Table, file: &FileHandle) -> bool {
     match state.summaries.status(file) {
         SummaryStatus::Wanted => true,
         SummaryStatus::Missing => {
-            let age = Duration::from_millis(state.clock.now_ms().saturating_sub(file.arrived_ms()));
-            age >= settling_time(state) && !state.data_files.is_evicted(file)
+            !state.data_files.is_evicted(file) && has_settled(state, table, file)
         }
         SummaryStatus::Failed { at } => state.elapsed_since(at) >= RETRY_DELAY,
         SummaryStatus::Unknown | SummaryStatus::NotWorthwhile | SummaryStatus::Ready { .. } => {
@@ -92,15 +107,22 @@ fn list_files(tables: &[Arc<Table>], filter: impl Fn(&FileHandle) -> bool) -> Ve
 fn summarize_files(
     state: &EngineState,
     tables: &[Arc<Table>],
-    is_selected: impl Fn(&FileHandle) -> bool,
+    is_selected: fn(&EngineState, &Table, &FileHandle) -> bool,
 ) -> Result<()> {
     let is_pending =
         |file: &FileHandle| state.summaries.is_eligible(file) && file.summary().is_pending();
-    let mut files = list_files(tables, is_pending);
-    files.sort_unstable_by_key(|file| std::cmp::Reverse(file.id));
+    let mut files = Vec::new();
+    for table in tables {
+        let listed = list_files(std::slice::from_ref(table), is_pending);
+        files.extend(listed.into_iter().map(|file| (table, file)));
+    }
+    files.sort_unstable_by_key(|(_, file)| std::cmp::Reverse(file.id));
+
     let mut failures = Vec::new();
-    for file in files.iter().filter_map(|file| file.handle.upgrade()) {
-        if is_selected(&file) {
+    for (table, listed) in files {
+        if let Some(file) = listed.handle.upgrade()
+            && is_selected(state, table, &file)
+        {
             failures.extend(summarize(state, &file).err());
         }
     }

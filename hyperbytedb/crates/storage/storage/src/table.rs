@@ -187,6 +187,23 @@ impl TableInner {
         runs.map(|run| run.rows.len()).sum()
     }
 
+    /// When the first of the unflushed points arrived that belong to the partitions of a file, in milliseconds since
+    /// 1970. `None` if there is no such point.
+    #[must_use]
+    pub fn first_unflushed_ms(&self, file: &FileHandle, partition_ns: i64) -> Option<u64> {
+        let start = |time: i64| time.saturating_sub(time.rem_euclid(partition_ns));
+        let end = start(file.max_time).saturating_add(partition_ns - 1);
+        let partitions = TimeSpan::new(start(file.min_time), end);
+
+        self.memtable
+            .runs()
+            .iter()
+            .chain(&self.frozen)
+            .filter(|run| run.overlaps(partitions))
+            .map(|run| run.min_version.millis())
+            .min()
+    }
+
     /// Returns the ids of the series with the given keys, creating any that are missing. New series are matched against
     /// the existing tombstones.
     pub fn register_series(&mut self, keys: &[Vec<u8>]) -> RegisteredSeries {

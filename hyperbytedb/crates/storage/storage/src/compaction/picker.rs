@@ -15,16 +15,18 @@
 //! `plan` returns the job of the first rule that applies:
 //!
 //! 1. `pick_straddling` splits a file that fits into no slot.
-//! 2. `pick_tiered` does size-tiered compaction in a slot that still receives writes, or has too many files for one
+//! 2. `pick_tiny` combines the newest files of a slot once there are many tiny ones. Until then, the rules 3 and 7 leave
+//!    them alone.
+//! 3. `pick_tiered` does size-tiered compaction in a slot that still receives writes, or has too many files for one
 //!    job. It combines files of one size class, where the classes are powers of four in rows. A row is thus rewritten
 //!    about once each time its file grows fourfold, not after every flush.
-//! 3. `pick_final` does the final compaction of a slot that has been idle for `idle_ms`. It leaves files that do not
+//! 4. `pick_final` does the final compaction of a slot that has been idle for `idle_ms`. It leaves files that do not
 //!    overlap: one, or several consecutive ones if they would not fit into the target size.
-//! 4. `pick_late_rows` merges late rows into the files of a wide slot. The fewer late rows there are, the longer they
+//! 5. `pick_late_rows` merges late rows into the files of a wide slot. The fewer late rows there are, the longer they
 //!    wait, so that one late row a day does not rewrite a large file every day.
-//! 5. `pick_widening` combines small, idle slots into a wider one, at least a day after that slot has ended. Without
+//! 6. `pick_widening` combines small, idle slots into a wider one, at least a day after that slot has ended. Without
 //!    it, a sparse measurement would keep a tiny file for every partition. The retention policy limits the width.
-//! 6. `pick_crowded` combines small files of one size class in a slot that has many, wherever they are in the order of
+//! 7. `pick_crowded` combines small files of one size class in a slot that has many, wherever they are in the order of
 //!    versions. It bounds the number of files while the rules above are blocked, as by a steady stream of backlogs.
 //!
 //! No rule rewrites large files for a few late rows more than once a day.
@@ -47,6 +49,7 @@
 mod crowded;
 mod files;
 mod job;
+mod tiny;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -93,6 +96,7 @@ pub(crate) fn plan(
     let slots = picker.slots();
     picker
         .pick_straddling(&slots)
+        .or_else(|| picker.pick_tiny(&slots))
         .or_else(|| picker.pick_tiered(&slots))
         .or_else(|| picker.pick_final(&slots))
         .or_else(|| picker.pick_late_rows(&slots))
@@ -100,16 +104,17 @@ pub(crate) fn plan(
         .or_else(|| picker.pick_crowded(&slots))
 }
 
-/// Counts how many more files the slots have than their data requires.
-pub(crate) fn excess_files(files: &[FileInfo], limits: &CompactionLimits) -> u64 {
+/// Counts how many more files the slots have than their data requires. Files that wait on purpose do not count.
+pub(crate) fn excess_files(files: &[FileInfo], now_ms: u64, limits: &CompactionLimits) -> u64 {
     let picker = CompactionPicker {
         files,
-        now_ms: 0,
+        now_ms,
         keep_versions: false,
         limits,
     };
     let needed = |group: &SlotFiles| 1 + 2 * group.bytes() / limits.target_bytes.max(1);
-    let excess = |group: &SlotFiles| (group.files.len() as u64).saturating_sub(needed(group));
+    let excess =
+        |group: &SlotFiles| (picker.ready_files(group).len() as u64).saturating_sub(needed(group));
     picker.slots().iter().map(excess).sum()
 }
 
@@ -324,17 +329,15 @@ impl CompactionPicker<'_> {
                 continue;
             }
 
-            let mut classes: Vec<u32> = group.files.iter().map(FileInfo::size_class).collect();
+            let files = self.ready_files(group);
+            let mut classes: Vec<u32> = files.iter().map(FileInfo::size_class).collect();
             classes.sort_unstable();
             classes.dedup();
             for size_class in classes {
                 let is_eligible = |file: &FileInfo| {
                     file.size_class() <= size_class && file.bytes < self.target_bytes()
                 };
-                for run in group
-                    .files
-                    .chunk_by(|a, b| is_eligible(a) == is_eligible(b))
-                {
+                for run in files.chunk_by(|a, b| is_eligible(a) == is_eligible(b)) {
                     if !is_eligible(&run[0]) {
                         continue;
                     }

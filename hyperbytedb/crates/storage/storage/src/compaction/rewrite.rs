@@ -225,8 +225,15 @@ fn write_outputs(
     for writer in outputs.writers.into_iter().flatten() {
         output_files.push(writer.finish()?);
     }
+
     let paths = output_files.iter().map(|file| file.path.as_str());
-    state.data_files.store().sync_directories(paths)?;
+    let local_inputs = inputs
+        .files
+        .iter()
+        .filter(|file| !state.data_files.is_evicted(file))
+        .map(|file| file.path.as_str());
+    let store = state.data_files.store();
+    store.sync_directories_beside(paths, local_inputs)?;
     Ok(())
 }
 

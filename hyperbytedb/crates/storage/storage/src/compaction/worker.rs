@@ -9,6 +9,7 @@ use crate::compaction::purge_deleted::{self, PurgeAction};
 use crate::compaction::rewrite::{self, CompactionError};
 use crate::error::{Result, StorageError};
 use crate::faults::Invariant;
+use crate::files::FileHandle;
 use crate::metrics::CompactionStats;
 use crate::state::EngineState;
 use crate::table::Table;
@@ -64,7 +65,12 @@ pub(crate) fn run_due_compactions(state: &EngineState) -> bool {
             }
         }
     }
+
     state.background_counters.set_compaction_debt(excess_files);
+    if compacted {
+        // Only once for all jobs, because the worker of summaries looks at every table.
+        state.summaries.signal.notify();
+    }
     compacted
 }
 
@@ -157,7 +163,6 @@ fn compact_once(
     match &result {
         Ok(stats) => {
             state.compaction.record_success(&table.stored_name);
-            state.summaries.signal.notify();
             state.background_counters.record_compaction(
                 job.kind.name(),
                 state.elapsed_since(started),
@@ -231,12 +236,13 @@ fn file_paths(table: &Table, ids: &[u64]) -> Vec<String> {
 }
 
 fn next_job(state: &EngineState, table: &Table, is_forced: bool) -> Option<CompactionJob> {
-    let files = file_infos(state, table);
+    let limits = limits_for(state, table, is_forced)?;
+    let now_ms = state.clock.now_ms();
+    let files = file_infos(state, table, &limits, now_ms);
     if table.is_dropped() {
         return None;
     }
-    let limits = limits_for(state, table, is_forced)?;
-    let now_ms = state.clock.now_ms();
+
     let keep_versions = state.config.layout.keep_versions
         || Invariant::NoInterleavedFile.is_broken_by(&*state.faults);
     picker::plan(&files, now_ms, keep_versions, &limits)
@@ -247,6 +253,7 @@ fn limits_for(state: &EngineState, table: &Table, is_forced: bool) -> Option<Com
     let policy = state.policy_for(&table.stored_name)?;
     Some(CompactionLimits {
         min_files: config.files_min,
+        lets_tiny_files_wait: config.lets_tiny_files_wait,
         target_bytes: config.target_bytes,
         idle_ms: if is_forced {
             0
@@ -261,17 +268,30 @@ fn limits_for(state: &EngineState, table: &Table, is_forced: bool) -> Option<Com
 }
 
 fn count_excess_files(state: &EngineState, table: &Table) -> u64 {
+    let now_ms = state.clock.now_ms();
     let limits = limits_for(state, table, false);
     limits.map_or(0, |limits| {
-        picker::excess_files(&file_infos(state, table), &limits)
+        picker::excess_files(&file_infos(state, table, &limits, now_ms), now_ms, &limits)
     })
 }
 
-fn file_infos(state: &EngineState, table: &Table) -> Vec<FileInfo> {
+fn file_infos(
+    state: &EngineState,
+    table: &Table,
+    limits: &CompactionLimits,
+    now_ms: u64,
+) -> Vec<FileInfo> {
     let corrupt_paths = state.compaction.excluded_files(state.monotonic.now());
     let inner = table.read();
-    let files = inner.files.iter();
-    files
-        .map(|file| FileInfo::new(file, corrupt_paths.contains(&file.path)))
-        .collect()
+    let describe = |file: &Arc<FileHandle>| {
+        let mut info = FileInfo::new(file, corrupt_paths.contains(&file.path));
+        // A flush can be hours away. If the slot counted as idle meanwhile, all of it would be rewritten after each one.
+        let unflushed = inner.first_unflushed_ms(file, limits.partition_ns);
+        if unflushed.is_some() && !limits.is_forced {
+            info.arrived_ms = info.arrived_ms.max(now_ms);
+        }
+        info
+    };
+
+    inner.files.iter().map(describe).collect()
 }

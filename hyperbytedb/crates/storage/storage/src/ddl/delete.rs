@@ -179,6 +179,8 @@ pub(crate) fn stamp_tombstone(
 
 /// Adds a tombstone to a catalog transaction and removes the tombstones that it makes redundant. Returns their sequence
 /// numbers. A measurement that is dropped repeatedly therefore has only one tombstone.
+///
+/// The tombstone waits for the next flush, which is therefore not postponed.
 pub(crate) fn add_tombstone(
     state: &EngineState,
     transaction: &mut CatalogTransaction,
@@ -193,6 +195,7 @@ pub(crate) fn add_tombstone(
         transaction.remove_tombstone(database, *seq);
     }
     transaction.put_tombstone(database, &tombstone.tombstone);
+    state.flush.forbid_postponing();
     covered
 }
 

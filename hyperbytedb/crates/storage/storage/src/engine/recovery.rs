@@ -472,6 +472,7 @@ fn replay(
 
     if entries > 0 {
         tracing::info!(entries, "WAL replayed");
+        state.flush.forbid_postponing();
     }
     drop(positions);
     corrupt_wal::report(state, &missing)

@@ -163,15 +163,32 @@ impl LocalStore {
     /// # Errors
     /// When a directory cannot be synced; in that case any of the names may not be durable.
     pub fn sync_directories<'a>(&self, files: impl Iterator<Item = &'a str>) -> Result<()> {
+        self.sync_directories_beside(files, std::iter::empty())
+    }
+
+    /// Like [`LocalStore::sync_directories`], but skips the parents of a directory that holds one of `durable_files`.
+    /// These must be on this disk.
+    ///
+    /// # Errors
+    /// As [`LocalStore::sync_directories`].
+    pub fn sync_directories_beside<'a>(
+        &self,
+        files: impl Iterator<Item = &'a str>,
+        durable_files: impl Iterator<Item = &'a str>,
+    ) -> Result<()> {
+        let durable: HashSet<&Path> = durable_files
+            .filter_map(|file| Path::new(file).parent())
+            .collect();
         let mut directories = BTreeSet::new();
         for file in files {
             let mut directory = Path::new(file).parent();
-            // If a directory is in the set, its parents are, too.
+            // If a directory is in the set, so are the parents that need a sync.
             while let Some(unseen) = directory.filter(|path| !directories.contains(path)) {
                 directories.insert(unseen);
-                directory = unseen.parent();
+                directory = unseen.parent().filter(|_| !durable.contains(unseen));
             }
         }
+
         for directory in directories {
             let path = self.root.join(directory);
             self.faults

@@ -29,7 +29,7 @@ pub(crate) struct WalState {
 /// Freezes all memtables at one position of the WAL, including runs left from an earlier, failed flush.
 pub(crate) fn freeze(state: &EngineState) -> (WalState, Vec<FrozenTable>) {
     let positions = state.positions.lock();
-    *state.flush.oldest_unflushed.lock() = None;
+    state.flush.record_freeze();
     let tables = state.tables();
     let mut frozen = Vec::new();
     for table in tables {

@@ -8,6 +8,7 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Select};
 
 use crate::flush::helper_thread::run_on_helper_thread;
 use crate::memtable::merge_runs;
+use crate::memtable::run::SortedRun;
 use crate::state::EngineState;
 use crate::table::Table;
 
@@ -45,10 +46,36 @@ pub(crate) fn merge_table(state: &EngineState, table: &Table) {
         let Some(runs) = mergeable else {
             return;
         };
-        let merged = merge_runs(&runs);
-        let mut inner = table.write();
-        let bytes_before = inner.memtable.bytes();
-        inner.memtable.replace(&runs, merged);
-        state.adjust_unflushed_bytes(bytes_before, inner.memtable.bytes());
+        replace_with_merged(state, table, &runs);
     }
+}
+
+/// The bytes that the tiny runs of all tables take beyond their data.
+pub(crate) fn run_overhead_bytes(state: &EngineState) -> usize {
+    let table_overhead = |table: &Arc<Table>| -> usize {
+        let inner = table.read();
+        let overhead = |run: &SortedRun| run.bytes.saturating_sub(run.rows.data_bytes());
+        inner.memtable.tiny_runs().map(overhead).sum()
+    };
+
+    state.tables().iter().map(table_overhead).sum()
+}
+
+/// Merges the tiny runs of each table into one, whether their tiers are full or not.
+pub(crate) fn merge_tiny_runs(state: &EngineState) {
+    for table in state.tables() {
+        let runs: Vec<SortedRun> = table.read().memtable.tiny_runs().cloned().collect();
+        if runs.len() > 1 {
+            replace_with_merged(state, &table, &runs);
+        }
+    }
+}
+
+fn replace_with_merged(state: &EngineState, table: &Table, runs: &[SortedRun]) {
+    let merged = merge_runs(runs);
+
+    let mut inner = table.write();
+    let bytes_before = inner.memtable.bytes();
+    inner.memtable.replace(runs, merged);
+    state.adjust_unflushed_bytes(bytes_before, inner.memtable.bytes());
 }

@@ -1,6 +1,6 @@
 //! The state shared by writers and the flush thread.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Instant;
 
 use parking_lot::{Condvar, Mutex};
@@ -20,6 +20,11 @@ pub(crate) struct FlushState {
     pub unflushed_bytes: AtomicUsize,
     /// When the oldest unflushed point arrived.
     pub oldest_unflushed: Mutex<Option<Instant>>,
+    /// The size of the WAL entries since the last freeze.
+    pub wal_bytes: AtomicUsize,
+    /// Set if the next flush must not be postponed: it removes deleted points from the WAL, or writes replayed ones,
+    /// whose age is unknown.
+    pub is_awaited: AtomicBool,
     pub request: Mutex<FlushRequest>,
     pub wakeup: Condvar,
     /// The last time a delete requested a flush.
@@ -37,6 +42,18 @@ impl FlushState {
     pub fn request_flush(&self) {
         self.request.lock().requested = true;
         self.wakeup.notify_all();
+    }
+
+    /// Keeps the next flush from being postponed. Call it under the `positions` lock, or before writes begin.
+    pub fn forbid_postponing(&self) {
+        self.is_awaited.store(true, Ordering::Relaxed);
+    }
+
+    /// Records that all points in memory are frozen for a flush.
+    pub fn record_freeze(&self) {
+        *self.oldest_unflushed.lock() = None;
+        self.wal_bytes.store(0, Ordering::Relaxed);
+        self.is_awaited.store(false, Ordering::Relaxed);
     }
 
     /// Ends the flush thread.

@@ -440,6 +440,7 @@ fn append(state: &EngineState, first: u64, group: &[CommitRequest], sync: bool) 
     .entered();
     let started = Instant::now();
     let result = state.wal.append(first, encoded, sync);
+    state.flush.wal_bytes.fetch_add(bytes, Ordering::Relaxed);
     crate::metrics::record_wal_commit(count, bytes, started.elapsed(), result.is_ok());
     result
 }

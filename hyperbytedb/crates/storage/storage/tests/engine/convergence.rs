@@ -65,6 +65,8 @@ struct WrittenPoint {
 enum Maintenance {
     Nothing,
     Flush,
+    /// Flushes if the points in memory are large, unless merging their runs postpones that.
+    FlushIfDue,
     /// Flushes before the compaction.
     Compact,
     Restart,
@@ -194,7 +196,8 @@ type History = Vec<(usize, Maintenance)>;
 /// A random delivery order: indexes into `operations`, each at least once.
 fn history(operations: &[Operation]) -> impl Strategy<Value = History> + use<> {
     let maintenance = prop_oneof![
-        6 => Just(Maintenance::Nothing),
+        3 => Just(Maintenance::Nothing),
+        3 => Just(Maintenance::FlushIfDue),
         2 => Just(Maintenance::Flush),
         1 => Just(Maintenance::Compact),
         1 => Just(Maintenance::Restart),
@@ -386,6 +389,7 @@ fn reopen(directory: &Path, keep_versions: bool) -> Engine {
     let engine = open(directory, |config| {
         config.layout.keep_versions = keep_versions;
         config.sync = storage::SyncPolicy::Off;
+        config.flush_bytes = 4_000;
     });
     let policy_count = engine.with_schema(|schema| schema.databases["db"].policies.len());
     if policy_count == 1 {
@@ -525,6 +529,7 @@ fn run_history(
         match maintenance {
             Maintenance::Nothing => {}
             Maintenance::Flush => engine.flush().unwrap(),
+            Maintenance::FlushIfDue => engine.flush_if_due().unwrap(),
             Maintenance::Compact => {
                 engine.flush().unwrap();
                 engine.compact(None).unwrap();
@@ -623,7 +628,8 @@ proptest! {
     fn operations_applied_in_order_give_the_result_of_the_model(
         (operations, maintenance) in operations().prop_flat_map(|operations| {
             let maintenance = prop_oneof![
-                3 => Just(Maintenance::Nothing),
+                2 => Just(Maintenance::Nothing),
+                2 => Just(Maintenance::FlushIfDue),
                 2 => Just(Maintenance::Flush),
                 2 => Just(Maintenance::Compact),
                 2 => Just(Maintenance::Restart),

@@ -370,6 +370,36 @@ fn directories_are_synced_before_catalog_commit() {
 }
 
 #[test]
+fn compaction_syncs_only_the_directory_that_it_shares_with_its_inputs() {
+    let directory = tempfile::tempdir().unwrap();
+    let recorder = Arc::new(EffectRecorder::default());
+    let environment = Environment {
+        faults: recorder.clone(),
+        ..Environment::default()
+    };
+    let config = EngineConfig::in_directory(directory.path());
+    let engine = Engine::open_with(config, environment).unwrap();
+    engine.create_database("db", None).unwrap();
+    for time in [1, 2] {
+        let points = [("a", time, &[("v", Value::Int(1))][..])];
+        write_from(&engine, batch("m", &points), WriteOrigin::Local).unwrap();
+        engine.flush().unwrap();
+    }
+
+    recorder.0.lock().clear();
+    engine.compact(None).unwrap();
+    let effects = recorder.0.lock().clone();
+    let expected = [
+        "file create",
+        "file sync",
+        "file rename",
+        "directory sync",
+        "kv write",
+    ];
+    assert_eq!(effects[..expected.len()], expected);
+}
+
+#[test]
 fn failed_write_leaves_no_series() {
     let directory = tempfile::tempdir().unwrap();
     let (engine, effects) = open(directory.path(), i64::MAX);

@@ -45,6 +45,7 @@ mod retention;
 mod row_versions;
 mod schema_simulation;
 mod secrets;
+mod small_tables;
 mod sparse;
 mod startup;
 mod steady_state;

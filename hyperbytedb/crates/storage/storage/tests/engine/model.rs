@@ -320,10 +320,19 @@ impl FaultInjector for ModelFaults {
     }
 }
 
+/// When the node of a history flushes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Flushes {
+    OnRequest,
+    /// A flush waits an hour for each table with points in memory, and tiny files wait for more.
+    Postponed,
+}
+
 /// The state of a node during its history.
 struct ModelRun<'a> {
     directory: &'a Path,
     keep_versions: bool,
+    flushes: Flushes,
     faults: Arc<ModelFaults>,
     clock: Arc<ManualWallClock>,
     monotonic: Arc<ManualMonotonicClock>,
@@ -459,6 +468,12 @@ impl ModelRun<'_> {
         config.layout.keep_versions = self.keep_versions;
         config.compaction.idle_time = Duration::from_secs(3600);
         config.compaction.target_bytes = 20_000;
+        if self.flushes == Flushes::Postponed {
+            config.flush_age = Duration::from_secs(3600);
+            config.tiny_tables_per_flush_age = 1;
+            config.flush_bytes = 8_000;
+            config.compaction.lets_tiny_files_wait = true;
+        }
         let environment = Environment {
             clock: self.clock.clone(),
             monotonic: self.monotonic.clone() as Arc<dyn MonotonicClock>,
@@ -547,6 +562,7 @@ impl ModelRun<'_> {
                 apply_change(self.engine(), &change).map_err(to_message)?;
                 self.model.lock().apply(&change, self.now());
             }
+            HistoryStep::Flush if self.flushes == Flushes::Postponed => self.advance_clocks(1),
             HistoryStep::Flush => self.engine().flush().map_err(to_message)?,
             HistoryStep::FlushWith(changes) => {
                 self.interrupt(rng.below(4), changes);
@@ -559,11 +575,7 @@ impl ModelRun<'_> {
                 self.engine().compact(None).map_err(to_message)?;
             }
             HistoryStep::Expire => self.engine().expire().map_err(to_message)?,
-            HistoryStep::AdvanceClocks(hours) => {
-                self.clock.0.fetch_add(hours * HOUR, Ordering::SeqCst);
-                self.monotonic
-                    .advance(Duration::from_secs(hours as u64 * 3600));
-            }
+            HistoryStep::AdvanceClocks(hours) => self.advance_clocks(hours),
             HistoryStep::ClockJump => self.jump_clock()?,
             HistoryStep::Restart => self.restart()?,
             HistoryStep::CrashAfter(effects) => self.crash_after(effects, rng)?,
@@ -581,7 +593,17 @@ impl ModelRun<'_> {
         }
         // The interruption may not have happened.
         *self.faults.interruption.lock() = None;
+
+        if self.flushes == Flushes::Postponed {
+            self.engine().flush_if_due().map_err(to_message)?;
+        }
         Ok(())
+    }
+
+    fn advance_clocks(&self, hours: i64) {
+        self.clock.0.fetch_add(hours * HOUR, Ordering::SeqCst);
+        self.monotonic
+            .advance(Duration::from_secs(hours as u64 * 3600));
     }
 
     /// Sets the wall clock far ahead, runs expiry and compaction, and sets it back. On every second jump, a write also
@@ -695,11 +717,21 @@ impl ModelRun<'_> {
 
 /// Runs the history of a seed, and returns a description of the first error.
 fn run_history(seed: u64, steps: u64, violated_invariant: Option<Invariant>) -> Result<(), String> {
+    run_history_with(Flushes::OnRequest, seed, steps, violated_invariant)
+}
+
+fn run_history_with(
+    flushes: Flushes,
+    seed: u64,
+    steps: u64,
+    violated_invariant: Option<Invariant>,
+) -> Result<(), String> {
     let directory = tempfile::tempdir().unwrap();
     let mut rng = ModelRng(SeededRng::new(seed));
     let mut run = ModelRun {
         directory: directory.path(),
         keep_versions: violated_invariant.is_none() && seed.is_multiple_of(3),
+        flushes,
         faults: Arc::new(ModelFaults {
             effects_left: AtomicI64::new(i64::MAX),
             interruption: Mutex::new(None),
@@ -735,6 +767,20 @@ fn random_histories_match_model() {
         if let Err(error) = run_history(seed, steps, None) {
             panic!("{error}");
         }
+    }
+}
+
+#[test]
+fn random_histories_with_postponed_flushes_match_model() {
+    let first = seed_or(1);
+    for seed in first..first + env_number("MODEL_SEEDS", 6) {
+        run_history_with(
+            Flushes::Postponed,
+            seed,
+            env_number("MODEL_STEPS", 120),
+            None,
+        )
+        .unwrap();
     }
 }
 

@@ -13,7 +13,7 @@ impl CompactionPicker<'_> {
     pub(super) fn pick_crowded(&self, slots: &[SlotFiles]) -> Option<CompactionJob> {
         let min_files = self.limits.min_files.max(2);
         let is_crowded = |group: &&SlotFiles| {
-            group.files.len() > 2 * min_files && !self.is_fully_compacted(group)
+            self.ready_files(group).len() > 2 * min_files && !self.is_fully_compacted(group)
         };
         let mut crowded: Vec<&SlotFiles> = slots.iter().filter(is_crowded).collect();
         crowded.sort_by_key(|group| std::cmp::Reverse(group.files.len()));
@@ -34,7 +34,8 @@ impl CompactionPicker<'_> {
         // The number of larger files follows from the amount of data, and the result must not exceed the target size.
         let max_bytes = self.target_bytes() / MAX_TIER_FILES as u64;
         let mut by_class: BTreeMap<u32, Vec<FileInfo>> = BTreeMap::new();
-        for file in group.files.iter().filter(|file| file.bytes <= max_bytes) {
+        let ready = self.ready_files(group);
+        for file in ready.iter().filter(|file| file.bytes <= max_bytes) {
             by_class.entry(file.size_class()).or_default().push(*file);
         }
         let mut files = by_class

@@ -17,6 +17,7 @@ const MINUTE_MS: u64 = 60_000;
 fn limits(is_forced: bool, target_bytes: u64) -> CompactionLimits {
     CompactionLimits {
         min_files: 4,
+        lets_tiny_files_wait: false,
         target_bytes,
         idle_ms: 60 * MINUTE_MS,
         max_series: 100,
@@ -148,7 +149,7 @@ impl TableModel {
 
 /// Applies small writes in the given order, with compactions in between, then compacts until nothing is left to do.
 /// Also returns whether the visible rows were correct after every compaction.
-fn run_history(writes: &[(Vec<i64>, u8)], target_bytes: u64) -> (TableModel, bool) {
+fn run_history(writes: &[(Vec<i64>, u8)], limits: &CompactionLimits) -> (TableModel, bool) {
     let mut model = TableModel::default();
     let mut now_ms = 30_000_000 * MINUTE_MS;
     let mut is_correct = true;
@@ -166,7 +167,14 @@ fn run_history(writes: &[(Vec<i64>, u8)], target_bytes: u64) -> (TableModel, boo
             model.flush(&std::mem::take(&mut unflushed), span);
         }
         for _ in 0..*action / 2 {
-            model.compact_once(now_ms, &limits(*action > 6, target_bytes));
+            let is_forced = *action > 6;
+            model.compact_once(
+                now_ms,
+                &CompactionLimits {
+                    is_forced,
+                    ..*limits
+                },
+            );
             is_correct &= model.is_correct();
         }
         now_ms += match action {
@@ -179,7 +187,7 @@ fn run_history(writes: &[(Vec<i64>, u8)], target_bytes: u64) -> (TableModel, boo
     now_ms += 2 * MAX_LATE_ROW_DELAY_MS;
     for round in 0.. {
         assert!(round < 2_000, "planning does not end");
-        if !model.compact_once(now_ms, &limits(false, target_bytes)) {
+        if !model.compact_once(now_ms, limits) {
             break;
         }
         is_correct &= model.is_correct();
@@ -208,11 +216,12 @@ proptest! {
         writes in writes(),
         // From files of a few rows to one file for everything.
         target_bytes in prop_oneof![Just(30_u64), Just(200), Just(4_000), Just(40_000)],
+        lets_tiny_files_wait in any::<bool>(),
     ) {
-        let (model, is_correct) = run_history(&writes, target_bytes);
+        let limits = CompactionLimits { lets_tiny_files_wait, ..limits(false, target_bytes) };
+        let (model, is_correct) = run_history(&writes, &limits);
         prop_assert!(is_correct && model.is_correct());
         prop_assert!(model.has_disjoint_files(), "{:?}", model.file_infos());
-        let limits = limits(false, target_bytes);
         let picker = CompactionPicker {
             files: &model.file_infos(), now_ms: u64::MAX, keep_versions: false, limits: &limits,
         };
@@ -344,6 +353,52 @@ fn steady_writes_have_low_write_amplification() {
     while model.compact_once(now_ms, &larger) {}
     assert_eq!(model.files.len(), 5, "eight partitions each");
     assert!(model.is_correct());
+}
+
+/// A day with a flush of `rows` every ten minutes. Returns the compactions, the most files and the most excess files.
+fn compact_during_a_day(mut rows: impl FnMut(i64) -> i64) -> (usize, usize, u64) {
+    let limits = CompactionLimits {
+        lets_tiny_files_wait: true,
+        partition_ns: 10_000_000,
+        max_series: u64::MAX,
+        ..limits(false, 256 << 20)
+    };
+    let mut model = TableModel::default();
+    let mut compactions = 0;
+    let mut most_files = 0;
+    let mut most_excess = 0;
+
+    for flush in 0..144 {
+        let now_ms = (30_000_000 + 10 * flush as u64) * MINUTE_MS;
+        let point = |row| (flush * 10_000 + row, version(now_ms, 1));
+        let points: Vec<_> = (0..rows(flush)).map(point).collect();
+        model.flush(&points, limits.partition_ns);
+
+        while model.compact_once(now_ms, &limits) {
+            compactions += 1;
+        }
+        most_files = most_files.max(model.files.len());
+        most_excess = most_excess.max(excess_files(&model.file_infos(), now_ms, &limits));
+    }
+
+    assert!(model.is_correct());
+    assert!(model.files.iter().all(|(file, _)| !file.has_versions));
+    (compactions, most_files, most_excess)
+}
+
+#[test]
+fn tiny_files_of_any_sizes_are_compacted_twelve_at_a_time_and_are_no_excess() {
+    for seed in seeds("PICKER_SEEDS", 3) {
+        let mut rng = SeededRng::new(seed);
+        let outcome = compact_during_a_day(|_| rng.between(1, 40) as i64);
+        assert_eq!(outcome, (13, 11, 0), "seed {seed}");
+    }
+}
+
+#[test]
+fn tiny_files_between_larger_ones_do_not_pile_up() {
+    let (_, most_files, _) = compact_during_a_day(|flush| if flush % 11 == 0 { 7_000 } else { 5 });
+    assert!(most_files <= 24, "{most_files}");
 }
 
 #[test]

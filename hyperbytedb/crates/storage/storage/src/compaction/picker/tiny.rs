@@ -1,0 +1,47 @@
+//! The rule for tiny files, whose compaction costs the disk far more than their rows do.
+//!
+//! Their sizes do not matter, so they have no classes. Only the newest files of a slot wait, since no others can get
+//! further neighbours. Tiny files between larger ones are left to the other rules.
+
+use super::files::{FileInfo, SlotFiles};
+use super::{CompactionJob, CompactionKind, CompactionPicker, MAX_TIER_FILES};
+use crate::config::TINY_BYTES;
+
+/// Tiny files are compacted once there are this many. A query of their slot has to open them all.
+const MIN_TINY_FILES: usize = 12;
+
+impl CompactionPicker<'_> {
+    pub(super) fn pick_tiny(&self, slots: &[SlotFiles]) -> Option<CompactionJob> {
+        slots.iter().find_map(|group| {
+            let (_, tiny) = self.split_off_tiny(group);
+            if tiny.len() < MIN_TINY_FILES {
+                return None;
+            }
+
+            let inputs = &tiny[..tiny.len().min(MAX_TIER_FILES)];
+            self.build_job(CompactionKind::Tier, group.slot, inputs)
+        })
+    }
+
+    /// The files of a slot, without the tiny ones that wait for more.
+    pub(super) fn ready_files<'g>(&self, group: &'g SlotFiles) -> &'g [FileInfo] {
+        let (older, tiny) = self.split_off_tiny(group);
+        if tiny.len() < MIN_TINY_FILES {
+            older
+        } else {
+            &group.files
+        }
+    }
+
+    /// Splits the files of a slot after the newest one that is not tiny. An idle slot expects no more files, so its
+    /// second part is empty.
+    fn split_off_tiny<'g>(&self, group: &'g SlotFiles) -> (&'g [FileInfo], &'g [FileInfo]) {
+        if !self.limits.lets_tiny_files_wait || self.is_idle(group) {
+            return (&group.files, &[]);
+        }
+
+        let is_tiny = |file: &&FileInfo| file.bytes < TINY_BYTES as u64;
+        let tiny_count = group.files.iter().rev().take_while(is_tiny).count();
+        group.files.split_at(group.files.len() - tiny_count)
+    }
+}

@@ -1,0 +1,125 @@
+//! Decides when a flush is due: when the points in memory are old, or large.
+//!
+//! A flush writes a file for every table that has points, however few. With thousands of tiny tables, that wears out a
+//! disk. So such a flush waits for several intervals, and the runs of tiny tables are merged before their size counts.
+//! Neither happens while waiting has a price of its own; see `may_postpone`.
+
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+
+use crate::config::{EngineConfig, TINY_BYTES};
+use crate::flush::helper_thread::run_on_helper_thread;
+use crate::flush::merger::{merge_tiny_runs, run_overhead_bytes};
+use crate::state::EngineState;
+
+/// A flush is not postponed once the WAL is this many times the size threshold. Points that overwrite others grow the
+/// WAL, and so the time of a replay, without growing in memory.
+const MAX_WAL_THRESHOLDS: usize = 4;
+
+/// Remembers a postponement, so that the tables are counted only once in an interval.
+#[derive(Default)]
+pub(crate) struct FlushSchedule {
+    postponed: Option<Postponement>,
+}
+
+#[derive(Clone, Copy)]
+struct Postponement {
+    /// When the oldest point arrived. After a flush, that is another time.
+    oldest: Instant,
+    /// The age of that point at which to decide again.
+    until_age: Duration,
+}
+
+impl FlushSchedule {
+    /// Takes the locks of the schema and of tables.
+    pub fn is_due(&mut self, state: &EngineState) -> bool {
+        let oldest = *state.flush.oldest_unflushed.lock();
+        let overdue = oldest.filter(|time| state.elapsed_since(*time) >= state.config.flush_age);
+        if state.flush.has_failed.load(Ordering::Relaxed) {
+            // Each attempt on a full disk takes its last space for a moment, which a statement that frees space may need.
+            let may_succeed = state.check_stores().is_ok() && state.disks.full_disk().is_none();
+            return may_succeed || overdue.is_some();
+        }
+
+        overdue.is_some_and(|oldest| !self.postpone(state, oldest)) || stays_large(state)
+    }
+
+    /// Returns true if the flush waits longer, although an interval has passed since the oldest point arrived.
+    fn postpone(&mut self, state: &EngineState, oldest: Instant) -> bool {
+        let age = state.elapsed_since(oldest);
+        let holds = |earlier: Postponement| earlier.oldest == oldest && age < earlier.until_age;
+        if self.postponed.is_some_and(holds) {
+            return true;
+        }
+
+        let due_age = due_age(&state.config, count_tiny_tables(state));
+        if age >= due_age || !may_postpone(state) {
+            return false;
+        }
+
+        let until_age = due_age.min(age.saturating_add(state.config.flush_age));
+        self.postponed = Some(Postponement { oldest, until_age });
+        true
+    }
+}
+
+/// The age of the oldest point at which a flush of so many tiny tables is due.
+fn due_age(config: &EngineConfig, tiny_tables: usize) -> Duration {
+    let intervals = tiny_tables.div_ceil(config.tiny_tables_per_flush_age.max(1));
+    let intervals = u32::try_from(intervals).unwrap_or(u32::MAX);
+    let age = config.flush_age.saturating_mul(intervals);
+    age.min(config.flush_age_max).max(config.flush_age)
+}
+
+fn count_tiny_tables(state: &EngineState) -> usize {
+    state
+        .tables()
+        .iter()
+        .filter(|table| (1..TINY_BYTES).contains(&table.read().unflushed_bytes()))
+        .count()
+}
+
+/// Returns false if something waits for the flush, or the space of the WAL is needed.
+fn may_postpone(state: &EngineState) -> bool {
+    let max_wal_bytes = state.config.flush_bytes.saturating_mul(MAX_WAL_THRESHOLDS);
+
+    !state.flush.is_awaited.load(Ordering::Relaxed)
+        && state.flush.wal_bytes.load(Ordering::Relaxed) < max_wal_bytes
+        && !state.disks.is_low_on_space()
+}
+
+/// Returns true if the points in memory have reached the size threshold, and merging their runs does not free a third.
+/// With a smaller gain, the merges would follow each other ever more quickly.
+fn stays_large(state: &EngineState) -> bool {
+    let unflushed_bytes = || state.flush.unflushed_bytes.load(Ordering::Relaxed);
+    let threshold = state.config.flush_bytes;
+    if unflushed_bytes() < threshold {
+        return false;
+    }
+    if run_overhead_bytes(state) <= unflushed_bytes() / 2 || !may_postpone(state) {
+        return true;
+    }
+
+    run_on_helper_thread("memtable-merge", || merge_tiny_runs(state));
+    unflushed_bytes() > threshold / 3 * 2
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use super::*;
+
+    #[test]
+    fn flush_waits_an_interval_for_each_250_tiny_tables_up_to_the_limit() {
+        let mut config = EngineConfig::in_directory(Path::new("node"));
+        let minutes = |config: &EngineConfig, tables| due_age(config, tables).as_secs() / 60;
+
+        let tables = [0, 250, 251, 3_000, 6_000, usize::MAX];
+        let waits = tables.map(|tables| minutes(&config, tables));
+        assert_eq!(waits, [10, 10, 20, 120, 240, 240]);
+
+        config.flush_age_max = config.flush_age;
+        assert_eq!(minutes(&config, 3_000), 10);
+    }
+}

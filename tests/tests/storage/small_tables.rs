@@ -1,0 +1,124 @@
+//! A node with hundreds of small measurements, with and without a bucket.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use process_tests::http_faults::HttpFaultProxy;
+use process_tests::{Node, S3Service, Sandbox, wait};
+
+use crate::bucket::{manifest_files, s3_sandbox};
+
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+fn write_items(node: &Node, count: usize, time: usize) {
+    let lines: Vec<String> = (0..count)
+        .map(|item| format!("item{item} v=1 {time}"))
+        .collect();
+    node.client().write("d", &lines.join("\n"));
+}
+
+fn wait_for_flush(node: &Node) {
+    wait::until("the points are flushed", TIMEOUT, || {
+        let metrics = node.client().get("/metrics").text();
+        metrics
+            .contains("\nhyperbytedb_memtable_bytes 0\n")
+            .then_some(())
+    });
+}
+
+#[test]
+fn points_of_over_250_measurements_reach_the_bucket_and_survive_the_loss_of_the_disk() {
+    const ITEMS: usize = 260;
+    let service = S3Service::s3s();
+    let sandbox = s3_sandbox(&service).with("flush", "max_interval_secs", "3600");
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+
+    write_items(&node, ITEMS, 1);
+    wait::until("all files are in the bucket", TIMEOUT, || {
+        (manifest_files(&service).len() == ITEMS).then_some(())
+    });
+    node.stop();
+
+    for directory in ["data", "wal", "meta"] {
+        std::fs::remove_dir_all(sandbox.path().join(directory)).unwrap();
+    }
+    let (is_recovered, output) = sandbox.run_with_config(&["recover", "--from", "s3"]);
+    assert!(is_recovered, "{output}");
+    let node = sandbox.start();
+    assert_eq!(node.client().rows("d", "SHOW MEASUREMENTS").len(), ITEMS);
+}
+
+#[test]
+fn tiny_files_wait_for_twelve_unless_the_user_has_set_their_number() {
+    for (setting, files) in [(None, 12), (Some("4"), 4)] {
+        let mut sandbox = Sandbox::new().with("flush", "interval_secs", "0");
+        if let Some(value) = setting {
+            sandbox.set("compaction", "min_files_to_compact", value);
+        }
+        let node = sandbox.start();
+        node.client().run("CREATE DATABASE d");
+
+        for time in 1..=files {
+            assert_eq!(sandbox.data_files(".parquet").len(), time - 1);
+            write_items(&node, 1, time);
+            wait_for_flush(&node);
+        }
+        wait::until("the files are compacted", TIMEOUT, || {
+            (sandbox.data_files(".parquet").len() == 1).then_some(())
+        });
+    }
+}
+
+#[test]
+fn new_points_reach_a_slow_bucket_before_the_old_files_are_all_deleted() {
+    const ITEMS: usize = 48;
+    const DELETE_DELAY: Duration = Duration::from_secs(2);
+    let service = S3Service::s3s();
+    let deletes = Arc::new(AtomicUsize::new(0));
+    let counted = deletes.clone();
+    let target = service.url().strip_prefix("http://").unwrap();
+    let proxy = HttpFaultProxy::with_interceptor(
+        target,
+        0,
+        Box::new(move |head, _| {
+            if head.starts_with("DELETE") {
+                counted.fetch_add(1, Ordering::SeqCst);
+                std::thread::sleep(DELETE_DELAY);
+            }
+            None
+        }),
+    );
+    let sandbox =
+        s3_sandbox(&service).with("storage.s3", "endpoint", &format!("{:?}", proxy.url()));
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    write_items(&node, ITEMS, 1);
+    wait::until("all files are in the bucket", TIMEOUT, || {
+        (manifest_files(&service).len() == ITEMS).then_some(())
+    });
+
+    node.client().run("DROP DATABASE d; CREATE DATABASE d");
+    let wait_for_deletes = |count| {
+        wait::until("files are deleted", TIMEOUT, || {
+            (deletes.load(Ordering::SeqCst) >= count).then_some(())
+        });
+    };
+    wait_for_deletes(1);
+    write_items(&node, 1, 2);
+    wait_for_flush(&node);
+
+    // The count is read first, so a test that is held up cannot fail.
+    let mut deletes_before_upload = 0;
+    wait::until("the new file is in the bucket", TIMEOUT, || {
+        let count = deletes.load(Ordering::SeqCst);
+        if manifest_files(&service).len() == 1 {
+            return Some(());
+        }
+        deletes_before_upload = count;
+        None
+    });
+    assert!(deletes_before_upload < ITEMS, "{deletes_before_upload}");
+    wait_for_deletes(ITEMS);
+}
