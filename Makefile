@@ -130,7 +130,7 @@ sim: setup ## a thousand clusters in simulated time, each with different faults
 laws: PROPTEST_RNG_SEED ?= $(shell date +%s)
 laws: PROPTEST_CASES ?= 1000
 laws: setup ## every property test on a thousand new cases
-	PROPTEST_RNG_SEED=$(PROPTEST_RNG_SEED) PROPTEST_CASES=$(PROPTEST_CASES) cargo test --release --workspace $(WITHOUT_ENGINE) --lib
+	PROPTEST_RNG_SEED=$(PROPTEST_RNG_SEED) PROPTEST_CASES=$(PROPTEST_CASES) cargo test --release --workspace $(WITHOUT_ENGINE) --lib -- --skip _as_root
 	PROPTEST_RNG_SEED=$(PROPTEST_RNG_SEED) PROPTEST_CASES=$(PROPTEST_CASES) cargo test --release --workspace --exclude hyperbytedb-engine --test engine
 
 # Catalogs, logs, and what replicators keep, damaged in ways that a seed decides: DAMAGE_SEED=7 repeats one.

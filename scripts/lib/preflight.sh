@@ -12,6 +12,8 @@ CACHE_MB=1000
 # The same after the first `make test`, with the test programs and their tools.
 TESTS_BUILD_MB=3500
 TESTS_CACHE_MB=2500
+# What the incremental caches of FAST=1 add to a build, and again for the test programs.
+INCREMENTAL_MB=3000
 
 compiler() { if [ -n "$CROSS" ]; then echo "$CROSS-g++"; else echo c++; fi; }
 
@@ -68,11 +70,14 @@ require_free_mb() {
 check_disk_space() {
     local target=${CARGO_TARGET_DIR:-$PWD/target}
     local build_mb=$BUILD_MB cache_mb=$CACHE_MB earlier_result=$target/release/hyperbytedb
+    local incremental_mb=0
+    [ "${CARGO_INCREMENTAL:-}" != 1 ] || incremental_mb=$INCREMENTAL_MB
+    build_mb=$((build_mb + incremental_mb))
     if [[ $1 == *tests ]]; then
-        build_mb=$TESTS_BUILD_MB
+        build_mb=$((TESTS_BUILD_MB + 2 * incremental_mb))
         cache_mb=$TESTS_CACHE_MB
-        # nextest writes here even if CARGO_TARGET_DIR is set.
-        earlier_result=target/nextest
+        # scripts/test writes it.
+        earlier_result=target/nextest/has-run-with-tools
     fi
     if [ "${SKIP_DISK_CHECK:-}" = 1 ] || [ -e "$earlier_result" ]; then
         return

@@ -179,8 +179,22 @@ fn small_disk_is_refused_before_the_first_tests_even_after_a_build() {
         "mkdir -p target/release; touch target/release/hyperbytedb; SKIP_DISK_CHECK= make test";
     assert_refused_before_compiling(&system.run(checked_test), "which has 3000 MB free");
 
+    assert!(system.run("SKIP_DISK_CHECK=1 make test-quick").succeeded);
+    assert_refused_before_compiling(&system.run(checked_test), "which has 3000 MB free");
+
     assert!(system.run("SKIP_DISK_CHECK=1 make test").succeeded);
     assert!(system.run(checked_test).succeeded);
+}
+
+#[test]
+fn disk_that_holds_an_optimized_build_is_refused_for_an_incremental_one() {
+    let system = System::complete();
+    system.replace("df", "echo heading; echo 5000");
+    let build = "unset CARGO_INCREMENTAL FAST; SKIP_DISK_CHECK= make build";
+
+    let incremental = system.run(&format!("{build} FAST=1"));
+    assert_refused_before_compiling(&incremental, "which has 5000 MB free");
+    assert!(system.run(build).succeeded);
 }
 
 #[test]
