@@ -56,8 +56,8 @@ export function Storage(): JSX.Element {
       />
       {!!policies?.length && (
         <p class="note below">
-          Unflushed rows are in memory and in the write-ahead log until the next flush (<code>flush.interval_secs</code>
-          ), and queries include them. Overwritten and deleted rows may count until they are compacted.
+          Unflushed rows are in memory and in the write-ahead log until the next flush, and queries include them.
+          Overwritten and deleted rows may count until they are compacted.
         </p>
       )}
       {policies && <LargestMeasurements policies={policies} />}

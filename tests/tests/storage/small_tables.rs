@@ -1,7 +1,7 @@
 //! A node with hundreds of small measurements, with and without a bucket.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use process_tests::http_faults::HttpFaultProxy;
@@ -78,6 +78,8 @@ fn new_points_reach_a_slow_bucket_before_the_old_files_are_all_deleted() {
     let service = S3Service::s3s();
     let deletes = Arc::new(AtomicUsize::new(0));
     let counted = deletes.clone();
+    let is_flushed = Arc::new(OnceLock::new());
+    let awaited = is_flushed.clone();
     let target = service.url().strip_prefix("http://").unwrap();
     let proxy = HttpFaultProxy::with_interceptor(
         target,
@@ -85,6 +87,7 @@ fn new_points_reach_a_slow_bucket_before_the_old_files_are_all_deleted() {
         Box::new(move |head, _| {
             if head.starts_with("DELETE") {
                 counted.fetch_add(1, Ordering::SeqCst);
+                awaited.wait();
                 std::thread::sleep(DELETE_DELAY);
             }
             None
@@ -108,6 +111,7 @@ fn new_points_reach_a_slow_bucket_before_the_old_files_are_all_deleted() {
     wait_for_deletes(1);
     write_items(&node, 1, 2);
     wait_for_flush(&node);
+    is_flushed.set(()).unwrap();
 
     // The count is read first, so a test that is held up cannot fail.
     let mut deletes_before_upload = 0;

@@ -355,11 +355,6 @@ fn export_parquet(
         content_type: "application/vnd.apache.parquet",
         failure_line: incomplete_marker,
         write: Box::new(move |query, send| {
-            // A partitioned export has flushed when it listed its days, and asks for thousands of files.
-            if context == FileContext::Standalone {
-                engine.flush().map_err(|error| error.to_string())?;
-            }
-
             let result = write_parquet(
                 &engine,
                 &name,

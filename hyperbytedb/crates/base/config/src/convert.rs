@@ -12,8 +12,8 @@ use self::rules::ConversionRule::{self, Ignored, MapsTo, UnsupportedUnless};
 use self::rules::rules;
 use self::values::convert_key;
 pub(super) use self::values::parse_bool;
-use super::Config;
 use super::repeated::{REPEATED_SECTIONS, instance_path, parse_index, split_instances};
+use super::{Config, Flush};
 
 /// InfluxDB's settings by their lowercase paths, such as `http.auth-enabled` and `udp.1.database`.
 pub(super) type InfluxDbKeys = BTreeMap<String, Value>;
@@ -144,8 +144,19 @@ pub(super) fn convert_keys(keys: &InfluxDbKeys) -> ConvertedConfig {
     let settings = &mut converted.settings;
     normalize_tls_paths(settings);
     raise_body_memory_limit(settings);
+    remove_default_flush_interval(settings);
     add_implied_settings(keys, settings);
     converted
+}
+
+/// `influxd config` prints every default. An interval that is set would keep flushes from being postponed.
+fn remove_default_flush_interval(settings: &mut Table) {
+    let seconds = Flush::default().interval_secs.cast_signed();
+    let default = Table::from_iter([("interval_secs".to_string(), Value::Integer(seconds))]);
+
+    if settings.get("flush") == Some(&Value::Table(default)) {
+        settings.remove("flush");
+    }
 }
 
 impl ConvertedConfig {

@@ -36,7 +36,7 @@ struct FileColumns {
 /// return, and numbers are converted to that type.
 ///
 /// # Errors
-/// When a data file is missing or corrupt.
+/// When a data file is missing or corrupt, or the points in memory cannot be flushed.
 pub fn write_parquet(
     engine: &Engine,
     name: &TableName,
@@ -51,6 +51,11 @@ pub fn write_parquet(
         send(Bytes::from_static(NO_POINTS));
         return Ok(());
     };
+    // A partitioned export has flushed when it listed its days, and asks for thousands of files.
+    if context == FileContext::Standalone && table.has_unflushed_points() {
+        engine.flush()?;
+    }
+
     let columns = FileColumns::new(table.tag_keys(), table.fields(), unit, context);
     let mut writer: Option<ArrowWriter<Vec<u8>>> = None;
     let mut outcome = Ok(());

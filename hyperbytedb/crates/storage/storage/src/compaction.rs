@@ -26,7 +26,7 @@ pub(crate) struct CompactionLimits {
     pub lets_tiny_files_wait: bool,
     /// The approximate size of the largest file that compaction writes, in bytes.
     pub target_bytes: u64,
-    /// Milliseconds without a write after which all files of a slot are compacted.
+    /// Milliseconds without a write, and without unflushed points, after which all files of a slot are compacted.
     pub idle_ms: u64,
     /// The maximum number of series in all files that are open at once. A series counts once for each file.
     pub max_series: u64,

@@ -60,7 +60,7 @@ use crate::faults::{FaultInjector, NoFaults};
 use crate::files::{LocalStore, PurgeMessage, PurgeQueue, RemoteStore};
 use crate::flush::flush_all;
 use crate::flush::merger::merge_loop;
-use crate::flush::schedule::FlushSchedule;
+use crate::flush::schedule::flush_if_due;
 use crate::flush::worker::flush_loop;
 use crate::kv::check_stores_unmixed;
 use crate::metrics::BackgroundCounters;
@@ -294,13 +294,7 @@ impl Engine {
     /// # Errors
     /// See [`Engine::flush`].
     pub fn flush_if_due(&self) -> Result<()> {
-        if FlushSchedule::default().is_due(&self.state) {
-            return flush_all(&self.state);
-        }
-
-        // The worker may have come first.
-        drop(self.state.flush.running.lock());
-        Ok(())
+        flush_if_due(&self.state)
     }
 
     /// Runs the compactions that are due, as the background workers do. Returns false if none is due.

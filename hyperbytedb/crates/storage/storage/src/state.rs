@@ -5,8 +5,8 @@
 //! A thread that holds a lock may only take locks of a later rank. Names are fields of `EngineState` unless a type is
 //! given.
 //!
-//! 0. `ReplicationState::setting_aside`, held while untrusted files are set aside. `version_ceiling`, `checking_suspects`
-//!    and `FirstWrite::is_confirmed` have the same rank.
+//! 0. `ReplicationState::setting_aside`, held while untrusted files are set aside. `version_ceiling`, `checking_suspects`,
+//!    `FirstWrite::is_confirmed` and `FlushState::tiny_table_count` have the same rank.
 //! 1. `FlushState::running`, `RetentionState::running`, `SummaryStore::writing`, or a `CompactionClaim` on a table. Each
 //!    is held for one whole flush, retention pass, summary or compaction.
 //! 2. `positions`, the WAL positions. It is held for each group commit, schema change, delete and freeze, and for each
@@ -103,7 +103,7 @@ pub(crate) use compaction::CompactionState;
 pub(crate) use deletes::{DeleteQueue, PendingDelete, WatchedTable};
 pub use directories::DataIdentity;
 pub(crate) use directories::Directories;
-pub(crate) use flush::FlushState;
+pub(crate) use flush::{FlushState, TinyTableCount};
 pub(crate) use inventory::FileInventory;
 pub use replication::Arrival;
 pub(crate) use replication::{ReplicationSource, ReplicationState};

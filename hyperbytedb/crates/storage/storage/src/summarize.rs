@@ -50,9 +50,13 @@ pub(crate) fn summarize_now(state: &EngineState, tables: &[Arc<Table>]) -> Resul
 
 fn sweep(state: &EngineState) -> Result<()> {
     let is_eligible = |file: &FileHandle| state.summaries.is_eligible(file);
-    state
-        .summaries
-        .sweep(|| list_files(&state.tables(), is_eligible))
+    state.summaries.sweep(|| {
+        let tables = state.tables();
+        tables
+            .iter()
+            .flat_map(|table| list_files(table, is_eligible))
+            .collect()
+    })
 }
 
 /// The time after the arrival of a file's last row until it is summarized.
@@ -89,18 +93,16 @@ fn is_due(state: &EngineState, table: &Table, file: &FileHandle) -> bool {
     }
 }
 
-fn list_files(tables: &[Arc<Table>], filter: impl Fn(&FileHandle) -> bool) -> Vec<ListedFile> {
-    let mut files = Vec::new();
-    for table in tables {
-        let inner = table.read();
-        let accepted = inner.files.iter().filter(|file| filter(file));
-        files.extend(accepted.map(|file| ListedFile {
+fn list_files(table: &Table, filter: impl Fn(&FileHandle) -> bool) -> Vec<ListedFile> {
+    let inner = table.read();
+    let accepted = inner.files.iter().filter(|file| filter(file));
+    accepted
+        .map(|file| ListedFile {
             id: file.id,
             status: file.summary(),
             handle: Arc::downgrade(file),
-        }));
-    }
-    files
+        })
+        .collect()
 }
 
 /// Summarizes the selected files of some tables, the newest first.
@@ -113,7 +115,7 @@ fn summarize_files(
         |file: &FileHandle| state.summaries.is_eligible(file) && file.summary().is_pending();
     let mut files = Vec::new();
     for table in tables {
-        let listed = list_files(std::slice::from_ref(table), is_pending);
+        let listed = list_files(table, is_pending);
         files.extend(listed.into_iter().map(|file| (table, file)));
     }
     files.sort_unstable_by_key(|(_, file)| std::cmp::Reverse(file.id));

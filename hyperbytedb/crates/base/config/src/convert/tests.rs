@@ -41,6 +41,18 @@ fn body_memory_limit_is_raised_when_max_body_size_is_large() {
 }
 
 #[test]
+fn flush_interval_is_converted_unless_it_is_the_default() {
+    let flush_keys = |duration: &str| {
+        let text = format!("[data]\ncache-snapshot-write-cold-duration = {duration:?}");
+        let settings = convert(&text).unwrap().settings;
+        settings.get("flush").map(Value::to_string)
+    };
+
+    assert_eq!(flush_keys("10m0s"), None);
+    assert_eq!(flush_keys("5m").unwrap(), "{ interval_secs = 300 }");
+}
+
+#[test]
 fn parses_values_like_influxdb() {
     let convert_one = |section: &str, key: &str, value: &str| {
         let text = format!("[{section}]\n{key} = {value}");

@@ -8,59 +8,55 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use crate::config::{EngineConfig, TINY_BYTES};
+use crate::error::Result;
+use crate::flush::flush_all;
 use crate::flush::helper_thread::run_on_helper_thread;
 use crate::flush::merger::{merge_tiny_runs, run_overhead_bytes};
-use crate::state::EngineState;
+use crate::state::{EngineState, TinyTableCount};
 
 /// A flush is not postponed once the WAL is this many times the size threshold. Points that overwrite others grow the
 /// WAL, and so the time of a replay, without growing in memory.
 const MAX_WAL_THRESHOLDS: usize = 4;
 
-/// Remembers a postponement, so that the tables are counted only once in an interval.
-#[derive(Default)]
-pub(crate) struct FlushSchedule {
-    postponed: Option<Postponement>,
+/// Flushes if that is due.
+///
+/// # Errors
+/// When the flush fails; memory and WAL then stay as they are.
+pub(crate) fn flush_if_due(state: &EngineState) -> Result<()> {
+    let mut count = state.flush.tiny_table_count.lock();
+    if !is_due(state, &mut count) {
+        return Ok(());
+    }
+    run_on_helper_thread("flush", || flush_all(state))
 }
 
-#[derive(Clone, Copy)]
-struct Postponement {
-    /// When the oldest point arrived. After a flush, that is another time.
-    oldest: Instant,
-    /// The age of that point at which to decide again.
-    until_age: Duration,
+fn is_due(state: &EngineState, count: &mut Option<TinyTableCount>) -> bool {
+    let oldest = *state.flush.oldest_unflushed.lock();
+    let overdue = oldest.filter(|time| state.elapsed_since(*time) >= state.config.flush_age);
+    if state.flush.has_failed.load(Ordering::Relaxed) {
+        // Each attempt on a full disk takes its last space for a moment, which a statement that frees space may need.
+        let may_succeed = state.check_stores().is_ok() && state.disks.full_disk().is_none();
+        return may_succeed || overdue.is_some();
+    }
+
+    overdue.is_some_and(|oldest| !is_postponed(state, oldest, count)) || stays_large(state)
 }
 
-impl FlushSchedule {
-    /// Takes the locks of the schema and of tables.
-    pub fn is_due(&mut self, state: &EngineState) -> bool {
-        let oldest = *state.flush.oldest_unflushed.lock();
-        let overdue = oldest.filter(|time| state.elapsed_since(*time) >= state.config.flush_age);
-        if state.flush.has_failed.load(Ordering::Relaxed) {
-            // Each attempt on a full disk takes its last space for a moment, which a statement that frees space may need.
-            let may_succeed = state.check_stores().is_ok() && state.disks.full_disk().is_none();
-            return may_succeed || overdue.is_some();
-        }
-
-        overdue.is_some_and(|oldest| !self.postpone(state, oldest)) || stays_large(state)
+/// Returns true if the flush waits longer, although an interval has passed since the oldest point arrived.
+fn is_postponed(state: &EngineState, oldest: Instant, count: &mut Option<TinyTableCount>) -> bool {
+    if !may_postpone(state) {
+        return false;
     }
 
-    /// Returns true if the flush waits longer, although an interval has passed since the oldest point arrived.
-    fn postpone(&mut self, state: &EngineState, oldest: Instant) -> bool {
-        let age = state.elapsed_since(oldest);
-        let holds = |earlier: Postponement| earlier.oldest == oldest && age < earlier.until_age;
-        if self.postponed.is_some_and(holds) {
-            return true;
-        }
-
-        let due_age = due_age(&state.config, count_tiny_tables(state));
-        if age >= due_age || !may_postpone(state) {
-            return false;
-        }
-
-        let until_age = due_age.min(age.saturating_add(state.config.flush_age));
-        self.postponed = Some(Postponement { oldest, until_age });
-        true
-    }
+    // A count looks at every table, so it holds for an interval, or until a flush.
+    count.take_if(|count| {
+        count.time <= oldest || state.elapsed_since(count.time) >= state.config.flush_age
+    });
+    let count = count.get_or_insert_with(|| TinyTableCount {
+        time: state.monotonic.now(),
+        tables: count_tiny_tables(state),
+    });
+    state.elapsed_since(oldest) < due_age(&state.config, count.tables)
 }
 
 /// The age of the oldest point at which a flush of so many tiny tables is due.
@@ -97,7 +93,8 @@ fn stays_large(state: &EngineState) -> bool {
         return false;
     }
     if run_overhead_bytes(state) <= unflushed_bytes() / 2 || !may_postpone(state) {
-        return true;
+        // The usual merges may have lowered the size meanwhile.
+        return unflushed_bytes() >= threshold;
     }
 
     run_on_helper_thread("memtable-merge", || merge_tiny_runs(state));

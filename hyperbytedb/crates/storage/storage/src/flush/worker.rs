@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::flush::flush_all;
 use crate::flush::helper_thread::run_on_helper_thread;
-use crate::flush::schedule::FlushSchedule;
+use crate::flush::schedule::flush_if_due;
 use crate::state::EngineState;
 
 /// The interval at which the flush thread checks age and size.
@@ -14,7 +14,6 @@ const RETRY_DELAY: Duration = Duration::from_secs(2);
 
 /// Runs flushes when memory is full, points are old, a flush is requested, or the last one has failed.
 pub(crate) fn flush_loop(state: &EngineState) {
-    let mut schedule = FlushSchedule::default();
     loop {
         let is_requested = {
             let mut request = state.flush.request.lock();
@@ -26,11 +25,13 @@ pub(crate) fn flush_loop(state: &EngineState) {
             }
             std::mem::take(&mut request.requested)
         };
-        if !is_requested && !schedule.is_due(state) {
-            continue;
-        }
 
-        if let Err(error) = run_on_helper_thread("flush", || flush_all(state)) {
+        let result = if is_requested {
+            run_on_helper_thread("flush", || flush_all(state))
+        } else {
+            flush_if_due(state)
+        };
+        if let Err(error) = result {
             tracing::error!(%error, "flush failed; the points stay in memory and in the WAL");
             let mut request = state.flush.request.lock();
             if !request.stop {

@@ -310,13 +310,10 @@ impl DataFiles {
     pub fn download(&self, file: &FileEntry) -> Result<()> {
         let path = self.local_path(file);
         let failed = |error| StorageError::io("cannot download file", &path, error);
-        let directory = path.parent().unwrap_or(&path);
-        if !directory.is_dir() {
-            std::fs::create_dir_all(directory).map_err(failed)?;
-            // A compaction takes the directory of a local file to be durable.
-            self.store
-                .sync_directories(std::iter::once(file.path.as_str()))?;
-        }
+        std::fs::create_dir_all(path.parent().unwrap_or(&path)).map_err(failed)?;
+        // A compaction takes the directory of a local file to be durable.
+        self.store
+            .sync_directories(std::iter::once(file.path.as_str()))?;
 
         self.open_remote(file)?.fetch_all().map_err(failed)
     }

@@ -133,6 +133,10 @@ fn restore_file(
     file: &Arc<FileEntry>,
     keys: &[Vec<u8>],
 ) -> Result<()> {
+    // Whoever has put the file back may have created its directory too.
+    let store = state.data_files.store();
+    store.sync_directories(std::iter::once(file.path.as_str()))?;
+
     let mut transaction = CatalogTransaction::default();
     transaction.replace_files(&lost.table, std::iter::empty(), std::iter::once(&**file));
     // A delete has meanwhile removed the series from the index that had points only in this file.

@@ -12,9 +12,17 @@ pub(crate) struct FlushRequest {
     pub stop: bool,
 }
 
+/// The number of tiny tables at some time, on which the postponing of a flush depends.
+pub(crate) struct TinyTableCount {
+    pub time: Instant,
+    pub tables: usize,
+}
+
 /// Tracks unflushed points and the progress of flushes.
 #[derive(Default)]
 pub(crate) struct FlushState {
+    /// Held from the decision whether a flush is due until the end of that flush.
+    pub tiny_table_count: Mutex<Option<TinyTableCount>>,
     /// Held during a whole flush; two never run at once.
     pub running: Mutex<()>,
     pub unflushed_bytes: AtomicUsize,

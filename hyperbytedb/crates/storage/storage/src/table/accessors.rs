@@ -180,6 +180,11 @@ impl Table {
         later.map(|span| span.first.max(time)).min()
     }
 
+    #[must_use]
+    pub fn has_unflushed_points(&self) -> bool {
+        self.read().unflushed_bytes() > 0
+    }
+
     /// The files with points of this table.
     #[must_use]
     pub fn files(&self) -> Vec<Arc<FileHandle>> {

@@ -91,6 +91,17 @@ fn flush_by_age_waits_longer_for_more_tiny_tables_but_not_beyond_the_limit() {
 }
 
 #[test]
+fn tables_that_get_points_while_a_flush_waits_postpone_it_further() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = Node::open(directory.path(), |_| ());
+    node.write_items(6);
+    assert!(!node.flushes_after(10));
+
+    node.write_items(20);
+    assert_eq!(node.minutes_until_flush(), 30);
+}
+
+#[test]
 fn large_tables_do_not_count_as_tiny_and_flush_the_tiny_ones_at_the_size_threshold() {
     let directory = tempfile::tempdir().unwrap();
     let node = Node::open(directory.path(), |config| config.flush_bytes = 400_000);
@@ -131,8 +142,11 @@ fn flush_that_a_delete_or_drop_waits_for_is_not_postponed() {
         assert!(node.flushes_after(10));
     }
 
+    // A flush that is already postponed follows at once.
     node.write_items(ITEMS);
-    assert_eq!(node.minutes_until_flush(), 30);
+    assert!(!node.flushes_after(15));
+    removals[1](&node.engine);
+    assert!(node.flushes_after(0));
 }
 
 fn write_into_policy(engine: &Engine, policy: &str) {

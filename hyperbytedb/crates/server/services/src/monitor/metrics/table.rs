@@ -295,8 +295,8 @@ const METRICS: &[Metric] = &[
     counter(engine::COMPACTION_FILES, "Files merged by compactions."),
     gauge(
         engine::COMPACTION_DEBT,
-        "Compaction backlog: the number of extra files, compared with one file per partition. A partition is a day or \
-         a wider time range.",
+        "Compaction backlog: the files beyond one for each day or wider time range, except tiny ones that wait for \
+         more.",
     ),
     gauge(names::COMPACTIONS_RUNNING, "Compactions in progress."),
     gauge(
