@@ -395,8 +395,9 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         | `rp`, `measurement`, `start`, `end` | Select which points to export. `start` and `end` are RFC 3339 \
         timestamps. |\n\
         | `lponly=true` | Returns only line protocol, without the statements that create the database. |\n\
-        | `format=parquet` | Returns one measurement as a Parquet file. With `partitioned=true`, it has only flushed \
-        points, and the column names of [a Parquet export](parquet.md#column-names). |\n\
+        | `format=parquet` | Returns one `measurement` of one `rp` as a Parquet file, or the text `no points`. With \
+        `partitioned=true`, it has only flushed points, and the column names of \
+        [a Parquet export](parquet.md#column-names). |\n\
         | `format=days` | Lists the days that contain points. Also lists each measurement's columns. |\n\
         | `format=expiry` | Returns a cutoff time in nanoseconds for each retention policy. Points older than the \
         cutoff may have expired. |\n\

@@ -124,10 +124,9 @@ pub fn load_with_warnings(file: Option<&Path>) -> Result<LoadedConfig, ConfigErr
     config.has_peer_port =
         !settings.contains("server.bind_address") && peer_port::is_possible(&config);
 
-    // A node must not wait longer than its user has chosen, nor move its recovery point in S3 unasked.
-    let keeps_interval = settings.contains("flush.interval_secs") || config.storage.backend == "s3";
-    if keeps_interval && !settings.contains("flush.max_interval_secs") {
-        config.flush.max_interval_secs = config.flush.interval_secs;
+    if !settings.contains("flush.max_interval_secs") {
+        let has_interval = settings.contains("flush.interval_secs");
+        config.flush.max_interval_secs = config.default_max_interval_secs(has_interval);
     }
 
     let machine = config.memory();
@@ -207,14 +206,26 @@ impl Config {
         }
     }
 
+    /// A node must not wait longer for a flush than its user has chosen, nor move its recovery point in S3 unasked.
+    fn default_max_interval_secs(&self, has_interval: bool) -> u64 {
+        if has_interval || self.storage.backend == "s3" {
+            self.flush.interval_secs
+        } else {
+            Flush::default().max_interval_secs
+        }
+    }
+
     /// The keys that differ from the built-in defaults, as TOML.
     ///
     /// # Errors
     /// When TOML cannot express a value.
     pub fn changed_to_toml(&self) -> Result<String, toml::ser::Error> {
+        let mut defaults = Self::default();
+        let has_interval = self.flush.interval_secs != defaults.flush.interval_secs;
+        defaults.flush.max_interval_secs = self.default_max_interval_secs(has_interval);
+
         let mut changed = toml::Table::try_from(self)?;
-        let defaults = toml::Table::try_from(Self::default())?;
-        retain_changed(&mut changed, &defaults);
+        retain_changed(&mut changed, &toml::Table::try_from(defaults)?);
         toml::to_string_pretty(&changed)
     }
 

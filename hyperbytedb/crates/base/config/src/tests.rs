@@ -25,16 +25,22 @@ fn longest_flush_interval_is_the_usual_one_if_that_is_set_or_the_node_has_a_buck
         ("", 14_400),
         ("[flush]\ninterval_secs = 600", 600),
         ("[flush]\ninterval_secs = 86400", 86_400),
-        ("[flush]\ninterval_secs = 60\nmax_interval_secs = 90", 90),
+        (
+            "[flush]\ninterval_secs = 60\nmax_interval_secs = 14400",
+            14_400,
+        ),
         (bucket, 600),
         (&bucket_with_limit, 3_600),
     ] {
         let config = load_text(text).unwrap();
         assert_eq!(config.flush.max_interval_secs, seconds, "{text}");
+
+        let changed = config.changed_to_toml().unwrap();
+        assert_eq!(load_text(&changed).unwrap().flush, config.flush, "{text}");
     }
 
     let error = load_text("[flush]\nmax_interval_secs = 60").unwrap_err();
-    let expected = "flush.max_interval_secs: must not be below flush.interval_secs";
+    let expected = "flush.max_interval_secs: must not be below flush.interval_secs, which is 600";
     assert_eq!(error.0, [expected]);
 }
 

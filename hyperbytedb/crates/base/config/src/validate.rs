@@ -205,7 +205,10 @@ fn check_storage(config: &Config, check: &mut impl FnMut(bool, String)) {
     );
     check(
         config.flush.max_interval_secs >= config.flush.interval_secs,
-        "flush.max_interval_secs: must not be below flush.interval_secs".into(),
+        format!(
+            "flush.max_interval_secs: must not be below flush.interval_secs, which is {}",
+            config.flush.interval_secs
+        ),
     );
 
     check(
