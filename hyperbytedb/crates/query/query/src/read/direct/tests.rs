@@ -40,6 +40,10 @@ fn run_model(shape: Shape, default_seeds: u64, changes: usize) -> Coverage {
                 let question = Question::random(shape, rng);
                 let about = format!("TEST_SEED={seed}, after {change}: {question:?}");
                 question.check(&table, &about);
+                if table.model.0.is_empty() {
+                    // Deletes have removed the table, so there is no scan to look into.
+                    continue;
+                }
 
                 let units = table.units(&question.scan(&table));
                 let is_merged = |list: &super::unit_list::UnitList| !list.view.windows.is_empty();
