@@ -55,17 +55,16 @@ fn check_read(
     (!is_right || growth_mib > 2 * LIMIT_MIB + ALLOWANCE_MIB).then_some(report)
 }
 
-#[test]
-fn every_read_of_every_shape_takes_at_most_twice_the_limit_and_the_allowance_measured() {
-    let seed = random::seed();
-    let mut all_points = SHAPES.map(|shape| Points {
+/// Returns what is wrong with the reads of one shape, first without and then with repeated points.
+fn check_shape(shape: Shape, seed: u64) -> Vec<String> {
+    let mut points = Points {
         shape,
         seed,
         has_repeats: false,
-    });
-    // One file for each measurement, as after a compaction.
+    };
+    // One file, as after a compaction.
     let mut sandbox = quiet_sandbox().with("flush", "wal_size_threshold_mb", "256");
-    start_with(&sandbox, &all_points).stop();
+    start_with(&sandbox, &[points]).stop();
     sandbox.unset("flush", "wal_size_threshold_mb");
     sandbox.set("server", "memory_mb", "256");
     sandbox.set("query", "memory_max_mb", &LIMIT_MIB.to_string());
@@ -74,22 +73,32 @@ fn every_read_of_every_shape_takes_at_most_twice_the_limit_and_the_allowance_mea
 
     let mut failures = Vec::new();
     for has_repeats in [false, true] {
-        for points in &mut all_points {
-            if has_repeats {
-                let node = sandbox.start();
-                node.client().write(DATABASE, &points.repeated_body());
-                node.kill();
-            }
-
-            let expected = points.expected();
-            let readers = READERS
-                .into_iter()
-                .filter(|reader| reader.can_read(points.shape));
-            failures.extend(
-                readers.filter_map(|reader| check_read(&sandbox, reader, *points, &expected)),
-            );
+        if has_repeats {
+            let node = sandbox.start();
+            node.client().write(DATABASE, &points.repeated_body());
+            node.kill();
         }
+
+        let expected = points.expected();
+        let readers = READERS.into_iter().filter(|reader| reader.can_read(shape));
+        failures
+            .extend(readers.filter_map(|reader| check_read(&sandbox, reader, points, &expected)));
     }
+    failures
+}
+
+#[test]
+fn every_read_of_every_shape_takes_at_most_twice_the_limit_and_the_allowance_measured() {
+    let seed = random::seed();
+
+    // Each shape has a node of its own, since one read keeps only one processor busy.
+    let failures: Vec<String> = std::thread::scope(|scope| {
+        SHAPES
+            .map(|shape| scope.spawn(move || check_shape(shape, seed)))
+            .into_iter()
+            .flat_map(|thread| thread.join().unwrap())
+            .collect()
+    });
     assert!(failures.is_empty(), "{failures:#?}");
 }
 
