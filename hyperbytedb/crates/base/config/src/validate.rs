@@ -200,18 +200,6 @@ fn check_storage(config: &Config, check: &mut impl FnMut(bool, String)) {
     );
 
     check(
-        config.flush.wal_size_threshold_mb <= storage.cache_max_memory_mb,
-        "flush.wal_size_threshold_mb: must not be above storage.cache_max_memory_mb".into(),
-    );
-    check(
-        config.flush.max_interval_secs >= config.flush.interval_secs,
-        format!(
-            "flush.max_interval_secs: must not be below flush.interval_secs, which is {}",
-            config.flush.interval_secs
-        ),
-    );
-
-    check(
         ["always", "interval", "off"].contains(&config.wal.sync.as_str()),
         format!(
             "wal.sync: {:?} is not one of always, interval, off",
@@ -249,6 +237,20 @@ fn check_storage(config: &Config, check: &mut impl FnMut(bool, String)) {
         format!(
             "retention.interval: {:?} is not a duration such as 30m",
             config.retention.interval
+        ),
+    );
+}
+
+fn check_flush(config: &Config, check: &mut impl FnMut(bool, String)) {
+    check(
+        config.flush.wal_size_threshold_mb <= config.storage.cache_max_memory_mb,
+        "flush.wal_size_threshold_mb: must not be above storage.cache_max_memory_mb".into(),
+    );
+    check(
+        config.flush.max_interval_secs >= config.flush.interval_secs,
+        format!(
+            "flush.max_interval_secs: must not be below flush.interval_secs, which is {}",
+            config.flush.interval_secs
         ),
     );
     check(
@@ -305,6 +307,7 @@ pub fn check_values(config: &Config, errors: &mut Vec<String>) {
     notifications::check_notifications(config, &mut check);
     check_continuous_queries(&config.continuous_queries, &mut check);
     check_storage(config, &mut check);
+    check_flush(config, &mut check);
     check_query(config, &mut check);
     config.sql.check(&mut check);
     iceberg::check_iceberg(config, &mut check);
