@@ -133,7 +133,9 @@ fn flush_that_a_delete_or_drop_waits_for_is_not_postponed() {
     // A delete requests a flush at most once in a while, so the second one has to wait.
     node.write_items(1);
     removals[0](&node.engine);
-    wait_until("the first delete is flushed", || node.flushes_after(0));
+    wait_until("the first delete is flushed", || {
+        node.engine.positions().flushed > 0
+    });
 
     for remove in removals {
         node.write_items(ITEMS);
@@ -170,14 +172,19 @@ fn flush_is_not_postponed_once_overwrites_have_grown_the_wal() {
 
     // Their merges keep these texts far below the size threshold.
     let text = [("text", Value::Text("x".repeat(1_000)))];
-    for _ in 0..400 {
-        write(&node.engine, batch("state", &[("a", MIDNIGHT, &text)]));
-        wait_until("runs are merged", || {
-            node.engine.status().unflushed_bytes < 50_000
-        });
-    }
-    assert_eq!(node.engine.positions().flushed, 0);
-    assert!(node.flushes_after(10));
+    let has_flushed_after_overwrites = |count| {
+        for _ in 0..count {
+            write(&node.engine, batch("state", &[("a", MIDNIGHT, &text)]));
+            wait_until("runs are merged", || {
+                node.engine.status().unflushed_bytes < 50_000
+            });
+        }
+        node.engine.flush_if_due().unwrap();
+        node.engine.positions().flushed > 0
+    };
+
+    assert!(!has_flushed_after_overwrites(300));
+    assert!(has_flushed_after_overwrites(100));
 }
 
 #[test]
