@@ -208,9 +208,8 @@ fn request_flush(state: &EngineState, database: &str) {
         return;
     }
 
-    let is_unrelated_work = |table: &Arc<Table>| {
-        table.name().database != database && table.read().unflushed_bytes() > 0
-    };
+    let is_unrelated_work =
+        |table: &Arc<Table>| table.name().database != database && table.has_unflushed_points();
     if !state.tables().iter().any(is_unrelated_work) {
         *state.flush.last_delete_request.lock() = Some(state.monotonic.now());
         state.request_flush();

@@ -28,14 +28,14 @@ impl ScanUnits {
     /// # Errors
     /// When a file is missing or corrupt.
     pub fn piece_rows(&self, time: TimeSpan, context: &QueryContext) -> Result<u64, QueryError> {
-        self.piece_rows_of(&self.layout.column_ids(), time, context)
+        self.piece_rows_for_columns(&self.layout.column_ids(), time, context)
     }
 
     /// As [`ScanUnits::piece_rows`], for a read of only some columns.
     ///
     /// # Errors
     /// When a file is missing or corrupt.
-    pub fn piece_rows_of(
+    pub fn piece_rows_for_columns(
         &self,
         columns: &[ColumnId],
         time: TimeSpan,
