@@ -24,7 +24,6 @@ import os
 import re
 import sys
 import tempfile
-import time
 import urllib.error
 import urllib.parse
 import urllib.request
@@ -69,9 +68,9 @@ def create(url, one_shard):
         statement(url, f"CREATE DATABASE {database}{shards}")
 
 
-def write(url, lines):
+def write(url, lines, parameters=""):
     for at in range(0, len(lines), BATCH_LINES):
-        post(url + f"/write?db={MAIN_DATABASE}", b"\n".join(lines[at:at + BATCH_LINES]))
+        post(url + f"/write?db={MAIN_DATABASE}{parameters}", b"\n".join(lines[at:at + BATCH_LINES]))
 
 
 def place(placement, directory, running, oracle, lines):
@@ -145,12 +144,9 @@ def follower(directory, running, lines):
         running.append(server)
         server.start()
     create(nodes[0].url, True)
-    write(nodes[0].url, lines)
-    client = Client(nodes[0])
-    while any(peer["lag_entries"] for peer in json.loads(client.get("/cluster/metrics")[1])["peers"]):
-        time.sleep(0.01)
     for database in DATABASES:
         await_database(nodes[1], database)
+    write(nodes[0].url, lines, "&consistency=all")
     return nodes[1]
 
 

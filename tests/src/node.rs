@@ -5,6 +5,7 @@ use std::io::{Read, Seek, SeekFrom};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tempfile::TempDir;
@@ -20,10 +21,11 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(60);
 /// The log message in which the server reports its address.
 const HTTP_LISTEN_MESSAGE: &str = "listening on http";
 
-/// A directory with the data, configuration and log of a node. It is removed on drop, unless the test failed.
+/// A directory with the data, configuration and log of a node. It is removed when the sandbox and all its nodes are
+/// dropped, unless the test failed.
 #[derive(Debug)]
 pub struct Sandbox {
-    directory: Option<TempDir>,
+    directory: Arc<SandboxDirectory>,
     settings: Vec<(String, String, String)>,
     /// TOML that follows the settings.
     sections: String,
@@ -33,6 +35,9 @@ pub struct Sandbox {
     pub other_build: Option<PathBuf>,
 }
 
+#[derive(Debug)]
+struct SandboxDirectory(TempDir);
+
 /// A running process.
 #[derive(Debug)]
 pub struct Node {
@@ -40,6 +45,8 @@ pub struct Node {
     client: Client,
     /// The log of this process until it was ready.
     startup_log: String,
+    /// A node may outlive its sandbox, but not its directory.
+    _directory: Arc<SandboxDirectory>,
 }
 
 /// The result of a process that exited on its own.
@@ -64,7 +71,7 @@ impl Sandbox {
             .tempdir()
             .expect("a temporary directory");
         let mut sandbox = Self {
-            directory: Some(directory),
+            directory: Arc::new(SandboxDirectory(directory)),
             settings: Vec::new(),
             sections: String::new(),
             launcher: Vec::new(),
@@ -128,7 +135,7 @@ impl Sandbox {
 
     #[must_use]
     pub fn path(&self) -> &Path {
-        self.directory.as_ref().expect("the sandbox").path()
+        self.directory.0.path()
     }
 
     #[must_use]
@@ -186,6 +193,7 @@ impl Sandbox {
             child,
             client: Client::new(&url),
             startup_log: read_log(&self.log_path(), offset).unwrap_or_default(),
+            _directory: Arc::clone(&self.directory),
         }
     }
 
@@ -315,15 +323,11 @@ impl Sandbox {
     }
 }
 
-impl Drop for Sandbox {
+impl Drop for SandboxDirectory {
     fn drop(&mut self) {
-        if std::thread::panicking()
-            && let Some(directory) = self.directory.take()
-        {
-            eprintln!(
-                "kept: {} (node.log, data, wal, meta)",
-                directory.keep().display()
-            );
+        if std::thread::panicking() {
+            self.0.disable_cleanup(true);
+            eprintln!("kept: {} (node.log, data, wal, meta)", self.0.path().display());
         }
     }
 }
