@@ -5,6 +5,7 @@
 mod chronograf;
 mod collectd;
 mod curl;
+mod flux_panels;
 mod grafana;
 mod heapster;
 mod home_assistant;

@@ -5,18 +5,19 @@
 //! InfluxDB pushes some operations into its storage engine, where they behave differently: a filter treats a missing
 //! tag as an empty one, and `first` after `group` goes by time instead of by position. Scripts rely on that, so these
 //! rewrites always apply. An operation is *directly behind storage* if InfluxDB would push it down; [`StorageRules`]
-//! tracks this for each scan.
+//! tracks this for each scan. It also decides in which order windows are merged (`window_order`).
 //!
 //! # Optimizations
 //!
 //! The other rewrites change no result, and apply only with [`Options::optimize`](crate::Options::optimize). This
-//! module pushes further filters down (`conditions`). A second pass (`shortcuts`) then reduces rows as early as it can.
+//! module pushes further filters down (`conditions`). The last pass (`shortcuts`) then reduces rows as early as it can.
 //!
 //! Streams are immutable, so each pass visits the inputs first and builds a new graph. An operation is merged with its
 //! consumer only if it has no other one. A scan is the exception: each consumer gets its own copy.
 
 mod conditions;
 mod shortcuts;
+mod window_order;
 
 use std::sync::Arc;
 
@@ -102,6 +103,7 @@ pub(crate) fn plan(roots: &[Stream], settings: &Settings) -> Result<Vec<Stream>>
         .iter()
         .map(|root| planned[&root.id()].clone())
         .collect();
+    let roots = window_order::apply(&roots);
     match topological_order(&roots)
         .into_iter()
         .find(|stream| stream.operation::<FromBucket>().is_some())

@@ -20,8 +20,10 @@ mod execute;
 mod fused;
 mod layouts;
 mod merge;
+mod prune;
 mod sending;
 mod snapshots;
+mod sort;
 
 use std::any::Any;
 use std::ops::Deref;
@@ -44,6 +46,7 @@ pub(crate) use fused::{DeferredMerge, FusedSteps};
 pub(crate) use merge::{Concat, Merger, concat_with_nulls};
 pub(crate) use sending::Sending;
 pub(crate) use snapshots::Snapshots;
+pub(crate) use sort::SortTables;
 
 /// The tables of a stream. No two have the same group key.
 pub(crate) type Tables<'a> = Box<dyn Iterator<Item = Result<Table>> + 'a>;

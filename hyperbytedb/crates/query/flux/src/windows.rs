@@ -196,6 +196,11 @@ impl WindowGrid {
         after
     }
 
+    /// Returns true if the windows follow each other without gaps or overlaps, and have no location.
+    pub fn is_consecutive_in_utc(&self) -> bool {
+        self.every == self.period && self.location == Location::default()
+    }
+
     /// The longest fixed windows that no boundary within `bounds` cuts through. `None` if more than
     /// [`MAX_LISTED_WINDOWS`] would have to be examined, or on overflow.
     pub fn common_step(&self, bounds: Bounds) -> Option<CommonStep> {
@@ -261,7 +266,7 @@ impl WindowGrid {
         &self,
         times: &[i64],
         bounds: Bounds,
-        keep_empty: bool,
+        rules: WindowRules,
         counter: &mut WindowCounter<'_>,
     ) -> Result<Vec<Window>> {
         // Windows that have points and do not overlap cannot outnumber the points.
@@ -271,7 +276,7 @@ impl WindowGrid {
         let exempt_with = |rows: usize| if counts_all { 0 } else { rows };
         let mut exempt = 0;
         let mut index = self.first_ending_after(bounds.start);
-        if keep_empty {
+        if rules.keeps_empty {
             counter.check_additional_except(
                 self.first_ending_after(bounds.stop) - index,
                 exempt_with(times.len()),
@@ -281,6 +286,15 @@ impl WindowGrid {
                 (self.period.approximate_ns() / self.every.approximate_ns()).into(),
             )?;
         }
+
+        // A row outside the bounds makes its window exist, even where it does not count.
+        let counted_rows = if rules.as_tables {
+            0..times.len()
+        } else {
+            let first = lower_bound(times, 0, bounds.start);
+            first..lower_bound(times, first, bounds.stop)
+        };
+        let clamp = |row: usize| row.clamp(counted_rows.start, counted_rows.end);
 
         let mut windows: Vec<Window> = Vec::new();
         let mut previous_start = i64::MIN;
@@ -307,12 +321,12 @@ impl WindowGrid {
             if start == stop {
                 // The clocks skipped this window.
                 index = index.max(self.first_ending_after(stop));
-            } else if keep_empty || !rows.is_empty() {
+            } else if rules.keeps_empty || !rows.is_empty() {
                 exempt += exempt_with(rows.len().min(1));
                 windows.push(Window {
                     start: start.max(bounds.start),
                     stop: stop.min(bounds.stop),
-                    rows,
+                    rows: clamp(rows.start)..clamp(rows.end),
                 });
             } else if let Some(&next) = times.get(first) {
                 index = index.max(self.first_ending_after(next));
@@ -394,7 +408,7 @@ impl WindowGrid {
             by_time = Some(order);
             times = sorted.into();
         }
-        let mut windows = self.overlapping(&times, bounds, rules.keeps_empty, counter)?;
+        let mut windows = self.overlapping(&times, bounds, rules, counter)?;
         if rules.as_tables {
             windows.extend(self.outside(&times, bounds));
             windows.sort_by_key(|window| (window.start, window.stop));

@@ -66,7 +66,7 @@ impl Pivot {
         self.row_key == [TIME.into()] && self.makes_field_columns()
     }
 
-    fn makes_field_columns(&self) -> bool {
+    pub fn makes_field_columns(&self) -> bool {
         self.column_key == [FIELD.into()] && &*self.value == VALUE
     }
 

@@ -11,9 +11,10 @@ use super::declare::declare;
 use super::{Call, Function};
 use crate::error::{Error, Result};
 use crate::machine::RowFunction;
+use crate::storage::FIELD;
 use crate::stream::Stream;
 use crate::stream::{Bounds, Input, KeyShape, Operation, PointUse, RowWise, Tables, each_table};
-use crate::table::{Column, START, STOP, TIME, Table};
+use crate::table::{Column, GroupKey, START, STOP, TIME, Table};
 use crate::time::{Location, SECOND_NS};
 use crate::value::{Closure, Name, Value};
 use crate::vector::{Row, RowClasses, Type, Vector, sorted_rows};
@@ -56,6 +57,8 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
         sample(call, tables, n, pos.and_then(|first| usize::try_from(first).ok()), column);
     /// Keeps the first row with each value of a column.
     tables: Stream |> "unique"(column: Name = "_value") => call.then(tables, Unique(column));
+    /// Keeps one table of each series, if the tables are in the order of storage.
+    tables: Stream |> "influxdata/influxdb._firstFields"() => call.then(tables, FirstFields);
 };
 
 /// Keeps the rows whose time passes a test.
@@ -226,6 +229,25 @@ impl Operation for Unique {
             let classes =
                 RowClasses::for_distinct(&table.column(&self.0)?.values, table.rows, budget)?;
             table.select(&classes.first_rows).map(Some)
+        }))
+    }
+}
+
+/// Keeps the table of each series' first field, for `influxdb.cardinality`. Storage returns the fields of a series
+/// together, so only one key is held.
+struct FirstFields;
+
+impl Operation for FirstFields {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        let mut previous_series = None;
+        Ok(input.map(move |table| {
+            let series = Some(GroupKey::from_table(&table).without(FIELD));
+            if series == previous_series {
+                return Ok(None);
+            }
+
+            previous_series = series;
+            Ok(Some(table))
         }))
     }
 }

@@ -95,6 +95,11 @@ impl Windowing {
         self.has_default_bounds() && &*self.time_column == TIME
     }
 
+    /// Returns true if no two windows can get the same key, so that they need not be collected.
+    pub fn streams(&self, input: KeyShape) -> bool {
+        input == KeyShape::Series && self.has_default_bounds()
+    }
+
     /// The tables for the windows of one table. Each is built only when it is wanted.
     fn tables<'a>(
         &'a self,
@@ -145,7 +150,7 @@ impl Operation for Windowing {
             let parts = table.and_then(|table| self.tables(table, bounds, &mut counter));
             parts.unwrap_or_else(|error| Box::new(std::iter::once(Err(error))))
         });
-        if input.key == KeyShape::Series && self.has_default_bounds() {
+        if self.streams(input.key) {
             return Ok(Box::new(parts));
         }
         let mut merger = Merger::new(run);

@@ -1,4 +1,4 @@
-//! The planner's second pass: reduces rows as early as possible, without changing any result.
+//! The planner's last pass: reduces rows as early as possible, without changing any result.
 //!
 //! An aggregate, a selector, `limit` and the like need only a [condensed](Condenser) input. For each of them, this pass
 //! follows the preceding steps back for as long as they treat each row by itself, and makes two changes:
@@ -40,7 +40,7 @@ use crate::functions::to::To;
 use crate::functions::window::Windowing;
 use crate::scan::{Scan, concat_series};
 use crate::stream::{
-    Concat, Condenser, DeferredMerge, FusedSteps, Operation, PointUse, Spans, Stream,
+    Concat, Condenser, DeferredMerge, FusedSteps, Operation, PointUse, SortTables, Spans, Stream,
     concat_with_nulls, count_uses, topological_order,
 };
 use crate::table::{TIME, is_bound};
@@ -389,8 +389,15 @@ impl Shortcuts {
         } else {
             concat_with_nulls
         };
+
+        // A sort would hold all rows, so the fused steps reproduce its order instead.
+        let (inputs, sorts_input) = match &inputs[..] {
+            [input] if input.operation::<SortTables>().is_some() => (input.inputs.clone(), true),
+            _ => (inputs, false),
+        };
         let operation = FusedSteps {
             steps,
+            sorts_input,
             inputs: inputs.clone(),
             checked_steps,
             splits_by_time,

@@ -41,6 +41,8 @@ impl Operation for DeferredMerge {
 /// A chain of row-wise steps, of which the first one merges, as one operation. Its inputs are those of the first step.
 pub(crate) struct FusedSteps {
     pub steps: Vec<Stream>,
+    /// Whether the result must be as if the input tables had been [sorted](super::SortTables) by key.
+    pub sorts_input: bool,
     /// The inputs of this operation, to read them again. Unless `checked_steps` is 0, they must write nothing.
     pub inputs: Vec<Stream>,
     /// How many of the steps are followed by one that may notice a difference in columns.
@@ -62,7 +64,9 @@ struct FusedRun<'a, 'l> {
     layouts: &'l mut Layouts,
     /// The earliest step after which parts with one key have differed in their columns. No part goes beyond it.
     uneven_step: Option<usize>,
-    /// The keys that the current part has had.
+    /// The key of the current input table, if that decides its order.
+    input_key: Option<GroupKey>,
+    /// The keys that the current part has had since then.
     keys: Vec<GroupKey>,
     /// The error of the earliest step that has failed so far.
     failure: Option<StepFailure>,
@@ -103,6 +107,7 @@ impl Operation for FusedSteps {
                 merger: Merger::with_concat(run, self.concat, Some(&self.condenser)),
                 layouts: &mut layouts,
                 uneven_step: None,
+                input_key: None,
                 keys: Vec::new(),
                 failure: None,
                 has_diverged: false,
@@ -148,6 +153,9 @@ impl<'a> FusedRun<'a, '_> {
                 .columns
                 .extract_if(.., |column| is_partial(&column.name))
                 .collect();
+            if self.plan.sorts_input {
+                self.input_key = Some(GroupKey::from_table(&table));
+            }
             self.pass(0, table, &partials)?;
             if self.has_diverged {
                 return Ok(Outcome::Diverged);
@@ -186,7 +194,12 @@ impl<'a> FusedRun<'a, '_> {
             let earlier_keys = if plan.condenser.ignores_order() {
                 Vec::new()
             } else {
-                self.keys.iter().rev().cloned().collect()
+                self.keys
+                    .iter()
+                    .rev()
+                    .chain(&self.input_key)
+                    .cloned()
+                    .collect()
             };
             let last = &plan.steps[step_index - 1];
             return self
@@ -256,10 +269,12 @@ impl<'a> FusedRun<'a, '_> {
                 && !matches!(&plan.condenser, Condenser::Reduce(reduce, _) if reduce.column == column.name)
         };
         let matters = |column: &Column| !(ignores_tags && is_tag(column));
-        if self
-            .layouts
-            .record(table, part, self.keys.last(), matters)?
-        {
+        if self.layouts.record(
+            table,
+            part,
+            self.keys.last().or(self.input_key.as_ref()),
+            matters,
+        )? {
             return Ok(());
         }
 

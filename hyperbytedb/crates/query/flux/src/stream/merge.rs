@@ -5,9 +5,13 @@
 //! at least half of the group's memory, which keeps the total copying linear.
 //!
 //! The merged tables come out sorted by key, and their rows in the order of arrival.
+//!
+//! Tables with different [earlier keys](Merger::push_after) stay apart until the end, since another may yet arrive that
+//! belongs between them. Whenever their memory has doubled, they are *pruned* to the rows that could still be chosen.
 
 use foldhash::{HashMap, HashMapExt};
 
+use super::prune::prune_tables;
 use super::{Condenser, RunContext, Tables};
 use crate::error::Result;
 use crate::memory::Reservation;
@@ -18,6 +22,8 @@ use crate::vector::Cell;
 const MIN_FOLD_BYTES: usize = 4096;
 /// The estimated memory of a group apart from its key values and tables.
 const GROUP_BYTES: usize = 192;
+/// Pruning is not worth it before this much has arrived.
+const MIN_PRUNE_BYTES: usize = 256 << 10;
 
 /// Makes one table of several with the same key. It must not matter whether it gets them all at once.
 pub(crate) type Concat = fn(Vec<Table>, RunContext<'_>) -> Result<Table>;
@@ -45,6 +51,9 @@ pub(crate) struct Merger<'a> {
     reservation: Reservation,
     /// By the key, and then by the keys that the tables had before, last first.
     groups: HashMap<(GroupKey, Vec<GroupKey>), KeyGroup>,
+    /// The memory of the tables that have begun a group with earlier keys, and at how much of it to prune them.
+    prunable_bytes: usize,
+    prune_at_bytes: usize,
     /// `None` keeps the tables apart until the end.
     concat: Option<Concat>,
     condenser: Option<&'a Condenser>,
@@ -74,6 +83,8 @@ impl<'a> Merger<'a> {
             run,
             reservation: Reservation::new(),
             groups: HashMap::new(),
+            prunable_bytes: 0,
+            prune_at_bytes: MIN_PRUNE_BYTES,
             concat: None,
             condenser: None,
         }
@@ -91,17 +102,30 @@ impl<'a> Merger<'a> {
     }
 
     /// Adds a table whose rows are ordered among those of its key by `earlier_keys`, and only then by their arrival.
-    pub fn push_after(&mut self, mut table: Table, earlier_keys: Vec<GroupKey>) -> Result<()> {
+    pub fn push_after(&mut self, table: Table, earlier_keys: Vec<GroupKey>) -> Result<()> {
         self.run.check()?;
-        if let Some(condenser) = self.condenser {
-            table = condenser.apply(table, self.run)?;
+        let Some(condenser) = self.condenser else {
+            return self.insert(table, earlier_keys);
+        };
+
+        self.insert(condenser.apply(table, self.run)?, earlier_keys)?;
+        if self.prunable_bytes >= self.prune_at_bytes {
+            self.prune(condenser)?;
         }
+        Ok(())
+    }
+
+    fn insert(&mut self, table: Table, earlier_keys: Vec<GroupKey>) -> Result<()> {
+        let has_earlier_keys = !earlier_keys.is_empty();
         let key = GroupKey::from_table(&table);
-        let key_bytes: usize = earlier_keys.iter().chain([&key]).map(GroupKey::bytes).sum();
+        let group_bytes = group_bytes(&key, &earlier_keys);
         let group = self.groups.entry((key, earlier_keys)).or_default();
         if group.tables.is_empty() {
-            self.reservation.add(GROUP_BYTES + key_bytes)?;
+            self.reservation.add(group_bytes)?;
             group.tables.reserve_exact(1);
+            if has_earlier_keys {
+                self.prunable_bytes += table.overhead_bytes() + value_bytes(&table);
+            }
         }
         group.push(table, self.condenser.is_some(), &mut self.reservation)?;
 
@@ -121,6 +145,38 @@ impl<'a> Merger<'a> {
             self.reservation.release(reserved_bytes);
             group.push(folded, false, &mut self.reservation)?;
         }
+        Ok(())
+    }
+
+    /// Drops the rows that cannot be chosen, whichever tables may yet arrive.
+    fn prune(&mut self, condenser: &Condenser) -> Result<()> {
+        // Only regular expressions and functions have interior state, and no key holds one.
+        #[allow(clippy::mutable_key_type)]
+        let mut by_key: HashMap<GroupKey, Vec<_>> = HashMap::new();
+        for ((key, earlier_keys), group) in self.groups.drain() {
+            by_key.entry(key).or_default().push((earlier_keys, group));
+        }
+
+        self.prunable_bytes = 0;
+        for (key, mut groups) in by_key {
+            self.run.check()?;
+            groups.sort_unstable_by(|(one, _), (other, _)| one.cmp(other));
+            let tables = groups
+                .iter_mut()
+                .map(|(_, group)| concat_with_nulls(std::mem::take(&mut group.tables), self.run))
+                .collect::<Result<_>>()?;
+
+            let pruned = prune_tables(tables, condenser, self.run)?;
+            for ((earlier_keys, group), table) in groups.into_iter().zip(pruned) {
+                self.reservation
+                    .release(group.reserved_bytes + group_bytes(&key, &earlier_keys));
+                if let Some(table) = table {
+                    self.insert(table, earlier_keys)?;
+                }
+            }
+        }
+
+        self.prune_at_bytes = MIN_PRUNE_BYTES.max(2 * self.prunable_bytes);
         Ok(())
     }
 
@@ -157,6 +213,21 @@ impl<'a> Merger<'a> {
     }
 }
 
+/// The memory of a group without its tables.
+fn group_bytes(key: &GroupKey, earlier_keys: &[GroupKey]) -> usize {
+    GROUP_BYTES + key.bytes() + earlier_keys.iter().map(GroupKey::bytes).sum::<usize>()
+}
+
+/// The memory of the columns that are not constant.
+fn value_bytes(table: &Table) -> usize {
+    table
+        .columns
+        .iter()
+        .filter(|column| column.values.constant().is_none())
+        .map(|column| column.values.bytes())
+        .sum()
+}
+
 impl KeyGroup {
     /// `may_free_columns` tells whether merging may also free the table's columns.
     fn push(
@@ -168,11 +239,7 @@ impl KeyGroup {
         let overhead = table.overhead_bytes();
         reservation.add(overhead)?;
         self.reserved_bytes += overhead;
-        let varying = table
-            .columns
-            .iter()
-            .filter(|column| column.values.constant().is_none());
-        let values: usize = varying.map(|column| column.values.bytes()).sum();
+        let values = value_bytes(&table);
         // The first table's overhead remains, and so do the rows of constant columns.
         let reclaimable = if self.tables.is_empty() {
             0

@@ -24,6 +24,11 @@ impl GroupKey {
         Self(key)
     }
 
+    pub fn without(mut self, column: &str) -> Self {
+        self.0.retain(|(name, _)| &**name != column);
+        self
+    }
+
     /// The memory of the key, without the strings that it shares with its table.
     pub fn bytes(&self) -> usize {
         self.0.len() * size_of::<(Name, Value)>()

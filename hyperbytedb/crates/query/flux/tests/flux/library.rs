@@ -4,6 +4,7 @@ mod empty_windows;
 mod locations;
 mod scalar_functions;
 mod table_functions;
+mod window_order;
 
 use flux::{Dialect, ErrorKind, Options};
 

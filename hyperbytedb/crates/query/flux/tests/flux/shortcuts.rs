@@ -21,6 +21,7 @@ const STEPS: &str = r#"keep(columns: ["_time", "_value", "host"]);keep(columns: 
     filter(fn: (r) => r._value > 1);filter(fn: (r) => r._value > 3, onEmpty: "keep");filter(fn: (r) => r.host > "a");
     filter(fn: (r) => contains(value: r.host, set: ["a", "c", "1", "2", "3", "4", "5", "6", "7"]));filter(fn: (r) => r.host < r.rack or not exists r.rack);
     derivative();timeShift(duration: 7m, columns: ["_time"]);range(start: -40m);truncateTimeColumn(unit: 10m);sort(desc: true);
+    aggregateWindow(every: 7m, fn: spread);window(every: 7m, createEmpty: true) |> limit(n: 1);
     window(every: 25m);aggregateWindow(every: 10m, fn: last);with(other: OTHER);with(other: OTHER |> set(key: "host", value: "a"));
     pivot(rowKey: ["_time"], columnKey: ["_field"], valueColumn: "_value") |> duplicate(column: "f", as: "_value")"#;
 
@@ -94,9 +95,16 @@ fn random_end(random: &mut Random) -> String {
 }
 
 /// Compares the answers with and without shortcuts, for `count` scripts unless `FLUX_PIPELINES` gives their number.
-fn compare_random_scripts(count: usize, mut new_script: impl FnMut(&mut Random) -> String) {
+fn compare_random_scripts(count: usize, new_script: impl FnMut(&mut Random) -> String) {
+    compare_random_scripts_in(&storage(&mut Random::new()), count, new_script);
+}
+
+fn compare_random_scripts_in(
+    storage: &MemoryStorage,
+    count: usize,
+    mut new_script: impl FnMut(&mut Random) -> String,
+) {
     let mut random = Random::new();
-    let storage = storage(&mut random);
     let count = std::env::var("FLUX_PIPELINES").map_or(count, |count| count.parse().unwrap());
     let mut answered = 0;
     for _ in 0..count {
@@ -157,6 +165,27 @@ fn random_merges_of_series_with_different_tags_give_the_same_answer_with_and_wit
             return format!("{pipeline}\n|> {end} |> columns()");
         }
         format!("{pipeline}\n|> {end}")
+    });
+}
+
+#[test]
+fn random_reductions_of_enough_windows_to_prune_give_the_same_answer_with_and_without_shortcuts() {
+    let mut random = Random::new();
+    let mut lines = String::new();
+    for _ in 0..1200 {
+        let tags = random.pick("host=a;host=b,rack=x;az=1,host=c;host=d,rack=y,zone=1");
+        let time = NOW_NS - (1 + random.below(3600) as i64) * 1_000_000_000;
+        lines += &format!("m,{tags} f={} {time}\n", random.below(9));
+    }
+
+    compare_random_scripts_in(&MemoryStorage::with_points(&lines), 150, |random| {
+        format!(
+            "{} |> map(fn: (r) => ({{r with _value: if r._value == 4 then 0.0 / 0.0 else r._value}}))
+            |> window(every: 5s) |> {} |> {}",
+            read("true"),
+            random.pick(r#"group();group();group(columns: ["az"]);keep(columns: ["_time", "_value"])"#),
+            random_end(random)
+        )
     });
 }
 

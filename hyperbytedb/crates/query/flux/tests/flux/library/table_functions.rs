@@ -134,6 +134,11 @@ fn function_that_names_a_bucket_reads_it() {
             "3",
         ),
         (
+            r#"influxdb.cardinality(bucket: "corpus", start: 0)"#,
+            "_value",
+            "3",
+        ),
+        (
             r#"influxdb.cardinality(bucket: "corpus", start: 1)"#,
             "_value",
             "0",
