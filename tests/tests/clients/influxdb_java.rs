@@ -1,6 +1,6 @@
 //! The library influxdb-java, which openHAB and many Spring applications use.
 
-use process_tests::Sandbox;
+use process_tests::{InfluxDb, Sandbox};
 use serde_json::json;
 
 use crate::replay::{
@@ -103,5 +103,40 @@ fn errors_contain_the_text_that_the_library_checks_before_retrying() {
             .to_string();
         assert!(error.contains(message), "{error}");
         assert_error(&reply, status, &error);
+    }
+}
+
+/// The library makes an `Integer` of the signed forms of up to 32 bits, and programs cast to that.
+#[test]
+fn messagepack_integers_and_epoch_times_have_the_bytes_of_influxdb() {
+    let node = Sandbox::new().start();
+    let influxdb = InfluxDb::start().unwrap();
+    let servers = [node.client(), influxdb.client()];
+    for server in servers {
+        server.run("CREATE DATABASE java");
+    }
+
+    let limits = [5, 7, 8, 15, 16, 31, 32].map(|bits| 1_i64 << bits);
+    for number in limits
+        .into_iter()
+        .flat_map(|limit| [-limit - 1, -limit, limit - 1, limit])
+    {
+        let [ours, theirs] = servers.map(|server| {
+            server.write("java", &format!("m v={number}i {number}"));
+            let target = format!("/query?db=java&epoch=ns&q=SELECT+v+FROM+m+WHERE+time%3D{number}");
+            send(
+                server,
+                "GET",
+                &target,
+                &[("Accept", "application/x-msgpack")],
+                (),
+            )
+            .body
+        });
+
+        // The only row is an array of two, whose header differs in length.
+        let row_start = theirs.iter().rposition(|byte| *byte == 0x92).unwrap() + 1;
+        let wanted = [&[0xdd, 0, 0, 0, 2], &theirs[row_start..]].concat();
+        assert!(ours.ends_with(&wanted), "{number}: {ours:x?} {theirs:x?}");
     }
 }

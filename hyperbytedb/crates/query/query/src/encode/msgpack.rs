@@ -287,13 +287,22 @@ fn write_string(text: &str, out: &mut Vec<u8>) {
     out.extend_from_slice(text.as_bytes());
 }
 
+/// Writes the shortest signed form, as InfluxDB does. The form decides whether Java gets an `Integer` or a `Long`.
 fn write_integer(value: i64, out: &mut Vec<u8>) {
-    match i8::try_from(value) {
-        Ok(small) if small >= -32 => out.push(small.cast_unsigned()),
-        _ => {
-            out.push(0xd3);
-            out.extend_from_slice(&value.to_be_bytes());
+    if let Ok(value) = i8::try_from(value) {
+        if value < -32 {
+            out.push(0xd0);
         }
+        out.push(value.cast_unsigned());
+    } else if let Ok(value) = i16::try_from(value) {
+        out.push(0xd1);
+        out.extend_from_slice(&value.to_be_bytes());
+    } else if let Ok(value) = i32::try_from(value) {
+        out.push(0xd2);
+        out.extend_from_slice(&value.to_be_bytes());
+    } else {
+        out.push(0xd3);
+        out.extend_from_slice(&value.to_be_bytes());
     }
 }
 
