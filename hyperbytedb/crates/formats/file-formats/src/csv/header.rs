@@ -114,14 +114,7 @@ impl CsvLayout {
     /// header. Also returns the number of columns if the first row is data, and 0 if it is a header.
     pub(super) fn guess(head: &str, options: &CsvOptions) -> Option<(Self, usize)> {
         let (layout, _, samples) = Self::sample(head, options);
-        let shapes = samples
-            .iter()
-            .filter_map(|sample| Some((sample, sample.most_common_length()?)));
-        // Commas may be decimal separators, so they lose against any other delimiter that fits as many rows.
-        let (sample, (length, _)) = shapes.max_by_key(|(sample, (length, rows))| {
-            (*length > 1, *rows, sample.delimiter != b',', *length)
-        })?;
-        let first = sample.first_table_row(length)?;
+        let (sample, first, length) = guess_table(&samples)?;
         let is_data = first.cells().any(is_time)
             || first.cells().all(|cell| cell.is_empty() || is_number(cell));
         let layout = Self {
@@ -254,6 +247,18 @@ impl RowSample {
     }
 }
 
+/// The sample that looks most like a table, with the table's first row and its number of columns.
+fn guess_table(samples: &[RowSample]) -> Option<(&RowSample, &Record, usize)> {
+    // Commas may be decimal separators, so they lose against any other delimiter that fits as many rows.
+    let (sample, (length, _)) = samples
+        .iter()
+        .filter_map(|sample| Some((sample, sample.most_common_length()?)))
+        .max_by_key(|(sample, (length, rows))| {
+            (*length > 1, *rows, sample.delimiter != b',', *length)
+        })?;
+    Some((sample, sample.first_table_row(length)?, length))
+}
+
 /// Returns true if the text looks like a time in any format, as opposed to a column name such as `PM10`.
 pub(super) fn resembles_time(text: &str) -> bool {
     text.starts_with(|ch: char| ch.is_ascii_digit() || ch == '-')
@@ -306,12 +311,9 @@ fn delimiter_for_columns(samples: &[RowSample], columns: &[String]) -> Result<u8
 }
 
 fn missing_header_error(samples: &[RowSample], options: &CsvOptions) -> CsvError {
-    let rows = samples.iter().flat_map(|sample| &sample.rows);
-    // The header is probably the row with the most names. On a tie, take the first.
-    let is_name = |cell: &&str| !cell.is_empty() && !resembles_time(cell);
-    let likely_header = rows
-        .rev()
-        .max_by_key(|row| (row.cells().filter(is_name).count(), row.len()));
+    let likely_header = guess_table(samples)
+        .map(|(_, row, _)| row)
+        .or_else(|| samples.iter().find_map(|sample| sample.rows.first()));
     let Some(row) = likely_header else {
         return CsvError::NoRows;
     };

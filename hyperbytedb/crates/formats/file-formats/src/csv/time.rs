@@ -6,6 +6,7 @@ mod pattern;
 mod period;
 mod qualifiers;
 mod repeated_hours;
+mod year_first;
 mod zone;
 
 use chrono::DateTime;

@@ -438,3 +438,49 @@ fn zone_abbreviation_or_spoken_name_in_the_header_of_the_time_gets_a_note() {
         assert_eq!(notes(header, "2026-07-01 12:00", ""), "", "{header}");
     }
 }
+
+#[test]
+fn dates_with_dots_need_a_format_if_the_year_first_gives_a_far_shorter_span() {
+    let table = |times: &str| format!("time,v\n{},1\n", times.replace(';', ",1\n"));
+    for times in [
+        "26.03.01 23:00;26.03.02 00:00",
+        "24.03.01;24.03.02;24.03.07",
+        "20.01.01;22.06.15;24.12.31",
+    ] {
+        assert_rejected(
+            &table(times),
+            &options(""),
+            "--time-format 'ymd' or --time-format 'dmy'",
+        );
+        assert_eq!(
+            import_lines(&table(times), &options("time-format ymd")),
+            import_lines(&table(times).replace("\n2", "\n202"), &options(""))
+        );
+    }
+
+    for times in [
+        "01.03.26 10:00;31.03.26 10:00",
+        "31.12.25 23:00;01.01.26 00:00",
+        "01.01.24;01.01.25",
+        "28.02.23;28.02.24;28.02.25",
+        "31.12.05;31.12.25",
+        "26.03.99 10:00;26.03.01 10:00;26.03.02 10:00",
+    ] {
+        assert_eq!(
+            import_lines(&table(times), &options("")),
+            import_lines(&table(times), &options("time-format dmy"))
+        );
+    }
+}
+
+#[test]
+fn question_for_the_time_column_lists_a_header_with_serial_numbers() {
+    let text = "No,Taken,Temp 55501234,Stop 55501234,End 55501234,Low 55501234\n\
+                1,2026-03-01 01:00,1.5,,,\n\
+                2,2026-03-01 02:00,,yes,yes,yes\n";
+    assert_rejected(
+        text,
+        &options(""),
+        "the columns are: No, Taken, Temp 55501234",
+    );
+}

@@ -3,11 +3,15 @@
 //! The format is not certain until the end of the file. Until then, each remaining candidate format tracks the order of
 //! the times as it parses them, which avoids a second pass. Usually only one candidate survives the first row.
 
-use chrono::NaiveTime;
+use chrono::{NaiveTime, Utc};
 
+use super::date::DateOrder;
 use super::period::PeriodDetector;
+use super::year_first::YearFirstCheck;
 use super::zone::{ParsedTime, TimeError, TimeZoneSpec};
-use super::{RepeatedHours, TimeFormat, TimePattern, parse_precision, plausible_coarse_unit};
+use super::{
+    RepeatedHours, SECOND, TimeFormat, TimePattern, parse_precision, plausible_coarse_unit,
+};
 use crate::csv::error::ExampleCell;
 use crate::csv::overwrites::DuplicateFilter;
 use crate::csv::row_buffer::RowBuffer;
@@ -34,6 +38,10 @@ impl TimeParser {
             TimeFormat::DateOrUnix(_) => Some(&self.annotated_default),
             format => Some(format),
         }
+    }
+
+    fn assumes_day_first(&self) -> bool {
+        !self.is_from_options && self.format == TimeFormat::Date(DateOrder::Dmy)
     }
 
     pub fn parse(&self, row: &RowBuffer<'_>) -> Result<ParsedTime, TimeError> {
@@ -96,6 +104,7 @@ pub struct TimeDetector {
     checks_periods: bool,
     supporting_rows: u64,
     periods: PeriodDetector,
+    year_first: YearFirstCheck,
     first_time: Option<ExampleCell>,
     first_disagreement: Option<ExampleCell>,
     /// The first time that only fits a format that other rows have ruled out.
@@ -159,6 +168,7 @@ impl TimeDetector {
                 && !matches!(explicit_format, Some(TimeFormat::Pattern(_))),
             supporting_rows: 0,
             periods: PeriodDetector::default(),
+            year_first: YearFirstCheck::default(),
             first_time: None,
             first_disagreement: None,
             first_contradiction: None,
@@ -207,6 +217,12 @@ impl TimeDetector {
         self.eliminate(row);
         for candidate in &mut self.candidates {
             candidate.timeline.record(row, candidate.parsed);
+            if candidate.parser.assumes_day_first()
+                && let Ok(time) = candidate.parsed
+            {
+                self.year_first
+                    .observe(row.time(), row.zone, time.earliest());
+            }
         }
 
         Ok(self
@@ -309,6 +325,22 @@ impl TimeDetector {
         if let Some(cell) = self.first_contradiction.or(implausible) {
             return Err(CsvError::MixedTimes { column, cell });
         }
+
+        let now_ns = Utc::now().timestamp().saturating_mul(SECOND);
+        if parser.assumes_day_first()
+            && self
+                .year_first
+                .is_ambiguous(timeline.has_time_of_day, now_ns)
+            && let Some(cell) = self.first_time
+        {
+            let choices = "--time-format 'ymd' or --time-format 'dmy'".to_string();
+            return Err(CsvError::AmbiguousTime {
+                column,
+                cell,
+                choices,
+            });
+        }
+
         match timeline.bad_abbreviation.take() {
             Some(cell) => Err(CsvError::ZoneAbbreviation { column, cell }),
             None => Ok((parser, timeline)),
