@@ -366,3 +366,19 @@ fn finish_through_a_follower_of_a_healthy_cluster_doubts_no_node() {
         "{text}"
     );
 }
+
+#[test]
+fn names_and_strings_that_are_not_utf8_are_reported_apart_as_repaired() {
+    let influxdb = InfluxDb::start().unwrap();
+    influxdb.client().run("CREATE DATABASE home");
+    let lines = &b"m,room=K\xfcche v=1 1\nm s=\"\xe4\" 1\nm s=\"\xf6\" 2"[..];
+    let reply = influxdb.client().send("POST", "/write?db=home", &[], lines);
+    assert_eq!(reply.unwrap().status, 204);
+    let directory = influxdb.stop();
+
+    let output = TargetNode::start().migrate("finish", path_str(directory.path()));
+    output.assert(0, "repaired: 2 × texts");
+    output.assert(0, "repaired: 1 × names");
+    output.assert(0, "may have merged");
+    assert!(!output.text.contains("not copied"), "{}", output.text);
+}

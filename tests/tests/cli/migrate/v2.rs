@@ -682,3 +682,17 @@ fn plan_saves_dashboards_and_telegraf_configurations_and_counts_streams() {
     assert_eq!(fs::read_to_string(&config).unwrap(), "token = \"é\"\n");
     assert_eq!(fs::metadata(&config).unwrap().mode() & 0o777, 0o600);
 }
+
+#[test]
+fn run_advises_moving_the_clients_after_the_finish() {
+    let files = V2Files::new();
+    let output = migrate(
+        &start_target(),
+        "run",
+        path_str(files.directory.path()),
+        &[RENAME],
+    );
+
+    output.assert(0, "next, stop InfluxDB, finish");
+    output.assert(0, "and only then move the clients");
+}

@@ -14,7 +14,6 @@ use super::{MigrationArgs, SchemaPart};
 /// The directories of the manual's example, for commands whose source is not known yet.
 const BACKUP_DIRECTORY: &str = "/backup";
 const DATA_DIRECTORY: &str = "/var/lib/influxdb";
-const V2_DATA_DIRECTORY: &str = "/var/lib/influxdb2";
 
 /// Joins the value to the name, because it may begin with a dash.
 pub fn option(name: &str, value: &str) -> String {
@@ -150,9 +149,14 @@ pub fn print_finish_command(
     let from = if source.is_directory() {
         args.source.arguments()
     } else {
-        let directory = source.v2().map_or(DATA_DIRECTORY, |_| V2_DATA_DIRECTORY);
-        vec![option("from", directory)]
+        vec![option("from", DATA_DIRECTORY)]
     };
-    print("next, move the clients, stop InfluxDB, and finish from its own data directory:\n");
+
+    // The tasks of 2.x move only with `finish`, and would miss what clients write to the node before that.
+    print(if source.v2().is_some() {
+        "next, stop InfluxDB, finish from the directory with its influxd.bolt, and only then move the clients:\n"
+    } else {
+        "next, move the clients, stop InfluxDB, and finish from its own data directory:\n"
+    });
     next.print_command("finish", from);
 }

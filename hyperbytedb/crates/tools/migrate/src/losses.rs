@@ -15,6 +15,9 @@ pub const EXPIRED_ON_NODE: &str =
 /// The loss reason for invalid UTF-8 strings, which are copied with replacement characters.
 pub const NOT_UTF8: &str =
     "texts that are not UTF-8 have U+FFFD for each wrong byte, as in InfluxDB's JSON";
+/// The same for measurements, keys and tag values.
+pub const NAME_NOT_UTF8: &str = "names or tag values that are not UTF-8 have U+FFFD for each wrong byte, so series that \
+    differed only in such bytes may have merged";
 
 pub struct DataLoss {
     /// The number of values, or of corrupt parts.
@@ -38,8 +41,20 @@ pub struct LossTotal {
 impl LossSummary {
     /// Returns true if any loss affects data that can still be queried in InfluxDB.
     pub fn is_serious(&self) -> bool {
-        let harmless = [EXPIRED, EXPIRED_BY_CLIENT, NOT_UTF8];
+        let harmless = [EXPIRED, EXPIRED_BY_CLIENT, NOT_UTF8, NAME_NOT_UTF8];
         self.0.keys().any(|reason| !harmless.contains(&&**reason))
+    }
+
+    /// A line of the report for each reason.
+    pub fn report_lines(&self) -> impl Iterator<Item = String> {
+        self.0.iter().map(|(reason, loss)| {
+            let is_repair = [NOT_UTF8, NAME_NOT_UTF8].contains(&&**reason);
+            let outcome = if is_repair { "repaired" } else { "not copied" };
+            format!(
+                "{outcome}: {} × {reason}; first: {}",
+                loss.count, loss.location
+            )
+        })
     }
 
     pub fn add(&mut self, loss: DataLoss) {

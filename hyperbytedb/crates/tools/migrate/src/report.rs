@@ -280,13 +280,7 @@ fn detail_lines(report: &MigrationReport) -> Vec<String> {
         .shards
         .iter()
         .for_each(|shard| losses.extend(&shard.losses));
-    let losses = losses.0.iter();
-    lines.extend(losses.map(|(reason, loss)| {
-        format!(
-            "not copied: {} × {reason}; first: {}",
-            loss.count, loss.location
-        )
-    }));
+    lines.extend(losses.report_lines());
 
     lines.extend(
         report

@@ -18,7 +18,7 @@ use observability::secrets::redact_url;
 use points::{FieldColumn, Strings, Table, TagSet, Values};
 
 use super::arguments::{option, path_option};
-use super::losses::{DataLoss, NOT_UTF8};
+use super::losses::{DataLoss, NAME_NOT_UTF8, NOT_UTF8};
 use super::selection::MigrationSelection;
 use super::server::InfluxServer;
 use super::v2::{Places, V2Source, place_buckets};
@@ -446,7 +446,7 @@ impl OpenShard<'_> {
 
 fn corruption_loss(corruption: &Corruption) -> DataLoss {
     let (count, reason) = match corruption.reason {
-        CorruptionKind::InvalidUtf8Name => (1, NOT_UTF8.to_string()),
+        CorruptionKind::InvalidUtf8Name => (1, NAME_NOT_UTF8.to_string()),
         CorruptionKind::InvalidUtf8Strings(strings) => (strings as u64, NOT_UTF8.to_string()),
         CorruptionKind::BaseMissing => (1, format!("{}; {MISSING_SHARD_HINT}", corruption.reason)),
         other => (1, other.to_string()),
