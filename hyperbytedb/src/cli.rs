@@ -12,7 +12,7 @@ use clap::error::{ContextKind, ContextValue};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
-use client::output::{EXIT_MISCONFIGURED, fail, print, print_json, report_outcome};
+use client::output::{EXIT_MISCONFIGURED, check_output, fail, print, print_json, report_outcome};
 use commands::compact::CompactCommand;
 use commands::influxd::RunMode;
 use commands::inspect::InspectCommand;
@@ -123,7 +123,7 @@ enum ConfigCommand {
 /// Parses the arguments, and completes them with [`defaults`].
 fn parse() -> Result<Arguments, ConfigError> {
     let matches = Arguments::command().try_get_matches();
-    let matches = matches.unwrap_or_else(|error| redact_secrets(error).exit());
+    let matches = matches.unwrap_or_else(|error| exit_with(&redact_secrets(error)));
     check_restore_target(&matches).unwrap_or_else(|error| error.exit());
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     let defaults = defaults::find(&matches, arguments.config.as_deref())?;
@@ -132,6 +132,17 @@ fn parse() -> Result<Arguments, ConfigError> {
     }
     let matches = defaults::apply(Arguments::command(), &defaults).get_matches();
     Ok(Arguments::from_arg_matches(&matches).unwrap_or(arguments))
+}
+
+/// Like [`clap::Error::exit`], which would succeed although the help or the version was not written.
+fn exit_with(error: &clap::Error) -> ! {
+    match error.print() {
+        Err(cause) if !error.use_stderr() && cause.kind() != std::io::ErrorKind::BrokenPipe => {
+            fail(&format!("the output could not be written: {cause}"));
+            std::process::exit(1)
+        }
+        _ => std::process::exit(error.exit_code()),
+    }
 }
 
 /// Rejects connection options if `restore` writes to local directories. Clap's `requires` does not fit, because it
@@ -171,13 +182,14 @@ fn redact_secrets(mut error: clap::Error) -> clap::Error {
 #[must_use]
 pub fn run() -> ExitCode {
     let command_line: Vec<_> = std::env::args_os().collect();
-    match InfluxProgram::detect(&command_line) {
+    let status = match InfluxProgram::detect(&command_line) {
         Some((InfluxProgram::Client, arguments)) => influx::run(arguments, VERSION),
         Some((InfluxProgram::Server, arguments)) => {
             influxd::run(arguments, VERSION, serve_from_environment)
         }
         None => run_subcommand(),
-    }
+    };
+    check_output(status)
 }
 
 fn run_subcommand() -> ExitCode {

@@ -21,6 +21,7 @@ mod login;
 mod migrate;
 mod migrate_model;
 mod node_directories;
+mod output;
 mod prompt;
 mod repairs;
 mod round_trip;

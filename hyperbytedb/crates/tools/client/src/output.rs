@@ -2,8 +2,9 @@
 
 use std::borrow::Cow;
 use std::fmt::Display;
-use std::io::{IsTerminal, Write};
+use std::io::{ErrorKind, IsTerminal, Write};
 use std::process::ExitCode;
+use std::sync::OnceLock;
 
 use chrono::{DateTime, SecondsFormat};
 use config::ConfigError;
@@ -26,6 +27,10 @@ pub const EXIT_UNREACHABLE: u8 = 4;
 /// The exit status when nodes hold different data.
 pub const EXIT_DATA_MISMATCH: u8 = 5;
 
+/// The first failure to write to standard output. It does not stop the command, since a restore or a migration should
+/// not end halfway for the sake of its report.
+static OUTPUT_ERROR: OnceLock<std::io::Error> = OnceLock::new();
+
 /// The error of a command that completed only part of its work.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
@@ -42,8 +47,29 @@ pub fn print(text: &str) {
 
 /// Prints text without escaping, so that its colour codes take effect.
 pub fn print_raw(text: &str) {
-    // A closed pipe is not an error.
-    let _ignored = std::io::stdout().write_all(text.as_bytes());
+    let mut out = std::io::stdout().lock();
+    if let Err(error) = out.write_all(text.as_bytes()).and_then(|()| out.flush()) {
+        OUTPUT_ERROR.get_or_init(|| error);
+    }
+}
+
+/// The final exit status of a command, which fails if its output was not written. A closed pipe is not an error.
+pub fn check_output(status: ExitCode) -> ExitCode {
+    let Some(error) = OUTPUT_ERROR
+        .get()
+        .filter(|error| error.kind() != ErrorKind::BrokenPipe)
+    else {
+        return status;
+    };
+
+    let failure = fail(&format!(
+        "the command has run, but its output could not be written: {error}"
+    ));
+    if status == ExitCode::SUCCESS {
+        failure
+    } else {
+        status
+    }
 }
 
 /// Returns true if a character can manipulate a terminal: control codes, and marks that reverse the direction of text.
@@ -83,16 +109,15 @@ pub fn escape_line(text: &str) -> Cow<'_, str> {
     escape_controls(text, |_| false)
 }
 
-/// Prints text and, on a terminal, replaces the whole screen with it. Returns false if the pipe is closed.
+/// Prints text and, on a terminal, replaces the whole screen with it. Returns false if it was not written.
 #[must_use]
 pub fn redraw(text: &str) -> bool {
-    let mut out = std::io::stdout();
-    let result = if out.is_terminal() {
-        write!(out, "\x1b[H\x1b[2J{}", escape_multiline(text))
+    if std::io::stdout().is_terminal() {
+        print_raw(&format!("\x1b[H\x1b[2J{}", escape_multiline(text)));
     } else {
-        write!(out, "{text}")
-    };
-    result.and_then(|()| out.flush()).is_ok()
+        print_raw(text);
+    }
+    OUTPUT_ERROR.get().is_none()
 }
 
 /// Prints a value as JSON.

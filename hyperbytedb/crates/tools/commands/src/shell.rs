@@ -336,7 +336,7 @@ fn ping(connection: &Connection) -> Result<String, ConnectionError> {
     Ok(version.unwrap_or("unknown").to_string())
 }
 
-/// Unlike `client::output::print`, this reports a full disk or a closed pipe.
+/// Unlike `client::output::print`, this reports a full disk or a closed pipe at once.
 pub(crate) fn write_stdout(text: &str) -> io::Result<()> {
     let mut stdout = io::stdout().lock();
     let text = if stdout.is_terminal() {

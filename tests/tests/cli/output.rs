@@ -1,0 +1,50 @@
+//! Commands whose output cannot be written.
+
+use std::fs::{self, File};
+use std::process::Stdio;
+
+use process_tests::Sandbox;
+
+#[test]
+fn command_does_its_work_and_then_fails_on_a_full_disk_but_not_on_a_closed_pipe() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    fs::write(sandbox.path().join("points"), "m v=1 1\n").unwrap();
+    let run = |arguments: &[&str], stdout: Stdio| {
+        let mut command = sandbox.command(arguments);
+        let output = command
+            .args(["--url", node.url()])
+            .stdout(stdout)
+            .output()
+            .unwrap();
+        (
+            output.status.code(),
+            String::from_utf8(output.stderr).unwrap(),
+        )
+    };
+
+    let query = ["query", "--db", "d", "--output", "csv", "SELECT * FROM m"];
+    for arguments in [
+        &["import", "--db", "d", "points"][..],
+        &query,
+        &["query", "--flux", "buckets()"],
+        &["query", "--help"],
+        &["health"],
+        &["backup", "--to", "saved"],
+        &["restore", "--from", "saved", "--db", "d", "--as", "copy"],
+    ] {
+        let full_disk = File::options().write(true).open("/dev/full").unwrap();
+        let (status, message) = run(arguments, full_disk.into());
+        assert_eq!(status, Some(1), "{arguments:?}: {message}");
+        assert!(
+            message.contains("No space left"),
+            "{arguments:?}: {message}"
+        );
+    }
+    assert_eq!(node.client().rows("copy", "SELECT v FROM m"), [[1, 1]]);
+
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    assert_eq!(run(&query, writer.into()), (Some(0), String::new()));
+}
