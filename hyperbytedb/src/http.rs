@@ -38,6 +38,7 @@ pub use layers::access_log::AccessLog;
 pub use layers::error_response::{HandleError, HandleErrorLayer};
 pub use layers::origin::HttpOriginGuard;
 pub use layers::peer_filter::{client_refusal, serve_only_peers};
+pub use layers::refused_writes::{LogRefusedWrites, LogRefusedWritesLayer};
 pub use layers::response_headers::ResponseHeaders;
 pub use layers::start_gate::{GateOpener, StartGate, starting_refusal};
 pub use route_table::{metric_label, request_class};

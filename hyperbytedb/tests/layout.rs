@@ -98,7 +98,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("flux-syntax", &[]),
     ("holt-winters", &[]),
     ("http-common", &[]),
-    ("influxdb-files", &[]),
+    ("influxdb-files", &["points"]),
     ("ownership", &[]),
     ("points", &[]),
     ("re2-syntax", &[]),

@@ -327,7 +327,10 @@ impl Drop for SandboxDirectory {
     fn drop(&mut self) {
         if std::thread::panicking() {
             self.0.disable_cleanup(true);
-            eprintln!("kept: {} (node.log, data, wal, meta)", self.0.path().display());
+            eprintln!(
+                "kept: {} (node.log, data, wal, meta)",
+                self.0.path().display()
+            );
         }
     }
 }

@@ -47,6 +47,44 @@ impl WarningThrottle {
     }
 }
 
+/// A [`WarningThrottle`] that lets a few different causes through in each minute, so that a frequent one hides no other.
+#[derive(Debug)]
+pub struct CauseThrottle<T> {
+    throttle: WarningThrottle,
+    logged_causes: Vec<T>,
+}
+
+impl<T> Default for CauseThrottle<T> {
+    fn default() -> Self {
+        Self {
+            throttle: WarningThrottle::default(),
+            logged_causes: Vec::new(),
+        }
+    }
+}
+
+impl<T: PartialEq> CauseThrottle<T> {
+    const MAX_CAUSES: usize = 20;
+
+    /// Returns true if this cause is to be logged now.
+    pub fn is_due(&mut self, cause: T) -> bool {
+        self.is_due_at(cause, Instant::now())
+    }
+
+    fn is_due_at(&mut self, cause: T, now: Instant) -> bool {
+        if self.throttle.is_due_at(now) {
+            self.logged_causes.clear();
+        }
+
+        let is_due =
+            self.logged_causes.len() < Self::MAX_CAUSES && !self.logged_causes.contains(&cause);
+        if is_due {
+            self.logged_causes.push(cause);
+        }
+        is_due
+    }
+}
+
 /// Limits the warnings about a failure that may last for days, such as a stopped peer. It is logged when it begins or
 /// its cause changes, and otherwise rarely.
 #[derive(Debug, Default)]
@@ -104,6 +142,19 @@ mod tests {
             }
         }
         assert_eq!(due_seconds, [0, 10, 610, 900]);
+    }
+
+    #[test]
+    fn each_of_twenty_causes_is_due_once_a_minute() {
+        let mut throttle = CauseThrottle::default();
+        let start = Instant::now();
+        let due_counts = [0, 59, 60].map(|second| {
+            let now = start + Duration::from_secs(second);
+            (0..100)
+                .filter(|number| throttle.is_due_at(number / 2, now))
+                .count()
+        });
+        assert_eq!(due_counts, [20, 0, 20]);
     }
 
     #[test]

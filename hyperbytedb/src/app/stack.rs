@@ -25,7 +25,8 @@ use tower_http::compression::predicate::{Predicate, SizeAbove};
 use super::settings;
 use crate::http::{
     COMPRESSION_LEVEL, ClickHouseSwitch, Dispatcher, HandleErrorLayer, HttpError, HttpGate,
-    HttpOriginGuard, MIN_COMPRESSED_BYTES, ResponseFormat, metric_label, request_class,
+    HttpOriginGuard, LogRefusedWritesLayer, MIN_COMPRESSED_BYTES, ResponseFormat, metric_label,
+    request_class,
 };
 
 /// Builds the middleware stack, outermost layer first.
@@ -64,6 +65,8 @@ where
         )
         // Draining sits above all layers that may respond before the request body has been fully received.
         .layer(DrainLayer::new(body_limits))
+        // The log of refused writes sits here, so that it also sees the refusals of the layers below.
+        .layer(LogRefusedWritesLayer::new(gate.engine.clone()))
         // The only place where errors of the layers below become responses.
         .layer(HandleErrorLayer {
             replaces_v2: config.influxdb2.is_replaced,

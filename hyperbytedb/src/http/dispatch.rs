@@ -122,7 +122,7 @@ pub fn check_head(
         RouteAction::Write if route_table::has_wal_entries(&request.headers) => Ok(()),
         RouteAction::Import if import::is_preview_without_database(parameters, identity) => Ok(()),
         RouteAction::Write | RouteAction::Import => {
-            write::check(parameters, identity, engine).map(|_| ())
+            write::check(parameters, identity, admission.client, engine).map(|_| ())
         }
         RouteAction::WriteV2 => {
             write::check_v2(parameters, identity, admission.client, engine).map(|_| ())

@@ -6,5 +6,6 @@ pub mod error_response;
 mod flight;
 pub mod origin;
 pub mod peer_filter;
+pub mod refused_writes;
 pub mod response_headers;
 pub mod start_gate;

@@ -128,7 +128,7 @@ pub const METRICS: &[(&str, &str, &str)] = &[
     (
         "hyperbytedb_replicator_peer_lag_entries",
         "gauge",
-        "Entries in this node's WAL that the peer has not acknowledged.",
+        "WAL entries that the replicator has read and the peer has not acknowledged. It can still be 0 just after a write.",
     ),
     (
         "hyperbytedb_replicator_peer_lag_bytes",

@@ -1,5 +1,6 @@
 //! The tokens, buckets, mappings and sessions of InfluxDB 2.x.
 
+mod agents;
 mod buckets;
 mod cluster;
 mod deletes;

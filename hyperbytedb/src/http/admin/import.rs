@@ -35,7 +35,12 @@ pub async fn handle(
         target,
         consistency,
         ..
-    } = write::check(&request.parameters, &request.identity, engine)?;
+    } = write::check(
+        &request.parameters,
+        &request.identity,
+        request.client,
+        engine,
+    )?;
     let requested = request.parameters.get("db").unwrap_or_default();
     if engine.with_schema(|schema| schema.mappings_for_database(requested).next().is_none()) {
         check_current_name(requested, &target.database)?;

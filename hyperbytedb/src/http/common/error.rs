@@ -3,6 +3,8 @@
 //! Use 4xx only for a request that can never succeed, because agents drop the batch when they get a 4xx. A request that
 //! may succeed later gets 503 with `Retry-After` and a JSON body, because some agents retry forever on any other body.
 
+mod kind;
+
 use api_v2::{ApiError, ErrorCode};
 use auth::{AuthError, Forbidden};
 use bytes::Bytes;
@@ -24,6 +26,7 @@ use services::write::{PartialKind, WriteError};
 use sql::SqlError;
 use storage::{StartupStep, StorageError};
 
+pub use self::kind::ErrorKind;
 use super::format::ResponseFormat;
 use super::response::{HttpResponse, respond};
 
@@ -273,38 +276,6 @@ impl HttpError {
         )
     }
 
-    /// Names the limit or check that rejected the request. Used as the `reason` label of the rejection metric.
-    fn rejection_reason(&self) -> Option<&'static str> {
-        Some(match self {
-            HttpError::Auth(AuthError::AdminRequired { .. })
-            | HttpError::Forbidden(_)
-            | HttpError::ForgedReplicationHeader(_)
-            | HttpError::Flux(FluxError::Forbidden(_))
-            | HttpError::Sql(SqlError::Forbidden(_))
-            | HttpError::V2(ApiError {
-                code: ErrorCode::Forbidden | ErrorCode::Unauthorized,
-                ..
-            })
-            | HttpError::Write(WriteError::Forbidden(_)) => "privileges",
-            HttpError::Auth(_) => "credentials",
-            HttpError::Origin(_) => "origin",
-            HttpError::Head(HeadError::Timeout(_)) => "head_too_slow",
-            HttpError::Head(_) => "head",
-            HttpError::RateLimited(_) => "rate_limit",
-            HttpError::Overloaded(_) | HttpError::Sql(SqlError::Busy(_)) => "overloaded",
-            HttpError::OutcomeUnknown(_) => "timeout",
-            HttpError::BodyTooLarge
-            | HttpError::BodyTooLargeForRoute(_)
-            | HttpError::BodyOverSetting(_)
-            | HttpError::Receive(ReceiveError::TooLarge) => "body_too_large",
-            HttpError::Receive(ReceiveError::Timeout) => "body_too_slow",
-            HttpError::Receive(ReceiveError::MemoryLimit)
-            | HttpError::Write(WriteError::BodyMemory(_)) => "body_memory",
-            HttpError::Receive(ReceiveError::ReadFailed(_)) => "body_broken",
-            _ => return None,
-        })
-    }
-
     fn retry_after(&self) -> HeaderValue {
         match self {
             HttpError::RateLimited(error) => HeaderValue::from(error.retry_after.as_secs()),
@@ -362,6 +333,7 @@ impl HttpError {
         let line = to_line(&message, MAX_ERROR_MESSAGE_BYTES);
         let header = to_line(&line, MAX_ERROR_HEADER_BYTES);
         response.extensions_mut().insert(ErrorMessage(line));
+        response.extensions_mut().insert(self.kind());
 
         let headers = response.headers_mut();
         if let Ok(value) = HeaderValue::from_bytes(header.as_bytes()) {

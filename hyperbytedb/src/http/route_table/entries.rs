@@ -54,7 +54,7 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
         |---|---|\n\
         | `db` | The database. |\n\
         | `rp` | The retention policy. Default: the database's default policy. |\n\
-        | `precision` | The unit of timestamps: `n`, `u`, `ms`, `s`, `m` or `h`. |\n\
+        | `precision` | The unit of timestamps: `n`, `u`, `ms`, `s`, `m` or `h`; with a token also `us`. |\n\
         | `consistency` | How many nodes of a cluster must store the points: `any`, `one`, `quorum` or `all`. |\n\
         | `forward=false` | Rejects writes to the old name of a [renamed](alter.md#rename) database or measurement \
         instead of forwarding them. For a renamed database, the status is 409. |\n\n\
@@ -62,8 +62,8 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
         status is 400, the body identifies the rejected lines, and the `X-Hyperbytedb-Refused` header gives the number \
         of rejected lines. `X-Hyperbytedb-Code` classifies the error: `malformed`, `expired`, `partial_write` (another \
         reason for rejecting points) or `other`.\n\n\
-        A request with a token [follows InfluxDB 2.x](tokens.md#what-a-token-changes) instead. If one of its lines \
-        cannot be parsed, the status is 400 and nothing is written. After a type conflict or an expired point, the \
+        A request with a token [follows InfluxDB 2.x](tokens.md#what-a-token-changes) instead. If InfluxDB could \
+        not parse a line, the status is 400 and nothing is written. After a type conflict or an expired point, the \
         status is 422 and the other lines are written.\n\n\
         To import historical data from another database, an admin can add the `X-Hyperbytedb-Import` header. With this \
         header, the node rejects a point only if it has expired, and sends no points to subscriptions.\n\n\

@@ -12,7 +12,7 @@ use services::write::{Consistency, WriteDestination, WriteError, WriteService};
 use storage::Engine;
 
 use super::write::{authorize_target, parse_forward_param};
-use crate::http::common::error::HttpError;
+use crate::http::common::error::{ErrorKind, HttpError};
 use crate::http::common::format::ResponseFormat;
 use crate::http::common::request::{HttpRequest, RequestParameters};
 use crate::http::common::response::{HttpResponse, no_content};
@@ -104,7 +104,11 @@ fn v2_response(
     } else {
         let rejections = rejections.join("; ");
         let message = format!("partial write: stored {stored} sample(s) and rejected {rejections}");
-        HttpError::Body(message).to_response(ResponseFormat::default())
+        let mut refusal = HttpError::Body(message).to_response(ResponseFormat::default());
+        refusal
+            .extensions_mut()
+            .insert(ErrorKind("rejected_points"));
+        refusal
     };
     let headers = response.headers_mut();
     headers.insert(SAMPLES_WRITTEN, (stored + skipped.stale_samples).into());

@@ -8,7 +8,8 @@ use migration_protocol::COPY_USER;
 use points::line_protocol::{EXPORT_MEDIA_TYPE, Precision};
 use replication::ConsistencyLevel;
 use services::write::{
-    BodyFormat, Consistency, WriteError, WriteRequest, WriteService, check_current_name,
+    BodyFormat, Consistency, PartialKind, WriteError, WriteRequest, WriteService,
+    check_current_name,
 };
 use storage::{Action, Engine, MigratedWrite, OldNamePolicy, Version, WriteOrigin};
 use streams::ring;
@@ -46,7 +47,12 @@ pub async fn handle(
     request: &mut HttpRequest,
     engine: &Engine,
 ) -> Result<HttpResponse, HttpError> {
-    let validated = check(&request.parameters, &request.identity, engine)?;
+    let validated = check(
+        &request.parameters,
+        &request.identity,
+        request.client,
+        engine,
+    )?;
     store(service, request, validated, engine).await
 }
 
@@ -57,6 +63,7 @@ pub async fn handle(
 pub fn check(
     parameters: &RequestParameters,
     identity: &Identity,
+    client: ClientKind,
     engine: &Engine,
 ) -> Result<WriteHead, HttpError> {
     let target = RequestTarget::from_db_params(parameters)?;
@@ -66,8 +73,15 @@ pub fn check(
     } else {
         authorize_target(target, parameters, identity, engine)?
     };
-    let precision = Precision::parse(parameters.get("precision").unwrap_or_default())
-        .map_err(WriteError::Precision)?;
+    let precision = match parameters.get("precision").unwrap_or_default() {
+        // This is the name that InfluxDB 2.x has on this route, and that 1.x refuses.
+        "us" if client != ClientKind::V1
+            || engine.with_schema(|schema| identity.is_login_for_v1_clients(schema)) =>
+        {
+            Precision::Microsecond
+        }
+        text => Precision::parse(text).map_err(WriteError::Precision)?,
+    };
     let consistency = Consistency::parse(parameters.get("consistency").unwrap_or_default())?;
     Ok(WriteHead {
         target,
@@ -278,7 +292,10 @@ async fn store(
         })
         .await
         .map_err(|error| match error {
-            WriteError::Partial { .. } if request.client == ClientKind::V2 => {
+            // InfluxDB would have stored the malformed lines that get here, and a 422 blocks its replication queue.
+            WriteError::Partial { kind, .. }
+                if request.client == ClientKind::V2 && kind != PartialKind::Malformed =>
+            {
                 HttpError::PartialV2(error)
             }
             other => other.into(),

@@ -29,7 +29,7 @@ fn call_logins(caller: &Caller, status: u16, method: &str, path: &str, body: &Va
 }
 
 /// Returns the login's path below [`LOGINS`].
-fn create_login(caller: &Caller, body: &Value, password: &str) -> String {
+pub(super) fn create_login(caller: &Caller, body: &Value, password: &str) -> String {
     let path = format!(
         "/{}",
         text(&call_logins(caller, 201, "POST", "", body)["id"])

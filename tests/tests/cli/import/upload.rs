@@ -65,3 +65,33 @@ fn upload_of_line_protocol_reports_overwrites_and_times() {
     let rows = fixture.rows("SELECT v FROM now");
     assert_eq!((rows.len(), &rows[0][1]), (1, &json!(3)));
 }
+
+#[test]
+fn string_in_another_encoding_is_rejected_by_the_command_and_the_route() {
+    let fixture = ImportFixture::new();
+    let content = &b"m s=\"hall\" 1\nm s=\"first line\nK\xfcche\" 2\nm s=\"attic\" 3\n"[..];
+
+    let output = fixture.import(&fixture.write_file("rooms", content), &[]);
+    assert_eq!(output.status, Some(3), "{output:?}");
+    assert!(
+        output.stderr.contains("line 2: invalid UTF-8"),
+        "{output:?}"
+    );
+    assert!(output.stderr.contains("--encoding"), "{output:?}");
+
+    for target in ["/api/v1/import?db=d&dry_run=true", "/api/v1/import?db=d"] {
+        let response = fixture
+            .client()
+            .send("POST", target, &[], content)
+            .unwrap()
+            .json();
+        assert_eq!(
+            response["reasons"],
+            json!([{"line": 2, "lines": 1, "reason": "invalid UTF-8"}])
+        );
+    }
+    assert_eq!(
+        json!(fixture.rows("SELECT s FROM m")),
+        json!([[1, "hall"], [3, "attic"]])
+    );
+}

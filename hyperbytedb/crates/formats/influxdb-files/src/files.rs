@@ -3,10 +3,11 @@
 use std::collections::VecDeque;
 use std::path::PathBuf;
 
+use points::utf8::lossy_utf8;
+
 use crate::block::FieldPoints;
 use crate::tsm::TsmFile;
 use crate::tsm::index::{BlockCursor, IndexEntry};
-use crate::utf8::lossy_utf8;
 use crate::wal::{ShardWal, WalCursor};
 use crate::{Corruption, CorruptionKind, FieldType};
 

@@ -52,7 +52,6 @@ mod shard;
 mod source;
 mod tombstones;
 mod tsm;
-mod utf8;
 pub mod v2;
 mod values;
 mod wal;

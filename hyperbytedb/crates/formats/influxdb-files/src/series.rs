@@ -1,10 +1,11 @@
 //! One series: its fields, zipped into rows by time.
 
+use points::utf8::lossy_utf8;
+
 use crate::field::FieldCursor;
 use crate::files::ShardFiles;
 use crate::rows::{Column, SeriesRows};
 use crate::series_key::{self, SeriesKey};
-use crate::utf8::lossy_utf8;
 use crate::{CorruptionKind, FieldType, Values};
 
 /// The maximum number of values in a batch: rows times fields.

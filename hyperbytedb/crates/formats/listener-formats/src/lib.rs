@@ -25,6 +25,8 @@ pub struct ParseReport {
     pub rejected: usize,
     /// The number of well-formed points that cannot be stored, such as those whose value is NaN.
     pub dropped_points: usize,
+    /// The number of lines with a string in which bytes that are not UTF-8 were replaced.
+    pub repaired_lines: usize,
     /// The reason for the first rejection.
     pub first_error: Option<String>,
 }

@@ -24,6 +24,7 @@ impl Parser for LineProtocolParser {
         let report = ParseReport {
             rejected: decoded.failed_lines,
             dropped_points: decoded.dropped.points,
+            repaired_lines: decoded.repaired_lines,
             first_error: decoded.error_text(),
         };
         batch.add(decoded.batch);

@@ -17,6 +17,7 @@ pub mod line_protocol;
 pub mod series_key;
 mod split;
 mod time_span;
+pub mod utf8;
 pub mod varint;
 
 pub use batch::{Batch, FieldColumn, FieldType, Strings, Table, TagSet, Values};

@@ -3,9 +3,8 @@
 //! The accepted syntax and the text of each error are those of InfluxDB 1.6 to 1.12
 //! (`models.ParsePointsWithPrecision`), with these exceptions:
 //!
-//! - a line that holds invalid UTF-8 in a name, a tag or a string is rejected
-//!   (InfluxDB stores the bytes), because the columns are text;
-//! - a field whose key is empty (`m <tab>=1`) is rejected as `missing field key`;
+//! - each byte of a string that is not UTF-8 becomes U+FFFD (InfluxDB stores the bytes), because the columns are text;
+//! - [a few lines](LineErrorKind::is_stored_by_influxdb) that InfluxDB stores are rejected;
 //! - a line may end with `\r\n` (InfluxDB rejects it, or mistakes the `\r` for the closing quote of a string);
 //! - a line whose quotes pair up differently in InfluxDB's two parsing passes is rejected if that makes a value invalid
 //!   (InfluxDB accepts the value at first, and then fails with status 500).

@@ -59,11 +59,18 @@ impl ApiRequest {
     /// A boolean parameter in any letter case; `None` if it is missing or empty.
     ///
     /// # Errors
-    /// When the parameter is given but is neither `true` nor `false`.
+    /// When the parameter is given but is no boolean.
     pub fn flag(&self, name: &str) -> Result<Option<bool>, ApiError> {
-        let parse = |text: &str| text.to_ascii_lowercase().parse();
-        let flag = self.parameter(name).map(parse).transpose();
-        flag.map_err(|_| ApiError::invalid(format!("{name} must be true or false")))
+        let Some(text) = self.parameter(name) else {
+            return Ok(None);
+        };
+
+        // These include all spellings of Go's `ParseBool`.
+        match text.to_ascii_lowercase().as_str() {
+            "1" | "t" | "true" => Ok(Some(true)),
+            "0" | "f" | "false" => Ok(Some(false)),
+            _ => Err(ApiError::invalid(format!("{name} must be true or false"))),
+        }
     }
 
     /// Parses the body. Unknown members are ignored, since clients send whole objects back.

@@ -293,6 +293,14 @@ impl Identity {
         matches!(self.login(), Some(Login::Session | Login::Token { .. }))
     }
 
+    /// Returns true for one of InfluxDB 2.x's logins for 1.x clients.
+    #[must_use]
+    pub fn is_login_for_v1_clients(&self, schema: &Schema) -> bool {
+        let is_login = |name: &str| schema.user(name).is_ok_and(|user| user.login.is_some());
+        matches!(self.login(), Some(Login::SharedPassword { .. }))
+            || self.name().is_some_and(is_login)
+    }
+
     /// What a task stores to run with the rights of this identity; `None` for an anonymous client.
     #[must_use]
     pub fn task_owner(&self) -> Option<TaskOwner> {

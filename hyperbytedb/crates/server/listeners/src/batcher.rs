@@ -13,6 +13,7 @@ use daemon::throttle::WarningThrottle;
 use listener_formats::{BatchBuilder, Parser};
 use points::Batch;
 use services::monitor::ListenerStatistics;
+use services::write::REPAIR_WARNING;
 use storage::Engine;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
@@ -54,6 +55,7 @@ pub struct Batcher {
     idle_writer: Arc<Semaphore>,
     statistics: Arc<ListenerStatistics>,
     rejection_warnings: WarningThrottle,
+    repair_warnings: WarningThrottle,
     overflow_warnings: WarningThrottle,
 }
 
@@ -78,6 +80,7 @@ impl Batcher {
             idle_writer: Arc::new(Semaphore::new(1)),
             statistics: statistics.clone(),
             rejection_warnings: WarningThrottle::default(),
+            repair_warnings: WarningThrottle::default(),
             overflow_warnings: WarningThrottle::default(),
         }
     }
@@ -182,6 +185,11 @@ impl Batcher {
             && self.rejection_warnings.is_due()
         {
             tracing::warn!(%listener, reason, "input skipped; SHOW STATS counts it");
+        }
+
+        listener.lines_repaired.add(report.repaired_lines as u64);
+        if report.repaired_lines > 0 && self.repair_warnings.is_due() {
+            tracing::warn!(%listener, lines = report.repaired_lines, "{REPAIR_WARNING}");
         }
         points
     }

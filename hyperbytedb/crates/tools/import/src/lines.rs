@@ -5,7 +5,7 @@ use std::io::{self, BufRead, Cursor, Read};
 use client::output::warn;
 use file_formats::csv::{CsvCounts, CsvError};
 use file_formats::pause::is_pause;
-use points::line_protocol::is_complete_line;
+use points::line_protocol::{LineErrorKind, is_complete_line};
 
 use super::joined::is_pipe_start;
 use super::progress::FilePosition;
@@ -291,6 +291,11 @@ impl RecordSource for LineRecords<'_> {
                     Some(Record::Comment(text))
                 }
                 Some(_) if self.is_statement(line) => Some(Record::Statement(text())),
+                // The node would replace such bytes in a string, but the file can be read again in its right encoding.
+                Some(_) if str::from_utf8(line).is_err() => {
+                    let reason = LineErrorKind::InvalidUtf8.to_string();
+                    return Ok(Some((line_number, Record::Invalid(reason))));
+                }
                 Some(_) if is_complete => return Ok(Some((line_number, Record::Point))),
                 Some(_) => {
                     let reason = "unbalanced quotes".to_string();

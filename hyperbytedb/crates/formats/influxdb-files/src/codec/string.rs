@@ -2,8 +2,9 @@
 
 use std::borrow::Cow;
 
+use points::utf8::lossy_utf8;
+
 use super::{strip_header, take_varint};
-use crate::utf8::lossy_utf8;
 use crate::{CorruptionKind, StringValues};
 
 /// The maximum total size of a block's strings. It is half of what a string offset can address, so that two blocks can

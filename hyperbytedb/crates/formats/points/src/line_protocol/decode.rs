@@ -7,13 +7,14 @@ use foldhash::quality::RandomState;
 use hashbrown::{HashMap, HashTable};
 
 use super::builder::{TableBuilder, field_type};
-use super::fields::{FieldKey, FieldScanner, ParsedField};
+use super::fields::{FieldKey, FieldScanner, ParsedField, ParsedValue};
 use super::key::{KeyParts, key_end, split_key, unescape_name, unescape_tag};
 use super::line::{line_end, skip_blanks};
 use super::print::push_series;
 use super::time::scan_time;
 use super::{LineError, LineErrorKind, MAX_KEY_LENGTH, Precision};
 use crate::batch::{Batch, Table, TagSet};
+use crate::utf8::lossy_utf8;
 
 /// The maximum number of rejected lines that are reported individually; further ones are only counted.
 pub const MAX_ERRORS: usize = 1000;
@@ -54,6 +55,10 @@ pub struct DecodeResult {
     pub errors: Vec<LineError>,
     /// The number of all lines that do not parse.
     pub failed_lines: usize,
+    /// True if InfluxDB cannot parse one of them either.
+    pub fails_in_influxdb: bool,
+    /// The lines with a string in which bytes that are not UTF-8 were replaced.
+    pub repaired_lines: usize,
     /// The points that parse but that InfluxDB would drop.
     pub dropped: DroppedPoints,
     /// Lines that are neither blank nor comments.
@@ -157,8 +162,10 @@ struct LineDecoder<'a> {
 struct Row<'a> {
     key: &'a [u8],
     time: i64,
-    /// The length of the line.
+    /// The length of the line, once it is repaired.
     bytes: usize,
+    /// Whether a string has bytes that are not UTF-8.
+    needs_repair: bool,
 }
 
 impl<'a> LineDecoder<'a> {
@@ -188,6 +195,7 @@ impl<'a> LineDecoder<'a> {
             Ok(accepted) => accepted,
             Err(reason) => {
                 self.decoded.failed_lines += 1;
+                self.decoded.fails_in_influxdb |= !reason.is_stored_by_influxdb();
                 if self.decoded.errors.len() < MAX_ERRORS {
                     let line = String::from_utf8_lossy(line).into_owned();
                     self.decoded.errors.push(LineError { line, reason });
@@ -228,9 +236,11 @@ impl<'a> LineDecoder<'a> {
         if let Some(value_error) = value_error {
             return Err(value_error);
         }
-        if !self.is_utf8 && str::from_utf8(line).is_err() {
-            return Err(LineErrorKind::InvalidUtf8);
-        }
+        let repair_bytes = if self.is_utf8 {
+            0
+        } else {
+            bytes_added_by_repair(key, fields)?
+        };
 
         if self.decoded.points == self.options.max_points {
             return Ok(false);
@@ -239,7 +249,8 @@ impl<'a> LineDecoder<'a> {
         let row = Row {
             key,
             time: time.unwrap_or(self.default_time),
-            bytes: line.len() + 1,
+            bytes: line.len() + 1 + repair_bytes,
+            needs_repair: repair_bytes > 0,
         };
         if let Some(cached) = location
             && self.rotate_if_full(cached.table, fields.len(), row.bytes)
@@ -318,7 +329,14 @@ impl<'a> LineDecoder<'a> {
         let builder = &mut self.tables[table as usize];
         for (position, field) in fields.iter().enumerate() {
             let column = resolve_column(builder, field, &self.hasher)?;
-            builder.set(position, column, &field.value);
+            if row.needs_repair {
+                set_repaired(builder, position, column, &field.value);
+            } else {
+                builder.set(position, column, &field.value);
+            }
+        }
+        if row.needs_repair {
+            self.decoded.repaired_lines += 1;
         }
         builder.end_row(series, row.time, row.bytes);
         Ok(())
@@ -403,6 +421,37 @@ impl<'a> LineDecoder<'a> {
         });
         self.decoded.dropped.reason = tag_error.or(field_error);
         self.decoded
+    }
+}
+
+/// By how much the strings of a line grow if they are made UTF-8. Fails if its series key or a field key is not UTF-8.
+#[cold]
+fn bytes_added_by_repair(
+    series_key: &[u8],
+    fields: &[ParsedField<'_>],
+) -> Result<usize, LineErrorKind> {
+    as_utf8(series_key)?;
+
+    let mut added_bytes = 0;
+    for field in fields {
+        if let FieldKey::Plain(key) | FieldKey::Escaped(key) = field.key {
+            as_utf8(key)?;
+        }
+        if let ParsedValue::String(text) = field.value {
+            added_bytes += lossy_utf8(text).len() - text.len();
+        }
+    }
+    Ok(added_bytes)
+}
+
+/// Like [`TableBuilder::set`], for a value that may be a string which is not UTF-8.
+#[cold]
+fn set_repaired(builder: &mut TableBuilder, position: usize, column: u32, value: &ParsedValue<'_>) {
+    if let ParsedValue::String(text) = value {
+        let repaired = lossy_utf8(text);
+        builder.set(position, column, &ParsedValue::String(repaired.as_bytes()));
+    } else {
+        builder.set(position, column, value);
     }
 }
 

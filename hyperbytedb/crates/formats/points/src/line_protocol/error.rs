@@ -42,6 +42,9 @@ pub enum LineErrorKind {
     MissingFields,
     #[error("missing field key")]
     MissingFieldKey,
+    /// InfluxDB overlooks a missing key behind a tab or a NUL, as in `m <tab>=1`.
+    #[error("missing field key")]
+    EmptyFieldKey,
     #[error("missing field value")]
     MissingFieldValue,
     #[error("invalid field format")]
@@ -70,6 +73,15 @@ pub enum LineErrorKind {
     TimeOutsideRange,
     #[error("point is invalid")]
     InvalidPoint,
+    /// In a measurement, a key or a tag value, where a repair could merge two series. Also for a character directly
+    /// behind a string, as in `v="a"é`, which InfluxDB cuts in half.
     #[error("invalid UTF-8")]
     InvalidUtf8,
+}
+
+impl LineErrorKind {
+    /// Returns true if InfluxDB accepts such a line. It must then never cost the other lines of its write.
+    pub fn is_stored_by_influxdb(&self) -> bool {
+        matches!(self, Self::EmptyFieldKey | Self::InvalidUtf8)
+    }
 }

@@ -188,7 +188,7 @@ impl<'a> FieldScanner<'a> {
                 return Err(LineErrorKind::KeyTooLong(length));
             }
             if key.is_empty() {
-                value_error.get_or_insert(LineErrorKind::MissingFieldKey);
+                value_error.get_or_insert(LineErrorKind::EmptyFieldKey);
             }
             let rest = &text[equals + 1..];
             let end = value_end(rest);

@@ -41,6 +41,8 @@ pub struct ListenerStatistics {
     pub points_received: Counter,
     pub points_written: Counter,
     pub points_dropped: Counter,
+    /// Lines with a string in which bytes that are not UTF-8 were replaced.
+    pub lines_repaired: Counter,
     /// The dropped points that could never be stored, such as those whose value is NaN.
     pub points_invalid: Counter,
     pub batches_written: Counter,

@@ -32,6 +32,8 @@ pub struct Statistics {
     pub server_errors: Counter,
     pub points_written: Counter,
     pub points_dropped: Counter,
+    /// Lines with a string in which bytes that are not UTF-8 were replaced.
+    pub lines_repaired: Counter,
     /// Writes that failed entirely.
     pub writes_failed: Counter,
     pub queries_executed: Counter,

@@ -22,6 +22,7 @@ use tracing::Instrument;
 
 use super::destination::WriteDestination;
 use super::error::{DropCause, PartialKind, WriteError};
+use super::repairs::RepairLog;
 use super::v3::{self, V3Options};
 use crate::monitor::{Statistics, metrics};
 
@@ -62,7 +63,8 @@ pub enum BodyFormat {
     /// Line protocol from an export of HyperbyteDB. A node has accepted these points before, so they may have unsigned
     /// integers and, if an admin sends them, lie outside the write window.
     ExportedLines,
-    /// Line protocol with the rules of InfluxDB 2.x: it may have unsigned integers, and a broken line rejects all.
+    /// Line protocol with the rules of InfluxDB 2.x: it may have unsigned integers, and a line that InfluxDB cannot
+    /// parse rejects all.
     LineProtocolV2,
     /// Line protocol with the rules of InfluxDB 3, which include unsigned integers.
     LineProtocolV3(V3Options),
@@ -117,6 +119,7 @@ struct WriteState {
     accepts_unsigned: bool,
     subscriber: Subscriber,
     statistics: Arc<Statistics>,
+    repairs: RepairLog,
     /// Registered by the first write, by which time the metrics recorder is installed.
     write_metrics: OnceLock<metrics::WriteMetrics>,
 }
@@ -146,6 +149,7 @@ impl WriteService {
             accepts_unsigned,
             subscriber,
             statistics,
+            repairs: RepairLog::default(),
             write_metrics: OnceLock::new(),
         }))
     }
@@ -391,7 +395,7 @@ impl WriteState {
         if decoded.too_many_points {
             return Err(WriteError::TooManyPoints(self.max_points));
         }
-        if request.format == BodyFormat::LineProtocolV2 && decoded.failed_lines > 0 {
+        if request.format == BodyFormat::LineProtocolV2 && decoded.fails_in_influxdb {
             return Err(WriteError::Parse {
                 reason: decoded.error_text().unwrap_or_default(),
                 rejected: decoded.lines,
@@ -410,9 +414,17 @@ impl WriteState {
             .map(|memory| memory.reserve(extra_bytes()))
             .transpose()?;
 
+        let repaired_database = (decoded.repaired_lines > 0).then(|| destination.database.clone());
         let report = self
             .write_to_engine(destination, batch, request.origin, &request.delivered_by)
             .await?;
+        if let Some(database) = repaired_database
+            && report.rows > 0
+        {
+            self.repairs
+                .record(&database, decoded.repaired_lines, &self.statistics);
+        }
+
         // The entries of peers need the same memory, and a quorum may wait for them.
         drop(reservation);
         if let Some(cluster) = self.cluster.as_ref()

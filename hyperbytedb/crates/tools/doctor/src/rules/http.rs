@@ -113,7 +113,7 @@ pub const RULES: &[HarmlessRule] = &[
     },
     HarmlessRule {
         id: "bytes-that-are-not-utf-8",
-        description: "Lines with invalid UTF-8 are rejected, since no statement could refer to them.",
+        description: "Lines with invalid UTF-8 in a name or a tag are rejected, since no statement could refer to them.",
         explains: |exchange, difference| {
             let is_utf8 = std::str::from_utf8(&exchange.request.body).is_ok();
             is_write(exchange) && !is_utf8 && is_status_change(difference, 204, 400)

@@ -191,16 +191,18 @@ fn rejected_line_leaves_no_partial_state() {
 }
 
 #[test]
-fn invalid_utf8_rejects_only_affected_line() {
+fn invalid_utf8_in_a_name_rejects_only_its_line() {
     for line in [
         &b"m\xff v=1"[..],
         b"m,t=\xc3 v=1",
         b"m \xff=1",
-        b"m v=\"\xf0\x9f\"",
+        b"m s=\"\xff\",a\\ \xff=1",
     ] {
         let body = [line, b"\nn v=1 1"].concat();
         let decoded = decode(&body, &DecodeOptions::default());
         assert_eq!(decoded.errors[0].reason, LineErrorKind::InvalidUtf8);
+        assert!(!decoded.fails_in_influxdb);
+        assert_eq!(decoded.repaired_lines, 0);
         assert_eq!(points(&decoded.batch).len(), 1);
     }
     assert_eq!(

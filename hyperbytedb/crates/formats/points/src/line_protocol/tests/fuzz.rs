@@ -93,6 +93,41 @@ fn check_invariants(body: &[u8]) {
 }
 
 #[test]
+fn random_strings_with_latin_1_are_stored_like_those_with_replacement_characters() {
+    let parts: [(&[u8], &str); 7] = [
+        (b"a", "a"),
+        (b"\\\"", "\\\""),
+        (b"\n", "\n"),
+        ("é".as_bytes(), "é"),
+        (b"\xfc", "\u{fffd}"),
+        (b"\\\xe4", "\\\u{fffd}"),
+        (b"\xe2\x82", "\u{fffd}\u{fffd}"),
+    ];
+    let mut rng = SeededRng::new(seed());
+    let mut body = Vec::new();
+    let mut wanted = String::new();
+    let mut repaired_lines = 0;
+    for time in 0..2000 {
+        let (bytes, texts): (Vec<_>, String) = (0..rng.below(5))
+            .map(|_| parts[rng.below(parts.len())])
+            .unzip();
+        let before = format!("m n=1,{}{}=\"", ["s", "s\\ "][rng.below(2)], rng.below(300));
+        let after = format!("\" {time}\n");
+
+        body.extend([before.as_bytes(), &bytes.concat(), after.as_bytes()].concat());
+        wanted += &format!("{before}{texts}{after}");
+        repaired_lines += usize::from(texts.contains('\u{fffd}'));
+    }
+
+    let decoded = decode(&body, &DecodeOptions::default());
+    assert_eq!(
+        (decoded.points, decoded.repaired_lines),
+        (2000, repaired_lines)
+    );
+    assert_eq!(decoded.batch, decode_text(&wanted).batch);
+}
+
+#[test]
 fn random_bodies_decode_without_panic() {
     let mut rng = SeededRng::new(seed());
     for _ in 0..setting::env_number("FUZZ_ITERATIONS", 200_000) {

@@ -25,6 +25,7 @@ pub(super) mod names {
     pub const WRITE_REQUESTS: &str = "hyperbytedb_write_requests_total";
     pub const WRITE_ERRORS: &str = "hyperbytedb_write_errors_total";
     pub const POINTS: &str = "hyperbytedb_ingestion_points_total";
+    pub const LINES_REPAIRED: &str = "hyperbytedb_ingestion_lines_repaired_total";
     pub const POINTS_DROPPED: &str = "hyperbytedb_ingestion_points_dropped_total";
     pub const PROMETHEUS_WRITES: &str = "hyperbytedb_prometheus_write_requests_total";
     pub const PROMETHEUS_READS: &str = "hyperbytedb_prometheus_read_requests_total";
@@ -227,7 +228,14 @@ fn update_counters(stats: &Statistics) {
     set_gauge(names::TASKS_FAILING, stats.tasks.failing.get());
     gauge!(names::STREAM_LAG).set(stats.streams.lag_ns.get() as f64 / 1e9);
     gauge!(names::TASK_LAG).set(stats.tasks.lag_ns.get() as f64 / 1e9);
-    update_listener_metrics(&stats.listeners());
+
+    let listeners = stats.listeners();
+    let repaired_by_listeners: u64 = listeners
+        .iter()
+        .map(|listener| listener.lines_repaired.get())
+        .sum();
+    counter!(names::LINES_REPAIRED).absolute(stats.lines_repaired.get() + repaired_by_listeners);
+    update_listener_metrics(&listeners);
 }
 
 fn update_listener_metrics(listeners: &[Arc<ListenerStatistics>]) {

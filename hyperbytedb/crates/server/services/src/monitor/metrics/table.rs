@@ -166,6 +166,10 @@ const METRICS: &[Metric] = &[
          a limit.",
     ),
     counter(
+        names::LINES_REPAIRED,
+        "Lines whose strings got U+FFFD for bytes that are not UTF-8.",
+    ),
+    counter(
         engine::WRITES_REJECTED,
         "Writes rejected with 503 because the memtables could not be flushed fast enough.",
     ),

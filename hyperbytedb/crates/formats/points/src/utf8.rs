@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 
 /// Replaces each invalid byte with U+FFFD, as InfluxDB's JSON output does. Borrows the input if it is valid.
-pub(crate) fn lossy_utf8(bytes: &[u8]) -> Cow<'_, str> {
+pub fn lossy_utf8(bytes: &[u8]) -> Cow<'_, str> {
     match std::str::from_utf8(bytes) {
         Ok(text) => Cow::Borrowed(text),
         Err(_) => {

@@ -1,0 +1,163 @@
+//! Warns in the log that writes are refused. An agent drops its batch after a 4xx, and its owner then looks there.
+//!
+//! Anybody can cause such a warning, and a request may hold secrets in any place. So a warning has no text of the
+//! request or of the answer, and takes even the name of the database from the schema.
+
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use daemon::throttle::CauseThrottle;
+use http_server::layers::{FinishFuture, FinishResponse};
+use hyper::{Method, Request, Uri};
+use parking_lot::Mutex;
+use storage::{Engine, Schema};
+use tower::{Layer, Service};
+
+use crate::http::common::error::ErrorKind;
+use crate::http::common::request::RequestParameters;
+use crate::http::common::response::HttpResponse;
+use crate::http::route_table::{self, RouteAction};
+
+/// Wraps services in [`LogRefusedWrites`].
+pub struct LogRefusedWritesLayer(Arc<RefusalLog>);
+
+/// See [`LogRefusedWritesLayer`].
+#[derive(Clone)]
+pub struct LogRefusedWrites<S> {
+    inner: S,
+    log: Arc<RefusalLog>,
+}
+
+/// A request that waits for its response.
+pub struct PendingRequest {
+    /// `None` if it cannot be a client's write.
+    uri: Option<Uri>,
+    log: Arc<RefusalLog>,
+}
+
+struct RefusalLog {
+    engine: Arc<Engine>,
+    /// By the status, the kind and the database.
+    throttle: Mutex<CauseThrottle<(u16, ErrorKind, Option<String>)>>,
+}
+
+impl LogRefusedWritesLayer {
+    #[must_use]
+    pub fn new(engine: Arc<Engine>) -> Self {
+        Self(Arc::new(RefusalLog {
+            engine,
+            throttle: Mutex::default(),
+        }))
+    }
+}
+
+impl<S> Layer<S> for LogRefusedWritesLayer {
+    type Service = LogRefusedWrites<S>;
+
+    fn layer(&self, inner: S) -> Self::Service {
+        LogRefusedWrites {
+            inner,
+            log: self.0.clone(),
+        }
+    }
+}
+
+impl<S, B> Service<Request<B>> for LogRefusedWrites<S>
+where
+    S: Service<Request<B>, Response = HttpResponse>,
+{
+    type Response = HttpResponse;
+    type Error = S::Error;
+    type Future = FinishFuture<S::Future, PendingRequest>;
+
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), S::Error>> {
+        self.inner.poll_ready(context)
+    }
+
+    fn call(&mut self, request: Request<B>) -> Self::Future {
+        // A peer's replicator keeps its entries, and logs their refusal itself.
+        let may_be_write =
+            request.method() == Method::POST && !route_table::has_wal_entries(request.headers());
+        let pending = PendingRequest {
+            uri: may_be_write.then(|| request.uri().clone()),
+            log: self.log.clone(),
+        };
+        FinishFuture::new(self.inner.call(request), pending)
+    }
+}
+
+impl<E> FinishResponse<Result<HttpResponse, E>> for PendingRequest {
+    type Output = Result<HttpResponse, E>;
+
+    fn finish(self, result: Self::Output) -> Self::Output {
+        if let (Some(uri), Ok(response)) = (&self.uri, &result)
+            && !response.status().is_success()
+        {
+            self.log.record(uri, response);
+        }
+        result
+    }
+}
+
+impl RefusalLog {
+    fn record(&self, uri: &Uri, response: &HttpResponse) {
+        let Some(route) = route_table::find(uri.path()) else {
+            return;
+        };
+        if !matches!(
+            route.action,
+            RouteAction::Write
+                | RouteAction::WriteV2
+                | RouteAction::WriteV3
+                | RouteAction::PrometheusWrite
+        ) {
+            return;
+        }
+
+        let parameters = RequestParameters::from_query_string(uri.query().unwrap_or_default());
+        let database = self
+            .engine
+            .with_schema(|schema| existing_database(schema, route.action, &parameters));
+        let status = response.status().as_u16();
+        let kind = response
+            .extensions()
+            .get()
+            .copied()
+            .unwrap_or(ErrorKind::OTHER);
+
+        let is_due = self
+            .throttle
+            .lock()
+            .is_due((status, kind, database.clone()));
+        if is_due {
+            tracing::warn!(
+                status,
+                kind = kind.0,
+                route = route.path,
+                database = database.as_deref(),
+                "a write was refused, wholly or in part; its client has the details"
+            );
+        }
+    }
+}
+
+/// The database to which the parameters of a write lead, even if its retention policy is missing.
+fn existing_database(
+    schema: &Schema,
+    action: RouteAction,
+    parameters: &RequestParameters,
+) -> Option<String> {
+    let names_bucket = action == RouteAction::WriteV2;
+    let target = parameters.get(if names_bucket { "bucket" } else { "db" })?;
+    let bucket = if names_bucket {
+        schema.bucket(target)
+    } else {
+        schema.resolve_names(target, parameters.get("rp"))
+    };
+
+    let database = match bucket {
+        Some(bucket) => bucket.database,
+        None => schema.database(target.split('/').next()?).ok()?,
+    };
+    Some(database.name.clone())
+}
