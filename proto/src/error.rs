@@ -7,6 +7,9 @@ use tonic::{Code, Status};
 /// The gRPC metadata key that holds the error code. A status without it was created by tonic itself.
 pub const CODE_HEADER: &str = "x-hyperbytedb-code";
 
+/// Ends the message for a schema change that was given up before any node could have logged it.
+pub const NOT_CHANGED: &str = "the change was not made, and will not be made later";
+
 macro_rules! codes {
     ($($(#[$doc:meta])* $name:ident = $text:literal, $grpc:ident, $http:literal;)*) => {
         /// The kind of an error.

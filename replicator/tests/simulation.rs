@@ -18,7 +18,7 @@ use simulated::determinism::run_seeded;
 use simulated::operator::Operator;
 use simulated::{
     CHECK_INTERVAL, ClusterFault, DiskLoss, InjectedBug, NODES, SeededRng, SimulatedCluster,
-    lost_file, reset,
+    lost_file, lost_majority, reset,
 };
 
 /// How long faults are injected, in simulated time. The seed selects one of these durations. Some runs are long
@@ -154,6 +154,12 @@ fn single_lost_file_run() {
     run_and_print_summary(|seed| lost_file::run(seed, injected_bug()));
 }
 
+#[test]
+#[ignore = "run as a subprocess by the other tests"]
+fn single_lost_majority_run() {
+    run_and_print_summary(lost_majority::run);
+}
+
 fn injected_bug() -> InjectedBug {
     let name = std::env::var("SIM_BUG").unwrap_or_default();
     let mut bugs = InjectedBug::ALL.into_iter();
@@ -190,6 +196,11 @@ fn leader_that_is_reset_and_cut_off_does_not_reuse_the_indexes_of_forgotten_chan
 #[test]
 fn lost_file_stops_no_intact_node_and_is_repaired_or_causes_a_warning() {
     run_seeds("single_lost_file_run", seeds("SIM_SEEDS", 3));
+}
+
+#[test]
+fn changes_without_a_majority_are_refused_and_never_applied() {
+    run_seeds("single_lost_majority_run", seeds("SIM_SEEDS", 2));
 }
 
 fn run_seeds(test: &str, Range { start: first, end }: Range<u64>) {

@@ -78,7 +78,7 @@ async fn hand_over_points(node: &Arc<Node>) -> Result<(), ClusterError> {
     if !has_complete_copy {
         return Err(refusal(NO_COMPLETE_COPY));
     }
-    // Members may have failed meanwhile, and a proposal without a majority could be committed much later.
+    // Members may have failed meanwhile, and after a failed proposal the fence would stay until there is a leader.
     check_remaining(node, node.address())?;
     await_leader(node).await
 }
@@ -95,7 +95,6 @@ pub async fn withdraw(node: &Arc<Node>) -> Result<(), ClusterError> {
     if is_listed_as_removed(node) {
         return Ok(());
     }
-    await_leader(node).await?;
     // Once a later entry is committed, a proposal of the removal is either committed too or gone for good.
     propose_internal(node, Kind::SetMembers(SetMembers::default())).await?;
     if node.fence_kind() == Some(FenceKind::Leaving) && !is_listed_as_removed(node) {

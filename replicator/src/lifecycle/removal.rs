@@ -26,7 +26,6 @@ use crate::heartbeat::probe::{DatabaseReply, ask_database};
 use crate::node::Node;
 use crate::schema::no_leader::no_leader_message;
 use crate::schema::propose::propose_internal;
-use crate::schema::read_index::await_leader;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
@@ -259,7 +258,6 @@ fn address_removal(target: &Sender) -> RemovedMember {
 }
 
 async fn commit(node: &Arc<Node>, removed: RemovedMember) -> Result<(), ClusterError> {
-    await_leader(node).await?;
     let change = SetMembers {
         remove: vec![removed],
         ..SetMembers::default()

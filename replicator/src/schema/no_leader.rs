@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use proto::v1::{Member, Sender};
+use proto::{ClusterError, ErrorCode};
 
 use crate::node::Node;
 
@@ -31,6 +32,12 @@ pub fn no_leader_message(node: &Node) -> String {
     } else {
         format!("{message}; writes and queries continue")
     }
+}
+
+/// The error with [`no_leader_message`].
+#[must_use]
+pub fn no_leader_error(node: &Node) -> ClusterError {
+    ClusterError::new(ErrorCode::NoLeader, no_leader_message(node))
 }
 
 /// Returns true if too few of the voters in this node's Raft log still have theirs.

@@ -5,12 +5,17 @@
 //! The proposer waits until its own node has applied the change. For a drop, it also waits for the other reachable
 //! members. A node that was down gets the entry, or a snapshot of the schema, when it returns. Points that arrive late
 //! for a dropped database are recognized by their version and discarded.
+//!
+//! An entry in the log of a leader without a majority is committed when the majority returns, however late that is. So a
+//! majority must confirm the leader before each attempt. The proposer asks for that before it sends the change: until
+//! then it knows that no log has it, whatever happens to the connection and whichever release the leader runs.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::error::{ClientWriteError, RaftError};
 use prost::Message;
+use proto::error::{CODE_HEADER, NOT_CHANGED};
 use proto::limits::CheckLimits;
 use proto::v1::change::Kind;
 use proto::v1::{
@@ -19,7 +24,8 @@ use proto::v1::{
 use proto::{ClusterError, ErrorCode, ORGANIZATION_PROTOCOL, SECRETS_PROTOCOL, STREAMS_PROTOCOL};
 use tokio::time::Instant;
 
-use super::no_leader::no_leader_message;
+use super::no_leader::no_leader_error;
+use super::read_index::{local_read_index, peer_read_index};
 use super::wait_for_peers::wait_applied_on_peers;
 use crate::boxed::BoxFuture;
 use crate::database_monitor::refresh_state;
@@ -46,7 +52,8 @@ pub fn new_request_id(node: &Node) -> Vec<u8> {
 /// Proposes a change and waits until this node has applied it.
 ///
 /// # Errors
-/// When there is no leader within ten seconds, or the outcome is unknown.
+/// When there is no leader within ten seconds, or it refuses the change. The change can still take effect only after
+/// [`ErrorCode::OutcomeUnknown`].
 pub fn propose(
     node: &Arc<Node>,
     request: ProposeRequest,
@@ -96,81 +103,136 @@ async fn propose_and_wait(
     })
 }
 
+/// A leader that a majority has just confirmed.
+enum ConfirmedLeader {
+    Local(Raft),
+    Peer(String),
+}
+
 /// Retries until the leader responds. The request id keeps a change from being applied twice.
 async fn commit_with_retry(
-    node: &Arc<Node>,
+    node: &Node,
     request: &ProposeRequest,
     deadline: Instant,
 ) -> Result<ApplyResult, ClusterError> {
-    let mut was_sent = false;
-    let mut last_error = String::new();
-    loop {
-        let result = tokio::time::timeout_at(deadline, try_commit(node, request)).await;
-        match result {
-            Ok(Ok(result)) => return Ok(result),
-            Ok(Err(error)) => match error.code {
-                ErrorCode::NoLeader | ErrorCode::NotLeader | ErrorCode::NotReady => {
-                    last_error = error.message;
+    let mut is_in_doubt = false;
+    let error = loop {
+        let error = match before(deadline, confirm_leader(node, request)).await {
+            Ok(leader) => match before(deadline, commit(node, leader, request)).await {
+                Ok(result) => return Ok(result),
+                Err(error) => {
+                    is_in_doubt |= may_follow_append(error.code);
+                    error
                 }
-                ErrorCode::OutcomeUnknown => {
-                    was_sent = true;
-                    last_error = error.message;
-                }
-                _ => return Err(error),
             },
-            Err(_) => was_sent = was_sent || node.raft.view.borrow().leader != 0,
-        }
-        if Instant::now() + RETRY_DELAY >= deadline {
-            break;
+            Err(error) if is_temporary(error.code) => no_leader_error(node),
+            Err(error) => error,
+        };
+
+        if !is_temporary(error.code) || Instant::now() + RETRY_DELAY >= deadline {
+            break error;
         }
         tokio::time::sleep(RETRY_DELAY).await;
-    }
-    if was_sent {
-        if last_error.is_empty() {
-            last_error = no_leader_message(node);
-        }
-        let message = format!("the change was sent, but no response arrived ({last_error})");
-        return Err(ClusterError::new(ErrorCode::OutcomeUnknown, message));
-    }
-    Err(ClusterError::new(
-        ErrorCode::NoLeader,
-        no_leader_message(node),
-    ))
+    };
+
+    Err(final_error(error, is_in_doubt))
 }
 
-async fn try_commit(
-    node: &Arc<Node>,
+async fn before<T>(
+    deadline: Instant,
+    step: impl Future<Output = Result<T, ClusterError>>,
+) -> Result<T, ClusterError> {
+    let outcome = tokio::time::timeout_at(deadline, step).await;
+    outcome.unwrap_or_else(|_| {
+        let message = format!("it was not committed within {PROPOSAL_TIMEOUT:?}");
+        Err(ClusterError::new(ErrorCode::OutcomeUnknown, message))
+    })
+}
+
+/// Returns true if a leader may have appended a change although it has failed with this code. Earlier releases say
+/// `NotLeader` also if they are deposed after the append.
+fn may_follow_append(code: ErrorCode) -> bool {
+    matches!(
+        code,
+        ErrorCode::NotLeader
+            | ErrorCode::NotReady
+            | ErrorCode::OutcomeUnknown
+            | ErrorCode::Internal
+    )
+}
+
+/// Returns true if another attempt may succeed.
+fn is_temporary(code: ErrorCode) -> bool {
+    code == ErrorCode::NoLeader || may_follow_append(code)
+}
+
+/// The error of a proposal that is given up. `is_in_doubt` says that one of its attempts may have been appended.
+fn final_error(last_error: ClusterError, is_in_doubt: bool) -> ClusterError {
+    if is_in_doubt {
+        let message = format!(
+            "the change was sent, but no response arrived ({last_error}); it may still take effect"
+        );
+        return ClusterError::new(ErrorCode::OutcomeUnknown, message);
+    }
+
+    if last_error.code == ErrorCode::NoLeader {
+        let message = format!("{last_error}; {NOT_CHANGED}");
+        return ClusterError::new(ErrorCode::NoLeader, message);
+    }
+    last_error
+}
+
+/// Finds the leader and has a majority confirm it. Sends the change nowhere.
+async fn confirm_leader(
+    node: &Node,
     request: &ProposeRequest,
-) -> Result<ApplyResult, ClusterError> {
+) -> Result<ConfirmedLeader, ClusterError> {
     let raft = node.raft.handle.borrow().clone();
     let view = node.raft.view.borrow().clone();
     let kind = request.change.as_ref().and_then(|it| it.kind.as_ref());
-    let mut members = view.members.iter();
-    let has_moved =
-        members.any(|it| it.raft_id == view.raft_id && it.cluster_addr != node.address());
+    let has_moved = view
+        .members
+        .iter()
+        .any(|it| it.raft_id == view.raft_id && it.cluster_addr != node.address());
     if has_moved && matches!(kind, Some(Kind::SetMembers(_))) {
         // The leader sends to the old address until it has this change, so this node cannot know who leads,
         // and may wrongly believe that it still does.
         for peer in node.live_cluster_peers() {
-            match forward(node, &sender_address(&peer), request).await {
-                Err(error) if [ErrorCode::NotLeader, ErrorCode::NoLeader].contains(&error.code) => {
-                }
+            match confirm_peer(node, sender_address(&peer)).await {
+                Err(error) if is_temporary(error.code) => {}
                 outcome => return outcome,
             }
         }
     }
+
     if let Some(raft) = raft
         && view.is_leader
     {
-        return commit_as_leader(node, &raft, node.address(), request).await;
+        local_read_index(&raft).await?;
+        return Ok(ConfirmedLeader::Local(raft));
     }
     if view.leader == 0 || view.leader_addr.is_empty() || view.leader_addr == node.address() {
-        return Err(ClusterError::new(
-            ErrorCode::NoLeader,
-            no_leader_message(node),
-        ));
+        return Err(no_leader_error(node));
     }
-    forward(node, &view.leader_addr, request).await
+    confirm_peer(node, view.leader_addr).await
+}
+
+async fn confirm_peer(node: &Node, address: String) -> Result<ConfirmedLeader, ClusterError> {
+    peer_read_index(node, &address, PROPOSAL_TIMEOUT).await?;
+    Ok(ConfirmedLeader::Peer(address))
+}
+
+async fn commit(
+    node: &Node,
+    leader: ConfirmedLeader,
+    request: &ProposeRequest,
+) -> Result<ApplyResult, ClusterError> {
+    match leader {
+        ConfirmedLeader::Local(raft) => {
+            commit_as_leader(node, &raft, node.address(), request).await
+        }
+        ConfirmedLeader::Peer(address) => forward(node, &address, request).await,
+    }
 }
 
 async fn forward(
@@ -191,10 +253,20 @@ async fn forward(
     };
     let response = client
         .propose(node.directory.request(message, PROPOSAL_TIMEOUT))
-        .await?;
+        .await
+        .map_err(forwarding_error)?;
     response.into_inner().result.ok_or_else(|| {
         ClusterError::new(ErrorCode::Internal, "the leader's response has no result")
     })
+}
+
+/// An error without a code is the connection's, and says nothing about what the leader has done.
+fn forwarding_error(status: tonic::Status) -> ClusterError {
+    if status.metadata().contains_key(CODE_HEADER) {
+        status.into()
+    } else {
+        ClusterError::new(ErrorCode::OutcomeUnknown, status.message())
+    }
 }
 
 /// Rejects a version far ahead of cluster time, because the clocks of all nodes would follow it.
@@ -250,7 +322,24 @@ fn check_members_know(node: &Node, protocol: u32, features: &str) -> Result<(), 
     Ok(())
 }
 
-/// Commits a change that the node `origin` has proposed. This node must be the leader.
+/// Commits a change that the peer `origin` has forwarded.
+///
+/// # Errors
+/// When no majority confirms this node as the leader, or one of the two nodes has a wrong clock.
+pub async fn commit_forwarded(
+    node: &Node,
+    raft: &Raft,
+    origin: &str,
+    request: &ProposeRequest,
+) -> Result<ApplyResult, ClusterError> {
+    // The request may have been delayed, and a peer of an earlier release asks for no confirmation.
+    if local_read_index(raft).await.is_err() {
+        return Err(no_leader_error(node));
+    }
+    commit_as_leader(node, raft, origin, request).await
+}
+
+/// Commits a change that the node `origin` has proposed. A majority must just have confirmed this node as the leader.
 ///
 /// # Errors
 /// When this node is no longer the leader, or one of the two nodes has a wrong clock.
@@ -285,7 +374,7 @@ pub async fn commit_as_leader(
     if node.cluster_id().is_empty() && !is_founding {
         // A cluster without an id cannot be distinguished from another one.
         let message = "the cluster is still being formed";
-        return Err(ClusterError::new(ErrorCode::NotReady, message));
+        return Err(ClusterError::new(ErrorCode::NoLeader, message));
     }
 
     match kind {
@@ -308,14 +397,12 @@ pub async fn commit_as_leader(
             let outcome: ProposalOutcome = response.data;
             Ok(outcome.into())
         }
+        // Raft also says this of an entry that it has removed from its log, which another node may still commit.
         Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Err(ClusterError::new(
-            ErrorCode::NotLeader,
+            ErrorCode::OutcomeUnknown,
             format!("{} is no longer the leader", node.address()),
         )),
-        Err(RaftError::APIError(error)) => {
-            Err(ClusterError::new(ErrorCode::NotReady, error.to_string()))
-        }
-        Err(RaftError::Fatal(error)) => Err(ClusterError::new(
+        Err(error) => Err(ClusterError::new(
             ErrorCode::OutcomeUnknown,
             error.to_string(),
         )),
@@ -338,6 +425,23 @@ pub async fn wait_applied_locally(node: &Node, index: u64, deadline: Instant) ->
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn attempt_that_loses_its_connection_or_its_leader_may_have_been_appended() {
+        for code in (1..=16).map(tonic::Code::from_i32) {
+            let error = forwarding_error(tonic::Status::new(code, ""));
+            assert!(may_follow_append(error.code), "{code:?}");
+        }
+        assert!(may_follow_append(ErrorCode::NotLeader));
+    }
+
+    #[test]
+    fn no_refusal_is_definite_after_an_attempt_that_may_have_been_appended() {
+        for code in ErrorCode::ALL {
+            let error = final_error(ClusterError::new(*code, "refused"), true);
+            assert_eq!(error.code, ErrorCode::OutcomeUnknown, "{code:?}");
+        }
+    }
 
     #[test]
     fn future_version_is_rejected_with_the_address_of_its_origin() {

@@ -7,7 +7,7 @@ use openraft::error::RaftError;
 use proto::v1::PeerReadIndexRequest;
 use proto::{ClusterError, ErrorCode};
 
-use super::no_leader::no_leader_message;
+use super::no_leader::no_leader_error;
 use crate::node::Node;
 use crate::raft::types::Raft;
 
@@ -19,15 +19,11 @@ const RETRY_DELAY: Duration = Duration::from_millis(200);
 /// # Errors
 /// When there is no leader, or no majority responds.
 pub async fn read_index(node: &Arc<Node>) -> Result<u64, ClusterError> {
-    let request = query_leader(node);
-    tokio::time::timeout(READ_INDEX_TIMEOUT, request)
-        .await
-        .unwrap_or_else(|_| {
-            Err(ClusterError::new(
-                ErrorCode::NoLeader,
-                no_leader_message(node),
-            ))
-        })
+    match tokio::time::timeout(READ_INDEX_TIMEOUT, query_leader(node)).await {
+        Ok(Err(error)) if error.code == ErrorCode::NotLeader => Err(no_leader_error(node)),
+        Ok(outcome) => outcome,
+        Err(_) => Err(no_leader_error(node)),
+    }
 }
 
 async fn query_leader(node: &Arc<Node>) -> Result<u64, ClusterError> {
@@ -39,30 +35,33 @@ async fn query_leader(node: &Arc<Node>) -> Result<u64, ClusterError> {
         return local_read_index(&raft).await;
     }
     if view.leader == 0 || view.leader_addr.is_empty() || view.leader_addr == node.address() {
-        return Err(ClusterError::new(
-            ErrorCode::NoLeader,
-            no_leader_message(node),
-        ));
+        return Err(no_leader_error(node));
     }
-    let client = node.directory.client(&view.leader_addr);
-    let Some(mut client) = client else {
-        return Err(ClusterError::new(
-            ErrorCode::NoLeader,
-            no_leader_message(node),
-        ));
+    peer_read_index(node, &view.leader_addr, READ_INDEX_TIMEOUT).await
+}
+
+/// Returns the committed index of the peer `leader`.
+///
+/// # Errors
+/// When it does not respond, is not the leader, or has no majority.
+pub async fn peer_read_index(
+    node: &Node,
+    leader: &str,
+    timeout: Duration,
+) -> Result<u64, ClusterError> {
+    let Some(mut client) = node.directory.client(leader) else {
+        return Err(no_leader_error(node));
     };
+
     let message = PeerReadIndexRequest {
         sender: Some(node.sender()),
     };
     let response = client
-        .read_index(node.directory.request(message, READ_INDEX_TIMEOUT))
+        .read_index(node.directory.request(message, timeout))
         .await;
     match response.map_err(ClusterError::from) {
         Ok(response) => Ok(response.into_inner().index),
-        Err(error) if error.code == ErrorCode::OutcomeUnknown => Err(ClusterError::new(
-            ErrorCode::NoLeader,
-            no_leader_message(node),
-        )),
+        Err(error) if error.code == ErrorCode::OutcomeUnknown => Err(no_leader_error(node)),
         Err(error) => Err(error),
     }
 }
@@ -83,8 +82,7 @@ pub async fn local_read_index(raft: &Raft) -> Result<u64, ClusterError> {
     }
 }
 
-/// Waits, for as long as a proposal would, until a majority confirms a leader. A proposal without this check could stay
-/// in a cut-off leader's log, and take effect long after it has failed.
+/// Waits, for as long as a proposal would, until a majority confirms a leader.
 ///
 /// # Errors
 /// When there is no leader, or no majority responds.
@@ -92,8 +90,7 @@ pub async fn await_leader(node: &Arc<Node>) -> Result<(), ClusterError> {
     let deadline = tokio::time::Instant::now() + super::propose::PROPOSAL_TIMEOUT;
     while read_index(node).await.is_err() {
         if tokio::time::Instant::now() >= deadline {
-            let message = no_leader_message(node);
-            return Err(ClusterError::new(ErrorCode::NoLeader, message));
+            return Err(no_leader_error(node));
         }
         tokio::time::sleep(RETRY_DELAY).await;
     }

@@ -209,7 +209,7 @@ impl Peer for PeerService {
         request.check()?;
         let origin = message.sender.map(|sender| sender.cluster_addr);
         let origin = origin.unwrap_or_default();
-        let result = propose::commit_as_leader(&self.node, &raft, &origin, &request).await?;
+        let result = propose::commit_forwarded(&self.node, &raft, &origin, &request).await?;
         Ok(Response::new(PeerProposeResponse {
             result: Some(result),
         }))

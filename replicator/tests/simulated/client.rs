@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use proto::ErrorCode;
 use proto::member::Duty;
 use proto::v1::{Change, CreateDatabase, Delete, ProposeRequest, change::Kind, delete};
 use replicator::node::Node;
@@ -34,11 +35,15 @@ pub struct AcknowledgedWrite {
 pub struct ClientHistory {
     pub command: CommandSlot,
     pub changes: Mutex<BTreeSet<String>>,
+    /// The changes that failed with a known outcome, and so must never be applied.
+    pub refused_changes: Mutex<BTreeSet<String>>,
     pub writes: Mutex<Vec<AcknowledgedWrite>>,
     pub change_attempts: AtomicU64,
     pub is_stopped: AtomicBool,
     pub are_deletes_stopped: AtomicBool,
     pub are_changes_paused: AtomicBool,
+    /// Makes leaders append their clients' changes at once, as if a majority had just confirmed them.
+    pub skips_confirmation: AtomicBool,
     pub clocks: ClockChecker,
     pub observer: Arc<ClusterObserver>,
     /// With few fields, different nodes write to the same keys. With many, no later write hides the loss of a value.
@@ -111,7 +116,7 @@ impl SimulatedMachine {
         self.history.writes.lock().extend(writes);
     }
 
-    async fn propose(&self, node: &Arc<Node>, kind: Kind) -> bool {
+    async fn propose(&self, node: &Arc<Node>, kind: Kind) -> Result<(), ErrorCode> {
         let request = ProposeRequest {
             request_id: propose::new_request_id(node).into(),
             version: self.model.next_version(),
@@ -121,7 +126,22 @@ impl SimulatedMachine {
             }),
             ..ProposeRequest::default()
         };
-        propose::propose(node, request).await.is_ok()
+
+        let raft = node.raft.handle.borrow().clone();
+        if let Some(raft) = raft
+            && self.history.skips_confirmation.load(Ordering::Relaxed)
+        {
+            let commit = propose::commit_as_leader(node, &raft, node.address(), &request);
+            return match tokio::time::timeout(propose::PROPOSAL_TIMEOUT, commit).await {
+                Ok(Ok(_)) => Ok(()),
+                _ => Err(ErrorCode::OutcomeUnknown),
+            };
+        }
+
+        propose::propose(node, request)
+            .await
+            .map(drop)
+            .map_err(|error| error.code)
     }
 
     async fn create_database(&self, node: &Arc<Node>, must_last: bool) {
@@ -131,9 +151,12 @@ impl SimulatedMachine {
             name: name.clone(),
             policy: None,
         });
-        if self.propose(node, kind).await && must_last {
-            self.history.changes.lock().insert(name);
-        }
+        let record = match self.propose(node, kind).await {
+            Ok(()) if must_last => &self.history.changes,
+            Ok(()) | Err(ErrorCode::OutcomeUnknown) => return,
+            Err(_) => &self.history.refused_changes,
+        };
+        record.lock().insert(name);
     }
 
     async fn delete(&self, node: &Arc<Node>) {

@@ -6,6 +6,7 @@ pub mod determinism;
 mod injected_bugs;
 mod invariants;
 pub mod lost_file;
+pub mod lost_majority;
 mod machine;
 mod network;
 pub mod operator;
@@ -290,6 +291,7 @@ impl SimulatedCluster {
         self.advance_replacement();
         self.watermarks.check(&self.machines);
         schema::check_order(&self.machines);
+        schema::check_refused(&self.machines, &self.history);
         self.history.clocks.assert_no_violation();
         if let Some(damaged_node) = self.damaged_node {
             lost_file::check_others_answer(&self.machines, damaged_node);
@@ -329,11 +331,12 @@ impl SimulatedCluster {
             self.history.changes.lock().len(),
             self.history.change_attempts.load(Ordering::Relaxed),
         );
+        let refused = self.history.refused_changes.lock().len();
         let deletes = self.history.observer.deletes.lock().len() / NODES;
         let has_purged = self.machines[0].model.disk.lock().points.purged_below > 0;
         format!(
-            "{entries} entries, {committed} of {attempted} changes, {deletes} deletes, tombstones purged: {has_purged}, \
-             disk lost: {}",
+            "{entries} entries, {committed} of {attempted} changes, {refused} refused, {deletes} deletes, \
+             tombstones purged: {has_purged}, disk lost: {}",
             self.has_lost_disk
         )
     }

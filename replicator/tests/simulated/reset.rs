@@ -141,6 +141,7 @@ pub fn run_with_leader_cut_off(seed: u64) -> String {
         cluster.inject(&ClusterFault::Restart(other));
     }
     history.are_changes_paused.store(false, Ordering::Relaxed);
+    history.skips_confirmation.store(true, Ordering::Relaxed);
     cluster.run_for(Duration::from_secs(15));
 
     let elapsed = cluster.converge();

@@ -1,9 +1,11 @@
-//! A schema change that affects writes waits for every connected node.
+//! A schema change that affects writes waits for every connected node, and a refused one stays refused.
 
 use std::time::{Duration, UNIX_EPOCH};
 
 use process_tests::{Cluster, wait};
 use serde_json::Value;
+
+use crate::{COUNT, assert_mentions, points, start_with_points};
 
 /// Longer than two heartbeat intervals.
 const TIMEOUT: Duration = Duration::from_secs(70);
@@ -70,4 +72,45 @@ fn change_that_the_cluster_rejects_has_the_code_of_its_reason_on_every_node() {
             assert_eq!(reply.header("X-Hyperbytedb-Code"), code, "{}", reply.text());
         }
     }
+}
+
+#[test]
+fn drop_that_a_leader_refuses_without_a_majority_is_not_applied_when_the_peer_returns() {
+    let mut cluster = start_with_points(Cluster::new(2));
+    let leader = cluster.leader();
+    let peer = 1 - leader;
+    cluster.nodes[peer].kill();
+
+    let reply = cluster
+        .client(leader)
+        .try_query("", "DROP DATABASE d")
+        .unwrap();
+    assert_eq!(reply.status, 503);
+    assert_mentions(&reply.text(), "the change was not made");
+    cluster.client(leader).write("d", &points(100..150));
+
+    cluster.nodes[peer].start();
+    cluster.create_database("later");
+    cluster.wait_for_count(COUNT, 150);
+}
+
+#[test]
+fn change_has_an_unknown_outcome_with_a_frozen_replicator_but_not_with_a_stopped_one() {
+    let mut cluster = Cluster::start(1);
+    cluster.create_database("d");
+    let try_drop = |cluster: &Cluster| {
+        let reply = cluster.client(0).try_query("", "DROP DATABASE d").unwrap();
+        assert_eq!(reply.status, 503);
+        reply.text()
+    };
+
+    cluster.nodes[0].signal_replicator("STOP");
+    assert_mentions(&try_drop(&cluster), "outcome unknown");
+
+    cluster.nodes[0].kill_replicator();
+    wait::eventually(TIMEOUT, || {
+        let refusal = try_drop(&cluster);
+        assert_mentions(&refusal, "start hyperbytedb-replicator");
+        assert!(!refusal.contains("outcome unknown"), "{refusal}");
+    });
 }

@@ -1,4 +1,5 @@
-//! Checks that all nodes apply schema changes in the same order, and lose none that was acknowledged to a client.
+//! Checks that all nodes apply schema changes in the same order, lose none that was acknowledged to a client, and
+//! apply none that was refused.
 
 use std::collections::BTreeSet;
 
@@ -20,8 +21,24 @@ pub fn check_order(machines: &[SimulatedMachine]) {
     }
 }
 
+/// Checks that no node has applied a change whose client was told that it has failed.
+pub fn check_refused(machines: &[SimulatedMachine], history: &ClientHistory) {
+    let refused = history.refused_changes.lock();
+    for machine in machines {
+        for change in &machine.model.disk.lock().changes {
+            assert!(
+                !refused.contains(change),
+                "node {} has applied {change}, which was refused",
+                machine.model.node_id
+            );
+        }
+    }
+}
+
 /// A difference between the nodes, if there is one.
 pub fn find_difference(machines: &[SimulatedMachine], history: &ClientHistory) -> Option<String> {
+    check_refused(machines, history);
+
     let changes = machines.iter().map(|machine| machine.model.changes());
     let changes: Vec<Vec<String>> = changes.collect();
     let applied: BTreeSet<&String> = changes[0].iter().collect();

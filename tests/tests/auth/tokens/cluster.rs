@@ -119,6 +119,13 @@ fn node_that_is_cut_off_answers_an_unknown_token_with_503() {
         .client(0)
         .get("/query?q=SHOW+DATABASES&u=root&p=wrong");
     assert_eq!(wrong_password.status, 401);
+    let target = format!("/query?q=DROP+DATABASE+first&u=any&p={OPERATOR}");
+    let refusal = cluster
+        .client(0)
+        .send("POST", &target, &[], ())
+        .unwrap()
+        .text();
+    assert!(refusal.contains("the change was not made"), "{refusal}");
 
     cluster.nodes[1].start();
     wait_for_status("the token is refused", 401, || {

@@ -1,8 +1,10 @@
 //! Applies schema changes: directly on a standalone node, through Raft in a cluster.
 
+use std::error::Error;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use proto::error::{CODE_HEADER, NOT_CHANGED};
 use proto::member::Duty;
 use proto::v1::{self, ProposeRequest};
 use query::error::{ConflictKind, QueryError};
@@ -196,6 +198,11 @@ impl Cluster {
             match self.catch_up().await {
                 // Read-index rounds have a minimum interval, so this does not spin.
                 Err(ReplicationError::Unavailable(_)) if Instant::now() < deadline => {}
+                Err(ReplicationError::Unavailable(cause)) => {
+                    return Err(ReplicationError::Unavailable(format!(
+                        "{cause}; {NOT_CHANGED}"
+                    )));
+                }
                 outcome => return outcome,
             }
         }
@@ -222,7 +229,7 @@ impl Cluster {
         let response = tokio::time::timeout(CALL_TIMEOUT, replicator.propose(request)).await;
         let response = match response {
             Ok(response) => response
-                .map_err(|status| self.convert_error(status))?
+                .map_err(|status| self.proposal_error(status))?
                 .into_inner(),
             Err(_) => {
                 return Err(ReplicationError::OutcomeUnknown(format!(
@@ -249,6 +256,23 @@ impl Cluster {
                 })
             }
             _ => Ok(()),
+        }
+    }
+
+    /// A replicator that falls silent may have proposed the change, unless it could not even be connected to.
+    fn proposal_error(&self, status: tonic::Status) -> ReplicationError {
+        let is_unsent = std::iter::successors(status.source(), |&error| error.source())
+            .any(|error| error.is::<tonic::ConnectError>());
+        let is_definite = is_unsent || status.metadata().contains_key(CODE_HEADER);
+
+        match self.convert_error(status) {
+            error
+            @ (ReplicationError::ReplicatorDown { .. } | ReplicationError::Unavailable(_))
+                if !is_definite =>
+            {
+                ReplicationError::OutcomeUnknown(error.to_string())
+            }
+            error => error,
         }
     }
 

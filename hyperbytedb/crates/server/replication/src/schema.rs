@@ -181,6 +181,12 @@ impl Cluster {
         let response = self.replicator.clone().read_index(request).await;
         response
             .map(|response| response.into_inner().index)
-            .map_err(|status| self.convert_error(status))
+            .map_err(|status| match self.convert_error(status) {
+                // A read has no outcome that could be in doubt.
+                ReplicationError::OutcomeUnknown(cause) => ReplicationError::Unavailable(format!(
+                    "no leader has confirmed this node's schema ({cause})"
+                )),
+                error => error,
+            })
     }
 }
