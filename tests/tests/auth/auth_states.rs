@@ -68,7 +68,11 @@ fn check_privileges(client: &Client, state: &str) {
             .iter()
             .zip(statuses)
         {
-            let response = send(client, (method, target, body), token);
+            // A write is denied only once a leader has confirmed the node's schema.
+            let response = wait::until(target, RECOVERY_TIMEOUT, || {
+                Some(send(client, (method, target, body), token))
+                    .filter(|reply| reply.status != 503 || expected != 403)
+            });
             let text = response.text();
             assert_eq!(
                 response.status, expected,

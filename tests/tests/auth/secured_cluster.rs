@@ -80,7 +80,11 @@ fn cluster_works_with_auth_tls_and_shared_secret() {
             );
             response.ends_with(" 204").then_some(())
         });
-        assert!(request(index, "u:no", "/write?db=d", "m v=1 1").ends_with(" 401"));
+        let refusal = wait::until("the node has caught up", RECOVERY_TIMEOUT, || {
+            Some(request(index, "u:no", "/write?db=d", "m v=1 1"))
+                .filter(|response| !response.ends_with(" 503"))
+        });
+        assert!(refusal.ends_with(" 401"), "{refusal}");
     }
     for index in 0..3 {
         wait::until("all points are everywhere", RECOVERY_TIMEOUT, || {

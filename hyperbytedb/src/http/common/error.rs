@@ -205,7 +205,10 @@ impl HttpError {
             | HttpError::PeersOnly(_)
             | HttpError::Write(WriteError::Forbidden(_)) => StatusCode::FORBIDDEN,
             HttpError::Auth(
-                AuthError::Busy | AuthError::NoAdminYet(_) | AuthError::UnconfirmedToken,
+                AuthError::Busy
+                | AuthError::NoAdminYet(_)
+                | AuthError::UnconfirmedToken
+                | AuthError::UnconfirmedLogin,
             ) => StatusCode::SERVICE_UNAVAILABLE,
             HttpError::Auth(_) => StatusCode::UNAUTHORIZED,
             HttpError::Prometheus(error) => match error {

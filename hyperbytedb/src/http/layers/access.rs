@@ -12,7 +12,7 @@ use http_server::layers::{
 };
 use hyper::header::{AUTHORIZATION, ORIGIN};
 use hyper::http::request::Parts;
-use hyper::{Method, Response};
+use hyper::{Method, Response, StatusCode};
 use migration_protocol::COPY_USER;
 use proto::peer_auth::{PeerAuth, PeerTrust};
 use replication::{Cluster, Duty};
@@ -28,7 +28,7 @@ use crate::http::common::request::{Admission, RequestParameters};
 use crate::http::common::response::ResponseBody;
 use crate::http::dispatch::{check_head, count_request, count_response};
 use crate::http::route_table::{self, RouteAccess, RouteAction};
-use crate::http::v1::write::WRITE_REFUSAL;
+use crate::http::v1::write::{IMPORT_HEADER, WRITE_REFUSAL};
 
 /// Requires credentials where a route needs them. Also rejects every request that can be rejected by its head alone,
 /// before its body is read.
@@ -58,7 +58,50 @@ fn required_access(path: &str, method: &Method, public_routes: PublicRoutes) -> 
     })
 }
 
+/// Returns true if a request stores points. Its sender may drop them when it gets a 4xx.
+fn is_write(request: &Parts) -> bool {
+    use RouteAction::{Import, PrometheusWrite, Write, WriteV2, WriteV3};
+
+    let action = route_table::find(request.uri.path()).map(|route| route.action);
+    request.method == Method::POST
+        && matches!(
+            action,
+            Some(Write | WriteV2 | WriteV3 | PrometheusWrite | Import)
+        )
+}
+
+/// Returns true if a request is about to be refused for lack of something that another node may have created or granted.
+fn may_need_newer_schema(
+    request: &Parts,
+    identity: &Identity,
+    head_check: &Result<(), HttpError>,
+) -> bool {
+    match head_check {
+        Err(error) if error.status() == StatusCode::FORBIDDEN => is_write(request),
+        Err(error) => error.is_database_not_found(),
+        // The route checks this right only after it has read the body.
+        Ok(()) => {
+            !identity.is_admin() && request.headers.contains_key(IMPORT_HEADER) && is_write(request)
+        }
+    }
+}
+
 impl HttpGate {
+    /// Identifies the client of a request, or returns the response that rejects it.
+    async fn identify_client(&self, request: &Parts) -> Result<Admission, Response<ResponseBody>> {
+        let identity = self.identify(request).await.map_err(|error| {
+            self.statistics.requests.add(1);
+            self.statistics.authentication_failures.add(1);
+            reject(request, &error, false)
+        })?;
+
+        Ok(Admission {
+            client: ClientKind::identified(request, &identity, &self.authenticator, &self.engine),
+            identity,
+            parameters: RequestParameters::from_request(request),
+        })
+    }
+
     async fn identify(&self, request: &Parts) -> Result<Identity, HttpError> {
         let path = request.uri.path();
         let peer =
@@ -126,9 +169,17 @@ impl HttpGate {
             Err(error) if error.depends_on_schema() => error,
             outcome => return outcome,
         };
-        match cluster.catch_up_after_miss(seen_index).await {
+
+        let mut has_changed = cluster.catch_up_after_miss(seen_index).await;
+        if is_write(request) {
+            // An excluded node may have caught up with another cluster than the one that has the user.
+            has_changed = cluster.check_duty(Duty::WritePoints).and(has_changed);
+        }
+
+        match has_changed {
             Ok(true) => self.authenticator.identify(request, query).await,
             Err(_) if header_token(&request.headers).is_some() => Err(AuthError::UnconfirmedToken),
+            Err(_) if is_write(request) => Err(AuthError::UnconfirmedLogin),
             _ => Err(refusal),
         }
     }
@@ -204,27 +255,23 @@ impl AuthGate<ResponseBody> for HttpGate {
             self.statistics.client_errors.add(1);
             return Err(response);
         }
-        let identity = self.identify(request).await.map_err(|error| {
-            self.statistics.requests.add(1);
-            self.statistics.authentication_failures.add(1);
-            reject(request, &error, false)
-        })?;
-        let admission = Admission {
-            client: ClientKind::identified(request, &identity, &self.authenticator, &self.engine),
-            identity,
-            parameters: RequestParameters::from_request(request),
-        };
+
+        let mut admission = self.identify_client(request).await?;
         let mut result = check_head(request, &admission, &self.engine);
-        if let (Some(cluster), Err(error)) = (&self.cluster, &result)
-            && error.is_database_not_found()
+        if let Some(cluster) = &self.cluster
+            && may_need_newer_schema(request, &admission.identity, &result)
         {
-            // The database may have been created through another node.
             let caught_up = Box::pin(cluster.catch_up()).await;
             result = match cluster.check_duty(Duty::WritePoints).and(caught_up) {
-                Ok(()) => check_head(request, &admission, &self.engine),
+                Ok(()) => {
+                    // The user may have gained rights, or lost the password.
+                    admission = Box::pin(self.identify_client(request)).await?;
+                    check_head(request, &admission, &self.engine)
+                }
                 Err(error) => Err(error.into()),
             };
         }
+
         result.map_err(|error| {
             count_request(request.uri.path(), &request.method, &self.statistics);
             let pretty = admission.parameters.get("pretty") == Some("true");

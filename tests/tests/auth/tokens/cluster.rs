@@ -1,7 +1,8 @@
-//! Tokens in a cluster.
+//! Tokens and users in a cluster.
 
+use process_tests::client::url_encode;
 use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
-use process_tests::{Cluster, wait};
+use process_tests::{Client, Cluster, Reply, wait};
 
 use serde_json::{Value, json};
 
@@ -119,7 +120,10 @@ fn node_that_is_cut_off_answers_an_unknown_token_with_503() {
         .client(0)
         .get("/query?q=SHOW+DATABASES&u=root&p=wrong");
     assert_eq!(wrong_password.status, 401);
-    let target = format!("/query?q=DROP+DATABASE+first&u=any&p={OPERATOR}");
+    let target = format!(
+        "/query?q=DROP+DATABASE+first&u=any&p={}",
+        url_encode(OPERATOR)
+    );
     let refusal = cluster
         .client(0)
         .send("POST", &target, &[], ())
@@ -131,4 +135,129 @@ fn node_that_is_cut_off_answers_an_unknown_token_with_503() {
     wait_for_status("the token is refused", 401, || {
         stranger.write("first", "m v=1").status
     });
+}
+
+/// The routes that take line protocol, up to the name of the database.
+const LINE_ROUTES: [&str; 3] = [
+    "/write?db=",
+    "/api/v2/write?bucket=",
+    "/api/v3/write_lp?db=",
+];
+
+/// Executes statements as the operator, and retries while there is no leader.
+fn execute(client: &Client, statements: &[&str]) {
+    for statement in statements {
+        let target = format!(
+            "/query?u=any&p={}&q={}",
+            url_encode(OPERATOR),
+            url_encode(statement)
+        );
+        wait::eventually(RECOVERY_TIMEOUT, || {
+            let text = client.send("POST", &target, &[], ()).unwrap().text();
+            assert!(!text.contains("error"), "{statement}: {text}");
+        });
+    }
+}
+
+fn write_point(client: &Client, route: &str, database_and_login: &str) -> Reply {
+    let target = format!("{route}{database_and_login}");
+    client.send("POST", &target, &[], "m v=1").unwrap()
+}
+
+#[test]
+fn lagging_node_answers_a_write_with_503_where_a_newer_schema_could_allow_it() {
+    const NEWLY_ALLOWED: [&str; 4] = [
+        "first&u=newcomer&p=secret",
+        "first&u=rotated&p=second",
+        "old&u=agent&p=secret",
+        "new&u=agent&p=secret",
+    ];
+    let (mut cluster, operators) = start_and_set_up(3);
+    let current = &operators[0].client;
+    let lagging = &operators[2].client;
+    let write = |database_and_login| write_point(lagging, LINE_ROUTES[0], database_and_login);
+    execute(
+        lagging,
+        &[
+            "CREATE DATABASE old",
+            "CREATE USER agent WITH PASSWORD 'secret'",
+            "CREATE USER rotated WITH PASSWORD 'secret' WITH ALL PRIVILEGES",
+            "GRANT WRITE ON first TO agent",
+        ],
+    );
+    wait::eventually(RECOVERY_TIMEOUT, || {
+        let nodes = current.get(&format!("/cluster/nodes?u=any&p={}", url_encode(OPERATOR)));
+        assert_eq!(nodes.text().matches("\"voter\"").count(), 3);
+    });
+
+    cluster.nodes[2].kill_replicator();
+    execute(
+        current,
+        &[
+            "CREATE DATABASE new",
+            "CREATE USER newcomer WITH PASSWORD 'secret' WITH ALL PRIVILEGES",
+            "SET PASSWORD FOR rotated = 'second'",
+            "GRANT WRITE ON old TO agent",
+            "GRANT WRITE ON new TO agent",
+        ],
+    );
+    for route in LINE_ROUTES
+        .into_iter()
+        .chain(["/api/v1/prom/write?db=", "/api/v1/import?db="])
+    {
+        let replies = NEWLY_ALLOWED.map(|target| write_point(lagging, route, target));
+        assert_eq!(
+            replies.each_ref().map(|reply| reply.status),
+            [503; 4],
+            "{route}"
+        );
+        assert_eq!(
+            replies[0].text(),
+            replies[1].text(),
+            "it reveals who exists"
+        );
+        assert_eq!(write_point(lagging, route, "first").status, 401, "{route}");
+    }
+    assert_eq!(write("first&u=agent&p=secret").status, 204);
+    let broken_line = lagging.send("POST", "/write?db=first&u=agent&p=secret", &[], "m");
+    assert_eq!(broken_line.unwrap().status, 400);
+
+    cluster.nodes[2].start_replicator();
+    for target in NEWLY_ALLOWED.into_iter().rev() {
+        let status = wait::until(target, RECOVERY_TIMEOUT, || {
+            Some(write(target).status).filter(|status| *status != 503)
+        });
+        assert_eq!(status, 204, "{target}");
+    }
+    for (target, status) in [
+        ("first&u=nobody&p=secret", 401),
+        ("first&u=rotated&p=secret", 401),
+        ("missing&u=agent&p=secret", 403),
+        ("missing&u=newcomer&p=secret", 404),
+    ] {
+        wait_for_status(target, status, || write(target).status);
+    }
+}
+
+#[test]
+fn new_grant_is_not_denied_by_another_node_right_after_it() {
+    let (_cluster, operators) = start_and_set_up(3);
+    execute(
+        &operators[0].client,
+        &["CREATE USER agent WITH PASSWORD 'secret'"],
+    );
+
+    for round in 0..9 {
+        let create = format!("CREATE DATABASE d{round}");
+        let grant = format!("GRANT WRITE ON d{round} TO agent");
+        execute(&operators[round % 3].client, &[&create, &grant]);
+
+        let other = &operators[(round + 1) % 3].client;
+        let target = format!("d{round}&u=agent&p=secret");
+        let reply = wait::until(&target, RECOVERY_TIMEOUT, || {
+            Some(write_point(other, LINE_ROUTES[round / 3], &target))
+                .filter(|reply| reply.status != 503)
+        });
+        assert_eq!(reply.status, 204, "{}", reply.text());
+    }
 }

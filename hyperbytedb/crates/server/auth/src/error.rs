@@ -29,6 +29,9 @@ pub enum AuthError {
     /// The token is unknown to a node that cannot ask its cluster for new ones.
     #[error("this node does not know the token and is cut off from its cluster; try another node")]
     UnconfirmedToken,
+    /// The same for the user or the password of a write; the response does not reveal which.
+    #[error("this node cannot confirm these credentials with its cluster; try another node")]
+    UnconfirmedLogin,
     /// Too many password checks are pending.
     #[error("too many concurrent logins; try again")]
     Busy,
