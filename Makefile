@@ -119,7 +119,7 @@ cluster: ## three nodes under killed processes and network failures (an hour); n
 	@scripts/setup root-tests
 	@scripts/cluster
 
-rolling: build ## upgrade a cluster from the programs in EARLIER_BUILD=DIR, and roll it back, under writes
+rolling: build ## upgrade a cluster from the programs in EARLIER_BUILD=DIR, roll it back, and sync new nodes across the versions
 	cargo test --release --workspace $(WITHOUT_ENGINE) --test cluster rolling:: -- --ignored
 
 # Replicators in simulated time, under faults that a seed decides: TEST_SEED=7 repeats one.

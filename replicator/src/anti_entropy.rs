@@ -9,7 +9,8 @@
 //! A `session` first compares one digest for each table. Where they differ, it narrows the time range from about a year
 //! down to an hour, and then to single series (`plan`). It stops narrowing as soon as fetching the whole range is
 //! cheaper. Equal replicas thus exchange very little, and the number of rows transferred depends on how much the
-//! replicas differ, not on the size of the table.
+//! replicas differ, not on the size of the table. A range that is missing altogether is fetched in pieces of many days,
+//! and small tables are fetched several at a time.
 //!
 //! A session only pulls. Fetched rows keep their versions and the higher version wins, so a node need not know which
 //! side is right, and an interrupted session can simply be repeated. The peer gets what it lacks in a session of its
@@ -39,6 +40,7 @@
 //! Raft. A node that is then reset to a state from before such a delete learns of the purge from a snapshot. Its
 //! database sets all older points aside, and fetches those that still exist in an initial sync.
 
+mod chunks;
 pub mod compare;
 pub mod initial_sync;
 pub mod lost_files;
@@ -46,6 +48,7 @@ pub mod lost_gaps;
 pub mod own_gap;
 pub mod plan;
 pub mod purge;
+mod rate_limit;
 pub mod replica;
 pub mod session;
 pub mod task;

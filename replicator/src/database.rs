@@ -52,6 +52,8 @@ pub struct LocalDatabase {
     client: DatabaseClient<Channel>,
     /// Streaming calls use a separate connection, because an unread stream would stall other calls.
     stream_client: DatabaseClient<Channel>,
+    /// Rows have a third, because the streams of a slow peer would stall the WAL's, which feeds all peers.
+    rows_client: DatabaseClient<Channel>,
     secret: Option<MetadataValue<tonic::metadata::Ascii>>,
 }
 
@@ -71,6 +73,7 @@ impl LocalDatabase {
         Self {
             client: client(address.clone().channel(sockets.clone())),
             stream_client: client(address.clone().channel(sockets.clone())),
+            rows_client: client(address.clone().channel(sockets.clone())),
             // A Unix socket needs no secret, because its file permissions decide who may connect.
             secret: match &address {
                 DatabaseAddress::Unix(_) => None,
@@ -243,7 +246,7 @@ impl LocalDatabase {
     /// When the database does not respond, or has a different schema index.
     pub async fn rows(&self, request: RowsRequest) -> Result<Streaming<RowsChunk>, ClusterError> {
         let request = self.request(request, None);
-        let response = self.stream_client.clone().rows(request).await;
+        let response = self.rows_client.clone().rows(request).await;
         Ok(response
             .map_err(|status| self.convert_error(status))?
             .into_inner())

@@ -9,8 +9,12 @@ use proto::v1::{Cell, ComparedTable, DigestScope, TableId};
 pub const CELL_HOURS: [u32; 5] = [12_288, 1_536, 192, 24, 1];
 /// If a differing range has at most this many values, fetching all its rows is faster than comparing in more detail.
 const FETCH_ALL_MAX_VALUES: u64 = 50_000;
-/// A range of up to this many hours is fetched completely if this node has no rows in it.
+/// A range of up to this many hours is fetched completely if this node has no rows in it, however many the peer has.
 const FETCH_ALL_MAX_HOURS: u32 = 24;
+/// The limits of a piece, which is a longer range that one request fetches. The peer may have to read all of a file for
+/// each piece of it, but an interrupted piece may be fetched again.
+const PIECE_MAX_VALUES: u64 = 4_000_000;
+const PIECE_MAX_HOURS: u64 = 128 * 24;
 
 /// Routine comparisons skip expired hours and, as a margin, this many hours that are about to expire.
 const EXPIRY_MARGIN_HOURS: i64 = 2;
@@ -102,7 +106,7 @@ pub enum RepairStep {
     FetchSeries { hours: (i64, i64), values: u64 },
 }
 
-/// Compares the cells of one level, and returns a step for each of the peer's cells that differs, newest first.
+/// Compares the cells of one level, and returns the steps for the peer's cells that differ, newest first.
 #[must_use]
 pub fn next_steps(
     hours: (i64, i64),
@@ -116,36 +120,85 @@ pub fn next_steps(
         .iter()
         .rev()
         .filter(|cell| local_by_hour.get(&cell.hour) != Some(cell));
-    differing
-        .map(|cell| {
-            let last_hour = cell.hour.saturating_add(i64::from(cell_hours) - 1);
-            let cell_range = (cell.hour.max(hours.0), last_hour.min(hours.1));
-            let is_missing_locally = !local_by_hour.contains_key(&cell.hour);
-            let values = cell.values;
-            if values <= FETCH_ALL_MAX_VALUES
-                || is_missing_locally && cell_hours <= FETCH_ALL_MAX_HOURS
-            {
-                RepairStep::FetchAll {
-                    hours: cell_range,
-                    values,
-                }
-            } else if cell_hours == 1 {
-                RepairStep::FetchSeries {
-                    hours: cell_range,
-                    values,
-                }
-            } else {
-                RepairStep::Subdivide {
-                    hours: cell_range,
-                    level: level + 1,
-                }
-            }
-        })
-        .collect()
+
+    let mut steps: Vec<RepairStep> = Vec::new();
+    let mut is_last_step_missing = false;
+    for cell in differing {
+        let last_hour = cell.hour.saturating_add(i64::from(cell_hours) - 1);
+        let cell_range = (cell.hour.max(hours.0), last_hour.min(hours.1));
+        let is_missing = !local_by_hour.contains_key(&cell.hour);
+        let step = choose_step(cell_range, level, cell.values, is_missing);
+
+        // An interrupted fetch leaves all of its range incomplete. If that were joined again, a link that keeps breaking
+        // would deliver the same first rows for ever.
+        let are_both_missing = is_missing && is_last_step_missing;
+        let max_values = if are_both_missing {
+            PIECE_MAX_VALUES
+        } else {
+            FETCH_ALL_MAX_VALUES
+        };
+        if let Some(later) = steps.last_mut()
+            && let Some(piece) = join_fetches(step, *later, max_values)
+        {
+            *later = piece;
+            is_last_step_missing = are_both_missing;
+        } else {
+            steps.push(step);
+            is_last_step_missing = is_missing;
+        }
+    }
+    steps
+}
+
+/// The step for a cell in which the peer has `values`. `is_missing` says that this node has none there.
+fn choose_step(hours: (i64, i64), level: usize, values: u64, is_missing: bool) -> RepairStep {
+    let cell_hours = CELL_HOURS[level];
+    let is_piece = cell_hours <= FETCH_ALL_MAX_HOURS || fits_piece(hours, values);
+
+    if values <= FETCH_ALL_MAX_VALUES || is_missing && is_piece {
+        RepairStep::FetchAll { hours, values }
+    } else if cell_hours == 1 {
+        RepairStep::FetchSeries { hours, values }
+    } else {
+        RepairStep::Subdivide {
+            hours,
+            level: level + 1,
+        }
+    }
+}
+
+/// The piece that consists of two adjacent ranges, if both are fetched completely and it is not too large.
+fn join_fetches(earlier: RepairStep, later: RepairStep, max_values: u64) -> Option<RepairStep> {
+    let RepairStep::FetchAll {
+        hours: earlier_hours,
+        values: earlier_values,
+    } = earlier
+    else {
+        return None;
+    };
+    let RepairStep::FetchAll {
+        hours: later_hours,
+        values: later_values,
+    } = later
+    else {
+        return None;
+    };
+
+    let hours = (earlier_hours.0, later_hours.1);
+    let values = earlier_values.saturating_add(later_values);
+    let is_adjacent = earlier_hours.1.checked_add(1) == Some(later_hours.0);
+    (is_adjacent && values <= max_values && fits_piece(hours, values))
+        .then_some(RepairStep::FetchAll { hours, values })
+}
+
+fn fits_piece(hours: (i64, i64), values: u64) -> bool {
+    values <= PIECE_MAX_VALUES && hours.1.abs_diff(hours.0) < PIECE_MAX_HOURS
 }
 
 #[cfg(test)]
 mod tests {
+    use proptest::prelude::*;
+
     use super::*;
 
     fn table(name: &str, busy_hours: &[i64]) -> ComparedTable {
@@ -186,9 +239,109 @@ mod tests {
         assert!(pair_tables(local, remote, true)[0].busy_hours.is_empty());
     }
 
+    /// The number of values in each hour.
+    type History = BTreeMap<i64, u64>;
+
+    /// Follows the steps as a session does, and returns the ranges that it fetches.
+    fn fetched_ranges(
+        local: &History,
+        remote: &History,
+        hours: (i64, i64),
+        level: usize,
+    ) -> Vec<(i64, i64)> {
+        let cells = |history: &History| -> Vec<Cell> {
+            let mut sums = History::new();
+            for (hour, values) in history.range(hours.0..=hours.1) {
+                *sums
+                    .entry(hour - hour.rem_euclid(CELL_HOURS[level].into()))
+                    .or_default() += values;
+            }
+            sums.into_iter()
+                .map(|(hour, values)| cell(hour, values))
+                .collect()
+        };
+
+        next_steps(hours, level, &cells(local), &cells(remote))
+            .into_iter()
+            .flat_map(|step| match step {
+                RepairStep::Subdivide { hours, level } => {
+                    fetched_ranges(local, remote, hours, level)
+                }
+                RepairStep::FetchAll { hours, .. } | RepairStep::FetchSeries { hours, .. } => {
+                    vec![hours]
+                }
+            })
+            .collect()
+    }
+
+    #[test]
+    fn quiet_history_is_fetched_in_few_pieces_and_an_interruption_repeats_only_one() {
+        let remote: History = (0..512 * 24).map(|hour| (hour, 200)).collect();
+        let mut local = History::new();
+        let pieces = fetched_ranges(&local, &remote, (0, i64::MAX), 0);
+        assert_eq!(
+            pieces,
+            [(9216, 12_287), (6144, 9215), (3072, 6143), (0, 3071)]
+        );
+
+        local.extend(remote.range(9216..));
+        local.extend((6144..9216).map(|hour| (hour, 100)));
+        let pieces = fetched_ranges(&local, &remote, (0, i64::MAX), 0);
+        assert_eq!(pieces[0], (9024, 9215));
+        assert_eq!(pieces[16..], [(3072, 6143), (0, 3071)]);
+    }
+
+    #[test]
+    fn sync_ends_although_each_session_breaks_after_a_fraction_of_a_piece() {
+        let remote: History = (0..4 * 24).map(|hour| (hour, 20_000)).collect();
+        let mut local = History::new();
+
+        for _ in 0..100 {
+            let Some(&(first, last)) = fetched_ranges(&local, &remote, (0, i64::MAX), 0).first()
+            else {
+                break;
+            };
+
+            // Rows come series by series, so each hour gets its first ones.
+            let share = FETCH_ALL_MAX_VALUES / remote.range(first..=last).count() as u64;
+            for (hour, values) in remote.range(first..=last) {
+                let stored = local.entry(*hour).or_default();
+                *stored = share.clamp(*stored, *values);
+            }
+        }
+        assert_eq!(local, remote);
+    }
+
+    proptest! {
+        #[test]
+        fn pieces_cover_each_differing_hour_once_and_keep_their_limits(
+            stretches in prop::collection::vec((-4000..4000_i64, 1..900_i64, 1..20_u32, 0..3_u64), 0..6),
+        ) {
+            let mut local = History::new();
+            let mut remote = History::new();
+            for (first, length, magnitude, local_halves) in stretches {
+                for hour in first..first + length {
+                    remote.insert(hour, 2 << magnitude);
+                    local.insert(hour, local_halves << magnitude);
+                }
+            }
+            local.retain(|_, values| *values > 0);
+
+            let pieces = fetched_ranges(&local, &remote, (i64::MIN, i64::MAX), 0);
+            prop_assert!(pieces.is_sorted_by(|later, earlier| earlier.1 < later.0));
+            for (first, last) in pieces {
+                let values: u64 = remote.range(first..=last).map(|(_, values)| values).sum();
+                prop_assert!(values <= PIECE_MAX_VALUES || last - first < 24);
+                prop_assert!(values <= FETCH_ALL_MAX_VALUES || last - first < 128 * 24);
+                local.extend(remote.range(first..=last));
+            }
+            prop_assert_eq!(local, remote);
+        }
+    }
+
     #[test]
     fn differing_range_is_subdivided_until_cheap_to_fetch() {
-        let many_values = FETCH_ALL_MAX_VALUES + 1;
+        let many_values = PIECE_MAX_VALUES + 1;
         let all_hours = (0, i64::MAX);
         assert_eq!(next_steps(all_hours, 0, &[cell(0, 5)], &[cell(0, 5)]), []);
         assert_eq!(

@@ -14,7 +14,7 @@ use tonic::{Status, Streaming};
 use crate::node::Node;
 
 /// This timeout is long because a node may have to read all its files to respond.
-const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
+pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// The node whose data is read: this one, or the peer at the given address.
 #[derive(Clone, Copy)]

@@ -6,6 +6,7 @@
 mod anti_entropy;
 mod bootstrap;
 mod clocks;
+mod costs;
 mod cut_off;
 mod diagnosis;
 mod dropped_fields;
@@ -67,6 +68,19 @@ fn move_off_main_address(node: &mut ClusterNode) -> TcpListener {
     let ip = format!("127.1.{}.{}", port / 256, port % 256);
     node.move_to(format!("{ip}:{port}"));
     TcpListener::bind((ip, proto::config::REPLICATOR_PORT)).unwrap()
+}
+
+/// The sum of all series of the database's metric `hyperbytedb_{name}`.
+fn metric(node: &ClusterNode, name: &str) -> f64 {
+    let name = format!("hyperbytedb_{name}");
+    node.client()
+        .get("/metrics")
+        .text()
+        .lines()
+        .filter(|line| line.split([' ', '{']).next() == Some(&name))
+        .map(|line| line.rsplit(' ').next().unwrap().parse::<f64>().unwrap())
+        .reduce(|sum, value| sum + value)
+        .unwrap_or_else(|| panic!("no metric {name}"))
 }
 
 fn is_healthy(node: &ClusterNode) -> bool {

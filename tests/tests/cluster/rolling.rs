@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
 use process_tests::{Cluster, Prometheus, WriterPool, wait};
 
+use crate::costs::{add_second_node, assert_same_history, start_with_history};
 use crate::{COUNT, assert_mentions, start_with_points};
 
 pub const WAIT_EQUAL: &str = "cluster status --wait-equal 60";
@@ -64,11 +65,36 @@ fn status_names_a_wrong_secret() {
     assert_mentions(&refusal, "cluster.secret");
 }
 
+fn earlier_build() -> PathBuf {
+    let directory = std::env::var_os("EARLIER_BUILD");
+    directory
+        .expect("set EARLIER_BUILD (docs/testing.md)")
+        .into()
+}
+
+#[test]
+#[ignore = "needs another build: make rolling"]
+fn new_node_syncs_from_the_other_version_in_both_directions() {
+    for builds in [[Some(earlier_build()), None], [None, Some(earlier_build())]] {
+        let mut cluster = start_with_history(builds);
+        cluster.change_schema(0, "d", "DELETE FROM m WHERE host = 'h7'");
+
+        add_second_node(&mut cluster);
+
+        assert_same_history(&cluster);
+        let rows = cluster.nodes[1].replicator_metric("agreement_rows_total");
+        assert!(rows > Some(50_000.0), "the sync has fetched {rows:?} rows");
+        for node in &cluster.nodes {
+            node.client().write("d", "unflushed v=1");
+            node.run(WAIT_EQUAL);
+        }
+    }
+}
+
 #[test]
 #[ignore = "needs another build: make rolling"]
 fn upgrade_and_rollback_under_writes_lose_nothing() {
-    let earlier = std::env::var_os("EARLIER_BUILD").map(PathBuf::from);
-    assert!(earlier.is_some(), "set EARLIER_BUILD (docs/testing.md)");
+    let earlier = Some(earlier_build());
     let mut cluster = Cluster::new(3);
     for node in &mut cluster.nodes {
         node.sandbox.other_build.clone_from(&earlier);

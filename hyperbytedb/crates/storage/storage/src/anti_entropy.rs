@@ -24,6 +24,7 @@
 
 mod cells;
 mod rows;
+mod slices;
 mod spans;
 mod stored_digests;
 

@@ -9,6 +9,7 @@ use arrow_schema::DataType;
 use bytes::Bytes;
 use points::{Batch, FieldColumn, Strings, Table as PointTable, TimeSpan, Values};
 
+use super::slices::split_into_slices;
 use super::{TableSnapshot, hours_to_time_range};
 use crate::catalog::record::{ColumnDef, TableName};
 use crate::digest::series_hash;
@@ -40,17 +41,27 @@ pub(crate) fn visit_rows(
     if snapshot.table.is_dropped() {
         return Ok(());
     }
-    let time_range = hours_to_time_range(hours);
-    let files = snapshot.files_within(time_range);
-    snapshot.verify(&files)?;
+
     let is_selected = |key: &[u8]| series.contains(&series_hash(key));
     let key_filter = (!series.is_empty()).then_some(&is_selected as &dyn Fn(&[u8]) -> bool);
-    let mut merger = snapshot.merge_rows(&files, time_range, key_filter)?;
-    while let Some(chunk) = merger.next_batch()? {
-        let (batch, versions) = chunk_to_batch(name, chunk, &snapshot.columns);
-        let entry = encode_rows(&name.database, &name.policy, created, &batch, &versions);
-        if !visit(entry.into()) {
-            break;
+    let time_range = hours_to_time_range(hours);
+    let starts_and_sizes = snapshot
+        .files_within(time_range)
+        .iter()
+        .map(|file| (file.min_time, file.bytes))
+        .collect();
+
+    for slice in split_into_slices(time_range, starts_and_sizes) {
+        let files = snapshot.files_within(slice);
+        snapshot.verify(&files)?;
+
+        let mut merger = snapshot.merge_rows(&files, slice, key_filter)?;
+        while let Some(chunk) = merger.next_batch()? {
+            let (batch, versions) = chunk_to_batch(name, chunk, &snapshot.columns);
+            let entry = encode_rows(&name.database, &name.policy, created, &batch, &versions);
+            if !visit(entry.into()) {
+                return Ok(());
+            }
         }
     }
     Ok(())

@@ -197,14 +197,19 @@ impl<'a> SeriesMerger<'a> {
         let mut rows = 0;
         while let Some(key) = self.next_key() {
             let key_spans = self.spans_for_key(&key);
-            if self.spec.filter.is_some_and(|filter| !filter(&key)) {
+            let is_selected = self.spec.filter.is_none_or(|filter| filter(&key));
+            let series_rows = if is_selected {
+                self.rows_to_read(&key_spans)
+            } else {
+                0
+            };
+            if series_rows == 0 {
                 for entry in &key_spans {
                     self.sources[entry.source].advance(self.spec.data_files)?;
                 }
                 continue;
             }
 
-            let series_rows: u64 = key_spans.iter().map(|entry| entry.span.rows).sum();
             if !keys.is_empty() && rows + series_rows > self.batch_rows {
                 break;
             }
@@ -233,6 +238,20 @@ impl<'a> SeriesMerger<'a> {
         }
 
         Ok((!keys.is_empty()).then_some((keys, spans, self.spec.time)))
+    }
+
+    /// At least the number of a series' rows that must be read for the time range.
+    fn rows_to_read(&self, spans: &[SourceSpan]) -> u64 {
+        let time = self.spec.time;
+        let count_rows = |entry: &SourceSpan| match &self.sources[entry.source] {
+            MergeSource::File { footer, .. } if !time.covers(entry.span.time()) => {
+                let mut ranges = Vec::new();
+                select_series_rows(footer, entry.span, 0, time, &mut ranges);
+                ranges.iter().map(|range| range.rows).sum()
+            }
+            _ => entry.span.rows,
+        };
+        spans.iter().map(count_rows).sum()
     }
 
     /// The lowest key that has not been merged yet.

@@ -435,3 +435,29 @@ fn repair_does_not_copy_deleted_series() {
     assert_eq!(visible_values(&engine, "m"), visible_values(&peer, "m"));
     assert_eq!(engine.status().content_stats.unwrap().series, 1);
 }
+
+#[test]
+fn short_range_of_long_series_is_sent_as_one_entry() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open_node(directory.path(), 1);
+    let fields = [("v", float(1.0))];
+    for host in ["a", "b"] {
+        let points: Vec<_> = (0..36_000)
+            .map(|second| (host, second * 1_000_000_000, &fields[..]))
+            .collect();
+        write_from(&engine, batch("m", &points), WriteOrigin::Local).unwrap();
+    }
+    engine.flush().unwrap();
+
+    let mut entries = Vec::new();
+    let mut collect_entry = |entry| {
+        entries.push(entry);
+        true
+    };
+    engine
+        .visit_rows(&table("m"), (3, 3), &HashSet::new(), &mut collect_entry)
+        .unwrap();
+
+    assert_eq!(entries.len(), 1);
+    assert_eq!(block_on(engine.write_repair_rows(entries)).unwrap(), 7_200);
+}

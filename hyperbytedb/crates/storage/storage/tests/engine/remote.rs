@@ -1,5 +1,6 @@
 //! Files that were evicted from the local disk and are read from a bucket.
 
+use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -142,4 +143,58 @@ fn single_node_replaces_a_corrupt_or_missing_file_only_with_an_intact_object() {
     for (file, expected) in files.iter().zip(expected) {
         assert_eq!(std::fs::read(file).unwrap(), expected);
     }
+}
+
+/// An engine with a file for each of 64 days, all of them evicted. Each has 16 points of the host `day0`, `day1` and so on.
+fn open_with_evicted_history(directory: &Path) -> (Engine, Arc<FakeBucket>) {
+    let bucket = Arc::new(FakeBucket {
+        directory: directory.to_path_buf(),
+        bytes_read: AtomicU64::new(0),
+    });
+    let engine = open(&directory.join("node"), Some(bucket.clone())).unwrap();
+    engine.create_database("db", None).unwrap();
+
+    let fields = [("v", float(1.0))];
+    for day in 0..64 {
+        let host = format!("day{day}");
+        let points: Vec<_> = (0..16)
+            .map(|row| (host.as_str(), day * DAY + row, &fields[..]))
+            .collect();
+        write(&engine, batch("m", &points));
+        engine.flush().unwrap();
+    }
+
+    let data = directory.join("node/data");
+    for file in list_files_recursively(&data) {
+        let name = file.strip_prefix(&data).unwrap().display().to_string();
+        std::fs::copy(&file, directory.join(name.replace('/', "+"))).unwrap();
+    }
+    engine.evict_local_files(0, &|_| true, &|_| true).unwrap();
+    (engine, bucket)
+}
+
+#[test]
+fn long_range_of_evicted_files_sends_rows_between_its_downloads() {
+    let directory = tempfile::tempdir().unwrap();
+    let (engine, bucket) = open_with_evicted_history(directory.path());
+
+    let mut downloads = Vec::new();
+    let mut record_download = |_| {
+        downloads.push(bucket.bytes_read.swap(0, Ordering::Relaxed));
+        true
+    };
+    engine
+        .visit_rows(
+            &table("m"),
+            (0, i64::MAX),
+            &HashSet::new(),
+            &mut record_download,
+        )
+        .unwrap();
+
+    let total: u64 = downloads.iter().sum();
+    assert!(
+        *downloads.iter().max().unwrap() < total / 4,
+        "{downloads:?}"
+    );
 }
