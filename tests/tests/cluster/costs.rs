@@ -96,3 +96,23 @@ fn new_node_gets_a_file_of_many_days_in_few_readings_and_entries() {
     assert!(entries < (SMALL_TABLES + 20) as f64, "{entries} entries");
     assert_same_history(&cluster);
 }
+
+#[test]
+fn deletes_that_match_no_series_of_a_file_do_not_make_a_node_read_it_again() {
+    let mut cluster = start_with_history([None, None]);
+    add_second_node(&mut cluster);
+    cluster.wait_in_sync(0);
+    let readings_before = file_readings(&cluster.nodes[0]);
+
+    for host in 0..3 {
+        cluster.change_schema(
+            0,
+            "d",
+            &format!("DELETE FROM m WHERE host = 'retired{host}'"),
+        );
+        cluster.wait_in_sync(0);
+    }
+
+    let readings = file_readings(&cluster.nodes[0]) - readings_before;
+    assert!(readings < 2.0, "the file was read {readings} times");
+}

@@ -13,7 +13,7 @@
 //!
 //! Computing a digest reads every value, so digests are cached. The cache key is derived from the files and tombstones
 //! that a digest depends on. If a file shares its hours with no other file, its digests are also stored in the catalog,
-//! so that they survive a restart.
+//! so that they survive a restart. A tombstone that matches none of a file's series leaves both valid.
 //!
 //! # Repair
 //!
@@ -33,6 +33,7 @@ pub(crate) use cells::{busy_hours, digest_cells, series_digests};
 pub(crate) use rows::{chunk_to_batch, visit_points, visit_rows};
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use points::TimeSpan;
 use points::calendar::HOUR_NS;
@@ -41,6 +42,7 @@ use crate::catalog::record::ColumnDef;
 use crate::error::Result;
 use crate::files::FileHandle;
 use crate::quarantine;
+use crate::read::file_tombstones::matching_tombstones;
 use crate::read::series_merge::{KeyFilter, SeriesMergeSpec, SeriesMerger};
 use crate::rows::retyped::MultiTypeFields;
 use crate::state::EngineState;
@@ -65,6 +67,8 @@ pub(crate) struct TableSnapshot<'a> {
     /// Used only by exports; nodes compare and exchange values as they were written.
     multi_type_fields: MultiTypeFields,
     tombstones: Vec<Arc<DatabaseTombstone>>,
+    /// Keeps a request from waiting for an unreachable bucket once for each file.
+    has_unreadable_footer: AtomicBool,
 }
 
 impl<'a> TableSnapshot<'a> {
@@ -86,6 +90,7 @@ impl<'a> TableSnapshot<'a> {
             columns,
             multi_type_fields,
             tombstones: tombstones.filter(affects_any_file).collect(),
+            has_unreadable_footer: AtomicBool::new(false),
         }
     }
 
@@ -107,6 +112,23 @@ impl<'a> TableSnapshot<'a> {
             max_rows: CHUNK_LIMITS.0,
             max_bytes: CHUNK_LIMITS.1,
         })
+    }
+
+    /// The sequence numbers of the tombstones that may hide points of a file.
+    fn tombstone_seqs(&self, file: &FileHandle) -> Vec<u64> {
+        if !self.has_unreadable_footer.load(Ordering::Relaxed)
+            && let Ok(seqs) = matching_tombstones(&self.state.data_files, file, &self.tombstones)
+        {
+            return seqs;
+        }
+
+        // In doubt all count. Computing the digests then reports the error, if it lasts.
+        self.has_unreadable_footer.store(true, Ordering::Relaxed);
+        self.tombstones
+            .iter()
+            .filter(|tombstone| tombstone.applies_to_file(file))
+            .map(|tombstone| tombstone.tombstone.seq)
+            .collect()
     }
 
     /// Fails if any of the files is corrupt, so that wrong values do not spread to other nodes.

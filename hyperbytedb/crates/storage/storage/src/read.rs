@@ -39,6 +39,7 @@
 pub mod cast_report;
 pub mod duplicates;
 pub mod file_part;
+pub mod file_tombstones;
 pub mod merge_part;
 mod overlap;
 pub mod page_bounds;

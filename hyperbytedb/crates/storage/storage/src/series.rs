@@ -14,6 +14,7 @@ use crate::series::tag_index::{SeriesSet, TagIndex};
 
 pub mod budget;
 pub mod filter;
+pub mod filter_index;
 pub mod load;
 pub mod order;
 pub mod select;

@@ -4,6 +4,7 @@ pub(crate) mod admit;
 pub(crate) mod backpressure;
 pub(crate) mod dropped_fields;
 pub(crate) mod group_commit;
+mod later_deletes;
 mod limits;
 pub(crate) mod prepare;
 pub(crate) mod target;

@@ -15,7 +15,6 @@ use crate::digest::{Digest, field_hash, hour_range, series_hash, visit_hourly_di
 use crate::error::Result;
 use crate::files::FileHandle;
 use crate::table::Table;
-use crate::table::tombstone::DatabaseTombstone;
 
 /// Digests are cached per hour for this many of the most recent hours, because their files still change. Older spans
 /// cache only their total.
@@ -187,12 +186,7 @@ fn cache_key(snapshot: &TableSnapshot<'_>, files: &[Arc<FileHandle>], hours: (i6
     for file in files {
         // File numbers are never reused.
         file.id.hash(&mut hasher);
-    }
-    let affects_any_file = |tombstone: &&Arc<DatabaseTombstone>| {
-        files.iter().any(|file| tombstone.applies_to_file(file))
-    };
-    for tombstone in snapshot.tombstones.iter().filter(affects_any_file) {
-        tombstone.tombstone.seq.hash(&mut hasher);
+        snapshot.tombstone_seqs(file).hash(&mut hasher);
     }
     hasher.finish()
 }

@@ -49,11 +49,6 @@ impl TableSnapshot<'_> {
 
     /// The sequence number of the newest tombstone that may hide points of a file; 0 if there is none.
     fn newest_tombstone(&self, file: &FileHandle) -> u64 {
-        let tombstones = self.tombstones.iter();
-        let applicable = tombstones.filter(|tombstone| tombstone.applies_to_file(file));
-        applicable
-            .map(|tombstone| tombstone.tombstone.seq)
-            .max()
-            .unwrap_or(0)
+        self.tombstone_seqs(file).into_iter().max().unwrap_or(0)
     }
 }

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use crate::catalog::CatalogTransaction;
 use crate::compaction::picker::{CompactionJob, CompactionKind, OutputLayout};
 use crate::compaction::rewrite::CompactionError;
-use crate::error::Result;
 use crate::files::{FileHandle, TimeSlot};
+use crate::read::file_tombstones::has_deleted_points;
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
@@ -33,7 +33,7 @@ pub(crate) fn next_action(
     state: &EngineState,
     table: &Table,
     skip_delay: bool,
-) -> std::result::Result<Option<PurgeAction>, CompactionError> {
+) -> Result<Option<PurgeAction>, CompactionError> {
     let corrupt_paths = state.compaction.excluded_files(state.monotonic.now());
     let now_ms = state.clock.now_ms();
 
@@ -72,12 +72,14 @@ pub(crate) fn next_action(
         (file, tombstones, inner.tombstones.newest_seq())
     };
 
-    let has_deleted_points = has_deleted_points(state, &file, &tombstones);
-    let has_deleted_points = has_deleted_points.map_err(|error| CompactionError::CorruptInput {
-        files: vec![file.path.clone()],
-        error,
-    })?;
-    if !has_deleted_points {
+    let needs_rewrite =
+        has_deleted_points(&state.data_files, &file, &tombstones).map_err(|error| {
+            CompactionError::CorruptInput {
+                files: vec![file.path.clone()],
+                error,
+            }
+        })?;
+    if !needs_rewrite {
         return Ok(Some(PurgeAction::MarkClean(file, newest_seq)));
     }
     Ok(Some(PurgeAction::Rewrite(rewrite_job(state, table, &file))))
@@ -95,36 +97,13 @@ pub(crate) fn rewrite_job(state: &EngineState, table: &Table, file: &FileHandle)
     }
 }
 
-/// Returns true if a tombstone matches one of the file's series and overlaps its time range. Reads only the footer.
-fn has_deleted_points(
-    state: &EngineState,
-    file: &FileHandle,
-    tombstones: &[Arc<DatabaseTombstone>],
-) -> Result<bool> {
-    let footer = state.data_files.footer_uncached(file)?;
-    let mut series = state.data_files.series_reader(file, &footer)?;
-    while let Some((key, span)) = series.current() {
-        let is_matched = tombstones.iter().any(|tombstone| {
-            span.min_time <= tombstone.tombstone.max_time
-                && span.max_time >= tombstone.tombstone.min_time
-                && tombstone.filter().matches_key(key)
-        });
-        if is_matched {
-            return Ok(true);
-        }
-        let advanced = series.advance();
-        advanced.ok_or_else(|| state.data_files.corrupt_series_error(file))?;
-    }
-    Ok(false)
-}
-
 /// Records in the catalog that tombstones up to sequence number `seq` hide nothing in the file.
 pub(crate) fn mark_clean(
     state: &EngineState,
     table: &Table,
     file: &Arc<FileHandle>,
     seq: u64,
-) -> std::result::Result<(), CompactionError> {
+) -> Result<(), CompactionError> {
     // Under this lock no file can be replaced between the check and the commit.
     let _positions = state.positions.lock();
     let is_present = {

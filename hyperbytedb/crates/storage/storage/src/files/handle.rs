@@ -20,6 +20,15 @@ pub enum PurgeMessage {
     Stop,
 }
 
+/// Which deletes match one of a file's series.
+#[derive(Debug, Clone, Default)]
+pub struct MatchedDeletes {
+    /// The deletes up to this sequence number have been checked.
+    pub checked_seq: u64,
+    /// The sequence numbers of those that match, ascending.
+    pub seqs: Vec<u64>,
+}
+
 /// A data file, shared by its table and by read views. Once it is marked as obsolete, dropping the last reference
 /// queues it for removal.
 #[derive(Debug)]
@@ -30,6 +39,7 @@ pub struct FileHandle {
     /// The time of the earliest unprocessed delete that may hide points in the file, in milliseconds since 1970;
     /// `u64::MAX` if there is none.
     deleted_since: AtomicU64,
+    matched_deletes: Mutex<MatchedDeletes>,
     /// When its latest row was flushed, in milliseconds since 1970; 0 if that was before the engine started.
     flushed_ms: AtomicU64,
     summary: Mutex<SummaryStatus>,
@@ -44,6 +54,7 @@ impl FileHandle {
             entry,
             obsolete: AtomicBool::new(false),
             deleted_since: AtomicU64::new(u64::MAX),
+            matched_deletes: Mutex::default(),
             flushed_ms: AtomicU64::new(0),
             summary: Mutex::new(SummaryStatus::Unknown),
             purge_queue,
@@ -67,6 +78,14 @@ impl FileHandle {
     pub fn record_delete(&self, millis: u64) -> u64 {
         let previous = self.deleted_since.fetch_min(millis, Ordering::AcqRel);
         previous.min(millis)
+    }
+
+    pub(crate) fn matched_deletes(&self) -> MatchedDeletes {
+        self.matched_deletes.lock().clone()
+    }
+
+    pub(crate) fn set_matched_deletes(&self, matched: MatchedDeletes) {
+        *self.matched_deletes.lock() = matched;
     }
 
     /// Returns when the file's latest row arrived, in milliseconds since 1970. The version of a migrated row does not

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use points::TimeSpan;
 
+use self::batch_tombstones::BatchTombstones;
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::ColumnDef;
 use crate::error::Result;
@@ -16,14 +17,13 @@ use crate::parquet::footer::Footer;
 use crate::parquet::read::{ReadMode, RowRange, select_series_rows};
 use crate::parquet::series_ranges::{SeriesReader, SeriesSpan};
 use crate::read::time_cuts::TimeSample;
-use crate::rows::hidden::{Hidden, TombstoneFilter};
 use crate::rows::merge::{MergeOptions, merge};
 use crate::rows::{ColumnId, Rows};
 use crate::series::SeriesId;
-use crate::series::tag_index::SeriesSet;
+use crate::series::filter_index::FilterIndex;
 use crate::table::tombstone::DatabaseTombstone;
-use crate::table::tombstone::search::{self, Match};
 
+mod batch_tombstones;
 #[cfg(test)]
 mod tests;
 
@@ -70,6 +70,7 @@ pub struct MergedBatch {
 pub struct SeriesMerger<'a> {
     spec: SeriesMergeSpec<'a>,
     sources: Vec<MergeSource<'a>>,
+    tombstone_filters: FilterIndex<'a>,
     /// The approximate number of rows in a batch, within both limits of the spec.
     batch_rows: u64,
     /// Whether a batch may have fewer rows than a page.
@@ -133,6 +134,7 @@ impl<'a> SeriesMerger<'a> {
 
         Ok(Self {
             batch_rows: batch_rows(&spec, &sources, Footer::row_bytes, MIN_BATCH_ROWS),
+            tombstone_filters: FilterIndex::new(spec.tombstones.iter().map(|it| it.filter())),
             spec,
             sources,
             cuts_pages: false,
@@ -322,7 +324,7 @@ impl<'a> SeriesMerger<'a> {
             }
         }
         let sources: Vec<&Rows> = inputs.iter().filter(|rows| !rows.is_empty()).collect();
-        let tombstones = BatchTombstones::new(&self.spec, keys);
+        let tombstones = BatchTombstones::new(&self.spec, &self.tombstone_filters, keys);
         Ok(merge(
             &sources,
             &MergeOptions {
@@ -532,48 +534,4 @@ impl<'a> MergeSource<'a> {
 /// The positions of rows in memory.
 fn row_range(span: SeriesSpan) -> Range<usize> {
     span.first_row as usize..(span.first_row + span.rows) as usize
-}
-
-/// The tombstones that hide points of a batch, with the series that they match and the columns that they drop.
-struct BatchTombstones<'a>(Vec<(&'a DatabaseTombstone, SeriesSet, Vec<ColumnId>)>);
-
-impl<'a> BatchTombstones<'a> {
-    fn new(spec: &SeriesMergeSpec<'a>, keys: &[Vec<u8>]) -> Self {
-        let resolved = spec.tombstones.iter().map(|tombstone| {
-            let matched = (0..)
-                .zip(keys)
-                .filter(|(_, key)| tombstone.filter().matches_key(key));
-            let matched: SeriesSet = matched.map(|(id, _)| id).collect();
-
-            let fields = tombstone.fields().unwrap_or_default();
-            let dropped = (0..)
-                .zip(spec.columns)
-                .filter(|(_, column)| fields.contains(&column.name));
-            (
-                tombstone.as_ref(),
-                matched,
-                dropped.map(|(id, _)| id).collect(),
-            )
-        });
-        Self(
-            resolved
-                .filter(|(_, matched, _)| !matched.is_empty())
-                .collect(),
-        )
-    }
-}
-
-impl TombstoneFilter for BatchTombstones<'_> {
-    fn find_hidden(&self, rows: &Rows) -> Hidden {
-        let matches = self.0.iter().map(|(tombstone, series, columns)| Match {
-            tombstone,
-            series,
-            columns,
-        });
-        search::find_hidden(rows, matches)
-    }
-
-    fn may_hide(&self) -> bool {
-        !self.0.is_empty()
-    }
 }

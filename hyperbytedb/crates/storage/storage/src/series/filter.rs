@@ -1,5 +1,6 @@
 //! Conditions on the tags of series.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use regex::Regex;
@@ -78,6 +79,14 @@ impl ValuePattern {
                 position.is_ok()
             }
             (regex, _) => regex.as_ref().is_some_and(|regex| regex.is_match(value)),
+        }
+    }
+
+    /// All values that match, if they are known.
+    pub(super) fn listed_values(&self) -> Option<&[String]> {
+        match self.scope() {
+            PatternScope::Values(values) => Some(values),
+            PatternScope::Prefixes(_) | PatternScope::Any => None,
         }
     }
 
@@ -190,6 +199,11 @@ impl SeriesFilter {
     #[must_use]
     pub fn matches_key(&self, key: &[u8]) -> bool {
         let tags: Vec<_> = tag_pairs(key).collect();
+        self.matches_tags(&tags)
+    }
+
+    /// Returns true if the series with these tag keys and values matches.
+    pub(super) fn matches_tags(&self, tags: &[(Cow<'_, str>, Cow<'_, str>)]) -> bool {
         self.matches(&|tag_key| {
             let pair = tags.iter().find(|(tag, _)| tag == tag_key);
             pair.map_or("", |(_, value)| value)

@@ -28,6 +28,7 @@
 
 pub mod search;
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -45,6 +46,7 @@ use crate::memtable::run::SortedRun;
 use crate::rows::hidden::{Hidden, TombstoneFilter};
 use crate::rows::{ColumnId, Rows};
 use crate::series::filter::SeriesFilter;
+use crate::series::filter_index::FilterIndex;
 use crate::series::select::SeriesSource;
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex};
@@ -220,6 +222,8 @@ pub struct MatchedSeries {
 
 /// Up to this number of new series, each is tested individually instead of through the tag index.
 const MAX_SERIES_TO_TEST: usize = 1024;
+/// From this number of new series on, it pays to index the tombstones before the test.
+const MIN_SERIES_FOR_FILTER_INDEX: usize = 3;
 
 impl MatchedSeries {
     /// Searches a table without holding its lock for long.
@@ -370,11 +374,36 @@ impl Tombstones {
 
     /// Checks the series created since the last call against all tombstones.
     pub fn extend(&mut self, index: &SeriesIndex) {
+        let Some(checked_ids) = self.iter().map(|it| it.matched.checked_ids).min() else {
+            return;
+        };
+        let new_ids = checked_ids as SeriesId..index.issued_ids() as SeriesId;
+        if (MIN_SERIES_FOR_FILTER_INDEX..=MAX_SERIES_TO_TEST).contains(&new_ids.len()) {
+            return self.extend_together(index, new_ids);
+        }
+
         for resolved in &mut self.0 {
             if resolved.matched.checked_ids < index.issued_ids() {
                 // A view may share the tombstone, and must not see the change.
                 Arc::make_mut(resolved).extend(index);
             }
+        }
+    }
+
+    /// Tests each new series only against the tombstones that may match it.
+    fn extend_together(&mut self, index: &SeriesIndex, new_ids: Range<SeriesId>) {
+        let filters = FilterIndex::new(self.iter().map(|it| it.definition.filter()));
+        let mut additions = vec![SeriesSet::new(); self.0.len()];
+        for id in new_ids {
+            for position in filters.matching(index.key(id)) {
+                additions[position].insert(id);
+            }
+        }
+
+        for (resolved, series) in self.0.iter_mut().zip(additions) {
+            let matched = &mut Arc::make_mut(resolved).matched;
+            matched.series |= series;
+            matched.checked_ids = index.issued_ids();
         }
     }
 

@@ -17,6 +17,7 @@ use crate::state::EngineState;
 use crate::table::{RegisteredSeries, Table, TableInner};
 use crate::wal::RowVersions;
 use crate::write::dropped_fields::{has_value, remove_dropped_fields, remove_dropped_values};
+use crate::write::later_deletes::LaterDeletes;
 use crate::write::validate::{remove_unused_series, retain_rows, values_type};
 
 /// Rows of one measurement, ready to be committed.
@@ -159,26 +160,12 @@ fn visible_rows(
     created: Version,
 ) -> Vec<u32> {
     let oldest = versions.rows.iter().min().copied().unwrap_or_default();
-    let tombstones = inner.tombstones.iter().map(|resolved| &resolved.definition);
-    let tombstones = tombstones.filter(|tombstone| tombstone.fields().is_none());
-    let tombstones = tombstones.filter(|tombstone| tombstone.tombstone.version > oldest);
-    let tombstones: Vec<_> = tombstones
-        .map(|tombstone| {
-            let is_match = |tags: &TagSet| tombstone.filter().matches_key(&encode_key(tags));
-            (
-                tombstone,
-                part.series.iter().map(is_match).collect::<Vec<bool>>(),
-            )
-        })
-        .collect();
+    let hidden = LaterDeletes::new(inner, oldest).hidden_rows(part, |row| versions.rows[row]);
+
     let is_visible = |row: &u32| {
         let row = *row as usize;
         let version = versions.rows[row];
-        let series = part.series_indexes[row] as usize;
-        let is_hidden = tombstones.iter().any(|(tombstone, matched)| {
-            matched[series] && tombstone.hides_at(part.times[row], version)
-        });
-        (version > created || version.is_migrated()) && !is_hidden && has_value(part, row)
+        (version > created || version.is_migrated()) && !hidden[row] && has_value(part, row)
     };
     (0..part.times.len() as u32).filter(is_visible).collect()
 }
@@ -188,21 +175,16 @@ fn remove_deleted(inner: &TableInner, parts: &mut [PointTable], version: Version
     for part in &mut *parts {
         remove_dropped_fields(inner, part, version);
     }
-    let tombstones = inner.tombstones.iter().map(|resolved| &resolved.definition);
-    let tombstones = tombstones.filter(|tombstone| tombstone.fields().is_none());
-    for tombstone in tombstones.filter(|tombstone| tombstone.tombstone.hides_version(version)) {
+
+    let deletes = LaterDeletes::new(inner, version);
+    if !deletes.is_empty() {
         for part in &mut *parts {
-            let is_match = |tags: &TagSet| tombstone.filter().matches_key(&encode_key(tags));
-            let matched: Vec<bool> = part.series.iter().map(is_match).collect();
-            let rows = part.series_indexes.iter().zip(&part.times);
-            let keep: Vec<bool> = rows
-                .map(|(series, time)| {
-                    !(matched[*series as usize] && tombstone.hides_at(*time, version))
-                })
-                .collect();
+            let hidden = deletes.hidden_rows(part, |_| version);
+            let keep: Vec<bool> = hidden.into_iter().map(|is_hidden| !is_hidden).collect();
             retain_rows(part, &keep);
         }
     }
+
     parts.iter_mut().for_each(remove_unused_series);
 }
 

@@ -17,6 +17,7 @@ mod convergence;
 mod copied_directories;
 mod crash;
 mod deletes;
+mod digests_after_deletes;
 mod drops;
 mod fields;
 mod file_corruption;

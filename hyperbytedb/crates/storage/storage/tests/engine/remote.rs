@@ -9,9 +9,10 @@ use storage::{Engine, EngineConfig, Environment, PendingBytes, RemoteStore, Time
 
 use crate::change_helpers::ApplyChanges;
 use crate::common::{
-    batch, delete, float, host_predicate, list_files_recursively, manual_clock, table,
+    Value, batch, delete, float, host_predicate, list_files_recursively, manual_clock, table,
     visible_values, wait_until, write,
 };
+use crate::digests_after_deletes::digested_values;
 
 const DAY: i64 = 86_400_000_000_000;
 
@@ -147,6 +148,23 @@ fn single_node_replaces_a_corrupt_or_missing_file_only_with_an_intact_object() {
 
 /// An engine with a file for each of 64 days, all of them evicted. Each has 16 points of the host `day0`, `day1` and so on.
 fn open_with_evicted_history(directory: &Path) -> (Engine, Arc<FakeBucket>) {
+    open_with_evicted_files(directory, |engine| {
+        let fields = [("v", float(1.0))];
+        for day in 0..64 {
+            let host = format!("day{day}");
+            let points: Vec<_> = (0..16)
+                .map(|row| (host.as_str(), day * DAY + row, &fields[..]))
+                .collect();
+            write(engine, batch("m", &points));
+            engine.flush().unwrap();
+        }
+    })
+}
+
+fn open_with_evicted_files(
+    directory: &Path,
+    write_files: impl FnOnce(&Engine),
+) -> (Engine, Arc<FakeBucket>) {
     let bucket = Arc::new(FakeBucket {
         directory: directory.to_path_buf(),
         bytes_read: AtomicU64::new(0),
@@ -154,15 +172,7 @@ fn open_with_evicted_history(directory: &Path) -> (Engine, Arc<FakeBucket>) {
     let engine = open(&directory.join("node"), Some(bucket.clone())).unwrap();
     engine.create_database("db", None).unwrap();
 
-    let fields = [("v", float(1.0))];
-    for day in 0..64 {
-        let host = format!("day{day}");
-        let points: Vec<_> = (0..16)
-            .map(|row| (host.as_str(), day * DAY + row, &fields[..]))
-            .collect();
-        write(&engine, batch("m", &points));
-        engine.flush().unwrap();
-    }
+    write_files(&engine);
 
     let data = directory.join("node/data");
     for file in list_files_recursively(&data) {
@@ -197,4 +207,56 @@ fn long_range_of_evicted_files_sends_rows_between_its_downloads() {
         *downloads.iter().max().unwrap() < total / 4,
         "{downloads:?}"
     );
+}
+
+#[test]
+fn evicted_files_are_checked_once_for_a_delete_and_an_unreadable_one_loses_its_digests() {
+    let directory = tempfile::tempdir().unwrap();
+    let (engine, bucket) = open_with_evicted_history(directory.path());
+    assert_eq!(digested_values(&engine).unwrap(), 64 * 16);
+    delete(&engine, "m", &host_predicate("day7"), TimeSpan::ALL).unwrap();
+    assert_eq!(digested_values(&engine).unwrap(), 63 * 16);
+
+    wait_until("all files are evicted", || {
+        engine.evict_local_files(0, &|_| true, &|_| true).unwrap() == 0
+    });
+    bucket.bytes_read.store(0, Ordering::Relaxed);
+    assert_eq!(digested_values(&engine).unwrap(), 63 * 16);
+    assert_eq!(bucket.bytes_read.load(Ordering::Relaxed), 0);
+
+    for path in list_files_recursively(directory.path()) {
+        if path.parent() == Some(&bucket.directory) {
+            std::fs::remove_file(path).unwrap();
+        }
+    }
+    delete(&engine, "m", &host_predicate("day8"), TimeSpan::ALL).unwrap();
+    assert!(digested_values(&engine).is_err());
+}
+
+#[test]
+fn delete_that_matches_no_series_of_a_large_evicted_file_downloads_only_its_end() {
+    let directory = tempfile::tempdir().unwrap();
+    let (engine, bucket) = open_with_evicted_files(directory.path(), |engine| {
+        let mut rng = test_support::random::SeededRng::new(1);
+        for time in 0..160 {
+            let fields = [("s", Value::Text(rng.text(50_000)))];
+            write(engine, batch("m", &[("kept", time, &fields)]));
+        }
+        write(
+            engine,
+            batch("m", &[("retired", DAY, &[("v", float(1.0))])]),
+        );
+        engine.flush().unwrap();
+    });
+    assert_eq!(digested_values(&engine).unwrap(), 161);
+    wait_until("all files are evicted", || {
+        engine.evict_local_files(0, &|_| true, &|_| true).unwrap() == 0
+    });
+    let all_bytes = bucket.bytes_read.swap(0, Ordering::Relaxed);
+
+    delete(&engine, "m", &host_predicate("retired"), TimeSpan::ALL).unwrap();
+
+    assert_eq!(digested_values(&engine).unwrap(), 160);
+    let bytes = bucket.bytes_read.load(Ordering::Relaxed);
+    assert!(bytes < all_bytes / 2, "{bytes} of {all_bytes} bytes");
 }

@@ -16,6 +16,7 @@ use crate::files::LocalStore;
 use crate::parquet::encoding::Effort;
 use crate::parquet::read::ReadMode;
 use crate::parquet::writer::{FieldColumn, FileContents, FileSpec, tag_columns};
+use crate::rows::hidden::{Hidden, TombstoneFilter};
 use crate::rows::{Column, Versions};
 use crate::series::{SeriesIndex, encode_key};
 
