@@ -45,6 +45,7 @@ pub mod compare;
 pub mod initial_sync;
 pub mod lost_files;
 pub mod lost_gaps;
+mod overwrites;
 pub mod own_gap;
 pub mod plan;
 pub mod purge;

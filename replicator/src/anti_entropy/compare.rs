@@ -5,11 +5,12 @@ use std::sync::Arc;
 use proto::config::PeerAddress;
 use proto::v1::{
     Cells, CompareRequest, CompareResponse, Comparison, DifferingDay, DigestScope, Introduction,
-    TablesResponse,
+    TablesRequest, TablesResponse,
 };
 use proto::{ClusterError, ErrorCode};
 
-use super::plan::{self, TablePair};
+use super::overwrites::{is_flush_due, may_have_overwrites};
+use super::plan::{self, HOURS_PER_DAY, TablePair};
 use super::replica::Replica;
 use crate::heartbeat::introduction::local_introduction;
 use crate::node::Node;
@@ -17,20 +18,25 @@ use crate::peer::client::PeerClient;
 use crate::schema::read_index::read_index;
 use crate::schema::voters::check_voters;
 
-/// Hours per day.
-const HOURS_PER_DAY: u32 = 24;
 /// Maximum number of days in a response.
 const MAX_DAYS: usize = 1000;
 
-/// Compares this node's data with that of all peers. Changes nothing.
+/// Compares this node's data with that of all peers. Repairs nothing.
 pub async fn compare(node: &Arc<Node>, request: &CompareRequest) -> CompareResponse {
     let mut peers = Vec::new();
     let mut schema_index = 0;
     let mut request = request.clone();
-    let mut is_moment_final = true;
-    if request.flush && request.below == 0 {
-        (request.below, is_moment_final) = newest_version(node).await;
+    let is_first_round = request.flush && request.below == 0;
+    let mut silence = None;
+    if is_first_round || request.will_repeat {
+        let (newest, error) = newest_version(node).await;
+        silence = error;
+        if is_first_round {
+            request.below = newest;
+        }
     }
+    let is_moment_final = !is_first_round || silence.is_none();
+
     if request.flush && request.committed_index == 0 {
         // The check of the voters reports a missing leader.
         request.committed_index = read_index(node).await.unwrap_or(0);
@@ -39,7 +45,10 @@ pub async fn compare(node: &Arc<Node>, request: &CompareRequest) -> CompareRespo
     for peer in node.directory.peers() {
         let heartbeat = node.directory.last_heartbeat(&peer.address);
         let sender = heartbeat.and_then(|heartbeat| heartbeat.introduction.sender);
-        let result = compare_with_peer(node, &peer.address, &request).await;
+        let result = match &silence {
+            Some(error) if request.will_repeat => Err(error.clone()),
+            _ => compare_with_peer(node, &peer.address, &request).await,
+        };
         let (peer_schema_index, mut comparison) = result.unwrap_or_else(|error| {
             let comparison = Comparison {
                 error: error.message,
@@ -97,22 +106,28 @@ async fn delivery_error(node: &Node, peer: &PeerAddress) -> Option<String> {
     })
 }
 
-/// Returns a version above all writes that any node has acknowledged so far, and whether all nodes have responded.
-async fn newest_version(node: &Node) -> (u64, bool) {
+/// Returns a version above all writes that the responding nodes have acknowledged so far, and the error of one that
+/// does not respond.
+async fn newest_version(node: &Node) -> (u64, Option<ClusterError>) {
     let peers = node.directory.peers();
-    let remote = peers
+    let replicas: Vec<(&str, Replica<'_>)> = peers
         .iter()
-        .map(|peer| Replica::Remote(node, &peer.address));
-    let replicas: Vec<Replica<'_>> = remote.chain([Replica::Local(node)]).collect();
+        .map(|peer| (peer.address.as_str(), Replica::Remote(node, &peer.address)))
+        .chain([(node.address(), Replica::Local(node))])
+        .collect();
+
     let mut newest = 0;
-    let mut all_responded = true;
-    for replica in replicas {
+    let mut silence = None;
+    for (address, replica) in replicas {
         match replica.tables(false).await {
             Ok(tables) => newest = newest.max(tables.version),
-            Err(_) => all_responded = false,
+            Err(error) => {
+                let message = format!("waiting for {address}: {error}");
+                silence = Some(ClusterError::new(error.code, message));
+            }
         }
     }
-    (newest, all_responded)
+    (newest, silence)
 }
 
 /// Whether this node and a peer have each replicated all their writes below a version, and have no gaps.
@@ -164,21 +179,61 @@ pub fn check_evicted_files(address: &str, tables: &TablesResponse) -> Result<(),
     Err(ClusterError::new(ErrorCode::NotReady, message))
 }
 
+/// Has both nodes flush what the comparison needs, and compares them.
 async fn compare_with_peer(
     node: &Node,
     peer: &str,
     request: &CompareRequest,
 ) -> Result<(u64, Comparison), ClusterError> {
+    let tables = list_tables(node, peer, request.flush, [request.below; 2]).await?;
+    let (schema_index, comparison) = compare_tables(node, peer, request, tables.clone()).await?;
+
+    let mut flush_below = [request.below; 2];
+    let mut is_due = false;
+    for (side, flush_below) in tables.iter().zip(&mut flush_below) {
+        if request.flush && may_have_overwrites(side, &comparison.differing) {
+            *flush_below = u64::MAX;
+            is_due |= !request.will_repeat || is_flush_due(side, request.below);
+        }
+    }
+    if !is_due {
+        return Ok((schema_index, comparison));
+    }
+
+    let tables = list_tables(node, peer, true, flush_below).await?;
+    compare_tables(node, peer, request, tables).await
+}
+
+/// The tables of this node and of the peer. `flush_below` has the same order.
+async fn list_tables(
+    node: &Node,
+    peer: &str,
+    flush: bool,
+    flush_below: [u64; 2],
+) -> Result<[TablesResponse; 2], ClusterError> {
     let local_replica = Replica::Local(node);
     let peer_replica = Replica::Remote(node, peer);
+    let [local_request, peer_request] =
+        flush_below.map(|flush_below| TablesRequest { flush, flush_below });
     let (local, remote) = tokio::try_join!(
-        local_replica.tables(request.flush),
-        peer_replica.tables(request.flush)
+        local_replica.request_tables(local_request),
+        peer_replica.request_tables(peer_request)
     )?;
 
     // Stored digests are equal even if their objects are gone.
     check_evicted_files(node.address(), &local)?;
     check_evicted_files(peer, &remote)?;
+    Ok([local, remote])
+}
+
+async fn compare_tables(
+    node: &Node,
+    peer: &str,
+    request: &CompareRequest,
+    [local, remote]: [TablesResponse; 2],
+) -> Result<(u64, Comparison), ClusterError> {
+    let local_replica = Replica::Local(node);
+    let peer_replica = Replica::Remote(node, peer);
     let schema_index = local.schema_index;
     check_schema_index(schema_index, remote.schema_index)?;
 
@@ -187,7 +242,7 @@ async fn compare_with_peer(
     let missing = remote.missing;
     let mut pairs = plan::pair_tables(local.tables, remote.tables, false);
     if below != 0 && peer_filters_versions {
-        // The flush has put all earlier writes into files, and later ones do not count.
+        // All earlier writes are in files, and later ones do not count.
         for pair in &mut pairs {
             pair.below = below;
             pair.busy_hours = Vec::new();

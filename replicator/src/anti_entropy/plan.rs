@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use proto::v1::{Cell, ComparedTable, DigestScope, TableId};
 
+pub const HOURS_PER_DAY: u32 = 24;
 /// The time span in hours that one digest (a cell) covers at each level: about a year, two months, a week, a day and
 /// an hour.
 pub const CELL_HOURS: [u32; 5] = [12_288, 1_536, 192, 24, 1];

@@ -50,7 +50,21 @@ impl Replica<'_> {
     /// # Errors
     /// When the node does not respond.
     pub async fn tables(&self, flush: bool) -> Result<TablesResponse, ClusterError> {
-        let request = TablesRequest { flush };
+        let request = TablesRequest {
+            flush,
+            flush_below: 0,
+        };
+        self.request_tables(request).await
+    }
+
+    /// Like [`Replica::tables`], with all options.
+    ///
+    /// # Errors
+    /// When the node does not respond.
+    pub async fn request_tables(
+        &self,
+        request: TablesRequest,
+    ) -> Result<TablesResponse, ClusterError> {
         let Some((node, address)) = self.peer() else {
             return self.node().database.tables(request).await;
         };

@@ -580,7 +580,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     Route {
         description: "Compares this node's data with its peers' data. `database` limits the comparison to one database. \
         `flush=true` compares all writes up to now, also those that have not been flushed yet. To compare up to the \
-        same moment again, pass the `as_of` of the response. `missing` says \
+        same moment again, pass the `as_of` of the response. With `will_repeat=true`, nothing is flushed or \
+        compared unless all nodes respond, and overwritten points may differ for a while. `missing` says \
         [what a node lacks](damage.md#what-a-node-lacks); a peer that is otherwise equal is then `incomplete`. \
         `delivery_error` says why new writes would not reach a peer, or not leave it. With `flush=true`, \
         `raft.problems` is empty if there is a leader, and every node votes and has applied the Raft log up to \

@@ -39,7 +39,7 @@ fn decode_table_name(id: Option<TableId>) -> Result<TableName, Status> {
 /// When the memtables cannot be flushed, or a corrupt or untrusted file cannot be taken out of the catalog.
 pub fn list_tables(engine: &Engine, request: TablesRequest) -> Result<TablesResponse, Status> {
     let version = engine.write_position().1;
-    if request.flush && engine.unflushed_bytes() > 0 {
+    if request.flush && has_unflushed_below(engine, request.flush_below) {
         engine.flush().map_err(|error| storage_status(&error))?;
     }
     let prepared = engine.prepare_comparison(request.flush);
@@ -67,7 +67,18 @@ pub fn list_tables(engine: &Engine, request: TablesRequest) -> Result<TablesResp
         completeness: completeness.into(),
         missing: missing.map(|error| error.to_string()).unwrap_or_default(),
         unchecked: unchecked.unwrap_or_default(),
+        oldest_unflushed: engine.oldest_unflushed_version().map(|version| version.0),
     })
+}
+
+/// Returns true if a value below a version is only in memory. 0 stands for all versions.
+fn has_unflushed_below(engine: &Engine, version: u64) -> bool {
+    if version == 0 {
+        return engine.unflushed_bytes() > 0;
+    }
+    engine
+        .oldest_unflushed_version()
+        .is_some_and(|oldest| oldest.0 < version)
 }
 
 /// Computes digests of the values of measurements.

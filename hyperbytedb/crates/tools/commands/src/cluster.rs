@@ -246,7 +246,7 @@ fn status_with_comparison(
     Ok((response, text))
 }
 
-/// The moment at which the command began, as the node's responses describe it. Later writes and changes need not have
+/// The moment at which all nodes first responded, as the node's responses describe it. Later writes and changes need not have
 /// arrived, or a cluster under load would never be equal.
 #[derive(Default)]
 struct Beginning {
@@ -255,8 +255,8 @@ struct Beginning {
     committed_index: u64,
 }
 
-/// Compares the writes that all nodes had at the start. While they differ, repeats the comparison for up to `wait_secs`
-/// seconds.
+/// Compares the writes up to the [`Beginning`]. While they differ, repeats the comparison for up to `wait_secs`
+/// seconds. While a node is silent, only the last round compares the others.
 fn compare(
     connection: &Connection,
     wait_secs: u64,
@@ -264,10 +264,11 @@ fn compare(
     let deadline = Instant::now() + Duration::from_secs(wait_secs);
     let mut beginning = Beginning::default();
     loop {
-        let outcome = compare_once(connection, &mut beginning);
+        let is_last_round = Instant::now() >= deadline;
+        let outcome = compare_once(connection, &mut beginning, !is_last_round);
         let is_timed_out = Instant::now() >= deadline;
         match outcome {
-            Ok(compared) if is_timed_out || compared.body.is_settled() => return Ok(compared),
+            Ok(compared) if is_last_round || compared.body.is_settled() => return Ok(compared),
             Err(error) if is_timed_out => return Err(error),
             // The node may not have been listening when access was first checked.
             Err(_) => check_access(connection)?,
@@ -280,10 +281,13 @@ fn compare(
 fn compare_once(
     connection: &Connection,
     beginning: &mut Beginning,
+    will_repeat: bool,
 ) -> Result<Response<Comparison>, ConnectionError> {
     let as_of = beginning.as_of.as_deref().unwrap_or("0");
     let index = beginning.committed_index;
-    let path = format!("/cluster/replicas?flush=true&as_of={as_of}&committed_index={index}");
+    let path = format!(
+        "/cluster/replicas?flush=true&as_of={as_of}&committed_index={index}&will_repeat={will_repeat}"
+    );
     let replicas = get::<Replicas>(connection, &path, COMPARE_TIMEOUT)?;
     beginning.as_of.clone_from(&replicas.body.as_of);
 

@@ -13,7 +13,8 @@ use crate::http::common::request::HttpRequest;
 
 /// Checks whether the other nodes have the same data. `database` limits the check to one database; `flush=true`
 /// includes points in memory, and compares the writes up to now, or up to the `as_of` of an earlier response. It
-/// also checks Raft, up to the current `committed_index` or that of an earlier response.
+/// also checks Raft, up to the current `committed_index` or that of an earlier response. With `will_repeat=true`,
+/// nothing is compared unless all nodes respond, and flushes back off.
 pub(super) async fn compare(
     cluster: &Cluster,
     request: &HttpRequest,
@@ -31,6 +32,7 @@ pub(super) async fn compare(
         flush: parameters.get("flush") == Some("true"),
         below: number_or_zero(request, "as_of")?,
         committed_index: number_or_zero(request, "committed_index")?,
+        will_repeat: parameters.flag("will_repeat")?,
     };
 
     let response = cluster.replicator.clone().compare(compare_request).await;

@@ -56,6 +56,25 @@ impl Engine {
         summaries.collect()
     }
 
+    /// The lowest version of any value that is not in a file yet.
+    #[must_use]
+    pub fn oldest_unflushed_version(&self) -> Option<Version> {
+        self.state
+            .tables()
+            .iter()
+            .filter_map(|table| {
+                let inner = table.read();
+                inner
+                    .memtable
+                    .runs()
+                    .iter()
+                    .chain(&inner.frozen)
+                    .map(|run| run.min_version)
+                    .min()
+            })
+            .min()
+    }
+
     /// The digests of a measurement by time range; ranges without values are left out. Reads files that
     /// are not in the cache yet, at low priority.
     ///
