@@ -14,6 +14,7 @@ mod faults;
 mod iceberg;
 mod incomplete;
 mod late_drops;
+mod load_balancer;
 mod losses;
 mod member_states;
 mod mirrors;

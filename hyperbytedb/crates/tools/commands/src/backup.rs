@@ -40,6 +40,10 @@ const FILE_TIMEOUT: Duration = Duration::from_secs(60);
 const CONCURRENT_COPIES: usize = 4;
 /// The nice value of this process while it copies, so that a node on the same machine takes precedence.
 const NICENESS: i32 = 10;
+/// Only the process that has started a backup knows its id and its files.
+const UNKNOWN_BACKUP: &str = "the node that answered does not know this backup. If the URL leads to a load balancer, \
+    use the address of one node instead. Otherwise the node has restarted, or the backup was idle for too long: run it again. \
+    A failed backup may count as in progress for ten minutes";
 
 /// Back up a running node, or list and verify backups.
 ///
@@ -248,6 +252,10 @@ fn download_file(
     let name = encode_parameter(&file.path);
     let path = format!("/api/v1/backup?id={id}&file={name}");
     let response = session.send(Method::GET, &path, "", Bytes::new(), FILE_TIMEOUT)?;
+    if response.status == 404 {
+        return Err(UNKNOWN_BACKUP.into());
+    }
+
     let body = session.check_status(response)?;
     session.read_body(body, &mut |bytes| {
         rate_limit.wait(bytes.len());
