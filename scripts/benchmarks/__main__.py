@@ -36,6 +36,7 @@ from . import (
     startup,
     streams,
     summary,
+    sync,
     telegraf,
     tsbs,
     wide,
@@ -74,6 +75,7 @@ PARTS = {
     "streams": streams.run,
     "iceberg": iceberg.run,
     "migration": migration.run,
+    "sync": sync.run,
 }
 
 

@@ -38,6 +38,8 @@ class Context:
         self.sparse_rows = number("BENCH_SPARSE_ROWS", 100_000)
         self.live_hours = number("BENCH_LIVE_HOURS", 3)
         self.iceberg_days = number("BENCH_ICEBERG_DAYS", 30)
+        self.sync_percent = number("BENCH_SYNC_PERCENT", 100)
+        self.sync_limit_s = number("BENCH_SYNC_LIMIT_S", 120)
         self.long_range = LongRangeSizes(
             hosts=number("BENCH_LONG_HOSTS", 100),
             days=number("BENCH_LONG_DAYS", 60),

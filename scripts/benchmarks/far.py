@@ -53,6 +53,8 @@ class Direction:
 class Far:
     """A service that is far away. Counts requests, and the bytes that are sent to it and come from it."""
 
+    delay_s = DELAY_S
+
     def __init__(self, service, bytes_per_second=None):
         self.near, self.port = service.url, int(free_address().rsplit(":", 1)[1])
         self.requests = multiprocessing.Value("q", lock=False)
@@ -107,10 +109,10 @@ class Far:
                 direction.free = max(direction.free, time.monotonic())
                 if self.bytes_per_second:
                     direction.free += len(data) / self.bytes_per_second
-                await waiting.put((direction.free + DELAY_S / 2, data))
+                await waiting.put((direction.free + self.delay_s / 2, data))
         except ConnectionError:
             pass
-        await waiting.put((time.monotonic() + DELAY_S / 2, b""))
+        await waiting.put((time.monotonic() + self.delay_s / 2, b""))
         await writing
 
 
