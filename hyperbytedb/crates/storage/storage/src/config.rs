@@ -164,6 +164,9 @@ pub struct EngineConfig {
     /// The approximate number of rows that a flush merges at once. These are the only rows that it holds in memory
     /// besides the unflushed ones.
     pub flush_rows: usize,
+    /// The bytes of text that a memtable, a flush or a compaction merges at once. It must stay far below the 2 GiB that
+    /// fit into one column.
+    pub merge_text_bytes_max: usize,
     /// Age of the oldest unflushed point at which a flush begins, unless it is postponed.
     pub flush_age: Duration,
     /// The age up to which a flush of many tiny tables is postponed.
@@ -219,6 +222,7 @@ impl EngineConfig {
             cache_bytes_max: 512 << 20,
             flush_bytes: 64 << 20,
             flush_rows: 1 << 17,
+            merge_text_bytes_max: 64 << 20,
             flush_age: Duration::from_secs(600),
             flush_age_max: Duration::from_secs(4 * 3600),
             tiny_tables_per_flush_age: 250,

@@ -4,6 +4,8 @@ mod loss;
 
 use std::path::{Path, PathBuf};
 
+use arrow_schema::ArrowError;
+
 use crate::disk::DiskFull;
 
 pub use self::loss::Loss;
@@ -114,6 +116,11 @@ pub enum StorageError {
         "a record of the catalog cannot be encoded, so nothing was changed: {0}; report this as a bug"
     )]
     UnencodableRecord(String),
+    #[error(
+        "cannot build a column in memory: {0}. One field can have at most 2 GiB of text there, so read or write fewer \
+         points at once"
+    )]
+    UnbuildableColumn(String),
     #[error(
         "the catalog has format {format}, but this version only supports formats up to {supported}: it was written \
          by a newer version of HyperbyteDB, use that version instead"
@@ -273,6 +280,12 @@ pub enum MigrationError {
 
 pub type Result<T> = std::result::Result<T, StorageError>;
 
+impl From<ArrowError> for StorageError {
+    fn from(error: ArrowError) -> Self {
+        StorageError::UnbuildableColumn(error.to_string())
+    }
+}
+
 impl StorageError {
     /// The error code for an invalid request; `None` if the error is due to the state of the node.
     #[must_use]
@@ -311,6 +324,7 @@ impl StorageError {
             | StorageError::UnreadableWal { .. }
             | StorageError::CorruptRecord { .. }
             | StorageError::UnencodableRecord(_)
+            | StorageError::UnbuildableColumn(_)
             | StorageError::NewerFormat { .. }
             | StorageError::OlderFormat { .. }
             | StorageError::DirectoryNotEmpty { .. }

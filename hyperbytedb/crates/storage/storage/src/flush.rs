@@ -13,6 +13,7 @@ mod freeze;
 mod helper_thread;
 pub(crate) mod merger;
 mod new_series;
+mod pieces;
 pub(crate) mod schedule;
 mod split;
 pub(crate) mod truncate;

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 
 use crate::config::TINY_BYTES;
+use crate::error::Result;
 use crate::memtable::run::SortedRun;
 use crate::rows::Rows;
 use crate::rows::merge::{MergeOptions, merge};
@@ -65,22 +66,29 @@ impl Memtable {
         std::mem::take(&mut self.runs)
     }
 
-    /// The runs of the lowest tier that is full.
+    /// The runs of the lowest tier that is full, with at most `max_text_bytes` of text in all.
     #[must_use]
-    pub fn mergeable_runs(&self) -> Option<Vec<SortedRun>> {
-        let mut tiers: Vec<u32> = self
+    pub fn mergeable_runs(&self, max_text_bytes: usize) -> Option<Vec<SortedRun>> {
+        let candidates = self
             .runs
             .iter()
+            .filter(|run| run.text_bytes <= max_text_bytes / FAN_IN);
+        let mut tiers: Vec<u32> = candidates
+            .clone()
             .filter(|run| run.rows.len() < MAX_MERGEABLE_ROWS)
             .map(tier)
             .collect();
         tiers.sort_unstable();
         tiers.dedup();
         tiers.into_iter().find_map(|candidate| {
-            let runs: Vec<SortedRun> = self
-                .runs
-                .iter()
+            let mut text_bytes = 0;
+            let runs: Vec<SortedRun> = candidates
+                .clone()
                 .filter(|run| tier(run) == candidate)
+                .take_while(|run| {
+                    text_bytes += run.text_bytes;
+                    text_bytes <= max_text_bytes
+                })
                 .cloned()
                 .collect();
             (runs.len() >= FAN_IN).then_some(runs)
@@ -100,8 +108,10 @@ impl Memtable {
 }
 
 /// Merges several runs into one.
-#[must_use]
-pub fn merge_runs(runs: &[SortedRun]) -> Option<SortedRun> {
+///
+/// # Errors
+/// See [`merge`].
+pub fn merge_runs(runs: &[SortedRun]) -> Result<Option<SortedRun>> {
     let sources: Vec<&Rows> = runs.iter().map(|run| run.rows.as_ref()).collect();
-    SortedRun::new(merge(&sources, &MergeOptions::default()))
+    merge(&sources, &MergeOptions::default()).map(SortedRun::new)
 }

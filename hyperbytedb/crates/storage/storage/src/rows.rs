@@ -11,6 +11,7 @@ use arrow_select::take::take;
 use points::{FieldType, TimeSpan};
 
 use crate::clock::Version;
+use crate::error::Result;
 use crate::rows::concat::{MIN_AVERAGE_PIECE_ROWS, concat_pieces};
 use crate::rows::picks::{Placement, SourceColumn, SourceRows};
 use crate::rows::values::{ColumnValues, spread};
@@ -256,6 +257,14 @@ impl Rows {
         self.len() * 12 + self.columns.iter().map(column_bytes).sum::<usize>()
     }
 
+    /// The size of the texts in a range of rows, in bytes.
+    pub(crate) fn text_bytes(&self, rows: Range<usize>) -> usize {
+        self.columns
+            .iter()
+            .map(|column| column.values.text_bytes(rows.clone()))
+            .sum()
+    }
+
     /// The series in the order of the rows, each with its rows.
     pub fn by_series(&self) -> impl Iterator<Item = (SeriesId, Range<usize>)> + '_ {
         self.by_series_in(0..self.len())
@@ -310,8 +319,14 @@ impl Rows {
 
     /// Returns the rows in the given sorted, disjoint ranges. Only the projected columns are kept (all if `projection`
     /// is `None`), and all-null columns are left out. If there is a single range, its values are not copied.
-    #[must_use]
-    pub fn take_ranges(&self, ranges: &[Range<usize>], projection: Option<&[ColumnId]>) -> Rows {
+    ///
+    /// # Errors
+    /// When a column cannot be built.
+    pub fn take_ranges(
+        &self,
+        ranges: &[Range<usize>],
+        projection: Option<&[ColumnId]>,
+    ) -> Result<Rows> {
         debug_assert!(
             ranges
                 .iter()
@@ -320,8 +335,8 @@ impl Rows {
         );
         let row_count: usize = ranges.iter().map(ExactSizeIterator::len).sum();
         match ranges {
-            [] => self.slice(0..0, projection),
-            [range] => self.slice(range.clone(), projection),
+            [] => Ok(self.slice(0..0, projection)),
+            [range] => Ok(self.slice(range.clone(), projection)),
             ranges if row_count >= ranges.len() * MIN_AVERAGE_PIECE_ROWS => {
                 let pieces: Vec<SourceRows> = ranges
                     .iter()
@@ -339,8 +354,10 @@ impl Rows {
     }
 
     /// Concatenates the rows of the given ranges, which need not be sorted.
-    #[must_use]
-    pub fn take_unsorted_ranges(&self, ranges: &[Range<usize>]) -> Rows {
+    ///
+    /// # Errors
+    /// When a column cannot be built.
+    pub fn take_unsorted_ranges(&self, ranges: &[Range<usize>]) -> Result<Rows> {
         if ranges.is_sorted_by_key(|range| range.start) {
             self.take_ranges(ranges, None)
         } else {
@@ -369,8 +386,10 @@ impl Rows {
 
     /// The rows at `positions`, in that order, with all columns or the projected ones. No position may occur twice.
     /// Columns without a value in these rows are left out.
-    #[must_use]
-    pub fn take(&self, positions: &[u32], projection: Option<&[ColumnId]>) -> Rows {
+    ///
+    /// # Errors
+    /// When a column cannot be built.
+    pub fn take(&self, positions: &[u32], projection: Option<&[ColumnId]>) -> Result<Rows> {
         let mut result = Rows {
             series: take_items(&self.series, positions),
             times: take_items(&self.times, positions),
@@ -394,9 +413,9 @@ impl Rows {
             } else {
                 take_dense(column, &indices)
             };
-            result.columns.extend(taken);
+            result.columns.extend(taken?);
         }
-        result
+        Ok(result)
     }
 
     /// The earliest and latest time; `None` without rows.
@@ -413,19 +432,18 @@ fn take_items<T: Copy>(items: &[T], positions: &[u32]) -> Vec<T> {
 }
 
 /// Returns `None` if none of the rows has a value.
-fn take_dense(column: &Column, indices: &UInt32Array) -> Option<Column> {
-    // `take` fails only for indices outside of the array, and these are inside.
-    let values = take(column.values.entries(), indices, None).ok()?;
+fn take_dense(column: &Column, indices: &UInt32Array) -> Result<Option<Column>> {
+    let values = take(column.values.entries(), indices, None)?;
     if values.null_count() == values.len() {
-        return None;
+        return Ok(None);
     }
 
     let value_versions = column.value_versions.as_ref();
-    Some(Column {
+    Ok(Some(Column {
         id: column.id,
         values: values.into(),
         value_versions: value_versions.map(|versions| take_items(versions, indices.values())),
-    })
+    }))
 }
 
 /// The positions as ranges of the only source.

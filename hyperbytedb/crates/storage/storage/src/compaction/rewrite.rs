@@ -217,6 +217,11 @@ fn write_outputs(
         max_bytes: memory as u64 / 4,
     })?
     .keeping_sparse_columns();
+    let max_text_bytes = state.config.merge_text_bytes_max as u64;
+    if merger.batch_text_bytes() > max_text_bytes {
+        merger = merger.with_strict_limit(max_text_bytes);
+    }
+
     while let Some(chunk) = merger.next_batch()? {
         let rows = chunk.rows.len();
         outputs.push(chunk)?;
@@ -285,7 +290,7 @@ impl<'a> OutputWriters<'a> {
         for index in 0..self.writers.len() {
             let ranges = self.rows_for_output(index, &rows);
             if !ranges.is_empty() {
-                let rows = rows.take_ranges(&ranges, None);
+                let rows = rows.take_ranges(&ranges, None)?;
                 self.writer(index)?.push(&rows, &series_key)?;
             }
         }
@@ -372,7 +377,9 @@ impl<'a> OutputWriters<'a> {
             tags: tag_columns(keys, &self.inputs.columns),
             keep_versions,
             group_rows: ROW_GROUP_ROWS,
-            group_bytes: self.row_group_bytes,
+            group_bytes: self
+                .row_group_bytes
+                .min(self.state.config.merge_text_bytes_max),
             effort: Effort::Thorough,
             clean_seq: if Invariant::PurgeOnlyEarlierDeletes.is_broken_by(&*self.state.faults) {
                 self.inputs.clean_seq + 1

@@ -189,7 +189,7 @@ impl Engine {
                     position: 0,
                     message: error.to_string(),
                 })?;
-            pending.extend(admit_rows(&self.state, bytes.to_vec(), entry));
+            pending.extend(admit_rows(&self.state, bytes.to_vec(), entry)?);
         }
         if pending.is_empty() {
             return Ok(0);

@@ -453,8 +453,7 @@ fn replay(
             state.clock.observe(header.stamp.version);
         }
 
-        replay_entry(state, entry);
-        Ok(())
+        replay_entry(state, entry)
     })?;
 
     let last = last.max(state.wal.last().unwrap_or(0));
@@ -480,10 +479,10 @@ fn replay(
 
 /// Replays one entry, unless its database or policy was dropped after it. Points that were deleted after it stay
 /// deleted.
-fn replay_entry(state: &EngineState, entry: WalEntry) {
+fn replay_entry(state: &EngineState, entry: WalEntry) -> Result<()> {
     let created = policy_creation_version(state, &entry.database, &entry.policy);
     let Some(created) = created.filter(|created| *created < entry.header.stamp.version) else {
-        return;
+        return Ok(());
     };
     let version = entry.header.row_version();
     let names = PolicyName {
@@ -494,7 +493,7 @@ fn replay_entry(state: &EngineState, entry: WalEntry) {
         None => prepare(state, names, entry.batch, Some(version)),
         Some(versions) => prepare_rows(state, names, entry.batch, versions, created),
     };
-    for prepared in prepared {
+    for prepared in prepared? {
         let mut rows = prepared.rows;
         if rows.versions == Versions::Uniform(Version::ZERO) {
             rows.versions = Versions::Uniform(version);
@@ -506,4 +505,5 @@ fn replay_entry(state: &EngineState, entry: WalEntry) {
             merge_table(state, &prepared.table);
         }
     }
+    Ok(())
 }

@@ -219,7 +219,7 @@ fn build_pending(
             ..entry
         };
 
-        let admitted = admit_replicated(state, copy, entry);
+        let admitted = admit_replicated(state, copy, entry)?;
         // A dropped entry only needs a marker if no later entry covers its position.
         if admitted.is_marker() {
             dropped = Some(position);

@@ -291,7 +291,7 @@ fn read_window(
                 tombstones: &sent,
                 ..MergeOptions::default()
             },
-        ));
+        )?);
         let (batch, _) = chunk_to_batch(
             &table.name(),
             MergedBatch {

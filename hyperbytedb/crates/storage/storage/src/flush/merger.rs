@@ -42,11 +42,16 @@ fn merge_until_idle(state: &EngineState, tables: &Receiver<Option<Arc<Table>>>) 
 /// Merges the runs of a table until no tier is full.
 pub(crate) fn merge_table(state: &EngineState, table: &Table) {
     loop {
-        let mergeable = table.read().memtable.mergeable_runs();
+        let mergeable = table
+            .read()
+            .memtable
+            .mergeable_runs(state.config.merge_text_bytes_max);
         let Some(runs) = mergeable else {
             return;
         };
-        replace_with_merged(state, table, &runs);
+        if !replace_with_merged(state, table, &runs) {
+            return;
+        }
     }
 }
 
@@ -71,11 +76,19 @@ pub(crate) fn merge_tiny_runs(state: &EngineState) {
     }
 }
 
-fn replace_with_merged(state: &EngineState, table: &Table, runs: &[SortedRun]) {
-    let merged = merge_runs(runs);
+/// Returns false if the merge fails. The runs then stay, which costs only speed.
+fn replace_with_merged(state: &EngineState, table: &Table, runs: &[SortedRun]) -> bool {
+    let merged = match merge_runs(runs) {
+        Ok(merged) => merged,
+        Err(error) => {
+            tracing::error!(%error, "cannot merge the runs of a memtable");
+            return false;
+        }
+    };
 
     let mut inner = table.write();
     let bytes_before = inner.memtable.bytes();
     inner.memtable.replace(runs, merged);
     state.adjust_unflushed_bytes(bytes_before, inner.memtable.bytes());
+    true
 }

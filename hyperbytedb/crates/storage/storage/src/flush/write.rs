@@ -11,6 +11,8 @@ use crate::clock::Version;
 use crate::error::Result;
 use crate::files::{TimeSlot, data_file_path};
 use crate::flush::freeze::FrozenTable;
+use crate::flush::pieces::{self, Piece};
+use crate::flush::remove_files;
 use crate::flush::split::SplitRules;
 use crate::memtable::run::SortedRun;
 use crate::parquet::ROW_GROUP_ROWS;
@@ -53,7 +55,7 @@ struct TableFlush<'a> {
 /// rows.
 ///
 /// # Errors
-/// When a file cannot be written. Files written earlier become orphans, unless the caller removes them.
+/// When a file cannot be written. The earlier ones are removed then.
 pub(crate) fn write_frozen(state: &EngineState, frozen: &FrozenTable) -> Result<Vec<FileEntry>> {
     let FrozenTable { table, runs, .. } = frozen;
     let series: SeriesSet = runs
@@ -80,11 +82,13 @@ pub(crate) fn write_frozen(state: &EngineState, frozen: &FrozenTable) -> Result<
         newest_file_version: newest_file_version(table),
         split_rules: split_rules_for(state, table),
     };
-    let rows: usize = runs.iter().map(|run| run.rows.len()).sum();
-    match flush.single_partition() {
-        Some(slot) if rows > state.config.flush_rows => flush.write_in_batches(slot),
-        _ => flush.write_at_once(),
+
+    let mut files = Vec::new();
+    if let Err(error) = flush.write(&mut files) {
+        remove_files(state, files.iter());
+        return Err(error);
     }
+    Ok(files)
 }
 
 fn newest_file_version(table: &Table) -> Version {
@@ -94,6 +98,29 @@ fn newest_file_version(table: &Table) -> Version {
 }
 
 impl TableFlush<'_> {
+    /// Adds each file to `files` as soon as it is finished.
+    fn write(&self, files: &mut Vec<FileEntry>) -> Result<()> {
+        let config = &self.state.config;
+        let rows: usize = self.runs.iter().map(|run| run.rows.len()).sum();
+        let spans = match self.single_partition() {
+            Some(slot) if rows > config.flush_rows => vec![(slot, TimeSpan::ALL)],
+            _ if pieces::text_bytes(self.runs) > config.merge_text_bytes_max => {
+                let times = self.runs.iter().flat_map(|run| &run.rows.times);
+                file_spans(times, &self.split_rules)
+            }
+            _ => return self.write_at_once(files),
+        };
+
+        let batches = self.series_batches();
+        for (slot, time) in spans {
+            let pieces = batches.iter().flat_map(|series| {
+                pieces::cut(self.runs, series, time, config.merge_text_bytes_max)
+            });
+            files.extend(self.write_pieces(slot, pieces)?);
+        }
+        Ok(())
+    }
+
     /// The partition that contains all rows, if there is a single one.
     fn single_partition(&self) -> Option<TimeSlot> {
         let first = self.runs.iter().map(|run| run.min_time).min()?;
@@ -112,7 +139,7 @@ impl TableFlush<'_> {
                 .needs_versions(&self.table.stored_name, (oldest, newest))
     }
 
-    fn merge_rows(&self, sources: &[&Rows]) -> Rows {
+    fn merge_rows(&self, sources: &[&Rows]) -> Result<Rows> {
         let options = MergeOptions {
             ranks: Some(&self.ranks),
             // Without row versions, all rows of a file get its highest version. Deleted points would reappear, so they
@@ -120,18 +147,17 @@ impl TableFlush<'_> {
             tombstones: &self.tombstones,
             ..MergeOptions::default()
         };
-        let mut rows = merge(sources, &options);
+        let mut rows = merge(sources, &options)?;
         if !self.state.config.layout.keep_versions {
             self.multi_type_fields.remove_overwritten(&mut rows);
         }
-        rows
+        Ok(rows)
     }
 
-    fn write_at_once(&self) -> Result<Vec<FileEntry>> {
+    fn write_at_once(&self, files: &mut Vec<FileEntry>) -> Result<()> {
         let sources: Vec<&Rows> = self.runs.iter().map(|run| run.rows.as_ref()).collect();
         let series_key = |id| self.table.read().series.key(id).to_vec();
-        let mut files = Vec::new();
-        for (slot, rows) in split_by_time(self.merge_rows(&sources), &self.split_rules) {
+        for (slot, rows) in split_by_time(self.merge_rows(&sources)?, &self.split_rules)? {
             let (id, path) = self.next_id_and_path(slot);
             let contents = FileContents {
                 id,
@@ -146,24 +172,26 @@ impl TableFlush<'_> {
             };
             files.push(self.state.data_files.write(&contents)?);
         }
-        Ok(files)
+        Ok(())
     }
 
-    /// Writes a few series at a time to bound memory, since merged and encoded rows take as much as their sources.
-    fn write_in_batches(&self, slot: TimeSlot) -> Result<Vec<FileEntry>> {
+    /// Writes one piece at a time to bound memory, since merged and encoded rows take as much as their sources.
+    fn write_pieces(
+        &self,
+        slot: TimeSlot,
+        pieces: impl Iterator<Item = Piece>,
+    ) -> Result<Option<FileEntry>> {
         let series_key = |id| self.table.read().series.key(id).to_vec();
         let mut writer = None;
-        for series in self.series_batches() {
-            let select_rows = |run: &SortedRun| {
-                let ranges: Vec<_> = run
-                    .series_rows(Some(&series))
-                    .map(|span| span.rows())
-                    .collect();
-                run.rows.take_ranges(&ranges, None)
-            };
-            let parts: Vec<Rows> = self.runs.iter().map(select_rows).collect();
+        for piece in pieces {
+            let parts: Vec<Rows> = self
+                .runs
+                .iter()
+                .zip(&piece)
+                .map(|(run, ranges)| run.rows.take_ranges(ranges, None))
+                .collect::<Result<_>>()?;
             let parts: Vec<&Rows> = parts.iter().filter(|rows| !rows.is_empty()).collect();
-            let rows = self.merge_rows(&parts);
+            let rows = self.merge_rows(&parts)?;
             if rows.is_empty() {
                 continue;
             }
@@ -177,29 +205,28 @@ impl TableFlush<'_> {
             };
             writer.push(&rows, &series_key)?;
         }
-        let file = writer.map(FileWriter::finish).transpose()?;
-        Ok(file.into_iter().collect())
+        writer.map(FileWriter::finish).transpose()
     }
 
     /// Splits the series, in the sort order of data files, into batches of about `flush_rows` rows.
-    fn series_batches(&self) -> Vec<SeriesSet> {
+    fn series_batches(&self) -> Vec<Vec<SeriesId>> {
         let mut row_counts = vec![0; self.ranks.len()];
         for span in self.runs.iter().flat_map(|run| run.series_rows(None)) {
             row_counts[span.series as usize] += span.rows().len();
         }
         let mut sorted_ids: Vec<SeriesId> = self.series.iter().collect();
         sorted_ids.sort_unstable_by_key(|id| self.ranks[*id as usize]);
-        let mut batches = Vec::<SeriesSet>::new();
+        let mut batches = Vec::<Vec<SeriesId>>::new();
         let mut batch_rows = 0;
         for id in sorted_ids {
             let series_rows = row_counts[id as usize];
             match batches.last_mut() {
                 Some(last) if batch_rows + series_rows <= self.state.config.flush_rows => {
-                    last.insert(id);
+                    last.push(id);
                     batch_rows += series_rows;
                 }
                 _ => {
-                    batches.push([id].into_iter().collect());
+                    batches.push(vec![id]);
                     batch_rows = series_rows;
                 }
             }
@@ -225,10 +252,10 @@ impl TableFlush<'_> {
             tags: tag_columns(tag_keys(self.series.iter(), series_key), &self.columns),
             keep_versions,
             group_rows: ROW_GROUP_ROWS,
-            group_bytes: ROW_GROUP_BYTES,
+            group_bytes: ROW_GROUP_BYTES.min(self.state.config.merge_text_bytes_max),
             effort: self.effort(slot),
             clean_seq: self.tombstones.newest_seq(),
-            partition_ns: None,
+            partition_ns: (slot.level > 0).then_some(self.split_rules.partition_ns),
         }
     }
 
@@ -278,32 +305,46 @@ fn split_rules_for(state: &EngineState, table: &Table) -> SplitRules {
     }
 }
 
-/// Splits rows by time, keeping their order. Each part comes with the narrowest slot that contains it.
-fn split_by_time(rows: Rows, rules: &SplitRules) -> Vec<(TimeSlot, Rows)> {
-    let partition_for = |time: &i64| time.div_euclid(rules.partition_ns);
+/// The time range of each file for rows with these times, with the narrowest slot that contains it.
+fn file_spans<'a>(
+    times: impl Iterator<Item = &'a i64>,
+    rules: &SplitRules,
+) -> Vec<(TimeSlot, TimeSpan)> {
+    let partition_ns = rules.partition_ns;
     let mut partitions: BTreeMap<i64, usize> = BTreeMap::new();
-    for time in &rows.times {
-        *partitions.entry(partition_for(time)).or_default() += 1;
+    for time in times {
+        *partitions.entry(time.div_euclid(partition_ns)).or_default() += 1;
     }
-    let files = rules.group_partitions(&partitions);
-    let slot_for = |file: &RangeInclusive<i64>| {
-        let start = |partition: i64| partition.saturating_mul(rules.partition_ns);
-        TimeSlot::containing(
-            TimeSpan::new(start(*file.start()), start(*file.end())),
-            rules.partition_ns,
-        )
+
+    let span = |file: RangeInclusive<i64>| {
+        let first = file.start().saturating_mul(partition_ns);
+        let end = (file.end() + 1).checked_mul(partition_ns);
+        let time = TimeSpan::new(first, end.map_or(i64::MAX, |end| end - 1));
+        (TimeSlot::containing(time, partition_ns), time)
     };
-    if let [file] = files.as_slice() {
-        return vec![(slot_for(file), rows)];
+    rules
+        .group_partitions(&partitions)
+        .into_iter()
+        .map(span)
+        .collect()
+}
+
+/// Splits rows by time, keeping their order. Each part comes with the narrowest slot that contains it.
+fn split_by_time(rows: Rows, rules: &SplitRules) -> Result<Vec<(TimeSlot, Rows)>> {
+    let files = file_spans(rows.times.iter(), rules);
+    if let [(slot, _)] = files.as_slice() {
+        return Ok(vec![(*slot, rows)]);
     }
+
     let mut row_indexes: Vec<Vec<u32>> = vec![Vec::new(); files.len()];
     for (row, time) in rows.times.iter().enumerate() {
-        let partition = partition_for(time);
-        let file = files.partition_point(|file| *file.end() < partition);
+        let file = files.partition_point(|(_, span)| span.last < *time);
         row_indexes[file].push(row as u32);
     }
-    let parts = files.iter().zip(&row_indexes);
-    parts
-        .map(|(file, row_indexes)| (slot_for(file), rows.take(row_indexes, None)))
+
+    files
+        .iter()
+        .zip(&row_indexes)
+        .map(|((slot, _), row_indexes)| Ok((*slot, rows.take(row_indexes, None)?)))
         .collect()
 }

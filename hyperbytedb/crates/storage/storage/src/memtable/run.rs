@@ -37,6 +37,8 @@ pub struct SortedRun {
     /// The highest version of any value.
     pub max_version: Version,
     pub bytes: usize,
+    /// The part of `bytes` that its texts take.
+    pub(crate) text_bytes: usize,
     /// The row range of each series; `None` if series have few rows on average.
     series_offsets: Option<Arc<[SeriesRows]>>,
 }
@@ -136,6 +138,7 @@ impl SortedRun {
         let time_spans = is_long.then(|| join(daily_spans(&rows), MAX_TIME_SPANS).into());
         Some(Self {
             id: NEXT_ID.fetch_add(1, Ordering::Relaxed),
+            text_bytes: rows.text_bytes(0..rows.len()),
             rows: Arc::new(rows),
             min_time: time.first,
             max_time: time.last,

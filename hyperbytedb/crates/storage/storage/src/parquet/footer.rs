@@ -99,6 +99,12 @@ impl Footer {
         })
     }
 
+    /// As [`Footer::row_bytes`], for the texts alone.
+    #[must_use]
+    pub fn row_text_bytes(&self) -> u64 {
+        self.largest_row_bytes(|_, _| 0.0)
+    }
+
     /// `cost` gives the share of a dense column's memory that a column takes in a row group.
     fn largest_row_bytes(&self, cost: impl Fn(usize, usize) -> f64) -> u64 {
         // Eight bytes for a number, and one for its null flag.

@@ -391,7 +391,7 @@ impl<'a> FileReader<'a> {
             let leaves = fallback_columns.iter().map(|(_, leaf)| *leaf).collect();
             let batches = self.read_batches(leaves, &rows)?;
             for (index, duplicates) in fallback_columns.chunk_by(|a, b| a.1 == b.1).enumerate() {
-                let array = concat_column(self.path, &batches, index)?.map(ColumnValues::from);
+                let array = concat_column(&batches, index)?.map(ColumnValues::from);
                 for (position, _) in duplicates {
                     arrays[*position].clone_from(&array);
                 }
@@ -445,7 +445,7 @@ fn row_selection(rows: &[Range<u64>]) -> RowSelection {
     RowSelection::from(selectors)
 }
 
-fn concat_column(path: &Path, batches: &[RecordBatch], index: usize) -> Result<Option<ArrayRef>> {
+fn concat_column(batches: &[RecordBatch], index: usize) -> Result<Option<ArrayRef>> {
     let parts: Vec<&dyn Array> = batches
         .iter()
         .filter_map(|batch| batch.columns().get(index))
@@ -453,9 +453,8 @@ fn concat_column(path: &Path, batches: &[RecordBatch], index: usize) -> Result<O
         .collect();
     match parts.as_slice() {
         [] => Ok(None),
-        parts => concat(parts)
-            .map(Some)
-            .map_err(|error| corruption_error(path, error)),
+        // Too much text for one array is no fault of the file.
+        parts => Ok(Some(concat(parts)?)),
     }
 }
 

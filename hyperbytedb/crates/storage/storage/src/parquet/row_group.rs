@@ -101,8 +101,5 @@ pub fn tag_array<'a>(values: impl Iterator<Item = (&'a str, usize)>) -> ArrayRef
     let values: ArrayRef = Arc::new(StringArray::from(distinct));
     let keys = Int32Array::from(keys);
     // Every key is an index into `distinct`.
-    match DictionaryArray::<Int32Type>::try_new(keys, values.clone()) {
-        Ok(array) => Arc::new(array),
-        Err(_) => values,
-    }
+    Arc::new(DictionaryArray::<Int32Type>::new(keys, values))
 }

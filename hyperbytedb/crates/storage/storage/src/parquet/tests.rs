@@ -253,7 +253,7 @@ fn check_native_reader(
                     && selection.as_ref().is_none_or(|set| set.contains(series))
             })
             .collect();
-        let expected = rows.take(&indices, None);
+        let expected = rows.take(&indices, None).unwrap();
         assert_eq!(actual.series, expected.series);
         assert_eq!(actual.times, expected.times);
         for row in 0..actual.len() {
@@ -303,7 +303,9 @@ fn check_round_trip(lengths: &[usize], shape: DataShape, effort: Effort) {
     let mut writer = data.writer(spec).unwrap();
     for start in (0..rows.len()).step_by(3_000) {
         let range = start..rows.len().min(start + 3_000);
-        let batch = rows.take_ranges(std::slice::from_ref(&range), None);
+        let batch = rows
+            .take_ranges(std::slice::from_ref(&range), None)
+            .unwrap();
         writer.push(&batch, &|id| index.key(id).to_vec()).unwrap();
     }
     let entry = writer.finish().unwrap();

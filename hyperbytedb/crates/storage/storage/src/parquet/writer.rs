@@ -255,7 +255,7 @@ impl FileWriter {
             let end = rows
                 .len()
                 .min(start + self.spec.group_rows - self.group.rows);
-            let batch = rows.take_ranges(std::slice::from_ref(&(start..end)), None);
+            let batch = rows.take_ranges(std::slice::from_ref(&(start..end)), None)?;
             self.buffer_rows(batch, series_key);
             match self
                 .group

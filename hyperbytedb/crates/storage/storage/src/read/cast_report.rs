@@ -76,7 +76,7 @@ impl CastReport {
                 continue;
             }
             for part in view.file_parts(file, PART_ROWS)? {
-                add(view.outside_windows(view.read_part_to_merge(&part, view.time, columns)?))?;
+                add(view.outside_windows(view.read_part_to_merge(&part, view.time, columns)?)?)?;
             }
         }
 
@@ -85,7 +85,7 @@ impl CastReport {
             .iter()
             .flat_map(|run| view.run_parts(run, PART_ROWS))
         {
-            add(part.read(columns))?;
+            add(part.read(columns)?)?;
         }
 
         view.merged_rows(columns).try_for_each(|rows| add(rows?))

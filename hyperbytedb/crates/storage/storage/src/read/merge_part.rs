@@ -270,9 +270,9 @@ impl ReadView {
             let rows = self.read_part_to_merge(file, part.time, columns)?;
             let window_ranges = ranges_within(&rows, &part.windows);
             if !window_ranges.is_empty() {
-                merge_inputs.push(rows.take_ranges(&window_ranges, None));
+                merge_inputs.push(rows.take_ranges(&window_ranges, None)?);
             }
-            results.push(self.outside_windows(rows));
+            results.push(self.outside_windows(rows)?);
         }
 
         let runs = self.runs.iter();
@@ -283,7 +283,7 @@ impl ReadView {
                     push_range(&mut ranges, range);
                 });
             }
-            merge_inputs.push(run.rows.take_ranges(&ranges, Some(columns)));
+            merge_inputs.push(run.rows.take_ranges(&ranges, Some(columns))?);
         }
 
         let sources: Vec<&Rows> = merge_inputs
@@ -300,7 +300,7 @@ impl ReadView {
                     tombstones: &self.tombstones,
                     keep_empty_rows: self.keep_empty_rows,
                 },
-            ));
+            )?);
         }
 
         results.retain(|rows| !rows.is_empty());
@@ -311,10 +311,12 @@ impl ReadView {
     }
 
     /// Keeps the rows that are in the view's time range but in no window. `rows` must be grouped by series.
-    #[must_use]
-    pub fn outside_windows(&self, rows: Rows) -> Rows {
+    ///
+    /// # Errors
+    /// When a column cannot be built.
+    pub fn outside_windows(&self, rows: Rows) -> Result<Rows> {
         match ranges_within(&rows, &self.unmerged_ranges()).as_slice() {
-            [range] if *range == (0..rows.len()) => rows,
+            [range] if *range == (0..rows.len()) => Ok(rows),
             ranges => rows.take_ranges(ranges, None),
         }
     }

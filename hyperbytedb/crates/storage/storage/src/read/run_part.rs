@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use crate::error::Result;
 use crate::memtable::run::SortedRun;
 use crate::rows::{ColumnId, Rows, push_range};
 use crate::series::SeriesId;
@@ -38,8 +39,10 @@ impl RunPart {
     }
 
     /// Returns only the selected rows, with the given columns.
-    #[must_use]
-    pub fn read(&self, columns: &[ColumnId]) -> Rows {
+    ///
+    /// # Errors
+    /// When a column cannot be built.
+    pub fn read(&self, columns: &[ColumnId]) -> Result<Rows> {
         self.run.rows.take_ranges(&self.ranges, Some(columns))
     }
 
@@ -151,11 +154,12 @@ mod tests {
         assert_eq!(parts.len(), 2);
         assert_eq!(parts[0].ranges, [0..1, 2..3]);
         assert_eq!(parts[1].ranges.first(), Some(&(3..6)));
-        assert_eq!(parts[0].read(&[0]).times, [1, 3]);
+        assert_eq!(parts[0].read(&[0]).unwrap().times, [1, 3]);
         let edge_times = |part: usize, from_end, rows| {
             parts[part]
                 .first_or_last_rows(from_end, rows)
                 .read(&[0])
+                .unwrap()
                 .times
         };
         assert_eq!(edge_times(0, true, 1), [3]);
@@ -163,7 +167,10 @@ mod tests {
         assert_eq!(edge_times(0, true, 2), [1, 3]);
         assert_eq!(edge_times(1, true, 1), [2, 9]);
         assert_eq!(edge_times(1, false, 5), [1, 2, 9]);
-        assert_eq!(parts[1].for_series(&[3].into()).read(&[0]).times, [9]);
+        assert_eq!(
+            parts[1].for_series(&[3].into()).read(&[0]).unwrap().times,
+            [9]
+        );
         assert_eq!(parts[1].series_rows(), [(2, 2), (3, 1)]);
         let actual: Vec<_> = parts[1].by_series().collect();
         assert_eq!(actual, [(2, 3..5), (3, 5..6)]);

@@ -154,6 +154,22 @@ impl<'a> SeriesMerger<'a> {
         self
     }
 
+    /// Estimates the most text that a batch reads from files, in bytes. Without a strict limit, it may exceed its
+    /// number of rows by a page of each.
+    #[must_use]
+    pub fn batch_text_bytes(&self) -> u64 {
+        let mut in_pages = 0;
+        let mut in_batch = 0;
+        for source in &self.sources {
+            if let MergeSource::File { file, footer, .. } = source {
+                let row_bytes = footer.row_text_bytes();
+                in_pages += row_bytes * file.rows.min(PAGE_ROWS as u64);
+                in_batch = (row_bytes * file.rows.min(self.batch_rows)).max(in_batch);
+            }
+        }
+        in_pages + in_batch
+    }
+
     /// Lowers the memory limit of a batch, and keeps to it even if a page of large rows must be decoded several times.
     #[must_use]
     pub fn with_strict_limit(mut self, max_bytes: u64) -> Self {
@@ -325,14 +341,14 @@ impl<'a> SeriesMerger<'a> {
         }
         let sources: Vec<&Rows> = inputs.iter().filter(|rows| !rows.is_empty()).collect();
         let tombstones = BatchTombstones::new(&self.spec, &self.tombstone_filters, keys);
-        Ok(merge(
+        merge(
             &sources,
             &MergeOptions {
                 time,
                 tombstones: &tombstones,
                 ..MergeOptions::default()
             },
-        ))
+        )
     }
 }
 
@@ -520,7 +536,7 @@ impl<'a> MergeSource<'a> {
                     range.start + from..range.start + to.max(from)
                 };
                 let ranges: Vec<_> = series.iter().map(rows_in_time).collect();
-                let mut result = rows.take_unsorted_ranges(&ranges);
+                let mut result = rows.take_unsorted_ranges(&ranges)?;
                 result.series.clear();
                 for ((id, _), range) in series.iter().zip(&ranges) {
                     result.series.extend(std::iter::repeat_n(*id, range.len()));

@@ -225,8 +225,8 @@ impl ReadView {
         let mut owned = self.read_files(slice, columns, ReadMode::WithVersions)?;
         let mut borrowed: Vec<&Rows> = Vec::new();
         for run in self.runs_within(slice) {
-            match self.slice_run(run, slice, columns) {
-                Some(part) => owned.push(part),
+            match self.run_row_ranges(run, slice) {
+                Some(ranges) => owned.push(run.rows.take_ranges(&ranges, Some(columns))?),
                 None => borrowed.push(&run.rows),
             }
         }
@@ -240,7 +240,7 @@ impl ReadView {
         };
         Ok(self
             .multi_type_fields
-            .resolve(merge(&sources, &options), requested_columns))
+            .resolve(merge(&sources, &options)?, requested_columns))
     }
 
     /// Reads the given stored columns within a time slice, and returns the rows of each file separately.
@@ -429,13 +429,6 @@ impl ReadView {
     #[must_use]
     pub fn selection(&self) -> Option<&SeriesSet> {
         self.selection.as_deref()
-    }
-
-    /// Extracts the given columns of a run's selected rows within a time range. Returns `None` if the whole run is
-    /// selected, so that the caller can use it without a copy.
-    fn slice_run(&self, run: &SortedRun, time: TimeSpan, columns: &[ColumnId]) -> Option<Rows> {
-        let ranges = self.run_row_ranges(run, time)?;
-        Some(run.rows.take_ranges(&ranges, Some(columns)))
     }
 
     /// The selected rows of a run within the view's time and outside of its windows, in

@@ -6,6 +6,7 @@ use arrow_array::{Array, ArrayRef, new_null_array};
 use arrow_select::concat::concat;
 
 use crate::clock::Version;
+use crate::error::Result;
 use crate::rows::picks::{Placement, SourceColumn, SourceColumns, SourceRows};
 use crate::rows::values::are_sparse;
 use crate::rows::{Column, ColumnId, Rows, Versions};
@@ -18,7 +19,7 @@ pub(super) fn concat_pieces(
     sources: &[&Rows],
     pieces: &[SourceRows],
     projection: Option<&[ColumnId]>,
-) -> Rows {
+) -> Result<Rows> {
     let row_count = pieces.iter().map(|piece| piece.rows.len()).sum();
     let mut result = Rows {
         series: Vec::with_capacity(row_count),
@@ -34,6 +35,10 @@ pub(super) fn concat_pieces(
         result.times.extend_from_slice(&source.times[rows.clone()]);
     }
 
+    if pieces.is_empty() {
+        return Ok(result);
+    }
+
     let placement = LazyCell::new(|| Placement::in_order(sources.len(), pieces));
     for columns in SourceColumns::new(sources, projection).by_id() {
         let column = if is_worth_picking(columns, row_count) {
@@ -41,9 +46,9 @@ pub(super) fn concat_pieces(
         } else {
             concat_column(pieces, columns)
         };
-        result.columns.extend(column);
+        result.columns.extend(column?);
     }
-    result
+    Ok(result)
 }
 
 /// Returns true if the columns have so few values that picking them costs less than copying `row_count` rows.
@@ -76,8 +81,8 @@ fn concat_versions(sources: &[&Rows], pieces: &[SourceRows], row_count: usize) -
     Versions::PerRow(all)
 }
 
-fn concat_column(pieces: &[SourceRows], columns: &[SourceColumn<'_>]) -> Option<Column> {
-    let first = columns.first()?.column;
+fn concat_column(pieces: &[SourceRows], columns: &[SourceColumn<'_>]) -> Result<Option<Column>> {
+    let first = columns[0].column;
     let slice = |piece: &SourceRows| {
         let position = columns.binary_search_by_key(&piece.source, |found| found.source);
         match position {
@@ -98,10 +103,9 @@ fn concat_column(pieces: &[SourceRows], columns: &[SourceColumn<'_>]) -> Option<
         .iter()
         .map(|slice| slice.values.entries().as_ref())
         .collect();
-    // `concat` fails only for no arrays or those of different types, and all arrays of a column have the same type.
-    let values: ArrayRef = concat(&arrays).ok()?;
+    let values: ArrayRef = concat(&arrays)?;
     if values.null_count() == values.len() {
-        return None;
+        return Ok(None);
     }
 
     let has_versions = slices.iter().any(|slice| slice.value_versions.is_some());
@@ -115,9 +119,9 @@ fn concat_column(pieces: &[SourceRows], columns: &[SourceColumn<'_>]) -> Option<
         }
         all
     });
-    Some(Column {
+    Ok(Some(Column {
         id: first.id,
         values: values.into(),
         value_versions,
-    })
+    }))
 }

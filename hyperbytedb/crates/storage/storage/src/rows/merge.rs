@@ -20,6 +20,7 @@ use arrow_select::interleave::interleave;
 use points::TimeSpan;
 
 use crate::clock::Version;
+use crate::error::Result;
 use crate::long_work;
 use crate::rows::concat::is_worth_picking;
 use crate::rows::hidden::{Hidden, NoTombstones, TombstoneFilter};
@@ -70,8 +71,10 @@ struct RowRef {
 /// Merges sources by the rule above. Sources may be unsorted and contain a point several times; the result is sorted by
 /// (rank, time) and contains each point once. Rows without a remaining value are dropped, and so are columns without a
 /// value in the result.
-#[must_use]
-pub fn merge(sources: &[&Rows], options: &MergeOptions<'_>) -> Rows {
+///
+/// # Errors
+/// When a column of the result would have over 2 GiB of text.
+pub fn merge(sources: &[&Rows], options: &MergeOptions<'_>) -> Result<Rows> {
     let hidden: Vec<Hidden> = sources
         .iter()
         .map(|rows| options.tombstones.find_hidden(rows))
@@ -82,8 +85,9 @@ pub fn merge(sources: &[&Rows], options: &MergeOptions<'_>) -> Rows {
         return merge_rows(sources, &hidden, &all, options);
     };
     let contested = &stretches.contested;
-    let resolved =
-        (!contested.is_empty()).then(|| merge_rows(sources, &hidden, contested, options));
+    let resolved = (!contested.is_empty())
+        .then(|| merge_rows(sources, &hidden, contested, options))
+        .transpose()?;
     stretches.join(resolved, options)
 }
 
@@ -103,7 +107,7 @@ fn merge_rows(
     hidden: &[Hidden],
     visible: &[SourceRows],
     options: &MergeOptions<'_>,
-) -> Rows {
+) -> Result<Rows> {
     let row_refs = sorted_row_refs(sources, visible, options);
     let merge = RowMerge {
         sources,
@@ -209,7 +213,7 @@ impl RowMerge<'_> {
     }
 
     /// The fast path, which only copies rows. It applies if every point occurs once and has no hidden value.
-    fn gather(&self) -> Rows {
+    fn gather(&self) -> Result<Rows> {
         let versions = self.row_refs.iter().map(|row_ref| row_ref.version);
         let mut result = self.keys(self.row_refs, versions.collect());
 
@@ -227,13 +231,13 @@ impl RowMerge<'_> {
             } else {
                 gather_dense(self.sources, columns, &indices)
             };
-            result.columns.extend(column);
+            result.columns.extend(column?);
         }
-        result
+        Ok(result)
     }
 
     /// The general path, which picks the winning value for each point and column.
-    fn resolve(&self, hidden: &[Hidden], keep_empty_rows: bool) -> Rows {
+    fn resolve(&self, hidden: &[Hidden], keep_empty_rows: bool) -> Result<Rows> {
         let placement = self.placement();
         // The highest version among the winning values of each point.
         let mut point_versions: Vec<Option<Version>> = vec![None; self.points().count()];
@@ -267,9 +271,9 @@ impl RowMerge<'_> {
                 pick.target = result_rows[pick.target as usize];
             }
             let column = build_column(columns, &picks, &result);
-            result.columns.extend(column);
+            result.columns.extend(column?);
         }
-        result
+        Ok(result)
     }
 }
 
@@ -278,8 +282,8 @@ fn gather_dense(
     sources: &[&Rows],
     columns: &[SourceColumn<'_>],
     indices: &[(usize, usize)],
-) -> Option<Column> {
-    let first = columns.first()?.column;
+) -> Result<Option<Column>> {
+    let first = columns[0].column;
     let mut by_source: Vec<Option<&Column>> = vec![None; sources.len()];
     for found in columns {
         by_source[found.source] = Some(found.column);
@@ -299,10 +303,9 @@ fn gather_dense(
         .filter_map(|column| column.map(|it| it.values.entries()).or(nulls.as_ref()))
         .map(AsRef::as_ref)
         .collect();
-    // `interleave` fails only for arrays of different types, and all arrays of a column have the same type.
-    let values = interleave(&arrays, indices).ok()?;
+    let values = interleave(&arrays, indices)?;
     if values.null_count() == values.len() {
-        return None;
+        return Ok(None);
     }
 
     let own_version = |(source, row): &(usize, usize)| {
@@ -313,11 +316,11 @@ fn gather_dense(
     let has_value_versions = columns
         .iter()
         .any(|found| found.column.value_versions.is_some());
-    Some(Column {
+    Ok(Some(Column {
         id: first.id,
         values: values.into(),
         value_versions: has_value_versions.then(|| indices.iter().map(own_version).collect()),
-    })
+    }))
 }
 
 pub(super) fn collapse_versions(versions: Vec<Version>) -> Versions {

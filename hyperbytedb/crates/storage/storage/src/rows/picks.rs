@@ -7,6 +7,7 @@ use arrow_array::Array;
 use arrow_select::interleave::interleave;
 
 use crate::clock::Version;
+use crate::error::Result;
 use crate::rows::values::{ColumnValues, spread};
 use crate::rows::{Column, ColumnId, Rows, Versions};
 
@@ -149,7 +150,11 @@ impl Placement {
     }
 
     /// Copies the values of some columns with the same id, if no two of them have the same target.
-    pub fn copy_column(&self, columns: &[SourceColumn<'_>], result: &Rows) -> Option<Column> {
+    pub fn copy_column(
+        &self,
+        columns: &[SourceColumn<'_>],
+        result: &Rows,
+    ) -> Result<Option<Column>> {
         build_column(columns, &self.pick(columns, |_| None), result)
     }
 }
@@ -159,9 +164,9 @@ pub(super) fn build_column(
     columns: &[SourceColumn<'_>],
     picks: &[Pick],
     result: &Rows,
-) -> Option<Column> {
+) -> Result<Option<Column>> {
     if picks.is_empty() {
-        return None;
+        return Ok(None);
     }
 
     let arrays: Vec<&dyn Array> = columns
@@ -172,8 +177,7 @@ pub(super) fn build_column(
         .iter()
         .map(|pick| (pick.column as usize, pick.entry as usize))
         .collect();
-    // `interleave` fails only for arrays of different types, and all arrays of a column have the same type.
-    let present = interleave(&arrays, &indices).ok()?;
+    let present = interleave(&arrays, &indices)?;
 
     let rows: Vec<u32> = picks.iter().map(|pick| pick.target).collect();
     let own_versions = own_versions(picks, &result.versions);
@@ -183,11 +187,11 @@ pub(super) fn build_column(
         versions => versions,
     };
 
-    Some(Column {
-        id: columns.first()?.column.id,
+    Ok(Some(Column {
+        id: columns[0].column.id,
         values,
         value_versions,
-    })
+    }))
 }
 
 /// The version of each value, or zero if it is that of its row. `None` if all are zero.

@@ -41,14 +41,11 @@ fn without_overwritten(column: &Column, is_overwritten: impl Fn(usize) -> bool) 
     let column = column.clone().into_dense();
     let mask: Vec<bool> = (0..column.values.len()).map(is_overwritten).collect();
 
-    // `nullif` fails only for arrays of different lengths.
-    let values = nullif(column.values.entries(), &BooleanArray::from(mask));
-    match values {
-        Ok(values) => Column {
-            values: values.into(),
-            ..column
-        },
-        Err(_) => column,
+    let values = nullif(column.values.entries(), &BooleanArray::from(mask))
+        .expect("the mask is as long as the array");
+    Column {
+        values: values.into(),
+        ..column
     }
 }
 

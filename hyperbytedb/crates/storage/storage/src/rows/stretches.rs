@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BinaryHeap;
 use std::ops::Range;
 
+use crate::error::Result;
 use crate::rows::concat::{MIN_AVERAGE_PIECE_ROWS, concat_pieces};
 use crate::rows::hidden::Hidden;
 use crate::rows::merge::{MergeOptions, collapse_versions};
@@ -70,9 +71,9 @@ impl<'a> Stretches<'a> {
     }
 
     /// The result of the whole merge, given that of the contested rows.
-    pub fn join(&self, resolved: Option<Rows>, options: &MergeOptions<'_>) -> Rows {
+    pub fn join(&self, resolved: Option<Rows>, options: &MergeOptions<'_>) -> Result<Rows> {
         let resolved = match resolved {
-            Some(rows) if self.copied.is_empty() => return rows,
+            Some(rows) if self.copied.is_empty() => return Ok(rows),
             resolved => resolved,
         };
 
@@ -102,11 +103,11 @@ impl<'a> Stretches<'a> {
         push_resolved(&mut pieces, None);
 
         let sources: Vec<&Rows> = self.sources.iter().copied().chain(&resolved).collect();
-        let mut rows = concat_pieces(&sources, &pieces, options.columns);
+        let mut rows = concat_pieces(&sources, &pieces, options.columns)?;
         if let Versions::PerRow(versions) = rows.versions {
             rows.versions = collapse_versions(versions);
         }
-        rows
+        Ok(rows)
     }
 }
 

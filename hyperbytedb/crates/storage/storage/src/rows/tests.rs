@@ -29,8 +29,8 @@ fn taking_rows_by_range_equals_taking_them_by_index() {
             .map(|row| row as u32)
             .collect();
         let (by_ranges, by_indices) = (
-            rows.take_ranges(&ranges, Some(&[7])),
-            rows.take(&indices, Some(&[7])),
+            rows.take_ranges(&ranges, Some(&[7])).unwrap(),
+            rows.take(&indices, Some(&[7])).unwrap(),
         );
         assert_eq!(
             (&by_ranges.series, &by_ranges.times),

@@ -217,8 +217,7 @@ impl ColumnValues {
         };
 
         let is_present = BooleanArray::new(nulls.inner().clone(), None);
-        // `filter` fails only for a mask that is longer than the array.
-        filter(&self.entries, &is_present).unwrap_or_else(|_| self.entries.slice(0, 0))
+        filter(&self.entries, &is_present).expect("the mask is as long as the array")
     }
 
     /// A bit for each row, set if it has a value; `None` if all have one.
@@ -254,12 +253,10 @@ impl ColumnValues {
             DataType::Float64 => spread_numbers::<Float64Type>(&self.entries, rows, nulls),
             DataType::Int64 => spread_numbers::<Int64Type>(&self.entries, rows, nulls),
             DataType::UInt64 => spread_numbers::<UInt64Type>(&self.entries, rows, nulls),
-            data_type => {
+            _ => {
                 let entries = spread(0.., rows, self.len());
                 let entries = UInt32Array::new(entries.into(), Some(nulls));
-                // `take` fails only for indices outside of the array, and these are inside.
-                take(&self.entries, &entries, None)
-                    .unwrap_or_else(|_| new_null_array(data_type, self.len()))
+                take(&self.entries, &entries, None).expect("each entry is taken once")
             }
         }
     }
@@ -288,6 +285,17 @@ impl ColumnValues {
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.entries.get_array_memory_size() + self.sparse_rows().map_or(0, size_of_val)
+    }
+
+    /// The size of the texts in a range of rows, in bytes; 0 for other types.
+    pub(super) fn text_bytes(&self, rows: Range<usize>) -> usize {
+        let Some(texts) = self.entries.as_string_opt::<i32>() else {
+            return 0;
+        };
+
+        let entries = self.entry_range(rows);
+        let offsets = texts.value_offsets();
+        (offsets[entries.end] - offsets[entries.start]) as usize
     }
 
     /// The size in bytes, regardless of buffers shared with other columns.

@@ -89,7 +89,7 @@ pub(crate) fn admit(
         limits::reject_long_strings(state.config.string_bytes_max, &mut batch, &mut rejected);
         limits::reject_excess_tables(state, target, &mut batch, &mut rejected);
         limits::reject_excess_series(state, target, &mut batch, &mut rejected);
-        register_empty_series(state, target, &mut batch);
+        register_empty_series(state, target, &mut batch)?;
         resolve_type_conflicts(state, target, &mut batch, &mut rejected);
     }
 
@@ -101,11 +101,13 @@ pub(crate) fn admit(
     let names = target.use_stored_names(&mut batch);
     let encode =
         |chunk: &Batch| encode_entry(names.database, names.policy, origin, target.migrated, chunk);
-    let prepare_entry = |(entry, chunk)| PendingEntry {
-        entry,
-        origin,
-        created,
-        rows: prepare(state, names, chunk, version),
+    let prepare_entry = |(entry, chunk)| {
+        Ok(PendingEntry {
+            entry,
+            origin,
+            created,
+            rows: prepare(state, names, chunk, version)?,
+        })
     };
 
     // Entries that are replicated have a size limit, so a large batch becomes several of them.
@@ -118,9 +120,13 @@ pub(crate) fn admit(
                 limit: MAX_ENTRY_BYTES,
             });
         }
-        entries.into_iter().zip(chunks).map(prepare_entry).collect()
+        entries
+            .into_iter()
+            .zip(chunks)
+            .map(prepare_entry)
+            .collect::<Result<_>>()?
     } else {
-        vec![prepare_entry((encode(&batch), batch))]
+        vec![prepare_entry((encode(&batch), batch))?]
     };
 
     Ok(Admission::Accepted {
@@ -136,28 +142,30 @@ pub(crate) fn admit_replicated(
     state: &EngineState,
     bytes: Vec<u8>,
     entry: WalEntry,
-) -> PendingEntry {
+) -> Result<PendingEntry> {
     let origin = WriteOrigin::Replicated {
         node: entry.header.origin.node,
         version: entry.header.stamp.version,
     };
     let created = policy_creation_version(state, &entry.database, &entry.policy);
-    match created.filter(|created| *created < entry.header.stamp.version) {
-        Some(created) => {
-            let names = PolicyName {
-                database: &entry.database,
-                policy: &entry.policy,
-            };
-            let version = Some(entry.header.row_version());
-            PendingEntry {
-                entry: bytes,
-                origin,
-                created,
-                rows: prepare(state, names, entry.batch, version),
+    Ok(
+        match created.filter(|created| *created < entry.header.stamp.version) {
+            Some(created) => {
+                let names = PolicyName {
+                    database: &entry.database,
+                    policy: &entry.policy,
+                };
+                let version = Some(entry.header.row_version());
+                PendingEntry {
+                    entry: bytes,
+                    origin,
+                    created,
+                    rows: prepare(state, names, entry.batch, version)?,
+                }
             }
-        }
-        None => marker_entry(entry.header.origin, entry.header.stamp.version, None),
-    }
+            None => marker_entry(entry.header.origin, entry.header.stamp.version, None),
+        },
+    )
 }
 
 /// Prepares rows of another node that this node lacks; `None` if none of them is to be stored.
@@ -165,24 +173,28 @@ pub(crate) fn admit_rows(
     state: &EngineState,
     bytes: Vec<u8>,
     entry: WalEntry,
-) -> Option<PendingEntry> {
+) -> Result<Option<PendingEntry>> {
     let origin = WriteOrigin::Replicated {
         node: 0,
         version: entry.header.stamp.version,
     };
-    let created = policy_creation_version(state, &entry.database, &entry.policy);
-    let created = created.filter(|created| *created < entry.header.stamp.version)?;
+    let created = policy_creation_version(state, &entry.database, &entry.policy)
+        .filter(|created| *created < entry.header.stamp.version);
+    let Some((created, versions)) = created.zip(entry.versions) else {
+        return Ok(None);
+    };
+
     let names = PolicyName {
         database: &entry.database,
         policy: &entry.policy,
     };
-    let rows = prepare_rows(state, names, entry.batch, entry.versions?, created);
-    (!rows.is_empty()).then_some(PendingEntry {
+    let rows = prepare_rows(state, names, entry.batch, versions, created)?;
+    Ok((!rows.is_empty()).then_some(PendingEntry {
         entry: bytes,
         origin,
         created,
         rows,
-    })
+    }))
 }
 
 /// A marker for a position of another node's WAL.
@@ -204,22 +216,26 @@ pub(crate) fn marker_entry(
 
 /// InfluxDB indexes the series of a point whose only field is named `time`, although it does not store the point. In a
 /// cluster no node registers such series, since they are not in the WAL and would not be replicated.
-fn register_empty_series(state: &EngineState, target: &WriteTarget, batch: &mut Batch) {
+fn register_empty_series(
+    state: &EngineState,
+    target: &WriteTarget,
+    batch: &mut Batch,
+) -> Result<()> {
     let is_empty = |part: &points::Table| part.times.is_empty();
     if !batch.tables.iter().any(is_empty) {
-        return;
+        return Ok(());
     }
     let (empty, tables) = std::mem::take(&mut batch.tables)
         .into_iter()
         .partition(is_empty);
     batch.tables = tables;
     if state.replication.source.is_some() {
-        return;
+        return Ok(());
     }
     let mut empty = Batch { tables: empty };
     let names = target.use_stored_names(&mut empty);
     // The points are not stored, so there are no rows to keep.
-    let _no_rows = prepare(state, names, empty, None);
+    prepare(state, names, empty, None).map(drop)
 }
 
 fn resolve_type_conflicts(

@@ -398,14 +398,14 @@ fn prepare_again(
     let mut entry = wal::decode_entry(&pending.entry)
         .map_err(|error| StorageError::io("cannot decode", "a pending WAL entry", error))?;
     if entry.header.origin.wal_id != 0 {
-        return Ok(vec![admit::admit_replicated(state, pending.entry, entry)]);
+        return Ok(vec![admit::admit_replicated(state, pending.entry, entry)?]);
     }
     if entry.versions.is_some() {
         return Ok(Vec::from_iter(admit::admit_rows(
             state,
             pending.entry,
             entry,
-        )));
+        )?));
     }
     let target = WriteTarget::for_entry(state, &mut entry)?;
     let rejected = std::mem::take(all_rejected);

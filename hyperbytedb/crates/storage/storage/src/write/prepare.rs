@@ -9,6 +9,7 @@ use points::{Batch, FieldColumn, Table as PointTable, TagSet, Values};
 
 use crate::catalog::record::{PolicyName, TableName};
 use crate::clock::Version;
+use crate::error::Result;
 use crate::rows::merge::{MergeOptions, merge};
 use crate::rows::values::are_sparse;
 use crate::rows::{Column, Rows, Versions};
@@ -66,7 +67,7 @@ pub(crate) fn prepare(
     names: PolicyName<'_>,
     mut batch: Batch,
     version: Option<Version>,
-) -> Vec<PreparedRows> {
+) -> Result<Vec<PreparedRows>> {
     // The sort is stable, because later parts of a measurement overwrite earlier ones.
     batch
         .tables
@@ -95,9 +96,9 @@ pub(crate) fn prepare(
         // A client's points that have no fields still register their series.
         let parts = parts.iter_mut().map(std::mem::take);
         let parts = parts.filter(|part| version.is_none() || !part.times.is_empty());
-        prepared.extend(prepare_table(table, parts));
+        prepared.extend(prepare_table(table, parts)?);
     }
-    prepared
+    Ok(prepared)
 }
 
 /// As [`prepare`], for rows of one measurement that have their own versions. Leaves out rows that a later delete hides,
@@ -108,9 +109,9 @@ pub(crate) fn prepare_rows(
     mut batch: Batch,
     mut versions: RowVersions,
     created: Version,
-) -> Vec<PreparedRows> {
+) -> Result<Vec<PreparedRows>> {
     let Some(mut part) = batch.tables.pop() else {
-        return Vec::new();
+        return Ok(Vec::new());
     };
 
     let name = TableName {
@@ -123,7 +124,7 @@ pub(crate) fn prepare_rows(
     remove_dropped_values(&table.read(), &mut part, &mut versions);
     let visible = visible_rows(&table.read(), &part, &versions, created);
     let Some(first) = visible.first() else {
-        return Vec::new();
+        return Ok(Vec::new());
     };
 
     let all_visible = visible.len() == part.times.len();
@@ -139,17 +140,17 @@ pub(crate) fn prepare_rows(
     // Series without a row must not enter the index: the other node may have sent them because its files still contain
     // their deleted points.
     remove_unused_series(&mut part);
-    let (mut rows, series, drop_count) = unsorted_rows(&table, part, Some(versions));
+    let (mut rows, series, drop_count) = unsorted_rows(&table, part, Some(versions))?;
     if !all_visible {
-        rows = rows.take(&visible, None);
+        rows = rows.take(&visible, None)?;
     }
 
-    vec![PreparedRows {
+    Ok(vec![PreparedRows {
         table,
-        rows: merge_sorted(rows, &[]),
+        rows: merge_sorted(rows, &[])?,
         drop_count,
         new_series: series.new_ids,
-    }]
+    }])
 }
 
 /// The rows newer than `created` that no delete hides completely.
@@ -193,24 +194,27 @@ fn remove_deleted(inner: &TableInner, parts: &mut [PointTable], version: Version
 fn prepare_table(
     table: Arc<Table>,
     parts: impl Iterator<Item = PointTable>,
-) -> Option<PreparedRows> {
+) -> Result<Option<PreparedRows>> {
     let mut drop_count = u64::MAX;
     let mut new_series = Vec::new();
     let mut sources = parts.map(|part| {
-        let (rows, series, part_drop_count) = unsorted_rows(&table, part, None);
+        let (rows, series, part_drop_count) = unsorted_rows(&table, part, None)?;
         new_series.extend(series.new_ids);
         // Keep the lowest count, which is that of the first part, so that a drop between two parts is detected.
         drop_count = drop_count.min(part_drop_count);
-        rows
+        Ok(rows)
     });
-    let first = sources.next()?;
-    let rows = merge_sorted(first, &sources.collect::<Vec<_>>());
-    Some(PreparedRows {
+    let Some(first) = sources.next() else {
+        return Ok(None);
+    };
+
+    let rows = merge_sorted(first?, &sources.collect::<Result<Vec<_>>>()?)?;
+    Ok(Some(PreparedRows {
         table,
         rows,
         drop_count,
         new_series,
-    })
+    }))
 }
 
 /// Registers the fields and series of one part, and returns its rows unsorted. Also returns the table's count of
@@ -219,7 +223,7 @@ fn unsorted_rows(
     table: &Arc<Table>,
     part: PointTable,
     versions: Option<RowVersions>,
-) -> (Rows, RegisteredSeries, u64) {
+) -> Result<(Rows, RegisteredSeries, u64)> {
     let (series, drop_count) = register_series(table, &part.series);
     let ids = register_columns(table, &part.fields);
     let (versions, value_versions) = match versions {
@@ -227,14 +231,14 @@ fn unsorted_rows(
         None => (Versions::Uniform(Version::ZERO), Vec::new()),
     };
     let mut value_versions = value_versions.into_iter();
-    let columns = ids.into_iter().zip(part.fields);
-    let mut columns: Vec<Column> = columns
-        .map(|(id, field)| Column {
+    let mut columns = Vec::with_capacity(ids.len());
+    for (id, field) in ids.into_iter().zip(part.fields) {
+        columns.push(Column {
             id,
-            values: into_array(field).into(),
+            values: into_array(field)?.into(),
             value_versions: value_versions.next().flatten(),
-        })
-        .collect();
+        });
+    }
     columns.sort_by_key(|column| column.id);
     let row_series = part.series_indexes.iter();
     let rows = Rows {
@@ -245,14 +249,14 @@ fn unsorted_rows(
         versions,
         columns,
     };
-    (rows, series, drop_count)
+    Ok((rows, series, drop_count))
 }
 
 /// Merges several sets of rows into a sorted one, in which columns with few values are sparse.
-fn merge_sorted(first: Rows, later: &[Rows]) -> Rows {
+fn merge_sorted(first: Rows, later: &[Rows]) -> Result<Rows> {
     let has_few_values = |column: &Column| are_sparse(column.values.value_count(), first.len());
     if later.is_empty() && is_sorted(&first) && !first.columns.iter().any(has_few_values) {
-        return first;
+        return Ok(first);
     }
 
     let sources: Vec<&Rows> = std::iter::once(&first).chain(later).collect();
@@ -311,22 +315,22 @@ fn pack_flags(flags: &[bool]) -> BooleanBuffer {
     BooleanBuffer::new(Buffer::from_vec(bytes), 0, flags.len())
 }
 
-fn into_array(field: FieldColumn) -> ArrayRef {
+fn into_array(field: FieldColumn) -> Result<ArrayRef> {
     let nulls = field
         .present
         .map(|present| NullBuffer::new(pack_flags(&present)));
-    match field.values {
+    Ok(match field.values {
         Values::Float(values) => Arc::new(Float64Array::new(ScalarBuffer::from(values), nulls)),
         Values::Integer(values) => Arc::new(Int64Array::new(ScalarBuffer::from(values), nulls)),
         Values::Unsigned(values) => Arc::new(UInt64Array::new(ScalarBuffer::from(values), nulls)),
         Values::Boolean(values) => Arc::new(BooleanArray::new(pack_flags(&values), nulls)),
         Values::String(strings) => {
-            let rows = strings.offsets.len().saturating_sub(1);
             let offsets = OffsetBuffer::new(ScalarBuffer::from(strings.offsets));
-            // The decoders produce only valid UTF-8; anything else becomes null instead of causing a panic.
-            let array = StringArray::try_new(offsets, Buffer::from(strings.data), nulls)
-                .unwrap_or_else(|_| StringArray::new_null(rows));
-            Arc::new(array)
+            Arc::new(StringArray::try_new(
+                offsets,
+                Buffer::from(strings.data),
+                nulls,
+            )?)
         }
-    }
+    })
 }

@@ -330,7 +330,7 @@ fn visible_values_by_parts(
     }
     for run in &view.runs {
         for part in view.run_parts(run, max_rows) {
-            collect_values(view, &part.read(columns), |_| true, &mut visible);
+            collect_values(view, &part.read(columns).unwrap(), |_| true, &mut visible);
         }
     }
     for slice in view.split_windows(&plan.windows) {

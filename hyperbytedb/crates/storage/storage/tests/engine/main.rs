@@ -25,6 +25,7 @@ mod formats;
 mod inspect;
 mod late_drops;
 mod listing;
+mod long_texts;
 mod migration;
 mod mirror_marks;
 mod missing_points;

@@ -141,7 +141,7 @@ impl RowFilter {
                 if mask.count_set_bits() * SPARSE_MATCH_RATIO < current.len() {
                     let indices = set_indices(&mask);
                     part = part.rows_at(&indices, &current.times);
-                    current = current.take(&indices, None);
+                    current = current.take(&indices, None)?;
                 } else {
                     match_mask = Some(mask);
                 }
@@ -149,12 +149,12 @@ impl RowFilter {
             rows = Some(current);
         }
 
-        Ok(rows.map(|rows| match match_mask {
-            Some(mask) if mask.count_set_bits() < rows.len() => {
-                rows.take(&set_indices(&mask), None)
+        Ok(match (rows, match_mask) {
+            (Some(rows), Some(mask)) if mask.count_set_bits() < rows.len() => {
+                Some(rows.take(&set_indices(&mask), None)?)
             }
-            _ => rows,
-        }))
+            (rows, _) => rows,
+        })
     }
 }
 

@@ -165,7 +165,7 @@ impl LimitScan {
                 .by_series()
                 .filter(|(series, _)| complete.contains(*series));
             let complete_ranges: Vec<_> = complete_ranges.map(|(_, range)| range).collect();
-            result.push(Arc::new(rows.take_ranges(&complete_ranges, None)));
+            result.push(Arc::new(rows.take_ranges(&complete_ranges, None)?));
             remaining = remaining.for_series(&incomplete);
             limit = limit.saturating_mul(GROWTH_FACTOR);
         }

@@ -69,7 +69,7 @@ impl SourcePart for FilePart {
         Ok(if view.windows.is_empty() {
             rows
         } else {
-            view.outside_windows(rows)
+            view.outside_windows(rows)?
         })
     }
 }
@@ -105,6 +105,6 @@ impl SourcePart for RunPart {
     }
 
     fn read(&self, _: &ReadView, columns: &[ColumnId]) -> Result<Rows, QueryError> {
-        Ok(self.read(columns))
+        Ok(self.read(columns)?)
     }
 }

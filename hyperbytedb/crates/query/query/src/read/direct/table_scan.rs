@@ -121,7 +121,7 @@ impl<'a> PointReader<'a> {
         let units = ScanUnits::from_view(view, &self.scan, true, 1, context)?;
         let mut visit_points = |mut rows: Arc<Rows>| {
             if self.checks_points {
-                rows = without_empty_rows(rows);
+                rows = without_empty_rows(rows)?;
             }
             Ok(rows.is_empty() || visit(&rows, &units)?)
         };
@@ -253,18 +253,18 @@ fn field_scan(view: &ReadView, mut fields: Vec<FieldRef>, all_fields: bool) -> S
     }
 }
 
-fn without_empty_rows(rows: Arc<Rows>) -> Arc<Rows> {
+fn without_empty_rows(rows: Arc<Rows>) -> Result<Arc<Rows>, QueryError> {
     let values: Vec<ArrayRef> = rows
         .columns
         .iter()
         .map(|column| column.values.to_array())
         .collect();
     if values.iter().any(|column| column.null_count() == 0) {
-        return rows;
+        return Ok(rows);
     }
     let positions = (0..rows.len()).filter(|row| has_any_value(&values, *row));
     let positions: Vec<u32> = positions.map(|row| row as u32).collect();
-    Arc::new(rows.take(&positions, None))
+    Ok(Arc::new(rows.take(&positions, None)?))
 }
 
 fn project(

@@ -299,7 +299,7 @@ impl ScanUnits {
             ScanUnit::Slice(slice) => vec![view.merge_slice(*slice, &columns)?],
             ScanUnit::File(unit) => vec![unit.read(view, &columns)?],
             ScanUnit::Merge(unit) => view.read_merge_part(unit, &columns)?,
-            ScanUnit::Run(unit) => vec![unit.read(&columns)],
+            ScanUnit::Run(unit) => vec![unit.read(&columns)?],
         };
         let filtered = row_sets
             .into_iter()
@@ -368,7 +368,7 @@ impl ScanUnits {
         };
         let mask = filter.mask(&rows, &self.view, &self.layout)?;
         Ok(if mask.count_set_bits() < rows.len() {
-            Arc::new(rows.take(&set_indices(&mask), None))
+            Arc::new(rows.take(&set_indices(&mask), None)?)
         } else {
             rows
         })

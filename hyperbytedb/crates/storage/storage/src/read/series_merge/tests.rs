@@ -100,7 +100,7 @@ fn source(with_long_series: bool, rng: &mut SeededRng) -> Rows {
         .map(|_| batch(1 + rng.below_u64(40), with_long_series, rng))
         .collect();
     let batches: Vec<&Rows> = batches.iter().collect();
-    merge(&batches, &MergeOptions::default())
+    merge(&batches, &MergeOptions::default()).unwrap()
 }
 
 /// The rows as they are read back from a file that does not keep versions.
@@ -311,7 +311,7 @@ fn check_merge(seed: u64, with_long_series: bool, files: usize, max_rows: u64, g
         tombstones: &ModelTombstones(&tombstones),
         ..MergeOptions::default()
     };
-    let expected = merge(&sources, &options);
+    let expected = merge(&sources, &options).unwrap();
     let runs: [(&Rows, SeriesKeyFn<'_>); 1] = [(&run, &series_key)];
     for keep_versions in [true, false] {
         let spec = SeriesMergeSpec {

@@ -149,9 +149,9 @@ proptest! {
         };
         let hidden: Vec<Hidden> = sources.iter().map(|rows| options.tombstones.find_hidden(rows)).collect();
         let all = visible_rows(&sources, &hidden);
-        let expected = merge_rows(&sources, &hidden, &all, &options);
+        let expected = merge_rows(&sources, &hidden, &all, &options).unwrap();
 
-        let merged = merge(&sources, &options);
+        let merged = merge(&sources, &options).unwrap();
         prop_assert_eq!(points(&merged), points(&expected));
         prop_assert_eq!(column_ids(&merged), column_ids(&expected));
     }
@@ -181,7 +181,7 @@ proptest! {
 
         let sources: Vec<&Rows> = sources.iter().collect();
         let options = MergeOptions { tombstones: &Delete(deleted), ..MergeOptions::default() };
-        let merged = merge(&sources, &options);
+        let merged = merge(&sources, &options).unwrap();
         prop_assert!(merged.is_sorted());
         prop_assert_eq!(values(&merged).collect::<BTreeMap<_, _>>(), expected);
     }
@@ -202,7 +202,7 @@ proptest! {
 
         let all = points(&rows);
         let expected: Vec<Point> = ranges.iter().flat_map(|range| all[range.clone()].to_vec()).collect();
-        prop_assert_eq!(points(&rows.take_unsorted_ranges(&ranges)), expected);
+        prop_assert_eq!(points(&rows.take_unsorted_ranges(&ranges).unwrap()), expected);
     }
 }
 
@@ -226,4 +226,26 @@ fn one_repeated_point_leaves_nearly_all_rows_to_be_copied() {
     let stretches = Stretches::find(&sources, &hidden, &MergeOptions::default()).unwrap();
     let contested: usize = stretches.contested.iter().map(|it| it.rows.len()).sum();
     assert!((2..=100).contains(&contested), "{contested}");
+}
+
+/// Columns of different types make Arrow fail as too much text does, without the memory.
+#[test]
+fn merge_that_arrow_cannot_do_fails_instead_of_dropping_the_column() {
+    let rows = |first_time: i64, values: ArrayRef| Rows {
+        series: vec![0; values.len()],
+        times: (first_time..).take(values.len()).collect(),
+        versions: Versions::Uniform(Version(1 + first_time as u64)),
+        columns: vec![Column {
+            id: 0,
+            values: values.into(),
+            value_versions: None,
+        }],
+    };
+
+    // The rows are copied in stretches, gathered one by one, and picked among duplicates.
+    for (count, second_start) in [(100, 100), (2, 2), (2, 1)] {
+        let numbers = rows(0, Arc::new(Int64Array::from(vec![1; count])));
+        let texts = rows(second_start, Arc::new(StringArray::from(vec!["x"; count])));
+        assert!(merge(&[&numbers, &texts], &MergeOptions::default()).is_err());
+    }
 }

@@ -113,7 +113,7 @@ impl ValueSearch<'_> {
             let rows = self.read_rows(&piece, &columns)?;
             let positions = self.find_values(&rows, missing, &mut found);
             if !positions.is_empty() {
-                visit(&rows.take(&positions, None))?;
+                visit(&rows.take(&positions, None)?)?;
             }
         }
 

@@ -89,7 +89,7 @@ impl<'a> EndSearch<'a> {
 
             let goes_on = reader.read(rest.within(window), |rows, units| {
                 let positions = self.candidates(rows, units)?;
-                Ok(positions.is_empty() || visit(&rows.take(&positions, None), units)?)
+                Ok(positions.is_empty() || visit(&rows.take(&positions, None)?, units)?)
             })?;
             if !goes_on {
                 return Ok(false);

@@ -56,14 +56,16 @@ impl TopPoints {
                     return Ok(true);
                 }
 
-                let candidates = self.candidates(rows, &field_values(rows, field, units)?);
-                visit(candidates.as_ref().unwrap_or(rows), units)
+                match self.candidates(rows, &field_values(rows, field, units)?) {
+                    Some(positions) => visit(&rows.take(&positions, None)?, units),
+                    None => visit(rows, units),
+                }
             }),
         }
     }
 
     /// The rows of a batch that may be among the first in the order of `values`; `None` if all may.
-    fn candidates(&self, rows: &Rows, values: &ArrayRef) -> Option<Rows> {
+    fn candidates(&self, rows: &Rows, values: &ArrayRef) -> Option<Vec<u32>> {
         let top_n = TopN {
             field: 0,
             count: self.count,
@@ -84,7 +86,7 @@ impl TopPoints {
                 positions.extend(own);
             }
         }
-        (positions.len() < rows.len()).then(|| rows.take(&positions, None))
+        (positions.len() < rows.len()).then_some(positions)
     }
 }
 
@@ -102,5 +104,5 @@ fn with_fields(
     let positions =
         (0..rows.len()).filter(|row| columns.iter().all(|column| column.is_valid(*row)));
     let positions: Vec<u32> = positions.map(|row| row as u32).collect();
-    Ok(Some(rows.take(&positions, None)))
+    Ok(Some(rows.take(&positions, None)?))
 }
