@@ -35,6 +35,8 @@ jobs:
     env:
       # A thousand seeds that no earlier run has tried.
       FIRST_SEED: ${{ github.run_number }}000
+      # Otherwise only unit tests check the assertions, and only those of their own crate. The build is fresh.
+      OWN_RUSTFLAGS: -Cdebug-assertions=on
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       - run: make ${{ matrix.suite }}
