@@ -177,7 +177,8 @@ pub fn check_directory(directory: &Path) -> io::Result<DirectoryCheck> {
         let name = entry.file_name();
         let name = name.to_string_lossy();
         let log_stem = name.strip_suffix(".log");
-        if log_stem.is_none() && !name.starts_with("MANIFEST") {
+        let is_manifest = name.starts_with("MANIFEST") && !name.ends_with(CORRUPT_COPY_SUFFIX);
+        if log_stem.is_none() && !is_manifest {
             continue;
         }
 

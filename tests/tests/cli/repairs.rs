@@ -1,7 +1,7 @@
 //! An owner follows the messages of a node and of its commands. That must harm nothing that is still intact.
 
 use std::fs;
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
 use std::time::Duration;
 
@@ -106,14 +106,80 @@ fn health_of_a_node_with_a_missing_file_advises_a_rebuild_that_keeps_its_schema(
     assert!(!health.contains("remove it"), "{health}");
     node.stop();
 
+    let (is_success, output) = sandbox.run_with_config(&RECOVER);
+    assert!(!is_success && output.contains("--force"), "{output}");
     let name = file.file_name().unwrap().to_str().unwrap();
     assert_mentions(
-        &succeed(&sandbox, &RECOVER),
+        &succeed(&sandbox, &[&RECOVER[..], &["--force"]].concat()),
         &["given up", name, "may have returned"],
     );
     let node = sandbox.start();
     assert_eq!(describe(&node), before);
     assert_mentions(&node.client().get("/api/v2/tasks").text(), &["copy"]);
+}
+
+#[test]
+fn new_installation_beside_old_files_passes_health_and_its_advice_takes_them_in() {
+    let old = Sandbox::new();
+    node_with_points(&old).stop();
+    let sandbox = Sandbox::new();
+    sandbox.start().stop();
+    fs::rename(old.data_dir().join("d"), sandbox.data_dir().join("d")).unwrap();
+
+    let node = sandbox.start();
+    node.client()
+        .run("CREATE DATABASE d WITH DURATION 9d NAME raw");
+    let health = node.client().get("/health");
+    assert_eq!(health.status, 200);
+    assert_mentions(
+        &health.text(),
+        &["1 orphan", "recover --from files", "*.parquet.kept"],
+    );
+    assert_mentions(
+        &succeed(&sandbox, &["inspect", "orphans"]),
+        &["kept orphan: d/raw/m/"],
+    );
+    node.stop();
+
+    let statement = "ALTER RETENTION POLICY raw ON d DURATION 9d";
+    assert_mentions(
+        &succeed(&sandbox, &RECOVER),
+        &["orphans of d.raw.m", statement, "exports need a decision"],
+    );
+    let node = sandbox.start();
+    assert_eq!(count(&node, "d"), 1);
+    assert!(!node.client().get("/health").text().contains("orphan"));
+    node.client().run(statement);
+    assert_eq!(count(&node, "d"), 0);
+}
+
+#[test]
+fn folder_that_the_node_may_not_read_stops_a_start_only_if_it_has_files_of_the_catalog() {
+    let sandbox = Sandbox::new();
+    node_with_points(&sandbox).stop();
+    let set_mode = |name: &str, mode| {
+        fs::set_permissions(
+            sandbox.data_dir().join(name),
+            fs::Permissions::from_mode(mode),
+        )
+        .unwrap();
+    };
+
+    fs::create_dir(sandbox.data_dir().join("backups")).unwrap();
+    set_mode("backups", 0o000);
+    let node = sandbox.start();
+    assert_eq!(count(&node, "d"), 1);
+    node.stop();
+    set_mode("backups", 0o700);
+
+    set_mode("d/raw", 0o000);
+    for output in [
+        sandbox.run_until_exit().output,
+        sandbox.run_with_config(&RECOVER).1,
+    ] {
+        assert_mentions(&output, &["d/raw: Permission denied"]);
+    }
+    set_mode("d/raw", 0o700);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use process_tests::tools::find_program;
+use process_tests::tools::{self, find_program};
 use process_tests::{Node, Sandbox, wait};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -165,4 +165,33 @@ fn rename_source(line: &str) -> String {
     let (_, rest) = line.split_once('"').expect("a path");
     let (path, _) = rest.split_once('"').expect("its end");
     path.to_string()
+}
+
+#[test]
+fn restore_syncs_the_directories_of_its_files_before_it_commits() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", "m v=1 1");
+    tools::run(&mut sandbox.command(&["backup", "--to", "backups", "--url", node.url()]));
+    node.stop();
+
+    let config = sandbox.write_config().display().to_string();
+    let restore = sandbox.command(&[
+        "restore", "--from", "backups", "--force", "--config", &config,
+    ]);
+    let strace = find_program("strace", "strace").expect("strace");
+    let mut traced = sandbox.command_for(
+        &strace,
+        &["-f", "-y", "-e", "trace=fsync,fdatasync", "-o", "trace"],
+    );
+    tools::run(traced.arg(restore.get_program()).args(restore.get_args()));
+
+    let trace = fs::read_to_string(sandbox.path().join("trace")).unwrap();
+    for directory in ["data", "data/d", "data/d/autogen/m/1970-01-01"] {
+        let (_, later_syncs) = trace
+            .split_once(&format!("/{directory}>"))
+            .expect(directory);
+        assert!(later_syncs.contains(".log>"), "{directory}: {trace}");
+    }
 }

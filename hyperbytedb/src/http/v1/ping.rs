@@ -139,6 +139,9 @@ fn ready_message(probe: &HealthProbe<'_>) -> String {
     if let Some(warning) = scheduler::lone_member_warning(engine, probe.cluster) {
         message = format!("{message}; warning: {warning}");
     }
+    if let Some(warning) = engine.orphan_warning() {
+        message = format!("{message}; warning: {warning}");
+    }
     if let Some(problem) = mirror.last_error() {
         message = format!("{message}; files are not being mirrored to S3: {problem}");
     }

@@ -6,7 +6,8 @@ mod restore;
 
 pub use crate::files::ChecksumWriter;
 pub use recover::{
-    CatalogState, RecoveryReport, create_numbered_directory, recover, recover_without_files,
+    CatalogState, LiftedDuration, RecoveryReport, WalState, create_numbered_directory, recover,
+    recover_without_files,
 };
 pub use restore::{ReplacedCatalog, has_more_than, restore, restore_from};
 

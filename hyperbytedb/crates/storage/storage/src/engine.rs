@@ -4,6 +4,7 @@ mod anti_entropy;
 mod corrupt_wal;
 mod file_check;
 mod history;
+mod identity;
 mod listing;
 mod local_files;
 mod loss_warnings;

@@ -103,10 +103,17 @@ pub enum StorageError {
     #[error("WAL entry {sequence} is corrupt: {message}")]
     CorruptWalEntry { sequence: u64, message: String },
     #[error(
-        "the WAL in {path} cannot be read: {message}. Nothing was removed. Move that directory away to start \
+        "the WAL in {path} cannot be read: {message}. Nothing was removed. On a single node, \
+         `hyperbytedb recover --from files` gets its readable points back. Move that directory away only to start \
          without the points that were not in a data file yet; in a cluster, other nodes restore them"
     )]
     UnreadableWal { path: PathBuf, message: String },
+    #[error(
+        "the WAL in {path} is not the one that the catalog names, as after a start without its disk, and a start \
+         would lose its points. Nothing was changed. If storage.wal_dir and storage.meta_dir are right and their \
+         disks are mounted, `hyperbytedb recover --from files` takes those points in"
+    )]
+    ForeignWal { path: PathBuf },
     #[error("the record of {description} is corrupt: {message}")]
     CorruptRecord {
         description: String,
@@ -117,7 +124,7 @@ pub enum StorageError {
     )]
     UnencodableRecord(String),
     #[error(
-        "cannot build a column in memory: {0}. One field can have at most 2 GiB of text there, so read or write fewer \
+        "cannot build a column in memory: {0}. If a field has over 2 GiB of text, read or write fewer \
          points at once"
     )]
     UnbuildableColumn(String),
@@ -166,7 +173,8 @@ pub enum StorageError {
     )]
     MixedStore { path: PathBuf },
     #[error(
-        "the catalog in {path} is intact and none of its files is missing, so there is nothing to rebuild"
+        "the catalog in {path} is intact, none of its files is missing and no orphan is kept, so \
+         there is nothing to rebuild"
     )]
     IntactCatalog { path: PathBuf },
     #[error(
@@ -174,6 +182,16 @@ pub enum StorageError {
          start the node"
     )]
     PeersRecover { files: usize },
+    #[error(
+        "the catalog is intact, and a node with peers or evicted files cannot take in its {files} orphan(s): read \
+         them on a second node, as docs/damage.md says"
+    )]
+    OrphansNeedSecondNode { files: usize },
+    #[error(
+        "none of the catalog's {files} file(s) is in {path}. If they are elsewhere, correct storage.data_dir or copy \
+         them here. To give them all up, run `hyperbytedb recover --from files --force`"
+    )]
+    AllFilesMissing { path: PathBuf, files: usize },
     #[error("a node is running in {path}: stop it first")]
     NodeRunning { path: PathBuf },
     #[error("the storage engine has stopped: {0}")]
@@ -335,6 +353,9 @@ impl StorageError {
             | StorageError::MixedStore { .. }
             | StorageError::IntactCatalog { .. }
             | StorageError::PeersRecover { .. }
+            | StorageError::ForeignWal { .. }
+            | StorageError::OrphansNeedSecondNode { .. }
+            | StorageError::AllFilesMissing { .. }
             | StorageError::NodeRunning { .. }
             | StorageError::Stopped(_)
             | StorageError::CorruptReplicatedEntry { .. }

@@ -29,6 +29,7 @@ use crate::config::SyncPolicy;
 use crate::disk::free_bytes;
 use crate::error::{Result, StorageError};
 use crate::flush::freeze::FrozenTable;
+use crate::parquet::origin::FileOrigin;
 use crate::state::EngineState;
 
 /// A flush of at least this many tables writes them in parallel, with `FLUSH_THREADS` threads.
@@ -70,10 +71,10 @@ fn flush_locked(state: &EngineState) -> Result<()> {
         sync_for_peers(state)?;
     }
 
-    let written = write_all(state, frozen)?;
+    let written = write_all(state, frozen, &wal_state.origin)?;
     let files: Vec<&FileEntry> = written.iter().flat_map(|(_, files)| files).collect();
     if let Err(error) = prepare_commit(state, &files) {
-        remove_files(state, files.into_iter());
+        state.data_files.discard(files.into_iter());
         return Err(error);
     }
 
@@ -112,6 +113,7 @@ fn prepare_commit(state: &EngineState, files: &[&FileEntry]) -> Result<()> {
 fn write_all(
     state: &EngineState,
     frozen: Vec<FrozenTable>,
+    origin: &FileOrigin,
 ) -> Result<Vec<(FrozenTable, Vec<FileEntry>)>> {
     let next_index = AtomicUsize::new(0);
     let has_failed = AtomicBool::new(false);
@@ -124,7 +126,7 @@ fn write_all(
             let Some(frozen) = frozen.get(index) else {
                 return;
             };
-            let result = write::write_frozen(state, frozen);
+            let result = write::write_frozen(state, frozen, origin);
             has_failed.fetch_or(result.is_err(), Ordering::Relaxed);
             *results[index].lock() = result;
         }
@@ -154,17 +156,10 @@ fn write_all(
     match outcome {
         Ok(()) => Ok(written),
         Err(error) => {
-            remove_files(state, written.iter().flat_map(|(_, files)| files));
+            state
+                .data_files
+                .discard(written.iter().flat_map(|(_, files)| files));
             Err(error)
-        }
-    }
-}
-
-/// Removes files that are not in the catalog. A file that cannot be removed becomes an orphan.
-fn remove_files<'a>(state: &EngineState, files: impl Iterator<Item = &'a FileEntry>) {
-    for file in files {
-        if let Err(error) = state.data_files.remove(file) {
-            tracing::warn!(%error, "cannot remove file; it stays until the next start");
         }
     }
 }

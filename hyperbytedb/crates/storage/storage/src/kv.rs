@@ -6,6 +6,7 @@
 
 mod directory;
 mod mixture;
+mod salvage;
 mod tuning;
 
 use std::io::Error;
@@ -26,7 +27,8 @@ use crate::error::{Result, StorageError};
 use crate::faults::{FaultInjector, NoFaults, SyncTarget};
 
 pub use self::directory::StoreIdentity;
-pub use self::mixture::{check_stores_unmixed, is_mixed, visit_logged_records};
+pub use self::mixture::{check_stores_unmixed, is_mixed, use_newest_manifest};
+pub use self::salvage::salvage_wal_records;
 pub use self::tuning::KvPurpose;
 
 type Database = DBWithThreadMode<MultiThreaded>;

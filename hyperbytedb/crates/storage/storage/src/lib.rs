@@ -107,6 +107,7 @@ pub use formats::FormatVersions;
 pub use lock::{DirectoryLock, LOCK_FILE};
 pub use memtable::run::SortedRun;
 pub use metrics::BackgroundStats;
+pub use orphans::name::is_finished_data_file;
 pub use parquet::PAGE_ROWS;
 pub use parquet::row_group::tag_array;
 pub use points::TimeSpan;

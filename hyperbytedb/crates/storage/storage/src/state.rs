@@ -104,7 +104,7 @@ pub(crate) use deletes::{DeleteQueue, PendingDelete, WatchedTable};
 pub use directories::DataIdentity;
 pub(crate) use directories::Directories;
 pub(crate) use flush::{FlushState, TinyTableCount};
-pub(crate) use inventory::FileInventory;
+pub(crate) use inventory::{FileInventory, Orphans};
 pub use replication::Arrival;
 pub(crate) use replication::{ReplicationSource, ReplicationState};
 pub(crate) use retention::RetentionState;

@@ -12,5 +12,5 @@ pub use entry::{
     encode_rows, set_stamp, to_replicated,
 };
 pub use ring::EntryRing;
-pub use segments::{CatalogCheckpoint, Wal};
+pub use segments::{CatalogCheckpoint, Wal, WalSurvey};
 pub use watermarks::{WalWatermark, Watermark, Watermarks};

@@ -396,15 +396,21 @@ fn format_orphans(orphans: &OrphanReport) -> String {
         line!(text, "orphan: {path}");
     }
     for path in &orphans.renamed {
-        line!(text, "renamed orphan: {path}");
+        if orphans.kept.binary_search(path).is_ok() {
+            line!(text, "kept orphan: {path}");
+        } else {
+            line!(text, "renamed orphan: {path}");
+        }
     }
     line!(
         text,
-        "missing: {}; not in the catalog: {} ({}); renamed orphans, retained for three days: {}; too recent to classify: {}",
+        "missing: {}; not in the catalog: {} ({}); copies, retained for three days: {}; kept for good: {}; \
+         too recent to classify: {}",
         orphans.missing.len(),
         orphans.orphans.len(),
         format_bytes(orphans.bytes),
-        orphans.renamed.len(),
+        orphans.renamed.len() - orphans.kept.len(),
+        orphans.kept.len(),
         orphans.recent.len()
     );
     text

@@ -7,29 +7,35 @@ mod file_entry;
 mod files;
 mod old_catalog;
 mod old_wal;
+mod policies;
 mod replacement;
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use self::files::FoundFiles;
 pub use self::old_catalog::CatalogState;
 use self::old_catalog::OldCatalog;
+use self::old_wal::OldWal;
+pub use self::old_wal::WalState;
+pub use self::policies::LiftedDuration;
+use self::policies::OldestByPolicy;
 use self::replacement::Replacement;
 pub use self::replacement::create_numbered_directory;
-use super::{MANIFEST_FORMAT, Manifest, restore};
+use super::{MANIFEST_FORMAT, Manifest, ManifestTable, restore};
 use crate::catalog::database::{DEFAULT_POLICY, Database, Policy};
+use crate::catalog::file::FileEntry;
 use crate::catalog::organization::Organization;
+use crate::catalog::record::TableName;
 use crate::catalog::{Catalog, CatalogTransaction};
-use crate::clock::Version;
+use crate::clock::{SystemClock, Version, WallClock};
 use crate::config::EngineConfig;
 use crate::error::{Result, StorageError};
 use crate::faults::NoFaults;
 use crate::files::{DirectoryListing, LocalStore};
-use crate::kv::is_mixed;
 use crate::parquet::access::DataFiles;
-use crate::wal::Wal;
 
 /// The result of rebuilding a catalog.
 #[derive(Debug)]
@@ -37,6 +43,16 @@ pub struct RecoveryReport {
     /// The contents of the new catalog.
     pub manifest: Manifest,
     pub old_catalog: CatalogState,
+    /// The records of the old catalog may be outdated, since the WAL has not confirmed them.
+    pub is_doubtful: bool,
+    pub old_wal: WalState,
+    /// The WAL has entries, and is not the one that the old catalog named.
+    pub is_wal_foreign: bool,
+    /// The positions whose entries are neither in the WAL nor in a file of the old catalog.
+    pub holes: Vec<RangeInclusive<u64>>,
+    /// The stored names of the tables with files that the old catalog did not list.
+    pub taken_in: Vec<TableName>,
+    pub lifted_durations: Vec<LiftedDuration>,
     /// The directories that hold the stores which were replaced.
     pub replaced: Vec<PathBuf>,
     /// The missing files of the old catalog. Other files or the WAL may have their points.
@@ -51,101 +67,177 @@ pub struct RecoveryReport {
     pub guessed_defaults: Vec<(String, String)>,
 }
 
-/// Rebuilds a catalog that is lost or corrupt, or whose files are missing. Points that were deleted may return.
+/// Rebuilds a catalog that is lost or corrupt, whose files are missing, or that does not fit the WAL. It also takes
+/// in orphans. Points that were deleted may return.
 ///
 /// # Errors
 /// When there is nothing to rebuild, peers or a bucket are the better source, or a directory cannot be used. Also when
-/// the data directory is empty although the old catalog lists files.
+/// the data directory has none of the old catalog's files.
 pub fn recover(config: &EngineConfig) -> Result<RecoveryReport> {
-    rebuild(config, LocalStore::check_mounted)
+    rebuild(config, false)
 }
 
-/// Like [`recover`], but takes an empty data directory to mean that all files are lost.
+/// Like [`recover`], but may give up all files of the old catalog.
 ///
 /// # Errors
 /// See [`recover`].
 pub fn recover_without_files(config: &EngineConfig) -> Result<RecoveryReport> {
-    rebuild(config, |_| Ok(()))
+    rebuild(config, true)
 }
 
-fn rebuild(
-    config: &EngineConfig,
-    check_mounted: fn(&LocalStore) -> Result<()>,
-) -> Result<RecoveryReport> {
-    let new_wal = is_mixed(&config.wal_dir)
-        .then(|| old_wal::unmix(&config.wal_dir))
-        .transpose()?;
-    let wal_dir = new_wal.as_ref().map_or(&*config.wal_dir, Replacement::path);
-    let wal = Arc::new(Wal::open(wal_dir, Arc::new(NoFaults))?);
-    let mut old = OldCatalog::read(&config.meta_dir, &wal, new_wal.is_some())?;
+fn rebuild(config: &EngineConfig, may_give_up_all: bool) -> Result<RecoveryReport> {
+    let wal = OldWal::open(config)?;
+    let mut old = OldCatalog::read(&config.meta_dir, &wal)?;
 
     let store = LocalStore::open(&config.data_dir, Arc::new(NoFaults))?;
     let data = DataFiles::new(store, 0, 0);
     let listing = data.store().listing()?;
-    check_need(config, &old, &listing)?;
+    listing.check_readable(old.files.keys().map(String::as_str))?;
+    check_need(config, &old, &wal, &listing)?;
     data.set_evicted(listing.evicted_files())?;
-    if !old.files.is_empty() {
-        check_mounted(data.store())?;
+
+    let files = old.files.len();
+    if files > 0 && !may_give_up_all && files::missing_files(&listing, &old).len() == files {
+        data.store().check_mounted()?;
+        let path = config.data_dir.clone();
+        return Err(StorageError::AllFilesMissing { path, files });
     }
 
-    let mut policies = BTreeSet::new();
-    if old.state == CatalogState::Intact {
-        old.known_through = old.known_through.max(old_wal::newest_version(&wal)?);
-        old.hide_tables(old_wal::dropped_tables(&wal, &old)?);
-    } else {
-        policies = old_wal::policies(&wal)?;
+    let mut dropped = BTreeMap::new();
+    let shares_positions = wal.state == WalState::Intact && !old.names_another_wal(&wal.survey);
+    if old.state == CatalogState::Intact && shares_positions {
+        old.known_through = old.known_through.max(old_wal::newest_version(&wal.wal)?);
+        dropped = old_wal::dropped_tables(&wal.wal, &old)?;
     }
 
-    let found = FoundFiles::collect(&data, &listing, &old)?;
-    let tables = found.tables.iter().map(|table| &table.name);
-    policies.extend(tables.map(|name| (name.database.clone(), name.policy.clone())));
-    let mut report = describe(found, &policies, old);
+    let mut found = FoundFiles::collect(&data, &listing, &old)?;
+    // A tombstone would also delete the files that were just taken in.
+    dropped.retain(|table, _| !found.taken_in.contains_key(table));
+    old.hide_tables(dropped);
+    old.spare_earlier_history(&found.taken_in)?;
 
+    let garbage = std::mem::take(&mut found.garbage);
+    let mut report = describe(found, &wal, old)?;
     if report.old_catalog == CatalogState::Lost {
         restore(config, &report.manifest)?;
     } else {
-        let old_catalog = replace_catalog(config, &report.manifest)?;
+        let old_catalog = replace_catalog(config, &report.manifest, garbage)?;
         report.replaced.push(old_catalog);
     }
 
-    // Until here, its lock has kept a node from starting.
-    drop(wal);
-    if let Some(new_wal) = new_wal {
-        report.replaced.push(new_wal.swap()?);
-    }
+    report.replaced.extend(wal.close()?);
     Ok(report)
 }
 
 /// Fails if the node does better with the catalog that it has.
-fn check_need(config: &EngineConfig, old: &OldCatalog, listing: &DirectoryListing) -> Result<()> {
-    if old.state != CatalogState::Intact {
+fn check_need(
+    config: &EngineConfig,
+    old: &OldCatalog,
+    wal: &OldWal,
+    listing: &DirectoryListing,
+) -> Result<()> {
+    let has_peers = config.replication.is_some();
+    let is_wal_refused = wal.state != WalState::Intact || !has_peers && is_foreign(wal, old);
+    if old.state != CatalogState::Intact || is_wal_refused {
         return Ok(());
     }
 
-    let files = old
+    let missing = old
         .files
         .keys()
         .filter(|path| listing.is_missing(path))
         .count();
-    if files == 0 {
-        let path = config.meta_dir.clone();
-        return Err(StorageError::IntactCatalog { path });
+    match (missing, files::count_orphans(listing, old)) {
+        (0, 0) => Err(StorageError::IntactCatalog {
+            path: config.meta_dir.clone(),
+        }),
+        (0, files) if has_peers || !listing.evicted_files().is_empty() => {
+            Err(StorageError::OrphansNeedSecondNode { files })
+        }
+        (files, _) if has_peers => Err(StorageError::PeersRecover { files }),
+        _ => Ok(()),
     }
-    if config.replication.is_some() {
-        return Err(StorageError::PeersRecover { files });
-    }
-    Ok(())
 }
 
-/// Builds the new catalog's contents. `policies` has the database and the policy of all points.
-fn describe(
-    found: FoundFiles,
-    policies: &BTreeSet<(String, String)>,
-    old: OldCatalog,
-) -> RecoveryReport {
-    let files = found.tables.iter().flat_map(|table| &table.files);
+fn is_foreign(wal: &OldWal, old: &OldCatalog) -> bool {
+    wal.survey.has_entries() && old.names_another_wal(&wal.survey)
+}
+
+/// Adds the files that the old catalog did not list to the points of the WAL.
+fn with_new_files(mut points: OldestByPolicy, found: &FoundFiles) -> OldestByPolicy {
+    for (table, oldest) in &found.taken_in {
+        oldest.add_to(&mut points, (table.database.clone(), table.policy.clone()));
+    }
+    points
+}
+
+/// Builds the new catalog's contents.
+fn describe(found: FoundFiles, wal: &OldWal, old: OldCatalog) -> Result<RecoveryReport> {
+    // A WAL that has only been away for a while still confirms its catalog, which knows what was dropped since.
+    let is_wal_foreign = is_foreign(wal, &old);
+    let is_from_another_catalog =
+        !old.is_confirmed && old.wal_id.is_some_and(|id| wal.survey.has_another_id(id));
+    let entries = if old.state != CatalogState::Intact || is_from_another_catalog {
+        old_wal::policies(&wal.wal)?
+    } else {
+        BTreeMap::new()
+    };
+    let new_points = with_new_files(entries, &found);
+    // In its own WAL, the entries from before a policy was created are those of a dropped one.
+    let foreign_points = if is_from_another_catalog {
+        new_points.clone()
+    } else {
+        with_new_files(BTreeMap::new(), &found)
+    };
+    let mut manifest = infer_manifest(found.tables, new_points.keys().cloned().collect());
+
+    let old_catalog = old.state;
+    let is_doubtful = old.is_doubtful();
+    let holes = old.holes(&wal.survey);
+    let known = old.stored_names();
+    old.add_to(&mut manifest);
+
+    let databases = &mut manifest.databases;
+    for database in databases.iter_mut() {
+        policies::date_back(database, &foreign_points);
+    }
+    let lifted_durations =
+        policies::lift_durations(databases, is_doubtful, &new_points, SystemClock.now_ns());
+    let guessed_defaults = databases
+        .iter()
+        .filter(|database| !known.contains(database.stored_name()))
+        .map(|database| (database.name.clone(), database.default_policy.clone()))
+        .collect();
+
+    Ok(RecoveryReport {
+        manifest,
+        old_catalog,
+        is_doubtful,
+        old_wal: wal.state,
+        is_wal_foreign,
+        holes,
+        taken_in: found.taken_in.into_keys().collect(),
+        lifted_durations,
+        replaced: Vec::new(),
+        given_up: found.given_up,
+        left_out: found.left_out,
+        unreadable: found.unreadable,
+        new_checksums: found.new_checksums,
+        guessed_defaults,
+    })
+}
+
+/// What follows from the files, and from the (database, policy) pairs of the WAL.
+fn infer_manifest(
+    tables: Vec<ManifestTable>,
+    mut policies: BTreeSet<(String, String)>,
+) -> Manifest {
+    let names = tables.iter().map(|table| &table.name);
+    policies.extend(names.map(|name| (name.database.clone(), name.policy.clone())));
+
+    let files = tables.iter().flat_map(|table| &table.files);
     let newest_file = files.map(|file| file.max_version).max();
-    let mut manifest = Manifest {
+    Manifest {
         format: MANIFEST_FORMAT,
         organization: Organization::default(),
         db_id: 0,
@@ -153,33 +245,12 @@ fn describe(
         database: None,
         taken_ns: 0,
         version: newest_file.unwrap_or_default(),
-        databases: databases_from_policies(policies),
+        databases: databases_from_policies(&policies),
         users: Vec::new(),
         tombstones: Vec::new(),
         last_runs: Vec::new(),
         migration: None,
-        tables: found.tables,
-    };
-
-    let old_catalog = old.state;
-    let known = old.stored_names();
-    old.add_to(&mut manifest);
-    let guessed_defaults = manifest
-        .databases
-        .iter()
-        .filter(|database| !known.contains(database.stored_name()))
-        .map(|database| (database.name.clone(), database.default_policy.clone()))
-        .collect();
-
-    RecoveryReport {
-        manifest,
-        old_catalog,
-        replaced: Vec::new(),
-        given_up: found.given_up,
-        left_out: found.left_out,
-        unreadable: found.unreadable,
-        new_checksums: found.new_checksums,
-        guessed_defaults,
+        tables,
     }
 }
 
@@ -204,7 +275,11 @@ fn databases_from_policies(policies: &BTreeSet<(String, String)>) -> Vec<Databas
 }
 
 /// Returns the directory of the old catalog.
-fn replace_catalog(config: &EngineConfig, manifest: &Manifest) -> Result<PathBuf> {
+fn replace_catalog(
+    config: &EngineConfig,
+    manifest: &Manifest,
+    garbage: Vec<String>,
+) -> Result<PathBuf> {
     let replacement = Replacement::begin(&config.meta_dir)?;
     let staging = EngineConfig {
         meta_dir: replacement.path().to_path_buf(),
@@ -215,6 +290,13 @@ fn replace_catalog(config: &EngineConfig, manifest: &Manifest) -> Result<PathBuf
     // The node's earlier backups stay its own.
     let mut transaction = CatalogTransaction::default();
     transaction.put_lineage(manifest.lineage);
+    // Without their records, these would be orphans that stay for good.
+    for path in garbage {
+        transaction.mark_garbage(&FileEntry {
+            path,
+            ..FileEntry::default()
+        });
+    }
     Catalog::open(&staging.meta_dir, Arc::new(NoFaults))?.commit(transaction)?;
     replacement.swap()
 }

@@ -157,9 +157,12 @@ pub fn restore_from(
     catalog.protect_row_versions(config.layout, manifest.files())?;
 
     let store = LocalStore::open_read_only(&config.data_dir)?;
+    let paths: Vec<&str> = manifest.files().map(|file| file.path.as_str()).collect();
     if remote.is_some() {
-        let files: Vec<&str> = manifest.files().map(|file| file.path.as_str()).collect();
-        store.write_eviction_markers(&files)?;
+        store.write_eviction_markers(&paths)?;
+    } else {
+        // The files were just copied or renamed, and a power loss must not leave the catalog without them.
+        store.sync_directories(paths.into_iter())?;
     }
     let data = DataFiles::new(store, 0, 0).with_remote(remote);
     data.set_evicted(data.store().evicted_files()?)?;

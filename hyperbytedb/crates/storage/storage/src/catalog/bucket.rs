@@ -55,9 +55,10 @@ impl<'a> Bucket<'a> {
     }
 
     fn derived_id(&self) -> ResourceId {
+        let created = self.policy.created.max(self.database.created);
         ResourceId::derive(
             &[self.database.stored_name(), &self.policy.name],
-            self.policy.created.max(self.database.created).0,
+            self.policy.id_version.unwrap_or(created).0,
         )
     }
 

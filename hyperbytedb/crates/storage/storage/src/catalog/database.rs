@@ -36,6 +36,9 @@ pub struct Policy {
     pub expired_before_ns: Option<i64>,
     /// The version at which the policy was created. Older WAL entries belong to a dropped policy of the same name.
     pub created: Version,
+    /// The version from which the bucket's id derives, if a rebuild has dated the policy back. Tokens rely on that id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub id_version: Option<Version>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bucket: Option<BucketLabel>,
 }
@@ -139,6 +142,7 @@ impl Policy {
             replication: 1,
             expired_before_ns: None,
             created,
+            id_version: None,
             bucket: None,
         }
     }
@@ -162,6 +166,7 @@ impl Policy {
             replication: change.replication.unwrap_or(1),
             expired_before_ns: None,
             created,
+            id_version: None,
             bucket: None,
         })
     }

@@ -18,6 +18,7 @@ use crate::files::{FileHandle, data_file_path};
 use crate::metrics::CompactionStats;
 use crate::parquet::ROW_GROUP_ROWS;
 use crate::parquet::encoding::Effort;
+use crate::parquet::origin::{FileOrigin, InputFile, Sources};
 use crate::parquet::writer::{FieldColumn, FileSpec, FileWriter, tag_columns};
 use crate::read::series_merge::{MergedBatch, SeriesMergeSpec, SeriesMerger};
 use crate::rows::retyped::MultiTypeFields;
@@ -120,11 +121,7 @@ impl PendingFiles<'_> {
 
 impl Drop for PendingFiles<'_> {
     fn drop(&mut self) {
-        for file in &self.files {
-            if let Err(error) = self.state.data_files.remove(file) {
-                tracing::warn!(%error, "cannot remove file; it stays until the next start");
-            }
-        }
+        self.state.data_files.discard(self.files.iter());
     }
 }
 
@@ -333,6 +330,20 @@ impl<'a> OutputWriters<'a> {
         })
     }
 
+    fn origin(&self) -> FileOrigin {
+        let flushed = self.state.positions.lock().flushed;
+        let inputs = self
+            .inputs
+            .files
+            .iter()
+            .map(|file| InputFile::new(file))
+            .collect();
+        FileOrigin {
+            wal_id: self.state.identity.read().wal_id,
+            sources: Sources::Compaction { flushed, inputs },
+        }
+    }
+
     fn spec(&self, index: usize) -> FileSpec {
         let files = &self.inputs.files;
         let versions = Version::bounds(files.iter().map(|file| file.versions()));
@@ -387,6 +398,7 @@ impl<'a> OutputWriters<'a> {
                 self.inputs.clean_seq
             },
             partition_ns: (self.layout.length > self.partition_ns).then_some(self.partition_ns),
+            origin: Some(self.origin()),
         }
     }
 }

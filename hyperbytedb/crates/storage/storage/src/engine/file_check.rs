@@ -12,7 +12,8 @@ use crate::clock::Version;
 use crate::engine::Engine;
 use crate::error::Result;
 use crate::files::{DirectoryListing, FileHandle, PurgeMessage, table_directory_of};
-use crate::orphans::{self, CatalogedPaths};
+use crate::orphans::{self, CatalogedPaths, Evidence};
+use crate::parquet::origin::InputFile;
 use crate::quarantine;
 use crate::state::EngineState;
 use crate::wal::decode_header;
@@ -21,32 +22,35 @@ use crate::wal::decode_header;
 /// of the former. Call it after the replay, and before the WAL is truncated.
 ///
 /// # Errors
-/// When the data directory seems to be unmounted, or the catalog or the WAL cannot be used.
+/// See [`check_reachable`]. Also when the catalog or the WAL cannot be used.
 pub(super) fn check_files(
     state: &EngineState,
     listing: &DirectoryListing,
     files: &[Arc<FileHandle>],
     garbage: Vec<FileEntry>,
     mut cataloged: CatalogedPaths,
+    mut evidence: Evidence,
 ) -> Result<()> {
     let store = state.data_files.store();
     state.data_files.set_evicted(listing.evicted_files())?;
-    if !files.is_empty() {
-        store.check_mounted()?;
-    }
+    check_reachable(state, listing, files)?;
 
     let missing: Vec<&FileEntry> = files
         .iter()
         .filter(|file| listing.is_missing(&file.path))
         .map(|file| &***file)
         .collect();
+    for file in &missing {
+        evidence.files.remove(&InputFile::new(file));
+    }
+
     let incomplete_tables = tables_of(missing.iter().map(|file| file.path.as_str()));
     let (mut kept, garbage): (Vec<_>, Vec<_>) = garbage
         .into_iter()
         .partition(|file| incomplete_tables.contains(table_directory_of(&file.path)));
 
     cataloged.extend(garbage.iter().map(|file| file.path.clone()));
-    orphans::sweep(state, listing, &cataloged);
+    orphans::sweep(state, listing, &cataloged, &evidence);
     // Of those that are orphans now, the purger finds only the records.
     kept.retain(|file| !store.path(&file.path).exists());
     purge_later(state, garbage.into_iter().chain(kept));
@@ -59,6 +63,18 @@ pub(super) fn check_files(
         record_recoverable(state, &missing)?;
     }
     quarantine::check_lengths(state, listing)
+}
+
+/// Fails if the catalog's `files` would only seem to be missing, because of an unmounted disk or a lack of rights.
+pub(super) fn check_reachable(
+    state: &EngineState,
+    listing: &DirectoryListing,
+    files: &[Arc<FileHandle>],
+) -> Result<()> {
+    if !files.is_empty() {
+        state.data_files.store().check_mounted()?;
+    }
+    listing.check_readable(files.iter().map(|file| file.path.as_str()))
 }
 
 fn tables_of<'a>(paths: impl Iterator<Item = &'a str>) -> HashSet<&'a str> {
@@ -78,7 +94,7 @@ pub(super) fn purge_later(state: &EngineState, files: impl IntoIterator<Item = F
 /// Records the missing files whose points orphans or the WAL may hold.
 fn record_recoverable(state: &EngineState, missing: &[&FileEntry]) -> Result<()> {
     let orphans = state.inventory.orphans.lock().clone();
-    let tables_with_orphans = tables_of(orphans.iter().map(String::as_str));
+    let tables_with_orphans = tables_of(orphans.paths());
     let oldest_entry = oldest_entry_version(state)?;
     // The version of a migrated value says nothing about that of its entry.
     let may_be_in_wal = |file: &FileEntry| {
@@ -116,6 +132,12 @@ const RECOVERY_ADVICE: &str = "Orphans or the WAL may hold the points of the mis
     running node: unless you have those files elsewhere, stop the node and run `hyperbytedb recover --from files`";
 
 impl Engine {
+    /// The number of orphans that may have the only copy of their points, and what to do with them.
+    #[must_use]
+    pub fn orphan_warning(&self) -> Option<String> {
+        orphans::kept_warning(&self.state)
+    }
+
     /// What to do if a file is still missing whose points a rebuild of the catalog may bring back.
     #[must_use]
     pub fn recovery_advice(&self) -> Option<&'static str> {

@@ -14,21 +14,21 @@ use std::sync::atomic::Ordering;
 
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::{PolicyName, TableName, Tombstone};
-use crate::catalog::{
-    CatalogIdentity, CatalogTransaction, CatalogVisitor, FlushPosition, TableRecord,
-};
+use crate::catalog::{CatalogVisitor, FlushPosition, TableRecord};
 use crate::clock::Version;
 use crate::ddl::field::free_all_field_types;
 use crate::ddl::index_cleanup::remove_deleted_series;
 use crate::engine::corrupt_wal::{self, EntryPosition, MissingEntries};
-use crate::engine::file_check::{check_files, purge_later};
+use crate::engine::file_check::{check_files, check_reachable, purge_later};
+use crate::engine::identity::load_or_create_identity;
 use crate::engine::progress::{StartupProgress, StartupStep};
 use crate::error::{Result, StorageError};
 use crate::files::{DirectoryListing, EVICTED_SUFFIX, FileHandle, PurgeQueue};
 use crate::flush::merger::merge_table;
 use crate::flush::truncate::truncate;
 use crate::memtable::run::SortedRun;
-use crate::orphans::{CatalogedPaths, DeferredSweep};
+use crate::orphans::{CatalogedPaths, DeferredSweep, Evidence};
+use crate::parquet::origin::InputFile;
 use crate::quarantine;
 use crate::rows::Versions;
 use crate::rows::hidden::TombstoneFilter;
@@ -62,7 +62,6 @@ pub(crate) fn recover(
         Some(listing)
     };
 
-    let is_matching_wal = load_or_create_identity(state)?;
     let garbage = load_catalog(state, position, progress)?;
     // A lost file that was put back is no orphan.
     let mut cataloged = CatalogedPaths::from_iter(quarantine::load_missing_points(state)?);
@@ -73,7 +72,13 @@ pub(crate) fn recover(
     }
     warn_of_missing_checksums(&files);
 
-    let listing = std::thread::scope(|scope| {
+    if let Some(listing) = &early_listing {
+        // The WAL may be on the same unmounted disk. If the catalog took a new one now, the right one would be refused.
+        check_reachable(state, listing, &files)?;
+    }
+    let is_matching_wal = load_or_create_identity(state, position.flushed)?;
+
+    let (listing, replayed) = std::thread::scope(|scope| -> Result<_> {
         let thread = std::thread::Builder::new().spawn_scoped(scope, || match early_listing {
             Some(listing) => Ok(Some(listing)),
             None => list_if_needed(state, &files),
@@ -81,22 +86,29 @@ pub(crate) fn recover(
         let thread = thread.map_err(|error| {
             StorageError::io("cannot list directory", &state.config.data_dir, error)
         })?;
-        replay(state, position.flushed, is_matching_wal, progress)?;
+        let replayed = replay(state, position.flushed, is_matching_wal, progress)?;
         progress.set(StartupStep::CheckingFiles);
         cataloged.extend(files.iter().map(|file| file.path.clone()));
-        thread.join().unwrap_or_else(|panic| resume_unwind(panic))
+        let listing = thread.join().unwrap_or_else(|panic| resume_unwind(panic))?;
+        Ok((listing, replayed))
     })?;
     state.resume_clock()?;
 
+    let evidence = Evidence {
+        wal_id: state.identity.read().wal_id,
+        flushed: position.flushed,
+        replayed,
+        files: files.iter().map(|file| InputFile::new(file)).collect(),
+    };
     let sweep = match listing {
         Some(listing) => {
-            check_files(state, &listing, &files, garbage, cataloged)?;
+            check_files(state, &listing, &files, garbage, cataloged, evidence)?;
             None
         }
         None => {
             cataloged.extend(garbage.iter().map(|file| file.path.clone()));
             purge_later(state, garbage);
-            Some(DeferredSweep::new(state, cataloged))
+            Some(DeferredSweep::new(state, cataloged, evidence))
         }
     };
     if state.replication.source.is_none() {
@@ -348,43 +360,6 @@ impl CatalogVisitor for CatalogLoader<'_> {
     }
 }
 
-/// Reads the ids of the catalog and the WAL, and creates missing ones. Returns false if the WAL does not belong to the
-/// catalog. In that case the catalog was replaced or recreated, and the WAL's watermarks do not apply to it.
-fn load_or_create_identity(state: &EngineState) -> Result<bool> {
-    let stored = state.catalog.identity()?;
-    let stored_wal_id = state.wal.id()?;
-    let is_wal_empty = state.wal.last().is_none();
-    let identity = match (stored, stored_wal_id) {
-        (Some(stored), Some(stored_wal_id)) if stored.wal_id == stored_wal_id => stored,
-        (stored, _) => {
-            if stored.is_some() {
-                tracing::warn!(
-                    "the WAL in storage.wal_dir does not belong to the catalog: points that were not in a file \
-                     yet are lost, unless other nodes have them"
-                );
-            }
-            // A catalog that lost its WAL keeps its id. It gets a new id if the WAL belongs to another catalog.
-            let db_id = match stored {
-                Some(stored) if is_wal_empty => stored.db_id,
-                _ => random_id(),
-            };
-            let wal_id = random_id();
-            state.wal.set_id(wal_id)?;
-            let identity = CatalogIdentity { db_id, wal_id };
-            let mut transaction = CatalogTransaction::default();
-            transaction.put_identity(&identity);
-            transaction.put_lineage(state.catalog.lineage()?);
-            let is_new = stored.is_none() && is_wal_empty && state.catalog.databases()?.is_empty();
-            transaction.set_new(is_new);
-            state.catalog.commit(transaction)?;
-            identity
-        }
-    };
-    let is_matching_wal = stored.map(|stored| stored.wal_id) == stored_wal_id || is_wal_empty;
-    *state.identity.write() = identity;
-    Ok(is_matching_wal)
-}
-
 /// A random, unique id.
 pub(super) fn random_id() -> u64 {
     loop {
@@ -397,16 +372,15 @@ pub(super) fn random_id() -> u64 {
     }
 }
 
-/// Replays the WAL after the flushed position.
+/// Replays the WAL after the flushed position. Returns the position and the version of each entry.
 fn replay(
     state: &EngineState,
     flushed: u64,
     is_matching_wal: bool,
     progress: &StartupProgress,
-) -> Result<()> {
-    let mut last = flushed;
+) -> Result<Vec<(u64, Version)>> {
+    let mut replayed = Vec::new();
     let mut last_local = 0;
-    let mut entries = 0_u64;
     let mut missing = MissingEntries::default();
 
     // If the WAL retains no flushed entry, its first entry may have any position without indicating a loss.
@@ -422,11 +396,10 @@ fn replay(
     let unflushed = state.wal.last().unwrap_or(0).saturating_sub(flushed);
     state.wal.replay(flushed + 1, |sequence, entry| {
         progress.set(StartupStep::ReplayingWal {
-            replayed: entries,
+            replayed: replayed.len() as u64,
             entries: unflushed,
         });
-        last = sequence;
-        entries += 1;
+        replayed.push((sequence, entry.header.stamp.version));
 
         let header = entry.header;
         let current = EntryPosition {
@@ -456,7 +429,7 @@ fn replay(
         replay_entry(state, entry)
     })?;
 
-    let last = last.max(state.wal.last().unwrap_or(0));
+    let last = flushed.max(state.wal.last().unwrap_or(0));
     let first = state.wal.first_retained()?;
     let mut positions = state.positions.lock();
     positions.visible = last;
@@ -469,12 +442,19 @@ fn replay(
     }
     state.positions_sender.send_replace(*positions);
 
-    if entries > 0 {
+    if let Some((_, version)) = replayed.last() {
+        let entries = replayed.len() as u64;
         tracing::info!(entries, "WAL replayed");
-        state.flush.forbid_postponing();
+        let flush = &state.flush;
+        flush.forbid_postponing();
+        flush.last_version.store(version.0, Ordering::Relaxed);
+        flush
+            .absent_entries
+            .store(unflushed - entries, Ordering::Relaxed);
     }
     drop(positions);
-    corrupt_wal::report(state, &missing)
+    corrupt_wal::report(state, &missing)?;
+    Ok(replayed)
 }
 
 /// Replays one entry, unless its database or policy was dropped after it. Points that were deleted after it stay

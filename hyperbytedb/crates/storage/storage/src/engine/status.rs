@@ -39,7 +39,7 @@ pub struct EngineStatus {
     pub running_compactions: usize,
     /// Files that could not be read and are excluded from compaction for a while.
     pub corrupt_files: usize,
-    /// Orphaned files that are kept for a while.
+    /// Orphans, whether they are copies or kept for good.
     pub orphaned_files: usize,
     /// WAL entries that the last start could not read.
     pub wal_entries_lost: u64,
@@ -114,7 +114,7 @@ impl Engine {
             background: state.background_counters.snapshot(),
             running_compactions: state.compaction.running_count(),
             corrupt_files: state.compaction.excluded_files(state.monotonic.now()).len(),
-            orphaned_files: state.inventory.orphans.lock().len(),
+            orphaned_files: state.inventory.orphans.lock().paths().count(),
             wal_entries_lost: state.wal_entries_lost.load(Ordering::Relaxed),
             clock_suspect: state.retention.is_suspended(),
             cached_footers,

@@ -1,6 +1,7 @@
 //! Commits the files of a flush in one transaction, then frees the memory.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 
 use crate::catalog::file::FileEntry;
 use crate::catalog::{CatalogTransaction, TableRecord};
@@ -34,6 +35,10 @@ pub(crate) fn commit(
     for (frozen, files) in written {
         let table = &frozen.table;
         if table.is_dropped() {
+            // Otherwise a crash before their removal would leave orphans that stay for good.
+            for file in files {
+                changes.mark_garbage(file);
+            }
             continue;
         }
         new_series::add(&mut changes, frozen, usize::MAX);
@@ -48,6 +53,7 @@ pub(crate) fn commit(
     state.catalog.commit(changes)?;
 
     positions.flushed = position;
+    state.flush.absent_entries.store(0, Ordering::Relaxed);
     debug_assert!(positions.are_ordered(), "{positions:?}");
     for (frozen, files) in written {
         if frozen.table.is_dropped() {

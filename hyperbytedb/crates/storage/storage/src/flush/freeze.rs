@@ -1,10 +1,12 @@
 //! Freezes the memtables for a flush.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use crate::clock::Version;
 use crate::memtable::run::SortedRun;
-use crate::state::EngineState;
+use crate::parquet::origin::{FileOrigin, FlushedEntries, Sources};
+use crate::state::{EnginePositions, EngineState};
 use crate::table::Table;
 use crate::wal::Watermarks;
 
@@ -19,6 +21,8 @@ pub(crate) struct FrozenTable {
 /// The state of the WAL at the moment of a freeze.
 pub(crate) struct WalState {
     pub position: u64,
+    /// The origin of all files of the flush.
+    pub origin: FileOrigin,
     /// The positions up to which other nodes' WALs had been applied here then.
     pub watermarks: Watermarks,
     /// Tombstones below this version were purgeable at the time of the freeze. Entries admitted later were checked
@@ -50,6 +54,7 @@ pub(crate) fn freeze(state: &EngineState) -> (WalState, Vec<FrozenTable>) {
     }
     let wal_state = WalState {
         position: positions.visible,
+        origin: unflushed_entries(state, &positions),
         watermarks: state.replication.watermarks.lock().clone(),
         purged_below: if state.config.layout.keep_versions {
             state.applied.last_applied().purged_below
@@ -58,4 +63,17 @@ pub(crate) fn freeze(state: &EngineState) -> (WalState, Vec<FrozenTable>) {
         },
     };
     (wal_state, frozen)
+}
+
+fn unflushed_entries(state: &EngineState, positions: &EnginePositions) -> FileOrigin {
+    let absent = state.flush.absent_entries.load(Ordering::Relaxed);
+    FileOrigin {
+        wal_id: state.identity.read().wal_id,
+        sources: Sources::Flush(FlushedEntries {
+            after: positions.flushed,
+            through: positions.visible,
+            count: positions.visible - positions.flushed - absent,
+            version: Version(state.flush.last_version.load(Ordering::Relaxed)),
+        }),
+    }
 }

@@ -12,11 +12,11 @@ use crate::error::Result;
 use crate::files::{TimeSlot, data_file_path};
 use crate::flush::freeze::FrozenTable;
 use crate::flush::pieces::{self, Piece};
-use crate::flush::remove_files;
 use crate::flush::split::SplitRules;
 use crate::memtable::run::SortedRun;
 use crate::parquet::ROW_GROUP_ROWS;
 use crate::parquet::encoding::Effort;
+use crate::parquet::origin::FileOrigin;
 use crate::parquet::writer::{
     FieldColumn, FileContents, FileSpec, FileWriter, tag_columns, tag_keys,
 };
@@ -41,6 +41,7 @@ struct TableFlush<'a> {
     state: &'a EngineState,
     table: &'a Table,
     runs: &'a [SortedRun],
+    origin: &'a FileOrigin,
     columns: Vec<ColumnDef>,
     multi_type_fields: MultiTypeFields,
     series: SeriesSet,
@@ -56,7 +57,11 @@ struct TableFlush<'a> {
 ///
 /// # Errors
 /// When a file cannot be written. The earlier ones are removed then.
-pub(crate) fn write_frozen(state: &EngineState, frozen: &FrozenTable) -> Result<Vec<FileEntry>> {
+pub(crate) fn write_frozen(
+    state: &EngineState,
+    frozen: &FrozenTable,
+    origin: &FileOrigin,
+) -> Result<Vec<FileEntry>> {
     let FrozenTable { table, runs, .. } = frozen;
     let series: SeriesSet = runs
         .iter()
@@ -74,6 +79,7 @@ pub(crate) fn write_frozen(state: &EngineState, frozen: &FrozenTable) -> Result<
         state,
         table,
         runs,
+        origin,
         columns,
         multi_type_fields,
         series,
@@ -85,7 +91,7 @@ pub(crate) fn write_frozen(state: &EngineState, frozen: &FrozenTable) -> Result<
 
     let mut files = Vec::new();
     if let Err(error) = flush.write(&mut files) {
-        remove_files(state, files.iter());
+        state.data_files.discard(files.iter());
         return Err(error);
     }
     Ok(files)
@@ -169,6 +175,7 @@ impl TableFlush<'_> {
                 effort: self.effort(slot),
                 clean_seq: self.tombstones.newest_seq(),
                 partition_ns: (slot.level > 0).then_some(self.split_rules.partition_ns),
+                origin: Some(self.origin.clone()),
             };
             files.push(self.state.data_files.write(&contents)?);
         }
@@ -256,6 +263,7 @@ impl TableFlush<'_> {
             effort: self.effort(slot),
             clean_seq: self.tombstones.newest_seq(),
             partition_ns: (slot.level > 0).then_some(self.split_rules.partition_ns),
+            origin: Some(self.origin.clone()),
         }
     }
 

@@ -9,6 +9,7 @@ use crate::catalog::file::FileEntry;
 use crate::error::{Result, StorageError};
 use crate::files::LocalStore;
 use crate::parquet::access::DataFiles;
+use crate::parquet::{COLUMNS_KEY, ORIGIN_KEY, VERSIONS_KEY};
 use crate::series::tag_pairs;
 
 /// The maximum number of listed series.
@@ -118,7 +119,7 @@ pub fn inspect_file(path: &Path) -> Result<FileReport> {
             .ok_or_else(|| data_files.corrupt_series_error(&entry))?;
     }
 
-    for key in [crate::parquet::COLUMNS_KEY, crate::parquet::VERSIONS_KEY] {
+    for key in [COLUMNS_KEY, VERSIONS_KEY, ORIGIN_KEY] {
         if let Some(text) = footer.metadata_value(key) {
             report.metadata.insert(key.to_string(), text.to_string());
         }

@@ -7,7 +7,7 @@ use serde::Serialize;
 
 use super::{CatalogRecords, Inspector};
 use crate::error::Result;
-use crate::orphans::ORPHAN_SUFFIX;
+use crate::orphans::name::{COPY_SUFFIX, original_path};
 
 /// How long a new file may be absent from the catalog while the other files of its flush are written.
 const GRACE_PERIOD: Duration = Duration::from_secs(600);
@@ -15,13 +15,15 @@ const GRACE_PERIOD: Duration = Duration::from_secs(600);
 /// The differences between disk and catalog.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize)]
 pub struct OrphanReport {
-    /// Orphaned files. The next start renames them, and keeps them for three days.
+    /// Orphaned files. The next start renames them.
     pub orphans: Vec<String>,
     /// The size of the orphaned files in bytes.
     pub bytes: u64,
-    /// Orphaned files that were renamed at startup and are kept for a while.
+    /// Orphaned files that a start has renamed.
     #[serde(rename = "aside")]
     pub renamed: Vec<String>,
+    /// Those of the renamed ones that are not known to be copies, and so stay for good.
+    pub kept: Vec<String>,
     /// Files so recent that they may be about to enter the catalog.
     #[serde(rename = "young")]
     pub recent: Vec<String>,
@@ -36,14 +38,18 @@ impl Inspector {
     /// When one of them cannot be read.
     pub fn orphans(&self) -> Result<OrphanReport> {
         // List the disk first. A file that is being written is then either in the catalog or reported as recent.
-        let on_disk = self.store.list()?;
+        let on_disk = self.store.listing()?;
         let records = CatalogRecords::load(&self.open_catalog()?)?;
         let cataloged: HashSet<&str> = records.paths().collect();
         let garbage: HashSet<&str> = records.garbage.iter().map(String::as_str).collect();
+        on_disk.check_readable(records.paths())?;
 
         let mut report = OrphanReport::default();
-        for path in on_disk {
-            if path.ends_with(ORPHAN_SUFFIX) {
+        for path in on_disk.paths().map(str::to_string) {
+            if original_path(&path) != path {
+                if !path.ends_with(COPY_SUFFIX) {
+                    report.kept.push(path.clone());
+                }
                 report.renamed.push(path);
                 continue;
             }
@@ -83,6 +89,8 @@ impl Inspector {
 
         report.orphans.sort_unstable();
         report.renamed.sort_unstable();
+        report.kept.sort_unstable();
+        report.recent.sort_unstable();
         report.missing.sort_unstable();
         Ok(report)
     }

@@ -12,7 +12,6 @@ use std::io;
 use std::path::Path;
 
 use parking_lot::Mutex;
-use rocksdb::{WriteBatch, WriteBatchIteratorCf};
 
 use super::directory::{CURRENT_FILE, parse_manifest_number};
 use crate::config::EngineConfig;
@@ -122,43 +121,22 @@ pub fn check_stores_unmixed(config: &EngineConfig) -> Result<()> {
     }
 }
 
-/// The keys and values that a batch puts into any column family.
-#[derive(Default)]
-struct Puts(Vec<(Vec<u8>, Vec<u8>)>);
-
-impl WriteBatchIteratorCf for Puts {
-    fn put_cf(&mut self, _family: u32, key: &[u8], value: &[u8]) {
-        self.0.push((key.to_vec(), value.to_vec()));
-    }
-
-    fn delete_cf(&mut self, _family: u32, _key: &[u8]) {}
-
-    fn merge_cf(&mut self, _family: u32, _key: &[u8], _value: &[u8]) {}
-}
-
-/// Calls `visit` with each key and value in the logs of a store, whether or not its MANIFEST knows their column family.
+/// Puts the MANIFEST with the highest number in force. `directory` must be a copy of a store.
 ///
 /// # Errors
-/// When a log cannot be read, or when `visit` fails.
-pub fn visit_logged_records(
-    directory: &Path,
-    mut visit: impl FnMut(&[u8], &[u8]) -> Result<()>,
-) -> Result<()> {
-    let list_error = |error| StorageError::io("cannot list directory", directory, error);
-    for entry in fs::read_dir(directory).map_err(list_error)? {
-        let path = entry.map_err(list_error)?.path();
-        if path.extension().is_none_or(|extension| extension != "log") {
-            continue;
-        }
-
-        let log = fs::read(&path).map_err(|error| StorageError::io("cannot read", &path, error))?;
-        for batch in rocksdb_files::intact_records(&log) {
-            let mut puts = Puts::default();
-            WriteBatch::from_data(&batch).iterate_cf(&mut puts);
-            for (key, value) in puts.0 {
-                visit(&key, &value)?;
-            }
-        }
+/// When the directory cannot be used.
+pub fn use_newest_manifest(directory: &Path) -> io::Result<()> {
+    let mut newest = None;
+    for entry in fs::read_dir(directory)? {
+        let name = entry?.file_name();
+        newest = newest.max(name.to_str().and_then(parse_manifest_number));
     }
-    Ok(())
+
+    match newest {
+        Some(number) => fs::write(
+            directory.join(CURRENT_FILE),
+            format!("MANIFEST-{number:06}\n"),
+        ),
+        None => Ok(()),
+    }
 }

@@ -86,6 +86,11 @@ impl DataFiles {
         !evicted.is_empty() && evicted.contains(&file.path)
     }
 
+    #[must_use]
+    pub fn has_evicted_files(&self) -> bool {
+        !self.evicted.read().is_empty()
+    }
+
     /// Removes the local copy of a file that is also in a bucket. Current readers are not affected.
     ///
     /// # Errors
@@ -260,6 +265,27 @@ impl DataFiles {
     pub fn remove(&self, file: &FileEntry) -> Result<()> {
         self.release(file);
         self.store.remove(&file.path)
+    }
+
+    /// Durably removes files that are not in the catalog, and returns those that are certainly gone. Failures are
+    /// logged. A file that a power loss brought back later could no longer be shown to be a copy.
+    pub fn discard<'a>(&self, files: impl Iterator<Item = &'a FileEntry>) -> Vec<&'a FileEntry> {
+        let mut removed = Vec::new();
+        for file in files {
+            match self.remove(file) {
+                Ok(()) => removed.push(file),
+                Err(error) => {
+                    tracing::warn!(%error, "cannot remove file; it is left to the next start")
+                }
+            }
+        }
+
+        let paths = removed.iter().map(|file| file.path.as_str());
+        if let Err(error) = self.store.sync_removals(paths) {
+            tracing::warn!(%error, "removed files may return after a power loss");
+            removed.clear();
+        }
+        removed
     }
 
     /// Releases the cached data of a file that nobody reads any more.

@@ -24,6 +24,7 @@ pub mod footer;
 pub mod intervals;
 pub mod library_writer;
 pub mod numeric_writer;
+pub mod origin;
 pub mod packed_numbers;
 pub mod page_cache;
 pub mod page_layout;
@@ -56,3 +57,5 @@ pub const SERIES_KEY: &str = "hyperbytedb.series";
 pub const INTERVALS_KEY: &str = "hyperbytedb.intervals";
 /// Metadata key: lowest and highest version, JSON.
 pub const VERSIONS_KEY: &str = "hyperbytedb.versions";
+/// Metadata key: the sources of the rows, see [`origin`].
+pub const ORIGIN_KEY: &str = "hyperbytedb.origin";

@@ -298,6 +298,7 @@ fn check_round_trip(lengths: &[usize], shape: DataShape, effort: Effort) {
         effort,
         clean_seq: 0,
         partition_ns: None,
+        origin: None,
     };
 
     let mut writer = data.writer(spec).unwrap();
@@ -358,6 +359,7 @@ proptest! {
             effort: Effort::Quick,
             clean_seq: 0,
             partition_ns: None,
+            origin: None,
         };
         let entry = FileEntry { crc32c: Vec::new(), ..data.write(&contents).unwrap() };
         let path = data.local_path(&entry);
@@ -421,6 +423,7 @@ fn failed_remote_read_is_not_corruption() {
             effort: Effort::Quick,
             clean_seq: 0,
             partition_ns: None,
+            origin: None,
         };
         let entry = data.write(&contents).unwrap();
         let remote = FlakyRemote {

@@ -15,12 +15,13 @@ use serde::Serialize;
 
 use super::encoding::Effort;
 use super::intervals::IntervalsEncoder;
+use super::origin::FileOrigin;
 use super::page_layout;
 use super::presence::PartitionPresence;
 use super::row_group::{self, FileSchemas};
 use super::series_ranges::{SeriesEncoder, SeriesRange};
 use super::write_buffer::{FillLevel, GroupColumns, RowGroupBuffer};
-use super::{COLUMNS_KEY, INTERVALS_KEY, ROW_GROUP_ROWS, SERIES_KEY, VERSIONS_KEY};
+use super::{COLUMNS_KEY, INTERVALS_KEY, ORIGIN_KEY, ROW_GROUP_ROWS, SERIES_KEY, VERSIONS_KEY};
 use crate::catalog::file::{
     FileEntry, VERSION_COLUMN, renamed_tags, tag_column, value_version_column,
 };
@@ -51,6 +52,8 @@ pub struct FileSpec {
     pub clean_seq: u64,
     /// The length of a partition in nanoseconds, if the file may span several.
     pub partition_ns: Option<i64>,
+    /// Without one, the file is never taken for a copy.
+    pub origin: Option<FileOrigin>,
 }
 
 /// A field of a file.
@@ -120,6 +123,8 @@ pub struct FileContents<'a> {
     pub clean_seq: u64,
     /// The length of a partition in nanoseconds, if the file may span several.
     pub partition_ns: Option<i64>,
+    /// Without one, the file is never taken for a copy.
+    pub origin: Option<FileOrigin>,
 }
 
 /// Writes rows from memory into a file, and publishes it.
@@ -156,6 +161,7 @@ pub fn write_file(store: &LocalStore, contents: &FileContents<'_>) -> Result<Fil
         effort: contents.effort,
         clean_seq: contents.clean_seq,
         partition_ns: contents.partition_ns,
+        origin: contents.origin.clone(),
     };
     let mut writer = FileWriter::new(store, spec)?;
     writer.push(rows, contents.series_key)?;
@@ -362,12 +368,16 @@ impl FileWriter {
         let io_error =
             |error: std::io::Error| StorageError::io("cannot write file", &final_path, error);
         let (low, high) = self.summary.versions.unwrap_or_default();
-        let metadata = [
+        let mut metadata = vec![
             (COLUMNS_KEY, column_roles_json(&self.spec, &self.summary)?),
             (VERSIONS_KEY, format!("[{},{}]", low.0, high.0)),
             (SERIES_KEY, self.series.finish().map_err(io_error)?),
             (INTERVALS_KEY, self.intervals.finish().map_err(io_error)?),
         ];
+        if let Some(origin) = &self.spec.origin {
+            let json = serde_json::to_string(origin).map_err(|error| io_error(error.into()))?;
+            metadata.push((ORIGIN_KEY, json));
+        }
         for (key, value) in metadata {
             let pair = KeyValue::new(key.to_string(), value);
             self.out.append_key_value_metadata(pair);

@@ -8,7 +8,7 @@ use crate::state::EngineState;
 
 /// The minimum interval between two unrequested checks.
 const MIN_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// Orphans must give way soon if the disk fills up.
+/// Orphans that are copies must give way soon if the disk fills up.
 const ORPHAN_CHECK_INTERVAL: Duration = Duration::from_secs(60);
 /// The maximum wait after an error that may pass.
 const RETRY_DELAY: Duration = Duration::from_secs(60);
@@ -36,7 +36,7 @@ pub(crate) fn retention_loop(state: &EngineState) {
             }
         }
         orphans::expire(state);
-        if !state.inventory.orphans.lock().is_empty() {
+        if !state.inventory.orphans.lock().copies.is_empty() {
             interval = interval.min(ORPHAN_CHECK_INTERVAL);
         }
         let now_ns = state.clock.now_ns();

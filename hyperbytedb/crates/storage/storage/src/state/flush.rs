@@ -1,6 +1,6 @@
 //! The state shared by writers and the flush thread.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
 
 use parking_lot::{Condvar, Mutex};
@@ -30,6 +30,10 @@ pub(crate) struct FlushState {
     pub oldest_unflushed: Mutex<Option<Instant>>,
     /// The size of the WAL entries since the last freeze.
     pub wal_bytes: AtomicUsize,
+    /// The version of the last WAL entry. It changes only under the `positions` lock.
+    pub last_version: AtomicU64,
+    /// The number of unflushed positions for which the replay found no entry.
+    pub absent_entries: AtomicU64,
     /// Set if the next flush must not be postponed: it removes deleted points from the WAL, or writes replayed ones,
     /// whose age is unknown.
     pub is_awaited: AtomicBool,

@@ -7,6 +7,21 @@ use parking_lot::Mutex;
 use crate::digest::cache::DigestCache;
 use crate::files::PurgeQueue;
 
+/// The paths of the orphans that the start has renamed.
+#[derive(Clone, Default)]
+pub(crate) struct Orphans {
+    /// Those whose points the node has elsewhere.
+    pub copies: Vec<String>,
+    /// Those that may have the only copy of their points.
+    pub kept: Vec<String>,
+}
+
+impl Orphans {
+    pub fn paths(&self) -> impl Iterator<Item = &str> {
+        self.copies.iter().chain(&self.kept).map(String::as_str)
+    }
+}
+
 /// File ids, digests, and files that await removal.
 pub(crate) struct FileInventory {
     /// The last file id that was assigned.
@@ -15,8 +30,7 @@ pub(crate) struct FileInventory {
     pub last_tombstone: AtomicU64,
     /// Files that are to be removed.
     pub purge: PurgeQueue,
-    /// Orphaned files, which may still hold points.
-    pub orphans: Mutex<Vec<String>>,
+    pub orphans: Mutex<Orphans>,
     /// The files that the start found missing, and whose points orphans or the WAL may hold.
     pub recoverable: Mutex<Vec<String>>,
     /// Digests of files, for comparison with other nodes.

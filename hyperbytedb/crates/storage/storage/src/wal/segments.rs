@@ -9,7 +9,8 @@
 //!
 //! Truncated entries stay on disk until their segment is dropped. docs/sizing.md allows 128 MiB for them.
 
-use std::collections::HashSet;
+mod survey;
+
 use std::path::Path;
 use std::sync::Arc;
 
@@ -19,8 +20,10 @@ use serde::{Deserialize, Serialize};
 use super::entry::{WalEntry, decode_entry, decode_header};
 use crate::config::WAL_BUFFER_BYTES;
 use crate::error::{Result, StorageError};
-use crate::faults::{FaultInjector, NoFaults};
-use crate::kv::{DEFAULT_FAMILY, KvPurpose, KvStore, visit_logged_records};
+use crate::faults::FaultInjector;
+use crate::kv::{DEFAULT_FAMILY, KvPurpose, KvStore};
+
+pub use self::survey::WalSurvey;
 
 /// The approximate size at which a segment ends, in bytes of entries. Truncated entries stay on disk until their whole
 /// segment is truncated, so this limits the space that they take.
@@ -128,30 +131,6 @@ impl Wal {
         Self::from_kv(KvStore::open_secondary(path, scratch, KvPurpose::Wal)?)
     }
 
-    /// Calls `visit` with every entry in the files of a WAL that cannot be opened, once and in no particular order. It
-    /// changes those files, so `path` must be a copy.
-    ///
-    /// # Errors
-    /// When a file cannot be read, or when `visit` fails.
-    pub fn salvage(path: &Path, mut visit: impl FnMut(&[u8]) -> Result<()>) -> Result<()> {
-        let mut seen = HashSet::new();
-        let mut visit_once = |sequence: u64, entry: &[u8]| {
-            // Two runs from the same state give their entries the same numbers.
-            let is_new = decode_header(entry)
-                .is_some_and(|header| seen.insert((sequence, header.stamp.version)));
-            if is_new { visit(entry) } else { Ok(()) }
-        };
-
-        // A repair would drop what the logs have of segments that are in no table file yet.
-        visit_logged_records(path, |key, entry| {
-            decode_sequence(key).map_or(Ok(()), |sequence| visit_once(sequence, entry))
-        })?;
-        KvStore::repair(path, KvPurpose::Wal)?;
-        Self::open(path, Arc::new(NoFaults))?.scan(0, |sequence, entry| {
-            visit_once(sequence, entry).map(|()| true)
-        })
-    }
-
     fn from_kv(kv: KvStore) -> Result<Self> {
         let parse_start = |name: &String| name.strip_prefix(SEGMENT_PREFIX)?.parse::<u64>().ok();
         let mut starts: Vec<u64> = kv.families().iter().filter_map(parse_start).collect();
@@ -229,6 +208,11 @@ impl Wal {
 
     /// The segment for entries from `first` on. Creates one if there is none or the last one is full.
     fn open_segment(&self, segments: &mut Segments, first: u64) -> Result<String> {
+        // An empty segment may be left from higher positions, and a replay would then skip the one before it.
+        while let Some(empty) = segments.starts.pop_if(|start| *start > first) {
+            self.kv.drop_family(&segment_name(empty))?;
+        }
+
         let current = segments.starts.last().copied();
         if segments.is_open
             && let Some(current) = current
@@ -270,9 +254,11 @@ impl Wal {
     /// # Errors
     /// When it cannot be written.
     pub fn set_id(&self, id: u64) -> Result<()> {
-        let record = (IDENTITY_KEY, id.to_be_bytes());
-        let records = std::iter::once((record.0, record.1.as_slice()));
-        self.kv.write_into(DEFAULT_FAMILY, records, true)
+        let id = id.to_be_bytes();
+        // A truncation under the former id says nothing about the new positions.
+        let records = [(IDENTITY_KEY, &id[..]), (TRUNCATED_KEY, &entry_key(0)[..])];
+        self.kv
+            .write_into(DEFAULT_FAMILY, records.into_iter(), true)
     }
 
     /// The transaction count that the catalog last recorded, with the id of that catalog.
@@ -435,7 +421,7 @@ impl Wal {
         result
     }
 
-    /// Records how far the WAL is truncated. The record itself hardly matters, but flushing it makes RocksDB start a
+    /// Records how far the WAL is truncated. A rebuild finds holes by it. Flushing it also makes RocksDB start a
     /// new internal log file and delete the old ones, which were needed only by segments that no longer exist.
     fn record_truncation(&self, through: u64, has_legacy: bool) -> Result<()> {
         let end = entry_key(through.saturating_add(1));

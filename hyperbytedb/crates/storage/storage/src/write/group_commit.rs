@@ -304,6 +304,11 @@ fn publish(state: &EngineState, position: u64, pending: PendingEntry) -> Vec<Arc
     let Some(header) = wal::decode_header(&pending.entry) else {
         return Vec::new();
     };
+    state
+        .flush
+        .last_version
+        .store(header.stamp.version.0, Ordering::Relaxed);
+
     let mut mergeable = Vec::new();
     for prepared in pending.rows {
         if apply_rows(state, &prepared.table, prepared.rows, &header) {

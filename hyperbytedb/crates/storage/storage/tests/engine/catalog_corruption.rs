@@ -3,7 +3,6 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime};
 
 use storage::backup::recover;
 use storage::{Engine, EngineConfig, StorageError, TimeSpan};
@@ -231,38 +230,14 @@ fn orphan_files_are_retained_and_recovered() {
     let files = list_files_recursively(&directory.join("data"));
     let orphans = files
         .iter()
-        .filter(|path| path.to_string_lossy().ends_with(".orphan"));
+        .filter(|path| path.to_string_lossy().ends_with(".kept"));
     assert_eq!(orphans.count(), engine.status().orphaned_files);
     assert!(engine.status().orphaned_files > 0);
     drop(engine);
-    check_orphans_expire_after_three_days(directory);
-    fs::remove_dir_all(&meta).unwrap();
     recover(&EngineConfig::in_directory(directory)).unwrap();
     let engine = Engine::open(EngineConfig::in_directory(directory)).unwrap();
     let actual = visible_values(&engine, "m");
     assert!(node.points.keys().all(|key| actual.contains_key(key)));
-}
-
-/// Works on a copy, so that `directory` stays unchanged.
-fn check_orphans_expire_after_three_days(directory: &Path) {
-    let sandbox = tempfile::tempdir().unwrap();
-    copy_tree(directory, sandbox.path());
-    for file in list_files_recursively(&sandbox.path().join("data")) {
-        let file = fs::File::options().write(true).open(file).unwrap();
-        let write_time = SystemTime::UNIX_EPOCH + Duration::from_secs(WRITE_TIME_SECS);
-        file.set_modified(write_time).unwrap();
-    }
-    for (days, are_retained) in [(2, true), (4, false)] {
-        let now = Duration::from_secs(WRITE_TIME_SECS + days * 86_400);
-        let clocks = ManualClocks::new(now.as_nanos() as i64);
-        let config = EngineConfig::in_directory(sandbox.path());
-        let engine = Engine::open_with(config, clocks.environment()).unwrap();
-        assert_eq!(
-            engine.status().orphaned_files > 0,
-            are_retained,
-            "{days} days"
-        );
-    }
 }
 
 #[test]

@@ -1,5 +1,7 @@
 //! Starts and rebuilds in directories that were copied at different times.
 
+mod returning;
+
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -166,7 +168,12 @@ fn rebuild_takes_in_a_measurement_that_is_newer_than_the_catalog_and_the_wal() {
     copy_tree(&directory.path().join("data"), &copy.path().join("data"));
 
     drop(start(&copy));
-    recover(&config(&copy)).unwrap();
+    let error = recover(&config(&copy)).unwrap_err();
+    assert!(
+        matches!(error, StorageError::AllFilesMissing { files: 1, .. }),
+        "{error}"
+    );
+    recover_without_files(&config(&copy)).unwrap();
     let engine = start(&copy);
     assert_values(&engine, "m", &[1, 2]);
     assert_values(&engine, "new", &[3]);

@@ -187,6 +187,11 @@ pub fn check_expectations(expected: &[ExpectedPoints; 2], engine: &Engine, effec
         points.check(engine, effect_count);
     }
     assert_eq!(engine.corrupt_files(), None, "after {effect_count} effects");
+    assert_eq!(
+        engine.orphan_warning(),
+        None,
+        "after {effect_count} effects"
+    );
 }
 
 #[test]
@@ -397,6 +402,30 @@ fn compaction_syncs_only_the_directory_that_it_shares_with_its_inputs() {
         "kv write",
     ];
     assert_eq!(effects[..expected.len()], expected);
+}
+
+#[test]
+fn removal_of_a_file_is_synced_before_its_garbage_record_goes() {
+    let directory = tempfile::tempdir().unwrap();
+    let recorder = Arc::new(EffectRecorder::default());
+    let environment = Environment {
+        faults: recorder.clone(),
+        ..Environment::default()
+    };
+    let engine =
+        Engine::open_with(EngineConfig::in_directory(directory.path()), environment).unwrap();
+    engine.create_database("db", None).unwrap();
+    ExpectedPoints::new("m").write(&engine, 1);
+    engine.flush().unwrap();
+    engine.drop_database("db").unwrap();
+
+    wait_until("the record goes after a sync", || {
+        let mut effects = recorder.0.lock().clone();
+        effects.dedup();
+        effects
+            .windows(3)
+            .any(|steps| steps == ["file remove", "directory sync", "kv write"])
+    });
 }
 
 #[test]

@@ -1,27 +1,36 @@
 //! A model of an owner who copies the directories of a running node one after another, starts from such copies, unpacks
-//! them over the node, and keeps other files in its data directory. Each case is generated from a seed.
+//! them over the node, starts without some of them, and keeps other files in its data directory. The node also crashes,
+//! and days pass. Each case is generated from a seed.
 //!
 //! The value of a point is the number of the step that wrote it, so a later write has a higher value.
 
+mod absences;
+mod archives;
 mod disk;
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 use storage::backup::{recover, recover_without_files};
-use storage::{Engine, EngineConfig, ReadView, SeriesPredicate, StorageError, TimeSpan};
+use storage::{
+    Engine, EngineConfig, Environment, ReadView, SeriesPredicate, StorageError, SystemClock,
+    TimeSpan, WallClock,
+};
 use tempfile::TempDir;
 use test_support::random::{SeededRng, seeds};
 
-use self::disk::{Tree, add_owners_files, owners_files, points_in_files, read_tree, unpack};
+use self::absences::ABSENT_DIRECTORIES;
+use self::archives::Archive;
+use self::disk::{add_owners_files, owners_files, points_in_files};
 use crate::change_helpers::ApplyChanges;
-use crate::common::{Value, batch, delete, table, visible_values, write};
+use crate::common::{ManualClocks, Value, batch, delete, table, visible_values, write};
+use crate::orphans::CrashAfterFile;
 
 const HOUR: i64 = 3_600_000_000_000;
 const MEASUREMENTS: [&str; 3] = ["a", "b", "c"];
 const DIRECTORIES: [&str; 3] = ["data", "wal", "meta"];
-const ALL_FILES: [&str; 2] = [".parquet", ".parquet.orphan"];
+const ALL_FILES: [&str; 3] = [".parquet", ".orphan", ".kept"];
 const ROUNDS: usize = 4;
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,16 +56,6 @@ fn those_in(points: &Points, others: &Points) -> Points {
     points
 }
 
-struct Archive {
-    trees: Vec<(&'static str, Tree)>,
-    /// The node's points before the first directory was copied.
-    acknowledged: Points,
-    /// The points that were not flushed when the WAL was copied.
-    in_wal: Points,
-    last_step: i64,
-    history: usize,
-}
-
 /// What it took to get a node that passes its health check.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Outcome {
@@ -69,6 +68,8 @@ enum Outcome {
 struct Owner {
     rng: SeededRng,
     directory: TempDir,
+    clocks: ManualClocks,
+    faults: Arc<CrashAfterFile>,
     engine: Option<Engine>,
     /// Keeps replaced files on the disk.
     reader: Option<ReadView>,
@@ -90,6 +91,9 @@ impl Owner {
         let mut owner = Self {
             rng: SeededRng::new(seed),
             directory: tempfile::tempdir().unwrap(),
+            // A rebuild takes its file ids from the real clock.
+            clocks: ManualClocks::new(SystemClock.now_ns()),
+            faults: Arc::default(),
             engine: None,
             reader: None,
             step: 0,
@@ -124,25 +128,58 @@ impl Owner {
         self.reader = None;
     }
 
-    /// Starts the node twice, and checks in between what the first start has deleted.
+    fn open(&mut self) -> Result<(), StorageError> {
+        self.kill();
+        self.clocks.advance(HOUR);
+        self.faults = Arc::default();
+        let environment = Environment {
+            faults: self.faults.clone(),
+            ..self.clocks.environment()
+        };
+
+        let engine = Engine::open_with(self.config(), environment)?;
+        // Beside an old catalog the clock would be suspect, and no orphan would go.
+        engine.confirm_clock();
+        self.engine = Some(engine);
+        Ok(())
+    }
+
+    fn let_four_days_pass(&mut self) {
+        self.kill();
+        self.clocks.advance(4 * 24 * HOUR);
+        self.start().unwrap();
+    }
+
+    /// Starts the node, and checks what that has deleted.
     fn start(&mut self) -> Result<(), StorageError> {
         self.kill();
         let data_dir = self.path("data");
         let others = owners_files(&data_dir);
         let before = points_in_files(&data_dir, &ALL_FILES);
 
-        let opened = Engine::open(self.config()).map(drop);
+        // Only the second start trusts the clock from the beginning.
+        let opened = self.open().and_then(|()| self.open());
+        let mut after = Points::new();
+        if opened.is_ok() && self.can_read() {
+            after = self.read_all();
+        }
+        self.kill();
+
         assert!(
             others == owners_files(&data_dir),
             "a start has changed the owner's files"
         );
-        let after = points_in_files(&data_dir, &ALL_FILES);
+        add_points(&mut after, points_in_files(&data_dir, &ALL_FILES));
         self.assert_has(&after, &before, "a start has deleted the last copy");
 
         opened?;
-        // If files are missing, the first start may have purged the only other one, and the second is then refused.
-        self.engine = Some(Engine::open(self.config())?);
-        Ok(())
+        self.open()
+    }
+
+    fn can_read(&self) -> bool {
+        let engine = self.engine();
+        engine.corrupt_files().is_none()
+            && engine.with_schema(|schema| schema.database("db").is_ok())
     }
 
     /// Also fails if a row appears twice.
@@ -188,6 +225,7 @@ impl Owner {
     }
 
     fn write(&mut self, measurement: &str) {
+        self.step += 1;
         let times = [self.random_time(), self.random_time()];
         let fields = [("v", Value::Int(self.step))];
         write(
@@ -211,6 +249,7 @@ impl Owner {
     }
 
     fn delete(&mut self, measurement: &str) {
+        self.step += 1;
         let mut time = TimeSpan::ALL;
         if self.rng.below(4) == 0 {
             self.engine().drop_measurement("db", measurement).unwrap();
@@ -227,55 +266,48 @@ impl Owner {
             .push((measurement.to_string(), time, self.step));
     }
 
-    /// What a node does on any day. None of it may lead to a refusal or a failed health check.
+    /// What a node does on any day. None of it may lead to a refusal, a failed health check or an orphan that stays.
     fn work(&mut self, max_steps: usize) {
         for _ in 0..self.rng.below(max_steps + 1) {
-            self.step += 1;
-            let measurement = MEASUREMENTS[self.rng.below(MEASUREMENTS.len())];
             match self.rng.below(20) {
-                0..=8 => self.write(measurement),
-                9 => self.delete(measurement),
-                10..=12 => self.engine().flush().unwrap(),
-                13..=15 => {
-                    self.engine().flush().unwrap();
-                    self.engine().compact(None).unwrap();
-                }
-                16 => {
-                    self.reader = self
-                        .engine()
-                        .read_view(&table(measurement), TimeSpan::ALL)
-                        .unwrap()
-                }
-                17 => add_owners_files(&self.path("data")),
-                _ => {
+                0 => self.start().unwrap(),
+                1 => self.let_four_days_pass(),
+                2 => {
+                    self.faults.arm();
+                    let engine = self.engine();
+                    let _fails_if_it_writes = engine.compact(None).and_then(|()| engine.flush());
                     self.start().unwrap();
-                    assert_eq!(self.engine().corrupt_files(), None);
-                    assert_eq!(self.read_all(), self.points);
+                }
+                _ => {
+                    self.work_without_restart();
+                    continue;
                 }
             }
+
+            assert_eq!(self.engine().corrupt_files(), None);
+            assert_eq!(self.engine().orphan_warning(), None);
+            assert_eq!(self.read_all(), self.points);
         }
     }
 
-    fn make_archive(&mut self) {
-        let mut archive = Archive {
-            trees: Vec::new(),
-            acknowledged: self.points.clone(),
-            in_wal: Points::new(),
-            last_step: 0,
-            history: self.history,
-        };
-        let mut names = DIRECTORIES.to_vec();
-        while !names.is_empty() {
-            let name = names.remove(self.rng.below(names.len()));
-            archive.trees.push((name, read_tree(&self.path(name))));
-            archive.last_step = self.step;
-            if name == "wal" {
-                let unflushed = self.logged.range(self.engine().positions().flushed + 1..);
-                archive.in_wal = unflushed.flat_map(|(_, points)| points.clone()).collect();
+    fn work_without_restart(&mut self) {
+        let measurement = MEASUREMENTS[self.rng.below(MEASUREMENTS.len())];
+        match self.rng.below(18) {
+            0..=8 => self.write(measurement),
+            9 => self.delete(measurement),
+            10..=12 => self.engine().flush().unwrap(),
+            13..=15 => {
+                self.engine().flush().unwrap();
+                self.engine().compact(None).unwrap();
             }
-            self.work(4);
+            16 => {
+                self.reader = self
+                    .engine()
+                    .read_view(&table(measurement), TimeSpan::ALL)
+                    .unwrap()
+            }
+            _ => add_owners_files(&self.path("data")),
         }
-        self.archives.push(archive);
     }
 
     /// Does what the errors and the health check say. `recoverable` are the points that this must not lose.
@@ -291,7 +323,7 @@ impl Owner {
                     let served = points_in_files(&self.path("data"), &[".parquet"]);
                     self.assert_has(&served, recoverable, "no rebuild is advised");
                 }
-                recover(&self.config()).unwrap();
+                self.rebuild();
                 Outcome::RebuiltForMissingFiles
             }
             Err(error) => self.follow_error(&error),
@@ -303,73 +335,42 @@ impl Owner {
         outcome
     }
 
+    fn rebuild(&self) {
+        if let Err(refusal) = recover(&self.config()) {
+            assert!(refusal.to_string().contains("--force"), "{refusal}");
+            recover_without_files(&self.config()).unwrap();
+        }
+    }
+
+    /// Follows the warning of a healthy node, days later. What the node serves then is the model's new state.
+    fn take_in_orphans(&mut self) {
+        if self.engine().orphan_warning().is_some() {
+            let mut wanted = self.read_all();
+            self.let_four_days_pass();
+            self.kill();
+            add_points(&mut wanted, points_in_files(&self.path("data"), &[".kept"]));
+
+            self.rebuild();
+            self.start().unwrap();
+            assert_eq!(self.engine().orphan_warning(), None);
+            self.assert_has(&self.read_all(), &wanted, "an orphan was not taken in");
+        }
+
+        self.points = self.read_all();
+        self.logged.clear();
+    }
+
     fn follow_error(&self, error: &StorageError) -> Outcome {
         assert!(
             error.to_string().contains("recover --from files"),
             "{error}"
         );
-        if let Err(refusal) = recover(&self.config()) {
-            assert!(
-                refusal.to_string().contains("--force"),
-                "{error}, then {refusal}"
-            );
-            recover_without_files(&self.config()).unwrap();
-        }
+        self.rebuild();
 
         match error {
             StorageError::MixedStore { .. } => Outcome::RebuiltFromMixture,
             _ => Outcome::RebuiltAfterRefusal,
         }
-    }
-
-    fn go_back(&mut self) -> Outcome {
-        self.kill();
-        let archive = self.archives.remove(self.rng.below(self.archives.len()));
-        let is_unpacked_over = self.rng.below(2) == 0;
-        for (name, tree) in &archive.trees {
-            if !is_unpacked_over {
-                fs::remove_dir_all(self.path(name)).unwrap();
-            }
-            unpack(tree, &self.path(name));
-        }
-        self.has_mixed_histories |= is_unpacked_over && archive.history != self.history;
-
-        let in_files = points_in_files(&self.path("data"), &ALL_FILES);
-        let mut on_disk = archive.in_wal.clone();
-        add_points(&mut on_disk, in_files.clone());
-        let recoverable = those_in(&archive.acknowledged, &on_disk);
-
-        let outcome = self.follow_advice(&recoverable);
-        let points = self.read_all();
-        self.assert_has(&points, &recoverable, "the advice loses a point");
-        if outcome == Outcome::RebuiltFromMixture {
-            self.assert_has(
-                &points,
-                &those_in(&self.points, &in_files),
-                "a later point is lost",
-            );
-        }
-        if outcome == Outcome::Started {
-            self.assert_has(
-                &points,
-                &archive.acknowledged,
-                "a healthy node lacks a point",
-            );
-            self.assert_no_hole(&points, archive.last_step);
-        }
-
-        self.points = points;
-        self.logged.clear();
-        self.history += 1;
-        outcome
-    }
-
-    /// A node that has a point from after its archive must also have those in between.
-    fn assert_no_hole(&self, points: &Points, archived_step: i64) {
-        let newest = points.values().copied().max().unwrap_or(0);
-        let mut in_between = self.points.clone();
-        in_between.retain(|_, value| (archived_step + 1..=newest).contains(value));
-        self.assert_has(points, &in_between, "a healthy node has a hole");
     }
 }
 
@@ -380,13 +381,17 @@ fn habits_of_an_owner_cost_no_file_and_no_point_that_a_copy_has() {
     for seed in all_seeds.clone() {
         eprintln!("TEST_SEED={seed}");
         let mut owner = Owner::new(seed);
-        for _ in 0..ROUNDS {
+        for round in 0..ROUNDS {
             for _ in 0..2 {
                 owner.work(10);
                 owner.make_archive();
             }
             owner.work(10);
             *outcomes.entry(owner.go_back()).or_default() += 1;
+
+            owner.work(6);
+            let absent = ABSENT_DIRECTORIES[(seed as usize + round) % ABSENT_DIRECTORIES.len()];
+            *outcomes.entry(owner.start_without(absent)).or_default() += 1;
         }
     }
 

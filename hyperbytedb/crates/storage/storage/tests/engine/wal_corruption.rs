@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use storage::backup::{CatalogState, WalState, recover};
 use storage::{Engine, EngineConfig, ReplicationConfig};
 use test_support::random::{SeededRng, seeds};
 
@@ -27,16 +28,29 @@ fn create_killed_node(directory: &Path) {
     fs::rename(crash_image.path(), directory).unwrap();
 }
 
-fn largest_wal_file(directory: &Path) -> PathBuf {
-    let files = list_files_recursively(&directory.join("wal")).into_iter();
-    let logs = files.filter(|file| file.extension().is_some_and(|extension| extension == "log"));
-    logs.max_by_key(|file| fs::metadata(file).unwrap().len())
+fn largest_wal_file(directory: &Path, name_part: &str) -> PathBuf {
+    list_files_recursively(&directory.join("wal"))
+        .into_iter()
+        .filter(|file| {
+            file.file_name()
+                .unwrap()
+                .to_string_lossy()
+                .contains(name_part)
+        })
+        .max_by_key(|file| fs::metadata(file).unwrap().len())
         .unwrap()
+}
+
+fn flip_middle_bit(file: &Path) {
+    let mut bytes = fs::read(file).unwrap();
+    let middle = bytes.len() / 2;
+    bytes[middle] ^= 1;
+    fs::write(file, bytes).unwrap();
 }
 
 /// Corrupts the middle of a file, like a bad sector.
 fn corrupt_sector(directory: &Path) {
-    let wal_file = largest_wal_file(directory);
+    let wal_file = largest_wal_file(directory, ".log");
     let mut bytes = fs::read(&wal_file).unwrap();
     let middle = bytes.len() / 2 / 4096 * 4096;
     bytes[middle..middle + 512].fill(0);
@@ -105,11 +119,13 @@ fn wal_corruption_never_loses_points_silently() {
             Err(error) => {
                 let message = error.to_string();
                 assert!(
-                    message.contains("Move that directory away"),
+                    message.contains("recover --from files"),
                     "{description}: {message}"
                 );
-                fs::rename(sandbox.path().join("wal"), sandbox.path().join("away")).unwrap();
-                assert_eq!(visible_values(&open(sandbox.path(), |_| {}), "m").len(), 0);
+                let report = recover(&EngineConfig::in_directory(sandbox.path())).unwrap();
+                assert_eq!(report.old_catalog, CatalogState::Intact, "{description}");
+                let point_count = visible_values(&open(sandbox.path(), |_| {}), "m").len() as i64;
+                assert_eq!(point_count, POINTS, "{description}");
             }
             Ok(engine) => {
                 let is_reported = engine.corrupt_wal_copy().is_some();
@@ -134,7 +150,7 @@ fn corrupt_wal_triggers_initial_sync_in_cluster() {
         ..EngineConfig::in_directory(&node_dir)
     };
     // The corruption must be detected even if a command such as `recover` opens the WAL before the engine does.
-    storage::backup::recover(&config).unwrap_err();
+    recover(&config).unwrap_err();
     let engine = Engine::open(config).unwrap();
     assert!(engine.is_syncing());
     assert_eq!(engine.corrupt_wal_copy(), None);
@@ -148,7 +164,7 @@ fn torn_final_write_is_not_corruption() {
     let directory = tempfile::tempdir().unwrap();
     let node_dir = directory.path().join("node");
     create_killed_node(&node_dir);
-    let wal_file = largest_wal_file(&node_dir);
+    let wal_file = largest_wal_file(&node_dir, ".log");
     let bytes = fs::metadata(&wal_file).unwrap().len();
     fs::File::options()
         .write(true)
@@ -160,4 +176,41 @@ fn torn_final_write_is_not_corruption() {
     assert_eq!(engine.corrupt_wal_copy(), None);
     assert_eq!(engine.status().wal_entries_lost, 0);
     assert_eq!(visible_values(&engine, "m").len() as i64, POINTS - 1);
+}
+
+#[test]
+fn rebuild_loses_only_the_corrupt_block_of_a_table_file_and_reports_it() {
+    let directory = tempfile::tempdir().unwrap();
+    let node_dir = directory.path().join("node");
+    create_killed_node(&node_dir);
+    // A start moves the entries from the log into a table file.
+    drop(open(&node_dir, |_| {}));
+    flip_middle_bit(&largest_wal_file(&node_dir, ".sst"));
+    let config = EngineConfig::in_directory(&node_dir);
+    assert!(Engine::open(config.clone()).is_err());
+
+    let report = recover(&config).unwrap();
+    assert_eq!(report.old_wal, WalState::Unreadable);
+    assert_eq!(report.old_catalog, CatalogState::Intact);
+    let lost = report.holes.into_iter().flatten().count();
+    assert!((1..100).contains(&lost), "{lost} entries are lost");
+    let point_count = visible_values(&open(&node_dir, |_| {}), "m").len();
+    assert_eq!(point_count + lost, POINTS as usize);
+}
+
+#[test]
+fn failed_starts_keep_one_copy_of_a_corrupt_list_of_files() {
+    let directory = tempfile::tempdir().unwrap();
+    write(
+        &open(directory.path(), |_| {}),
+        batch("m", &[("a", 1, &[("v", float(1.0))])]),
+    );
+    flip_middle_bit(&largest_wal_file(directory.path(), "MANIFEST"));
+
+    for _ in 0..3 {
+        assert!(Engine::open(EngineConfig::in_directory(directory.path())).is_err());
+    }
+    let mut copies = list_files_recursively(&directory.path().join("wal"));
+    copies.retain(|file| file.to_string_lossy().ends_with(".damaged"));
+    assert_eq!(copies.len(), 1, "{copies:?}");
 }

@@ -8,9 +8,9 @@ use client::output::{
     CommandError, format_bytes, format_count, format_time, print, report_outcome, warn,
 };
 use config::Config;
-use influxql::quote_ident;
+use influxql::{format_duration, quote_ident};
 use mirror::OwnerEnd;
-use storage::backup::{self, CatalogState, RecoveryReport, ReplacedCatalog};
+use storage::backup::{self, CatalogState, RecoveryReport, ReplacedCatalog, WalState};
 use storage::{DirectoryLock, EngineConfig, StorageError};
 use storage_settings::mirror_settings;
 use tempfile::TempDir;
@@ -26,12 +26,16 @@ const CATALOG_CONTENTS: &str = "users and their privileges, tokens, bucket ids a
     continuous queries, subscriptions, replication streams, renames, changes of field types, the durations of retention \
     policies, and which policy is the default";
 
+const EXPORT_ADVICE: &str = "Parquet and Iceberg exports need a decision now, since they may have points that the node \
+    lacks: export to a new location, or pass --take-over once. See docs/recovery.md\n";
+
 /// Recover a node from its bucket, or rebuild its catalog from the data files.
 ///
 /// A recovery from the bucket is refused while the node that owns it is running.
 ///
-/// `--from files` is for a catalog that is lost or corrupt, or whose files are missing. It reads the data files, the
-/// orphans, the WAL, and all that the old catalog still has. Deleted points may return.
+/// `--from files` is for a catalog that is lost or corrupt, or whose files are missing, for a WAL that a start
+/// refuses, and for orphans. It reads the data files, the orphans, the WAL, and all that the old catalog still has.
+/// Deleted points may return.
 ///
 /// Without an old catalog, these are lost: users and their privileges, tokens, bucket ids and mappings, tasks, secrets,
 /// continuous queries, subscriptions, replication streams, renames, changes of field types, the durations of retention
@@ -41,7 +45,7 @@ pub struct RecoverCommand {
     /// Source to recover from
     #[arg(long, value_parser = ["files", "s3"])]
     from: String,
-    /// With `s3`: replace the node, and move aside what the bucket lacks. With `files`: accept an empty data directory
+    /// With `s3`: replace the node, and move aside what the bucket lacks. With `files`: go on if all files are missing
     #[arg(long)]
     force: bool,
 }
@@ -92,6 +96,7 @@ fn recover_from_bucket(config: &Config, force: bool) -> Result<(), CommandError>
         "the bucket's owner {owner}. If it still exists, it loses the bucket when this node starts"
     ));
     let manifest = &recovery.manifest;
+    print(EXPORT_ADVICE);
     print_destinations(manifest, &senders);
     print(&format!(
         "{} of {} in {}, as of {}; start the node\n",
@@ -128,14 +133,18 @@ fn recover_from_files(
         return Err(format!(
             "{files} data file(s) are only in the bucket, so the files on this disk are incomplete: use \
              `hyperbytedb recover --from s3 --force`, which moves aside what has not reached the bucket, and says how \
-             to get it back"
+             to get it back. If a start refuses only the WAL, move that away instead, and read it on a second node as \
+             docs/damage.md says"
         )
         .into());
     }
     let report = recovered?;
 
     print_files(&report);
+    print_wal(&report);
     print_losses(&report);
+    print_durations(&report);
+    print(EXPORT_ADVICE);
     print_destinations(&report.manifest, &[]);
     // Taking over the bucket would delete the copies of any files that this disk has lost.
     let next_step = if has_bucket {
@@ -157,9 +166,20 @@ fn print_files(report: &RecoveryReport) {
             "given up: {path}, which is missing; other files or the WAL may have had its points\n"
         ));
     }
+    if report.old_catalog != CatalogState::Lost {
+        for table in &report.taken_in {
+            let name = [&table.database, &table.policy, &table.measurement]
+                .map(|name| quote_ident(name))
+                .join(".");
+            print(&format!(
+                "taken in: orphans of {name}; if that was dropped, drop it again\n"
+            ));
+        }
+    }
     for path in &report.left_out {
         print(&format!(
-            "set aside: {path}, whose database, policy, measurement or field seems to have been dropped\n"
+            "set aside: {path}, whose database, policy, measurement or field seems to have been dropped, or has \
+             another type now. A second node can read it: see docs/damage.md\n"
         ));
     }
     for (path, reason) in &report.unreadable {
@@ -181,6 +201,47 @@ fn print_files(report: &RecoveryReport) {
     }
 }
 
+fn print_wal(report: &RecoveryReport) {
+    if report.old_wal == WalState::Unreadable {
+        warn("warning: the WAL was corrupt. Its readable entries are kept, but others may be lost");
+    } else if report.is_wal_foreign {
+        print("taken in: all entries of the WAL, although the catalog named another one\n");
+    }
+
+    for hole in &report.holes {
+        warn(&format!(
+            "warning: the entries {} to {} are missing from the WAL, and the catalog did not have their files. Their \
+             points are lost, unless orphans had them",
+            hole.start(),
+            hole.end()
+        ));
+    }
+}
+
+fn print_durations(report: &RecoveryReport) {
+    if report.lifted_durations.is_empty() {
+        return;
+    }
+
+    let reason = if report.is_doubtful {
+        "may be outdated"
+    } else {
+        "would expire points that were taken in"
+    };
+    print(&format!(
+        "these policies now keep their points forever, since their durations {reason}. To restore one, which deletes \
+         its older points, run after the start:\n"
+    ));
+    for lifted in &report.lifted_durations {
+        print(&format!(
+            "  ALTER RETENTION POLICY {} ON {} DURATION {}\n",
+            quote_ident(&lifted.policy),
+            quote_ident(&lifted.database),
+            format_duration(lifted.duration_ns)
+        ));
+    }
+}
+
 /// The node is stopped, so all that its owner can do comes after the start.
 fn print_losses(report: &RecoveryReport) {
     warn("warning: points that were deleted or dropped may have returned");
@@ -195,6 +256,11 @@ fn print_losses(report: &RecoveryReport) {
             "lost with the catalog: {CATALOG_CONTENTS}. Create them again after the start; until then, retention \
              policies keep their points forever\n"
         )),
+    }
+    if report.is_doubtful {
+        warn(
+            "warning: users, passwords and tokens may be outdated, so revoked ones may work again",
+        );
     }
 
     for (database, policy) in &report.guessed_defaults {

@@ -9,8 +9,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use client::output::{CommandError, format_count, print};
-use storage::EngineConfig;
 use storage::backup::{Manifest, create_numbered_directory};
+use storage::{EngineConfig, is_finished_data_file};
 
 use crate::node_directories::{REPLACED_DIR, node_entries, remove_empty_parents, remove_entries};
 
@@ -68,8 +68,7 @@ pub(super) fn move_node_aside(
 
 /// Returns false for summaries, markers, unfinished files, and the files that the bucket has.
 fn may_be_only_copy(path: &Path, uploaded: &HashMap<PathBuf, u64>) -> bool {
-    let name = path.to_string_lossy();
-    let is_finished = name.ends_with(".parquet") || name.ends_with(".parquet.orphan");
+    let is_finished = is_finished_data_file(&path.to_string_lossy());
     let is_uploaded = path
         .metadata()
         .is_ok_and(|file| uploaded.get(path) == Some(&file.len()));

@@ -331,7 +331,7 @@ const METRICS: &[Metric] = &[
     ),
     gauge(
         names::FILES_ORPHANED,
-        "Data files that are not in the catalog. They get the suffix `.orphan` and are kept for three days.",
+        "Data files that are not in the catalog. Proven copies stay for three days, and all others for good.",
     ),
     counter(
         engine::FILES_QUARANTINED,

@@ -11,6 +11,7 @@ use crate::error::StorageError;
 use crate::files::ChecksumWriter;
 use crate::parquet::access::DataFiles;
 use crate::parquet::footer::Footer;
+use crate::parquet::origin::FileOrigin;
 use crate::parquet::{COLUMNS_KEY, VERSIONS_KEY};
 
 /// Parses the table name from a file's path. Very long names are truncated in paths.
@@ -43,7 +44,7 @@ struct ColumnRole {
 pub(super) fn read_file_entry(
     data: &DataFiles,
     path: &str,
-) -> std::result::Result<FileEntry, String> {
+) -> std::result::Result<(FileEntry, Option<FileOrigin>), String> {
     let path_only = FileEntry {
         path: path.to_string(),
         ..FileEntry::default()
@@ -69,7 +70,7 @@ pub(super) fn read_file_entry(
     let mut checksummer = ChecksumWriter::new(std::io::sink());
     file.bytes = std::io::copy(&mut reader, &mut checksummer).map_err(|error| error.to_string())?;
     file.crc32c = checksummer.finish().1;
-    Ok(file)
+    Ok((file, FileOrigin::read(&footer)))
 }
 
 fn read_columns(file: &mut FileEntry, footer: &Footer) -> std::result::Result<(), String> {

@@ -5,18 +5,19 @@ use std::path::PathBuf;
 
 use super::file_entry::{parse_table_name, read_file_entry};
 use super::old_catalog::{CatalogState, OldCatalog};
+use super::policies::OldestPoints;
 use crate::backup::ManifestTable;
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::TableName;
 use crate::compaction::set_aside::UNTRUSTED_SUFFIX;
 use crate::error::{Result, StorageError};
-use crate::files::{
-    DirectoryListing, LocalStore, table_directory, table_directory_of, with_next_file_id,
+use crate::files::{DirectoryListing, table_directory, table_directory_of};
+use crate::orphans::name::{
+    COPY_SUFFIX, ORPHAN_SUFFIXES, is_finished_data_file, original_path, rename,
 };
-use crate::orphans::ORPHAN_SUFFIX;
 use crate::parquet::access::DataFiles;
 
-/// Keeps a start from taking a file for an orphan, which it would remove in the end.
+/// Keeps a start from taking a file for an orphan, and from advising another rebuild.
 const UNREADABLE_SUFFIX: &str = ".unreadable";
 
 /// See [`super::RecoveryReport`].
@@ -27,6 +28,10 @@ pub(super) struct FoundFiles {
     pub left_out: Vec<String>,
     pub unreadable: Vec<(PathBuf, String)>,
     pub new_checksums: usize,
+    /// The tables with files that the old catalog did not list, each with the oldest points in those.
+    pub taken_in: BTreeMap<TableName, OldestPoints>,
+    /// The old catalog's garbage that is still on the disk, and is not needed.
+    pub garbage: Vec<String>,
 }
 
 /// What to do with a file.
@@ -34,6 +39,7 @@ enum Verdict {
     /// The old catalog has described it.
     Known(TableName, FileEntry),
     New(TableName, FileEntry),
+    Garbage,
     Dropped,
     Unreadable(String),
 }
@@ -44,26 +50,31 @@ impl FoundFiles {
     /// # Errors
     /// When a file of the old catalog has a read error, or a file cannot be renamed.
     pub fn collect(data: &DataFiles, listing: &DirectoryListing, old: &OldCatalog) -> Result<Self> {
-        let is_gone = |path: &&String| {
-            listing.is_missing(path) && listing.is_missing(&format!("{path}{ORPHAN_SUFFIX}"))
-        };
-        let given_up: Vec<String> = old.files.keys().filter(is_gone).cloned().collect();
+        let given_up = missing_files(listing, old);
         let mut paths: Vec<&str> = listing.paths().collect();
-        paths.retain(|path| original_path(path).ends_with(".parquet"));
+        paths.retain(|path| is_finished_data_file(path));
         paths.sort_unstable();
         let verdicts = judge_all(data, listing, old, &paths, &given_up)?;
 
         let mut found = Self::default();
+        for directory in listing.forbidden_directories() {
+            let reason = "this user may not read it".to_string();
+            found.unreadable.push((directory, reason));
+        }
+
         let mut files = Vec::new();
         for (path, verdict) in verdicts {
-            let is_new = matches!(verdict, Verdict::New(..));
+            if let Verdict::New(table, file) = &verdict {
+                found.new_checksums += 1;
+                OldestPoints::in_file(file).add_to(&mut found.taken_in, table.clone());
+            }
+
             match verdict {
                 Verdict::Known(table, file) | Verdict::New(table, file) => {
                     let path = rename(data.store(), path, "")?;
-                    found.new_checksums += usize::from(is_new);
                     files.push((table, FileEntry { path, ..file }));
                 }
-                // A node that has run since its start from an older catalog makes newer tables look dropped too.
+                Verdict::Garbage => found.garbage.push(path.to_string()),
                 Verdict::Dropped => {
                     found
                         .left_out
@@ -82,7 +93,37 @@ impl FoundFiles {
     }
 }
 
-/// Changes nothing, so that a read error leaves all as it was. Garbage gets a verdict only if its table lacks a file.
+/// The files of the old catalog that are on the disk under none of their names.
+pub(super) fn missing_files(listing: &DirectoryListing, old: &OldCatalog) -> Vec<String> {
+    old.files
+        .values()
+        .filter(|(_, file)| locate(listing, file).is_none())
+        .map(|(_, file)| file.path.clone())
+        .collect()
+}
+
+/// The present path of a file of the old catalog. A start with another catalog may have made it an orphan.
+fn locate(listing: &DirectoryListing, file: &FileEntry) -> Option<String> {
+    if !listing.is_missing(&file.path) {
+        return Some(file.path.clone());
+    }
+
+    ORPHAN_SUFFIXES
+        .iter()
+        .map(|suffix| format!("{}{suffix}", file.path))
+        .find(|path| listing.length(path) == Some(file.bytes))
+}
+
+/// The number of orphans that are not known to be copies, whether or not a start has renamed them.
+pub(super) fn count_orphans(listing: &DirectoryListing, old: &OldCatalog) -> usize {
+    listing
+        .paths()
+        .filter(|path| is_finished_data_file(path) && !path.ends_with(COPY_SUFFIX))
+        .filter(|path| !old.files.contains_key(*path) && !old.garbage.contains(*path))
+        .count()
+}
+
+/// Changes nothing, so that a read error leaves all as it was. Garbage is taken in if its table may lack a file.
 fn judge_all<'a>(
     data: &DataFiles,
     listing: &DirectoryListing,
@@ -93,10 +134,12 @@ fn judge_all<'a>(
     let mut verdicts = Vec::new();
     let mut unknown = Vec::new();
     for path in paths.iter().copied() {
-        let original = original_path(path);
         // An orphan beside the file of its name is another one.
-        let is_original = path == original || listing.is_missing(original);
-        match old.files.get(original).filter(|_| is_original) {
+        let listed = old
+            .files
+            .get(original_path(path))
+            .filter(|(_, file)| locate(listing, file).as_deref() == Some(path));
+        match listed {
             Some((table, file)) => verdicts.push((path, judge_known(data, path, table, file)?)),
             None => unknown.push(path),
         }
@@ -118,8 +161,10 @@ fn judge_all<'a>(
 
     for path in unknown {
         let directory = table_directory_of(path);
-        let is_garbage = old.garbage.contains(original_path(path));
-        if !is_garbage || incomplete_tables.contains(directory) {
+        let is_complete = !old.is_doubtful() && !incomplete_tables.contains(directory);
+        if old.garbage.contains(path) && is_complete {
+            verdicts.push((path, Verdict::Garbage));
+        } else {
             let table = tables.get(directory).copied().cloned();
             verdicts.push((path, judge_unknown(data, old, path, table)));
         }
@@ -160,26 +205,20 @@ fn judge_unknown(
         return Verdict::Unreadable("its path has a name that is not UTF-8".to_string());
     };
 
-    match read_file_entry(data, path) {
-        Ok(file) if old.is_dropped(&table, &file) => Verdict::Dropped,
-        Ok(file) => Verdict::New(table, file),
-        Err(reason) => Verdict::Unreadable(reason),
-    }
-}
+    let (file, origin) = match read_file_entry(data, path) {
+        Ok(described) => described,
+        Err(reason) => return Verdict::Unreadable(reason),
+    };
 
-fn original_path(path: &str) -> &str {
-    path.strip_suffix(ORPHAN_SUFFIX).unwrap_or(path)
-}
-
-/// Gives a file its original name with a suffix, and another id if that name is taken. Returns the new path.
-fn rename(store: &LocalStore, path: &str, suffix: &str) -> Result<String> {
-    let mut name = original_path(path).to_string();
-    loop {
-        let target = format!("{name}{suffix}");
-        if target == path || store.rename_if_free(path, &target)? {
-            return Ok(target);
-        }
-        name = with_next_file_id(&name);
+    // Beside a new catalog, or an old one with which the node has run since, all that it never knew looks dropped.
+    let was_kept = path != original_path(path) && !path.ends_with(COPY_SUFFIX);
+    let shares_history =
+        !was_kept && origin.is_some_and(|origin| Some(origin.wal_id) == old.wal_id);
+    if shares_history && old.is_dropped(&table, &file) || old.has_conflicting_column(&table, &file)
+    {
+        Verdict::Dropped
+    } else {
+        Verdict::New(table, file)
     }
 }
 

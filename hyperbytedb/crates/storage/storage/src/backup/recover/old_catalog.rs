@@ -1,9 +1,12 @@
 //! Reads what a rebuild can take from the old catalog: all that cannot be derived from data files.
 
 use std::collections::{BTreeMap, HashSet};
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 
+use super::old_wal::{OldWal, WalState};
+use super::policies::OldestPoints;
 use super::replacement::Scratch;
 use crate::backup::Manifest;
 use crate::catalog::database::{Database, Policy};
@@ -18,14 +21,15 @@ use crate::catalog::{Catalog, CatalogVisitor, TableRecord};
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
 use crate::faults::NoFaults;
-use crate::kv::is_mixed;
+use crate::kv::{is_mixed, use_newest_manifest};
 use crate::series::load::KeyBatch;
-use crate::wal::Wal;
+use crate::table::tombstone::DatabaseTombstone;
+use crate::wal::WalSurvey;
 
 /// The state in which a rebuild has found the catalog.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum CatalogState {
-    /// There was none, or one without databases.
+    /// There was none, or one with which no node has started.
     #[default]
     Lost,
     /// It may lack any record, or have outdated ones.
@@ -37,6 +41,10 @@ pub enum CatalogState {
 #[derive(Default)]
 pub(super) struct OldCatalog {
     pub state: CatalogState,
+    /// It was read as a whole, and has all the transactions that the WAL has recorded of it.
+    pub is_confirmed: bool,
+    /// `None` if no node has started with it.
+    pub wal_id: Option<u64>,
     /// The WAL entries up to this one were in files.
     pub flushed: u64,
     /// A file with a later version is newer than the catalog.
@@ -86,39 +94,95 @@ impl OldCatalog {
     ///
     /// # Errors
     /// When the catalog cannot be read for another reason than corruption.
-    pub fn read(meta_dir: &Path, wal: &Arc<Wal>, was_wal_mixed: bool) -> Result<Self> {
-        if was_wal_mixed || is_mixed(meta_dir) {
-            return Self::salvage(meta_dir);
+    pub fn read(meta_dir: &Path, wal: &OldWal) -> Result<Self> {
+        if wal.state == WalState::Mixed || is_mixed(meta_dir) {
+            return Self::salvage(meta_dir, &wal.survey);
         }
 
-        match Self::read_intact(meta_dir, wal) {
-            Err(StorageError::CorruptCatalog { .. } | StorageError::CorruptRecord { .. }) => {
-                Self::salvage(meta_dir)
+        match Self::read_intact(meta_dir, &wal.survey) {
+            Ok(Some(old)) => Ok(old),
+            Ok(None)
+            | Err(StorageError::CorruptCatalog { .. } | StorageError::CorruptRecord { .. }) => {
+                Self::salvage(meta_dir, &wal.survey)
             }
-            result => result,
+            Err(error) => Err(error),
         }
     }
 
-    fn read_intact(meta_dir: &Path, wal: &Arc<Wal>) -> Result<Self> {
-        let catalog = Catalog::open_with_wal(meta_dir, wal, Arc::new(NoFaults))?;
+    /// Returns `None` if the catalog lacks transactions.
+    fn read_intact(meta_dir: &Path, wal: &WalSurvey) -> Result<Option<Self>> {
+        // Opening it for writing would discard everything after a corrupt record.
+        let missing = Catalog::read_checkpoint(meta_dir)?
+            .and_then(|checkpoint| wal.missing_commits(checkpoint));
+        if missing.is_some_and(|count| count > 0) {
+            return Ok(None);
+        }
+
+        let mut old = Self::read_whole(meta_dir, wal)?;
+        if old.wal_id.is_some() || !old.databases.is_empty() {
+            old.state = CatalogState::Intact;
+        }
+        Ok(Some(old))
+    }
+
+    fn read_whole(directory: &Path, wal: &WalSurvey) -> Result<Self> {
+        let catalog = Catalog::open(directory, Arc::new(NoFaults))?;
         if let Err(error @ StorageError::NewerFormat { .. }) = catalog.check_format() {
             return Err(error);
         }
 
-        let mut old = Self::default();
+        let missing = catalog
+            .checkpoint()
+            .and_then(|checkpoint| wal.missing_commits(checkpoint));
+        let mut old = Self {
+            is_confirmed: missing == Some(0),
+            ..Self::default()
+        };
         old.load(&catalog)?;
-        if !old.databases.is_empty() {
-            old.state = CatalogState::Intact;
-        }
         Ok(old)
     }
 
-    fn salvage(meta_dir: &Path) -> Result<Self> {
-        let copy = Scratch::copy_of(meta_dir)?;
-        let mut old = Self {
-            state: CatalogState::Corrupt,
-            ..Self::default()
+    fn salvage(meta_dir: &Path, wal: &WalSurvey) -> Result<Self> {
+        let mut old = match Self::read_newest_state(meta_dir, wal)? {
+            Some(old) => old,
+            None => Self::repair(meta_dir)?,
         };
+        old.state = CatalogState::Corrupt;
+        Ok(old)
+    }
+
+    /// Reads the catalog by its newest MANIFEST. Returns `None` if a repair may find more.
+    fn read_newest_state(meta_dir: &Path, wal: &WalSurvey) -> Result<Option<Self>> {
+        if wal.knows_several_catalogs() {
+            // A rebuilt catalog numbers its MANIFESTs anew.
+            return Ok(None);
+        }
+
+        let copy = Scratch::copy_of(meta_dir)?;
+        use_newest_manifest(copy.path())
+            .map_err(|error| StorageError::io("cannot use", copy.path(), error))?;
+        if is_mixed(copy.path()) {
+            // The archive has overwritten that MANIFEST too.
+            return Ok(None);
+        }
+
+        match Self::read_whole(copy.path(), wal) {
+            Ok(old) => {
+                let is_later_state = is_mixed(meta_dir) && !old.databases.is_empty();
+                Ok((old.is_confirmed || is_later_state).then_some(old))
+            }
+            Err(error @ StorageError::NewerFormat { .. }) => Err(error),
+            Err(error) => {
+                tracing::debug!(%error, "the newest MANIFEST of the catalog is not usable");
+                Ok(None)
+            }
+        }
+    }
+
+    /// Takes the records of all files. An outdated record may win, since RocksDB's compactions forget their order.
+    fn repair(meta_dir: &Path) -> Result<Self> {
+        let copy = Scratch::copy_of(meta_dir)?;
+        let mut old = Self::default();
         if let Err(error) = Catalog::repair(copy.path()).and_then(|catalog| old.load(&catalog)) {
             tracing::warn!(%error, "the corrupt catalog is only partly readable");
         }
@@ -137,7 +201,30 @@ impl OldCatalog {
         let position = catalog.flush_position()?;
         self.flushed = position.flushed;
         self.known_through = position.version;
+        self.wal_id = catalog.identity()?.map(|identity| identity.wal_id);
         Ok(())
+    }
+
+    /// Returns true if any record may be missing or outdated.
+    pub fn is_doubtful(&self) -> bool {
+        self.state == CatalogState::Corrupt && !self.is_confirmed
+    }
+
+    pub fn names_another_wal(&self, wal: &WalSurvey) -> bool {
+        self.wal_id.is_some_and(|id| !wal.has_id(id))
+    }
+
+    /// The positions whose entries are neither in the catalog's files nor in its WAL.
+    pub fn holes(&self, wal: &WalSurvey) -> Vec<RangeInclusive<u64>> {
+        if self.wal_id.is_none_or(|id| wal.has_another_id(id)) {
+            return Vec::new();
+        }
+
+        // Until its first flush, a rebuilt catalog does not know which entries its files have.
+        let is_just_rebuilt = self.flushed == 0 && !self.files.is_empty();
+        let mut holes = wal.holes(self.flushed);
+        holes.retain(|hole| !is_just_rebuilt || *hole.start() > 1);
+        holes
     }
 
     pub fn stored_names(&self) -> HashSet<String> {
@@ -153,7 +240,8 @@ impl OldCatalog {
             .ok()
     }
 
-    /// Returns true if a file that the catalog does not list seems to belong to something that was dropped.
+    /// Returns true if a file that the catalog does not list seems to belong to something that was dropped. That
+    /// only holds for a file from the history of this catalog.
     pub fn is_dropped(&self, table: &TableName, file: &FileEntry) -> bool {
         // The versions of migrated values, and those of the earliest files, are no times.
         let is_older_than =
@@ -161,19 +249,51 @@ impl OldCatalog {
         if self.policy(table).is_some_and(is_older_than) {
             return true;
         }
-        if self.state != CatalogState::Intact || file.max_version > self.known_through {
-            return false;
-        }
 
-        let Some(columns) = self.tables.get(table) else {
-            return true;
+        self.state == CatalogState::Intact
+            && file.max_version <= self.known_through
+            && !self.tables.contains_key(table)
+    }
+
+    /// Returns true if a column of a file has the name of another field or type of its table, and would be read as that.
+    /// The field was dropped, or the table was created anew.
+    pub fn has_conflicting_column(&self, table: &TableName, file: &FileEntry) -> bool {
+        let is_intact = self.state == CatalogState::Intact;
+        let Some(columns) = self.tables.get(table).filter(|_| is_intact) else {
+            return false;
         };
-        // Only a field that was dropped gives up the name of its column.
+
         file.columns.iter().any(|stored| {
             let is_successor =
                 |column: &ColumnDef| column.physical == stored.physical && column != stored;
             columns.iter().any(is_successor)
         })
+    }
+
+    /// Gives up the tombstones that would delete files from before their policy was created. Whoever deleted could not
+    /// see those points.
+    pub fn spare_earlier_history(
+        &mut self,
+        taken_in: &BTreeMap<TableName, OldestPoints>,
+    ) -> Result<()> {
+        let tables: Vec<&TableName> = taken_in
+            .iter()
+            .filter(|(table, oldest)| {
+                self.policy(table)
+                    .is_some_and(|policy| oldest.version < policy.created)
+            })
+            .map(|(table, _)| table)
+            .collect();
+
+        for (database, tombstone) in std::mem::take(&mut self.tombstones) {
+            let scope = DatabaseTombstone::new(tombstone.clone())?;
+            let is_affected =
+                |table: &&TableName| table.database == database && scope.applies_to_table(table);
+            if !tables.iter().any(is_affected) {
+                self.tombstones.push((database, tombstone));
+            }
+        }
+        Ok(())
     }
 
     /// Adds a tombstone for each table that hides its values up to a version.

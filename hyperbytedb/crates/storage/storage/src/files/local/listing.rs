@@ -36,6 +36,9 @@ pub struct DirectoryListing {
     files: foldhash::HashMap<String, Option<u64>>,
     /// The files that are not the node's, and the directories that cannot hold any of the node's.
     others: Vec<PathBuf>,
+    /// The directories that the node may not read.
+    forbidden: HashSet<PathBuf>,
+    root: PathBuf,
     pub(super) empty_day_directories: Vec<PathBuf>,
 }
 
@@ -45,17 +48,22 @@ struct DirectoryEntries {
     files: Vec<(String, Option<u64>)>,
     subdirectories: Vec<PathBuf>,
     empty_directories: Vec<PathBuf>,
+    forbidden: Vec<PathBuf>,
 }
 
 impl DirectoryListing {
     /// Walks `root` level by level, down to the days. Follows symbolic links, and tolerates directories that disappear.
     pub(super) fn read(root: &Path) -> Result<Self> {
-        let mut listing = Self::default();
+        let mut listing = Self {
+            root: root.to_path_buf(),
+            ..Self::default()
+        };
         let mut directories = vec![PathBuf::new()];
         for depth in 0..DAY_DIRECTORY_DEPTH {
             for entries in read_in_parallel(root, &std::mem::take(&mut directories))? {
                 let files = entries.files.into_iter().map(|(path, _)| path.into());
                 listing.others.extend(files);
+                listing.forbidden.extend(entries.forbidden);
                 directories.extend(entries.subdirectories);
             }
             if depth == 0 {
@@ -74,6 +82,7 @@ impl DirectoryListing {
         for entries in read_in_parallel(root, &days)? {
             listing.add_days(entries);
         }
+        listing.others.extend(listing.forbidden.iter().cloned());
         Ok(listing)
     }
 
@@ -86,6 +95,7 @@ impl DirectoryListing {
             }
         }
         self.others.extend(entries.subdirectories);
+        self.forbidden.extend(entries.forbidden);
         self.empty_day_directories.extend(entries.empty_directories);
     }
 
@@ -98,6 +108,25 @@ impl DirectoryListing {
     #[must_use]
     pub fn others(&self) -> &[PathBuf] {
         &self.others
+    }
+
+    /// The directories that the node may not read, such as a backup that root has made.
+    pub fn forbidden_directories(&self) -> impl Iterator<Item = PathBuf> {
+        self.forbidden.iter().map(|path| self.root.join(path))
+    }
+
+    /// Call it with the files of the catalog before any of them is taken for missing.
+    ///
+    /// # Errors
+    /// When one of the files is below a directory that the node may not read.
+    pub fn check_readable<'a>(&self, files: impl Iterator<Item = &'a str>) -> Result<()> {
+        let forbidden = files
+            .flat_map(|file| Path::new(file).ancestors())
+            .find(|directory| self.forbidden.contains(*directory));
+        match forbidden {
+            Some(directory) => Err(list_error(&self.root.join(directory), Errno::ACCESS.into())),
+            None => Ok(()),
+        }
     }
 
     /// Returns true if a data file is neither on this disk nor evicted.
@@ -154,6 +183,9 @@ fn read_directories(root: &Path, directories: &[PathBuf]) -> Result<DirectoryEnt
     for directory in directories {
         match entries.read(&root_file, directory) {
             Ok(()) | Err(Errno::NOENT) => {}
+            Err(Errno::ACCESS) if !directory.as_os_str().is_empty() => {
+                entries.forbidden.push(directory.clone());
+            }
             Err(error) => return Err(list_error(&root.join(directory), error.into())),
         }
     }

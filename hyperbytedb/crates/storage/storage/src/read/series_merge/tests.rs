@@ -241,6 +241,7 @@ fn merge_to_file(
         effort: Effort::Thorough,
         clean_seq: 0,
         partition_ns: None,
+        origin: None,
     };
     let mut writer = merge_spec.data_files.writer(spec).unwrap();
     let max_batch_rows = merge_spec.max_rows as usize
@@ -288,6 +289,7 @@ fn check_merge(seed: u64, with_long_series: bool, files: usize, max_rows: u64, g
             effort: Effort::Quick,
             clean_seq: 0,
             partition_ns: None,
+            origin: None,
         };
         let entry = data_files.write(&contents).unwrap();
         handles.push(Arc::new(FileHandle::new(entry, purge_queue.clone())));

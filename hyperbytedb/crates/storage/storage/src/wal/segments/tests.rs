@@ -228,3 +228,23 @@ fn legacy_wal_is_replayed_and_truncation_frees_space() {
     wait_for_size_below(directory.path(), 4 << 20);
     assert_eq!(replayed_sequences(&wal, 1), Vec::<u64>::new());
 }
+
+#[test]
+fn empty_segment_of_higher_positions_hides_no_entry() {
+    let directory = tempfile::tempdir().unwrap();
+    open(directory.path())
+        .kv
+        .create_family(&segment_name(3), WAL_BUFFER_BYTES)
+        .unwrap();
+    open(directory.path())
+        .append(1, [&b"entry"[..]; 5].into_iter(), true)
+        .unwrap();
+
+    let mut positions = Vec::new();
+    let collect = |position, _: &[u8]| {
+        positions.push(position);
+        Ok(true)
+    };
+    open(directory.path()).scan(4, collect).unwrap();
+    assert_eq!(positions, [4, 5]);
+}

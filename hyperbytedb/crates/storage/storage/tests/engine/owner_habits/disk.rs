@@ -17,20 +17,22 @@ const OWNER: &str = "mine";
 /// The contents of the files below a directory, by their relative paths.
 pub type Tree = BTreeMap<PathBuf, Vec<u8>>;
 
-fn try_read_tree(directory: &Path) -> Option<Tree> {
-    let read = |file: PathBuf| {
-        let path = file.strip_prefix(directory).unwrap().to_path_buf();
-        // Closing the lock file would release the lock of this process.
-        let bytes = if path.ends_with("LOCK") {
-            Vec::new()
-        } else {
-            fs::read(&file).ok()?
-        };
-        Some((path, bytes))
+/// Returns a file with its relative path, or `None` if it is gone.
+pub fn read_file_bytes(directory: &Path, file: &Path) -> Option<(PathBuf, Vec<u8>)> {
+    let path = file.strip_prefix(directory).unwrap().to_path_buf();
+    // Closing the lock file would release the lock of this process.
+    let bytes = if path.ends_with("LOCK") {
+        Vec::new()
+    } else {
+        fs::read(file).ok()?
     };
+    Some((path, bytes))
+}
+
+fn try_read_tree(directory: &Path) -> Option<Tree> {
     list_files_recursively(directory)
-        .into_iter()
-        .map(read)
+        .iter()
+        .map(|file| read_file_bytes(directory, file))
         .collect()
 }
 

@@ -1,0 +1,126 @@
+//! What a WAL says about itself, even if only parts of it are readable, or its files are from different times.
+
+use std::collections::{HashMap, HashSet};
+use std::ops::RangeInclusive;
+use std::path::Path;
+
+use roaring::RoaringTreemap;
+
+use super::{CATALOG_KEY, CatalogCheckpoint, IDENTITY_KEY, TRUNCATED_KEY, Wal, decode_sequence};
+use crate::error::Result;
+use crate::kv::salvage_wal_records;
+use crate::wal::decode_header;
+
+/// The records of a WAL, without the contents of its entries.
+#[derive(Default)]
+pub struct WalSurvey {
+    /// A mixture may have several.
+    ids: HashSet<u64>,
+    /// The highest transaction count of each catalog, by its id.
+    commit_counts: HashMap<u64, u64>,
+    truncated: u64,
+    positions: RoaringTreemap,
+}
+
+impl WalSurvey {
+    fn add(&mut self, key: &[u8], value: &[u8]) {
+        if let Some(position) = decode_sequence(key) {
+            self.positions.insert(position);
+        } else if key == IDENTITY_KEY {
+            self.ids.extend(decode_sequence(value));
+        } else if key == TRUNCATED_KEY
+            && let Some(through) = decode_sequence(value)
+        {
+            self.truncated = self.truncated.max(through);
+        } else if key == CATALOG_KEY
+            && let Some(checkpoint) = CatalogCheckpoint::from_bytes(value)
+        {
+            let count = self.commit_counts.entry(checkpoint.db_id).or_default();
+            *count = checkpoint.commit_count.max(*count);
+        }
+    }
+
+    /// Returns false if its id is unreadable.
+    #[must_use]
+    pub fn has_another_id(&self, id: u64) -> bool {
+        !self.ids.is_empty() && !self.has_id(id)
+    }
+
+    #[must_use]
+    pub fn has_id(&self, id: u64) -> bool {
+        self.ids.contains(&id)
+    }
+
+    /// Nothing then tells which of them is the latest.
+    #[must_use]
+    pub fn knows_several_catalogs(&self) -> bool {
+        self.commit_counts.len() > 1
+    }
+
+    #[must_use]
+    pub fn has_entries(&self) -> bool {
+        !self.positions.is_empty()
+    }
+
+    /// The number of transactions that the WAL has recorded and a catalog lacks; `None` if it does not know the catalog.
+    #[must_use]
+    pub fn missing_commits(&self, catalog: CatalogCheckpoint) -> Option<u64> {
+        let recorded = self.commit_counts.get(&catalog.db_id)?;
+        Some(recorded.saturating_sub(catalog.commit_count))
+    }
+
+    /// The positions after `flushed` that the WAL once had, and has no more.
+    #[must_use]
+    pub fn holes(&self, flushed: u64) -> Vec<RangeInclusive<u64>> {
+        let mut holes = Vec::new();
+        let mut next = flushed + 1;
+        for position in self.positions.iter().chain([self.truncated + 1]) {
+            if position > next {
+                holes.push(next..=position - 1);
+            }
+            next = next.max(position + 1);
+        }
+        holes
+    }
+}
+
+impl Wal {
+    /// Reads the whole WAL.
+    ///
+    /// # Errors
+    /// When any part of it cannot be read.
+    pub fn survey(&self) -> Result<WalSurvey> {
+        let mut survey = WalSurvey::default();
+        for key in [IDENTITY_KEY, TRUNCATED_KEY, CATALOG_KEY] {
+            if let Some(value) = self.kv.get(key)? {
+                survey.add(key, &value);
+            }
+        }
+
+        self.scan(0, |position, _| {
+            survey.positions.insert(position);
+            Ok(true)
+        })?;
+        Ok(survey)
+    }
+
+    /// Calls `visit` with every entry in the files of a WAL that cannot be opened, once and in no particular order. It
+    /// changes those files, so `path` must be a copy.
+    ///
+    /// # Errors
+    /// When a file cannot be read, or when `visit` fails.
+    pub fn salvage(path: &Path, mut visit: impl FnMut(&[u8]) -> Result<()>) -> Result<WalSurvey> {
+        let mut survey = WalSurvey::default();
+        let mut seen = HashSet::new();
+        salvage_wal_records(path, |key, value| {
+            survey.add(key, value);
+
+            // Two runs from the same state give their entries the same numbers.
+            let is_new_entry = decode_sequence(key)
+                .zip(decode_header(value))
+                .is_some_and(|(sequence, header)| seen.insert((sequence, header.stamp.version)));
+            if is_new_entry { visit(value) } else { Ok(()) }
+        })?;
+        Ok(survey)
+    }
+}
