@@ -192,8 +192,13 @@ fn copy_from_a_crash_stays_for_three_days_and_unfinished_files_go_at_once() {
     node.crash_in(Engine::flush);
     node.start().flush().unwrap();
     node.crash_in(|engine| engine.compact(None));
+    let orphan = node
+        .list()
+        .into_iter()
+        .max_by_key(|path| path.file_name().unwrap().to_owned())
+        .unwrap();
     for suffix in ["parquet.tmp", "parquet.3.part", "parquet.away"] {
-        create_file(&node.beside(&format!("000000000007.{suffix}")));
+        create_file(&orphan.with_extension(suffix));
     }
 
     for _ in 0..2 {

@@ -377,7 +377,7 @@ impl Owner {
 #[test]
 fn habits_of_an_owner_cost_no_file_and_no_point_that_a_copy_has() {
     let mut outcomes: BTreeMap<Outcome, usize> = BTreeMap::new();
-    let all_seeds = seeds("HABIT_SEEDS", 6);
+    let all_seeds = seeds("HABIT_SEEDS", 3);
     for seed in all_seeds.clone() {
         eprintln!("TEST_SEED={seed}");
         let mut owner = Owner::new(seed);

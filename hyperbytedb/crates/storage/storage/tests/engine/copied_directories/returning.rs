@@ -125,7 +125,7 @@ fn crash_between_the_two_ids_does_not_stop_the_next_start() {
 
 #[test]
 fn new_installation_takes_in_what_has_survived_and_keeps_its_users_and_bucket_ids() {
-    for (survivor, values) in [("data", &[1, 9]), ("wal", &[1, 2])] {
+    for (survivor, values) in [("data", &[1][..]), ("wal", &[1, 2])] {
         let (old, engine) = new_node();
         flush_value(&engine, "m", 1, 1);
         write_value(&engine, "m", 2, 2);
@@ -138,11 +138,6 @@ fn new_installation_takes_in_what_has_survived_and_keeps_its_users_and_bucket_id
             engine.with_schema(|schema| schema.databases["db"].bucket(None).unwrap().id())
         };
         let id = bucket_id(&engine);
-        if survivor == "data" {
-            // Its tombstone must not delete the history, which this installation has never seen.
-            write_value(&engine, "m", engine.now_ns(), 9);
-            delete(&engine, "m", &SeriesPredicate::All, TimeSpan::new(0, DAY)).unwrap();
-        }
         drop(engine);
         replace_directory(survivor, &old, &directory);
 
@@ -185,6 +180,23 @@ fn kept_orphans_are_taken_in_unless_the_node_has_peers_or_their_column_has_anoth
     // Hiding the dropped point in the WAL would also hide the older one.
     assert_values(&engine, "m", &[1, 2]);
     assert_eq!(visible_values(&engine, "retyped").len(), 1);
+}
+
+#[test]
+fn pending_delete_of_a_new_installation_spares_the_history_that_it_could_not_see() {
+    let (old, engine) = new_node();
+    flush_value(&engine, "m", 1, 1);
+    drop(engine);
+    let (directory, engine) = new_node();
+    write_value(&engine, "m", 2, 2);
+    flush_value(&engine, "m", 3, 3);
+    delete(&engine, "m", &SeriesPredicate::All, TimeSpan::new(0, 2)).unwrap();
+    drop(engine);
+    copy_tree(&old.path().join("data"), &directory.path().join("data"));
+
+    recover(&config(&directory)).unwrap();
+    // The price is that the deleted point returns.
+    assert_values(&start(&directory), "m", &[1, 2, 3]);
 }
 
 #[test]
