@@ -9,6 +9,7 @@ mod bucket_contract;
 mod bucket_faults;
 mod bucket_owner;
 mod bucket_rewind;
+mod changing_types;
 mod crash;
 mod durability;
 mod idle_memory;

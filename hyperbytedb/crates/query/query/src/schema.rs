@@ -109,7 +109,14 @@ pub trait SchemaView: Send + Sync {
         self.table(table).map_or(Vec::new(), |info| info.fields)
     }
     /// The fields with values in a shard group that overlaps `time`. InfluxDB expands wildcards only to these fields.
-    fn fields_in(&self, table: &TableName, time: TimeSpan) -> Vec<(String, FieldType)>;
+    ///
+    /// # Errors
+    /// When only a file can tell a type, and cannot be read.
+    fn fields_in(
+        &self,
+        table: &TableName,
+        time: TimeSpan,
+    ) -> Result<Vec<(String, FieldType)>, QueryError>;
     /// The starts of the shard groups in which a table may have points, in ascending order.
     fn shard_groups(&self, _table: &TableName) -> Vec<i64> {
         Vec::new()

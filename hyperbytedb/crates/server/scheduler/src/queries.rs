@@ -223,8 +223,9 @@ impl Job for QueryJob {
         }
         let ranges = statement_ranges(definition, &mut run);
         let sources = SourceTables::new(definition, &context.engine);
-        let parts = sources.split_by_types(&definition.schedule, run.times.clone()?);
-        let batches = build_batches(definition, &ranges, &parts, context.engine.now_ns());
+        let batches = sources
+            .split_by_types(&definition.schedule, run.times.clone()?, &context.engine)
+            .and_then(|parts| build_batches(definition, &ranges, &parts, context.engine.now_ns()));
         Some(async move {
             let start = Instant::now();
             let output = match batches {

@@ -41,7 +41,7 @@ use std::time::Duration;
 
 use crossbeam_channel::{Sender, bounded, unbounded};
 use parking_lot::{Mutex, RwLock};
-use points::TimeSpan;
+use points::{FieldType, TimeSpan};
 use tokio::sync::watch;
 
 use crate::ballast::Ballast;
@@ -58,6 +58,7 @@ use crate::disk::{DiskFull, DiskMonitor};
 use crate::engine::replicate::OriginLocks;
 use crate::error::Result;
 use crate::faults::{FaultInjector, NoFaults};
+use crate::file_records::ensure_exact_spans;
 use crate::files::{LocalStore, PurgeMessage, PurgeQueue, RemoteStore};
 use crate::flush::flush_all;
 use crate::flush::merger::merge_loop;
@@ -251,6 +252,19 @@ impl Engine {
         let data = self.state.data_files.clone();
         let summaries = self.state.summaries.clone();
         Ok(Some(ReadView::new(table, time, data, summaries)))
+    }
+
+    /// The fields of a table that may have a value in an inclusive time range, sorted. Each is listed with the type in
+    /// which a query over that range reads it. Do not call it within [`Engine::with_schema`].
+    ///
+    /// # Errors
+    /// When only a file can tell a type, and cannot be read.
+    pub fn fields_in(&self, table: &Table, time: TimeSpan) -> Result<Vec<(String, FieldType)>> {
+        let has_changing_types = table.read().has_changing_types();
+        if has_changing_types {
+            ensure_exact_spans(&self.state, table, time)?;
+        }
+        Ok(table.fields_in(time))
     }
 
     /// Calls `read` with the schema.

@@ -24,6 +24,7 @@ mod disk;
 mod engine;
 mod error;
 pub mod faults;
+mod file_records;
 mod files;
 mod flush;
 mod formats;

@@ -8,7 +8,7 @@
 //! 0. `ReplicationState::setting_aside`, held while untrusted files are set aside. `version_ceiling`, `checking_suspects`,
 //!    `FirstWrite::is_confirmed` and `FlushState::tiny_table_count` have the same rank.
 //! 1. `FlushState::running`, `RetentionState::running`, `SummaryStore::writing`, or a `CompactionClaim` on a table. Each
-//!    is held for one whole flush, retention pass, summary or compaction.
+//!    is held for one whole flush, retention pass, summary or compaction. `FileHandle::reading_spans` has the same rank.
 //! 2. `positions`, the WAL positions. It is held for each group commit, schema change, delete and freeze, and for each
 //!    catalog transaction that changes a table's files. `FileInventory::orphans`, the list of orphaned files, has the
 //!    same rank.

@@ -29,6 +29,7 @@ const LEVELS: &[&[&str]] = &[
     &["digest", "parquet", "table"],
     &["summary"],
     &["read", "state"],
+    &["file_records"],
     &[
         "compaction",
         "ddl",

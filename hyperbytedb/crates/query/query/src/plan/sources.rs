@@ -26,7 +26,7 @@ impl Planner<'_> {
                 AstSource::Measurement(measurement) => {
                     for name in resolve_tables(measurement, self.schema, self.context)? {
                         self.schema.check_complete(&name)?;
-                        if let Some(table) = self.resolve_table(name) {
+                        if let Some(table) = self.resolve_table(name)? {
                             out.push(PlanSource::Table(table));
                         }
                     }
@@ -37,12 +37,15 @@ impl Planner<'_> {
     }
 
     /// `None` if the measurement does not exist.
-    fn resolve_table(&self, name: TableName) -> Option<SourceTable> {
-        let info = self.schema.table(&name)?;
-        let fields = self.schema.fields_in(&name, self.time);
+    fn resolve_table(&self, name: TableName) -> Result<Option<SourceTable>, QueryError> {
+        let Some(info) = self.schema.table(&name) else {
+            return Ok(None);
+        };
+
+        let fields = self.schema.fields_in(&name, self.time)?;
         let policies = self.schema.policies(&name.database).unwrap_or_default();
         let policy = policies.iter().find(|policy| policy.name == name.policy);
-        Some(SourceTable {
+        Ok(Some(SourceTable {
             shard_duration_ns: policy.map_or(WEEK_NS, |policy| policy.shard_duration_ns),
             name,
             info: TableInfo {
@@ -50,7 +53,7 @@ impl Planner<'_> {
                 other_types: info.other_types,
                 tag_keys: info.tag_keys,
             },
-        })
+        }))
     }
 }
 

@@ -206,12 +206,16 @@ impl SchemaView for EngineSchema {
         table.field_types()
     }
 
-    fn fields_in(&self, name: &TableName, time: TimeSpan) -> Vec<(String, FieldType)> {
+    fn fields_in(
+        &self,
+        name: &TableName,
+        time: TimeSpan,
+    ) -> Result<Vec<(String, FieldType)>, QueryError> {
         let Some(table) = self.find_table(name) else {
-            return Vec::new();
+            return Ok(Vec::new());
         };
         let duration = self.shard_duration(name);
-        table.fields_in(shard_range(time, duration))
+        Ok(self.engine.fields_in(&table, shard_range(time, duration))?)
     }
 
     fn shard_groups(&self, name: &TableName) -> Vec<i64> {

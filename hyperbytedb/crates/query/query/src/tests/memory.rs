@@ -205,13 +205,17 @@ impl SchemaView for MemoryDatabase {
         })
     }
 
-    fn fields_in(&self, table: &TableName, time: TimeSpan) -> Vec<(String, FieldType)> {
+    fn fields_in(
+        &self,
+        table: &TableName,
+        time: TimeSpan,
+    ) -> Result<Vec<(String, FieldType)>, QueryError> {
         let duration = self
             .policies(&table.database)
             .and_then(|policies| policies.into_iter().find(|p| p.name == table.policy))
             .map_or(604_800_000_000_000, |policy| policy.shard_duration_ns);
         let Some(data) = MemoryDatabase::table(self, table) else {
-            return Vec::new();
+            return Ok(Vec::new());
         };
         let has_field = |name: &str| {
             data.rows.iter().any(|row| {
@@ -221,11 +225,12 @@ impl SchemaView for MemoryDatabase {
                     && start.saturating_add(duration) > time.first
             })
         };
-        data.types
+        Ok(data
+            .types
             .iter()
             .filter(|(name, _)| has_field(name))
             .map(|(name, field_type)| (name.clone(), *field_type))
-            .collect()
+            .collect())
     }
 
     fn series(

@@ -100,9 +100,11 @@ pub fn prepare(
         (std::iter::once(from..times.end).collect(), None)
     };
 
-    let parts = ranges
-        .into_iter()
-        .flat_map(|times| sources.split_by_types(schedule, times));
+    let mut parts = Vec::new();
+    for times in ranges {
+        parts.extend(sources.split_by_types(schedule, times, engine)?);
+    }
+
     // now() in a condition must have the same value in all steps.
     let start_ns = backfill.created.time_ns();
     let runs = if can_combine_runs(definition.statement(), schedule) {
@@ -111,7 +113,7 @@ pub fn prepare(
         scheduled_runs(schedule, &times)
     };
     Ok(PreparedStep {
-        batches: build_batches(definition, &runs, &parts.collect::<Vec<_>>(), start_ns)?,
+        batches: build_batches(definition, &runs, &parts, start_ns)?,
         times: Some(times),
         has_mixed_types: sources.has_mixed_types(),
         skip_reason,

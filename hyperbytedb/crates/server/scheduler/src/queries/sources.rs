@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use influxql::ast::{Measurement, MeasurementName};
 use points::FieldType;
+use query::error::QueryError;
 use query::expression::compile_regex;
 use query::shard::type_changes;
 use storage::{Engine, Policy, Schema, Table, TableName, TimeSpan, shard_group};
@@ -120,10 +121,17 @@ impl SourceTables {
 
     /// Splits a range of intervals wherever a field changes its type. A statement reads each field as a single type. If
     /// it spanned such a change, it would skip or convert values that separate runs per interval would read unchanged.
-    #[must_use]
-    pub fn split_by_types(&self, schedule: &Schedule, times: Range<i64>) -> Vec<Range<i64>> {
+    ///
+    /// # Errors
+    /// When only a file can tell a type, and cannot be read.
+    pub fn split_by_types(
+        &self,
+        schedule: &Schedule,
+        times: Range<i64>,
+        engine: &Engine,
+    ) -> Result<Vec<Range<i64>>, QueryError> {
         if schedule.interval_end(times.start) >= times.end || !self.has_mixed_types() {
-            return vec![times];
+            return Ok(vec![times]);
         }
         // All intervals within the same shard groups see the same types.
         let period_from = |start: i64| {
@@ -140,25 +148,33 @@ impl SourceTables {
         let periods = successors(Some(period_from(times.start)), |period| {
             (period.end < times.end).then(|| period_from(period.end))
         });
-        let changes = type_changes(periods.map(|period| (period.start, self.field_types(period))));
+        let types: Vec<_> = periods
+            .map(|period| Ok((period.start, self.field_types(period, engine)?)))
+            .collect::<Result<_, QueryError>>()?;
+
+        let changes = type_changes(types);
         let starts = once(times.start).chain(changes.iter().copied());
         let ends = changes.iter().copied().chain([times.end]);
-        starts.zip(ends).map(|(start, end)| start..end).collect()
+        Ok(starts.zip(ends).map(|(start, end)| start..end).collect())
     }
 
     /// The type with which a statement reads each field.
-    fn field_types(&self, times: Range<i64>) -> Vec<(SourceField, FieldType)> {
+    fn field_types(
+        &self,
+        times: Range<i64>,
+        engine: &Engine,
+    ) -> Result<Vec<(SourceField, FieldType)>, QueryError> {
         let mut types: HashMap<SourceField, FieldType> = HashMap::new();
         for (index, source) in self.0.iter().enumerate() {
             let from = shard_group(times.start, source.shard_duration_ns).first;
             let to = shard_group(times.end - 1, source.shard_duration_ns).last;
-            for (name, field_type) in source.table.fields_in(TimeSpan::new(from, to)) {
+            for (name, field_type) in engine.fields_in(&source.table, TimeSpan::new(from, to))? {
                 let common_type = types.entry((None, name.clone())).or_insert(field_type);
                 *common_type = field_type.min(*common_type);
                 types.insert((Some(index), name), field_type);
             }
         }
-        types.into_iter().collect()
+        Ok(types.into_iter().collect())
     }
 }
 

@@ -31,7 +31,7 @@ pub struct FileEntry {
     /// one of the file's partitions has no values for it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub column_spans: BTreeMap<String, Vec<TimeSpan>>,
-    /// The inclusive time ranges in which the file has rows. Empty if the file has rows in all its partitions.
+    /// The inclusive time ranges in which the file has rows. If it is empty, all its partitions may have rows.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub row_spans: Vec<TimeSpan>,
     /// Tag columns of the file.

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use crate::catalog::CatalogTransaction;
 use crate::compaction::picker::{CompactionJob, CompactionKind, OutputLayout};
 use crate::compaction::rewrite::CompactionError;
+use crate::file_records::update_record;
 use crate::files::{FileHandle, TimeSlot};
 use crate::read::file_tombstones::has_deleted_points;
 use crate::state::EngineState;
@@ -104,26 +104,11 @@ pub(crate) fn mark_clean(
     file: &Arc<FileHandle>,
     seq: u64,
 ) -> Result<(), CompactionError> {
-    // Under this lock no file can be replaced between the check and the commit.
-    let _positions = state.positions.lock();
-    let is_present = {
-        let inner = table.read();
-        inner.files.iter().any(|other| Arc::ptr_eq(other, file))
-    };
-    if table.is_dropped() || !is_present {
-        return Err(CompactionError::InputsChanged);
-    }
-    let mut entry = (***file).clone();
-    entry.clean_seq = seq;
-    let mut transaction = CatalogTransaction::default();
-    transaction.replace_files(
-        &table.stored_name,
-        std::iter::empty(),
-        std::iter::once(&entry),
-    );
     // No fsync is needed: the tombstones are removed by a later transaction, so this record becomes durable first. If a
     // crash loses both, the file is checked again.
-    state.catalog.prepare(transaction)?;
-    file.raise_clean_seq(seq);
-    Ok(())
+    if update_record(state, table, file, Some(seq))? {
+        Ok(())
+    } else {
+        Err(CompactionError::InputsChanged)
+    }
 }

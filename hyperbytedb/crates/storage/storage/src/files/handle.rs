@@ -1,6 +1,7 @@
 //! Reference-counted data files, which stay on disk as long as they have readers.
 
 use std::ops::Deref;
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use crossbeam_channel::Sender;
@@ -34,6 +35,10 @@ pub struct MatchedDeletes {
 #[derive(Debug)]
 pub struct FileHandle {
     entry: FileEntry,
+    /// Takes the place of `entry` once the file has been read for its exact spans.
+    exact_entry: OnceLock<Box<FileEntry>>,
+    /// Held during that read, so that the panels of a dashboard share it.
+    pub(crate) reading_spans: Mutex<()>,
     obsolete: AtomicBool,
     clean_seq: AtomicU64,
     /// The time of the earliest unprocessed delete that may hide points in the file, in milliseconds since 1970;
@@ -52,6 +57,8 @@ impl FileHandle {
         Self {
             clean_seq: AtomicU64::new(entry.clean_seq),
             entry,
+            exact_entry: OnceLock::new(),
+            reading_spans: Mutex::default(),
             obsolete: AtomicBool::new(false),
             deleted_since: AtomicU64::new(u64::MAX),
             matched_deletes: Mutex::default(),
@@ -104,6 +111,15 @@ impl FileHandle {
         self.flushed_ms.store(millis, Ordering::Relaxed);
     }
 
+    pub(crate) fn has_exact_entry(&self) -> bool {
+        self.exact_entry.get().is_some()
+    }
+
+    /// Replaces the entry by one that differs only in its spans.
+    pub(crate) fn set_exact_entry(&self, entry: FileEntry) {
+        self.exact_entry.get_or_init(|| Box::new(entry));
+    }
+
     pub(crate) fn summary(&self) -> SummaryStatus {
         *self.summary.lock()
     }
@@ -136,7 +152,7 @@ impl Deref for FileHandle {
     type Target = FileEntry;
 
     fn deref(&self) -> &FileEntry {
-        &self.entry
+        self.exact_entry.get().map_or(&self.entry, Box::as_ref)
     }
 }
 

@@ -7,15 +7,31 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use points::TimeSpan;
 
+use crate::catalog::file::FileEntry;
 use crate::rows::{ColumnId, Rows};
 
 /// The maximum number of time spans recorded for a file's rows, or for one column. Beyond that, spans are merged.
 const MAX_SPANS: usize = 32;
 
+/// Returns true if a file's spans may cover partitions without values: they were merged, or the file has none. A rebuilt
+/// catalog has none, and earlier versions recorded none for a file without gaps.
+#[must_use]
+pub fn has_inexact_spans(file: &FileEntry, partition_ns: i64) -> bool {
+    let partition = |time: i64| time.div_euclid(partition_ns.max(1));
+    if partition(file.min_time) == partition(file.max_time) {
+        return false;
+    }
+
+    let has_none = file.row_spans.is_empty() && file.column_spans.is_empty();
+    let mut lists = file.column_spans.values().chain([&file.row_spans]);
+    has_none || lists.any(|spans| spans.len() == MAX_SPANS)
+}
+
 /// Records partitions as rows arrive.
 #[derive(Debug)]
 pub struct PartitionPresence {
     partition_ns: i64,
+    max_spans: usize,
     /// Partitions with rows.
     partitions: BTreeSet<i64>,
     /// For each column, the partitions in which it has values.
@@ -27,8 +43,18 @@ impl PartitionPresence {
     pub fn new(partition_ns: i64) -> Self {
         Self {
             partition_ns: partition_ns.max(1),
+            max_spans: MAX_SPANS,
             partitions: BTreeSet::new(),
             columns: BTreeMap::new(),
+        }
+    }
+
+    /// Like [`PartitionPresence::new`], without a limit on the number of spans.
+    #[must_use]
+    pub fn exact(partition_ns: i64) -> Self {
+        Self {
+            max_spans: usize::MAX,
+            ..Self::new(partition_ns)
         }
     }
 
@@ -70,7 +96,7 @@ impl PartitionPresence {
             .collect()
     }
 
-    /// The time spans of consecutive partitions with rows; empty if there are no gaps between them.
+    /// The time spans of consecutive partitions with rows.
     pub fn row_spans(&self) -> Vec<TimeSpan> {
         let mut runs: Vec<(i64, i64)> = Vec::new();
         for partition in &self.partitions {
@@ -82,9 +108,9 @@ impl PartitionPresence {
         // If there are too many spans, only the widest gaps are kept.
         let mut gaps: Vec<usize> = (1..runs.len()).collect();
         gaps.sort_by_key(|index| Reverse(runs[*index].0.saturating_sub(runs[*index - 1].1)));
-        gaps.truncate(MAX_SPANS - 1);
+        gaps.truncate(self.max_spans - 1);
         gaps.sort_unstable();
-        if gaps.is_empty() {
+        if runs.is_empty() {
             return Vec::new();
         }
         let starts = std::iter::once(0).chain(gaps.iter().copied());
@@ -113,7 +139,7 @@ impl PartitionPresence {
             }
             let start = self.start(*partition);
             let end = self.end(*partition);
-            let extends_last = is_contiguous || spans.len() == MAX_SPANS;
+            let extends_last = is_contiguous || spans.len() == self.max_spans;
             match spans.last_mut() {
                 Some(span) if extends_last => span.last = end,
                 _ => spans.push(TimeSpan::new(start, end)),
@@ -171,7 +197,7 @@ mod tests {
             presence.push(&rows(&points));
             presence.row_spans()
         };
-        assert!(spans(&[3, 4, 5]).is_empty());
+        assert_eq!(spans(&[3, 4, 5]), [TimeSpan::new(30, 59)]);
         assert_eq!(
             spans(&[0, 1, 7]),
             [TimeSpan::new(0, 19), TimeSpan::new(70, 79)]

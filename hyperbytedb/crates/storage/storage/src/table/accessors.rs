@@ -126,8 +126,8 @@ impl Table {
         self.read().other_types()
     }
 
-    /// The fields that may have a value in an inclusive time range, sorted. Each is listed with the type in which a
-    /// query over that range reads it.
+    /// The fields that may have a value in an inclusive time range, sorted. It reads no file, so queries use
+    /// [`Engine::fields_in`](crate::Engine::fields_in), whose types are exact.
     #[must_use]
     pub fn fields_in(&self, time_range: TimeSpan) -> Vec<(String, FieldType)> {
         let inner = self.read();

@@ -254,6 +254,16 @@ impl TableInner {
         fields
     }
 
+    /// Returns true if a field is read in different types at different times.
+    #[must_use]
+    pub fn has_changing_types(&self) -> bool {
+        let changes = |(name, ids): (&String, &Vec<ColumnId>)| {
+            ids.len() > 1 && self.declared_type(name).is_none()
+        };
+        self.columns_by_field.len() < self.columns.len()
+            && self.columns_by_field.iter().any(changes)
+    }
+
     /// The additional types of multi-type fields: all but the type in which each is read.
     #[must_use]
     pub fn other_types(&self) -> Vec<(String, FieldType)> {

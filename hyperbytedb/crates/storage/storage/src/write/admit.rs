@@ -12,6 +12,7 @@ use points::Batch;
 use crate::catalog::record::PolicyName;
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
+use crate::file_records::ensure_exact_spans;
 use crate::state::EngineState;
 use crate::wal::{WalEntry, WalGap, WalPosition, WriteOrigin, encode_entry, encode_marker};
 use crate::write::group_commit::PendingEntry;
@@ -19,7 +20,7 @@ use crate::write::limits;
 use crate::write::prepare::{prepare, prepare_rows};
 use crate::write::target::WriteTarget;
 use crate::write::validate::{
-    RejectedPoints, TypeRules, drop_conflicts, drop_expired, drop_outside_window,
+    RejectedPoints, TypeRules, drop_conflicts, drop_expired, drop_outside_window, groups_in_doubt,
 };
 
 /// In a cluster, a batch is split into entries of about this many bytes, so that batches of any size can be replicated.
@@ -252,6 +253,17 @@ fn resolve_type_conflicts(
             shard_duration_ns: target.policy.shard_duration_ns,
             widen_integers: target.widen_integers,
         };
+        let Some(groups) = groups_in_doubt(&table.read(), rules, part) else {
+            continue;
+        };
+
+        // An unreadable file costs only the points that may conflict with it. An error would stall their agent.
+        let ensured = groups
+            .into_iter()
+            .try_for_each(|group| ensure_exact_spans(state, &table, group));
+        if let Err(error) = ensured {
+            tracing::debug!(%error, "the types of a write are checked against inexact spans");
+        }
         drop_conflicts(&table.read(), rules, part, rejected);
     }
     tables.retain(|table| !table.times.is_empty());

@@ -179,6 +179,42 @@ pub fn drop_conflicts(
     }
 }
 
+/// The shard groups in which the stored types decide whether these points are accepted. `None` if every field has
+/// just the type of its new values, so that there can be no conflict.
+pub fn groups_in_doubt(
+    inner: &TableInner,
+    rules: TypeRules,
+    tables: &[PointTable],
+) -> Option<BTreeSet<TimeSpan>> {
+    let mut ambiguous = ambiguous_fields(inner, tables);
+    if ambiguous.is_empty() {
+        return None;
+    }
+
+    ambiguous.retain(|name| {
+        !inner.field_columns(name).is_empty() && inner.declared_type(name).is_none()
+    });
+    let times = tables
+        .iter()
+        .filter(|table| {
+            table
+                .fields
+                .iter()
+                .any(|field| ambiguous.contains(&field.name))
+        })
+        .flat_map(|table| &table.times);
+
+    let mut groups = BTreeSet::new();
+    let mut last_group: Option<TimeSpan> = None;
+    for &time in times {
+        if !last_group.is_some_and(|group| group.contains(time)) {
+            last_group = Some(shard_group(time, rules.shard_duration_ns));
+            groups.extend(last_group);
+        }
+    }
+    Some(groups)
+}
+
 /// The fields that have, or would get, more than one type overall.
 fn ambiguous_fields(inner: &TableInner, tables: &[PointTable]) -> BTreeSet<String> {
     let fields = tables.iter().flat_map(|table| &table.fields);
