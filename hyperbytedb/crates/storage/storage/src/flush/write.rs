@@ -1,6 +1,6 @@
 //! Writes frozen runs into files.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
 use points::TimeSpan;
@@ -301,7 +301,14 @@ fn split_rules_for(state: &EngineState, table: &Table) -> SplitRules {
     let max_partition_ns = state.config.layout.partition_ns;
     let policy = state.policy_for(&table.stored_name);
     let now = state.clock.now_ns();
+    let existing_files = table
+        .read()
+        .files
+        .iter()
+        .map(|file| file.time_span())
+        .collect();
     SplitRules {
+        existing_files,
         partition_ns: policy.as_ref().map_or(max_partition_ns, |policy| {
             policy.partition_ns(max_partition_ns)
         }),
@@ -319,11 +326,6 @@ fn file_spans<'a>(
     rules: &SplitRules,
 ) -> Vec<(TimeSlot, TimeSpan)> {
     let partition_ns = rules.partition_ns;
-    let mut partitions: BTreeMap<i64, usize> = BTreeMap::new();
-    for time in times {
-        *partitions.entry(time.div_euclid(partition_ns)).or_default() += 1;
-    }
-
     let span = |file: RangeInclusive<i64>| {
         let first = file.start().saturating_mul(partition_ns);
         let end = (file.end() + 1).checked_mul(partition_ns);
@@ -331,7 +333,7 @@ fn file_spans<'a>(
         (TimeSlot::containing(time, partition_ns), time)
     };
     rules
-        .group_partitions(&partitions)
+        .group_partitions(times.copied())
         .into_iter()
         .map(span)
         .collect()
