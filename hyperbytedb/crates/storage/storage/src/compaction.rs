@@ -34,6 +34,6 @@ pub(crate) struct CompactionLimits {
     pub partition_ns: i64,
     /// The maximum length, in nanoseconds, of a slot that is formed by combining narrower ones.
     pub max_span_ns: i64,
-    /// Compacts every slot immediately, ignoring all waiting conditions, but does not widen slots.
+    /// Compacts every slot immediately, ignoring all waiting conditions except that a wide slot must have ended.
     pub is_forced: bool,
 }

@@ -283,7 +283,8 @@ impl Engine {
     }
 
     /// Compacts the files of all measurements, or those of one database, until each partition consists of one file, or
-    /// of as few as the maximum size allows. Then writes the missing summaries of local files. Writes continue meanwhile.
+    /// of as few as the maximum size allows. Small, old partitions share a file.
+    /// Then writes the missing summaries of local files. Writes continue meanwhile.
     ///
     /// # Errors
     /// When a file is corrupt, or a file, a summary or the catalog cannot be written. No data is lost.

@@ -50,8 +50,7 @@ mod crowded;
 mod files;
 mod job;
 mod tiny;
-
-use std::collections::{BTreeMap, BTreeSet};
+mod widening;
 
 pub(crate) use files::FileInfo;
 use files::{SlotFiles, time_span, total_bytes, total_rows};
@@ -68,8 +67,6 @@ const MAX_INPUT_FILES: usize = 64;
 const MAX_TIER_FILES: usize = 16;
 /// The maximum number of files that one compaction writes.
 const MAX_OUTPUT_FILES: u64 = 8;
-/// A wide slot is formed no sooner than this many milliseconds after its end.
-const WIDEN_AFTER_MS: u64 = 24 * 3_600_000;
 /// Late rows are merged into a wide file without delay if the file has at most this many rows per late row.
 const LATE_ROW_RATIO: u64 = 16;
 /// With fewer late rows, the wait is this many milliseconds multiplied by (required rows / actual rows).
@@ -509,62 +506,6 @@ impl CompactionPicker<'_> {
             .saturating_mul(threshold / rows)
             .min(MAX_LATE_ROW_DELAY_MS);
         rows >= threshold || age >= delay_ms || self.limits.is_forced
-    }
-
-    fn pick_widening(&self, slots: &[SlotFiles]) -> Option<CompactionJob> {
-        if self.limits.is_forced {
-            return None;
-        }
-
-        let partition_ns = self.limits.partition_ns;
-        let mut groups_by_slot: BTreeMap<TimeSlot, Vec<&SlotFiles>> = BTreeMap::new();
-        let mut parents = BTreeSet::new();
-        for group in slots {
-            parents.extend(group.slot.wider());
-            let mut slot = Some(group.slot);
-            while let Some(current) = slot {
-                groups_by_slot.entry(current).or_default().push(group);
-                slot = current.wider();
-            }
-        }
-
-        parents.into_iter().find_map(|parent| {
-            let end_ms = parent.end(partition_ns) / 1_000_000;
-            let has_ended = i64::try_from(self.now_ms.saturating_sub(WIDEN_AFTER_MS))
-                .is_ok_and(|until| end_ms < until);
-            let is_too_long = parent.length(partition_ns) > self.limits.max_span_ns;
-            if !has_ended || is_too_long {
-                return None;
-            }
-
-            let children = groups_by_slot.get(&parent)?;
-            let bytes: u64 = children.iter().map(|child| child.bytes()).sum();
-            if bytes > self.target_bytes() / 2 {
-                return None;
-            }
-
-            let is_ready =
-                |child: &&SlotFiles| self.is_idle(child) && self.is_fully_compacted(child);
-            let (wide, late_files): (Vec<&SlotFiles>, Vec<&SlotFiles>) =
-                children.iter().partition(|child| child.slot == parent);
-            let late_files: Vec<FileInfo> = late_files
-                .iter()
-                .flat_map(|child| child.files.clone())
-                .collect();
-            let wide_rows = wide.iter().map(|child| child.rows()).sum();
-            if wide_rows > 0 && !self.is_worth_compacting(&late_files, wide_rows) {
-                return None;
-            }
-            if !children.iter().all(is_ready) {
-                return None;
-            }
-
-            let files = children
-                .iter()
-                .flat_map(|child| child.files.iter().copied());
-            let inputs: Vec<FileInfo> = files.collect();
-            self.build_job(CompactionKind::Widen, parent, &inputs)
-        })
     }
 }
 

@@ -100,7 +100,7 @@ fn handle_error(state: &EngineState, table: &Table, failure: &CompactionError) -
     }
 }
 
-/// Fully compacts each slot of the selected tables, without widening slots. Unreadable files are skipped.
+/// Fully compacts each slot of the selected tables, and combines the small ones. Unreadable files are skipped.
 ///
 /// # Errors
 /// When a file is corrupt, or a file or the catalog cannot be written.

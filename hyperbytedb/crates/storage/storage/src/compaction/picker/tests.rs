@@ -545,3 +545,24 @@ fn random_backlogs_keep_few_files_and_rewrite_little() {
         );
     }
 }
+
+#[test]
+fn forced_compaction_combines_ended_partitions_and_rewrites_their_rows_once() {
+    let mut model = TableModel::default();
+    for partition in 0..64 {
+        model.flush(
+            &[(partition * PARTITION, version(MINUTE_MS, partition as u64))],
+            PARTITION,
+        );
+    }
+    let limits = CompactionLimits {
+        idle_ms: 0,
+        max_series: u64::MAX,
+        ..limits(true, 4_000)
+    };
+    assert!(!model.compact_once(23 * 60 * MINUTE_MS, &limits));
+
+    while model.compact_once(25 * 60 * MINUTE_MS, &limits) {}
+    assert_eq!((model.files.len(), model.rows_rewritten), (1, 64));
+    assert!(model.is_correct());
+}
