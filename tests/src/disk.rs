@@ -60,6 +60,15 @@ impl SmallDisk {
         }
     }
 
+    /// Like [`SmallDisk::fill_inodes`], but leaves some free.
+    pub fn fill_inodes_except(&self, free_count: u32) {
+        self.fill_inodes();
+        for number in 0..free_count {
+            let path = self.inode_filler_path().join(number.to_string());
+            std::fs::remove_file(path).expect("an empty file removed");
+        }
+    }
+
     /// Frees the inodes used by [`SmallDisk::fill_inodes`].
     pub fn free_inodes(&self) {
         std::fs::remove_dir_all(self.inode_filler_path()).expect("the empty files removed");

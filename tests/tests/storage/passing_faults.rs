@@ -352,3 +352,66 @@ fn node_whose_configuration_has_become_invalid_restarts_only_once_it_is_mended()
     wait_until_recovered(node.client());
     node.stop();
 }
+
+/// A point of each of some measurements, on a day long ago.
+fn old_day(measurements: u64, day: u64) -> String {
+    let time = (19_456 + day) * 86_400_000_000_000;
+    (0..measurements)
+        .map(|number| format!("item{number} v=1 {time}\n"))
+        .collect()
+}
+
+#[test]
+fn node_that_runs_short_of_inodes_says_so_and_recovers_by_combining_files_as_root() {
+    let machine = NodeOnSmallDisk::new(1);
+    let node = machine.sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    for day in 0..24 {
+        client.write("d", &old_day(20, day));
+        client.flush();
+    }
+    client.write("d", &old_day(20, 24));
+    assert_eq!(machine.files("item0").len(), 24);
+
+    // These are too few for the flush, which fails until the earlier days are combined.
+    node.freeze();
+    machine.disk.fill_inodes_except(140);
+    node.signal("CONT");
+    wait::until("the days are flushed and combined", TIMEOUT, || {
+        (machine.files("item19").len() <= 2).then_some(())
+    });
+    wait_until_recovered(client);
+
+    assert!(machine.sandbox.log().contains("free inodes"));
+    assert_eq!(client.rows("d", "SELECT count(v) FROM item19")[0][1], 25);
+}
+
+#[test]
+fn flush_that_lacks_inodes_leaves_no_file_and_the_node_starts_again_as_root() {
+    let machine = NodeOnSmallDisk::new(1);
+    let node = machine.sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    machine.disk.fill_inodes_except(400);
+    node.client()
+        .write("d", &(old_day(100, 0) + &old_day(100, 1)));
+
+    wait::until("writes are rejected", TIMEOUT, || {
+        let reply = node.client().try_write("d", &old_day(1, 0)).ok()?;
+        (reply.status == 503 && reply.text().contains("free inodes")).then_some(())
+    });
+    assert!(!compact(node.client(), "m"));
+    wait::until("the files of the flush are removed", TIMEOUT, || {
+        find_files(&machine.sandbox.path().join("small/data"), ".parquet")
+            .is_empty()
+            .then_some(())
+    });
+    node.kill();
+
+    let node = machine.sandbox.start_unready();
+    let count = || node.client().rows("d", "SELECT count(v) FROM item99")[0][1].clone();
+    assert_eq!(count(), 2);
+    machine.disk.free_inodes();
+    wait_until_recovered(node.client());
+    assert_eq!(count(), 2);
+}

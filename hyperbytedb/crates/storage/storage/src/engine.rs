@@ -64,6 +64,7 @@ use crate::flush::flush_all;
 use crate::flush::merger::merge_loop;
 use crate::flush::schedule::flush_if_due;
 use crate::flush::worker::flush_loop;
+use crate::flush_plan::full_disk;
 use crate::kv::check_stores_unmixed;
 use crate::metrics::BackgroundCounters;
 use crate::parquet::access::DataFiles;
@@ -371,10 +372,11 @@ impl Engine {
         self.state.flush.error.lock().clone()
     }
 
-    /// The disk that has too little free space for writes, if any.
+    /// The disk that has too little free space or too few inodes for writes, if any. Do not call it within
+    /// [`Engine::with_schema`].
     #[must_use]
     pub fn disk_full(&self) -> Option<DiskFull> {
-        self.state.disks.full_disk()
+        full_disk(&self.state)
     }
 
     /// Returns the maximum number of series per database, and the maximum number of values per tag in a measurement.

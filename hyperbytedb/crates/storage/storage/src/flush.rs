@@ -15,7 +15,6 @@ pub(crate) mod merger;
 mod new_series;
 mod pieces;
 pub(crate) mod schedule;
-mod split;
 pub(crate) mod truncate;
 pub(crate) mod worker;
 mod write;

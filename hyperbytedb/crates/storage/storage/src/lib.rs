@@ -27,6 +27,7 @@ pub mod faults;
 mod file_records;
 mod files;
 mod flush;
+mod flush_plan;
 mod formats;
 pub mod inspect;
 mod kv;

@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::disk::INODES_FOR_WRITES;
 use crate::error::{Result, StorageError};
 use crate::files::{FileHandle, SummaryStatus};
 use crate::state::EngineState;
@@ -170,6 +171,9 @@ pub(crate) fn summarize(state: &EngineState, file: &FileHandle) -> Result<()> {
 
 fn write_in_thread(state: &EngineState, file: &FileHandle) -> Result<()> {
     let failure = |message: String| Err(StorageError::Stopped(message));
+    state
+        .disks
+        .check_inodes(&state.config.data_dir, INODES_FOR_WRITES)?;
     let bytes = state.summaries.max_bytes(file).min(file.bytes);
     if !state.disks.has_space_for(&state.config.data_dir, bytes) {
         return failure(format!(

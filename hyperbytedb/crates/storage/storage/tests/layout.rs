@@ -29,7 +29,7 @@ const LEVELS: &[&[&str]] = &[
     &["digest", "parquet", "table"],
     &["summary"],
     &["read", "state"],
-    &["file_records"],
+    &["file_records", "flush_plan"],
     &[
         "compaction",
         "ddl",

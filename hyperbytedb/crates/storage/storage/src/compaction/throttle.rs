@@ -6,10 +6,13 @@ use std::time::{Duration, Instant};
 
 use crate::compaction::rewrite::CompactionError;
 use crate::files::FileHandle;
+use crate::flush_plan::lacks_inodes;
 use crate::state::EngineState;
 
 /// The time that a compaction waits before it checks again whether it may continue.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// A compaction with at most this much input takes little memory.
+const SMALL_INPUT_BYTES: u64 = 16 << 20;
 
 /// Pauses a compaction in favour of flushes, because only flushes free memory. Also enforces the bandwidth limit.
 pub(crate) struct Throttle<'a> {
@@ -17,6 +20,7 @@ pub(crate) struct Throttle<'a> {
     /// The approximate bytes read and written per row.
     bytes_per_row: u64,
     is_urgent: bool,
+    is_small: bool,
     /// The start of the last chunk.
     chunk_started_at: Instant,
 }
@@ -29,6 +33,7 @@ impl<'a> Throttle<'a> {
             state,
             bytes_per_row: 2 * bytes / rows.max(1),
             is_urgent,
+            is_small: bytes <= SMALL_INPUT_BYTES,
             chunk_started_at: state.monotonic.now(),
         }
     }
@@ -67,10 +72,15 @@ impl<'a> Throttle<'a> {
         if !is_full && !state.flush.running.is_locked() {
             return Ok(false);
         }
-        if state.flush.has_failed.load(Ordering::Relaxed) {
-            Err(CompactionError::Cancelled)
+        if !state.flush.has_failed.load(Ordering::Relaxed) {
+            return Ok(true);
+        }
+
+        // A flush that lacks inodes waits for compactions to free them.
+        if self.is_small && lacks_inodes(state) {
+            Ok(false)
         } else {
-            Ok(true)
+            Err(CompactionError::Cancelled)
         }
     }
 }

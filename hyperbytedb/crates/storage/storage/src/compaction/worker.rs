@@ -7,9 +7,11 @@ use crate::compaction::CompactionLimits;
 use crate::compaction::picker::{self, CompactionJob, FileInfo};
 use crate::compaction::purge_deleted::{self, PurgeAction};
 use crate::compaction::rewrite::{self, CompactionError};
+use crate::disk::INODES_FOR_WRITES;
 use crate::error::{Result, StorageError};
 use crate::faults::Invariant;
 use crate::files::FileHandle;
+use crate::flush_plan::lacks_inodes;
 use crate::metrics::CompactionStats;
 use crate::state::EngineState;
 use crate::table::Table;
@@ -37,6 +39,8 @@ pub(crate) fn compaction_loop(state: &EngineState) {
 pub(crate) fn run_due_compactions(state: &EngineState) -> bool {
     let mut compacted = false;
     let mut excess_files = 0;
+    // Files that wait to become idle would keep writes out for an hour.
+    let is_forced = lacks_inodes(state);
     let tables = state.tables();
     for table in &tables {
         if state.compaction.signal.is_stopped() || state.catalog.check_writable().is_err() {
@@ -55,7 +59,7 @@ pub(crate) fn run_due_compactions(state: &EngineState) -> bool {
             continue;
         };
         for _ in 0..MAX_JOBS_PER_TURN {
-            match compact_once(state, table, false) {
+            match compact_once(state, table, is_forced) {
                 Ok(true) => compacted = true,
                 Ok(false) => break,
                 Err(error) => {
@@ -207,12 +211,19 @@ fn run_in_thread(
     }
 }
 
-/// Fails when the disk has too little space for the new files.
+/// Fails when the disk has too little space, or too few inodes, for the new files.
 fn check_disk_space(
     state: &EngineState,
     table: &Table,
     job: &CompactionJob,
 ) -> std::result::Result<(), CompactionError> {
+    if job.layout.file_count > job.inputs.len() as u64 {
+        state
+            .disks
+            .check_inodes(&state.config.data_dir, INODES_FOR_WRITES)
+            .map_err(StorageError::from)?;
+    }
+
     let inner = table.read();
     let inputs = inner.files.iter();
     let inputs = inputs.filter(|file| job.inputs.contains(&file.id));

@@ -12,6 +12,7 @@ use crate::error::Result;
 use crate::flush::flush_all;
 use crate::flush::helper_thread::run_on_helper_thread;
 use crate::flush::merger::{merge_tiny_runs, run_overhead_bytes};
+use crate::flush_plan::{full_disk, lacks_inodes};
 use crate::state::{EngineState, TinyTableCount};
 
 /// A flush is not postponed once the WAL is this many times the size threshold. Points that overwrite others grow the
@@ -35,8 +36,13 @@ fn is_due(state: &EngineState, count: &mut Option<TinyTableCount>) -> bool {
     let overdue = oldest.filter(|time| state.elapsed_since(*time) >= state.config.flush_age);
     if state.flush.has_failed.load(Ordering::Relaxed) {
         // Each attempt on a full disk takes its last space for a moment, which a statement that frees space may need.
-        let may_succeed = state.check_stores().is_ok() && state.disks.full_disk().is_none();
+        let may_succeed = state.check_stores().is_ok() && full_disk(state).is_none();
         return may_succeed || overdue.is_some();
+    }
+
+    // No more points will come, and only those in files can be combined.
+    if oldest.is_some() && lacks_inodes(state) {
+        return true;
     }
 
     overdue.is_some_and(|oldest| !is_postponed(state, oldest, count)) || stays_large(state)

@@ -8,11 +8,12 @@ use points::TimeSpan;
 use crate::catalog::file::FileEntry;
 use crate::catalog::record::ColumnDef;
 use crate::clock::Version;
+use crate::disk::INODES_FOR_START;
 use crate::error::Result;
 use crate::files::{TimeSlot, data_file_path};
 use crate::flush::freeze::FrozenTable;
 use crate::flush::pieces::{self, Piece};
-use crate::flush::split::SplitRules;
+use crate::flush_plan::{SplitRules, split_rules_for};
 use crate::memtable::run::SortedRun;
 use crate::parquet::ROW_GROUP_ROWS;
 use crate::parquet::encoding::Effort;
@@ -28,10 +29,6 @@ use crate::series::tag_index::SeriesSet;
 use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::tombstone::Tombstones;
-
-/// Partitions within this distance of the current time are still expected to receive points. Future ones are included
-/// because client clocks may run fast.
-const ACTIVE_WINDOW_NS: i64 = 24 * 3_600_000_000_000;
 
 /// The approximate memory that the columns of a row group may take, in bytes.
 const ROW_GROUP_BYTES: usize = 32 << 20;
@@ -164,7 +161,7 @@ impl TableFlush<'_> {
         let sources: Vec<&Rows> = self.runs.iter().map(|run| run.rows.as_ref()).collect();
         let series_key = |id| self.table.read().series.key(id).to_vec();
         for (slot, rows) in split_by_time(self.merge_rows(&sources)?, &self.split_rules)? {
-            let (id, path) = self.next_id_and_path(slot);
+            let (id, path) = self.next_id_and_path(slot)?;
             let contents = FileContents {
                 id,
                 path,
@@ -207,7 +204,7 @@ impl TableFlush<'_> {
                 empty_slot => empty_slot.insert(
                     self.state
                         .data_files
-                        .writer(self.file_spec(slot, &series_key))?,
+                        .writer(self.file_spec(slot, &series_key)?)?,
                 ),
             };
             writer.push(&rows, &series_key)?;
@@ -241,8 +238,12 @@ impl TableFlush<'_> {
         batches
     }
 
-    fn file_spec(&self, slot: TimeSlot, series_key: &dyn Fn(SeriesId) -> Vec<u8>) -> FileSpec {
-        let (id, path) = self.next_id_and_path(slot);
+    fn file_spec(
+        &self,
+        slot: TimeSlot,
+        series_key: &dyn Fn(SeriesId) -> Vec<u8>,
+    ) -> Result<FileSpec> {
+        let (id, path) = self.next_id_and_path(slot)?;
         let versions = Version::bounds(self.runs.iter().map(SortedRun::versions));
         let keep_versions = self.needs_versions(versions);
         let columns = self.runs.iter().flat_map(|run| &run.rows.columns);
@@ -252,7 +253,7 @@ impl TableFlush<'_> {
             definition: self.columns[id as usize].clone(),
             value_versions: keep_versions,
         });
-        FileSpec {
+        Ok(FileSpec {
             id,
             path,
             fields: fields.collect(),
@@ -264,7 +265,7 @@ impl TableFlush<'_> {
             clean_seq: self.tombstones.newest_seq(),
             partition_ns: (slot.level > 0).then_some(self.split_rules.partition_ns),
             origin: Some(self.origin.clone()),
-        }
+        })
     }
 
     /// A compaction merges the files of a slot, but it may never rewrite one that is alone there.
@@ -284,39 +285,20 @@ impl TableFlush<'_> {
         }
     }
 
-    /// Allocates the id and the path of a new file.
-    fn next_id_and_path(&self, slot: TimeSlot) -> (u64, String) {
+    /// Allocates the id and the path of a new file. Fails if that would take the inodes which a start needs.
+    fn next_id_and_path(&self, slot: TimeSlot) -> Result<(u64, String)> {
+        self.state
+            .disks
+            .check_inodes(&self.state.config.data_dir, INODES_FOR_START)?;
+
         let id = self.state.next_file_id();
         let partition_ns = self.split_rules.partition_ns;
         let start = slot.start(partition_ns);
         let length = slot.length(partition_ns);
-        (
+        Ok((
             id,
             data_file_path(&self.table.stored_name, start, length, id),
-        )
-    }
-}
-
-fn split_rules_for(state: &EngineState, table: &Table) -> SplitRules {
-    let max_partition_ns = state.config.layout.partition_ns;
-    let policy = state.policy_for(&table.stored_name);
-    let now = state.clock.now_ns();
-    let existing_files = table
-        .read()
-        .files
-        .iter()
-        .map(|file| file.time_span())
-        .collect();
-    SplitRules {
-        existing_files,
-        partition_ns: policy.as_ref().map_or(max_partition_ns, |policy| {
-            policy.partition_ns(max_partition_ns)
-        }),
-        max_span_ns: policy.map_or(0, |policy| policy.max_file_span_ns()),
-        active_range: TimeSpan::new(
-            now.saturating_sub(ACTIVE_WINDOW_NS),
-            now.saturating_add(ACTIVE_WINDOW_NS),
-        ),
+        ))
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::atomic::Ordering;
 
 use crate::error::{Result, StorageError};
+use crate::flush_plan::full_disk;
 use crate::state::EngineState;
 
 /// What waits for capacity.
@@ -19,7 +20,7 @@ pub(crate) enum Waiter {
 /// # Errors
 /// When a disk is nearly full, the WAL or the catalog has failed, or the memtables are still full after `write_timeout`.
 pub(crate) async fn wait_for_capacity(state: &EngineState, waiter: Waiter) -> Result<()> {
-    if let Some(full_disk) = state.disks.full_disk() {
+    if let Some(full_disk) = full_disk(state) {
         return Err(full_disk.into());
     }
     state.check_stores()?;
