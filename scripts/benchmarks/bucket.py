@@ -13,14 +13,16 @@ from .servers import Client, Node, load
 SERIES = 1_000_000
 # Panels of so many measurements, each the first that is asked of its file.
 PANELS = 50
+# More small days of one flush would share files.
+DAYS = 2
 DEADLINE_S = 600
 NAMES = ("data", "wal", "meta")
 
 
 def run(context):
     section = Section("bucket", "In a bucket that is 30 ms away")
-    days = max(1, context.files // startup.MEASUREMENTS)
-    small = context.cached(f"startup-{days}.txt", lambda out: startup.points(out, days))
+    measurements = max(PANELS, context.files // DAYS)
+    small = context.cached(f"bucket-{measurements}.txt", lambda out: startup.points(out, range(DAYS), measurements))
     day = context.cached(f"cpu-{context.hosts}-24.txt", lambda out: generate.cpu(out, context.hosts, 24))
     many = context.cached(f"series-{SERIES}.txt", series)
     with context.servers() as start:

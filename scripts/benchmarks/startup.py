@@ -6,7 +6,7 @@ from . import generate
 from .report import Section, median, ratio
 from .servers import Client, Influxd, Node, load
 
-# Of a few days each: small days of one measurement share files.
+# Of a few days each, flushed one by one: small days of one flush share files.
 MEASUREMENTS = 1_000
 HOSTS = 5
 POINTS_A_DAY = 4
@@ -16,15 +16,19 @@ SETTINGS = "cache_max_memory_mb = 4096\n[flush]\ninterval_secs = 3600\nwal_size_
 def run(context):
     section = Section("startup", f"Start with {context.files:,} files")
     days = max(1, context.files // MEASUREMENTS)
-    file = context.cached(f"startup-{days}.txt", lambda out: points(out, days))
+    file = context.cached(f"startup-{days}.txt", lambda out: points(out, range(days)))
     text = f"SELECT count(busy) FROM m7 WHERE time >= {generate.START_NS}"
     with context.servers() as start:
         servers = [start(Node, SETTINGS), start(Influxd)]
         for server in servers:
             Client(server).query("CREATE DATABASE bench")
-            load(server, "/write?db=bench", file, 4, 5_000)
+        load(servers[1], "/write?db=bench", file, 4, 5_000)
         # Stopping writes memory into files; what comes after it stays in the log.
-        stopped = stop_and_start(servers[0])
+        stopped = 0
+        for day in range(days):
+            piece = context.cached(f"startup-day-{day}.txt", lambda out, day=day: points(out, [day]))
+            load(servers[0], "/write?db=bench", piece, 4, 5_000)
+            stopped += stop_and_start(servers[0])
         servers[1].await_rest()
         for server in servers:
             Client(server).query("CREATE DATABASE late")
@@ -38,7 +42,7 @@ def run(context):
         f"{MEASUREMENTS} measurements, {days} days, {HOSTS * POINTS_A_DAY} points a measurement and day. The server is "
         "killed (`kill -9`) with as many points again in its log, and started: until `/health` says yes "
         "(InfluxDB: `/ping`), and until a first query has its answer. "
-        f"Writing the files at a stop took HyperbyteDB {stopped:.1f} s. The system has the files in its cache."
+        f"Writing the files at a stop after each day took HyperbyteDB {stopped:.1f} s. The system has the files in its cache."
     )
     ours = starts["hyperbytedb"]
     rows = []
@@ -52,9 +56,9 @@ def run(context):
     return section
 
 
-def points(out, days):
-    for measurement in range(MEASUREMENTS):
-        for day in range(days):
+def points(out, days, measurements=MEASUREMENTS):
+    for measurement in range(measurements):
+        for day in days:
             begin = generate.START_NS + day * generate.DAY_NS
             generate.gauges(out, f"m{measurement}", HOSTS, begin, POINTS_A_DAY, 3_600 * 10**9)
 

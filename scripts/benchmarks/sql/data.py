@@ -26,7 +26,7 @@ PANEL_SECONDS = range(START_S + 7 * HOUR_S, START_S + 9 * HOUR_S, CPU_STEP_S)
 ARCHIVE_HOSTS = 10
 ARCHIVE_OFFSETS_S = range(0, DAY_S, 6 * HOUR_S)
 # A flush with more sparse days than this combines them into wider files.
-DAYS_PER_FLUSH = 16
+DAYS_PER_FLUSH = 2
 
 
 class Gauge:

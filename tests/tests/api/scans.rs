@@ -28,10 +28,13 @@ fn scan_reads_all_files_or_says_which_is_missing() {
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE db");
-    let lines: Vec<String> = (0..3)
-        .map(|day| format!("m,host=a v={day} {}", START_NS + day * DAY_NS))
-        .collect();
-    client.write("db", &lines.join("\n"));
+    for day in 0..3 {
+        client.write(
+            "db",
+            &format!("m,host=a v={day} {}", START_NS + day * DAY_NS),
+        );
+        client.flush();
+    }
     let files = || sandbox.data_files(".parquet");
     wait_for_flush(&node, 3);
     let rows = client.rows("db", "SELECT v FROM m");

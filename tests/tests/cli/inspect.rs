@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::PathBuf;
 use std::process::Output;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use process_tests::https::{CertificateAuthority, FASTEST_KEY_KIND};
 use process_tests::node::quote_path;
@@ -33,15 +33,22 @@ fn inspect_json(sandbox: &Sandbox, subcommand: &str) -> Value {
     serde_json::from_str(&text).unwrap_or_else(|error| panic!("{subcommand}: {error}: {text}"))
 }
 
+/// Creates `db` with a policy that is too short for files of several days. Returns the start of a day ten days ago.
+fn create_database_with_daily_files(client: &Client) -> i64 {
+    client.run("CREATE DATABASE db WITH DURATION 30d SHARD DURATION 1d");
+    let now_ns = UNIX_EPOCH.elapsed().expect("a time after 1970").as_nanos() as i64;
+    (now_ns / DAY_NS - 10) * DAY_NS
+}
+
 /// Starts a node with three days of data for ten hosts. Four restarts flush it into twelve files.
 fn start_with_data(sandbox: &Sandbox) -> Node {
     let mut node = sandbox.start();
-    node.client().run("CREATE DATABASE db");
+    let start_ns = create_database_with_daily_files(node.client());
     for part in 0..4 {
         let mut lines = String::new();
         for index in 0..3000 {
             let (day, host) = (index % 3, index % 10);
-            let time = (20_000 + day) * DAY_NS + (index * 4 + part) * 1_000_000;
+            let time = start_ns + day * DAY_NS + (index * 4 + part) * 1_000_000;
             lines.push_str(&format!("m,host=h{host} v={index} {time}\n"));
         }
         node.client().write("db", &lines);
@@ -148,11 +155,11 @@ fn compaction_yields_daily_files_and_purges_deleted_host() {
             .with("compaction", "enabled", "false");
     let node = sandbox.start();
     let client = node.client();
-    client.run("CREATE DATABASE db");
+    let start_ns = create_database_with_daily_files(client);
     let mut lines: Vec<String> = (0..3 * 24 * 50)
         .map(|index| {
             let (hour, host) = (index / 50, index % 50);
-            let time = 20_000 * DAY_NS + hour * (DAY_NS / 24);
+            let time = start_ns + hour * (DAY_NS / 24);
             format!("m,host=h{host} v={index} {time}")
         })
         .collect();

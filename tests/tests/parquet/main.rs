@@ -188,7 +188,7 @@ fn sql_from_files_command_has_an_exact_end_and_treats_missing_tags_as_empty() {
         let arguments = [arguments, &["--db", "db", "--url", fixture.node.url()]].concat();
         fixture.sandbox.command(&arguments)
     };
-    tools::run(&mut command(&["compact", "--wait"]));
+    fixture.node.client().flush();
     let files = |measurement, format: &str| {
         let mut files = command(&["files", "--measurement", measurement, "--format", format]);
         files.args(["--end", "2020-02-01T12:00:00Z"]);

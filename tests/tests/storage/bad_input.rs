@@ -52,13 +52,13 @@ fn zero_pages(path: &Path) {
     file.write_all(&zeros).expect("zeros");
 }
 
-/// Points spread over four days, so that the measurement has four files. Point `n` has the value `n`, and is `n`
-/// nanoseconds into its day.
-fn four_days_of_points(measurement: &str) -> String {
-    let day = 86_400_000_000_000_u64;
-    (0..8000_u64)
+/// The points of one of four days, which take turns. Point `n` has the value `n`, and is `n` nanoseconds into its day.
+fn points_on_day(measurement: &str, day: u64) -> String {
+    let start = day * 86_400_000_000_000;
+    (day..8000)
+        .step_by(4)
         .map(|n| {
-            let (host, root, time) = (n % 3, (n as f64).sqrt(), n % 4 * day + n);
+            let (host, root, time) = (n % 3, (n as f64).sqrt(), start + n);
             format!("{measurement},host=h{host} v={n},w={root} {time}\n")
         })
         .collect()
@@ -71,8 +71,11 @@ fn corrupt_file_is_named_and_others_stay_readable() {
     let client = node.client();
     client.run("CREATE DATABASE db");
     let names = ["whole", "cut", "gone", "zeroed", "empty"];
-    for name in names {
-        client.write("db", &four_days_of_points(name));
+    for day in 0..4 {
+        for name in names {
+            client.write("db", &points_on_day(name, day));
+        }
+        client.flush();
     }
     wait::until("the flush", Duration::from_secs(30), || {
         (sandbox.data_files(".parquet").len() == 4 * names.len()).then_some(())

@@ -230,11 +230,15 @@ fn evicted_files_are_read_from_bucket() {
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d");
-    let day = |day: i64| 1_600_000_000 + day * 86_400;
-    let lines: Vec<String> = (0..5_000)
-        .map(|row| format!("m,h=h{} v={row} {}{row:09}", row % 10, day(row % 5)))
-        .collect();
-    client.write("d", &lines.join("\n"));
+    for day in 0..5_i64 {
+        let second = 1_600_000_000 + day * 86_400;
+        let lines: Vec<String> = (day..5_000)
+            .step_by(5)
+            .map(|row| format!("m,h=h{} v={row} {second}{row:09}", row % 10))
+            .collect();
+        client.write("d", &lines.join("\n"));
+        client.flush();
+    }
     wait::until("all files are evicted", TIMEOUT, || {
         let is_evicted = sandbox.data_files(".parquet").is_empty();
         let evicted_count = sandbox.data_files(".parquet.away").len();

@@ -56,6 +56,10 @@ class Placement:
         """The node that takes the subject's changes."""
         return self.subject
 
+    def load(self, change: Change) -> None:
+        """Applies the first write of a measurement."""
+        self.apply(change)
+
     def apply(self, change: Change) -> None:
         for node in (self.reference, self.writer()):
             server = Server(node.url)
@@ -113,6 +117,18 @@ class Hourly(Overlapping):
     settings = NO_COMPACTION + '[flush]\ntime_bucket_duration = "1h"\n'
     max_span = 16 * HOUR
     max_step = 2 * MINUTE
+
+    def load(self, change: Change) -> None:
+        """Flushes two hours at a time, since more would share a file."""
+        parts: dict[int, list[str]] = {}
+        for line in change.lines or ():
+            parts.setdefault(int(line.split()[-1]) // (2 * HOUR), []).append(line)
+
+        Server(self.subject.url).execute("CREATE DATABASE empty")
+        for lines in parts.values():
+            self.apply(Change(change.text, lines))
+            # Compacting any database flushes all of them.
+            servers.Client(self.subject).compact("empty")
 
 
 class Follower(Placement):

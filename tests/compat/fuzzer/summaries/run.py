@@ -36,7 +36,9 @@ class Run:
         rng, placement = self.rng, self.placement
         per_comparison = max(1, statement_count // (2 * rounds))
         for measurement in self.measurements:
-            self._apply(history.load(rng, measurement))
+            change = history.load(rng, measurement)
+            self.outcome.events.append(change.text)
+            placement.load(change)
         for _ in range(rounds):
             self._change()
             self.outcome.events.append("summarize")

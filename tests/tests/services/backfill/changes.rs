@@ -58,8 +58,14 @@ fn backfill_keeps_complete_results_of_partly_expired_intervals() {
     client.run("CREATE DATABASE d; CREATE RETENTION POLICY raw ON d DURATION INF REPLICATION 1 SHARD DURATION 1d DEFAULT");
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
     let today = now.expect("a time after 1970").as_secs() as i64 * SECOND / DAY * DAY;
-    let lines = (48..240).map(|hours| format!("m v=1 {}", today - hours * HOUR));
-    client.write("d", &lines.collect::<Vec<_>>().join("\n"));
+    let lines: Vec<_> = (48..240)
+        .map(|hours| format!("m v=1 {}", today - hours * HOUR))
+        .collect();
+    // A flush of more days would let them share a file.
+    for day in lines.chunks(24) {
+        client.write("d", &day.join("\n"));
+        client.flush();
+    }
     // Files expire a whole day at a time. With the 7h offset, that leaves one interval partly expired.
     let grouping = "GROUP BY time(1d, 7h) fill(none)";
     client.run(&format!(

@@ -1,7 +1,9 @@
 //! Partial aggregates and sending only the newest or the top rows never change a result, its names or its types.
 
+use std::time::Duration;
+
 use process_tests::random::{SeededRng, seed_or};
-use process_tests::{Node, Reply, Sandbox, setting};
+use process_tests::{Node, Reply, Sandbox, setting, wait};
 use serde_json::{Value, json};
 
 use super::conditions::{Generator, TimePool};
@@ -96,7 +98,7 @@ const POINTS_PER_SERIES: i64 = 6 * DAY / (2 * MINUTE);
 /// Starts a node whose `cpu` has summaries, and regular points with all fields for six days around [`PANEL_DAY`].
 fn start_with_summaries(sandbox: &Sandbox, rng: &mut SeededRng) -> (Node, SqlClient) {
     let (node, sql) = start_with_database(sandbox);
-    let mut lines = String::new();
+    let mut days = vec![String::new(); 6];
     for (host, region) in HOSTS
         .iter()
         .zip(REGIONS.iter().cycle())
@@ -108,18 +110,31 @@ fn start_with_summaries(sandbox: &Sandbox, rng: &mut SeededRng) -> (Node, SqlCli
             let (v, n) = (rng.below(400) as f64 / 4.0, rng.below(100));
             let big = i64::MAX / 3 - rng.below(1 << 30) as i64;
             let tags = tag_set(host, region);
-            lines.push_str(&format!(
+            let day = (step * 2 * MINUTE / DAY) as usize;
+            days[day].push_str(&format!(
                 "cpu{tags} v={v},n={n}i,big={big}i,note=\"x\" {time}\n"
             ));
         }
     }
-    sql.write(&lines);
-    compact(&node);
+
+    // A single flush or a forced compaction would combine the days.
+    for lines in &days {
+        sql.write(lines);
+        node.client().flush();
+    }
+    wait::until("all days have summaries", Duration::from_secs(60), || {
+        (cost(&sql.send("SELECT avg(v) FROM cpu"), "rows") == 0).then_some(())
+    });
     (node, sql)
 }
 
+/// A node that compacts only on request, and summarizes each file as soon as it is flushed.
 fn sandbox() -> Sandbox {
-    Sandbox::new().with("storage", "summary_max_percent", "100")
+    Sandbox::new()
+        .with("storage", "summary_max_percent", "100")
+        .with("compaction", "enabled", "false")
+        .with("compaction", "rest_secs", "0")
+        .with("compaction", "interval_secs", "1")
 }
 
 fn pushdown(reply: &Reply) -> bool {
@@ -317,6 +332,6 @@ fn group_whose_points_lack_the_field_is_in_the_result() {
         );
         let first_day = "SELECT host, max(v) FROM m WHERE time < 5 GROUP BY host ORDER BY host";
         assert_eq!(sql.rows(first_day), json!([["a", 1], ["b", null]]));
-        compact(&node);
+        node.client().flush();
     }
 }

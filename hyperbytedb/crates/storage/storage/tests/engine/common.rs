@@ -17,6 +17,10 @@ use storage::{
     SeriesPredicate, TableName, TimeSpan, WallClock, WriteOrigin, WriteReport, WriteRequest,
 };
 
+/// The start of the slot of eight days in which the clock of [`open`] stands. No compaction combines its days, since it
+/// has not ended.
+pub const CURRENT_SLOT_START: i64 = 19_672 * points::calendar::DAY_NS;
+
 /// Waits until a condition holds.
 pub fn wait_until(description: &str, condition: impl Fn() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(30);

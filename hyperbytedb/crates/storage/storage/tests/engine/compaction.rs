@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use crate::common::{
-    Value, batch, delete, float, host_predicate, list_files_recursively, open, table,
-    visible_values, wait_until, write,
+    CURRENT_SLOT_START, Value, batch, delete, float, host_predicate, list_files_recursively, open,
+    table, visible_values, wait_until, write,
 };
 use storage::{CompactionConfig, Engine, EngineConfig, TimeSpan};
 
@@ -28,7 +28,7 @@ fn write_days(engine: &Engine, flushes: i64) {
         let hosts = ["a", "b", "c"];
         let host = hosts[(hour % 3) as usize];
         let times = [hour * HOUR % (3 * DAY), (hour * HOUR + DAY + 1) % (3 * DAY)];
-        let points = times.map(|time| (host, time, &fields[..]));
+        let points = times.map(|time| (host, CURRENT_SLOT_START + time, &fields[..]));
         write(engine, batch("m", &points));
         engine.flush().unwrap();
     }
@@ -122,10 +122,13 @@ fn compaction_skips_unaffected_files_and_drops_tombstone() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), manual_flushes);
     let fields = [("v", float(1.0))];
-    for (host, day) in [("a", 0), ("b", 0), ("a", 1), ("a", 2), ("b", 2)] {
-        write(&engine, batch("m", &[(host, day * DAY, &fields[..])]));
+    for (day, hosts) in [(0, &["a", "b"][..]), (1, &["a"][..]), (2, &["a", "b"][..])] {
+        let time = CURRENT_SLOT_START + day * DAY;
+        for &host in hosts {
+            write(&engine, batch("m", &[(host, time, &fields[..])]));
+        }
+        engine.flush().unwrap();
     }
-    engine.flush().unwrap();
     let files = || {
         let tables = engine.with_schema(|schema| schema.tables(Some("db")));
         let mut files: Vec<(i64, u64, u64)> = tables[0]
@@ -165,7 +168,8 @@ fn compaction_skips_unaffected_files_and_drops_tombstone() {
     // Later deletes get higher sequence numbers, even after a restart.
     drop(engine);
     let engine = open(directory.path(), manual_flushes);
-    delete(&engine, "m", &host_predicate("a"), TimeSpan::new(0, 0)).unwrap();
+    let first_point = TimeSpan::new(CURRENT_SLOT_START, CURRENT_SLOT_START);
+    delete(&engine, "m", &host_predicate("a"), first_point).unwrap();
     assert_eq!(visible_values(&engine, "m").len(), 2);
 }
 
@@ -218,11 +222,8 @@ fn oversized_day_is_split_into_several_files() {
 fn wide_file_creates_no_empty_shard_groups() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), manual_flushes);
-    // Write two points years apart, plus enough sparse points that the flush puts those two into the same file.
-    let days: Vec<i64> = [400, 3_300]
-        .into_iter()
-        .chain((4_100..19_000).step_by(512))
-        .collect();
+    // Write two points years apart, plus a third, so that the flush puts those two into the same file.
+    let days: [i64; 3] = [400, 3_300, 4_100];
     let fields = [("v", float(1.0))];
     let points: Vec<_> = days
         .iter()

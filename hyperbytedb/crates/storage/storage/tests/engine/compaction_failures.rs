@@ -12,7 +12,8 @@ use storage::{Engine, EngineConfig, Environment, MonotonicClock};
 
 use crate::change_helpers::ApplyChanges;
 use crate::common::{
-    ManualMonotonicClock, batch, float, manual_clock, visible_values, wait_until, write,
+    CURRENT_SLOT_START, ManualMonotonicClock, batch, float, manual_clock, visible_values,
+    wait_until, write,
 };
 
 const HOUR: i64 = 3_600_000_000_000;
@@ -78,7 +79,8 @@ impl TestNode {
     fn write_days(&self, measurement: &str) {
         for round in 0..5 {
             let fields = [("v", float(round as f64))];
-            let points = [0, DAY].map(|day| ("a", day + round * HOUR, &fields[..]));
+            let points =
+                [0, DAY].map(|day| ("a", CURRENT_SLOT_START + day + round * HOUR, &fields[..]));
             write(&self.engine, batch(measurement, &points));
             self.engine.flush().unwrap();
         }
@@ -88,7 +90,7 @@ impl TestNode {
     fn third_file(&self) -> String {
         let tables = self.engine.with_schema(|schema| schema.tables(Some("db")));
         let mut files = tables[0].files();
-        files.retain(|file| file.min_time < DAY);
+        files.retain(|file| file.min_time < CURRENT_SLOT_START + DAY);
         files.sort_by_key(|file| file.id);
         files[2].path.clone()
     }
@@ -102,7 +104,7 @@ impl TestNode {
         let count_for_day = |day: i64| {
             files
                 .iter()
-                .filter(|file| file.min_time / DAY == day)
+                .filter(|file| (file.min_time - CURRENT_SLOT_START) / DAY == day)
                 .count()
         };
         [count_for_day(0), count_for_day(1)]

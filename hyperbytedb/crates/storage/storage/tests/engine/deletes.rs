@@ -17,13 +17,16 @@ const MINUTE: i64 = 60_000_000_000;
 const HOUR: i64 = 60 * MINUTE;
 const DAY: i64 = 24 * HOUR;
 
+/// Writes a file for each day.
 fn write_hours(engine: &Engine, hours: i64) {
     let fields = [("v", float(1.0))];
     let points: Vec<_> = (0..hours)
         .map(|hour| ("a", hour * HOUR, &fields[..]))
         .collect();
-    write(engine, batch("m", &points));
-    engine.flush().unwrap();
+    for day in points.chunks(24) {
+        write(engine, batch("m", day));
+        engine.flush().unwrap();
+    }
 }
 
 #[test]

@@ -105,18 +105,10 @@ fn missing_and_truncated_files_are_reported_at_startup() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |_| {});
     let fields = [("v", float(1.0))];
-    write(
-        &engine,
-        batch(
-            "m",
-            &[
-                ("a", 1, &fields),
-                ("a", DAY, &fields),
-                ("a", 2 * DAY, &fields),
-            ],
-        ),
-    );
-    engine.flush().unwrap();
+    for time in [1, DAY, 2 * DAY] {
+        write(&engine, batch("m", &[("a", time, &fields)]));
+        engine.flush().unwrap();
+    }
     let [missing, truncated] = [0, 1].map(|day| file_for_day(&engine, directory.path(), day));
     drop(engine);
     fs::remove_file(missing).unwrap();

@@ -19,13 +19,13 @@ fn listing_is_exact_up_to_the_first_unflushed_point_overlap_or_delete() {
     for day in 0..4 {
         write_point("a", day * DAY + 10);
         write_point("b", day * DAY + 20);
+        assert_eq!(
+            list(all_time).exact_until,
+            Some(day * DAY + 10),
+            "the day's points are in memory"
+        );
+        engine.flush().unwrap();
     }
-    assert_eq!(
-        list(all_time).exact_until,
-        Some(10),
-        "all points are in memory"
-    );
-    engine.flush().unwrap();
     let listed = list(all_time);
     assert_eq!((listed.files.len(), listed.exact_until), (4, None));
     assert_eq!(list(TimeSpan::new(DAY, 2 * DAY)).files.len(), 1);

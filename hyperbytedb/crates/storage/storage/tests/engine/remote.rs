@@ -58,8 +58,8 @@ fn evicted_files_are_read_from_bucket() {
             let fields = [("v", float(day as f64))];
             write(&engine, batch("m", &[(host, day * DAY, &fields)]));
         }
+        engine.flush().unwrap();
     }
-    engine.flush().unwrap();
     let expected = visible_values(&engine, "m");
     let data = node_dir.join("data");
     for file in list_files_recursively(&data) {

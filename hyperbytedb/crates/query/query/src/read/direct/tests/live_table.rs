@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use points::{DecodeOptions, FieldType, TimeSpan};
 use storage::{
-    DeclaredType, Engine, EngineConfig, FieldChange, MeasurementScope, SchemaChange,
-    SeriesPredicate, SyncPolicy, TableName, WriteOptions, WriteOrigin, WriteRequest,
+    DeclaredType, Engine, EngineConfig, Environment, FieldChange, MeasurementScope, SchemaChange,
+    SeriesPredicate, SyncPolicy, TableName, WallClock, WriteOptions, WriteOrigin, WriteRequest,
 };
 use tempfile::TempDir;
 use test_support::random::SeededRng;
@@ -71,6 +71,15 @@ impl Shape {
     }
 }
 
+/// Stands in the slot of eight days that has the points, so that compactions leave a file for each day.
+struct FixedClock;
+
+impl WallClock for FixedClock {
+    fn now_ns(&self) -> i64 {
+        END + 3 * DAY
+    }
+}
+
 pub struct LiveTable {
     pub engine: Arc<Engine>,
     pub reader: DirectReader,
@@ -92,7 +101,11 @@ impl LiveTable {
         config.sync = SyncPolicy::Off;
         config.compaction.enabled = false;
         config.summary_percent_max = 300;
-        let engine = Arc::new(Engine::open(config).unwrap());
+        let environment = Environment {
+            clock: Arc::new(FixedClock),
+            ..Environment::default()
+        };
+        let engine = Arc::new(Engine::open_with(config, environment).unwrap());
         let create = SchemaChange::CreateDatabase {
             name: "db".into(),
             policy: None,
