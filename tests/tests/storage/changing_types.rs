@@ -184,3 +184,28 @@ fn field_gets_its_second_type_in_a_late_gap_of_a_file_with_many() {
     client.write("d", &format!("m a=true {}000000000", gap.start));
     assert_eq!(influxql_values(client, "d", "a", &gap), [true]);
 }
+
+#[test]
+fn deleted_week_of_a_file_takes_another_type_at_once() {
+    let node = Sandbox::new().start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    let numbers = (0..4)
+        .map(|week| (("a", seconds(week).start), json!(0.5)))
+        .collect();
+    write(client, &numbers, 0..usize::MAX);
+    client.flush();
+
+    let week = seconds(1);
+    let _deleted = client.query(
+        "d",
+        &format!(
+            "DELETE FROM m WHERE time >= {}s AND time < {}s",
+            week.start, week.end
+        ),
+    );
+    assert_eq!(client.rows("d", "SHOW SHARDS").len(), 3);
+
+    client.write("d", &format!("m a=true {}000000000", week.start));
+    assert_eq!(influxql_values(client, "d", "a", &week), [true]);
+}

@@ -162,6 +162,13 @@ impl NodeOnSmallDisk {
         files
     }
 
+    /// Uses up all but some inodes. The node does not see the moment at which none is left.
+    fn leave_inodes(&self, node: &Node, count: u32) {
+        node.freeze();
+        self.disk.fill_inodes_except(count);
+        node.signal("CONT");
+    }
+
     fn wait_for_ballast(&self) {
         let ballast = self.sandbox.path().join("small/meta/BALLAST");
         wait::until("the ballast exists", TIMEOUT, || {
@@ -375,15 +382,12 @@ fn node_that_runs_short_of_inodes_says_so_and_recovers_by_combining_files_as_roo
     assert_eq!(machine.files("item0").len(), 24);
 
     // These are too few for the flush, which fails until the earlier days are combined.
-    node.freeze();
-    machine.disk.fill_inodes_except(140);
-    node.signal("CONT");
-    wait::until("the days are flushed and combined", TIMEOUT, || {
-        (machine.files("item19").len() <= 2).then_some(())
+    machine.leave_inodes(&node, 140);
+    wait::until("the node has lacked inodes", TIMEOUT, || {
+        machine.sandbox.log().contains("free inodes").then_some(())
     });
     wait_until_recovered(client);
 
-    assert!(machine.sandbox.log().contains("free inodes"));
     assert_eq!(client.rows("d", "SELECT count(v) FROM item19")[0][1], 25);
 }
 
@@ -392,7 +396,7 @@ fn flush_that_lacks_inodes_leaves_no_file_and_the_node_starts_again_as_root() {
     let machine = NodeOnSmallDisk::new(1);
     let node = machine.sandbox.start();
     node.client().run("CREATE DATABASE d");
-    machine.disk.fill_inodes_except(400);
+    machine.leave_inodes(&node, 400);
     node.client()
         .write("d", &(old_day(100, 0) + &old_day(100, 1)));
 

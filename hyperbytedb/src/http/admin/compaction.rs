@@ -70,7 +70,7 @@ impl Default for CompactionQueue {
 }
 
 impl CompactionQueue {
-    /// `POST /api/v1/compact`: flushes the memtables and compacts until each time partition has a single file.
+    /// `POST /api/v1/compact`: flushes the memtables and compacts until each time partition is in a single file.
     /// Returns the remaining work. The status is 202 if the compaction takes longer than `wait_secs`; it then continues
     /// in the background.
     ///

@@ -222,12 +222,15 @@ impl Job for QueryJob {
             return None;
         }
         let ranges = statement_ranges(definition, &mut run);
-        let sources = SourceTables::new(definition, &context.engine);
-        let batches = sources
-            .split_by_types(&definition.schedule, run.times.clone()?, &context.engine)
-            .and_then(|parts| build_batches(definition, &ranges, &parts, context.engine.now_ns()));
+        let times = run.times.clone()?;
+        let definition = definition.clone();
+        let now_ns = context.engine.now_ns();
         Some(async move {
             let start = Instant::now();
+            // This may read files, for which the other queries must not wait.
+            let batches = SourceTables::new(&definition, &context.engine)
+                .split_by_types(&definition.schedule, times, &context.engine)
+                .and_then(|parts| build_batches(&definition, &ranges, &parts, now_ns));
             let output = match batches {
                 Ok(batches) => runner::run(&id, batches, &context).await,
                 Err(error) => Err(classify_error(&error)),

@@ -107,10 +107,13 @@ impl DiskMonitor {
 
         let now = self.monotonic.now();
         let is_recent = |time| now.saturating_duration_since(time) < CHECK_INTERVAL;
-        let last_check = self.last_check.lock();
+        let mut last_check = self.last_check.lock();
         if last_check.time.is_some_and(is_recent) {
             return last_check.full.clone();
         }
+
+        // Others go on with the last result meanwhile, if there is one.
+        last_check.time = last_check.time.and(Some(now));
         drop(last_check);
 
         let full = self.check_now().or_else(|| check_inodes().err());
@@ -121,7 +124,7 @@ impl DiskMonitor {
             _ => {}
         }
         *last_check = DiskCheck {
-            time: Some(now),
+            time: Some(self.monotonic.now()),
             full: full.clone(),
         };
         full

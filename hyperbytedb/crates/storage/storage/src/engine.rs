@@ -58,7 +58,7 @@ use crate::disk::{DiskFull, DiskMonitor};
 use crate::engine::replicate::OriginLocks;
 use crate::error::Result;
 use crate::faults::{FaultInjector, NoFaults};
-use crate::file_records::ensure_exact_spans;
+use crate::file_records::read_with_exact_spans;
 use crate::files::{LocalStore, PurgeMessage, PurgeQueue, RemoteStore};
 use crate::flush::flush_all;
 use crate::flush::merger::merge_loop;
@@ -261,11 +261,13 @@ impl Engine {
     /// # Errors
     /// When only a file can tell a type, and cannot be read.
     pub fn fields_in(&self, table: &Table, time: TimeSpan) -> Result<Vec<(String, FieldType)>> {
-        let has_changing_types = table.read().has_changing_types();
-        if has_changing_types {
-            ensure_exact_spans(&self.state, table, time)?;
+        let inner = table.read();
+        if !inner.has_changing_types() {
+            return Ok(inner.fields_in(time));
         }
-        Ok(table.fields_in(time))
+
+        drop(inner);
+        Ok(read_with_exact_spans(&self.state, table, &[time])?.fields_in(time))
     }
 
     /// Calls `read` with the schema.

@@ -7,6 +7,7 @@
 
 use std::sync::Arc;
 
+use parking_lot::RwLockReadGuard;
 use points::TimeSpan;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
@@ -17,35 +18,46 @@ use crate::files::FileHandle;
 use crate::parquet::presence::{PartitionPresence, has_inexact_spans};
 use crate::read::series_merge::{SeriesMergeSpec, SeriesMerger};
 use crate::state::EngineState;
-use crate::table::Table;
+use crate::table::{Table, TableInner};
 
 /// The limits of one batch while a file is read for its spans.
 const BATCH_ROWS: u64 = 1 << 16;
 const BATCH_BYTES: u64 = 8 << 20;
 
-/// Makes it known exactly which columns of a table have values in a time range. The caller must hold no lock of the engine.
+/// Locks a table for reading, at a moment when it is known exactly which columns have values in each of some time ranges.
+/// The caller must hold no lock of the engine.
+///
+/// A file that is known to be corrupt is left out. A query fails when it reads that file, and a write must not stall its
+/// agent for good.
 ///
 /// # Errors
-/// When a file cannot be read.
-pub(crate) fn ensure_exact_spans(state: &EngineState, table: &Table, time: TimeSpan) -> Result<()> {
+/// When another file cannot be read.
+pub(crate) fn read_with_exact_spans<'a>(
+    state: &EngineState,
+    table: &'a Table,
+    times: &[TimeSpan],
+) -> Result<RwLockReadGuard<'a, TableInner>> {
     let partition_ns = state.partition_ns(&table.stored_name);
-    let is_in_doubt = |file: &&Arc<FileHandle>| {
-        file.has_rows(time)
-            && !time.covers(file.time_span())
-            && !file.has_exact_entry()
-            && has_inexact_spans(file, partition_ns)
-    };
-    let files: Vec<_> = table
-        .read()
-        .files
-        .iter()
-        .filter(is_in_doubt)
-        .cloned()
-        .collect();
 
-    files
-        .iter()
-        .try_for_each(|file| block_in_place(|| make_exact(state, table, file, partition_ns)))
+    // A flush or a compaction may add a file while another is being read.
+    loop {
+        let inner = table.read();
+        let is_in_doubt = |file: &&Arc<FileHandle>| {
+            let cuts_file = |part: TimeSpan| file.has_rows(part) && !part.covers(file.time_span());
+            times
+                .iter()
+                .any(|time| inner.tombstones.any_visible_part(file, *time, cuts_file))
+                && !file.has_exact_entry()
+                && has_inexact_spans(file, partition_ns)
+                && state.data_files.corruption(&file.path).is_none()
+        };
+        let Some(file) = inner.files.iter().find(is_in_doubt).cloned() else {
+            return Ok(inner);
+        };
+
+        drop(inner);
+        block_in_place(|| make_exact(state, table, &file, partition_ns))?;
+    }
 }
 
 /// Short queries and writes run on the threads that serve connections, whose other tasks must go on meanwhile.
@@ -69,8 +81,11 @@ fn make_exact(
     file.set_exact_entry(read_exact_entry(state, file, partition_ns)?);
 
     // The record only spares a later run of the node this read, so it is not worth a failure of the catalog.
-    if state.disks.check_now().is_none() && state.catalog.check_writable().is_ok() {
-        update_record(state, table, file, None)?;
+    if state.disks.check_now().is_none()
+        && state.catalog.check_writable().is_ok()
+        && let Err(error) = update_record(state, table, file, None)
+    {
+        tracing::warn!(%error, file = file.path, "cannot record the times of a file's fields");
     }
     Ok(())
 }

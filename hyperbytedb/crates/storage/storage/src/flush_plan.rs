@@ -2,10 +2,12 @@
 
 mod split;
 
+use std::sync::atomic::Ordering;
+
 use points::TimeSpan;
 
 pub(crate) use self::split::SplitRules;
-use crate::disk::{DiskFull, INODES_FOR_WRITES};
+use crate::disk::{DiskFull, INODES_FOR_START, INODES_FOR_WRITES};
 use crate::state::EngineState;
 use crate::table::Table;
 
@@ -13,8 +15,8 @@ use crate::table::Table;
 /// because client clocks may run fast.
 const ACTIVE_WINDOW_NS: i64 = 24 * 3_600_000_000_000;
 
-/// The flush of a table hardly ever takes more inodes.
-const AMPLE_INODES_PER_TABLE: u64 = 64;
+/// The flush of a table seldom takes more inodes. If it does and fails for that, they are counted.
+const AMPLE_INODES_PER_TABLE: u64 = 16;
 
 pub(crate) fn split_rules_for(state: &EngineState, table: &Table) -> SplitRules {
     let max_partition_ns = state.config.layout.partition_ns;
@@ -24,7 +26,7 @@ pub(crate) fn split_rules_for(state: &EngineState, table: &Table) -> SplitRules 
         .read()
         .files
         .iter()
-        .map(|file| file.time_span())
+        .flat_map(|file| file.time_ranges())
         .collect();
     SplitRules {
         existing_files,
@@ -45,9 +47,20 @@ pub(crate) fn full_disk(state: &EngineState) -> Option<DiskFull> {
     state.disks.full_disk(|| check_inodes(state))
 }
 
-/// Returns true while writes are rejected for lack of inodes. See [`full_disk`] for locks.
+/// Returns true while writes are rejected because the disk of the data files lacks inodes. See [`full_disk`] for locks.
 pub(crate) fn lacks_inodes(state: &EngineState) -> bool {
-    matches!(full_disk(state), Some(DiskFull::Inodes { .. }))
+    matches!(full_disk(state), Some(DiskFull::Inodes { directory, .. }) if directory == state.config.data_dir)
+}
+
+/// Returns true if the disks have room for a flush, which needs fewer inodes than further writes do.
+pub(crate) fn has_room_for_flush(state: &EngineState) -> bool {
+    match full_disk(state) {
+        None => true,
+        Some(DiskFull::Space { .. }) => false,
+        Some(DiskFull::Inodes { free, needed, .. }) => {
+            free + INODES_FOR_WRITES >= needed + INODES_FOR_START
+        }
+    }
 }
 
 fn check_inodes(state: &EngineState) -> Result<(), DiskFull> {
@@ -60,7 +73,8 @@ fn check_inodes(state: &EngineState) -> Result<(), DiskFull> {
 
     // Counting the files looks at every row in memory, so it is left out while there are plenty of inodes.
     let tables = state.tables();
-    if check_flush(AMPLE_INODES_PER_TABLE * tables.len() as u64).is_err() {
+    let has_plenty = check_flush(AMPLE_INODES_PER_TABLE * tables.len() as u64).is_ok();
+    if !has_plenty || state.flush.has_failed.load(Ordering::Relaxed) {
         check_flush(
             tables
                 .iter()

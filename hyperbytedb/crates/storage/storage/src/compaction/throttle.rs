@@ -20,7 +20,8 @@ pub(crate) struct Throttle<'a> {
     /// The approximate bytes read and written per row.
     bytes_per_row: u64,
     is_urgent: bool,
-    is_small: bool,
+    /// Whether it is small, and began while inodes were short.
+    frees_inodes: bool,
     /// The start of the last chunk.
     chunk_started_at: Instant,
 }
@@ -33,7 +34,7 @@ impl<'a> Throttle<'a> {
             state,
             bytes_per_row: 2 * bytes / rows.max(1),
             is_urgent,
-            is_small: bytes <= SMALL_INPUT_BYTES,
+            frees_inodes: bytes <= SMALL_INPUT_BYTES && lacks_inodes(state),
             chunk_started_at: state.monotonic.now(),
         }
     }
@@ -77,7 +78,7 @@ impl<'a> Throttle<'a> {
         }
 
         // A flush that lacks inodes waits for compactions to free them.
-        if self.is_small && lacks_inodes(state) {
+        if self.frees_inodes {
             Ok(false)
         } else {
             Err(CompactionError::Cancelled)

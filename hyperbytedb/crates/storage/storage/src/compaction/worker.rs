@@ -39,8 +39,6 @@ pub(crate) fn compaction_loop(state: &EngineState) {
 pub(crate) fn run_due_compactions(state: &EngineState) -> bool {
     let mut compacted = false;
     let mut excess_files = 0;
-    // Files that wait to become idle would keep writes out for an hour.
-    let is_forced = lacks_inodes(state);
     let tables = state.tables();
     for table in &tables {
         if state.compaction.signal.is_stopped() || state.catalog.check_writable().is_err() {
@@ -59,7 +57,7 @@ pub(crate) fn run_due_compactions(state: &EngineState) -> bool {
             continue;
         };
         for _ in 0..MAX_JOBS_PER_TURN {
-            match compact_once(state, table, is_forced) {
+            match compact_once(state, table, false) {
                 Ok(true) => compacted = true,
                 Ok(false) => break,
                 Err(error) => {
@@ -151,16 +149,17 @@ fn compact_once(
     table: &Arc<Table>,
     is_forced: bool,
 ) -> std::result::Result<bool, CompactionError> {
-    let job = match next_job(state, table, is_forced) {
-        Some(job) => job,
-        None => match purge_deleted::next_action(state, table, is_forced)? {
-            None => return Ok(false),
-            Some(PurgeAction::MarkClean(file, seq)) => {
-                return purge_deleted::mark_clean(state, table, &file, seq).map(|()| true);
-            }
-            Some(PurgeAction::Rewrite(job)) => job,
-        },
-    };
+    let job =
+        match next_job(state, table, is_forced).or_else(|| job_that_frees_inodes(state, table)) {
+            Some(job) => job,
+            None => match purge_deleted::next_action(state, table, is_forced)? {
+                None => return Ok(false),
+                Some(PurgeAction::MarkClean(file, seq)) => {
+                    return purge_deleted::mark_clean(state, table, &file, seq).map(|()| true);
+                }
+                Some(PurgeAction::Rewrite(job)) => job,
+            },
+        };
     check_disk_space(state, table, &job)?;
     let started = state.monotonic.now();
     let result = run_in_thread(state, table, &job);
@@ -257,6 +256,14 @@ fn next_job(state: &EngineState, table: &Table, is_forced: bool) -> Option<Compa
     let keep_versions = state.config.layout.keep_versions
         || Invariant::NoInterleavedFile.is_broken_by(&*state.faults);
     picker::plan(&files, now_ms, keep_versions, &limits)
+}
+
+/// While writes are rejected for lack of inodes, files do not wait to become idle.
+fn job_that_frees_inodes(state: &EngineState, table: &Table) -> Option<CompactionJob> {
+    if !lacks_inodes(state) {
+        return None;
+    }
+    next_job(state, table, true).filter(|job| job.layout.file_count < job.inputs.len() as u64)
 }
 
 fn limits_for(state: &EngineState, table: &Table, is_forced: bool) -> Option<CompactionLimits> {

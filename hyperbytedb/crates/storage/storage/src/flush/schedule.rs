@@ -12,7 +12,7 @@ use crate::error::Result;
 use crate::flush::flush_all;
 use crate::flush::helper_thread::run_on_helper_thread;
 use crate::flush::merger::{merge_tiny_runs, run_overhead_bytes};
-use crate::flush_plan::{full_disk, lacks_inodes};
+use crate::flush_plan::{has_room_for_flush, lacks_inodes};
 use crate::state::{EngineState, TinyTableCount};
 
 /// A flush is not postponed once the WAL is this many times the size threshold. Points that overwrite others grow the
@@ -36,7 +36,7 @@ fn is_due(state: &EngineState, count: &mut Option<TinyTableCount>) -> bool {
     let overdue = oldest.filter(|time| state.elapsed_since(*time) >= state.config.flush_age);
     if state.flush.has_failed.load(Ordering::Relaxed) {
         // Each attempt on a full disk takes its last space for a moment, which a statement that frees space may need.
-        let may_succeed = state.check_stores().is_ok() && full_disk(state).is_none();
+        let may_succeed = state.check_stores().is_ok() && has_room_for_flush(state);
         return may_succeed || overdue.is_some();
     }
 

@@ -1,6 +1,6 @@
 //! Public accessors of a table. Each method takes the table's lock and releases it on return.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use points::{FieldType, TimeSpan};
@@ -130,14 +130,7 @@ impl Table {
     /// [`Engine::fields_in`](crate::Engine::fields_in), whose types are exact.
     #[must_use]
     pub fn fields_in(&self, time_range: TimeSpan) -> Vec<(String, FieldType)> {
-        let inner = self.read();
-        let mut fields: BTreeMap<String, FieldType> = BTreeMap::new();
-        for column in inner.columns_within(time_range) {
-            let read_type = inner.read_type(column);
-            let resolved = fields.entry(column.name.clone()).or_insert(read_type);
-            *resolved = (*resolved).min(read_type);
-        }
-        fields.into_iter().collect()
+        self.read().fields_in(time_range)
     }
 
     /// The starts of all shard groups of the given duration that may contain points, in nanoseconds.
@@ -146,15 +139,18 @@ impl Table {
         let group_at = |time| shard_group(time, duration);
         let mut starts = BTreeSet::new();
         let inner = self.read();
-        for span in inner.files.iter().flat_map(|file| file.time_ranges()) {
-            let mut time = span.first;
-            for _ in 0..MAX_GROUPS_PER_SPAN {
-                let group = group_at(time);
-                starts.insert(group.first);
-                if group.last >= span.last {
-                    break;
-                }
-                time = group.last + 1;
+        for file in &inner.files {
+            for span in file.time_ranges() {
+                let next_group =
+                    |group: &TimeSpan| (group.last < span.last).then(|| group_at(group.last + 1));
+                let groups = std::iter::successors(Some(group_at(span.first)), next_group)
+                    .take(MAX_GROUPS_PER_SPAN)
+                    .filter(|group| {
+                        inner
+                            .tombstones
+                            .any_visible_part(file, group.intersect(span), |_| true)
+                    });
+                starts.extend(groups.map(|group| group.first));
             }
         }
         for run in inner.memtable.runs().iter().chain(&inner.frozen) {

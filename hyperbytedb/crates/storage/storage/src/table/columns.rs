@@ -3,7 +3,7 @@
 //! The column of a dropped field remains, since files and the memtable may still hold its hidden values. Until it is
 //! written again, it is not listed and its type is ignored.
 
-use std::collections::HashSet;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use points::{FieldType, TimeSpan};
@@ -286,14 +286,46 @@ impl TableInner {
     /// Returns true if memory or a file may have a value of a column in a time range (both ends included).
     #[must_use]
     pub fn has_values(&self, column: ColumnId, time_range: TimeSpan) -> bool {
-        let ColumnDef { name, physical, .. } = &self.columns[column as usize];
+        let physical = &self.columns[column as usize].physical;
+        self.has_values_where(column, time_range, |file| {
+            self.tombstones
+                .any_visible_part(file, time_range, |part| file.has_values(physical, part))
+        })
+    }
+
+    /// Returns true if memory or a file has a value of a column, even one at a time that has been deleted.
+    #[must_use]
+    pub fn has_stored_values(&self, column: ColumnId) -> bool {
+        let physical = &self.columns[column as usize].physical;
+        self.has_values_where(column, TimeSpan::ALL, |file| {
+            file.has_values(physical, TimeSpan::ALL)
+        })
+    }
+
+    fn has_values_where(
+        &self,
+        column: ColumnId,
+        time_range: TimeSpan,
+        has_values: impl Fn(&FileHandle) -> bool,
+    ) -> bool {
+        let name = &self.columns[column as usize].name;
         let is_dropped = |versions| self.tombstones.is_field_dropped(name, versions);
-        let in_file = |file: &Arc<FileHandle>| {
-            file.has_values(physical, time_range) && !is_dropped(file.versions())
-        };
+        let in_file = |file: &Arc<FileHandle>| has_values(file) && !is_dropped(file.versions());
         let mut runs = self.memtable.runs().iter().chain(&self.frozen);
         self.files.iter().any(in_file)
             || runs.any(|run| run.has_values(column, time_range) && !is_dropped(run.versions()))
+    }
+
+    /// The fields that may have a value in a time range (both ends included), sorted, with the types in which they are read.
+    #[must_use]
+    pub fn fields_in(&self, time_range: TimeSpan) -> Vec<(String, FieldType)> {
+        let mut fields: BTreeMap<String, FieldType> = BTreeMap::new();
+        for column in self.columns_within(time_range) {
+            let read_type = self.read_type(column);
+            let resolved = fields.entry(column.name.clone()).or_insert(read_type);
+            *resolved = (*resolved).min(read_type);
+        }
+        fields.into_iter().collect()
     }
 
     /// The columns that may have a value in a time range (both ends included).
@@ -303,18 +335,25 @@ impl TableInner {
         let live = live.filter(|(id, _)| !self.dropped_columns.contains(id));
         let names = live.clone().map(|(_, column)| column.physical.as_str());
         let mut not_in_files: HashSet<&str> = names.collect();
-        for file in self.files.iter().filter(|file| file.has_rows(time_range)) {
-            for column in &file.columns {
-                if file.column_spans_overlap(&column.physical, time_range)
-                    && !self
-                        .tombstones
-                        .is_field_dropped(&column.name, file.versions())
-                {
-                    not_in_files.remove(column.physical.as_str());
-                }
-            }
+        for file in &self.files {
             // The first of a year's files usually has all columns.
-            if not_in_files.is_empty() {
+            let has_found_all = self.tombstones.any_visible_part(file, time_range, |part| {
+                if !file.has_rows(part) {
+                    return false;
+                }
+
+                for column in &file.columns {
+                    if file.column_spans_overlap(&column.physical, part)
+                        && !self
+                            .tombstones
+                            .is_field_dropped(&column.name, file.versions())
+                    {
+                        not_in_files.remove(column.physical.as_str());
+                    }
+                }
+                not_in_files.is_empty()
+            });
+            if has_found_all {
                 break;
             }
         }

@@ -415,23 +415,39 @@ impl Tombstones {
     /// Returns true if the tombstones hide all points of a file, as far as that is known without reading it.
     #[must_use]
     pub fn hides_whole_file(&self, file: &FileHandle) -> bool {
-        let tombstones = self.iter().map(|resolved| &resolved.definition);
-        let mut ranges: Vec<TimeSpan> = tombstones
-            .filter_map(|tombstone| tombstone.fully_hidden_range(file))
+        !self.any_visible_part(file, file.time_span(), |_| true)
+    }
+
+    /// Divides a time range at the times in which tombstones hide all points of a file. Returns true as soon as one of the
+    /// other parts passes `test`.
+    pub fn any_visible_part(
+        &self,
+        file: &FileHandle,
+        time: TimeSpan,
+        mut test: impl FnMut(TimeSpan) -> bool,
+    ) -> bool {
+        if !time.overlaps(file.time_span()) {
+            return false;
+        }
+
+        let mut hidden_ranges: Vec<TimeSpan> = self
+            .iter()
+            .filter_map(|resolved| resolved.definition.fully_hidden_range(file))
+            .filter(|hidden| hidden.overlaps(time))
             .collect();
-        ranges.sort_unstable();
-        // All points before this time are hidden.
-        let mut hidden_until = file.min_time;
-        for time in ranges {
-            if time.first > hidden_until {
-                return false;
-            }
-            if time.last >= file.max_time {
+        hidden_ranges.sort_unstable();
+
+        let mut first = time.first;
+        for hidden in hidden_ranges {
+            if hidden.first > first && test(TimeSpan::new(first, hidden.first - 1)) {
                 return true;
             }
-            hidden_until = hidden_until.max(time.last.saturating_add(1));
+            if hidden.last >= time.last {
+                return false;
+            }
+            first = first.max(hidden.last + 1);
         }
-        false
+        test(TimeSpan::new(first, time.last))
     }
 
     /// The highest sequence number of any tombstone.

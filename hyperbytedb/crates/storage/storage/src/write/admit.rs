@@ -12,7 +12,7 @@ use points::Batch;
 use crate::catalog::record::PolicyName;
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
-use crate::file_records::ensure_exact_spans;
+use crate::file_records::read_with_exact_spans;
 use crate::state::EngineState;
 use crate::wal::{WalEntry, WalGap, WalPosition, WriteOrigin, encode_entry, encode_marker};
 use crate::write::group_commit::PendingEntry;
@@ -61,7 +61,7 @@ pub(crate) fn policy_creation_version(
 /// have already rejected.
 ///
 /// # Errors
-/// When a point is too large for other nodes.
+/// When a point is too large for other nodes, or only a file can tell the type of a field and cannot be read.
 pub(crate) fn admit(
     state: &EngineState,
     target: &WriteTarget,
@@ -91,7 +91,7 @@ pub(crate) fn admit(
         limits::reject_excess_tables(state, target, &mut batch, &mut rejected);
         limits::reject_excess_series(state, target, &mut batch, &mut rejected);
         register_empty_series(state, target, &mut batch)?;
-        resolve_type_conflicts(state, target, &mut batch, &mut rejected);
+        resolve_type_conflicts(state, target, &mut batch, &mut rejected)?;
     }
 
     if batch.tables.iter().all(|table| table.times.is_empty()) {
@@ -244,7 +244,7 @@ fn resolve_type_conflicts(
     target: &WriteTarget,
     batch: &mut Batch,
     rejected: &mut RejectedPoints,
-) {
+) -> Result<()> {
     let mut tables = std::mem::take(&mut batch.tables);
     tables.sort_by(|a, b| a.measurement.cmp(&b.measurement));
     for part in tables.chunk_by_mut(|a, b| a.measurement == b.measurement) {
@@ -257,15 +257,10 @@ fn resolve_type_conflicts(
             continue;
         };
 
-        // An unreadable file costs only the points that may conflict with it. An error would stall their agent.
-        let ensured = groups
-            .into_iter()
-            .try_for_each(|group| ensure_exact_spans(state, &table, group));
-        if let Err(error) = ensured {
-            tracing::debug!(%error, "the types of a write are checked against inexact spans");
-        }
-        drop_conflicts(&table.read(), rules, part, rejected);
+        let inner = read_with_exact_spans(state, &table, &groups)?;
+        drop_conflicts(&inner, rules, part, rejected);
     }
     tables.retain(|table| !table.times.is_empty());
     batch.tables = tables;
+    Ok(())
 }

@@ -185,7 +185,7 @@ pub fn groups_in_doubt(
     inner: &TableInner,
     rules: TypeRules,
     tables: &[PointTable],
-) -> Option<BTreeSet<TimeSpan>> {
+) -> Option<Vec<TimeSpan>> {
     let mut ambiguous = ambiguous_fields(inner, tables);
     if ambiguous.is_empty() {
         return None;
@@ -212,7 +212,7 @@ pub fn groups_in_doubt(
             groups.extend(last_group);
         }
     }
-    Some(groups)
+    Some(groups.into_iter().collect())
 }
 
 /// The fields that have, or would get, more than one type overall.
@@ -314,7 +314,7 @@ impl ShardGroupTypes<'_> {
         let present = columns.filter(|id| {
             // A column has no values if its first points are not committed yet, or if all were deleted. Its type then
             // applies to all shard groups.
-            self.inner.has_values(**id, group) || !self.inner.has_values(**id, TimeSpan::ALL)
+            self.inner.has_values(**id, group) || !self.inner.has_stored_values(**id)
         });
         let types = present.map(|id| self.inner.columns[*id as usize].field_type);
         let default_type = if self.floats.contains(name) && is_widening(incoming, FieldType::Float)

@@ -7,6 +7,7 @@ use proptest::prelude::*;
 
 use test_support::random::{SeededRng, seeds};
 
+use super::widening::WIDEN_AFTER_MS;
 use super::*;
 use crate::clock::Version;
 

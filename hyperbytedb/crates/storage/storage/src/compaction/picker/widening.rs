@@ -1,6 +1,6 @@
 //! Combines small, idle slots into a wider one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::iter::successors;
 
 use super::files::SlotFiles;
@@ -8,32 +8,34 @@ use super::{CompactionJob, CompactionKind, CompactionPicker, FileInfo, MAX_INPUT
 use crate::files::TimeSlot;
 
 /// A wide slot is formed no sooner than this many milliseconds after its end.
-const WIDEN_AFTER_MS: u64 = 24 * 3_600_000;
+pub(super) const WIDEN_AFTER_MS: u64 = 24 * 3_600_000;
 
 impl CompactionPicker<'_> {
     /// Finds the narrowest slot that is ready. If one around it is ready too and fits one job, it takes that instead, so
     /// that the rows are not rewritten at each level.
     pub(super) fn pick_widening(&self, slots: &[SlotFiles]) -> Option<CompactionJob> {
         let mut groups_by_slot: BTreeMap<TimeSlot, Vec<&SlotFiles>> = BTreeMap::new();
-        let mut parents = BTreeSet::new();
         for group in slots {
-            parents.extend(group.slot.wider());
             for slot in successors(Some(group.slot), |slot| slot.wider()) {
                 groups_by_slot.entry(slot).or_default().push(group);
             }
         }
 
         let widen = |slot: TimeSlot| self.widen(slot, &groups_by_slot[&slot]);
-        let (narrowest, mut job) = parents
-            .into_iter()
-            .find_map(|parent| Some((parent, widen(parent)?)))?;
+        let (narrowest, mut job) = groups_by_slot
+            .iter()
+            .filter(|(slot, groups)| slot.level > 0 && groups.len() > 1)
+            .find_map(|(slot, _)| Some((*slot, widen(*slot)?)))?;
 
         for slot in successors(narrowest.wider(), |slot| slot.wider()) {
             let file_count: usize = groups_by_slot[&slot]
                 .iter()
                 .map(|group| group.files.len())
                 .sum();
-            if file_count == job.inputs.len() || file_count > MAX_INPUT_FILES {
+            if file_count == job.inputs.len() {
+                continue;
+            }
+            if file_count > MAX_INPUT_FILES {
                 break;
             }
             match widen(slot) {
