@@ -243,9 +243,9 @@ fn load_catalog(
 }
 
 /// Fails if the catalog is new but points already exist. Otherwise all data files would become orphans, and the
-/// WAL would drop its entries. A restored catalog has no id yet, but it has databases and so does not count as new.
+/// WAL would drop its entries. A restored or rebuilt catalog has no id yet, but it has databases or a lineage.
 fn check_catalog_not_lost(state: &EngineState) -> Result<()> {
-    if state.catalog.identity()?.is_some() || !state.catalog.databases()?.is_empty() {
+    if state.catalog.lineage()?.is_some() || !state.catalog.databases()?.is_empty() {
         return Ok(());
     }
     let is_data = |path: &String| {

@@ -119,7 +119,7 @@ impl OldCatalog {
         }
 
         let mut old = Self::read_whole(meta_dir, wal)?;
-        if old.wal_id.is_some() || !old.databases.is_empty() {
+        if old.lineage.is_some() || !old.databases.is_empty() {
             old.state = CatalogState::Intact;
         }
         Ok(Some(old))

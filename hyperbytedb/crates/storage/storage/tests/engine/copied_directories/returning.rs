@@ -87,6 +87,22 @@ fn wal_that_returns_is_refused_by_a_single_node_and_taken_in_by_a_rebuild() {
 }
 
 #[test]
+fn rebuilt_catalog_without_databases_is_not_taken_for_lost() {
+    let (directory, engine) = new_node();
+    write_value(&engine, "m", 1, 1);
+    drop(engine);
+    let disk = archive(&directory);
+
+    fs::remove_dir_all(directory.path().join("wal")).unwrap();
+    start(&directory).drop_database("db").unwrap();
+    replace_directory("wal", &disk, &directory);
+
+    recover(&config(&directory)).unwrap();
+    let engine = Engine::open(config(&directory)).unwrap();
+    assert!(engine.with_schema(|schema| schema.databases.is_empty()));
+}
+
+#[test]
 fn wal_that_returns_to_a_cluster_node_is_copied_for_a_second_node() {
     let (directory, wal_id) = node_with_returned_wal();
     Engine::open(in_cluster(&directory))
