@@ -8,6 +8,7 @@ use std::task::{Context, Poll};
 
 use daemon::throttle::CauseThrottle;
 use http_server::layers::{FinishFuture, FinishResponse};
+use hyper::body::Body;
 use hyper::{Method, Request, Uri};
 use parking_lot::Mutex;
 use storage::{Engine, Schema};
@@ -65,6 +66,7 @@ impl<S> Layer<S> for LogRefusedWritesLayer {
 impl<S, B> Service<Request<B>> for LogRefusedWrites<S>
 where
     S: Service<Request<B>, Response = HttpResponse>,
+    B: Body,
 {
     type Response = HttpResponse;
     type Error = S::Error;
@@ -75,9 +77,11 @@ where
     }
 
     fn call(&mut self, request: Request<B>) -> Self::Future {
-        // A peer's replicator keeps its entries, and logs their refusal itself.
-        let may_be_write =
-            request.method() == Method::POST && !route_table::has_wal_entries(request.headers());
+        // Tools probe with an empty body, which loses nothing. A peer's replicator keeps its entries, and logs their
+        // refusal itself.
+        let may_be_write = request.method() == Method::POST
+            && !request.body().is_end_stream()
+            && !route_table::has_wal_entries(request.headers());
         let pending = PendingRequest {
             uri: may_be_write.then(|| request.uri().clone()),
             log: self.log.clone(),

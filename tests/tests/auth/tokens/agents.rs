@@ -117,10 +117,12 @@ fn log_names_each_kind_of_refused_or_repaired_write_once_and_quotes_nothing() {
             caller.send("POST", target, body);
         }
     }
+    assert_eq!(stranger.send("POST", "/write?db=second", b"").status, 401);
     node.stop();
 
     let log = sandbox.log();
     assert!(!log.contains("hush"), "{log}");
+    assert!(!log.contains(r#""/write" database="second""#), "{log}");
     for (.., wanted) in cases {
         let warnings = log
             .lines()
