@@ -5,6 +5,11 @@ use std::process::Stdio;
 
 use process_tests::Sandbox;
 
+fn full_disk() -> Stdio {
+    let device = File::options().write(true).open("/dev/full").unwrap();
+    device.into()
+}
+
 #[test]
 fn command_does_its_work_and_then_fails_on_a_full_disk_but_not_on_a_closed_pipe() {
     let sandbox = Sandbox::new();
@@ -32,17 +37,28 @@ fn command_does_its_work_and_then_fails_on_a_full_disk_but_not_on_a_closed_pipe(
         &["query", "--help"],
         &["health"],
         &["backup", "--to", "saved"],
-        &["restore", "--from", "saved", "--db", "d", "--as", "copy"],
     ] {
-        let full_disk = File::options().write(true).open("/dev/full").unwrap();
-        let (status, message) = run(arguments, full_disk.into());
+        let (status, message) = run(arguments, full_disk());
         assert_eq!(status, Some(1), "{arguments:?}: {message}");
         assert!(
             message.contains("No space left"),
             "{arguments:?}: {message}"
         );
     }
-    assert_eq!(node.client().rows("copy", "SELECT v FROM m"), [[1, 1]]);
+
+    // A restore prints its first line before it begins.
+    let second = Sandbox::new();
+    let status = second
+        .command(&["restore", "--from"])
+        .arg(sandbox.path().join("saved"))
+        .arg("--config")
+        .arg(second.write_config())
+        .stdout(full_disk())
+        .status()
+        .unwrap();
+    assert_eq!(status.code(), Some(1));
+    let restored = second.start();
+    assert_eq!(restored.client().rows("d", "SELECT v FROM m"), [[1, 1]]);
 
     let (reader, writer) = std::io::pipe().unwrap();
     drop(reader);

@@ -1,5 +1,7 @@
 //! Grafana's InfluxQL data source. `tests/compat` covers the results of its queries.
 
+mod flux_panels;
+
 use process_tests::client::url_encode;
 use process_tests::{Client, Node, Sandbox};
 use serde_json::json;

@@ -124,14 +124,8 @@ fn messagepack_integers_and_epoch_times_have_the_bytes_of_influxdb() {
         let [ours, theirs] = servers.map(|server| {
             server.write("java", &format!("m v={number}i {number}"));
             let target = format!("/query?db=java&epoch=ns&q=SELECT+v+FROM+m+WHERE+time%3D{number}");
-            send(
-                server,
-                "GET",
-                &target,
-                &[("Accept", "application/x-msgpack")],
-                (),
-            )
-            .body
+            let accept = [("Accept", "application/x-msgpack")];
+            server.send("GET", &target, &accept, ()).unwrap().body
         });
 
         // The only row is an array of two, whose header differs in length.

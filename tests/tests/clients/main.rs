@@ -5,7 +5,6 @@
 mod chronograf;
 mod collectd;
 mod curl;
-mod flux_panels;
 mod grafana;
 mod heapster;
 mod home_assistant;
