@@ -117,7 +117,8 @@ fn log_names_each_kind_of_refused_or_repaired_write_once_and_quotes_nothing() {
             caller.send("POST", target, body);
         }
     }
-    assert_eq!(stranger.send("POST", "/write?db=second", b"").status, 401);
+    let probe = node.client().send("POST", "/write?db=second", &[], "");
+    assert_eq!(probe.unwrap().status, 401);
     node.stop();
 
     let log = sandbox.log();

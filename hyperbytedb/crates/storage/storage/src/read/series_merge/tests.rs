@@ -260,6 +260,14 @@ fn merge_to_file(
     writer.finish().unwrap()
 }
 
+fn time_span(rng: &mut SeededRng) -> TimeSpan {
+    match rng.below_u64(3) {
+        0 => TimeSpan::new(10, 33),
+        1 => TimeSpan::new(10, i64::MAX),
+        _ => TimeSpan::ALL,
+    }
+}
+
 fn check_merge(seed: u64, with_long_series: bool, files: usize, max_rows: u64, group_rows: usize) {
     let mut rng = SeededRng::new(seed);
     let directory = tempfile::tempdir().unwrap();
@@ -301,11 +309,7 @@ fn check_merge(seed: u64, with_long_series: bool, files: usize, max_rows: u64, g
     }
     let run = source(false, &mut rng);
     let tombstones: Vec<_> = (0..rng.below_u64(4)).map(|_| tombstone(&mut rng)).collect();
-    let time = match rng.below_u64(3) {
-        0 => TimeSpan::new(10, 33),
-        1 => TimeSpan::new(10, i64::MAX),
-        _ => TimeSpan::ALL,
-    };
+    let time = time_span(&mut rng);
     expected.push(run.clone());
     let sources: Vec<&Rows> = expected.iter().collect();
     let options = MergeOptions {
