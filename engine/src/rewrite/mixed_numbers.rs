@@ -18,9 +18,10 @@ use super::types::{self, Probe, base_type};
 use crate::settings::MAKES_VARIANTS;
 use crate::statement::Statement;
 
-/// A float cannot hold all values of these, or of `UInt32` together with a signed type.
-const WIDE_INTEGERS: [&str; 7] = [
-    "UInt32", "Int64", "UInt64", "Int128", "UInt128", "Int256", "UInt256",
+/// A float cannot hold all values of these, or of `UInt32` together with a signed type. `Int32` may stand for
+/// any of them in [`types::inspect_numbers`].
+const WIDE_INTEGERS: [&str; 8] = [
+    "Int32", "UInt32", "Int64", "UInt64", "Int128", "UInt128", "Int256", "UInt256",
 ];
 /// ClickHouse gives a literal with fewer digits a type that fits into a float.
 const WIDE_LITERAL_DIGITS: usize = 10;
@@ -75,14 +76,19 @@ fn integers_beside_float<'a>(types: impl Iterator<Item = &'a str>) -> Vec<usize>
 
 fn convert_operands(rewriter: &mut Rewriter<'_>) {
     let outline = rewriter.outline;
-    let expressions = (outline.outside_apply().into_iter()).map(|index| operands(outline, index));
-    let keys = (outline.selects.iter()).flat_map(|select| join_keys(outline, select));
-    let probes: Vec<Probe> = (expressions.chain(keys))
+    let mut probes: Vec<Probe> = (outline.outside_apply().into_iter())
+        .map(|index| operands(outline, index))
         .filter(|values| may_be_mixed(outline, values))
         .collect();
+    if !probes.is_empty() && has_common_types(rewriter) {
+        probes.clear();
+    }
+
+    let keys = (outline.selects.iter()).flat_map(|select| join_keys(outline, select));
+    probes.extend(keys.filter(|values| may_be_mixed(outline, values)));
 
     let wanted = "Float.*(Decimal|Int(32|64|128|256))|(Decimal|Int(32|64|128|256)).*Float";
-    types::inspect(rewriter, &probes, wanted, |rewriter, number, types| {
+    types::inspect_numbers(rewriter, &probes, wanted, |rewriter, number, types| {
         for position in integers_beside_float(types.iter().map(String::as_str)) {
             let value = probes[number][position].clone();
             if rewriter.corrects(Rule::MixedNumbers, value.clone()) {
@@ -90,6 +96,13 @@ fn convert_operands(rewriter: &mut Rewriter<'_>) {
             }
         }
     });
+}
+
+/// Returns true if the statement is valid without a `Variant`. This does not check the keys in `ON`.
+fn has_common_types(rewriter: &Rewriter<'_>) -> bool {
+    let query = rewriter.query(&rewriter.edits);
+    let question = format!("DESCRIBE ({query}) SETTINGS {MAKES_VARIANTS} = 0");
+    rewriter.analyzer.analyze(&question).is_ok()
 }
 
 /// The values for which the expression at `index` needs a common type.
@@ -180,13 +193,7 @@ fn convert_columns(rewriter: &mut Rewriter<'_>) -> bool {
     let has_using = outline
         .all()
         .any(|index| outline.is_keyword(index, "using"));
-    if operations.is_empty() && !has_using {
-        return false;
-    }
-
-    let query = rewriter.query(&rewriter.edits);
-    let question = format!("DESCRIBE ({query}) SETTINGS {MAKES_VARIANTS} = 0");
-    if rewriter.analyzer.analyze(&question).is_ok() {
+    if (operations.is_empty() && !has_using) || has_common_types(rewriter) {
         return false;
     }
 

@@ -67,6 +67,57 @@ pub(super) fn inspect(
     pending.into_keys().collect()
 }
 
+/// As [`inspect`], but may report `Int32` for any integer of 32 bits or more.
+///
+/// Its first question makes each such value an `Int32`, which has a common type with a float. So the statement has a tree
+/// before its numbers are converted. It also repeats no value, which would double the work with each alias in a chain.
+pub(super) fn inspect_numbers(
+    rewriter: &mut Rewriter<'_>,
+    probes: &[Probe],
+    wanted: &str,
+    mut receive: impl FnMut(&mut Rewriter<'_>, usize, &[String]),
+) {
+    if probes.is_empty() {
+        return;
+    }
+
+    let outline = rewriter.outline;
+    let key = |value: &Span| value.start * outline.tokens.len() + value.end;
+    let mut edits = rewriter.edits.clone();
+    for values in probes {
+        // Elsewhere a decimal stays one, since an integer in its place would turn its quotients into floats.
+        let is_float = |text: String| text.contains('.') && text.parse::<f64>().is_ok();
+        let has_float = values.iter().any(|it| is_float(rewriter.text(it.clone())));
+        let decimals = if has_float { "|Decimal[^)]*." } else { "" };
+        let wide = format!("^(Nullable.)?(U?Int(32|64|128|256){decimals})");
+        let narrowed = format!(r"CAST(_0, replaceRegexpOne(toTypeName(_0), '{wide}', '\\1Int32'))");
+
+        for (value, number) in values.iter().zip(values.iter().map(key)) {
+            // All reports fold into the same constant, so that an expression still equals the key of its group.
+            let report = format!("toTypeName('{REPORT}{number}_' || hex(toTypeName(_0)))");
+            let before = format!("arrayMap(_0 -> tupleElement(tuple({narrowed}, {report}), 1), [");
+            edits.wrap(value.clone(), &before, "])[1]");
+        }
+    }
+    let question = format!("EXPLAIN QUERY TREE passes = 1 {}", rewriter.query(&edits));
+    let tree = rewriter.analyzer.analyze(&question).unwrap_or_default();
+    let reports: BTreeMap<_, _> = tree.rsplit(REPORT).filter_map(read_report).collect();
+
+    let mut unknown = Vec::new();
+    for (number, values) in probes.iter().enumerate() {
+        let reported_type = |value| reports.get(&key(value))?.first().cloned();
+        match values.iter().map(reported_type).collect::<Option<Vec<_>>>() {
+            Some(types) => receive(rewriter, number, &types),
+            None => unknown.push(number),
+        }
+    }
+
+    let rest: Vec<_> = unknown.iter().map(|&it| probes[it].clone()).collect();
+    inspect(rewriter, &rest, wanted, |rewriter, position, types| {
+        receive(rewriter, unknown[position], types);
+    });
+}
+
 /// The edits so far, with the probes. Those whose types match `raising` raise their report as an error. `None` if there
 /// are no probes, or if their text is too long.
 fn plant(
