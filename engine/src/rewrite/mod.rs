@@ -132,9 +132,9 @@ pub fn rewrite(
     epochs::rewrite(&mut rewriter, &times)?;
 
     // Each of these makes floats that the next must see.
-    let cast_values = decimals::rewrite(&mut rewriter);
+    let roundings = decimals::rewrite(&mut rewriter);
     mixed_numbers::rewrite(&mut rewriter, statement);
-    decimals::read_floats_as_printed(&mut rewriter, &cast_values);
+    decimals::round_floats(&mut rewriter, &roundings);
     set_operations::tell_columns_apart(&mut rewriter);
 
     // These rules ask about the whole statement, so it must be valid by now.

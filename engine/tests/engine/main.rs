@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod catalog;
+mod corrections;
 mod node;
 mod pushdown;
 mod random;
