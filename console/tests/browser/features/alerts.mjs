@@ -4,14 +4,17 @@ import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { json } from 'node:stream/consumers'
 import { assertAccessible } from '../accessibility.mjs'
-import { button, field, submit } from '../admin.mjs'
+import { button, field, quote, submit } from '../admin.mjs'
 import { go } from '../browser.mjs'
-import { nanoseconds, write } from '../exploring.mjs'
+import { DB, nanoseconds, write } from '../exploring.mjs'
 import { call, NAME, replace, runNow, script, startFromTemplate, withTasks } from '../task-page.mjs'
 
 const KEY = 'key-of-the-webhook'
 
-/** Runs a test with a receiver at the origin that the node allows. It answers with its `status`. */
+/**
+ * Runs a test with the bucket for the states of alerts, and a receiver at the origin that the node allows. The receiver
+ * answers with its `status`.
+ */
 async function withReceiver(node, test) {
   const { origins } = await call(node, 'GET', '/origins')
   const origin = origins.find((text) => text.startsWith('http://127.0.0.1:'))
@@ -25,9 +28,11 @@ async function withReceiver(node, test) {
   })
   await once(server.listen(new URL(origin).port, '127.0.0.1'), 'listening')
   try {
+    await node.query('CREATE DATABASE alerts')
     await test(receiver)
   } finally {
     server.close()
+    await node.query('DROP DATABASE alerts')
   }
 }
 
@@ -56,6 +61,11 @@ export const the_threshold_template_tells_each_change_once_and_shows_a_message_t
       await runNow(page, 'succeeded')
       await runNow(page, 'succeeded')
       deepEqual(receiver.messages.splice(0), [[`/${KEY}`, 'danger', 'a: v is 95']])
+
+      // The state is apart from the readings, and from that of other tasks and buckets.
+      const rows = async (statement) => (await node.query(statement)).results[0].series[0].values
+      deepEqual(await rows(`SHOW MEASUREMENTS ON ${quote(DB)}`), [['m']])
+      deepEqual(await rows('SHOW FIELD KEYS ON alerts'), [[`${NAME}: ${DB} m v above 90`, 'boolean']])
 
       // These points are older than the last run, and their messages are refused at first.
       const late = nanoseconds(firstRunMs - 1000)

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use process_tests::manual::page_blocks;
-use process_tests::{Node, Sandbox, tools};
+use process_tests::{Node, Sandbox, clock, tools};
 use serde_json::{Value, json};
 use test_support::random::{SeededRng, seed};
 
@@ -40,6 +41,7 @@ impl Home {
         let sandbox = allowing(&inbox);
         let node = sandbox.start();
         node.client().run("CREATE DATABASE home");
+        node.client().run("CREATE DATABASE alerts");
         let store = [
             "influx",
             "secret",
@@ -75,9 +77,21 @@ impl Home {
     /// Makes the run of a minute. Returns its messages as `color: text`, sorted.
     fn run(&self, minute: usize, is_refused: bool) -> Vec<String> {
         self.is_refusing.store(is_refused, Ordering::SeqCst);
+        self.run_task(&self.task, minute)
+    }
+
+    /// Creates a further task, whose name gets a prefix. Returns its path.
+    fn create_copy(&self, script: &str) -> String {
+        let script = script
+            .replace("{name: \"", "{name: \"copy of ")
+            .replace("every: 1m", RARELY);
+        Api(self.node.client(), "").create(&script)
+    }
+
+    fn run_task(&self, task: &str, minute: usize) -> Vec<String> {
         let earlier = self.inbox.bodies().len();
         let request = json!({"scheduledFor": format!("2026-01-01T00:{minute:02}:00Z")});
-        let run = Api(self.node.client(), "").run(&self.task, &request);
+        let run = Api(self.node.client(), "").run(task, &request);
         assert_eq!(run["status"], "success", "{run}");
 
         let mut messages: Vec<String> = self.inbox.bodies()[earlier..]
@@ -166,4 +180,54 @@ fn silence_alert_tells_each_silence_of_a_sensor_once_despite_missed_runs_and_ref
     home.write(failing, 20, 20 * 60 + 30);
     assert!(run(25, false).is_empty());
     assert_eq!(run(26, false), SILENT);
+}
+
+/// The first example of docs/tasks.md takes the mean of everything in that bucket, and fails on a boolean.
+#[test]
+fn alert_that_has_sent_leaves_only_readings_in_the_bucket_of_the_sensors() {
+    for file in ["hot.flux", "silent.flux"] {
+        let home = Home::with_task(file);
+        home.write(SENSORS[0], 35, 30);
+        assert_eq!(home.run(10, false).len(), 1, "{file}");
+
+        let measurements = home.node.client().rows("home", "SHOW MEASUREMENTS");
+        assert_eq!(json!(measurements), json!([["air"]]), "{file}");
+    }
+}
+
+#[test]
+fn copy_of_an_alert_under_another_name_keeps_a_separate_state() {
+    for file in ["hot.flux", "silent.flux"] {
+        let home = Home::with_task(file);
+        let copy = home.create_copy(&script_in_manual(file));
+        home.write(SENSORS[0], 35, 30);
+
+        for (minute, message_count) in [(10, 1), (11, 0)] {
+            for task in [&home.task, &copy] {
+                let messages = home.run_task(task, minute);
+                assert_eq!(messages.len(), message_count, "{file}, minute {minute}");
+            }
+        }
+    }
+}
+
+#[test]
+fn alert_without_the_bucket_for_its_state_fails_before_it_sends() {
+    for file in ["hot.flux", "silent.flux"] {
+        let home = Home::with_task(file);
+        let client = home.node.client();
+        client.run("DROP DATABASE alerts");
+        let time = clock::second_ahead().saturating_sub(Duration::from_secs(600));
+        client.write(
+            "home",
+            &format!("air,room=attic temperature=35 {}", time.as_nanos()),
+        );
+
+        // A request for a run would be refused, so only the schedule can start one.
+        let api = Api(client, "");
+        let task = api.create(&script_in_manual(file).replace("every: 1m", "every: 1s"));
+        let error = api.wait_for_failure(&task);
+        assert!(error.contains("bucket \"alerts\""), "{error}");
+        assert!(home.inbox.bodies().is_empty(), "{file}");
+    }
 }
