@@ -48,7 +48,7 @@ fn files_tells_a_misspelt_measurement_from_one_without_files() {
 }
 
 #[test]
-fn denied_command_names_the_missing_admin_and_then_the_missing_password() {
+fn denied_command_tells_a_missing_admin_user_or_password_from_a_wrong_password() {
     let sandbox = Sandbox::new().with("auth", "enabled", "true");
     let node = sandbox.start();
     let command =
@@ -58,11 +58,44 @@ fn denied_command_names_the_missing_admin_and_then_the_missing_password() {
     assert_failure(&mut command(&["cluster", "status"]), 1, create);
     tools::run(&mut command(&["query", create]));
 
+    assert_failure(
+        &mut command(&["query", "SHOW USERS"]),
+        1,
+        "specify a user with --user",
+    );
+
     let mut query = command(&["query", "--user", "admin", "SHOW USERS"]);
     assert_failure(&mut query, 1, "the password is missing");
     assert_failure(
         query.env("HYPERBYTEDB_PASSWORD", "wrong"),
         1,
-        "specify a user",
+        "check the user's name and password",
     );
+}
+
+#[test]
+fn restore_tells_a_location_without_backups_from_one_with_only_a_database() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    let backup = [
+        "backup",
+        "--url",
+        node.url(),
+        "--db",
+        "d",
+        "--to",
+        "backups",
+    ];
+    tools::run(&mut sandbox.command(&backup));
+    let restore = |location: &str| sandbox.command(&["restore", "--from", location]);
+
+    let advice = "misspelt has no backups; check the location";
+    assert_failure(&mut restore("misspelt"), 1, advice);
+    assert_failure(
+        restore("misspelt").args(["--db", "d", "--url", node.url()]),
+        1,
+        advice,
+    );
+    assert_failure(&mut restore("backups"), 1, "pass --database or --manifest");
 }

@@ -573,6 +573,9 @@ impl Connection {
             401 if self.lacks_password() => {
                 return format!("the password is missing: pass it {sources}");
             }
+            401 if self.credential_header.is_none() && self.credentials().is_some() => {
+                return format!("check the user's name and password; pass the password {sources}");
+            }
             401 => "a user",
             _ => "a user who has that privilege",
         };

@@ -60,8 +60,8 @@ mod tests {
             influxdb
                 .rejection_error(401, "authorization failed")
                 .to_string(),
-            "InfluxDB at http://old:8086/ rejected the request (401: authorization failed); specify a user with \
-             --from-user, and pass the password in INFLUX_PASSWORD or with --from-password-file"
+            "InfluxDB at http://old:8086/ rejected the request (401: authorization failed); check the user's name and \
+             password; pass the password in INFLUX_PASSWORD or with --from-password-file"
         );
         let node = Connection::from_url("http://new:8086", None).unwrap();
         assert_eq!(

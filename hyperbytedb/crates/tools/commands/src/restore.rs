@@ -104,8 +104,14 @@ fn select_backup(
     if let Some(name) = &command.manifest {
         return StoredBackup::read(store, name);
     }
+
+    let names = list_backup_names(store)?;
+    if names.is_empty() {
+        return Err(format!("{} has no backups; check the location", command.from).into());
+    }
+
     let mut candidates = Vec::new();
-    for name in list_backup_names(store)?.into_iter().rev() {
+    for name in names.into_iter().rev() {
         let candidate = StoredBackup::read(store, &name)?;
         if is_candidate(&candidate.manifest) {
             candidates.push(candidate);
