@@ -323,7 +323,8 @@ section! {
     /// Flushing points from memory to data files.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Flush {
-        /// Seconds after which a point in memory is written to a file.
+        /// Seconds after which a point in memory is written to a file. Setting it, even to its default, turns off the
+        /// postponement of flushes, unless you also set `flush.max_interval_secs`.
         pub interval_secs: u64 = 600,
         /// Seconds up to which a flush of [many small measurements](storage.md#many-small-measurements) waits. The
         /// default is `flush.interval_secs` if that is set, or with S3.
