@@ -247,7 +247,7 @@ impl Rows {
     }
 
     /// The size of the rows' data in bytes, regardless of buffers shared with other rows. Sparse columns count as dense
-    /// ones, because readers make them dense.
+    /// ones, because many readers make them dense.
     #[must_use]
     pub fn data_bytes(&self) -> usize {
         let column_bytes = |column: &Column| {

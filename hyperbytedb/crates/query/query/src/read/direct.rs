@@ -7,6 +7,7 @@ mod accumulate;
 mod aggregates;
 mod counts;
 mod distribution;
+mod entries;
 mod filter;
 mod first_last;
 mod groups;

@@ -1,8 +1,8 @@
 //! A sorted run of a memtable, and the positions of its series.
 
 use std::ops::Range;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use points::TimeSpan;
 use points::calendar::DAY_NS;
@@ -41,6 +41,7 @@ pub struct SortedRun {
     pub(crate) text_bytes: usize,
     /// The row range of each series; `None` if series have few rows on average.
     series_offsets: Option<Arc<[SeriesRows]>>,
+    most_values_per_row: Arc<OnceLock<f64>>,
 }
 
 /// The rows of one series.
@@ -117,6 +118,13 @@ impl SortedRun {
         offsets.map_or(self.rows.len(), |offsets| offsets.len()) as u64
     }
 
+    /// The mean number of fields that a row has, in the stretch of rows where it is highest.
+    #[must_use]
+    pub fn most_values_per_row(&self) -> f64 {
+        let count = || most_values_per_row(&self.rows);
+        *self.most_values_per_row.get_or_init(count)
+    }
+
     /// The lowest and the highest version of its values.
     #[must_use]
     pub fn versions(&self) -> (Version, Version) {
@@ -147,6 +155,7 @@ impl SortedRun {
             max_version,
             bytes,
             series_offsets,
+            most_values_per_row: Arc::default(),
         })
     }
 
@@ -304,6 +313,24 @@ pub fn lower_bound(times: &[i64], time: i64) -> usize {
         low = low.max(high.saturating_sub(step));
     }
     low + times[low..high].partition_point(|other| *other < time)
+}
+
+fn most_values_per_row(rows: &Rows) -> f64 {
+    const STRETCH_ROWS: usize = 1_024;
+
+    let mut full_columns = 0;
+    let mut counts = vec![0_usize; rows.len().div_ceil(STRETCH_ROWS)];
+    for column in &rows.columns {
+        if column.values.null_count() == 0 {
+            full_columns += 1;
+        } else {
+            let count_value = |row: usize, _| counts[row / STRETCH_ROWS] += 1;
+            column.values.visit(0..rows.len(), count_value);
+        }
+    }
+
+    let most_values = counts.into_iter().max().unwrap_or(0);
+    f64::from(full_columns) + most_values as f64 / rows.len().min(STRETCH_ROWS) as f64
 }
 
 #[cfg(test)]

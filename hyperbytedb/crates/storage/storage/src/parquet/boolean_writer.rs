@@ -6,8 +6,8 @@ use parquet::errors::ParquetError;
 use parquet::file::metadata::ColumnIndexBuilder;
 use parquet::file::statistics::Statistics;
 
+use super::levels;
 use super::page_writer::{ChunkLayout, ChunkPageWriter, EncodedChunk};
-use super::rle;
 
 /// Writes the column. `values` has no bit for a row without a value.
 ///
@@ -22,7 +22,7 @@ pub fn write(
     for page in &layout.pages {
         let values = values.slice(page.values.start, page.values.len());
         let mut runs = Vec::new();
-        rle::encode_bits(&values, &mut runs);
+        levels::encode_bits(&values, &mut runs);
         let plain = [&(runs.len() as u32).to_le_bytes()[..], &runs].concat();
         pages.write_data_page(page, Encoding::RLE, &plain)?;
 

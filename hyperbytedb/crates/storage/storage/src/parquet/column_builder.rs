@@ -12,6 +12,7 @@ use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder, Buffer, NullBuffer};
 use arrow_schema::{DataType, TimeUnit};
 
 use super::decoded_page::{DecodedPage, PageValues};
+use super::levels::PresentRows;
 use crate::rows::values::ColumnValues;
 
 /// An array of texts holds at most twice as much, and one page or dictionary far less.
@@ -21,10 +22,7 @@ const MAX_TEXT_BYTES: usize = 1 << 30;
 pub struct ColumnBuilder {
     /// For each row its number, or the position of its text in `texts`. 0 for null, unless nulls are left out.
     pub numbers: Vec<i64>,
-    /// The number of nulls that `numbers` lacks; `None` if it has an entry for each.
-    omitted_nulls: Option<usize>,
-    /// Allocated at the first null. It lacks the valid rows at the end.
-    validity: Option<BooleanBufferBuilder>,
+    nulls: Nulls,
     /// The texts that the rows use, which may be few of a large dictionary. Allocated at the first text.
     texts: Option<StringBuilder>,
     /// For each entry of the current dictionary, its position in `texts` plus one, or 0 if no row has used it.
@@ -33,14 +31,32 @@ pub struct ColumnBuilder {
     values: Vec<i64>,
 }
 
+/// Where the nulls are. Rows after the last null may be left out, so that pages without nulls cost nothing here.
+enum Nulls {
+    /// `numbers` has an entry for each null, and here is a bit for each row.
+    Marked(BooleanBufferBuilder),
+    /// `numbers` lacks `count` nulls, and `rows` has the row of each number.
+    Omitted { rows: Vec<u32>, count: usize },
+}
+
 impl ColumnBuilder {
-    /// With `may_be_sparse`, a column with few values becomes a sparse one.
+    /// Builds a column with an entry for each of about so many rows.
     #[must_use]
-    pub fn new(rows: usize, may_be_sparse: bool) -> Self {
+    pub fn dense(rows: usize) -> Self {
+        Self::new(rows, Nulls::Marked(BooleanBufferBuilder::new(0)))
+    }
+
+    /// Builds a column of at most about so many values, which is sparse if they turn out to be few for its rows.
+    #[must_use]
+    pub fn sparse(values: usize) -> Self {
+        let rows = Vec::new();
+        Self::new(values, Nulls::Omitted { rows, count: 0 })
+    }
+
+    fn new(capacity: usize, nulls: Nulls) -> Self {
         Self {
-            numbers: Vec::with_capacity(rows),
-            omitted_nulls: may_be_sparse.then_some(0),
-            validity: None,
+            numbers: Vec::with_capacity(capacity),
+            nulls,
             texts: None,
             positions: Vec::new(),
             values: Vec::new(),
@@ -49,12 +65,18 @@ impl ColumnBuilder {
 
     #[must_use]
     pub fn row_count(&self) -> usize {
-        self.numbers.len() + self.omitted_nulls.unwrap_or(0)
+        match self.nulls {
+            Nulls::Marked(_) => self.numbers.len(),
+            Nulls::Omitted { count, .. } => self.numbers.len() + count,
+        }
     }
 
     #[must_use]
     pub fn has_nulls(&self) -> bool {
-        self.validity.is_some()
+        match &self.nulls {
+            Nulls::Marked(validity) => !validity.is_empty(),
+            Nulls::Omitted { count, .. } => *count > 0,
+        }
     }
 
     /// Must be called before the first page that uses a dictionary of texts.
@@ -70,24 +92,25 @@ impl ColumnBuilder {
         parts: &[Range<usize>],
         dictionary: Option<&StringArray>,
     ) -> Option<()> {
-        let count_values = |rows: Range<usize>| match &page.validity {
-            Some(bits) => {
-                (bits.inner()).count_set_bits_offset(bits.offset() + rows.start, rows.len())
-            }
-            None => rows.len(),
-        };
-
         let mut next_row = 0;
         let mut next_value = 0;
         for part in parts {
-            let first = next_value + count_values(next_row..part.start);
+            let first = next_value + page.present.count(next_row..part.start, next_value);
             next_row = part.end;
-            next_value = first + count_values(part.clone());
+            next_value = first + page.present.count(part.clone(), first);
 
             self.load_values(&page.values, first..next_value, dictionary)?;
-            match &page.validity {
-                Some(bits) if self.values.len() < part.len() => {
-                    self.append_with_nulls(&bits.slice(part.start, part.len()));
+            let has_nulls = self.values.len() < part.len();
+            match &page.present {
+                PresentRows::Marked(bits) if has_nulls => {
+                    let bits = bits.slice(part.start, part.len());
+                    self.append_with_nulls(part.len(), bits.set_indices(), Some(&bits));
+                }
+                PresentRows::Listed(rows) if has_nulls => {
+                    let positions = rows[first..next_value]
+                        .iter()
+                        .map(|row| *row as usize - part.start);
+                    self.append_with_nulls(part.len(), positions, None);
                 }
                 _ => self.numbers.extend_from_slice(&self.values),
             }
@@ -103,6 +126,10 @@ impl ColumnBuilder {
         dictionary: Option<&StringArray>,
     ) -> Option<()> {
         self.values.clear();
+        if range.is_empty() {
+            return Some(());
+        }
+
         match values {
             PageValues::Numbers(numbers) => numbers.append(range, &mut self.values),
             PageValues::Codes(codes) => {
@@ -132,45 +159,62 @@ impl ColumnBuilder {
         (text_bytes <= MAX_TEXT_BYTES).then_some(())
     }
 
-    /// Appends a row for each bit, and gives `self.values` to those that are set.
-    fn append_with_nulls(&mut self, bits: &BooleanBuffer) {
+    /// Appends `length` rows, and gives `self.values` to those at `positions`. `bits` marks the same rows, if it is at hand.
+    fn append_with_nulls(
+        &mut self,
+        length: usize,
+        positions: impl Iterator<Item = usize>,
+        bits: Option<&BooleanBuffer>,
+    ) {
         let start = self.row_count();
-        let validity = (self.validity).get_or_insert_with(|| BooleanBufferBuilder::new(start));
-        validity.append_n(start - validity.len(), true);
-        validity.append_buffer(bits);
+        self.record_rows_without_nulls();
 
-        if let Some(omitted_nulls) = &mut self.omitted_nulls {
-            *omitted_nulls += bits.len() - self.values.len();
-            self.numbers.extend_from_slice(&self.values);
-            return;
+        match (&mut self.nulls, bits) {
+            (Nulls::Omitted { rows, count }, _) => {
+                rows.extend(positions.map(|position| (start + position) as u32));
+                *count += length - self.values.len();
+                self.numbers.extend_from_slice(&self.values);
+            }
+            (Nulls::Marked(validity), Some(bits)) => {
+                validity.append_buffer(bits);
+                append_spread(&self.values, positions, length, &mut self.numbers);
+            }
+            (Nulls::Marked(validity), None) => {
+                validity.append_n(length, false);
+                let positions = positions.inspect(|it| validity.set_bit(start + it, true));
+                append_spread(&self.values, positions, length, &mut self.numbers);
+            }
         }
+    }
 
-        self.numbers.resize(start + bits.len(), 0);
-        let rows = &mut self.numbers[start..];
-        for (row, value) in bits.set_indices().zip(&self.values) {
-            rows[row] = *value;
+    /// Adds the rows that [`Nulls`] leaves out.
+    fn record_rows_without_nulls(&mut self) {
+        let end = self.row_count();
+        match &mut self.nulls {
+            Nulls::Marked(validity) => validity.append_n(end - validity.len(), true),
+            Nulls::Omitted { rows, count } => rows.extend((rows.len() + *count) as u32..end as u32),
         }
     }
 
     /// Texts become a dictionary array.
     #[must_use]
     pub fn finish(mut self, data_type: &DataType) -> Option<ColumnValues> {
-        let row_count = self.row_count();
-        let validity = self.validity.take().map(|mut validity| {
-            validity.append_n(row_count - validity.len(), true);
-            validity.finish()
-        });
+        if !self.has_nulls() {
+            return self.into_array(data_type, None).map(ColumnValues::from);
+        }
 
-        match validity {
-            Some(validity) if self.omitted_nulls.is_some() => {
+        let row_count = self.row_count();
+        self.record_rows_without_nulls();
+        match &mut self.nulls {
+            Nulls::Marked(validity) => {
+                let nulls = Some(NullBuffer::new(validity.finish()));
+                self.into_array(data_type, nulls).map(ColumnValues::from)
+            }
+            Nulls::Omitted { rows, .. } => {
+                let rows = std::mem::take(rows);
                 self.numbers.shrink_to_fit();
                 let values = self.into_array(data_type, None)?;
-                let rows = validity.set_indices_u32().collect();
                 Some(ColumnValues::from_present(values, rows, row_count))
-            }
-            validity => {
-                let nulls = validity.map(NullBuffer::new);
-                self.into_array(data_type, nulls).map(ColumnValues::from)
             }
         }
     }
@@ -198,5 +242,21 @@ impl ColumnBuilder {
             }
             _ => return None,
         })
+    }
+}
+
+/// Appends `length` numbers: the values at their positions, and zeros between them.
+fn append_spread(
+    values: &[i64],
+    positions: impl Iterator<Item = usize>,
+    length: usize,
+    numbers: &mut Vec<i64>,
+) {
+    let start = numbers.len();
+    numbers.resize(start + length, 0);
+
+    let appended = &mut numbers[start..];
+    for (position, value) in positions.zip(values) {
+        appended[position] = *value;
     }
 }

@@ -12,6 +12,7 @@ use twox_hash::XxHash3_128;
 
 use super::column_builder::ColumnBuilder;
 use super::decoded_page::{DecodedPage, PageValues, StoredPage, ValueKind};
+use super::density::count_nulls;
 use super::footer::Footer;
 use super::page_cache::{CachedPage, PageCache, PageCacheKey};
 use super::page_reader::{PageBuffers, PageError, PageHeader, ValueEncoding};
@@ -19,7 +20,7 @@ use super::text_pages::{self, MAX_TEXT_PAGE_BYTES};
 use super::text_writer::MAX_TEXT_BYTES;
 use crate::files::ReadAt;
 use crate::long_work;
-use crate::rows::values::ColumnValues;
+use crate::rows::values::{ColumnValues, are_sparse};
 
 /// The approximate number of bytes that are read at once.
 const READ_BYTES: i64 = 1 << 20;
@@ -30,8 +31,8 @@ const TOO_FEW_ROWS_MESSAGE: &str = "row count is lower than the series list decl
 const MAX_READ_BYTES: usize = 1 << 28;
 
 /// Reads `rows` from a column. The ranges are ascending, disjoint, and numbered across the whole file. Returns `None`
-/// if only the Parquet library can read the column. With `use_cache`, the pages are cached and the column is dense.
-/// Texts come as a dictionary array.
+/// if only the Parquet library can read the column. With `use_cache`, the pages are cached. A column with few values
+/// may be sparse. Texts come as a dictionary array.
 ///
 /// # Errors
 /// When the file cannot be read or is corrupt.
@@ -71,7 +72,12 @@ pub fn read(
         return Err(PageError::Corrupt(TOO_FEW_ROWS_MESSAGE));
     }
 
-    let mut out = ColumnBuilder::new(row_count.min(MAX_RESERVED_ROWS) as usize, !use_cache);
+    let mut out = new_builder(
+        row_count,
+        file_rows.unsigned_abs(),
+        count_nulls(metadata, leaf),
+        use_cache,
+    );
     let rows_key = if use_cache && kind != ValueKind::Text {
         single_rows_key(footer, leaf, rows)
     } else {
@@ -123,6 +129,24 @@ pub fn read(
         footer.page_cache.insert_numbers(key, &out.numbers);
     }
     Ok(out.finish(data_type))
+}
+
+/// A builder for `rows` rows of a column. A query builds it dense at once if most of its reads would end so, which is
+/// quicker. Background work counts on sparse columns wherever a row group has few values.
+fn new_builder(
+    rows: u64,
+    file_rows: u64,
+    file_nulls: Option<u64>,
+    is_query: bool,
+) -> ColumnBuilder {
+    let capacity = rows.min(MAX_RESERVED_ROWS);
+    let values = file_rows.saturating_sub(file_nulls.unwrap_or(0));
+
+    if !is_query || are_sparse(values as usize, file_rows as usize) {
+        ColumnBuilder::sparse(capacity.min(values) as usize)
+    } else {
+        ColumnBuilder::dense(capacity as usize)
+    }
 }
 
 fn has_little_text(metadata: &ParquetMetaData, leaf: usize) -> bool {
@@ -272,7 +296,13 @@ impl ColumnChunkReader<'_> {
     /// Returns the pages that contain any of `rows`.
     fn pages_for_rows(&self, rows: &[Range<u64>]) -> Vec<usize> {
         let mut pages: Vec<usize> = Vec::new();
+        let mut covered_end = 0;
         for rows in rows {
+            // Many short series share a page.
+            if rows.end <= covered_end {
+                continue;
+            }
+
             let begins_before = |location: &PageLocation| {
                 self.start + location.first_row_index.max(0) as u64 <= rows.start
             };
@@ -284,6 +314,7 @@ impl ColumnChunkReader<'_> {
             let overlapping = (first..self.locations.len())
                 .take_while(|page| self.page_rows(*page).start < rows.end);
             pages.extend(overlapping);
+            covered_end = pages.last().map_or(0, |last| self.page_rows(*last).end);
         }
         pages
     }

@@ -1,8 +1,8 @@
 //! The form in which the page cache keeps all pages but those of numbers without nulls.
 
 use arrow_array::{Array, StringArray};
-use arrow_buffer::BooleanBuffer;
 
+use super::levels::PresentRows;
 use super::packed_numbers::PackedNumbers;
 use super::page_reader::{PageBuffers, PageError, PageHeader};
 use super::{rle, text_pages};
@@ -27,8 +27,7 @@ pub enum ValueKind {
 /// The first rows of a page, or all.
 pub struct DecodedPage {
     pub rows: usize,
-    /// Which rows have a value; `None` if all have.
-    pub validity: Option<BooleanBuffer>,
+    pub present: PresentRows,
     /// One value for each row that has one, so that a sparse field takes little memory.
     pub values: PageValues,
 }
@@ -59,7 +58,8 @@ impl DecodedPage {
         dictionary: &[i64],
         buffers: &mut PageBuffers,
     ) -> Result<Self, PageError> {
-        let (validity, count) = decode_validity(page, rows)?;
+        let present = page.header.decode_levels(page.body, rows)?;
+        let count = present.count(0..rows, 0);
 
         let mut values = std::mem::take(&mut buffers.values);
         values.clear();
@@ -69,7 +69,7 @@ impl DecodedPage {
 
         Ok(Self {
             rows,
-            validity,
+            present,
             values: PageValues::Numbers(numbers),
         })
     }
@@ -88,7 +88,8 @@ impl DecodedPage {
             return None;
         }
 
-        let (validity, count) = decode_validity(page, rows).ok()?;
+        let present = page.header.decode_levels(page.body, rows).ok()?;
+        let count = present.count(0..rows, 0);
         let bytes = buffers.decompress(page.header, page.body).ok()?;
         let values = match (kind, encoding) {
             _ if count == 0 => PageValues::Numbers(PackedNumbers::new(&[])),
@@ -112,7 +113,7 @@ impl DecodedPage {
 
         Some(Self {
             rows,
-            validity,
+            present,
             values,
         })
     }
@@ -120,25 +121,12 @@ impl DecodedPage {
     /// The size in memory in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        let validity = self.validity.as_ref();
         let values = match &self.values {
             PageValues::Numbers(numbers) | PageValues::Codes(numbers) => numbers.bytes(),
             PageValues::Texts(texts) => texts.get_array_memory_size(),
         };
-        size_of::<Self>() + validity.map_or(0, |bits| bits.inner().capacity()) + values
+        size_of::<Self>() + self.present.bytes() + values
     }
-}
-
-/// Which of the first `rows` rows of a page have a value, and how many do.
-fn decode_validity(
-    page: StoredPage<'_>,
-    rows: usize,
-) -> Result<(Option<BooleanBuffer>, usize), PageError> {
-    let validity = page.header.decode_levels(page.body, rows)?;
-    let count = validity
-        .as_ref()
-        .map_or(rows, BooleanBuffer::count_set_bits);
-    Ok((validity, count))
 }
 
 fn decode_runs(bytes: &[u8], width: u8, count: usize) -> Option<PackedNumbers> {

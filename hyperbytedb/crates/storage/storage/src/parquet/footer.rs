@@ -3,16 +3,17 @@
 use std::io;
 use std::ops::Range;
 use std::path::Path;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use lru::LruCache;
 use parking_lot::Mutex;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
-use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData, RowGroupMetaData};
+use parquet::file::metadata::{PageIndexPolicy, ParquetMetaData};
 use parquet::file::page_index::column_index::ColumnIndexMetaData;
 
 use super::chunk_reader::FileChunkReader;
+use super::density::{largest_row_bytes, most_values_per_row, sparse_cost};
 use super::dictionary_cache::DictionaryCache;
 use super::file_series::FileSeries;
 use super::intervals::RegularIntervals;
@@ -21,7 +22,6 @@ use super::series_ranges::{self, SeriesList, SeriesReader, SeriesSpan};
 use super::{INTERVALS_KEY, SERIES_KEY};
 use crate::error::{Result, StorageError};
 use crate::files::ReadAt;
-use crate::rows::values::SPARSE_ROWS_PER_VALUE;
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex};
 
@@ -44,6 +44,7 @@ pub struct Footer {
     pub page_cache: Arc<PageCache>,
     /// The id of the file in both caches.
     pub cache_id: u64,
+    most_values_per_row: OnceLock<f64>,
     /// The approximate size in memory in bytes.
     bytes: usize,
 }
@@ -85,71 +86,28 @@ impl Footer {
     /// Estimates the in-memory size of a row in bytes, based on the row group with the largest rows.
     #[must_use]
     pub fn row_bytes(&self) -> u64 {
-        self.largest_row_bytes(|_, _| 1.0)
+        largest_row_bytes(self.metadata.metadata(), |_, _| 1.0)
     }
 
     /// As [`Footer::row_bytes`], for a reader that keeps columns with few values sparse. Each column counts as in its
     /// fullest page.
     #[must_use]
     pub fn sparse_row_bytes(&self) -> u64 {
-        self.largest_row_bytes(|group, leaf| {
-            let share = self.fullest_page_share(group, leaf).unwrap_or(1.0);
-            // A column turns dense with this share of values.
-            (share * SPARSE_ROWS_PER_VALUE as f64).min(1.0)
-        })
+        let metadata = self.metadata.metadata();
+        largest_row_bytes(metadata, |group, leaf| sparse_cost(metadata, group, leaf))
     }
 
     /// As [`Footer::row_bytes`], for the texts alone.
     #[must_use]
     pub fn row_text_bytes(&self) -> u64 {
-        self.largest_row_bytes(|_, _| 0.0)
+        largest_row_bytes(self.metadata.metadata(), |_, _| 0.0)
     }
 
-    /// `cost` gives the share of a dense column's memory that a column takes in a row group.
-    fn largest_row_bytes(&self, cost: impl Fn(usize, usize) -> f64) -> u64 {
-        // Eight bytes for a number, and one for its null flag.
-        const VALUE_BYTES: f64 = 9.0;
-
-        let row_bytes = |(index, group): (usize, &RowGroupMetaData)| {
-            let text_bytes: u64 = group
-                .columns()
-                .iter()
-                .filter_map(|column| column.unencoded_byte_array_data_bytes())
-                .map(|bytes| u64::try_from(bytes).unwrap_or(0))
-                .sum();
-            let columns: f64 = (0..group.num_columns()).map(|leaf| cost(index, leaf)).sum();
-            let rows = u64::try_from(group.num_rows()).unwrap_or(0);
-            (VALUE_BYTES * columns) as u64 + text_bytes / rows.max(1)
-        };
-
-        let groups = self.metadata.metadata().row_groups();
-        groups.iter().enumerate().map(row_bytes).max().unwrap_or(0)
-    }
-
-    /// The highest share of rows with a value among the pages of a column chunk; `None` if the footer does not say.
-    fn fullest_page_share(&self, group: usize, leaf: usize) -> Option<f64> {
-        let metadata = self.metadata.metadata();
-        let null_counts = metadata
-            .column_index()?
-            .get(group)?
-            .get(leaf)?
-            .null_counts()?;
-        let pages = metadata
-            .offset_index()?
-            .get(group)?
-            .get(leaf)?
-            .page_locations();
-
-        let starts = pages.iter().map(|page| page.first_row_index);
-        let ends = starts
-            .clone()
-            .skip(1)
-            .chain([metadata.row_group(group).num_rows()]);
-        starts
-            .zip(ends)
-            .zip(null_counts)
-            .map(|((start, end), nulls)| 1.0 - *nulls as f64 / end.abs_diff(start).max(1) as f64)
-            .reduce(f64::max)
+    /// The mean number of fields that a row has, in the pages where it is highest.
+    #[must_use]
+    pub fn most_values_per_row(&self) -> f64 {
+        let count = || most_values_per_row(self.metadata.metadata());
+        *self.most_values_per_row.get_or_init(count)
     }
 
     /// The mean length of a row's text in a column, in the row group where it is longest.
@@ -421,6 +379,7 @@ fn read_footer(
         cache_id: dictionaries.allocate_file_id(),
         dictionaries,
         page_cache,
+        most_values_per_row: OnceLock::new(),
         bytes,
     })
 }

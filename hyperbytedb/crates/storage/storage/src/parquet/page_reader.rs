@@ -3,12 +3,12 @@
 //! The Parquet library's own reader creates a compressor and a decompressor for every column of every read, which costs
 //! more than a small read itself. This module reuses them.
 
-use arrow_buffer::BooleanBuffer;
 use parking_lot::Mutex;
 use points::varint::{take_varint, unzigzag};
 use zstd::bulk::Decompressor;
 
 use super::delta;
+use super::levels::PresentRows;
 use super::rle;
 
 /// The reason why a page cannot be read.
@@ -103,22 +103,18 @@ impl PageHeader {
         (self.kind == 3).then_some(self.encoding)
     }
 
-    /// Decodes which of the first `count` rows of the page have values; `None` if the page has no nulls.
+    /// Decodes which of the first `count` rows of the page have values.
     ///
     /// # Errors
     /// When the page is corrupt.
-    pub fn decode_levels(
-        &self,
-        body: &[u8],
-        count: usize,
-    ) -> Result<Option<BooleanBuffer>, PageError> {
+    pub fn decode_levels(&self, body: &[u8], count: usize) -> Result<PresentRows, PageError> {
         if self.null_count == 0 {
-            return Ok(None);
+            return Ok(PresentRows::All);
         }
 
+        let present_count = self.value_count.saturating_sub(self.null_count);
         body.get(..self.level_bytes)
-            .and_then(|levels| rle::decode_bits(levels, count))
-            .map(Some)
+            .and_then(|levels| PresentRows::decode(levels, count, present_count))
             .ok_or(PageError::Corrupt(
                 "definition levels of a page are corrupt",
             ))

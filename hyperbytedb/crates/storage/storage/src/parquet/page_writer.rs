@@ -18,7 +18,7 @@ use parquet::schema::types::ColumnDescPtr;
 
 use super::compressors::{FAST_ZSTD_LEVEL, ZSTD_LEVEL, compress, compression};
 use super::encoding::Effort;
-use super::rle;
+use super::levels;
 use crate::rows::values::ColumnValues;
 
 /// A page is stored compressed only if that saves more than 1/16 of its size. A smaller saving is not worth the cost of
@@ -66,20 +66,15 @@ impl<'a> ChunkLayout<'a> {
         pages: &[Range<usize>],
         effort: Effort,
     ) -> Self {
-        let validity = values.validity();
         let mut next_value = 0;
         let page = |rows: &Range<usize>| {
-            let validity = match &validity {
-                Some(bits) => bits.slice(rows.start, rows.len()),
-                None => BooleanBuffer::new_set(rows.len()),
-            };
             let mut levels = Vec::new();
             if column.max_def_level() > 0 {
-                rle::encode_bits(&validity, &mut levels);
+                encode_levels(values, rows.clone(), &mut levels);
             }
 
             let first_value = next_value;
-            next_value += validity.count_set_bits();
+            next_value += values.count_values(rows.clone());
             PageLayout {
                 rows: rows.len(),
                 values: first_value..next_value,
@@ -112,6 +107,18 @@ impl<'a> ChunkLayout<'a> {
     pub fn null_count(&self) -> u64 {
         self.pages.iter().map(|page| page.null_count() as u64).sum()
     }
+}
+
+fn encode_levels(values: &ColumnValues, page: Range<usize>, out: &mut Vec<u8>) {
+    if let Some(rows) = values.sparse_rows() {
+        return levels::encode_list(&rows[values.entry_range(page.clone())], page, out);
+    }
+
+    let bits = match values.validity() {
+        Some(bits) => bits.slice(page.start, page.len()),
+        None => BooleanBuffer::new_set(page.len()),
+    };
+    levels::encode_bits(&bits, out);
 }
 
 /// The pages written so far.

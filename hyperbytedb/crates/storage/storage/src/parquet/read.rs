@@ -39,8 +39,7 @@ pub enum ReadMode {
     Dictionaries,
     /// Reads values and their versions, for a query that merges rows.
     WithVersions,
-    /// Reads values and their versions, and bypasses the page cache. Used by background work. A column with few
-    /// values is sparse.
+    /// Reads values and their versions, and bypasses the page cache. Used by background work.
     Uncached,
     /// As [`ReadMode::Uncached`], for values only.
     UncachedValues,

@@ -1,13 +1,12 @@
 //! Parquet's `RLE` hybrid encoding, which stores small numbers as runs and as bit-packed groups of eight. It is used
-//! for definition levels and dictionary codes.
+//! for dictionary codes and [definition levels](super::levels).
 
-use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder};
 use points::varint::{push_varint, take_varint};
 
 use super::delta::bits_at;
 
 /// A shorter run takes less space as packed groups.
-const MIN_RUN_LENGTH: usize = 16;
+pub const MIN_RUN_LENGTH: usize = 16;
 
 /// The bits that the codes of a dictionary with so many entries need.
 #[must_use]
@@ -64,72 +63,6 @@ fn pack(values: &[u32], width: usize, out: &mut Vec<u8>) {
         out.push(word as u8);
     }
     out.resize(end, 0);
-}
-
-/// Appends bits as [`encode`] does numbers of one bit, in time that grows with the runs and not with their lengths.
-pub fn encode_bits(bits: &BooleanBuffer, out: &mut Vec<u8>) {
-    // The index of the first bit that has not been written yet.
-    let mut packed_from = 0;
-    let mut add_run = |value: bool, start: usize, end: usize| {
-        // A run can only begin at a group boundary.
-        let run_start = packed_from + (start - packed_from).next_multiple_of(8);
-        if end >= run_start + MIN_RUN_LENGTH {
-            pack_bits(&bits.slice(packed_from, run_start - packed_from), out);
-            push_varint(out, ((end - run_start) as u64) << 1);
-            out.push(u8::from(value));
-            packed_from = end;
-        }
-    };
-
-    let mut position = 0;
-    for (start, end) in bits.set_slices() {
-        add_run(false, position, start);
-        add_run(true, start, end);
-        position = end;
-    }
-    add_run(false, position, bits.len());
-
-    pack_bits(&bits.slice(packed_from, bits.len() - packed_from), out);
-}
-
-fn pack_bits(bits: &BooleanBuffer, out: &mut Vec<u8>) {
-    if bits.is_empty() {
-        return;
-    }
-
-    let groups = bits.len().div_ceil(8);
-    push_varint(out, (groups as u64) << 1 | 1);
-    let end = out.len() + groups;
-    for word in bits.bit_chunks().iter_padded() {
-        out.extend_from_slice(&word.to_le_bytes());
-    }
-    out.truncate(end);
-}
-
-/// The first `count` numbers of one bit. Returns `None` if the bytes are invalid or contain fewer.
-#[must_use]
-pub fn decode_bits(mut bytes: &[u8], count: usize) -> Option<BooleanBuffer> {
-    let mut bits = BooleanBufferBuilder::new(count);
-    while bits.len() < count {
-        let remaining = count - bits.len();
-        let header = usize::try_from(take_varint(&mut bytes)?).ok()?;
-        let length = header >> 1;
-        if length == 0 {
-            return None;
-        }
-
-        if header & 1 == 1 {
-            let bit_count = remaining.min(length.saturating_mul(8));
-            let (packed, rest) = bytes.split_at_checked(bit_count.div_ceil(8))?;
-            bits.append_packed_range(0..bit_count, packed);
-            bytes = rest;
-        } else {
-            let (value, rest) = bytes.split_first()?;
-            bits.append_n(remaining.min(length), *value == 1);
-            bytes = rest;
-        }
-    }
-    Some(bits.finish())
 }
 
 /// Appends the first `count` numbers. Returns `None` if the bytes are invalid or contain fewer.
@@ -229,35 +162,10 @@ mod tests {
         }
 
         #[test]
-        fn bits_are_encoded_and_decoded_like_numbers_of_one_bit(
-            runs in prop::collection::vec((any::<bool>(), prop_oneof![Just(1), 1..200_usize]), 0..60),
-            skipped in 0..70_usize,
-            omitted in 0..100_usize,
-        ) {
-            let all: BooleanBuffer = runs
-                .iter()
-                .flat_map(|(value, repeats)| std::iter::repeat_n(*value, *repeats))
-                .collect();
-            let skipped = skipped.min(all.len());
-            let bits = all.slice(skipped, all.len() - skipped);
-            let numbers: Vec<u32> = bits.iter().map(u32::from).collect();
-            let mut expected = Vec::new();
-            encode(&numbers, 1, &mut expected);
-
-            let mut bytes = Vec::new();
-            encode_bits(&bits, &mut bytes);
-            prop_assert_eq!(&bytes, &expected);
-
-            let count = bits.len().saturating_sub(omitted);
-            prop_assert_eq!(decode_bits(&bytes, count), Some(bits.slice(0, count)));
-        }
-
-        #[test]
         fn decode_never_panics_on_arbitrary_bytes(
             bytes in prop::collection::vec(any::<u8>(), 0..60), width in 0..40_usize, count in 0..500_usize,
         ) {
             let _ = decode(&bytes, width, count, &mut Vec::new());
-            let _ = decode_bits(&bytes, count);
         }
     }
 }

@@ -8,6 +8,7 @@ use points::TimeSpan;
 use crate::catalog::file::FileEntry;
 use crate::error::Result;
 use crate::files::FileHandle;
+use crate::parquet::density::count_nulls;
 use crate::parquet::footer::Footer;
 use crate::parquet::read::{ReadMode, RowRange};
 use crate::read::view::ReadView;
@@ -401,12 +402,6 @@ impl ReadView {
 
 /// Returns true if every row of a file has a value of the column; `None` if the footer does not say.
 pub(crate) fn has_no_nulls(footer: &Footer, name: &str) -> Option<bool> {
-    let metadata = footer.metadata.metadata();
     let leaf = footer.column_index(name)?;
-    let nulls = metadata.row_groups().iter().map(|group| {
-        let statistics = group.column(leaf).statistics()?;
-        statistics.null_count_opt()
-    });
-    let nulls: Option<u64> = nulls.sum();
-    Some(nulls? == 0)
+    Some(count_nulls(footer.metadata.metadata(), leaf)? == 0)
 }

@@ -19,14 +19,14 @@ use arrow_schema::DataType;
 use arrow_select::filter::filter;
 use arrow_select::take::take;
 
-/// A column is kept sparse if it has more than this many rows for each value. Readers work on dense arrays, so a column
-/// with few gaps is better left as it is.
+/// A column is kept sparse if it has more than this many rows for each value. Many readers need dense arrays, so a
+/// column with few gaps is better left as it is.
 pub const SPARSE_ROWS_PER_VALUE: usize = 8;
 
 /// Returns true if so many values in so many rows are better kept in a sparse column.
 #[must_use]
 pub fn are_sparse(value_count: usize, row_count: usize) -> bool {
-    value_count * SPARSE_ROWS_PER_VALUE < row_count
+    value_count.saturating_mul(SPARSE_ROWS_PER_VALUE) < row_count
 }
 
 /// The values of a column. Methods that take or return a row treat both layouts alike.

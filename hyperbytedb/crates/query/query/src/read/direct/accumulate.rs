@@ -12,6 +12,7 @@ use points::FieldType;
 use storage::simd::position_of_extreme;
 use storage::{BlockValues, SeriesId};
 
+use super::entries::Entries;
 use super::{statistics, sums};
 use crate::scan::{AggregateCall, AggregateFunction};
 
@@ -21,8 +22,8 @@ pub trait Accumulator: Send {
     fn begin_series(&mut self, _series: SeriesId) {}
     /// Makes room for this many slots at once, which spares the copies of growing.
     fn reserve(&mut self, _slots: usize) {}
-    /// Adds the rows in `range` to a slot. Their `times` must be ascending.
-    fn update(&mut self, slot: usize, values: &ArrayRef, times: &[i64], range: Range<usize>);
+    /// Adds the entries in `range` to a slot. Their times must be ascending.
+    fn update(&mut self, slot: usize, entries: &Entries<'_>, range: Range<usize>);
     /// Adds the summarized blocks in `range` to a slot. By default, each block counts as a row with its selected value.
     fn update_blocks(
         &mut self,
@@ -31,12 +32,8 @@ pub trait Accumulator: Send {
         starts: &[i64],
         range: Range<usize>,
     ) {
-        self.update(
-            slot,
-            &blocks.values,
-            blocks.times.as_deref().unwrap_or(starts),
-            range,
-        );
+        let times = blocks.times.as_deref().unwrap_or(starts);
+        self.update(slot, &Entries::dense(&blocks.values, times), range);
     }
     /// Merges the state of another accumulator; its slot `i` becomes `slots[i]`.
     fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]);
@@ -106,13 +103,6 @@ pub fn slot_mut<T: Default + Clone>(slots: &mut Vec<T>, slot: usize) -> &mut T {
     &mut slots[slot]
 }
 
-fn count_non_null(values: &ArrayRef, range: &Range<usize>) -> usize {
-    match values.nulls() {
-        None => range.len(),
-        Some(nulls) => range.len() - nulls.slice(range.start, range.len()).null_count(),
-    }
-}
-
 /// A `count` accumulator with the given counts.
 #[must_use]
 pub fn from_counts(slots: Vec<i64>) -> Box<dyn Accumulator> {
@@ -127,8 +117,8 @@ impl Accumulator for CountAccumulator {
         self.0.reserve(slots);
     }
 
-    fn update(&mut self, slot: usize, values: &ArrayRef, _times: &[i64], range: Range<usize>) {
-        *slot_mut(&mut self.0, slot) += count_non_null(values, &range) as i64;
+    fn update(&mut self, slot: usize, entries: &Entries<'_>, range: Range<usize>) {
+        *slot_mut(&mut self.0, slot) += entries.count(range) as i64;
     }
 
     fn update_blocks(
@@ -304,27 +294,33 @@ impl<P: SelectorType> SelectorAccumulator<P> {
         }
     }
 
-    /// Returns the row that the selector picks from `range`. The times of the rows must be ascending.
-    fn best_row(&self, array: &P::Array, range: Range<usize>) -> Option<usize> {
-        let mut valid = range.clone().filter(|row| array.is_valid(*row));
+    /// Returns the entry that the selector picks from `range`. `array` has the values of `entries`.
+    fn best_entry(
+        &self,
+        entries: &Entries<'_>,
+        array: &P::Array,
+        range: Range<usize>,
+    ) -> Option<usize> {
         match self.selector {
-            SelectorKind::First => valid.next(),
-            SelectorKind::Last => valid.next_back(),
-            _ if let Some(row) = P::find_extreme(array, range, self.selector) => Some(row),
+            SelectorKind::First => entries.first(range),
+            SelectorKind::Last => entries.last(range),
+            _ if let Some(entry) = P::find_extreme(array, range.clone(), self.selector) => {
+                Some(entry)
+            }
             SelectorKind::Min | SelectorKind::Max => {
-                let mut best = valid.next()?;
+                let mut best = entries.first(range.clone())?;
                 let mut value = P::value(array, best);
-                for row in valid {
-                    let other = P::value(array, row);
+                entries.visit(best + 1..range.end, |entry| {
+                    let other = P::value(array, entry);
                     let is_better = match self.selector {
                         SelectorKind::Min => other < value,
                         _ => other > value,
                     };
                     if is_better {
-                        best = row;
+                        best = entry;
                         value = other;
                     }
-                }
+                });
                 Some(best)
             }
         }
@@ -336,12 +332,12 @@ impl<P: SelectorType> Accumulator for SelectorAccumulator<P> {
         self.points.reserve(slots);
     }
 
-    fn update(&mut self, slot: usize, values: &ArrayRef, times: &[i64], range: Range<usize>) {
-        let Some(array) = values.as_any().downcast_ref::<P::Array>() else {
+    fn update(&mut self, slot: usize, entries: &Entries<'_>, range: Range<usize>) {
+        let Some(array) = entries.values.as_any().downcast_ref::<P::Array>() else {
             return;
         };
-        if let Some(row) = self.best_row(array, range) {
-            self.offer(slot, times[row], P::value(array, row));
+        if let Some(entry) = self.best_entry(entries, array, range) {
+            self.offer(slot, entries.time(entry), P::value(array, entry));
         }
     }
 

@@ -1,6 +1,7 @@
 //! Computes the aggregates of a scan by group and bucket.
 
 mod batches;
+mod sparse;
 mod tasks;
 
 use std::collections::BTreeMap;

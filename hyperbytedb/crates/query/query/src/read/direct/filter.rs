@@ -8,6 +8,7 @@ use arrow_array::cast::AsArray;
 use arrow_array::types::Int32Type;
 use arrow_array::{Array, ArrayRef, NullArray, StringArray};
 use arrow_buffer::{BooleanBuffer, BooleanBufferBuilder};
+use arrow_schema::DataType;
 use storage::{ColumnId, FilePart, ReadView, Rows, SeriesFilter, SeriesSet, SeriesSource};
 
 use super::page_filter::PageFilter;
@@ -51,6 +52,13 @@ impl RowFilter {
             pages: PageFilter::new(condition, layout),
             context: context.clone(),
         }
+    }
+
+    /// The most columns that are dense at once while rows are tested.
+    #[must_use]
+    pub fn max_dense_columns(&self) -> usize {
+        let counts = self.terms.iter().map(|term| term.columns.len());
+        counts.max().unwrap_or(0)
     }
 
     /// Returns a part without the pages in which no row can match.
@@ -236,9 +244,12 @@ impl TestedRows<'_> {
             return None;
         };
         let values = &self.rows.column(column)?.values;
-        let dictionary = values.entries().as_dictionary_opt::<Int32Type>()?;
-        debug_assert!(!values.is_sparse(), "queries read files into dense columns");
+        if !matches!(values.data_type(), DataType::Dictionary(..)) {
+            return None;
+        }
 
+        let array = values.to_array();
+        let dictionary = array.as_dictionary_opt::<Int32Type>()?;
         let texts = dictionary.values();
         let matches = test.evaluate(std::slice::from_ref(texts), texts.len());
         let matches: Vec<bool> = matches.iter().collect();

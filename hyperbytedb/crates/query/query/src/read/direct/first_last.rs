@@ -214,7 +214,8 @@ pub fn split_source(
     source: RowSource,
     context: &QueryContext,
 ) -> Result<Vec<ScanUnit>, QueryError> {
-    let max_rows = |time| Ok::<_, QueryError>(units.piece_rows(time, context)?.min(UNIT_ROWS));
+    let max_rows =
+        |time| Ok::<_, QueryError>(units.piece_rows(view, time, context)?.min(UNIT_ROWS));
     Ok(match source {
         RowSource::Slice(slice) => vec![ScanUnit::Slice(slice)],
         RowSource::Run(run) => {

@@ -113,7 +113,8 @@ impl LimitScan {
                 };
                 let row_sets = match unit {
                     ScanUnit::File(part)
-                        if self.limit <= units.piece_rows(part.file_time_span(), context)? =>
+                        if self.limit
+                            <= units.piece_rows(&view, part.file_time_span(), context)? =>
                     {
                         self.read_part(part, &view, &columns)?
                     }

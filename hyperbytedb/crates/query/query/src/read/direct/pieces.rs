@@ -23,12 +23,17 @@ const LARGE_ROW_BYTES: u64 = 256;
 pub type RowVisitor<'a> = dyn FnMut(&Rows) -> Result<(), QueryError> + 'a;
 
 impl ScanUnits {
-    /// The number of rows that a thread may read at once from the sources within `time`. At least 1.
+    /// The number of rows that a thread may read at once from the sources of `view` within `time`. At least 1.
     ///
     /// # Errors
     /// When a file is missing or corrupt.
-    pub fn piece_rows(&self, time: TimeSpan, context: &QueryContext) -> Result<u64, QueryError> {
-        self.piece_rows_for_columns(&self.layout.column_ids(), time, context)
+    pub fn piece_rows(
+        &self,
+        view: &ReadView,
+        time: TimeSpan,
+        context: &QueryContext,
+    ) -> Result<u64, QueryError> {
+        self.piece_rows_for_columns(view, &self.layout.column_ids(), time, context)
     }
 
     /// As [`ScanUnits::piece_rows`], for a read of only some columns.
@@ -37,12 +42,13 @@ impl ScanUnits {
     /// When a file is missing or corrupt.
     pub fn piece_rows_for_columns(
         &self,
+        view: &ReadView,
         columns: &[ColumnId],
         time: TimeSpan,
         context: &QueryContext,
     ) -> Result<u64, QueryError> {
         let bytes = context.max_memory_bytes / LIMIT_DIVISOR / self.threads.max(1);
-        let row_bytes = self.view.row_bytes(time, columns)?;
+        let row_bytes = self.row_bytes(view, time, columns)?;
         Ok((bytes.max(MIN_PIECE_BYTES) as u64).div_ceil(row_bytes))
     }
 
@@ -101,7 +107,7 @@ impl ScanUnits {
             ScanUnit::Run(part) => (part.run.time_span(), part.rows),
             ScanUnit::Slice(slice) => (*slice, view.estimate_slice_rows(*slice) / SLICE_FACTOR),
         };
-        let max_rows = self.piece_rows(time, context)?;
+        let max_rows = self.piece_rows(view, time, context)?;
         if rows <= max_rows {
             return Ok(None);
         }

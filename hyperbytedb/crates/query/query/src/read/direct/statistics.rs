@@ -10,6 +10,7 @@ use points::FieldType;
 
 use super::accumulate::{Accumulator, AccumulatorFactory, slot_mut};
 use super::distribution::{NumericValue, ValueDistribution};
+use super::entries::Entries;
 use crate::scan::{AggregateCall, AggregateFunction, Percent};
 
 /// The statistic to compute.
@@ -101,9 +102,11 @@ fn median<V: NumericValue>(distribution: &mut ValueDistribution<V>) -> f64 {
 }
 
 impl<T: ArrowPrimitiveType<Native: NumericValue>> Accumulator for DistributionAccumulator<T> {
-    fn update(&mut self, slot: usize, values: &ArrayRef, _times: &[i64], range: Range<usize>) {
+    fn update(&mut self, slot: usize, entries: &Entries<'_>, range: Range<usize>) {
         let distribution = slot_mut(&mut self.slots, slot);
-        for_each_valid_slice::<T>(values, range, &mut |values| distribution.add(values));
+        for_each_valid_slice::<T>(entries.values, range, &mut |values| {
+            distribution.add(values)
+        });
     }
 
     fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]) {
@@ -180,17 +183,21 @@ struct TimeAccumulator<T: ArrowPrimitiveType> {
 }
 
 impl<T: ArrowPrimitiveType<Native: NumericValue>> Accumulator for TimeAccumulator<T> {
-    fn update(&mut self, slot: usize, values: &ArrayRef, times: &[i64], range: Range<usize>) {
+    fn update(&mut self, slot: usize, entries: &Entries<'_>, range: Range<usize>) {
         let Some((target, _)) = self.targets.get(slot).copied().flatten() else {
             return;
         };
-        let Some(array) = values.as_any().downcast_ref::<PrimitiveArray<T>>() else {
+        let Some(array) = entries.values.as_any().downcast_ref::<PrimitiveArray<T>>() else {
             return;
         };
+
+        let values: &[T::Native] = array.values();
         let slot_times = slot_mut(&mut self.slots, slot);
-        let rows = range.clone().zip(&array.values()[range]);
-        let equal = rows.filter(|(row, value)| **value == target && array.is_valid(*row));
-        slot_times.extend(equal.map(|(row, _)| times[row]));
+        entries.visit(range, |entry| {
+            if values[entry] == target {
+                slot_times.push(entries.time(entry));
+            }
+        });
     }
 
     fn merge(&mut self, other: &dyn Accumulator, slots: &[usize]) {
@@ -294,9 +301,9 @@ impl<T> Default for StddevAccumulator<T> {
 }
 
 impl<T: ArrowPrimitiveType<Native: NumericValue>> Accumulator for StddevAccumulator<T> {
-    fn update(&mut self, slot: usize, values: &ArrayRef, _times: &[i64], range: Range<usize>) {
+    fn update(&mut self, slot: usize, entries: &Entries<'_>, range: Range<usize>) {
         let moments = slot_mut(&mut self.slots, slot);
-        for_each_valid_slice::<T>(values, range, &mut |values| {
+        for_each_valid_slice::<T>(entries.values, range, &mut |values| {
             if !values.is_empty() {
                 moments.add(Moments::from_values(values));
             }

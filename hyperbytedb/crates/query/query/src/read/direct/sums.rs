@@ -8,13 +8,12 @@ use std::sync::Arc;
 
 use arrow_array::cast::AsArray;
 use arrow_array::types::{Float64Type, Int64Type, UInt64Type};
-use arrow_array::{
-    Array, ArrayRef, ArrowNativeTypeOp, ArrowPrimitiveType, Float64Array, PrimitiveArray,
-};
+use arrow_array::{ArrayRef, ArrowNativeTypeOp, ArrowPrimitiveType, Float64Array, PrimitiveArray};
 use points::FieldType;
 use storage::BlockValues;
 
 use super::accumulate::{Accumulator, slot_mut};
+use super::entries::Entries;
 use crate::exact_sum::{self, Integer};
 
 /// Creates the accumulator for the `sum` of a numeric field.
@@ -118,20 +117,18 @@ impl<F: SumFunction> SumAccumulator<F> {
     }
 
     /// The total and the number of the values in `range`; `None` if all are null.
-    fn total(values: &ArrayRef, range: Range<usize>) -> Option<(F::Total, i64)> {
-        let array = values.as_primitive_opt::<F::Input>()?;
+    fn total(entries: &Entries<'_>, range: Range<usize>) -> Option<(F::Total, i64)> {
+        let values: &[Native<F>] = entries.values.as_primitive_opt::<F::Input>()?.values();
         let mut total = F::Total::ZERO;
         let mut count = 0;
-        if array.null_count() == 0 {
-            count = range.len() as i64;
-            total = F::total(&array.values()[range]);
+        if entries.has_nulls() {
+            entries.visit(range, |entry| {
+                total = total.add_wrapping(F::widen(values[entry]));
+                count += 1;
+            });
         } else {
-            for row in range {
-                if array.is_valid(row) {
-                    total = total.add_wrapping(F::widen(array.value(row)));
-                    count += 1;
-                }
-            }
+            count = range.len() as i64;
+            total = F::total(&values[range]);
         }
         (count > 0).then_some((total, count))
     }
@@ -142,8 +139,8 @@ impl<F: SumFunction> Accumulator for SumAccumulator<F> {
         self.0.reserve(slots);
     }
 
-    fn update(&mut self, slot: usize, values: &ArrayRef, _times: &[i64], range: Range<usize>) {
-        if let Some((total, count)) = Self::total(values, range) {
+    fn update(&mut self, slot: usize, entries: &Entries<'_>, range: Range<usize>) {
+        if let Some((total, count)) = Self::total(entries, range) {
             self.add(slot, total, count);
         }
     }
@@ -152,10 +149,11 @@ impl<F: SumFunction> Accumulator for SumAccumulator<F> {
         &mut self,
         slot: usize,
         blocks: &BlockValues,
-        _starts: &[i64],
+        starts: &[i64],
         range: Range<usize>,
     ) {
-        if let Some((total, _)) = Self::total(&blocks.values, range.clone()) {
+        let sums = Entries::dense(&blocks.values, starts);
+        if let Some((total, _)) = Self::total(&sums, range.clone()) {
             self.add(slot, total, blocks.counts[range].iter().sum());
         }
     }

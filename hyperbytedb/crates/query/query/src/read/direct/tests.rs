@@ -4,12 +4,16 @@ mod costs;
 mod live_table;
 mod model;
 mod questions;
+mod reductions;
 
 use test_support::random::{SeededRng, seeds};
 
 use self::live_table::{LiveTable, Shape};
+use self::model::{END, Host, host_name, signal_field};
 use self::questions::Question;
 use super::units::{ScanUnit, ScanUnits};
+use super::winners::Contest;
+use crate::scan::{AggregateCall, AggregateFunction, Scan, ScanOutput, TimeSpan};
 
 /// How many scans took each of the paths that the model is meant to cover.
 #[derive(Debug, Default)]
@@ -23,7 +27,9 @@ struct Coverage {
 
 /// Returns true if some rows are too large to be merged at once.
 fn merges_in_pieces(table: &LiveTable, units: &ScanUnits) -> bool {
-    let max_rows = units.piece_rows(units.view.time, &table.context()).unwrap();
+    let max_rows = units
+        .piece_rows(&units.view, units.view.time, &table.context())
+        .unwrap();
     let is_long = |unit: &ScanUnit| matches!(unit, ScanUnit::Merge(part) if part.rows > max_rows);
     units.all().into_iter().any(|(_, unit)| is_long(unit))
 }
@@ -89,4 +95,84 @@ fn scans_of_streamed_files_match_a_model_after_late_points_deletes_and_casts() {
 fn scans_of_long_texts_and_sparse_fields_match_a_model_after_late_points_deletes_and_casts() {
     let coverage = run_model(Shape::Logs, 2, 12);
     assert!(coverage.merged_in_pieces > 0, "{coverage:?}");
+}
+
+#[test]
+fn scans_of_many_sparse_fields_match_a_model_after_late_points_deletes_and_casts() {
+    let coverage = run_model(Shape::Vehicles, 2, 12);
+    assert!(coverage.split > 0, "{coverage:?}");
+    assert!(coverage.merged_in_pieces > 0, "{coverage:?}");
+}
+
+#[test]
+fn contest_of_a_sparse_field_is_won_by_the_series_with_the_selected_point() {
+    use AggregateFunction::{First, Last, Max, Min};
+
+    for seed in seeds("READ_SEEDS", 1) {
+        let rng = &mut SeededRng::new(seed);
+        let mut table = LiveTable::new(Shape::Vehicles, rng);
+        table.write(
+            (0..3_000_u64).map(|row| (row % 3, END + row.cast_signed())),
+            rng,
+        );
+
+        for (signal, function) in (0..40).map(|it| (it / 4, [Min, Max, First, Last][it % 4])) {
+            let rank = |host: Host, time: i64, value: i64| match function {
+                Min => (-value, !host),
+                Max => (value, !host),
+                First => (-time, !host),
+                _ => (time, host),
+            };
+            let (_, expected) = table
+                .model
+                .0
+                .iter()
+                .filter_map(|(&(host, time), fields)| {
+                    Some((rank(host, time, *fields.signals.get(&signal)?), host))
+                })
+                .max()
+                .unwrap();
+
+            let actual = winning_hosts(&table, function, signal);
+            assert_eq!(
+                actual,
+                [host_name(expected)],
+                "TEST_SEED={seed}: {function:?} of {signal}"
+            );
+        }
+    }
+}
+
+fn winning_hosts(table: &LiveTable, function: AggregateFunction, signal: usize) -> Vec<String> {
+    let call = AggregateCall {
+        function,
+        field: signal_field(signal),
+        with_time: false,
+    };
+    let scan = Scan {
+        table: LiveTable::name(),
+        time: TimeSpan::ALL,
+        filter: None,
+        dimensions: Vec::new(),
+        descending: false,
+        output: ScanOutput::Aggregates {
+            window: None,
+            calls: vec![call],
+        },
+    };
+    let contest = Contest {
+        tags: Vec::new(),
+        by_position: false,
+    };
+
+    let view = table.units(&scan).view;
+    let winners = contest
+        .winners(&view, &scan, true, 2, &table.context())
+        .unwrap();
+    view.table.with_series(|index| {
+        winners
+            .iter()
+            .map(|id| index.tag(id, "host").to_string())
+            .collect()
+    })
 }

@@ -8,8 +8,8 @@ use arrow_array::Array;
 use parking_lot::Mutex;
 use storage::long_work;
 use storage::{
-    DuplicateCheck, FilePart, MergePart, ReadView, Rows, RunPart, SeriesId, SeriesSet, SummaryPart,
-    TimeSpan,
+    ColumnId, DuplicateCheck, FilePart, MergePart, ReadView, Rows, RunPart, SeriesId, SeriesSet,
+    SummaryPart, TimeSpan,
 };
 
 use super::counts;
@@ -64,6 +64,8 @@ pub struct ScanUnits {
     limit_scan: Option<LimitScan>,
     /// The part of the filter that the selection of series does not cover.
     filter: Option<RowFilter>,
+    /// Aggregates take sparse columns as they are. Other scans may make them dense.
+    keeps_sparse_columns: bool,
 }
 
 impl ScanUnits {
@@ -179,6 +181,7 @@ impl ScanUnits {
             end,
             limit_scan,
             filter,
+            keeps_sparse_columns: matches!(scan.output, ScanOutput::Aggregates { .. }),
         };
         Ok((units, views))
     }
@@ -225,12 +228,42 @@ impl ScanUnits {
         }
 
         let list_of = |rows: u64| UnitList::new(&view, view.read_plan(rows)?, rows, stream_threads);
-        let list = list_of(rows_per_unit(self.layout.fields.len()))?;
+        let list = list_of(self.unit_rows(&view)?)?;
         let threads = thread_count(list.rows, &self.layout, max_threads);
         if threads > 1 && list.units.len() + list.streamed.len() < threads {
             return list_of(list.rows.div_ceil(threads as u64));
         }
         Ok(list)
+    }
+
+    /// The approximate number of rows in a unit of a list with this view.
+    ///
+    /// # Errors
+    /// When a file is missing or corrupt.
+    pub fn unit_rows(&self, view: &ReadView) -> Result<u64, QueryError> {
+        let mut fields = self.layout.fields.len();
+        if self.keeps_sparse_columns {
+            fields = view.typical_row_fields(fields)?;
+        }
+        Ok(rows_per_unit(fields))
+    }
+
+    /// The memory of a row with some columns while this scan reads it from a source of `view` within `time`.
+    ///
+    /// # Errors
+    /// When a file is missing or corrupt.
+    pub fn row_bytes(
+        &self,
+        view: &ReadView,
+        time: TimeSpan,
+        columns: &[ColumnId],
+    ) -> Result<u64, QueryError> {
+        if !self.keeps_sparse_columns {
+            return Ok(view.row_bytes(time, columns)?);
+        }
+
+        let tested_columns = self.filter.as_ref().map_or(0, RowFilter::max_dense_columns);
+        Ok(view.sparse_row_bytes(time, columns, tested_columns)?)
     }
 
     /// The units of all lists, each with the view from which it must be read.
@@ -350,11 +383,12 @@ impl ScanUnits {
         let ScanUnit::Run(unit) = unit else {
             return None;
         };
-        // A sparse column would be made dense for all rows of the run, not just for those of the unit.
+        // The sparse columns of a field with several types would be made dense for the whole run, not just for the unit.
         let has_sparse_column = self
             .layout
             .fields
             .iter()
+            .filter(|field| field.columns.len() > 1)
             .flat_map(|field| &field.columns)
             .filter_map(|id| unit.run.rows.column(*id))
             .any(|column| column.values.is_sparse());

@@ -16,6 +16,7 @@ use storage::{ReadView, SeriesId, SeriesIndex, SeriesSet, Table};
 
 use super::accumulate::{Accumulator, slot_mut};
 use super::aggregates::{aggregate_with, count_windows};
+use super::entries::Entries;
 use super::units::ScanUnits;
 use crate::context::QueryContext;
 use crate::error::QueryError;
@@ -153,27 +154,28 @@ struct WinnerAccumulator {
 }
 
 impl WinnerAccumulator {
-    /// The score of the best row in `range`; `None` if none has a value.
-    fn best_score(&self, values: &ArrayRef, times: &[i64], range: Range<usize>) -> Option<u64> {
-        let mut rows = range.clone().filter(|row| values.is_valid(*row));
-        let time_score = |row: usize| {
+    /// The score of the best entry in `range`; `None` if none has a value.
+    fn best_score(&self, entries: &Entries<'_>, range: Range<usize>) -> Option<u64> {
+        let time_score = |entry: usize| {
             if self.by_position {
                 0
             } else {
-                integer_score(times[row])
+                integer_score(entries.time(entry))
             }
         };
         let flip = match self.function {
-            AggregateFunction::First => return rows.next().map(|row| !time_score(row)),
-            AggregateFunction::Last => return rows.next_back().map(time_score),
+            AggregateFunction::First => return entries.first(range).map(|it| !time_score(it)),
+            AggregateFunction::Last => return entries.last(range).map(time_score),
             AggregateFunction::Min => u64::MAX,
             _ => 0,
         };
 
-        match values.data_type() {
-            DataType::Float64 => highest::<Float64Type>(values, range, |it| float_score(it) ^ flip),
-            DataType::Int64 => highest::<Int64Type>(values, range, |it| integer_score(it) ^ flip),
-            DataType::UInt64 => highest::<UInt64Type>(values, range, |it| it ^ flip),
+        match entries.values.data_type() {
+            DataType::Float64 => {
+                highest::<Float64Type>(entries, range, |it| float_score(it) ^ flip)
+            }
+            DataType::Int64 => highest::<Int64Type>(entries, range, |it| integer_score(it) ^ flip),
+            DataType::UInt64 => highest::<UInt64Type>(entries, range, |it| it ^ flip),
             _ => None,
         }
     }
@@ -200,8 +202,8 @@ impl Accumulator for WinnerAccumulator {
         self.series = series;
     }
 
-    fn update(&mut self, slot: usize, values: &ArrayRef, times: &[i64], range: Range<usize>) {
-        if let Some(score) = self.best_score(values, times, range) {
+    fn update(&mut self, slot: usize, entries: &Entries<'_>, range: Range<usize>) {
+        if let Some(score) = self.best_score(entries, range) {
             let series = self.series;
             self.offer(slot, Leader { score, series });
         }
@@ -229,16 +231,20 @@ impl Accumulator for WinnerAccumulator {
 }
 
 fn highest<T: ArrowPrimitiveType>(
-    values: &ArrayRef,
+    entries: &Entries<'_>,
     range: Range<usize>,
     score: impl Fn(T::Native) -> u64,
 ) -> Option<u64> {
-    let array: &PrimitiveArray<T> = values.as_primitive_opt()?;
-    if array.null_count() == 0 {
+    let array: &PrimitiveArray<T> = entries.values.as_primitive_opt()?;
+    if !entries.has_nulls() {
         return array.values()[range].iter().copied().map(score).max();
     }
-    let rows = range.filter(|row| array.is_valid(*row));
-    rows.map(|row| score(array.value(row))).max()
+
+    let mut highest = None;
+    entries.visit(range, |entry| {
+        highest = highest.max(Some(score(array.value(entry))));
+    });
+    highest
 }
 
 /// Keeps the order of the integers.

@@ -2,18 +2,18 @@
 
 use std::ops::Range;
 
-use arrow_array::ArrayRef;
 use storage::{FileSection, ReadView, Rows, SeriesId, SummaryPart, long_work};
 
+use super::sparse::{self, BucketRows, count_leading};
 use super::{AggregatePlan, PartialAggregate};
 use crate::context::QueryContext;
 use crate::error::QueryError;
-use crate::read::cost::rows_per_unit;
 use crate::read::direct::accumulate::{Accumulator, from_counts};
 use crate::read::direct::counts::{self, KnownCounts};
+use crate::read::direct::entries::Entries;
 use crate::read::direct::groups::NO_GROUP;
 use crate::read::direct::units::{ScanUnit, ScanUnits};
-use crate::read::field::field_array;
+use crate::read::field::present_field_values;
 
 /// The bytes charged to the scan budget for the series and time of each in-memory row.
 const ROW_BYTES: u64 = 12;
@@ -65,7 +65,8 @@ impl AggregatePlan<'_> {
         context: &QueryContext,
     ) -> Result<(), QueryError> {
         let mut stream = view.stream_parts(section)?;
-        while let Some(parts) = stream.next_parts(rows_per_unit(units.layout.fields.len()))? {
+        let unit_rows = units.unit_rows(view)?;
+        while let Some(parts) = stream.next_parts(unit_rows)? {
             context.check()?;
             for part in parts {
                 context.check()?;
@@ -87,19 +88,19 @@ impl AggregatePlan<'_> {
             return self.aggregate_unsummarized(partial, part, units, context);
         };
         context.scan_budget.add_summarized_rows(blocks.rows);
-        let update = |accumulators: &mut [Box<dyn Accumulator>], slot, range: Range<usize>| {
-            for (accumulator, values) in accumulators.iter_mut().zip(&blocks.calls) {
-                if let Some(values) = values {
-                    accumulator.update_blocks(slot, values, &blocks.starts, range.clone());
-                }
+
+        let inputs: Vec<_> = (0..partial.accumulators.len())
+            .zip(&blocks.calls)
+            .filter_map(|(call, values)| Some((call, values.as_ref()?)))
+            .collect();
+        let update = |accumulators: &mut [Box<dyn Accumulator>], bucket: BucketRows| {
+            for (call, values) in &inputs {
+                let range = bucket.rows.clone();
+                accumulators[*call].update_blocks(bucket.slot, values, &blocks.starts, range);
             }
         };
-        self.update_buckets(
-            partial,
-            &blocks.starts,
-            blocks.series.iter().cloned(),
-            update,
-        )
+        let series_ranges = blocks.series.iter().cloned();
+        self.update_buckets(partial, &inputs, &blocks.starts, series_ranges, update)
     }
 
     /// Reads the rows that an unreadable part of a summary stands for.
@@ -194,22 +195,54 @@ impl AggregatePlan<'_> {
         series_ranges: impl Iterator<Item = (SeriesId, Range<usize>)>,
         units: &ScanUnits,
     ) -> Result<(), QueryError> {
-        let arrays = field_arrays(&partial.fields, rows, units)?;
-        let update = |accumulators: &mut [Box<dyn Accumulator>], slot, range: Range<usize>| {
-            for (accumulator, array) in accumulators.iter_mut().zip(&arrays) {
-                accumulator.update(slot, array, &rows.times, range.clone());
+        let mut columns = Vec::new();
+        for (call, field) in partial.fields.iter().enumerate() {
+            if let Some(index) = field
+                && let Some(values) = present_field_values(&units.layout.fields[*index], rows)?
+            {
+                columns.push((call, values));
+            }
+        }
+
+        // Dense columns are added bucket by bucket. Most buckets have nothing of a sparse one, so those come afterwards.
+        let dense: Vec<_> = columns
+            .iter()
+            .filter(|(_, values)| !values.is_sparse())
+            .map(|(call, values)| (*call, Entries::dense(values.entries(), &rows.times)))
+            .collect();
+        let has_sparse_column = dense.len() < columns.len();
+        let mut buckets = Vec::new();
+        let update = |accumulators: &mut [Box<dyn Accumulator>], bucket: BucketRows| {
+            for (call, entries) in &dense {
+                accumulators[*call].update(bucket.slot, entries, bucket.rows.clone());
+            }
+            if has_sparse_column {
+                buckets.push(bucket);
             }
         };
-        self.update_buckets(partial, &rows.times, series_ranges, update)
+        self.update_buckets(partial, &dense, &rows.times, series_ranges, update)?;
+
+        debug_assert!(buckets.is_sorted_by(|a, b| a.rows.end <= b.rows.start));
+        for (call, values) in &columns {
+            if let Some(entry_rows) = values.sparse_rows() {
+                long_work::yield_if_due();
+                let entries = Entries::sparse(values.entries(), entry_rows, &rows.times);
+                let accumulator = partial.accumulators[*call].as_mut();
+                sparse::update(accumulator, &entries, entry_rows, &buckets);
+            }
+        }
+        Ok(())
     }
 
-    /// Splits the rows of each series at bucket boundaries, and passes each piece to `update` with its slot.
-    fn update_buckets(
+    /// Splits the rows of each series at bucket boundaries, and passes each piece to `update`. Each series is announced
+    /// to the accumulators of the calls in `inputs`.
+    fn update_buckets<T>(
         &self,
         partial: &mut PartialAggregate,
+        inputs: &[(usize, T)],
         times: &[i64],
         series_ranges: impl Iterator<Item = (SeriesId, Range<usize>)>,
-        update: impl Fn(&mut [Box<dyn Accumulator>], usize, Range<usize>),
+        mut update: impl FnMut(&mut [Box<dyn Accumulator>], BucketRows),
     ) -> Result<(), QueryError> {
         for (series, Range { mut start, end }) in series_ranges {
             let group = self.groups.get(series);
@@ -217,8 +250,8 @@ impl AggregatePlan<'_> {
             if group == NO_GROUP {
                 continue;
             }
-            for accumulator in &mut partial.accumulators {
-                accumulator.begin_series(series);
+            for (call, _) in inputs {
+                partial.accumulators[*call].begin_series(series);
             }
 
             let mut previous_last = None;
@@ -231,7 +264,8 @@ impl AggregatePlan<'_> {
                 previous_last = Some(last);
                 bucket_len = count_bucket_rows(&times[start..end], last, bucket_len);
                 let slot = partial.slots.slot(group, first);
-                update(&mut partial.accumulators, slot, start..start + bucket_len);
+                let rows = start..start + bucket_len;
+                update(&mut partial.accumulators, BucketRows { series, slot, rows });
                 start += bucket_len;
             }
             // After each series, because one batch can have enough of them to exceed a small limit many times over.
@@ -239,23 +273,6 @@ impl AggregatePlan<'_> {
         }
         Ok(())
     }
-}
-
-/// Returns the values of each of `fields`. Fields that the table lacks are null.
-fn field_arrays(
-    fields: &[Option<usize>],
-    rows: &Rows,
-    units: &ScanUnits,
-) -> Result<Vec<ArrayRef>, QueryError> {
-    let array = |field_index: &Option<usize>| match field_index {
-        Some(index) => field_array(&units.layout.fields[*index], rows),
-        None => Ok(arrow_array::new_null_array(
-            &arrow_schema::DataType::Null,
-            rows.len(),
-        )),
-    };
-    let arrays: Result<_, _> = fields.iter().map(array).collect();
-    arrays.map_err(|error| crate::expression::column::arrow_error(&error))
 }
 
 /// Counts how many of the ascending `times` are at most `last`. `guess` is tried first and must not be 0. The length of
@@ -269,12 +286,7 @@ fn count_bucket_rows(times: &[i64], last: i64, guess: usize) -> usize {
     if times.last().is_some_and(|time| *time <= last) {
         return times.len();
     }
-    let mut upper = 1;
-    while upper < times.len() && times[upper] <= last {
-        upper *= 2;
-    }
-    let from = upper / 2;
-    from + times[from..upper.min(times.len())].partition_point(|time| *time <= last)
+    count_leading(times, |time| *time <= last)
 }
 
 #[cfg(test)]

@@ -101,9 +101,9 @@ impl ValueSearch<'_> {
     ) -> Result<(), QueryError> {
         let columns: Vec<ColumnId> = missing.keys().copied().collect();
         let time = part.source_time_span();
-        let max_rows = self
-            .units
-            .piece_rows_for_columns(&columns, time, self.context)?;
+        let max_rows =
+            self.units
+                .piece_rows_for_columns(self.view, &columns, time, self.context)?;
         let part = part.skip_nulls(self.view, &columns)?;
 
         // A later piece of the same series may have a closer value, so a value counts only after the whole step.

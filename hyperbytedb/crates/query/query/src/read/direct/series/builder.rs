@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use arrow_array::{Array, ArrayRef, UInt32Array};
 use arrow_select::take::take;
-use storage::{ColumnValues, ReadView, Rows, SeriesId, are_sparse, arrow_type};
+use storage::{ReadView, Rows, SeriesId, are_sparse};
 
 use super::ROW_BYTES;
 use super::part::{Part, Piece, Source, concat_arrays};
@@ -17,7 +17,7 @@ use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::expression::column::arrow_error;
 use crate::memory_budget::Reservation;
-use crate::read::field::field_array;
+use crate::read::field::present_field_values;
 use crate::read::layout::{ColumnLayout, FieldColumn};
 use crate::scan::FieldRef;
 
@@ -61,7 +61,7 @@ impl FieldRows {
         let mut dense_bytes = rows.len() * ROW_BYTES;
         let mut sparse_bytes = 0;
         for (field, columns) in fields.iter().enumerate() {
-            let Some(values) = field_values(columns, &rows)? else {
+            let Some(values) = present_field_values(columns, &rows)? else {
                 continue;
             };
             if are_sparse(values.value_count(), rows.len()) {
@@ -86,24 +86,6 @@ impl FieldRows {
             sparse_bytes,
         })
     }
-}
-
-/// Returns `None` if no row has a value of the field.
-fn field_values(field: &FieldColumn, rows: &Rows) -> Result<Option<ColumnValues>, QueryError> {
-    let mut columns = field
-        .columns
-        .iter()
-        .filter_map(|id| rows.column(*id))
-        .filter(|column| column.values.value_count() > 0);
-    let Some(first) = columns.next() else {
-        return Ok(None);
-    };
-
-    if columns.next().is_none() && *first.values.data_type() == arrow_type(field.field_type) {
-        return Ok(Some(first.values.clone()));
-    }
-    let converted = field_array(field, rows).map_err(|error| arrow_error(&error))?;
-    Ok(Some(converted.into()))
 }
 
 fn array_bytes(array: &ArrayRef) -> usize {

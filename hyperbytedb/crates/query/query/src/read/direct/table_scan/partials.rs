@@ -19,6 +19,7 @@ use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::read::direct::accumulate::new_accumulator;
 use crate::read::direct::aggregates::aggregate;
+use crate::read::direct::entries::Entries;
 use crate::read::direct::unit_list::examine_overlaps;
 use crate::read::direct::units::ScanUnits;
 use crate::scan::{
@@ -282,9 +283,10 @@ impl Part<'_> {
                 continue;
             };
             let values = field_values(rows, &call.field, units)?;
+            let entries = Entries::dense(&values, &rows.times);
             let mut accumulator = new_accumulator(call);
             for (slot, cell) in cells.iter().enumerate() {
-                accumulator.update(slot, &values, &rows.times, cell.clone());
+                accumulator.update(slot, &entries, cell.clone());
             }
             arrays.extend(accumulator.finish(&order, false));
         }

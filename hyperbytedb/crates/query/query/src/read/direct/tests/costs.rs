@@ -1,8 +1,10 @@
 //! The work of a scan, counted in rows, series and pages instead of time.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use points::TimeSpan;
+use storage::Rows;
 use test_support::random::SeededRng;
 
 use super::live_table::{LiveTable, STEP, Shape};
@@ -103,8 +105,7 @@ fn search_for_a_field_that_only_another_series_has_skips_the_pages_of_nulls() {
         let fields = Fields {
             v: Some(row),
             w,
-            s: None,
-            b: None,
+            ..Fields::default()
         };
         (host, day.first + row * MINUTE / 120, fields)
     };
@@ -158,6 +159,66 @@ fn texts_booleans_and_numbers_with_nulls_are_decoded_only_once() {
         after.hits - before.hits >= 3 * 4 * 2,
         "{before:?} {after:?}"
     );
+}
+
+#[test]
+fn aggregate_of_many_sparse_fields_reads_each_page_once() {
+    let table = LiveTable::new(Shape::Vehicles, &mut SeededRng::new(1));
+
+    let batches = table.reader.scan(&medians().scan(&table), &table.context());
+    assert_eq!(batches.unwrap().count(), 1);
+    let cache = table.engine.status().page_cache;
+    assert!(cache.misses > Shape::Vehicles.signals() as u64, "{cache:?}");
+    assert_eq!(cache.hits, 0);
+}
+
+#[test]
+fn pieces_of_an_aggregate_stay_small_where_rows_have_all_of_the_sparse_fields() {
+    let mut table = LiveTable::new(Shape::Vehicles, &mut SeededRng::new(1));
+    let point = |host, row: usize, signals: Range<usize>| {
+        let fields = Fields {
+            signals: signals.map(|signal| (signal, 1)).collect(),
+            ..Fields::default()
+        };
+        (host, END + row as i64, fields)
+    };
+    let count = Shape::Vehicles.signals();
+    let sparse = (0..60_000).map(|row| point(0, row, row % count..row % count + 1));
+    let full = (0..4_000).map(|row| point(2, row, 0..count));
+    table.write_fields(sparse.chain(full).collect());
+
+    let allowed_bytes = 1..table.context().max_memory_bytes / 6;
+    let in_memory = largest_piece_bytes(&table);
+    assert!(allowed_bytes.contains(&in_memory), "{in_memory}");
+
+    table.compact();
+    let in_files = largest_piece_bytes(&table);
+    assert!(allowed_bytes.contains(&in_files), "{in_files}");
+}
+
+/// No summary has medians.
+fn medians() -> Question {
+    Question {
+        output: Output::Aggregates(vec![AggregateFunction::Median], None),
+        ..daily_sums(Filter::None)
+    }
+}
+
+fn largest_piece_bytes(table: &LiveTable) -> usize {
+    let units = table.units(&medians().scan(table));
+    let mut most_bytes = 0;
+    let mut measure = |rows: &Rows| {
+        let bytes = rows.columns.iter().map(|column| column.values.data_bytes());
+        most_bytes = most_bytes.max(bytes.sum());
+        Ok(())
+    };
+
+    for (view, unit) in units.all() {
+        units
+            .visit(view, unit, &table.context(), &mut measure)
+            .unwrap();
+    }
+    most_bytes
 }
 
 #[test]

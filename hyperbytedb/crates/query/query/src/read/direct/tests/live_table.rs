@@ -11,7 +11,9 @@ use storage::{
 use tempfile::TempDir;
 use test_support::random::SeededRng;
 
-use super::model::{DAY, END, Fields, HOUR, Host, MINUTE, Model, START, host_name, site_name};
+use super::model::{
+    DAY, END, Fields, HOUR, Host, MINUTE, Model, START, host_name, signal_field, site_name,
+};
 use crate::context::QueryContext;
 use crate::read::DirectReader;
 use crate::read::direct::units::ScanUnits;
@@ -30,6 +32,8 @@ pub enum Shape {
     Devices,
     /// Series whose texts must be read in pieces, with fields that few of their points have.
     Logs,
+    /// Series whose points mostly have one of many fields.
+    Vehicles,
 }
 
 impl Shape {
@@ -39,29 +43,37 @@ impl Shape {
             Shape::Pods => 400,
             Shape::Devices => 36_000,
             Shape::Logs => 2,
+            Shape::Vehicles => 3,
         }
+    }
+
+    pub fn signals(self) -> usize {
+        if self == Shape::Vehicles { 100 } else { 0 }
     }
 
     pub fn seeds_variable(self) -> &'static str {
         match self {
-            Shape::Meters | Shape::Pods | Shape::Logs => "READ_SEEDS",
+            Shape::Meters | Shape::Pods | Shape::Logs | Shape::Vehicles => "READ_SEEDS",
             Shape::Devices => "STREAMED_READ_SEEDS",
         }
     }
 
     pub fn questions_per_change(self) -> usize {
         match self {
-            Shape::Meters | Shape::Pods | Shape::Logs => 8,
+            Shape::Meters | Shape::Pods | Shape::Logs | Shape::Vehicles => 8,
             Shape::Devices => 3,
         }
     }
 
     fn first_times(self, host: Host) -> Vec<i64> {
-        let step = if self == Shape::Logs { STEP / 4 } else { STEP };
+        let step = match self {
+            Shape::Logs | Shape::Vehicles => STEP / 4,
+            _ => STEP,
+        };
         let steps = (END - START) / step;
         let host = host.cast_signed();
         let numbers = match self {
-            Shape::Meters | Shape::Logs => 0..steps,
+            Shape::Meters | Shape::Logs | Shape::Vehicles => 0..steps,
             Shape::Pods => host * steps / 400..host * steps / 400 + 4,
             Shape::Devices => host % 100..host % 100 + 1,
         };
@@ -86,7 +98,7 @@ pub struct LiveTable {
     pub model: Model,
     /// The declared type of `v`. Its values are whole numbers in both types.
     pub v_type: FieldType,
-    shape: Shape,
+    pub shape: Shape,
     /// The number of different texts, which decides their encoding.
     text_count: u64,
     next_time: i64,
@@ -146,7 +158,7 @@ impl LiveTable {
         match self.shape {
             // Files are streamed only if listing their units would take much of the limit.
             Shape::Devices => context.max_memory_bytes = 10 << 20,
-            Shape::Logs => context.max_memory_bytes = 8 << 20,
+            Shape::Logs | Shape::Vehicles => context.max_memory_bytes = 8 << 20,
             Shape::Meters | Shape::Pods => {}
         }
         context
@@ -235,7 +247,13 @@ impl LiveTable {
         let has_every_v = self.model.0.is_empty() || rng.below(3) > 0;
         let points = points
             .into_iter()
-            .map(|(host, time)| (host, time, self.random_fields(has_every_v, rng)))
+            .map(|(host, time)| {
+                if self.shape == Shape::Vehicles && rng.below(20) > 0 {
+                    (host, time, self.random_signal(host, time, rng))
+                } else {
+                    (host, time, self.random_fields(has_every_v, rng))
+                }
+            })
             .collect();
         self.write_fields(points);
     }
@@ -284,22 +302,47 @@ impl LiveTable {
             w: has_w.then(|| rng.next_u64().cast_signed() >> 30),
             s: (rng.below(4) > 0).then(|| format!("é{padding}{number}")),
             b: has_b.then(|| rng.below(2) == 0),
+            ..Fields::default()
+        }
+    }
+
+    /// One signal is frequent everywhere, and one fills some hours of one host. Values repeat, so that selectors meet ties.
+    fn random_signal(&self, host: Host, time: i64, rng: &mut SeededRng) -> Fields {
+        let signal = if host == 1 && time % DAY < 6 * HOUR {
+            1
+        } else if rng.below(5) == 0 {
+            0
+        } else {
+            rng.below(self.shape.signals())
+        };
+
+        Fields {
+            signals: [(signal, rng.below_u64(12).cast_signed() - 4)].into(),
+            ..Fields::default()
         }
     }
 
     fn print(&self, fields: &Fields) -> String {
-        let suffix = if self.v_type == FieldType::Integer {
-            "i"
-        } else {
-            ""
+        let number = |name: &str, value: i64, field_type| match field_type {
+            FieldType::Integer => format!("{name}={value}i"),
+            _ => format!("{name}={value}"),
         };
         let texts = [
-            fields.v.map(|v| format!("v={v}{suffix}")),
+            fields.v.map(|v| number("v", v, self.v_type)),
             fields.w.map(|w| format!("w={w}i")),
             fields.s.as_ref().map(|s| format!("s=\"{s}\"")),
             fields.b.map(|b| format!("b={b}")),
         ];
-        texts.into_iter().flatten().collect::<Vec<_>>().join(",")
+        let signals = fields.signals.iter().map(|(signal, value)| {
+            let field = signal_field(*signal);
+            number(&field.name, *value, field.field_type)
+        });
+        texts
+            .into_iter()
+            .flatten()
+            .chain(signals)
+            .collect::<Vec<_>>()
+            .join(",")
     }
 
     pub fn delete(&mut self, host: Option<Host>, time: TimeSpan) {

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use points::TimeSpan;
+use points::{FieldType, TimeSpan};
+
+use crate::scan::FieldRef;
 
 pub const MINUTE: i64 = 60_000_000_000;
 pub const HOUR: i64 = 60 * MINUTE;
@@ -17,6 +19,16 @@ pub struct Fields {
     pub w: Option<i64>,
     pub s: Option<String>,
     pub b: Option<bool>,
+    /// Further numbers, by the number in their name.
+    pub signals: BTreeMap<usize, i64>,
+}
+
+/// The name and the type of a signal's field.
+pub fn signal_field(signal: usize) -> FieldRef {
+    FieldRef {
+        name: format!("x{signal}"),
+        field_type: [FieldType::Float, FieldType::Integer][signal % 2],
+    }
 }
 
 pub type Host = u64;
@@ -41,6 +53,7 @@ impl Model {
             w: new.w.or(old.w),
             s: new.s.or(old.s),
             b: new.b.or(old.b),
+            signals: old.signals.into_iter().chain(new.signals).collect(),
         };
         self.0.insert((host, time), fields);
     }

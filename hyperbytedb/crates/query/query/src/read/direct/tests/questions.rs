@@ -10,12 +10,13 @@ use points::{FieldType, TimeSpan};
 use test_support::random::SeededRng;
 
 use super::live_table::{LiveTable, Shape};
-use super::model::{DAY, END, Fields, HOUR, Host, START, host_name, site_name};
+use super::model::{DAY, END, Fields, HOUR, Host, START, host_name, signal_field, site_name};
+use super::reductions::{Point, is_selector, reduce, select};
 use crate::plan::predicate::translate;
 use crate::read::{PartialAggregates, SeriesScan, TablePeriod, TableRange, aggregate_table};
 use crate::scan::{
-    AggregateCall, AggregateFunction, BucketInterval, FieldRef, Scan, ScanOutput, ScanReader,
-    ScanWindow,
+    AggregateCall, AggregateFunction, BucketInterval, FieldRef, Percent, Scan, ScanOutput,
+    ScanReader, ScanWindow,
 };
 
 #[derive(Debug, Clone, Copy)]
@@ -31,7 +32,7 @@ pub enum Filter {
 
 #[derive(Debug, Clone)]
 pub enum Output {
-    /// Of the fields `v` and `w`, in buckets of this length.
+    /// Of the fields `v` and `w` and of all signals, in buckets of this length.
     Aggregates(Vec<AggregateFunction>, Option<i64>),
     /// At most this many rows of each group, from the end if the flag is set.
     Rows(Option<u64>, bool),
@@ -84,7 +85,10 @@ impl Filter {
 
 impl Question {
     pub fn random(shape: Shape, rng: &mut SeededRng) -> Self {
-        use AggregateFunction::{Count, First, Last, Max, Min, Sum};
+        use AggregateFunction::{
+            Count, CountDistinct, First, Last, Max, Mean, Median, Min, Mode, Percentile, Stddev,
+            Sum,
+        };
 
         let first = START + rng.below_u64((END - START) as u64).cast_signed();
         let time = match rng.below(4) {
@@ -114,6 +118,11 @@ impl Question {
                 Output::Rows([None, Some(1), Some(5)][rng.below(3)], rng.below(2) == 0)
             }
             3 => Output::Aggregates(vec![Min, Max, First, Last], bucket),
+            4 if shape == Shape::Vehicles => Output::Aggregates(vec![Mean, Stddev], bucket),
+            5 if shape == Shape::Vehicles => {
+                let percentile = Percentile(Percent::new(70.0));
+                Output::Aggregates(vec![Median, percentile, CountDistinct, Mode], bucket)
+            }
             _ => Output::Aggregates(vec![Count, Sum], bucket),
         };
 
@@ -137,11 +146,16 @@ impl Question {
         let output = match &self.output {
             Output::Aggregates(functions, every) => {
                 let calls = functions.iter().flat_map(|function| {
-                    numbers.iter().map(|field| AggregateCall {
-                        function: *function,
-                        field: field.clone(),
-                        with_time: false,
-                    })
+                    let signals = (0..table.shape.signals()).map(signal_field);
+                    numbers
+                        .iter()
+                        .cloned()
+                        .chain(signals)
+                        .map(|field| AggregateCall {
+                            function: *function,
+                            field,
+                            with_time: has_time(*function, table.shape),
+                        })
                 });
                 ScanOutput::Aggregates {
                     window: every
@@ -198,7 +212,7 @@ impl Question {
             let difference = actual
                 .iter()
                 .zip(&expected)
-                .find(|(one, other)| one != other);
+                .find(|(one, other)| !self.is_same_row(one, other));
             assert_eq!(difference, None, "{attempt} attempt, {about}");
             assert_eq!(actual.len(), expected.len(), "{attempt} attempt, {about}");
         }
@@ -206,6 +220,19 @@ impl Question {
             self.check_partial_aggregates(table, about);
         }
         self.check_series(table, about);
+    }
+
+    /// The last digits of a deviation depend on the order of the additions.
+    fn is_same_row(&self, actual: &Row, expected: &Row) -> bool {
+        let is_inexact = matches!(&self.output, Output::Aggregates(functions, _) if functions.contains(&AggregateFunction::Stddev));
+        let is_close = |one: &str, other: &str| match (one.parse::<f64>(), other.parse::<f64>()) {
+            (Ok(one), Ok(other)) => (one - other).abs() <= 1e-11 * other.abs(),
+            _ => false,
+        };
+
+        let is_same =
+            |(one, other): (&String, &String)| one == other || is_inexact && is_close(one, other);
+        actual.len() == expected.len() && actual.iter().zip(expected).all(is_same)
     }
 
     /// Flux reads the values of each series field by field.
@@ -323,14 +350,20 @@ impl Question {
                 _ => site_name(group),
             });
             let with_group = |row: Row| name.clone().into_iter().chain(row).collect();
-            rows.extend(self.group_rows(points).into_iter().map(with_group));
+            rows.extend(
+                self.group_rows(points, table.shape)
+                    .into_iter()
+                    .map(with_group),
+            );
         }
         rows
     }
 
-    fn group_rows(&self, mut points: Vec<(i64, Host, &Fields)>) -> Vec<Row> {
+    fn group_rows(&self, mut points: Vec<(i64, Host, &Fields)>, shape: Shape) -> Vec<Row> {
         match &self.output {
             Output::Rows(limit, is_descending) => {
+                // Rows are not asked for their signals, and all other points have one of these.
+                points.retain(|(_, _, fields)| fields.v.or(fields.w).is_some());
                 if *is_descending {
                     points.reverse();
                 }
@@ -346,10 +379,7 @@ impl Question {
                     |time: i64| every.map_or(self.time.first, |it| time - time.rem_euclid(it));
                 let row = |points: &[(i64, Host, &Fields)]| {
                     let mut row = vec![start(points[0].0).to_string()];
-                    for function in functions {
-                        row.push(show(reduce(*function, points, |fields| fields.v)));
-                        row.push(show(reduce(*function, points, |fields| fields.w)));
-                    }
+                    row.extend(aggregate_cells(functions, points, shape));
                     row
                 };
                 let buckets = points.chunk_by(|a, b| start(a.0) == start(b.0));
@@ -359,26 +389,36 @@ impl Question {
     }
 }
 
-fn reduce(
-    function: AggregateFunction,
+/// Whether the time of a call's result is asked for.
+fn has_time(function: AggregateFunction, shape: Shape) -> bool {
+    shape == Shape::Vehicles && is_selector(function)
+}
+
+/// The results for the points of one bucket.
+fn aggregate_cells(
+    functions: &[AggregateFunction],
     points: &[(i64, Host, &Fields)],
-    field: fn(&Fields) -> Option<i64>,
-) -> Option<i64> {
-    let timed = points
-        .iter()
-        .filter_map(|(time, _, fields)| Some((*time, field(fields)?)));
-    let values = timed.clone().map(|(_, value)| value);
-    match function {
-        AggregateFunction::Count => values.map(|_| 1).reduce(|a, b| a + b),
-        AggregateFunction::Sum => values.reduce(|a, b| a + b),
-        AggregateFunction::Min => values.min(),
-        AggregateFunction::Max => values.max(),
-        // Of the values at one time, both take the largest.
-        AggregateFunction::First => timed
-            .max_by_key(|(time, value)| (-time, *value))
-            .map(|it| it.1),
-        _ => timed.max().map(|(_, value)| value),
+    shape: Shape,
+) -> Row {
+    let mut by_field: Vec<Vec<Point>> = vec![Vec::new(); 2 + shape.signals()];
+    for (time, _, fields) in points {
+        by_field[0].extend(fields.v.map(|v| (*time, v)));
+        by_field[1].extend(fields.w.map(|w| (*time, w)));
+        for (signal, value) in &fields.signals {
+            by_field[2 + signal].push((*time, *value));
+        }
     }
+
+    let mut cells = Vec::new();
+    for &function in functions {
+        for points in &by_field {
+            cells.push(show(reduce(function, points)));
+            if has_time(function, shape) {
+                cells.push(show(select(function, points).map(|(time, _)| time)));
+            }
+        }
+    }
+    cells
 }
 
 fn show_fields(fields: &Fields) -> [String; 4] {
