@@ -4,9 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use crate::change_helpers::ApplyChanges;
-use crate::common::{
-    Value, batch, delete, float, host_predicate, table, visible_values, visible_values_in, write,
-};
+use crate::common::{Value, batch, delete, float, table, visible_values, visible_values_in, write};
 use storage::{
     Engine, EngineConfig, MeasurementRename, NameChange, PolicyChange, SchemaChange,
     SeriesPredicate, StorageError, TableName, TimeSpan,
@@ -100,66 +98,9 @@ fn format_1_directory_is_readable_and_writable() {
     assert!(visible_values(&engine, "m").is_empty());
 }
 
-const DAY: i64 = 86_400 * SECOND;
-
-/// Generates the format 2 fixture; run it only once. The fixture holds forty days of data for two hosts, in files that
-/// each span eight days or more. Ten days of one host were deleted and purged from the files. Another delete has not
-/// been applied to the files yet, and one point is only in the WAL.
-#[test]
-#[ignore = "writes into the source tree"]
-fn generate_format_2_fixture() {
-    let directory = fixture("format-2");
-    assert!(
-        !directory.exists(),
-        "the fixture exists, and later versions write other formats"
-    );
-    let engine = crate::common::open(&directory, |_| {});
-    let policy = PolicyChange {
-        duration_ns: Some(9_999 * DAY),
-        ..PolicyChange::default()
-    };
-    engine.create_policy("db", "two", &policy).unwrap();
-    engine.create_user("reader", "hash".into(), false).unwrap();
-    let fields = [("v", float(1.5)), ("s", Value::Text("text".into()))];
-    let points = (0..40).flat_map(|day| {
-        let time = BASE_TIME - day * DAY;
-        [("a", time, &fields[..1]), ("b", time, &fields[..])]
-    });
-    write(&engine, batch("m", &points.collect::<Vec<_>>()));
-    engine.flush().unwrap();
-    delete(
-        &engine,
-        "m",
-        &host_predicate("a"),
-        TimeSpan::new(BASE_TIME - 9 * DAY, BASE_TIME),
-    )
-    .unwrap();
-    engine.compact(None).unwrap();
-    engine.flush().unwrap();
-    delete(
-        &engine,
-        "m",
-        &host_predicate("b"),
-        TimeSpan::new(BASE_TIME, BASE_TIME),
-    )
-    .unwrap();
-    write(&engine, batch("late", &[("a", 1, &fields)]));
-    drop(engine);
-    // Removes the files that RocksDB recreates.
-    for database in ["meta", "wal"] {
-        for entry in fs::read_dir(directory.join(database)).unwrap() {
-            let entry = entry.unwrap();
-            let name = entry.file_name().to_string_lossy().into_owned();
-            if ["LOCK", "LOG", "OPTIONS"]
-                .iter()
-                .any(|prefix| name.starts_with(prefix))
-            {
-                fs::remove_file(entry.path()).unwrap();
-            }
-        }
-    }
-}
-
+/// The fixture holds forty days of data for two hosts, in files that each span eight days or more. Ten days of one host
+/// were deleted and purged from the files. Another delete has not been applied to the files yet, and one point is only
+/// in the WAL.
 fn check_format_2(engine: &Engine) {
     let points = visible_values(engine, "m");
     let value_count = |host: &str, field: &str| {
