@@ -1,5 +1,6 @@
-# The only door. What is built, run and tested here has one profile (release), so that nothing is compiled
-# twice; what is given to others takes the compiler longer (`make dist`).
+# The commands that build, run, test and package HyperbyteDB. `make help` lists them.
+#
+# Builds and tests share Cargo's release profile, so that nothing is compiled twice. `make dist` optimizes further.
 .DEFAULT_GOAL := run
 .PHONY: help setup build run test test-root test-all test-quick check lint bench bench-sql tune compat cluster rolling sim laws damage bucket migration spark sql listeners memory minio trino helm compose installs installed dist image image-s3 package has-dpkg tarball repository sbom checksums audit clean
 
@@ -58,8 +59,8 @@ clean: ## remove build output
 FUZZ_SUMMARIES := python3 -B tests/compat/fuzz_summaries.py --node $(or $(HYPERBYTEDB_BIN),$(TARGET)/release/hyperbytedb)
 
 # ONLY=TEXT runs the tests whose names contain the text. FAST=1 leaves out those that need an optimized build.
-test: ## every test that needs no root, with real clients, clusters and crashes
-	@scripts/test user
+test: ## every test that needs no root, with real clients, clusters and crashes; ROOT_TESTS=1 adds the others
+	@scripts/test $(if $(filter 1,$(ROOT_TESTS)),all,user)
 
 test-root: ## the tests that need root or containers
 	@scripts/test root
@@ -83,7 +84,7 @@ lint: ## only the linters of Python, shell scripts and TypeScript
 	@scripts/setup linters
 	@scripts/lint
 
-# What is known of dependencies today; fails when that cannot be found out.
+# Fails if the advisories cannot be fetched.
 audit: ## known vulnerabilities of dependencies; needs the network
 	@scripts/setup deny
 	@scripts/deny advisories
@@ -99,7 +100,7 @@ bench-sql: ## only SQL, beside DuckDB (minutes); HYPERBYTEDB_BIN measures given 
 	@[ -n "$$HYPERBYTEDB_BIN" ] || $(MAKE) --no-print-directory dist PGO=1
 	@BENCH_ONLY=sql scripts/bench
 
-# How often each piece of code runs, which the next `make dist PGO=1` optimises by; it counts by itself where nobody has.
+# `make dist PGO=1` does this by itself if there is no profile yet.
 tune: ## measure which code runs often, for `make dist PGO=1` to optimize
 	@PGO=1 scripts/setup dist
 	@scripts/tune
@@ -114,7 +115,7 @@ compat: ## send the same statements to InfluxDB 1.x and to HyperbyteDB
 	cargo test --release --workspace --quiet --test storage summaries::
 	$(FUZZ_SUMMARIES) --seeds $${COMPAT_SEEDS:-2-8} --rounds 6 --queries $${COMPAT_QUERIES:-1500}
 
-# Clusters under faults for long; scripts/cluster tells what makes it longer.
+# scripts/cluster lists the variables that make it longer.
 cluster: ## three nodes under killed processes and network failures (an hour); needs root
 	@scripts/setup root-tests
 	@scripts/cluster
@@ -226,7 +227,7 @@ image-s3: ## the image of the S3 service in docker-compose.yml
 package: has-dpkg dist ## Debian packages with systemd units
 	@scripts/package
 
-# Says so before the build instead of after it.
+# Reports a missing dpkg-deb before the long build.
 has-dpkg:
 	@command -v dpkg-deb >/dev/null || { echo 'Packages need dpkg-deb: install dpkg, or use make tarball' >&2; exit 1; }
 
@@ -238,7 +239,7 @@ tarball: dist ## an archive for other systems
 repository: ## an apt repository of the packages, as static files
 	@scripts/repository
 
-# What the programs are made of, for those who watch over that. It depends on the machine, so its name says which.
+# The dependencies differ by architecture, so each file's name includes it.
 sbom: ## software bills of materials
 	cargo install --locked --root dist/tools cargo-cyclonedx@0.5.10
 	PATH="$(CURDIR)/dist/tools/bin:$$PATH" cargo cyclonedx --quiet --format json --spec-version 1.5 \
@@ -248,6 +249,5 @@ sbom: ## software bills of materials
 	mv replicator/hyperbytedb-replicator_bin.cdx.json dist/hyperbytedb-replicator-linux-$$(uname -m).cdx.json
 	rm tests/bench-client_bin.cdx.json
 
-# Of what is given to others.
 checksums: ## checksums of the release files
 	cd dist && sha256sum *.deb *.tar.gz *.cdx.json >SHA256SUMS

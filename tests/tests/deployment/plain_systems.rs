@@ -334,7 +334,7 @@ fn run_that_selects_or_builds_fewer_tests_blames_no_row() {
 fn tests_of_packages_are_left_out_only_on_request_and_the_run_says_so() {
     let system = System::complete();
     let notice = "PACKAGING=0 leaves out";
-    let is_filtered = |calls: &str| calls.contains("compose::services_running");
+    let is_filtered = |calls: &str| calls.contains("compose::services_running_as_containers");
 
     let all = system.run("make test");
     assert!(!is_filtered(&all.calls), "{all:#?}");
@@ -349,7 +349,11 @@ fn tests_of_packages_are_left_out_only_on_request_and_the_run_says_so() {
 fn missing_tool_fails_in_ci_and_in_a_run_of_all_tests() {
     let system = System::complete();
     system.remove(&["caddy"]);
-    for commands in ["CI=true make test", "make test-all"] {
+    for commands in [
+        "CI=true make test",
+        "make test ROOT_TESTS=1",
+        "make test-all",
+    ] {
         assert_refused_before_compiling(&system.run(commands), "missing caddy: ");
     }
 }
