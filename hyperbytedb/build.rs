@@ -34,8 +34,10 @@ fn glibc_version() -> Option<(u32, u32)> {
 fn embed_console() {
     let bundle_dir = Path::new("../console/out");
     println!("cargo::rerun-if-changed={}", bundle_dir.display());
-    let text = fs::read_to_string(bundle_dir.join("index.html"))
-        .unwrap_or_else(|_| PLACEHOLDER_PAGE.to_string());
+    let text = fs::read_to_string(bundle_dir.join("index.html")).unwrap_or_else(|_| {
+        println!("cargo::warning=this build has no web console: run `make setup`, and build again");
+        PLACEHOLDER_PAGE.to_string()
+    });
     let out_dir = env::var_os("OUT_DIR")
         .map(PathBuf::from)
         .unwrap_or_default();

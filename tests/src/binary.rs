@@ -41,7 +41,7 @@ fn locate(name: &str, variable: &str) -> PathBuf {
     let built_path = profile_directory().join(name);
     assert!(
         built_path.is_file(),
-        "{} does not exist: build it first (cargo build --release), or set {variable}",
+        "{} does not exist: build it first (make build), or set {variable}",
         built_path.display()
     );
     built_path

@@ -58,7 +58,7 @@ impl Checkout {
     /// Adds the S3 server for the `s3` profile of docker-compose.yml to `dist/`.
     #[must_use]
     pub fn and_s3_server(self) -> Self {
-        let program = tools::s3s_fs().expect("s3s-fs");
+        let program = tools::s3s_fs();
         let directory = self.dist().join("s3/bin");
         fs::create_dir_all(&directory).expect("dist/");
         fs::copy(program, directory.join("s3s-fs")).expect("dist/");

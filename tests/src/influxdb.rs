@@ -26,31 +26,25 @@ pub struct InfluxDb {
 
 impl InfluxDb {
     /// Starts an InfluxDB that checks for due continuous queries every second.
-    ///
-    /// # Errors
-    /// When InfluxDB is not installed.
-    pub fn start() -> Result<Self, String> {
+    #[must_use]
+    pub fn start() -> Self {
         Self::start_with(&[])
     }
 
     /// Like [`InfluxDb::start`], with environment variables that override its configuration.
-    ///
-    /// # Errors
-    /// When InfluxDB is not installed.
-    pub fn start_with(variables: &[(&str, &str)]) -> Result<Self, String> {
+    #[must_use]
+    pub fn start_with(variables: &[(&str, &str)]) -> Self {
         Self::launch(variables, "")
     }
 
     /// Like [`InfluxDb::start`], with further sections for its configuration file.
-    ///
-    /// # Errors
-    /// When InfluxDB is not installed.
-    pub fn start_with_sections(sections: &str) -> Result<Self, String> {
+    #[must_use]
+    pub fn start_with_sections(sections: &str) -> Self {
         Self::launch(&[], sections)
     }
 
-    fn launch(variables: &[(&str, &str)], sections: &str) -> Result<Self, String> {
-        let program = tools::find_program("influxd", "influxdb")?;
+    fn launch(variables: &[(&str, &str)], sections: &str) -> Self {
+        let program = tools::find_program("influxd", "influxdb");
         let directory = TempDir::with_prefix("influxdb-").expect("a temporary directory");
         let (http_address, rpc_address) = (tools::free_address(), tools::free_address());
         let config = directory.path().join("influxdb.conf");
@@ -70,12 +64,12 @@ impl InfluxDb {
             let reply = client.send("GET", "/ping", &[], ());
             reply.ok().filter(|reply| reply.status == 204)
         });
-        Ok(Self {
+        Self {
             client,
             rpc_address,
             _process: process,
             directory,
-        })
+        }
     }
 
     #[must_use]

@@ -197,19 +197,17 @@ impl IsolatedShell {
 }
 
 /// Creates a stand-in for the DuckDB CLI that supports `-c STATEMENT`. It is a script that uses the Python library.
-///
-/// # Errors
-/// When the library is not available.
-pub fn duckdb(directory: &Path) -> Result<PathBuf, String> {
-    let python = tools::python("duckdb")?;
+#[must_use]
+pub fn duckdb(directory: &Path) -> PathBuf {
+    let python = tools::python("duckdb");
     let program = format!(
         "#!{}\nimport duckdb, sys\nprint(duckdb.sql(sys.argv[2]))\n",
         python.display()
     );
     let path = directory.join("duckdb");
-    fs::write(&path, program).map_err(|error| error.to_string())?;
+    fs::write(&path, program).expect("the script");
     tools::run(Command::new("chmod").arg("+x").arg(&path));
-    Ok(path)
+    path
 }
 
 #[cfg(test)]

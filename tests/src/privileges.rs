@@ -1,7 +1,7 @@
 //! The privileges that a test needs, which the end of its name declares.
 //!
 //! `scripts/test` selects tests by these endings, and `scripts/lib/test-wrapper` takes root's powers from the others.
-//! The name is checked even where the privilege is present, so that plain `cargo test` as root notices a wrong one.
+//! The name is checked even where the privilege is present, so that `cargo test --workspace` as root notices a wrong one.
 
 use std::fs;
 

@@ -27,7 +27,7 @@ impl Prometheus {
     /// Starts with the addresses of each job, and the text of a rule file.
     #[must_use]
     pub fn start(jobs: &[(&str, Vec<&str>)], rules: &str) -> Self {
-        let program = tools::find_program("prometheus", "prometheus").expect("Prometheus");
+        let program = tools::find_program("prometheus", "prometheus");
         let (directory, address) = (
             tempfile::tempdir().expect("a directory"),
             tools::free_address(),

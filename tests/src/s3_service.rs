@@ -49,8 +49,7 @@ impl S3Service {
     /// moto, which simulates AWS in memory; panics if it is not available.
     #[must_use]
     pub fn moto() -> Self {
-        let python =
-            tools::python("moto").unwrap_or_else(|reason| panic!("moto cannot run: {reason}"));
+        let python = tools::python("moto");
         let mut command = Command::new(python);
         let service = Self::start(
             S3Implementation::Moto,
@@ -67,8 +66,7 @@ impl S3Service {
     /// s3s-fs, which verifies signatures and stores objects as files; panics if it is not available.
     #[must_use]
     pub fn s3s() -> Self {
-        let program =
-            tools::s3s_fs().unwrap_or_else(|reason| panic!("s3s-fs cannot run: {reason}"));
+        let program = tools::s3s_fs();
         let mut command = Command::new(program);
         command.args(["--access-key", ACCESS_KEY, "--secret-key", SECRET_KEY]);
         let service = Self::start(

@@ -1,4 +1,6 @@
 //! Third-party programs and client libraries that tests run against the server.
+//!
+//! Each finder panics if its tool cannot be had, so that no test passes without running.
 
 use std::fs::{self, File};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -12,26 +14,22 @@ use crate::node::kill_and_reap;
 /// Two environments for [`python`]: one with the oldest supported DuckDB, and one with the current version.
 pub const DUCKDB_ENVIRONMENTS: [&str; 2] = ["duckdb-oldest", "duckdb"];
 
-/// Fails a test because a program or library is missing, so that the test never passes without running.
-///
-/// # Panics
-/// Always.
-pub fn cannot_run(test: &str, reason: &str) {
-    panic!("{test} cannot run: {reason}");
-}
-
 /// Runs a command and returns its output; panics unless it succeeds.
 pub fn run(command: &mut Command) -> String {
+    combined_output(&run_to_success(command))
+}
+
+fn run_to_success(command: &mut Command) -> Output {
     let output = command
         .output()
         .unwrap_or_else(|error| panic!("{command:?}: {error}"));
-    let text = combined_output(&output);
     assert!(
         output.status.success(),
-        "{command:?}: {}\n{text}",
-        output.status
+        "{command:?}: {}\n{}",
+        output.status,
+        combined_output(&output)
     );
-    text
+    output
 }
 
 fn combined_output(output: &Output) -> String {
@@ -43,25 +41,20 @@ fn combined_output(output: &Output) -> String {
 }
 
 /// The `influx` command-line client of InfluxDB 1.x.
-///
-/// # Errors
-/// When it is not installed.
-pub fn influx() -> Result<PathBuf, String> {
+#[must_use]
+pub fn influx() -> PathBuf {
     find_program("influx", "influxdb-client")
 }
 
-/// A program from a Debian package.
-///
-/// # Errors
-/// When it is not installed.
-pub fn find_program(name: &str, package: &str) -> Result<PathBuf, String> {
+/// A program from a package.
+pub fn find_program(name: &str, package: &str) -> PathBuf {
     let path = std::env::var_os("PATH").unwrap_or_default();
     // Daemons may be in directories that are not on a user's PATH.
     let directories = std::env::split_paths(&path).chain([PathBuf::from("/usr/sbin")]);
     directories
         .map(|directory| directory.join(name))
         .find(|path| path.is_file())
-        .ok_or_else(|| format!("no {name} on the PATH: install {package} (scripts/setup tests)"))
+        .unwrap_or_else(|| panic!("no {name} on the PATH: install {package} (see docs/testing.md)"))
 }
 
 /// The path of libfaketime, which fakes the wall clock of a process when preloaded.
@@ -114,114 +107,86 @@ pub fn start(command: &mut Command, log: &Path) -> ChildGuard {
 }
 
 /// Builds a Go program from one file, using Debian's Go packages. The result is cached.
-///
-/// # Errors
-/// When it cannot be built.
-pub fn build_go(source: &str) -> Result<PathBuf, String> {
+#[must_use]
+pub fn build_go(source: &str) -> PathBuf {
     const GOPATH: &str = "/usr/share/gocode";
-    let go = find_program("go", "golang-go")?;
-    let text = fs::read_to_string(source).map_err(|error| format!("{source}: {error}"))?;
+    let go = find_program("go", "golang-go");
+    let text = fs::read_to_string(source).expect("the Go source");
     let install_dir = cached_install("go", &[&text], |directory| {
-        fs::create_dir_all(directory).map_err(|error| error.to_string())?;
-        try_run(
-            Command::new(go)
-                .env("GO111MODULE", "off")
-                .env("GOPATH", GOPATH)
-                .env("GOFLAGS", "")
-                .env("GOTOOLCHAIN", "local")
-                .env("CGO_ENABLED", "0")
-                .arg("build")
-                .arg("-o")
-                .arg(directory.join("program"))
-                .arg(source),
-        )
-    })?;
-    Ok(install_dir.join("program"))
+        run(Command::new(go)
+            .env("GO111MODULE", "off")
+            .env("GOPATH", GOPATH)
+            .env("GOFLAGS", "")
+            .env("GOTOOLCHAIN", "local")
+            .env("CGO_ENABLED", "0")
+            .arg("build")
+            .arg("-o")
+            .arg(directory.join("program"))
+            .arg(source));
+    });
+    install_dir.join("program")
 }
 
 /// The S3 server s3s-fs, which `scripts/setup` has built.
-///
-/// # Errors
-/// When it is not installed.
-pub fn s3s_fs() -> Result<PathBuf, String> {
+pub fn s3s_fs() -> PathBuf {
     let program = setup_cache().join("tools/cargo-s3s-fs-0.14.1/bin/s3s-fs");
-    if !program.is_file() {
-        return Err(format!("no {} (scripts/setup tests)", program.display()));
-    }
-    Ok(program)
+    assert!(
+        program.is_file(),
+        "no {} (scripts/setup tests)",
+        program.display()
+    );
+    program
 }
 
 /// A directory with the files of these Debian packages, which are downloaded but not installed.
-///
-/// # Errors
-/// When they cannot be downloaded.
-pub fn download_debs(packages: &[&str]) -> Result<PathBuf, String> {
+#[must_use]
+pub fn download_debs(packages: &[&str]) -> PathBuf {
     cached_install("deb", packages, |directory| {
-        fs::create_dir_all(directory).map_err(|error| error.to_string())?;
         let mut apt = Command::new("apt-get");
-        try_run(apt.arg("download").args(packages).current_dir(directory))
+        run(apt.arg("download").args(packages).current_dir(directory));
     })
 }
 
 /// The Python interpreter of an environment in `tests/environments/python`.
-///
-/// # Errors
-/// When the environment cannot be created.
-pub fn python(environment: &str) -> Result<PathBuf, String> {
-    Ok(environment_directory(environment)?.join("bin/python"))
+#[must_use]
+pub fn python(environment: &str) -> PathBuf {
+    environment_directory(environment).join("bin/python")
 }
 
 /// A directory whose `node_modules` contains the packages of `tests/environments/node`.
-///
-/// # Errors
-/// When they cannot be installed.
-pub fn npm_packages() -> Result<PathBuf, String> {
+#[must_use]
+pub fn npm_packages() -> PathBuf {
     environment_directory("node")
 }
 
-/// `scripts/setup` has usually created the environment. Under plain `cargo test`, the first test that needs it does.
-fn environment_directory(name: &str) -> Result<PathBuf, String> {
+/// `scripts/setup` has usually created the environment. Otherwise the first test that needs it does.
+fn environment_directory(name: &str) -> PathBuf {
     let mut script = Command::new(crate::tests_path("../scripts/environment"));
-    let directory = try_run(script.arg(name))?;
-    Ok(PathBuf::from(directory.trim_end()))
-}
-
-/// Returns the command's standard output.
-fn try_run(command: &mut Command) -> Result<String, String> {
-    let output = command
-        .output()
-        .map_err(|error| format!("{command:?}: {error}"))?;
-    if output.status.success() {
-        Ok(String::from_utf8_lossy(&output.stdout).into_owned())
-    } else {
-        Err(format!("{command:?}: {}", combined_output(&output)))
-    }
+    let output = run_to_success(script.arg(name));
+    PathBuf::from(String::from_utf8_lossy(&output.stdout).trim_end())
 }
 
 /// Runs `install` to populate a cache directory, unless an earlier run has done so, and returns the directory. A file
 /// lock serializes concurrent processes. A marker file is written last, so a failed install never looks complete.
-fn cached_install(
-    kind: &str,
-    packages: &[&str],
-    install: impl FnOnce(&Path) -> Result<String, String>,
-) -> Result<PathBuf, String> {
+fn cached_install(kind: &str, packages: &[&str], install: impl FnOnce(&Path)) -> PathBuf {
     let mut hasher = DefaultHasher::new();
     packages.hash(&mut hasher);
     let cache = cache_directory();
     let directory = cache.join(format!("{kind}-{:016x}", hasher.finish()));
-    let describe_error = |error: std::io::Error| format!("{}: {error}", cache.display());
-    fs::create_dir_all(&cache).map_err(describe_error)?;
-    let lock = File::create(directory.with_extension("lock")).map_err(describe_error)?;
-    lock.lock().map_err(describe_error)?;
+    fs::create_dir_all(&cache).unwrap_or_else(|error| panic!("{}: {error}", cache.display()));
+    let lock = File::create(directory.with_extension("lock")).expect("a lock file");
+    lock.lock().expect("the lock");
+
     let stamp = directory.join("complete");
     if !stamp.is_file() {
         if directory.exists() {
-            fs::remove_dir_all(&directory).map_err(describe_error)?;
+            fs::remove_dir_all(&directory).expect("the removal of a failed install");
         }
-        install(&directory)?;
-        fs::write(stamp, packages.join("\n")).map_err(describe_error)?;
+        fs::create_dir(&directory).expect("a directory");
+        install(&directory);
+        fs::write(stamp, packages.join("\n")).expect("a marker file");
     }
-    Ok(directory)
+    directory
 }
 
 /// Where `scripts/setup` keeps what it fetches and builds.

@@ -15,7 +15,7 @@ fn random_statements_get_the_answers_of_influxdb() {
 #[test]
 fn random_statements_get_the_same_answers_with_and_without_summaries() {
     // The fuzzer looks for this S3 server in the cache.
-    tools::s3s_fs().unwrap();
+    tools::s3s_fs();
     let mut fuzzer = Command::new("python3");
     fuzzer.arg("-B").arg(tests_path("compat/fuzz_summaries.py"));
     let report = tools::run(fuzzer.arg("--node").arg(binary::hyperbytedb()));

@@ -39,7 +39,7 @@ fn crate_with_a_lower_level_has_a_level_for_releases() {
 fn cargo_tree(arguments: &[&str]) -> String {
     let output = Command::new(env!("CARGO"))
         .current_dir(workspace_root())
-        .args(["tree", "--frozen", "--workspace", "--edges", "no-dev"])
+        .args(["tree", "--locked", "--workspace", "--edges", "no-dev"])
         .args(["--prefix", "none"])
         .args(arguments)
         .output()
@@ -94,6 +94,11 @@ fn skipped_test_programs_have_no_tests() {
         let directory = Path::new(directory.trim_end_matches(')'));
         let manifest = read_toml(&directory.join("Cargo.toml"));
         let is_off = |target: &toml::Value, key: &str| target.get(key) == Some(&false.into());
+
+        if !directory.join("src").exists() {
+            // A package of test programs alone.
+            continue;
+        }
 
         let source = read_sources(&directory.join("src"));
         if is_off(&manifest["lib"], "test") {

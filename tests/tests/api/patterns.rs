@@ -96,7 +96,7 @@ fn outcome(client: &Client, database: &str, statements: &str) -> Result<Vec<Valu
 /// `PATTERNS=100000` runs longer.
 #[test]
 fn random_patterns_select_and_delete_the_same_series_as_in_influxdb() {
-    let influxdb = InfluxDb::start().unwrap();
+    let influxdb = InfluxDb::start();
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let clients = [influxdb.client(), node.client()];

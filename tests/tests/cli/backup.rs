@@ -177,16 +177,13 @@ fn export_is_importable_by_both_clis() {
     let expected = node.client().query("d", QUERIES[0]);
     run_ok(&sandbox, &export);
     node.client().run("DROP DATABASE d");
-    match tools::influx() {
-        Err(reason) => tools::cannot_run("influx -import", &reason),
-        Ok(influx) => {
-            let mut command = std::process::Command::new(influx);
-            command.args(["-host", "127.0.0.1", "-port", node.port()]);
-            command.args(["-import", "-compressed", "-precision", "ns", "-path", &out]);
-            tools::run(&mut command);
-            assert_eq!(node.client().query("d", QUERIES[0]), expected);
-        }
-    }
+
+    let influx = tools::influx();
+    let mut command = std::process::Command::new(influx);
+    command.args(["-host", "127.0.0.1", "-port", node.port()]);
+    command.args(["-import", "-compressed", "-precision", "ns", "-path", &out]);
+    tools::run(&mut command);
+    assert_eq!(node.client().query("d", QUERIES[0]), expected);
 }
 
 #[test]

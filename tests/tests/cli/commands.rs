@@ -240,9 +240,7 @@ fn exit_codes_match_documentation() {
 /// Checks the output on a narrow terminal, on a wide one and in a pipe.
 #[test]
 fn tables_fit_terminal_width() {
-    if let Err(reason) = tools::find_program("script", "bsdutils") {
-        return tools::cannot_run("tables", &reason);
-    }
+    tools::find_program("script", "bsdutils");
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE d");

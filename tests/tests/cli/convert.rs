@@ -7,10 +7,7 @@ use process_tests::{Sandbox, tools};
 
 #[test]
 fn default_influxdb_config_converts_to_valid_config() {
-    let influxd = match tools::find_program("influxd", "influxdb") {
-        Ok(influxd) => influxd,
-        Err(reason) => return tools::cannot_run("config convert", &reason),
-    };
+    let influxd = tools::find_program("influxd", "influxdb");
     let sandbox = Sandbox::new();
     let source = sandbox.path().join("influxdb.conf");
     let output = Command::new(influxd).arg("config").output();

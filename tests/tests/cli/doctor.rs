@@ -7,7 +7,7 @@ use std::process::Output;
 use std::time::{Duration, SystemTime};
 
 use process_tests::client::url_encode;
-use process_tests::{Client, InfluxDb, Node, Sandbox, tools, wait};
+use process_tests::{Client, InfluxDb, Node, Sandbox, wait};
 use serde_json::{Value, json};
 
 /// Writes a few hours of recent points, all before the end of the time range that doctor queries.
@@ -68,10 +68,7 @@ fn write_count(influxdb: &Client) -> u64 {
 
 #[test]
 fn doctor_reports_whether_switching_is_safe() {
-    let influxdb = match InfluxDb::start() {
-        Ok(influxdb) => influxdb,
-        Err(reason) => return tools::cannot_run("hyperbytedb doctor", &reason),
-    };
+    let influxdb = InfluxDb::start();
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let now = SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_secs();
@@ -137,26 +134,23 @@ struct ServerPair {
 }
 
 impl ServerPair {
-    fn empty(influxdb_settings: &[(&str, &str)]) -> Option<Self> {
-        let started = InfluxDb::start_with(influxdb_settings);
-        let influxdb = started
-            .map_err(|reason| tools::cannot_run("hyperbytedb doctor", &reason))
-            .ok()?;
+    fn empty(influxdb_settings: &[(&str, &str)]) -> Self {
+        let influxdb = InfluxDb::start_with(influxdb_settings);
         let sandbox = Sandbox::new();
-        Some(Self {
+        Self {
             node: sandbox.start(),
             influxdb,
             sandbox,
             now: SystemTime::UNIX_EPOCH.elapsed().expect("a time").as_secs(),
-        })
+        }
     }
 
-    fn populated(influxdb_settings: &[(&str, &str)]) -> Option<Self> {
-        let pair = Self::empty(influxdb_settings)?;
+    fn populated(influxdb_settings: &[(&str, &str)]) -> Self {
+        let pair = Self::empty(influxdb_settings);
         for server in pair.servers() {
             populate(server, pair.now);
         }
-        Some(pair)
+        pair
     }
 
     fn servers(&self) -> [&Client; 2] {
@@ -206,9 +200,7 @@ fn access_log(database: &str, queries: &[&str]) -> String {
 
 #[test]
 fn servers_without_points_are_inconclusive() {
-    let Some(pair) = ServerPair::empty(&[]) else {
-        return;
-    };
+    let pair = ServerPair::empty(&[]);
     pair.assert_doctor(&[], 3, &["no points were compared"]);
     pair.assert_doctor(
         &["--only", "grafanna"],
@@ -255,9 +247,7 @@ fn flux_panels_and_variables_that_need_a_missing_function_are_named() {
 
 #[test]
 fn rejected_skipped_and_empty_queries_are_reported() {
-    let Some(pair) = ServerPair::populated(&[]) else {
-        return;
-    };
+    let pair = ServerPair::populated(&[]);
     let valid_query = "SELECT max(idle) FROM cpu WHERE $timeFilter";
     let arguments = [
         "--only",
@@ -341,9 +331,7 @@ fn internal_and_unselected_databases_are_ignored() {
         ("INFLUXDB_MONITOR_STORE_ENABLED", "true"),
         ("INFLUXDB_MONITOR_STORE_INTERVAL", "1s"),
     ];
-    let Some(pair) = ServerPair::populated(&settings) else {
-        return;
-    };
+    let pair = ServerPair::populated(&settings);
     wait::until(
         "InfluxDB creates _internal",
         Duration::from_secs(30),
@@ -357,9 +345,7 @@ fn internal_and_unselected_databases_are_ignored() {
 
 #[test]
 fn doctor_accepts_tsi1_differences_caused_by_a_rollup_with_fewer_tags() {
-    let Some(pair) = ServerPair::populated(&[("INFLUXDB_DATA_INDEX_VERSION", "tsi1")]) else {
-        return;
-    };
+    let pair = ServerPair::populated(&[("INFLUXDB_DATA_INDEX_VERSION", "tsi1")]);
     for server in pair.servers() {
         server.run("CREATE RETENTION POLICY year ON telegraf DURATION 52w REPLICATION 1");
         server.run("SELECT max(idle) AS idle INTO telegraf.year.cpu FROM telegraf..cpu WHERE time > now() - 1d GROUP BY time(10m)");
@@ -376,9 +362,7 @@ fn doctor_accepts_tsi1_differences_caused_by_a_rollup_with_fewer_tags() {
 
 #[test]
 fn doctor_says_which_server_denied_access_and_which_option_to_use() {
-    let Some(mut pair) = ServerPair::empty(&[("INFLUXDB_HTTP_AUTH_ENABLED", "true")]) else {
-        return;
-    };
+    let mut pair = ServerPair::empty(&[("INFLUXDB_HTTP_AUTH_ENABLED", "true")]);
     for server in pair.servers() {
         server.run("CREATE USER root WITH PASSWORD 'secret' WITH ALL PRIVILEGES");
     }
@@ -436,9 +420,7 @@ fn serve_grafana(routes: Vec<(&'static str, u16, Value)>) -> String {
 
 #[test]
 fn grafana_folders_library_panels_and_schema_v2_are_replayed() {
-    let Some(pair) = ServerPair::populated(&[]) else {
-        return;
-    };
+    let pair = ServerPair::populated(&[]);
     let query = "SELECT max(idle) FROM cpu WHERE time > '${__from:date}' tz('$__timezone')";
     let target = json!({ "spec": { "query": { "kind": "DataQuery", "group": "influxdb", "spec": { "query": query } } } });
     let elements = json!({ "p": { "spec": { "title": "Peak", "data": { "spec": { "queries": [target] } } } } });

@@ -45,7 +45,7 @@ fn pipe(sandbox: &Sandbox, mut command: Command, input: &str) -> Command {
 #[track_caller]
 fn assert_same_output(sandbox: &Sandbox, node: &Node, arguments: &[&str], input: &str) -> Output {
     let ours = influx(sandbox, node, arguments);
-    let mut theirs = Command::new(tools::influx().unwrap());
+    let mut theirs = Command::new(tools::influx());
     theirs.args(ours.get_args());
     let [ours, theirs] =
         [ours, theirs].map(|command| pipe(sandbox, command, input).output().unwrap());

@@ -197,7 +197,7 @@ fn backups_are_flat_and_complete_whatever_the_flags_select() {
 
 #[test]
 fn restore_of_influxdb_accepts_an_emptied_shard_and_a_missing_one_only_on_request() {
-    let influxdb = InfluxDb::start().unwrap();
+    let influxdb = InfluxDb::start();
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let source = influxdb.client();
@@ -226,7 +226,7 @@ fn restore_of_influxdb_accepts_an_emptied_shard_and_a_missing_one_only_on_reques
 
 #[test]
 fn restore_reads_the_backups_of_influxdb() {
-    let influxdb = InfluxDb::start().unwrap();
+    let influxdb = InfluxDb::start();
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let run = |arguments: &str| tools::run(&mut influxd(&sandbox, &node, arguments));
@@ -308,7 +308,7 @@ fn restore_reads_the_backups_of_influxdb() {
 
 #[test]
 fn restore_of_two_full_influxdb_backups_leaves_out_what_was_dropped_between_them() {
-    let influxdb = InfluxDb::start().unwrap();
+    let influxdb = InfluxDb::start();
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let source = influxdb.client();
@@ -429,7 +429,7 @@ fn backup_and_restore_use_the_tls_settings_and_administrator_of_the_container() 
     tools::run(restore.envs([("INFLUX_USERNAME", "root"), ("INFLUX_PASSWORD", "p w")]));
     assert_failure(&mut restore, 1, "already has a database e");
 
-    let influxdb = InfluxDb::start().unwrap();
+    let influxdb = InfluxDb::start();
     influxdb.client().run("CREATE DATABASE old");
     influxdb.client().write("old", "m v=1 1");
     influxdb.back_up(&sandbox.path().join("old"), None);

@@ -195,7 +195,7 @@ fn path_str(directory: &Path) -> &str {
 
 #[test]
 fn data_can_be_migrated_from_files_backups_or_a_running_server() {
-    let influxdb = InfluxDb::start().unwrap();
+    let influxdb = InfluxDb::start();
     populate(influxdb.client());
     let points = query_all(influxdb.client(), &POINT_QUERIES);
     let users = query_all(influxdb.client(), &USER_QUERIES);
@@ -249,7 +249,7 @@ fn data_can_be_migrated_from_files_backups_or_a_running_server() {
 
 #[test]
 fn passwords_are_migrated_and_continuous_queries_are_created_only_by_finish() {
-    let influxdb = InfluxDb::start().unwrap();
+    let influxdb = InfluxDb::start();
     populate(influxdb.client());
     let files = influxdb.stop();
     let target = TargetNode::start();
@@ -290,7 +290,7 @@ fn passwords_are_migrated_and_continuous_queries_are_created_only_by_finish() {
 
 #[test]
 fn series_with_a_missing_point_is_reported_by_verify() {
-    let influxdb = InfluxDb::start().unwrap();
+    let influxdb = InfluxDb::start();
     populate(influxdb.client());
     // Stop InfluxDB and migrate from its files.
     let files = influxdb.stop();
@@ -310,7 +310,7 @@ fn series_with_a_missing_point_is_reported_by_verify() {
 
 #[test]
 fn interrupted_migration_can_be_resumed() {
-    let influxdb = InfluxDb::start().unwrap();
+    let influxdb = InfluxDb::start();
     populate(influxdb.client());
     let points = query_all(influxdb.client(), &POINT_QUERIES);
     let files = influxdb.stop();
@@ -338,7 +338,7 @@ fn interrupted_migration_can_be_resumed() {
 
 #[test]
 fn run_that_would_undo_newer_data_is_rejected() {
-    let (influxdb, other) = (InfluxDb::start().unwrap(), InfluxDb::start().unwrap());
+    let (influxdb, other) = (InfluxDb::start(), InfluxDb::start());
     for server in [&influxdb, &other] {
         server.client().run("CREATE DATABASE d");
         server.client().write("d", "m v=1 1\nm v=2 2");
@@ -385,7 +385,7 @@ fn run_that_would_undo_newer_data_is_rejected() {
 
 #[test]
 fn finish_completes_a_partial_run_and_removes_fields_dropped_in_influxdb() {
-    let influxdb = InfluxDb::start().unwrap();
+    let influxdb = InfluxDb::start();
     influxdb.client().run("CREATE DATABASE d");
     influxdb.client().write("d", "k v=1i,w=1 1\nz v=1 1");
     // In this database, nothing changes but the type of a value.

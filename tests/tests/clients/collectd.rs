@@ -14,7 +14,7 @@ const FILE_BYTES: usize = 1234;
 
 /// Starts collectd with the plugins load and memory, and with further configuration.
 fn start_collectd(sandbox: &Sandbox, host: &str, plugins: &str) -> ChildGuard {
-    let program = tools::find_program("collectd", "collectd-core").expect("collectd");
+    let program = tools::find_program("collectd", "collectd-core");
     // collectd splits the path of its configuration at spaces.
     let stem = sandbox.path().join(host.replace(' ', "-"));
     let file = |extension: &str| stem.with_extension(extension);

@@ -10,10 +10,7 @@ use crate::script_path;
 /// The integration tests its connection with an empty write, and then writes one measurement per unit.
 #[test]
 fn integration_can_connect_write_and_read() {
-    let python = match tools::python("clients") {
-        Ok(python) => python,
-        Err(reason) => return tools::cannot_run("Home Assistant", &reason),
-    };
+    let python = tools::python("clients");
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE home_assistant");

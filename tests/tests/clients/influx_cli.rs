@@ -6,22 +6,19 @@ use std::process::Command;
 use process_tests::{Node, Sandbox, tools};
 use serde_json::json;
 
-fn influx(node: &Node, arguments: &[&str]) -> Option<String> {
-    let program = tools::influx().map_err(|reason| tools::cannot_run("the influx CLI", &reason));
-    let mut command = Command::new(program.ok()?);
+fn influx(node: &Node, arguments: &[&str]) -> String {
+    let mut command = Command::new(tools::influx());
     command
         .args(["-host", "127.0.0.1", "-port", node.port()])
         .args(arguments);
-    Some(tools::run(&mut command))
+    tools::run(&mut command)
 }
 
 #[test]
 fn cli_can_create_a_database_and_insert_and_select_points() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
-    let Some(output) = influx(&node, &["-execute", "CREATE DATABASE cli"]) else {
-        return;
-    };
+    let output = influx(&node, &["-execute", "CREATE DATABASE cli"]);
     assert_eq!(output, "");
     for insert in [
         "INSERT weather,city=Z\\ rich,site=a temperature=3.5,ok=true,note=\"it \\\"rains\\\"\" 1600000000000000000",
@@ -35,15 +32,13 @@ fn cli_can_create_a_database_and_insert_and_select_points() {
         &["-database", "cli", "-format", "csv", "-execute", select],
     );
     assert_eq!(
-        output.as_deref(),
-        Some(
-            "name,time,city,count,note,ok,site,temperature\n\
+        output,
+        "name,time,city,count,note,ok,site,temperature\n\
              weather,1600000000000000000,Z rich,,\"it \"\"rains\"\"\",true,a,3.5\n\
              weather,1600000001000000000,Oslo,9223372036854775807,,,,-1\n"
-        )
     );
     let show = "SHOW DATABASES; SHOW TAG VALUES ON cli WITH KEY = city";
-    let output = influx(&node, &["-format", "json", "-execute", show]).unwrap();
+    let output = influx(&node, &["-format", "json", "-execute", show]);
     assert!(
         output.contains("\"cli\"") && output.contains("\"Oslo\""),
         "{output}"
@@ -55,8 +50,8 @@ fn cli_can_create_a_database_and_insert_and_select_points() {
         &["-database", "cli", "-format", "csv", "-execute", mean],
     );
     assert_eq!(
-        output.as_deref(),
-        Some("name,time,mean\nweather,1600000000000000000,3.5\nweather,1600000001000000000,-1\n")
+        output,
+        "name,time,mean\nweather,1600000000000000000,3.5\nweather,1600000001000000000,-1\n"
     );
 }
 
@@ -85,9 +80,7 @@ fn cli_can_import_a_dump() {
     let file = sandbox.path().join("dump.txt");
     fs::write(&file, dump).unwrap();
     let file = file.to_string_lossy();
-    let Some(output) = influx(&node, &["-import", "-path", &file, "-precision", "s"]) else {
-        return;
-    };
+    let output = influx(&node, &["-import", "-path", &file, "-precision", "s"]);
     assert!(output.contains("Failed 0 inserts"), "{output}");
     let client = node.client();
     let rows = client.rows(

@@ -8,10 +8,7 @@ use crate::script_path;
 
 #[test]
 fn library_smoke_test_passes() {
-    let program = match tools::build_go(&script_path("influxdb1_client.go")) {
-        Ok(program) => program,
-        Err(reason) => return tools::cannot_run("the Go library", &reason),
-    };
+    let program = tools::build_go(&script_path("influxdb1_client.go"));
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let output = tools::run(Command::new(program).arg(node.url()));

@@ -8,10 +8,7 @@ use crate::{run_against_empty_node, script_path};
 
 #[test]
 fn library_can_write_and_query_with_parameters() {
-    let install_dir = match tools::npm_packages() {
-        Ok(home) => home,
-        Err(reason) => return tools::cannot_run("the Node.js library of 2.x", &reason),
-    };
+    let install_dir = tools::npm_packages();
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE v2");
@@ -29,11 +26,9 @@ fn library_can_write_and_query_with_parameters() {
 
 #[test]
 fn library_sets_up_creates_buckets_and_tokens_writes_and_deletes() {
-    match tools::npm_packages() {
-        Ok(directory) => run_against_empty_node(
-            Command::new("node").env("NODE_PATH", directory.join("node_modules")),
-            "influxdb_client_tokens.cjs",
-        ),
-        Err(reason) => tools::cannot_run("the Node.js library of 2.x", &reason),
-    }
+    let directory = tools::npm_packages();
+    run_against_empty_node(
+        Command::new("node").env("NODE_PATH", directory.join("node_modules")),
+        "influxdb_client_tokens.cjs",
+    );
 }

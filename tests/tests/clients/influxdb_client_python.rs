@@ -8,10 +8,7 @@ use crate::{run_against_empty_node, script_path};
 
 #[test]
 fn library_can_write_delete_and_query_with_parameters() {
-    let python = match tools::python("clients") {
-        Ok(python) => python,
-        Err(reason) => return tools::cannot_run("the Python library of 2.x", &reason),
-    };
+    let python = tools::python("clients");
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client()
@@ -32,10 +29,6 @@ fn library_can_write_delete_and_query_with_parameters() {
 
 #[test]
 fn library_sets_up_creates_buckets_and_tokens_writes_and_deletes() {
-    match tools::python("clients") {
-        Ok(python) => {
-            run_against_empty_node(&mut Command::new(python), "influxdb_client_tokens.py")
-        }
-        Err(reason) => tools::cannot_run("the Python library of 2.x", &reason),
-    }
+    let python = tools::python("clients");
+    run_against_empty_node(&mut Command::new(python), "influxdb_client_tokens.py");
 }

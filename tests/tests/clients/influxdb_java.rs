@@ -110,7 +110,7 @@ fn errors_contain_the_text_that_the_library_checks_before_retrying() {
 #[test]
 fn messagepack_integers_and_epoch_times_have_the_bytes_of_influxdb() {
     let node = Sandbox::new().start();
-    let influxdb = InfluxDb::start().unwrap();
+    let influxdb = InfluxDb::start();
     let servers = [node.client(), influxdb.client()];
     for server in servers {
         server.run("CREATE DATABASE java");

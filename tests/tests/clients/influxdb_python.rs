@@ -8,10 +8,7 @@ use crate::script_path;
 
 #[test]
 fn library_smoke_test_passes() {
-    let python = match tools::python("clients") {
-        Ok(python) => python,
-        Err(reason) => return tools::cannot_run("the Python library", &reason),
-    };
+    let python = tools::python("clients");
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let output = tools::run(

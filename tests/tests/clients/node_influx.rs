@@ -8,10 +8,7 @@ use crate::script_path;
 
 #[test]
 fn library_smoke_test_passes() {
-    let install_dir = match tools::npm_packages() {
-        Ok(home) => home,
-        Err(reason) => return tools::cannot_run("the Node.js library", &reason),
-    };
+    let install_dir = tools::npm_packages();
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     let mut command = Command::new("node");

@@ -12,10 +12,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 #[test]
 fn prometheus_can_use_remote_write_and_remote_read() {
-    let program = match tools::find_program("prometheus", "prometheus") {
-        Ok(program) => program,
-        Err(reason) => return tools::cannot_run("Prometheus", &reason),
-    };
+    let program = tools::find_program("prometheus", "prometheus");
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE prom");

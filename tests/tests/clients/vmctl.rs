@@ -9,12 +9,8 @@ use serde_json::json;
 
 #[test]
 fn vmctl_migrates_all_points() {
-    let programs = tools::find_program("victoria-metrics", "victoria-metrics")
-        .and_then(|server| Ok((server, tools::find_program("vmctl", "victoria-metrics")?)));
-    let (server, vmctl) = match programs {
-        Ok(programs) => programs,
-        Err(reason) => return tools::cannot_run("vmctl", &reason),
-    };
+    let server = tools::find_program("victoria-metrics", "victoria-metrics");
+    let vmctl = tools::find_program("vmctl", "victoria-metrics");
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE leaving");

@@ -213,7 +213,7 @@ fn indented_lines<'a>(message: &'a str, prefix: &str) -> Vec<&'a str> {
 
 /// The old volume belongs to root, and is partly unreadable for the node.
 fn check_migration_of_old_volume(containers: &DockerRunner) {
-    let influxdb = InfluxDb::start().expect("InfluxDB");
+    let influxdb = InfluxDb::start();
     influxdb.client().run("CREATE DATABASE old");
     influxdb.client().write("old", "m v=44.5 1");
     let files = influxdb.stop();

@@ -10,7 +10,7 @@ const X86_64_V2: &str = "Nehalem";
 const COUNT: &str = "SELECT count(v) FROM m";
 
 fn emulator(processor: &str) -> Vec<String> {
-    let program = tools::find_program("qemu-x86_64", "qemu-user").unwrap();
+    let program = tools::find_program("qemu-x86_64", "qemu-user");
     let words = [program.to_str().unwrap(), "-cpu", processor];
     words.map(str::to_string).to_vec()
 }

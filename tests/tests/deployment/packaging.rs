@@ -308,10 +308,7 @@ fn packages_and_services_match_manual_as_root() {
 
 #[test]
 fn systemd_units_are_valid() {
-    let analyze = match tools::find_program("systemd-analyze", "systemd") {
-        Ok(program) => program,
-        Err(reason) => return tools::cannot_run("units", &reason),
-    };
+    let analyze = tools::find_program("systemd-analyze", "systemd");
     let temp_dir = tempfile::tempdir().unwrap();
     for name in ["hyperbytedb.service", "hyperbytedb-replicator.service"] {
         let unit = process_tests::tests_path(&format!("../deploy/systemd/{name}"));

@@ -51,7 +51,7 @@ fn library_with_another_checksum_is_refused() {
 #[test]
 fn installing_packages_leaves_every_service_as_it_was_as_root() {
     let packages = ["influxdb", "influxdb-client", "victoria-metrics"];
-    let downloads = tools::download_debs(&packages).unwrap();
+    let downloads = tools::download_debs(&packages);
     let root = debian_root();
     let prepare = "mkdir srv/packages; cp \"$0\"/*.deb srv/packages; cp \"$1\" root
         echo 'deb [trusted=yes] file:/srv/packages ./' >etc/apt/sources.list

@@ -10,7 +10,7 @@ fn example_command(
     block: &CodeBlock,
     number: usize,
     directory: &std::path::Path,
-) -> Option<Result<String, String>> {
+) -> Option<String> {
     let language = block.tags.first()?;
     if !block.is_tagged(&format!("{language} run")) {
         return None;
@@ -25,19 +25,17 @@ fn example_command(
         "python" => {
             let file = write("py");
             let python = tools::python("clients");
-            python.map(|python| format!("{} {file}", python.display()))
+            format!("{} {file}", python.display())
         }
         "javascript" => {
             let file = write("js");
             let install_dir = tools::npm_packages();
-            install_dir.map(|install_dir| {
-                format!(
-                    "NODE_PATH={}/node_modules node {file}",
-                    install_dir.display()
-                )
-            })
+            format!(
+                "NODE_PATH={}/node_modules node {file}",
+                install_dir.display()
+            )
         }
-        "go" => tools::build_go(&write("go")).map(|program| program.display().to_string()),
+        "go" => tools::build_go(&write("go")).display().to_string(),
         _ => return None,
     })
 }
@@ -46,14 +44,11 @@ fn example_command(
 fn library_examples_work_in_namespace() {
     let shell = IsolatedShell::create();
     let blocks = page_blocks("docs/clients.md");
-    let programs = blocks.iter().enumerate();
-    let programs =
-        programs.filter_map(|(number, block)| example_command(block, number, shell.path()));
-    let commands: Result<Vec<String>, String> = programs.collect();
-    let commands = match commands {
-        Ok(commands) => commands,
-        Err(reason) => return tools::cannot_run("examples for libraries", &reason),
-    };
+    let commands: Vec<String> = blocks
+        .iter()
+        .enumerate()
+        .filter_map(|(number, block)| example_command(block, number, shell.path()))
+        .collect();
     assert_eq!(commands.len(), 5);
     let output = shell.run_with_node(&commands.join("\n"));
     assert_eq!(output.matches("Oslo").count(), 4, "{output}");

@@ -14,7 +14,6 @@ mod proxies;
 mod readme;
 
 use process_tests::manual::{IsolatedShell, duckdb, page_blocks};
-use process_tests::tools;
 
 /// The names of all pages in `docs/`.
 fn pages() -> Vec<String> {
@@ -28,10 +27,7 @@ fn pages() -> Vec<String> {
 #[test]
 fn runnable_blocks_of_all_pages_work_in_namespace() {
     let tool_dir = tempfile::tempdir().unwrap();
-    let duckdb = match duckdb(tool_dir.path()) {
-        Ok(duckdb) => duckdb,
-        Err(reason) => return tools::cannot_run("marked commands", &reason),
-    };
+    let duckdb = duckdb(tool_dir.path());
     let mut page_count = 0;
     for name in pages() {
         let blocks = page_blocks(&name);

@@ -51,9 +51,7 @@ fn steps(tags: &str) -> Vec<String> {
 
 #[test]
 fn migration_guide_works_in_namespace() {
-    if let Err(reason) = tools::find_program("influxd", "influxdb") {
-        return tools::cannot_run("the migration guide", &reason);
-    }
+    tools::find_program("influxd", "influxdb");
     let late_write = "old '/write?db=telegraf' --data-binary 'm v=1 1000'";
     run_and_check(&[late_write, &steps("sh stopped-migration").concat()]);
 

@@ -8,10 +8,7 @@ use process_tests::tools;
 
 #[test]
 fn scrape_config_is_valid_and_has_jobs_used_by_alerts() {
-    let promtool = match tools::find_program("promtool", "prometheus") {
-        Ok(program) => program,
-        Err(reason) => return tools::cannot_run("the configuration of Prometheus", &reason),
-    };
+    let promtool = tools::find_program("promtool", "prometheus");
     let blocks = page_blocks("docs/operating.md");
     let block = blocks
         .iter()

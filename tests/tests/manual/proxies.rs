@@ -20,9 +20,7 @@ const REQUESTS: &str = "
 
 /// Starts a proxy with the configuration from the page, and sends requests to the node through it.
 fn check_proxy(name: &str, adapt_config: impl Fn(&str) -> String, start_command: &str) {
-    if let Err(reason) = tools::find_program(name, name) {
-        return tools::cannot_run(name, &reason);
-    }
+    tools::find_program(name, name);
     let shell = IsolatedShell::create();
     let blocks = page_blocks("docs/security.md");
     let block = blocks.iter().find(|block| block.is_tagged(name)).unwrap();

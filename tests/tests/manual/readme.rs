@@ -8,20 +8,14 @@ use process_tests::{binary, tools};
 #[test]
 fn quick_start_works_in_fresh_clone_in_namespace() {
     let directory = tempfile::tempdir().unwrap();
-    let duckdb = match duckdb(directory.path()) {
-        Ok(duckdb) => duckdb,
-        Err(reason) => return tools::cannot_run("the README", &reason),
-    };
+    let duckdb = duckdb(directory.path());
     let shell = IsolatedShell::create();
     shell.add_program("duckdb", &duckdb);
     let tree = shell.path().join("hyperbytedb");
     let repository = process_tests::tests_path("..");
     let mut clone = Command::new("git");
     clone.args(["clone", "--quiet", "--no-tags"]);
-    let cloned = clone.arg(&repository).arg(&tree).output();
-    if !cloned.is_ok_and(|output| output.status.success()) {
-        return tools::cannot_run("the README", "this tree is not a Git clone");
-    }
+    tools::run(clone.arg(&repository).arg(&tree));
     // Provides the binaries that `make run` would compile.
     let release_dir = tree.join("target/release");
     std::fs::create_dir_all(&release_dir).unwrap();

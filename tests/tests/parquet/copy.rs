@@ -64,7 +64,7 @@ impl ExportedNode {
     /// Runs an export that is killed just before it renames its `nth` file, if it writes that many.
     pub fn export_until_killed(&self, nth: u64) {
         let export = self.command(&[]);
-        let strace = tools::find_program("strace", "strace").expect("strace");
+        let strace = tools::find_program("strace", "strace");
         let inject = format!("inject=/^rename:signal=KILL:when={nth}");
         let mut command = self
             .sandbox

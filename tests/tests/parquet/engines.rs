@@ -32,7 +32,7 @@ impl QueryEngine {
             Self::start("ClickHouse", current, Some(&library)),
         ];
         if setting::env_number("WITH_SPARK", 0) == 1 {
-            tools::find_program("java", "default-jre-headless").expect("Java for Spark");
+            tools::find_program("java", "default-jre-headless");
             engines.push(Self::start("Spark", "spark", None));
         }
         engines
@@ -44,7 +44,7 @@ impl QueryEngine {
     }
 
     pub fn start(name: &'static str, environment: &str, library: Option<&Path>) -> Self {
-        let python = tools::python(environment).expect("a Python with the engine");
+        let python = tools::python(environment);
         let mut process = Command::new(python)
             .arg(process_tests::tests_path("tests/parquet/query_engine.py"))
             .arg(name)

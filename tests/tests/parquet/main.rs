@@ -38,10 +38,7 @@ fn points() -> String {
 
 #[test]
 fn pyarrow_and_duckdb_read_data_files() {
-    let python = match tools::python("duckdb-oldest") {
-        Ok(python) => python,
-        Err(reason) => return tools::cannot_run("reading the files with other programs", &reason),
-    };
+    let python = tools::python("duckdb-oldest");
     let sandbox = Sandbox::new().with("flush", "interval_secs", "1").with(
         "write",
         "unsigned_integers",
@@ -85,10 +82,7 @@ fn node_with_deleted_host() -> (Sandbox, Node) {
 /// deleted and others are only in memory.
 #[test]
 fn reading_the_listed_files_gives_the_same_results_as_querying_the_node() {
-    let python = match tools::python("duckdb-oldest") {
-        Ok(python) => python,
-        Err(reason) => return tools::cannot_run("reading listed files", &reason),
-    };
+    let python = tools::python("duckdb-oldest");
     let (sandbox, node) = node_with_deleted_host();
     let client = node.client();
     let compact = ["compact", "--db", "db", "--wait", "--url", node.url()];
@@ -211,7 +205,7 @@ fn sql_from_files_command_has_an_exact_end_and_treats_missing_tags_as_empty() {
     let expression = tools::run(&mut files("m", "polars"));
     let program =
         format!("import polars as pl\nprint(({expression}).collect().sort('time')['u'].to_list())");
-    let python = tools::python("duckdb-oldest").expect("a Python with polars");
+    let python = tools::python("duckdb-oldest");
     let actual = tools::run(Command::new(python).args(["-Wignore", "-c", &program]));
     assert_eq!(actual, "['', '', 'b']\n");
 
@@ -223,10 +217,7 @@ fn sql_from_files_command_has_an_exact_end_and_treats_missing_tags_as_empty() {
 /// Repeatedly runs `hyperbytedb export --parquet` into the same directory. DuckDB reads the directory as one table.
 #[test]
 fn repeated_parquet_export_reflects_new_writes_and_deletes() {
-    let python = match tools::python("duckdb-oldest") {
-        Ok(python) => python,
-        Err(reason) => return tools::cannot_run("reading a copy in Parquet", &reason),
-    };
+    let python = tools::python("duckdb-oldest");
     let (sandbox, node) = node_with_deleted_host();
     let client = node.client();
     let destination = sandbox.path().join("copy").display().to_string();

@@ -179,7 +179,7 @@ fn replay_runs(client: &Client, case: &BackfillCase) {
 
 #[test]
 fn backfill_gives_the_same_results_as_running_each_interval_in_influxdb() {
-    let influxdb = InfluxDb::start().expect("InfluxDB");
+    let influxdb = InfluxDb::start();
     let sandbox = sandbox();
     let node = sandbox.start();
     let points = points();

@@ -80,10 +80,6 @@ fn assert_same_as_influxdb(mode: &str, security_level: &str) {
         ("INFLUXDB_COLLECTD_SECURITY_LEVEL", security_level),
         ("INFLUXDB_COLLECTD_PARSE_MULTIVALUE_PLUGIN", mode),
     ]);
-    let influxdb = match influxdb {
-        Ok(influxdb) => influxdb,
-        Err(reason) => return tools::cannot_run("collectd", &reason),
-    };
     let node = sandbox.start();
 
     let expected = ingest(influxdb.client(), &influxdb_address, &datagrams);

@@ -25,33 +25,27 @@ fn documented_examples_write_points() {
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE demo");
-    match tools::python("clients") {
-        Err(reason) => tools::cannot_run("the example in Python", &reason),
-        Ok(python) => {
-            let path = sandbox.path().join("example.py");
-            fs::write(&path, example_program("python")).unwrap();
-            let mut command = Command::new(python);
-            let output = tools::run(command.arg(path).env("HYPERBYTEDB_URL", node.url()));
-            assert_eq!(output.trim(), "204");
-            assert_eq!(
-                (count_points(client, "a"), count_points(client, "b")),
-                (50_000, 50_000)
-            );
-        }
-    }
-    match tools::npm_packages() {
-        Err(reason) => tools::cannot_run("the example in JavaScript", &reason),
-        Ok(install_dir) => {
-            // Node.js looks for modules in the directories above the file.
-            let path = install_dir.join(format!("example-{}.mjs", std::process::id()));
-            fs::write(&path, example_program("javascript")).unwrap();
-            let mut command = Command::new("node");
-            let output = tools::run(command.arg(&path).env("HYPERBYTEDB_URL", node.url()));
-            fs::remove_file(path).unwrap();
-            assert_eq!(output.trim(), "204");
-            assert_eq!(count_points(client, "c"), 1000);
-        }
-    }
+
+    let python = tools::python("clients");
+    let path = sandbox.path().join("example.py");
+    fs::write(&path, example_program("python")).unwrap();
+    let mut command = Command::new(python);
+    let output = tools::run(command.arg(path).env("HYPERBYTEDB_URL", node.url()));
+    assert_eq!(output.trim(), "204");
+    assert_eq!(
+        (count_points(client, "a"), count_points(client, "b")),
+        (50_000, 50_000)
+    );
+
+    let install_dir = tools::npm_packages();
+    // Node.js looks for modules in the directories above the file.
+    let path = install_dir.join(format!("example-{}.mjs", std::process::id()));
+    fs::write(&path, example_program("javascript")).unwrap();
+    let mut command = Command::new("node");
+    let output = tools::run(command.arg(&path).env("HYPERBYTEDB_URL", node.url()));
+    fs::remove_file(path).unwrap();
+    assert_eq!(output.trim(), "204");
+    assert_eq!(count_points(client, "c"), 1000);
 }
 
 #[test]

@@ -8,7 +8,7 @@ use process_tests::{Sandbox, tests_path, tools};
 
 /// Runs a program in the console's folder.
 fn run(program: &str, arguments: &[&str]) {
-    let path = tools::find_program(program, program).expect("a program");
+    let path = tools::find_program(program, program);
     let mut command = Command::new(path);
     command
         .current_dir(tests_path("../console"))

@@ -119,7 +119,7 @@ fn target_series(client: &Client) -> Value {
 fn results_agree_with_influxdb_even_if_the_node_is_killed() {
     let seconds = setting::env_number("CQ_SECONDS", 8);
     let unit = if seconds < 60 { 1 } else { 2 };
-    let influxdb = InfluxDb::start().expect("InfluxDB");
+    let influxdb = InfluxDb::start();
     let sandbox = Sandbox::new().with("continuous_queries", "run_interval", "\"1s\"");
     let node = sandbox.start();
     create_queries(influxdb.client(), unit);

@@ -119,10 +119,7 @@ fn compare_with_influxdb(cases: &[ListenerCase]) -> Vec<StoredValue> {
     // InfluxDB opens its listeners in order, and after its HTTP port. This one shows when all are open.
     let ready_address = tools::free_address();
     their_sections += &ListenerCase::default().section("unused", &ready_address, '-');
-    let influxdb = match InfluxDb::start_with_sections(&their_sections) {
-        Ok(influxdb) => influxdb,
-        Err(reason) => panic!("the comparison needs InfluxDB: {reason}"),
-    };
+    let influxdb = InfluxDb::start_with_sections(&their_sections);
     let sandbox = Sandbox::new().with_sections(&our_sections);
     let node = sandbox.start();
     let our_addresses = node.listener_addresses("Graphite");

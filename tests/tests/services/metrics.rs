@@ -126,10 +126,7 @@ fn exposed_metrics_match_documentation() {
 
 #[test]
 fn metrics_pass_promtool_check() {
-    let program = match tools::find_program("promtool", "prometheus") {
-        Ok(program) => program,
-        Err(reason) => return tools::cannot_run("promtool", &reason),
-    };
+    let program = tools::find_program("promtool", "prometheus");
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     generate_activity(&node);

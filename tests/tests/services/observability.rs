@@ -186,10 +186,7 @@ fn write_alert_cases(directory: &Path) -> Vec<PathBuf> {
 
 #[test]
 fn promtool_accepts_config_alerts_and_panels() {
-    let promtool = match tools::find_program("promtool", "prometheus") {
-        Ok(program) => program,
-        Err(reason) => return tools::cannot_run("promtool", &reason),
-    };
+    let promtool = tools::find_program("promtool", "prometheus");
     let config_dir = process_tests::tests_path("../deploy/prometheus");
     let directory = tempfile::tempdir().unwrap();
     let panels = directory.path().join("panels.yml");
@@ -263,10 +260,7 @@ fn generate_activity(node: &ClusterNode) {
 
 #[test]
 fn every_panel_has_data_in_active_cluster() {
-    let program = match tools::find_program("prometheus", "prometheus") {
-        Ok(program) => program,
-        Err(reason) => return tools::cannot_run("Prometheus", &reason),
-    };
+    let program = tools::find_program("prometheus", "prometheus");
     let cluster = Cluster::start(3);
     cluster.create_database("demo");
     let url = &cluster.urls()[0];

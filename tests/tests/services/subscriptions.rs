@@ -8,7 +8,7 @@ use std::net::UdpSocket;
 use std::time::Duration;
 
 use process_tests::random::{SeededRng, seed_or};
-use process_tests::tools::{self, free_address};
+use process_tests::tools::free_address;
 use process_tests::{Client, InfluxDb, Sandbox, wait};
 use serde_json::json;
 
@@ -39,10 +39,7 @@ fn subscribe(client: &Client, name: &str, mode: &str, destinations: &[&str]) {
 
 #[test]
 fn http_and_udp_destinations_receive_accepted_points() {
-    let influxdb = match InfluxDb::start() {
-        Ok(influxdb) => influxdb,
-        Err(reason) => return tools::cannot_run("subscriptions", &reason),
-    };
+    let influxdb = InfluxDb::start();
     influxdb.client().run("CREATE DATABASE d");
     let udp_socket = UdpSocket::bind("127.0.0.1:0").expect("a socket");
     udp_socket
@@ -200,10 +197,7 @@ fn dead_destinations_share_queue_memory_measured() {
 
 #[test]
 fn partial_write_at_a_destination_loses_only_the_rejected_points() {
-    let influxdb = match InfluxDb::start() {
-        Ok(influxdb) => influxdb,
-        Err(reason) => return tools::cannot_run("subscriptions", &reason),
-    };
+    let influxdb = InfluxDb::start();
     let sandboxes = [Sandbox::new(), Sandbox::new()];
     let (node, receiver) = (sandboxes[0].start(), sandboxes[1].start());
     let client = node.client();

@@ -32,7 +32,7 @@ fn line(n: u64) -> String {
 
 #[test]
 fn million_rows_arrive_complete_in_every_format_with_flat_memory_measured() {
-    let python = tools::python("duckdb-oldest").unwrap();
+    let python = tools::python("duckdb-oldest");
     // With more threads, the engine's peak varies with the number of blocks that they happen to hold.
     let sandbox =
         Sandbox::new()

@@ -98,7 +98,7 @@ fn node_with_sql_turned_off_names_the_key() {
 
 #[test]
 fn kernel_without_landlock_runs_sql_only_if_the_sandbox_is_turned_off() {
-    let strace = tools::find_program("strace", "strace").unwrap();
+    let strace = tools::find_program("strace", "strace");
     let mut sandbox = Sandbox::new();
     let call = "landlock_create_ruleset";
     // With -D the node, not strace, is the process that the harness started.

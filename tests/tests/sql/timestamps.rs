@@ -12,7 +12,7 @@ use crate::dialect::start_with_points;
 pub fn read_columns(sandbox: &Sandbox, format: &str, result: &[u8]) -> Value {
     let path = sandbox.path().join("result");
     fs::write(&path, result).unwrap();
-    let mut reader = Command::new(tools::python("duckdb-oldest").unwrap());
+    let mut reader = Command::new(tools::python("duckdb-oldest"));
     reader.arg(process_tests::tests_path("tests/sql/column_types.py"));
     serde_json::from_str(&tools::run(reader.arg(format).arg(path))).unwrap()
 }

@@ -31,7 +31,7 @@ impl Trace {
 
 /// Starts a node under strace and creates the database `d`. Many systems let only root attach to a running process.
 fn start_traced(sandbox: &mut Sandbox) -> (Node, Trace) {
-    let strace = find_program("strace", "strace").expect("strace");
+    let strace = find_program("strace", "strace");
     sandbox.launcher = vec![strace.display().to_string()];
     // With -D the node, not strace, is the process that the harness started.
     let options = ["-D", "-f", "-y", "-s", "64", "-e", CALLS, "-o", "trace"];
@@ -180,7 +180,7 @@ fn restore_syncs_the_directories_of_its_files_before_it_commits() {
     let restore = sandbox.command(&[
         "restore", "--from", "backups", "--force", "--config", &config,
     ]);
-    let strace = find_program("strace", "strace").expect("strace");
+    let strace = find_program("strace", "strace");
     let mut traced = sandbox.command_for(
         &strace,
         &["-f", "-y", "-e", "trace=fsync,fdatasync", "-o", "trace"],

@@ -50,13 +50,10 @@ fn without_times(line: &str) -> String {
 fn lines_equal_those_of_influxdb() {
     let (sandbox, ours) = sandbox_with_log();
     let theirs = sandbox.path().join("influxdb-access.log");
-    let influxdb = match InfluxDb::start_with(&[
+    let influxdb = InfluxDb::start_with(&[
         ("INFLUXDB_HTTP_LOG_ENABLED", "true"),
         ("INFLUXDB_HTTP_ACCESS_LOG_PATH", theirs.to_str().unwrap()),
-    ]) {
-        Ok(influxdb) => influxdb,
-        Err(reason) => return tools::cannot_run("the access log", &reason),
-    };
+    ]);
     let node = sandbox.start();
     // InfluxDB sorts the parameters of some requests, so these are sorted already.
     let requests = [

@@ -48,10 +48,7 @@ fn random_statement(rng: &mut SeededRng) -> String {
 fn random_queries_end_where_influxdb_ends_them() {
     let mut rng = SeededRng::new(seed_or(1));
     let limit = rng.between(3, 12).to_string();
-    let influxdb = match InfluxDb::start_with(&[("INFLUXDB_HTTP_MAX_ROW_LIMIT", &limit)]) {
-        Ok(influxdb) => influxdb,
-        Err(reason) => return tools::cannot_run("max-row-limit", &reason),
-    };
+    let influxdb = InfluxDb::start_with(&[("INFLUXDB_HTTP_MAX_ROW_LIMIT", &limit)]);
     let sandbox = Sandbox::new().with("query", "max_row_limit", &limit);
     let node = sandbox.start();
     let mut lines = String::new();

@@ -10,7 +10,7 @@ use tempfile::TempDir;
 
 /// The files of an InfluxDB with a user, a continuous query and two points.
 fn influxdb_files() -> TempDir {
-    let influxdb = InfluxDb::start().expect("InfluxDB");
+    let influxdb = InfluxDb::start();
     influxdb.client().run(
         "CREATE DATABASE d; CREATE USER anna WITH PASSWORD 'old' WITH ALL PRIVILEGES; \
          CREATE CONTINUOUS QUERY q ON d BEGIN SELECT sum(v) INTO sums FROM m GROUP BY time(1h) END",
@@ -154,7 +154,7 @@ fn command_in_the_refusal_migrates_every_layout() {
 
 #[test]
 fn volume_with_a_point_in_two_shards_is_migrated_with_force() {
-    let influxdb = InfluxDb::start().expect("InfluxDB");
+    let influxdb = InfluxDb::start();
     let (client, day_ns) = (influxdb.client(), 86_400_000_000_000_i64);
     client.run("CREATE DATABASE d WITH SHARD DURATION 1d");
     client.write("d", &format!("m v=1 {day_ns}"));

@@ -74,7 +74,7 @@ fn databases_that_move_one_at_a_time_get_their_grants_and_keep_changes_made_in_b
     assert_eq!(admins.iter().filter(|row| row[1] == true).count(), 1);
 
     // Another server's user of the same name is another person, and its users say nothing about the first server's.
-    let other = InfluxDb::start().unwrap();
+    let other = InfluxDb::start();
     other
         .client()
         .run("CREATE DATABASE f; CREATE USER anna WITH PASSWORD 'y'; GRANT ALL ON f TO anna");

@@ -15,7 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An InfluxDB with two databases of one point each, a continuous query and a user.
 pub(super) fn small_influxdb() -> InfluxDb {
-    let influxdb = InfluxDb::start_with(&[("INFLUXDB_SUBSCRIBER_ENABLED", "true")]).unwrap();
+    let influxdb = InfluxDb::start_with(&[("INFLUXDB_SUBSCRIBER_ENABLED", "true")]);
     let client = influxdb.client();
     for database in ["d", "e"] {
         client.run(&format!("CREATE DATABASE {database}"));
@@ -256,7 +256,7 @@ fn copy_of_the_directory_is_refused_after_a_run_from_newer_data() {
 
 #[test]
 fn run_copies_again_what_the_node_has_lost_or_cannot_read() {
-    let influxdb = InfluxDb::start().unwrap();
+    let influxdb = InfluxDb::start();
     influxdb.client().run("CREATE DATABASE d");
     influxdb.client().write("d", &numbered_points(5000));
     let files = influxdb.stop();
@@ -310,7 +310,7 @@ fn numbered_points(count: i64) -> String {
 fn cluster_node_that_missed_a_run_keeps_answering_with_the_earlier_points() {
     const POINTS: u64 = 200_000;
     const COUNT: &str = "SELECT count(v) FROM m";
-    let influxdb = InfluxDb::start().unwrap();
+    let influxdb = InfluxDb::start();
     influxdb.client().run("CREATE DATABASE d");
     influxdb
         .client()
@@ -369,7 +369,7 @@ fn finish_through_a_follower_of_a_healthy_cluster_doubts_no_node() {
 
 #[test]
 fn names_and_strings_that_are_not_utf8_are_reported_apart_as_repaired() {
-    let influxdb = InfluxDb::start().unwrap();
+    let influxdb = InfluxDb::start();
     influxdb.client().run("CREATE DATABASE home");
     let lines = &b"m,room=K\xfcche v=1 1\nm s=\"\xe4\" 1\nm s=\"\xf6\" 2"[..];
     let reply = influxdb.client().send("POST", "/write?db=home", &[], lines);

@@ -19,8 +19,7 @@ fn now_ns() -> i64 {
 
 /// An InfluxDB whose query sums up `m` in a policy of this duration. It never runs the query itself.
 fn influxdb_with_query(duration: &str, interval: &str) -> InfluxDb {
-    let influxdb =
-        InfluxDb::start_with(&[("INFLUXDB_CONTINUOUS_QUERIES_ENABLED", "false")]).unwrap();
+    let influxdb = InfluxDb::start_with(&[("INFLUXDB_CONTINUOUS_QUERIES_ENABLED", "false")]);
     influxdb.client().run("CREATE DATABASE d");
     influxdb.client().run(&format!(
         "CREATE RETENTION POLICY raw ON d DURATION {duration} REPLICATION 1"

@@ -44,7 +44,7 @@ pub(crate) struct V2Files {
 
 impl V2Files {
     pub(crate) fn new() -> Self {
-        let influxdb = InfluxDb::start().unwrap();
+        let influxdb = InfluxDb::start();
         for (bucket, ..) in BUCKETS {
             let (client, name) = (influxdb.client(), id(bucket));
             client.run(&format!("CREATE DATABASE \"{name}\""));

@@ -84,7 +84,7 @@ struct FaultRound {
 }
 
 pub fn run(seed: u64) {
-    let influxdb = InfluxDb::start().unwrap();
+    let influxdb = InfluxDb::start();
     let old = Session {
         client: influxdb.client(),
         login: ADMIN,

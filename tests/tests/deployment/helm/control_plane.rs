@@ -26,9 +26,7 @@ pub fn chart() -> PathBuf {
 }
 
 pub fn program(name: &str) -> PathBuf {
-    tools::find_program(name, name).unwrap_or_else(|_| {
-        panic!("{name} is not on the PATH: see \"The Helm chart\" in docs/testing.md")
-    })
+    tools::find_program(name, "the tools for the Helm chart")
 }
 
 /// Keeps Helm and kubectl away from the user's own configuration, and so from the user's clusters.

@@ -55,7 +55,7 @@ fn manual_installs_backs_up_scales_and_restores_as_root() {
 
 /// Starts an S3 service on the first host, with the bucket `files`.
 fn start_s3(kubelet: &Kubelet) -> ChildGuard {
-    let program = tools::s3s_fs().unwrap();
+    let program = tools::s3s_fs();
     let root = kubelet.plane.path().join("s3");
     fs::create_dir_all(root.join("files")).unwrap();
     let (launcher, address) = (kubelet.network.launcher(0), kubelet.network.address(0));

@@ -214,7 +214,7 @@ impl InterruptedExports {
     /// Runs an export that is killed before its `nth` call of one of `syscalls`. Returns false if it makes fewer.
     fn kill_at_syscall(&self, syscalls: &str, nth: u64) -> bool {
         let export = self.command("0s");
-        let strace = tools::find_program("strace", "strace").expect("strace");
+        let strace = tools::find_program("strace", "strace");
         let (trace, inject) = (
             format!("trace={syscalls}"),
             format!("inject={syscalls}:signal=KILL:when={nth}"),

@@ -109,7 +109,7 @@ struct ReaderProcess {
 
 impl ReaderProcess {
     fn start(reader: IcebergReader) -> Self {
-        let python = tools::python("iceberg").expect("a Python with the engines");
+        let python = tools::python("iceberg");
         let library = (reader == IcebergReader::ClickHouse).then(tools::clickhouse_library);
         let mut child = Command::new(python)
             // -B: writes no bytecode to the source tree.

@@ -33,8 +33,7 @@ pub struct TrinoCluster {
 impl TrinoCluster {
     /// `catalogs` are pairs of a name and the text of a properties file, which may refer to `variables`.
     pub fn start(catalogs: &[(&str, &str)], variables: &[(&str, &str)]) -> Self {
-        let launcher = tools::find_program("trino-server", "trino-server");
-        let launcher = launcher.expect("conda-forge's trino-server on the PATH");
+        let launcher = tools::find_program("trino-server", "conda-forge's trino-server");
         let directory = tempfile::tempdir().expect("a directory");
         let root = directory.path();
         link_iceberg_plugin(&launcher, root);

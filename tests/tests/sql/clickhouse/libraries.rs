@@ -10,7 +10,7 @@ use super::{ClickHouseNode, sandbox};
 
 fn python() -> Command {
     let interpreter = tools::python("clickhouse");
-    let mut command = Command::new(interpreter.expect("the Python packages"));
+    let mut command = Command::new(interpreter);
     // Do not write bytecode into the source tree.
     command.arg("-B");
     command
@@ -48,7 +48,7 @@ fn sqlalchemy_dialect_reflects_tables_and_joins_over_tls() {
 
 #[test]
 fn javascript_client_lists_tables_and_joins() {
-    let install_dir = tools::npm_packages().expect("the npm package");
+    let install_dir = tools::npm_packages();
     let node = ClickHouseNode::with_users(sandbox());
     let mut interpreter = Command::new("node");
     interpreter.env("NODE_PATH", install_dir.join("node_modules"));

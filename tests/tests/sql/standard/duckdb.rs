@@ -10,7 +10,7 @@ pub struct DuckDb(Child);
 
 impl DuckDb {
     pub fn start() -> Self {
-        let mut python = Command::new(tools::python("duckdb").unwrap());
+        let mut python = Command::new(tools::python("duckdb"));
         python.arg(tests_path("tests/sql/standard/duckdb_answers.py"));
         python.stdin(Stdio::piped()).stdout(Stdio::piped());
         Self(python.spawn().unwrap())

@@ -9,7 +9,7 @@ use flate2::read::GzDecoder;
 use process_tests::clock::FakeClock;
 use process_tests::http_faults::HttpFaultProxy;
 use process_tests::influxdb::InfluxDb;
-use process_tests::{tools, wait};
+use process_tests::wait;
 use serde_json::{Value, json};
 
 use super::{Destination, TIMEOUT, create_stream, wait_for_stream, wait_until_sent, write};
@@ -128,10 +128,7 @@ fn destination_that_refuses_empty_writes_in_unknown_words_shows_no_error_once_it
 
 #[test]
 fn influxdb_gets_all_points_but_those_that_it_refuses() {
-    let influxdb = match InfluxDb::start() {
-        Ok(influxdb) => influxdb,
-        Err(reason) => return tools::cannot_run("streams", &reason),
-    };
+    let influxdb = InfluxDb::start();
     let far = influxdb.client();
     far.run("CREATE DATABASE first");
     far.write("first", "conflict v=1i 0");

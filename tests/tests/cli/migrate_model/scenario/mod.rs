@@ -107,7 +107,7 @@ impl Scenario {
         Self {
             generator,
             history,
-            old: Some(old.unwrap()),
+            old: Some(old),
             old_has_auth: has_auth,
             proxy: has_proxy.then(|| FaultProxy::start("127.0.0.1", target.address(0))),
             target,

@@ -11,7 +11,7 @@ use doctor::examine::{ExamineOptions, RequestFailure, Server, examine};
 use doctor::report::Report;
 use doctor::request::{Request, Response};
 use http::{HttpServer, SystemClock};
-use process_tests::{Client, InfluxDb, tools};
+use process_tests::{Client, InfluxDb};
 use serde_json::{Value, json};
 
 /// A substring of a statement, and the fault to inject into its response.
@@ -103,10 +103,7 @@ fn run_examination(
 
 #[test]
 fn influxdb_matches_itself_and_injected_faults_are_found() {
-    let influxdb = match InfluxDb::start() {
-        Ok(influxdb) => influxdb,
-        Err(reason) => return tools::cannot_run("the examination of a real server", &reason),
-    };
+    let influxdb = InfluxDb::start();
     write_test_data(influxdb.client());
     let mut dashboards = Dashboards::default();
     for json in (0..20).map(dashboard) {
