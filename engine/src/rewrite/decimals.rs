@@ -9,7 +9,7 @@ use super::casts::Cast;
 use super::corrections::Rule;
 use super::operands::{operand_after, product_before, value_starting_at};
 use super::origins::depends_on;
-use super::outline::{Outline, Span};
+use super::outline::{Clause, Outline, Span};
 use super::types::{self, base_type};
 
 /// The most digits of a decimal in 64, 128 and 256 bits.
@@ -75,15 +75,24 @@ impl Rounding {
         let error = if self.has_sum { SUM_ERROR } else { ERROR };
         let shift = format!("{} * least({error}, _unit * {ERROR_MAX})", self.direction);
         let scale = self.scale.clone().map(|span| rewriter.text(span));
-        let after = format!("], [pow(0.1, {})])[1]", scale.as_deref().unwrap_or("0"));
+        let unit = format!("pow(0.1, {})", scale.as_deref().unwrap_or("0"));
+        let after = format!("], [{unit}])[1]");
 
         // A constant must stay one for `LIMIT`, `WITH FILL` and pushdown, and ClickHouse folds no lambda.
         let value = rewriter.text(self.value.clone());
         let call = format!("arrayMap((_value, _unit) -> {shift}, [{value}{after}");
         let selected = format!("if(isConstant({call}), {call}, NULL)");
         let answer = (rewriter.analyzer).answer(&rewriter.query_at(self.value.start, &selected));
+
+        let mut selects = rewriter.outline.selects.iter();
         if let Some(constant) = answer.and_then(|text| text.trim().parse::<f64>().ok()) {
             (rewriter.edits).wrap(self.value.clone(), "plus(", &format!(", {constant:e})"));
+        } else if selects.any(|select| select.clause(Clause::Interpolate).is_some()) {
+            // ClickHouse cannot interpolate a column that has a lambda.
+            let alias = format!("_value_{}_{}", self.value.start, self.value.end);
+            let shift = shift.replace("_value", &alias).replace("_unit", &unit);
+            let after = format!(") AS {alias}, {shift})");
+            (rewriter.edits).wrap(self.value.clone(), "plus(toFloat64(", &after);
         } else {
             let before = format!("arrayMap((_value, _unit) -> _value + {shift}, [");
             rewriter.edits.wrap(self.value.clone(), &before, &after);

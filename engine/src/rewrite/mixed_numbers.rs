@@ -39,10 +39,7 @@ pub(super) fn rewrite(rewriter: &mut Rewriter<'_>, statement: &Statement<'_>) {
     }
 
     // The types of expressions and those of columns depend on each other.
-    convert_operands(rewriter);
-    while convert_columns(rewriter) {
-        convert_operands(rewriter);
-    }
+    while convert_operands(rewriter) || convert_columns(rewriter) {}
 }
 
 /// The positions of the integers that must become floats. Decimals count too, since their own quotients are floats.
@@ -74,20 +71,26 @@ fn integers_beside_float<'a>(types: impl Iterator<Item = &'a str>) -> Vec<usize>
         .collect()
 }
 
-fn convert_operands(rewriter: &mut Rewriter<'_>) {
+/// Returns true if there was one to convert.
+fn convert_operands(rewriter: &mut Rewriter<'_>) -> bool {
     let outline = rewriter.outline;
-    let mut probes: Vec<Probe> = (outline.outside_apply().into_iter())
-        .map(|index| operands(outline, index))
-        .filter(|values| may_be_mixed(outline, values))
-        .collect();
-    if !probes.is_empty() && has_common_types(rewriter) {
-        probes.clear();
+    let mut expressions = outline.outside_apply();
+    expressions.retain(|&index| may_be_mixed(outline, &operands(outline, index)));
+
+    // These ignore the types after a value that is never null, and so are valid without a common type.
+    let is_coalesce = |&index: &usize| outline.is_any_keyword(index, &["coalesce", "ifnull"]);
+    if !expressions.iter().all(is_coalesce) && has_common_types(rewriter) {
+        expressions.retain(is_coalesce);
     }
 
+    let mut probes: Vec<Probe> = (expressions.into_iter())
+        .map(|index| operands(outline, index))
+        .collect();
     let keys = (outline.selects.iter()).flat_map(|select| join_keys(outline, select));
     probes.extend(keys.filter(|values| may_be_mixed(outline, values)));
 
     let wanted = "Float.*(Decimal|Int(32|64|128|256))|(Decimal|Int(32|64|128|256)).*Float";
+    let corrections_before = rewriter.made.len();
     types::inspect_numbers(rewriter, &probes, wanted, |rewriter, number, types| {
         for position in integers_beside_float(types.iter().map(String::as_str)) {
             let value = probes[number][position].clone();
@@ -96,6 +99,7 @@ fn convert_operands(rewriter: &mut Rewriter<'_>) {
             }
         }
     });
+    rewriter.made.len() > corrections_before
 }
 
 /// Returns true if the statement is valid without a `Variant`. This does not check the keys in `ON`.

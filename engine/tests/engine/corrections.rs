@@ -127,3 +127,29 @@ fn rounded_quotient_may_be_null_infinite_large_or_constant() {
     assert_eq!(answer.text(), "0\n1\n2");
     assert!(node.rows_asked(&answer) < 10);
 }
+
+#[test]
+fn rounded_quotient_can_be_interpolated() {
+    let mut node = Node::with_rows(regular_rows(10));
+    for (columns, expected) in [("", "5\t3\n6\t3"), ("(half AS half + 1)", "5\t3\n6\t4")] {
+        let answer = node.query(&format!(
+            "SELECT n, round(sum(n)::numeric(9, 2) / 2) AS half FROM cpu WHERE n = 5 \
+             GROUP BY n ORDER BY n WITH FILL TO 7 INTERPOLATE {columns}"
+        ));
+        assert_eq!(answer.text(), expected, "{columns}");
+    }
+}
+
+#[test]
+fn number_that_is_never_null_becomes_a_float_before_a_float_default() {
+    let mut node = Node::with_rows(regular_rows(4));
+    for (value, expected) in [
+        ("ifNull(count(), 0.0) * 5000000000000000000 = 2e19", "1"),
+        ("coalesce(toDecimal64(count(), 0), 0.0) / 8", "0.5"),
+        ("greatest(coalesce(count(), 0.0), max(n))", "4"),
+        ("sum(if(n > 1, coalesce(n, 0, 0.0), n))", "6"),
+    ] {
+        let answer = node.query(&format!("SELECT {value} FROM cpu"));
+        assert_eq!(answer.text(), expected, "{value}");
+    }
+}
