@@ -20,8 +20,9 @@ const DIGITS_256: u32 = 76;
 /// The error of a few operations on floats, where `_unit` is that of the last digit to keep. It stays below the 15th
 /// digit, and below the microseconds of a time in seconds.
 const ERROR: &str = "greatest(abs(_value) * 4e-16, least(abs(_value) * 8e-16, _unit * 1e-7))";
-/// A sum has the errors of all its terms, however small it is.
-const SUM_ERROR: &str = "greatest(abs(_value) * 4e-15, _unit * 5e-10)";
+/// A sum has the errors of all its terms, however small it is. This too stays below a time's microseconds.
+const SUM_ERROR: &str =
+    "greatest(abs(_value) * 4e-16, least(abs(_value) * 4e-15, 5e-7), _unit * 5e-10)";
 /// A share of `_unit`. Large values must keep their digits.
 const ERROR_MAX: f64 = 0.01;
 

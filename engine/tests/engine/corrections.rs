@@ -111,6 +111,10 @@ fn rounded_quotient_may_be_null_infinite_large_or_constant() {
             "round(d / v), round(d / 0), round(0 * d / 0)",
             "\\N\tinf\tnan",
         ),
+        (
+            "floor((1800000000999994 + n)::numeric(20, 0) / 1000000 + 3600)",
+            "1800003600",
+        ),
         ("round(d / 1e-200) = 5 / 1e-200", "1"),
         ("(d / 5 * 9007199254740991)::int", "9007199254740991"),
         ("round(d / 2), round(n / 2)", "3\t2"),
