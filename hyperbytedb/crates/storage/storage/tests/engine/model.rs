@@ -298,6 +298,11 @@ impl FaultInjector for ModelFaults {
         if self.effects_left.fetch_sub(1, Ordering::SeqCst) <= 0 {
             return Err(io::Error::other(format!("stopped before a {effect}")));
         }
+        // No step waits for the purger, so changes on its thread would race with the next check.
+        if std::thread::current().name() == Some("file-purger") {
+            return Ok(());
+        }
+
         // The engine holds no lock at these points, so the callback cannot deadlock.
         if ["file create", "file sync", "directory sync"].contains(&effect) {
             let due = {
