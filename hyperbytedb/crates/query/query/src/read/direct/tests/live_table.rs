@@ -182,6 +182,21 @@ impl LiveTable {
                 self.write([(host, own_time), (host, time), (0, time)], rng);
                 "a corrected value"
             }
+            3 | 5 if self.shape == Shape::Vehicles => {
+                let signals =
+                    (0..self.shape.signals()).map(|it| (it, rng.below_u64(9).cast_signed()));
+                let fields = Fields {
+                    signals: signals.collect(),
+                    ..Fields::default()
+                };
+                self.write_fields(
+                    steps
+                        .take(20)
+                        .map(|time| (host, time, fields.clone()))
+                        .collect(),
+                );
+                "points with all signals"
+            }
             3 | 4 => {
                 let shift = rng.below_u64(2).cast_signed() * MINUTE;
                 self.write(steps.map(|time| (host, time + shift)), rng);
