@@ -60,7 +60,7 @@ pub async fn from_chunks(mut chunks: Streaming<SnapshotChunk>) -> Result<SchemaS
     if expected_bytes != Some(data.len() as u64) {
         return Err(Status::invalid_argument("the snapshot is not complete"));
     }
-    serde_json::from_slice(&data)
+    storage::parse_stored_json(&data)
         .map_err(|error| Status::invalid_argument(format!("the snapshot is corrupt: {error}")))
 }
 

@@ -47,6 +47,7 @@ pub mod refused_spans;
 pub mod secret;
 mod series;
 pub mod snapshot;
+pub mod stored_json;
 pub mod stream;
 pub mod task;
 mod transaction;
@@ -212,13 +213,10 @@ fn truncated_key_error(description: &str) -> StorageError {
 }
 
 fn decode<T: DeserializeOwned>(description: &str, value: &[u8]) -> Result<T> {
-    let corrupt = |error: &dyn std::error::Error| StorageError::CorruptRecord {
+    stored_json::parse_stored_json(value).map_err(|error| StorageError::CorruptRecord {
         description: description.to_string(),
         message: error.to_string(),
-    };
-    // Validating the whole record is faster than letting the parser validate each of its strings.
-    let text = std::str::from_utf8(value).map_err(|error| corrupt(&error))?;
-    serde_json::from_str(text).map_err(|error| corrupt(&error))
+    })
 }
 
 /// Receives the contents of the catalog at startup.

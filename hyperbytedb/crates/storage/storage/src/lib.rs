@@ -82,6 +82,7 @@ pub use catalog::record::{
 pub use catalog::refused_spans::{RefusedSpan, RefusedSpans};
 pub use catalog::secret::{SecretChange, Secrets};
 pub use catalog::snapshot::SchemaSnapshot;
+pub use catalog::stored_json::parse_stored_json;
 pub use catalog::stream::{
     Refusals, Remote, RemoteBucket, Secret, SeenRetention, Stream, StreamChange, StreamDefinition,
     StreamPass, StreamPosition, StreamProgress, StreamRepeat, Streams,

@@ -137,7 +137,7 @@ pub(crate) fn create_backup(
         id,
         manifest,
         warning,
-    } = serde_json::from_slice(&session.read_to_end(body)?)?;
+    } = storage::parse_stored_json(&session.read_to_end(body)?)?;
 
     if let Some(warning) = &warning {
         warn(&format!(

@@ -5,6 +5,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use super::Manifest;
+use crate::catalog::stored_json::parse_stored_json;
 use crate::error::{Result, StorageError};
 
 /// The length of the checksum in hexadecimal digits.
@@ -48,7 +49,7 @@ impl Manifest {
     /// # Errors
     /// When it is corrupt, or a newer release has written it.
     pub fn decode(bytes: &[u8]) -> Result<Self> {
-        let manifest: Self = serde_json::from_slice(bytes).map_err(corrupt)?;
+        let manifest: Self = parse_stored_json(bytes).map_err(corrupt)?;
         manifest.validate()?;
         let bytes = bytes.trim_ascii_end();
         let trailer_length = BEFORE_DIGITS.len() + DIGITS + AFTER_DIGITS.len();
@@ -59,7 +60,7 @@ impl Manifest {
         }
         // If the member's name is damaged, its value still shows that this is no manifest of an earlier release.
         let has_value = stored.ends_with(&expected.as_bytes()[BEFORE_DIGITS.len()..]);
-        let member: ChecksumMember = serde_json::from_slice(bytes).map_err(corrupt)?;
+        let member: ChecksumMember = parse_stored_json(bytes).map_err(corrupt)?;
         if has_value || member.checksum.is_some() {
             return Err(corrupt(
                 "it does not match its checksum; use another backup",
