@@ -16,6 +16,22 @@ fn write(caller: &Caller, names: &str, line: &str) -> u16 {
         .status
 }
 
+fn fill(caller: &Caller, buckets: &[String]) {
+    for bucket in buckets {
+        assert_eq!(caller.write(bucket, "m v=1 1").status, 204);
+    }
+}
+
+/// Asks in Flux, which follows no mapping.
+fn have_points<const N: usize>(caller: &Caller, buckets: &[String; N]) -> [bool; N] {
+    buckets.each_ref().map(|id| {
+        let script = format!(r#"from(bucketID: "{id}") |> range(start: 0) |> filter(fn: (r) => r._measurement == "m")"#);
+        let reply = caller.api("POST", "query", &json!({ "query": script }));
+        assert_eq!(reply.status, 200, "{}", reply.text());
+        reply.text().contains(",v,m")
+    })
+}
+
 #[test]
 fn mapped_names_lead_to_their_buckets_in_writes_queries_and_deletes() {
     let sandbox = secured();
@@ -114,7 +130,8 @@ fn rights_are_those_on_the_bucket_whatever_its_name() {
             );
             for statement in [
                 format!("SELECT v FROM {policy}.hidden"),
-                "DELETE FROM hidden".to_string(),
+                format!("DELETE FROM {policy}.hidden"),
+                "DROP SERIES FROM hidden".to_string(),
             ] {
                 assert!(
                     !succeeded(&caller.query(database, &statement)),
@@ -122,6 +139,8 @@ fn rights_are_those_on_the_bucket_whatever_its_name() {
                 );
             }
         }
+        caller.run("alias", "DELETE FROM hidden");
+        assert!(!succeeded(&caller.query("first", "DELETE FROM hidden")));
     }
     assert!(
         operator
@@ -176,4 +195,113 @@ fn first_mapping_of_a_name_is_its_default_unless_influxql_created_the_database()
             "{name}"
         );
     }
+}
+
+#[test]
+fn delete_without_a_policy_reaches_only_the_default_bucket() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    let buckets = ["farm", "farm/year"].map(|name| operator.create_bucket(name));
+    operator.run(
+        "",
+        "CREATE USER ann WITH PASSWORD 'pw'; GRANT ALL ON farm TO ann",
+    );
+    let (token, _) = operator.create_token(&buckets.each_ref().map(|id| on_bucket("write", id)));
+
+    let check = |database| {
+        for caller in [&operator, &operator.with("ann:pw"), &token] {
+            for (statement, expected) in [
+                ("DELETE FROM m", [false, true]),
+                ("DELETE WHERE time < 5", [false, true]),
+                ("DELETE FROM year.m", [true, false]),
+                ("DELETE FROM m, year.m", [false, false]),
+                ("DROP SERIES FROM m", [false, false]),
+            ] {
+                fill(&operator, &buckets);
+                caller.run(database, statement);
+                assert_eq!(
+                    have_points(&operator, &buckets),
+                    expected,
+                    "{database}: {statement}"
+                );
+            }
+        }
+    };
+    check("farm");
+    map(&operator, 201, "alias", "recent", &buckets[0]);
+    map(&operator, 201, "alias", "year", &buckets[1]);
+    check("alias");
+}
+
+#[test]
+fn delete_from_a_bucket_removes_nothing_if_one_source_has_the_key_as_a_field() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    let buckets = [operator.create_bucket("farm")];
+    assert_eq!(
+        operator.write("farm", "m v=1 1\njob status=1 1").status,
+        204
+    );
+
+    let reply = operator.query("farm", "DELETE FROM m, job WHERE status != 'ok'");
+
+    assert!(
+        reply.text().contains("fields not supported"),
+        "{}",
+        reply.text()
+    );
+    assert_eq!(have_points(&operator, &buckets), [true]);
+}
+
+#[test]
+fn delete_without_a_policy_is_refused_if_there_is_no_default_bucket() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    operator.run(
+        "",
+        "CREATE RETENTION POLICY brief ON first DURATION 1d REPLICATION 1 DEFAULT",
+    );
+    operator.run("", "DROP RETENTION POLICY brief ON first");
+
+    let refusal = operator.query("first", "DELETE FROM m").text();
+
+    assert!(
+        refusal.contains("default retention policy not set"),
+        "{refusal}"
+    );
+}
+
+#[test]
+fn drops_are_refused_while_a_mapping_leads_their_name_to_another_bucket() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    let buckets = ["house", "successor"].map(|name| operator.create_bucket(name));
+    fill(&operator, &buckets);
+
+    // The first mapping hides the policy, and the second only takes its place as the default.
+    for policy in ["autogen", "recent"] {
+        let mapping = map(&operator, 201, "house", policy, &buckets[1]);
+        for (database, statement) in [
+            ("house", "DROP MEASUREMENT m"),
+            ("house", "ALTER MEASUREMENT m DROP FIELD v"),
+            ("first", "ALTER MEASUREMENT m ON house DROP FIELD v"),
+            ("", &format!("DROP RETENTION POLICY {policy} ON house")),
+            ("", "DROP DATABASE house"),
+        ] {
+            let refusal = operator.query(database, statement).text();
+            assert!(
+                refusal.contains("influx bucket delete --id"),
+                "{statement}: {refusal}"
+            );
+        }
+        operator.delete(&mapping);
+    }
+    assert_eq!(have_points(&operator, &buckets), [true, true]);
+
+    // These hide nothing.
+    map(&operator, 201, "house", "autogen", &buckets[0]);
+    map(&operator, 201, "house", "further", &buckets[1]);
+    operator.run("house", "DROP MEASUREMENT m");
+    assert_eq!(have_points(&operator, &buckets), [false, true]);
+    operator.run("", "DROP RETENTION POLICY autogen ON house");
 }

@@ -161,15 +161,19 @@ impl TestToken {
                 .iter()
                 .filter(|other| other.database == bucket.database);
             let may_delete_all = siblings.all(|other| covers(&self.writes, other));
-            for statement in [
-                "DELETE FROM w",
-                "DROP SERIES FROM w",
-                "DELETE WHERE time < 0",
+            let may_delete_default = buckets
+                .iter()
+                .filter(|other| other.database == bucket.database && other.policy == "autogen")
+                .all(|other| covers(&self.writes, other));
+            for (statement, is_allowed) in [
+                ("DELETE FROM w", may_delete_default),
+                ("DROP SERIES FROM w", may_delete_all),
+                ("DELETE WHERE time < 0", may_delete_default),
             ] {
                 let reply = self.caller.query(bucket.database, statement);
                 assert_eq!(
                     succeeded(&reply),
-                    may_delete_all,
+                    is_allowed,
                     "{context}, {}: {statement}",
                     bucket.mark
                 );

@@ -39,7 +39,10 @@ pub use password::{PasswordChecker, hash_password, is_supported_hash, verify_pas
 pub use permit::Permit;
 pub use public_routes::PublicRoutes;
 pub use rights::Rights;
-pub use scope::{RequestNames, Scope, ScopedStatement, default_policy_name, is_about_points};
+pub use scope::{
+    RequestNames, Scope, ScopedStatement, default_policy_name, deletes_from_default_bucket,
+    is_about_points,
+};
 pub use slots::{FairSlots, Slot, SlotShare};
 pub use token::{generate_id, generate_token, hash_token, is_token_hash};
 pub use users::{AuthSettings, Authenticator, NO_ADMIN_WARNING, RehashedPassword};

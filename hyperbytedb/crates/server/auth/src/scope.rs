@@ -4,7 +4,7 @@
 //! in full, so that it cannot reach another one. A `SHOW` spans policies, so it runs on a schema from which all
 //! others are hidden.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use influxql::ast::{
     DeleteSeries, Measurement, MeasurementName, SelectStatement, ShowMeasurements, Source,
@@ -33,7 +33,7 @@ pub enum ScopedStatement {
     Show,
     /// The statement with real names.
     Select(Box<Statement>),
-    /// A delete for each policy, with the real name of its database.
+    /// A delete for each database, with its real name.
     Deletes(Vec<(String, Statement)>),
 }
 
@@ -67,11 +67,13 @@ pub(crate) struct ScopeBuilder<'a> {
     identity: &'a Identity,
     names: RequestNames<'a>,
     schema: &'a Schema,
+    /// See [`deletes_from_default_bucket`].
+    needs_default_bucket: bool,
     scope: Scope,
 }
 
 impl<'a> ScopeBuilder<'a> {
-    /// Returns `None` if privileges on whole databases decide about the statement, and it uses no mapping.
+    /// Returns `None` if privileges on whole databases decide about the statement, and it needs no names resolved.
     pub fn for_statement(
         identity: &'a Identity,
         statement: &Statement,
@@ -83,13 +85,17 @@ impl<'a> ScopeBuilder<'a> {
             lists_all_databases(statement)
                 || databases.any(|name| schema.mappings_for_database(&name).next().is_some())
         };
+        let needs_default_bucket = matches!(statement, Statement::Delete(delete)
+            if deletes_from_default_bucket(delete, names.database, schema));
         let is_needed = is_about_points(statement)
             && (identity.has_bucket_rights()
+                || needs_default_bucket
                 || names.uses_mappings && schema.may_have_mappings() && is_mapped());
         is_needed.then(|| Self {
             identity,
             names,
             schema,
+            needs_default_bucket,
             scope: Scope {
                 statement: ScopedStatement::Show,
                 visible: VisibleDatabases::new(),
@@ -218,7 +224,22 @@ impl<'a> ScopeBuilder<'a> {
         Ok(())
     }
 
-    /// A source without a policy stands for all policies, so each of them must be writable.
+    /// The buckets that a source of a delete stands for.
+    fn buckets_to_delete_from(&self, policy: Option<&str>) -> Vec<Bucket<'a>> {
+        let database = self.names.database;
+        if policy.is_none() && self.needs_default_bucket {
+            return Vec::from_iter(self.resolve(database, None));
+        }
+
+        self.policies(database)
+            .into_iter()
+            .filter(|(name, _)| policy.is_none_or(|policy| policy == *name))
+            .map(|(_, bucket)| bucket)
+            .collect()
+    }
+
+    /// Each bucket that a source stands for must be writable. The sources in one database stay in one statement, so that
+    /// a condition that is invalid for one of them deletes from none.
     fn split_delete(
         &mut self,
         delete: &DeleteSeries,
@@ -228,7 +249,7 @@ impl<'a> ScopeBuilder<'a> {
         let unchanged = || vec![(database.to_string(), into_statement(delete.clone()))];
         let is_mapped = self.names.uses_mappings
             && self.schema.mappings_for_database(database).next().is_some();
-        if !is_mapped && self.identity.can_write(database) {
+        if !is_mapped && !self.needs_default_bucket && self.identity.can_write(database) {
             self.scope.databases.insert(database.to_string());
             return Ok(unchanged());
         }
@@ -244,24 +265,18 @@ impl<'a> ScopeBuilder<'a> {
         };
 
         let denied = || (Action::Write, database.to_string());
-        let mut deletes = Vec::new();
+        let mut by_database: BTreeMap<String, Vec<Source>> = BTreeMap::new();
         for source in sources {
             let Source::Measurement(source) = source else {
                 return Err(denied());
             };
 
-            let mut policies = self.policies(database);
-            policies.retain(|(name, _)| {
-                source
-                    .retention_policy
-                    .as_deref()
-                    .is_none_or(|it| it == *name)
-            });
-            if policies.is_empty() && !self.identity.can_write(database) {
+            let buckets = self.buckets_to_delete_from(source.retention_policy.as_deref());
+            if buckets.is_empty() && !self.identity.can_write(database) {
                 return Err(denied());
             }
 
-            for (_, bucket) in policies {
+            for bucket in buckets {
                 if !self.identity.can_use_bucket(Action::Write, &bucket) {
                     return Err(denied());
                 }
@@ -270,14 +285,21 @@ impl<'a> ScopeBuilder<'a> {
                     retention_policy: Some(bucket.policy.name.clone()),
                     ..source.clone()
                 };
-                let delete = into_statement(DeleteSeries {
-                    sources: vec![Source::Measurement(source)],
-                    condition: delete.condition.clone(),
-                });
-                deletes.push((bucket.database.name.clone(), delete));
+                by_database
+                    .entry(bucket.database.name.clone())
+                    .or_default()
+                    .push(Source::Measurement(source));
             }
         }
-        Ok(deletes)
+
+        let deletes = by_database.into_iter().map(|(database, sources)| {
+            let condition = delete.condition.clone();
+            (
+                database,
+                into_statement(DeleteSeries { sources, condition }),
+            )
+        });
+        Ok(deletes.collect())
     }
 
     fn reveal_for_show(&mut self, statement: &Statement) -> Result<(), Denied> {
@@ -333,6 +355,22 @@ impl<'a> ScopeBuilder<'a> {
 pub fn is_about_points(statement: &Statement) -> bool {
     statement_kind(statement).executor == StatementExecutor::Query
         || matches!(statement, Statement::Delete(_) | Statement::DropSeries(_))
+}
+
+/// Returns true if a `DELETE` leaves out a policy, and so means the default bucket, as in InfluxDB 2.x. In a database that
+/// InfluxQL created, it means all policies, as in 1.x.
+#[must_use]
+pub fn deletes_from_default_bucket(delete: &DeleteSeries, database: &str, schema: &Schema) -> bool {
+    let is_bucket_name = match schema.databases.get(database) {
+        Some(record) => record.began_as_bucket(),
+        None => schema.mappings_for_database(database).next().is_some(),
+    };
+    let lacks_policy = |source: &Source| match source {
+        Source::Measurement(measurement) => measurement.retention_policy.is_none(),
+        Source::Subquery(_) => false,
+    };
+
+    is_bucket_name && (delete.sources.is_empty() || delete.sources.iter().any(lacks_policy))
 }
 
 /// The policy name that applies if a client of 1.x gives none, in the order of [`Schema::resolve_names`].

@@ -222,7 +222,7 @@ pub(crate) fn fit_to_terminal(table: String) -> String {
 }
 
 /// Rejects `--rp` for statements that would ignore it. Like InfluxDB, the node applies `rp` only to `SELECT` and
-/// `EXPLAIN`, so a `DELETE` would affect every policy.
+/// `EXPLAIN`, so a `DELETE` could affect every policy.
 fn check_policy_applies(text: &str) -> Result<(), String> {
     let parsed = parse_query(text).map_err(|error| format!("error parsing query: {error}"))?;
     let uses_policy = |statement: &Statement| {
@@ -237,7 +237,7 @@ fn check_policy_applies(text: &str) -> Result<(), String> {
     };
     Err(format!(
         "--rp applies only to SELECT and EXPLAIN, and statement {} is neither, so nothing was run. Omit --rp, and \
-         write POLICY.MEASUREMENT where the statement allows that; DELETE and DROP SERIES affect all policies",
+         write POLICY.MEASUREMENT where the statement allows that; DELETE and DROP SERIES may affect all policies",
         index + 1
     ))
 }

@@ -320,7 +320,7 @@ fn check_for_selected_policy(text: &str) -> Result<(), ShellError> {
     let query = parse_query(text).map_err(|error| ShellError::Syntax(error.to_string()))?;
     if query.statements.iter().any(is_delete) {
         return Err(ShellError::Usage(
-            "this would delete from all retention policies, not only the selected one; run `clear rp` first",
+            "this could delete from all retention policies, not only the selected one; run `clear rp` first",
         ));
     }
     Ok(())

@@ -33,7 +33,7 @@ impl Parser<'_> {
 }
 
 /// Rejects sources that name a database, because both statements apply to the request's database. A source may name a
-/// retention policy only with `allow_policy`; if it names none, the statement applies to all policies.
+/// retention policy only with `allow_policy`.
 fn check_unqualified(sources: &[Source], allow_policy: bool) -> Result<()> {
     let mut message = None;
     for source in sources {

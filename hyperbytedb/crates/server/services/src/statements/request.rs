@@ -28,6 +28,7 @@ use storage::{Schema, long_work};
 use super::error::StatementError;
 use super::influxql_read::QueryRequest;
 use super::into;
+use super::mapped_names::check_removal;
 use super::names::{check_target, qualify_names};
 use super::row_limit::RowLimit;
 use super::service::QueryService;
@@ -366,6 +367,9 @@ impl<'a> RequestExecution<'a> {
         let identity = &self.permit.identity;
         let output = match statement_kind(statement).executor {
             StatementExecutor::Change => {
+                service
+                    .engine
+                    .with_schema(|schema| check_removal(statement, context, schema))?;
                 StatementOutput::Series(service.apply(statement, &self.permit, context)?)
             }
             StatementExecutor::Kill => {
