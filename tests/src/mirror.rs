@@ -41,16 +41,22 @@ impl MirrorObjects {
         relative_paths(&self.path("data"))
     }
 
-    /// The paths of the data files from which a node would be recovered.
+    /// The manifest; null if there is none, or it is being written.
     #[must_use]
-    pub fn manifest_files(&self) -> BTreeSet<String> {
+    pub fn manifest(&self) -> Value {
         let compressed = fs::read(self.path("manifest.json.gz")).unwrap_or_default();
         let mut text = String::new();
         let mut decoder = flate2::read::GzDecoder::new(compressed.as_slice());
         if decoder.read_to_string(&mut text).is_err() {
-            return BTreeSet::new();
+            return Value::Null;
         }
-        let manifest: Value = serde_json::from_str(&text).expect("a manifest");
+        serde_json::from_str(&text).expect("a manifest")
+    }
+
+    /// The paths of the data files from which a node would be recovered.
+    #[must_use]
+    pub fn manifest_files(&self) -> BTreeSet<String> {
+        let manifest = self.manifest();
         let tables = manifest["tables"].as_array().into_iter().flatten();
         let files = tables.flat_map(|table| table["files"].as_array().into_iter().flatten());
         let paths = files.filter_map(|file| file["path"].as_str());

@@ -8,6 +8,8 @@ mod bootstrap;
 mod clocks;
 mod costs;
 mod cut_off;
+mod deep_conditions;
+mod delete_reach;
 mod diagnosis;
 mod dropped_fields;
 mod faults;

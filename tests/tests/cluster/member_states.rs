@@ -9,6 +9,7 @@ use proto::config::DATABASE_SOCKET;
 use proto::member::MemberState;
 use proto::v1::database_client::DatabaseClient;
 use proto::v1::{Fence, FenceKind, SetFenceRequest, SetSyncingRequest};
+use tonic::transport::{Channel, Endpoint};
 
 use crate::{COUNT, assert_mentions, points, start_with_points};
 
@@ -64,8 +65,14 @@ const ROUTES: &[(&str, &[&str])] = &[
     ),
 ];
 
+pub async fn connect_as_replicator(node: &ClusterNode) -> DatabaseClient<Channel> {
+    let socket = node.sandbox.path().join("run").join(DATABASE_SOCKET);
+    let endpoint = Endpoint::from_shared(format!("unix://{}", socket.display()));
+    DatabaseClient::new(endpoint.unwrap().connect().await.unwrap())
+}
+
 /// Stores the facts of a state as the replicator would, since some states otherwise last only for a moment.
-fn enter_state(node: &ClusterNode, state: MemberState) {
+pub fn enter_state(node: &ClusterNode, state: MemberState) {
     let kind = match state {
         MemberState::Unjoined | MemberState::Member => return,
         MemberState::Syncing => None,
@@ -74,10 +81,8 @@ fn enter_state(node: &ClusterNode, state: MemberState) {
         MemberState::Excluded => Some(FenceKind::Outranked),
         MemberState::Removed => Some(FenceKind::Removed),
     };
-    let socket = node.sandbox.path().join("run").join(DATABASE_SOCKET);
-    let endpoint = tonic::transport::Endpoint::from_shared(format!("unix://{}", socket.display()));
     tokio::runtime::Runtime::new().unwrap().block_on(async {
-        let mut client = DatabaseClient::new(endpoint.unwrap().connect().await.unwrap());
+        let mut client = connect_as_replicator(node).await;
         let fence = kind.map(|kind| Fence {
             kind: kind.into(),
             ..Fence::default()

@@ -256,11 +256,7 @@ fn build_statement(
             retention_policy: policy.map(str::to_string),
             name,
         })],
-        condition: conditions.into_iter().reduce(|lhs, rhs| Expr::Binary {
-            op: BinaryOp::And,
-            lhs: Box::new(lhs),
-            rhs: Box::new(rhs),
-        }),
+        condition: Expr::chain(BinaryOp::And, conditions),
     })
 }
 

@@ -4,23 +4,28 @@
 //! translated here, so that what is already stored keeps its meaning.
 
 mod name_condition;
+mod predicate;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use auth::deletes_from_default_bucket;
 use influxql::ast::{BinaryOp, DataType, DeleteSeries, Expr, MeasurementName, Source};
-use influxql::{ensure_stack, split_condition};
+use influxql::split_condition;
 use query::context::QueryContext;
 use query::error::QueryError;
-use query::expression::compile_regex;
 use query::system_names::MEASUREMENT_KEY;
 use regex::Regex;
+use replication::{Duty, ReplicationError, check_duty};
 use storage::{Engine, MeasurementScope, SchemaChange, SeriesPredicate, Table};
 
 use self::name_condition::NameCondition;
+use self::predicate::{stored_pattern, to_predicate};
 use super::names::check_not_old_measurement;
 use super::schema::{SchemaContext, current_database};
-use super::shards::ShardIds;
+
+/// InfluxDB's message, which names the first shard that the delete visits.
+const FIELDS_UNSUPPORTED: &str = "shard 1: fields not supported in WHERE clause during deletion";
 
 /// Executes a `DELETE`, or a `DROP SERIES` if `drop_series` is set.
 ///
@@ -33,12 +38,18 @@ pub(super) fn delete_series(
     drop_series: bool,
 ) -> Result<(), QueryError> {
     let SchemaContext {
-        engine,
-        changes,
-        shards,
-        ..
+        engine, changes, ..
     } = schema_context;
     let database = current_database(changes, context)?;
+
+    // The permit has named the default bucket, unless this node has only just learnt of the database.
+    if !drop_series
+        && engine.with_schema(|schema| deletes_from_default_bucket(delete, &database, schema))
+    {
+        return Err(QueryError::Unavailable(format!(
+            "bucket {database:?} was not yet known when the statement began: try again"
+        )));
+    }
 
     let (condition, time_range) = split_condition(delete.condition.as_ref(), context.now_ns, None)
         .map_err(|error| QueryError::Invalid(error.to_string()))?;
@@ -58,7 +69,7 @@ pub(super) fn delete_series(
     }
 
     let deletes = match &condition {
-        Some(condition) => split_by_condition(condition, scopes, engine, shards, &database)?,
+        Some(condition) => split_by_condition(condition, scopes, engine, &database)?,
         None => with_series(scopes, &SeriesPredicate::All),
     };
     for ((policy, measurements), series) in deletes {
@@ -90,17 +101,14 @@ fn delete_scopes(sources: &[Source]) -> Result<Vec<DeleteScope>, QueryError> {
         };
         let scope = match &measurement.name {
             MeasurementName::Name(name) => MeasurementScope::One(name.clone()),
+            // This is how a delete names a whole policy. Only `All` replaces the tombstones of single measurements.
+            MeasurementName::Regex(pattern) if pattern == "^" => MeasurementScope::All,
             MeasurementName::Regex(pattern) => MeasurementScope::Match(stored_pattern(pattern)?),
             MeasurementName::BackReference => continue,
         };
         scopes.push((measurement.retention_policy.clone(), scope));
     }
     Ok(scopes)
-}
-
-/// Translates a pattern for a tombstone. Compiling it refuses one that is too large before anything is deleted.
-fn stored_pattern(pattern: &str) -> Result<String, QueryError> {
-    Ok(compile_regex(pattern)?.as_str().to_owned())
 }
 
 fn with_series(
@@ -111,16 +119,19 @@ fn with_series(
     scopes.map(|scope| (scope, series.clone())).collect()
 }
 
-/// The deletes that together remove what a condition selects. An invalid condition is an error only if there are
+/// The deletes that together remove what a condition selects. An invalid condition is an error only if there may be
 /// series, because InfluxDB evaluates it only when it visits them.
 fn split_by_condition(
     condition: &Expr,
     scopes: Vec<DeleteScope>,
     engine: &Engine,
-    shards: &ShardIds,
     database: &str,
 ) -> Result<Vec<(DeleteScope, SeriesPredicate)>, QueryError> {
-    let predicate = to_predicate(condition, MAX_CONDITION_DEPTH);
+    // This comes before the tables are read, since the missing points may arrive meanwhile.
+    check_keys_are_known(condition, &scopes, engine, database)?;
+    let is_complete = check_node_is_complete(engine).is_ok();
+
+    let predicate = to_predicate(condition);
     let name_condition = match &predicate {
         Ok(predicate) => NameCondition::new(predicate)?,
         Err(_) => None,
@@ -132,18 +143,13 @@ fn split_by_condition(
     };
     let mut tables = tables_in_scopes(&scopes, engine, database)?;
     tables.retain(|table| table.series_count() > 0 && !is_excluded(table));
-    if let Some(table) = tables
-        .iter()
-        .find(|table| refers_to_field(condition, table))
-    {
-        let shard = shards.first_id(engine, &table.name().database, table.policy());
-        let message = format!("shard {shard}: {FIELDS_UNSUPPORTED}");
-        return Err(QueryError::Invalid(message));
+    if tables.iter().any(|table| refers_to_field(condition, table)) {
+        return Err(QueryError::Invalid(FIELDS_UNSUPPORTED.to_string()));
     }
 
     let predicate = match predicate {
         Ok(predicate) => predicate,
-        Err(_) if tables.is_empty() => return Ok(Vec::new()),
+        Err(_) if is_complete && tables.is_empty() => return Ok(Vec::new()),
         Err(error) => return Err(error),
     };
     let Some(name_condition) = name_condition else {
@@ -159,6 +165,80 @@ fn split_by_condition(
         }
     }
     Ok(deletes)
+}
+
+/// Checks that this node is a member without a gap, so that the absence of points means something.
+pub(super) fn check_node_is_complete(engine: &Engine) -> Result<(), ReplicationError> {
+    check_duty(engine, Duty::ReadPoints)?;
+    Ok(engine.check_no_gap()?)
+}
+
+/// Refuses a condition whose meaning depends on points that this node lacks. It would take an unknown field for an absent
+/// tag, so that `status != 'ok'` would select every series on all nodes. `_name` would miss the unknown measurements.
+fn check_keys_are_known(
+    condition: &Expr,
+    scopes: &[DeleteScope],
+    engine: &Engine,
+    database: &str,
+) -> Result<(), QueryError> {
+    let keys = keys_that_depend_on_points(condition);
+    let Some(first) = keys.first() else {
+        return Ok(());
+    };
+
+    // Unlike the cluster's method, this ignores `cluster.read_while_syncing`.
+    check_duty(engine, Duty::ReadPoints).map_err(|cause| unknown_key_error(first, &cause))?;
+    let Err(gap) = engine.check_no_gap() else {
+        return Ok(());
+    };
+
+    let may_match_absent_tag = may_match_absent_tag(condition);
+    for (_, measurements) in scopes {
+        // The tag of one measurement may be a field of another that lies in the gap.
+        if may_match_absent_tag && !matches!(measurements, MeasurementScope::One(_)) {
+            return Err(unknown_key_error(first, &gap));
+        }
+
+        let tables = tables_in_scopes(&[(None, measurements.clone())], engine, database)?;
+        let is_tag = |key: &str| {
+            key != MEASUREMENT_KEY && tables.iter().any(|table| table.tag_value_count(key) > 0)
+        };
+        if let Some(key) = keys.iter().find(|key| !is_tag(key)) {
+            return Err(unknown_key_error(key, &gap));
+        }
+    }
+    Ok(())
+}
+
+fn may_match_absent_tag(condition: &Expr) -> bool {
+    condition.any(|part| match part {
+        Expr::Binary { op, .. } => !matches!(op, BinaryOp::And | BinaryOp::Or | BinaryOp::Eq),
+        Expr::String(value) => value.is_empty(),
+        _ => false,
+    })
+}
+
+/// The keys without a cast, and `_name`.
+fn keys_that_depend_on_points(condition: &Expr) -> BTreeSet<&str> {
+    let mut keys = BTreeSet::new();
+    condition.walk(&mut |part| {
+        if let Expr::VarRef { name, cast } = part
+            && (cast.is_none() || name == MEASUREMENT_KEY)
+        {
+            keys.insert(name.as_str());
+        }
+    });
+    keys
+}
+
+fn unknown_key_error(key: &str, cause: &dyn std::error::Error) -> QueryError {
+    let (question, remedy) = match key {
+        MEASUREMENT_KEY => ("which measurements exist".to_string(), "name them in FROM"),
+        _ => (format!("whether {key:?} is a tag"), "add ::tag if it is"),
+    };
+    QueryError::Unavailable(format!(
+        "only a complete node can tell {question}: use one, or {remedy} ({cause})"
+    ))
 }
 
 fn refers_to_field(condition: &Expr, table: &Table) -> bool {
@@ -204,59 +284,4 @@ fn tables_in_scopes(
         matching.extend(tables);
     }
     Ok(matching)
-}
-
-/// The maximum nesting depth of `AND` and `OR` in a condition.
-const MAX_CONDITION_DEPTH: usize = 500;
-
-const FIELDS_UNSUPPORTED: &str = "fields not supported in WHERE clause during deletion";
-
-/// Converts a condition on tags to the storage engine's predicate, in which `_name` still looks like a tag.
-fn to_predicate(condition: &Expr, depth_left: usize) -> Result<SeriesPredicate, QueryError> {
-    let invalid = || QueryError::Invalid(format!("invalid condition on tags: {condition}"));
-    match condition {
-        Expr::Paren(inner) => ensure_stack(|| to_predicate(inner, depth_left)),
-        Expr::Boolean(true) => Ok(SeriesPredicate::All),
-        Expr::Binary { op, lhs, rhs } if matches!(op, BinaryOp::And | BinaryOp::Or) => {
-            let Some(depth_left) = depth_left.checked_sub(1) else {
-                return Err(QueryError::Invalid(format!(
-                    "the condition has more than {MAX_CONDITION_DEPTH} levels of nested AND and OR"
-                )));
-            };
-
-            let operands = vec![
-                to_predicate(lhs, depth_left)?,
-                to_predicate(rhs, depth_left)?,
-            ];
-            Ok(match op {
-                BinaryOp::And => SeriesPredicate::And(operands),
-                _ => SeriesPredicate::Or(operands),
-            })
-        }
-        Expr::Binary { op, lhs, rhs } => {
-            let (key, value) = match (lhs.as_ref(), rhs.as_ref()) {
-                (Expr::VarRef { name, cast }, value) | (value, Expr::VarRef { name, cast })
-                    if cast.is_none_or(|cast| cast == DataType::Tag) =>
-                {
-                    (name.clone(), value)
-                }
-                _ => return Err(invalid()),
-            };
-
-            Ok(match (op, value) {
-                (BinaryOp::Eq, Expr::String(value)) => SeriesPredicate::Equal(key, value.clone()),
-                (BinaryOp::NotEq, Expr::String(value)) => {
-                    SeriesPredicate::NotEqual(key, value.clone())
-                }
-                (BinaryOp::EqRegex, Expr::Regex(pattern)) => {
-                    SeriesPredicate::Match(key, stored_pattern(pattern)?)
-                }
-                (BinaryOp::NotEqRegex, Expr::Regex(pattern)) => {
-                    SeriesPredicate::NotMatch(key, stored_pattern(pattern)?)
-                }
-                _ => return Err(invalid()),
-            })
-        }
-        _ => Err(invalid()),
-    }
 }

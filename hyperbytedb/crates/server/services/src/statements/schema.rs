@@ -11,15 +11,13 @@ use storage::{Engine, PolicyChange, SchemaChange};
 use super::delete::delete_series;
 use super::measurements::check_writable_type;
 use super::names::{check_name, check_not_old_database};
-use super::shards::ShardIds;
-use super::{backfills, continuous_queries, measurements, renames, subscriptions, users};
+use super::{backfills, continuous_queries, measurements, renames, shards, subscriptions, users};
 
 /// The context of schema statements.
 #[derive(Clone, Copy)]
 pub struct SchemaContext<'a> {
     pub engine: &'a Engine,
     pub changes: &'a SchemaChanger,
-    pub shards: &'a ShardIds,
     /// How long writes to the old name are forwarded after a rename, in nanoseconds.
     pub forward_ns: i64,
     /// Whether clients may write unsigned integers.
@@ -88,7 +86,7 @@ pub fn apply(
         }
         Statement::Grant(grant) => users::grant(grant, changes)?,
         Statement::Revoke(revoke) => users::revoke(revoke, identity, engine, changes)?,
-        Statement::DropShard { id } => schema_context.shards.drop_shard(*id, engine, changes)?,
+        Statement::DropShard { id } => shards::drop_shard(*id, engine, changes)?,
         other => apply_schema_change(other, schema_context, context)?,
     }
     Ok(Vec::new())
@@ -101,7 +99,6 @@ pub fn apply(
 pub fn show(
     statement: &Statement,
     engine: &Engine,
-    shards: &ShardIds,
     identity: &Identity,
 ) -> Result<Vec<SeriesChunk>, QueryError> {
     Ok(match statement {
@@ -110,8 +107,8 @@ pub fn show(
         Statement::ShowSubscriptions => subscriptions::show(engine),
         Statement::ShowUsers => users::show(engine),
         Statement::ShowGrants { user } => users::show_grants(user, engine)?,
-        Statement::ShowShards => shards.show(engine),
-        Statement::ShowShardGroups => shards.show_groups(engine),
+        Statement::ShowShards => shards::show(engine),
+        Statement::ShowShardGroups => shards::show_groups(engine),
         other => return Err(QueryError::wrong_executor(other)),
     })
 }

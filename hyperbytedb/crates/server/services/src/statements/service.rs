@@ -21,7 +21,6 @@ use super::into;
 use super::query_thread;
 use super::running::{RunningQueries, RunningText};
 use super::schema;
-use super::shards::ShardIds;
 use super::stack::{Read, RunningRead};
 use crate::monitor::metrics::QueryLoad;
 use crate::monitor::{Diagnostics, Statistics, collect};
@@ -65,7 +64,6 @@ pub struct QueryService {
     pub(super) limits: QueryLimits,
     pub(super) admission: AdmissionControl,
     pub(super) running: Arc<RunningQueries>,
-    pub(super) shards: Arc<ShardIds>,
     pub(super) statistics: Arc<Statistics>,
     diagnostics: Arc<Diagnostics>,
     pub(super) statements: Arc<StatementRecorder>,
@@ -83,7 +81,6 @@ impl QueryService {
             limits,
             admission: AdmissionControl::new(limits.max_concurrent, limits.timeout),
             running: Arc::default(),
-            shards: Arc::default(),
             statistics: parts.statistics,
             diagnostics: parts.diagnostics,
             statements: parts.statements,
@@ -283,7 +280,6 @@ impl QueryService {
         let schema_context = schema::SchemaContext {
             engine: &self.engine,
             changes: &self.changes.pinned(&permit.pins),
-            shards: &self.shards,
             forward_ns: i64::try_from(self.limits.rename_forwarding.as_nanos()).unwrap_or(i64::MAX),
             accepts_unsigned: self.write.accepts_unsigned(),
         };
@@ -352,7 +348,7 @@ impl QueryService {
                     .filter(|group| module.is_none_or(|module| group.name == module));
                 selected.map(|group| group.to_chunk()).collect()
             }
-            other => return schema::show(other, &self.engine, &self.shards, identity),
+            other => return schema::show(other, &self.engine, identity),
         })
     }
 }

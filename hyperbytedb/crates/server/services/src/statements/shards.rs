@@ -1,33 +1,48 @@
 //! Emulates InfluxDB's shards. This engine has none: they are derived from the shard durations of policies and the
 //! times of the stored points.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use parking_lot::Mutex;
 use points::calendar::rfc3339;
 use query::error::QueryError;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, count_cell, text_cell};
 use replication::SchemaChanger;
-use storage::{Engine, MeasurementScope, SchemaChange, SeriesPredicate, TimeSpan, shard_group};
+use storage::{
+    Engine, MeasurementScope, ResourceId, SchemaChange, SeriesPredicate, TimeSpan, shard_group,
+};
+use twox_hash::XxHash3_64;
+
+use super::delete::check_node_is_complete;
+
+/// Clients that read JSON numbers as floats would round a larger id.
+const MAX_ID: u64 = (1 << 53) - 1;
 
 /// A shard group with its only shard.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Shard {
-    pub id: u64,
-    pub database: String,
-    pub policy: String,
+struct Shard {
+    id: u64,
+    bucket: ResourceId,
+    database: String,
+    policy: String,
     /// Nanoseconds, inclusive.
-    pub start: i64,
+    start: i64,
     /// Nanoseconds, exclusive.
-    pub end: i64,
+    end: i64,
     /// When the policy removes the shard, or the shard's end if the policy keeps points forever.
-    pub expiry: i64,
+    expiry: i64,
 }
 
-/// Assigns ids to shards. An id is stable for the lifetime of the process.
-#[derive(Debug, Default)]
-pub struct ShardIds(Mutex<BTreeMap<(String, String, i64), u64>>);
+/// An id follows from the points that it stands for, so all nodes agree on it, also after a restart or a rename. The
+/// formula must not change, since nodes of two versions may share a proxy.
+fn shard_id(bucket: ResourceId, start: i64, end: i64) -> u64 {
+    let parts = [
+        bucket.0.to_le_bytes(),
+        start.to_le_bytes(),
+        end.to_le_bytes(),
+    ];
+    XxHash3_64::oneshot(parts.as_flattened()) & MAX_ID
+}
 
 /// The starts of the shards that overlap a time range.
 fn shard_starts(time: TimeSpan, duration_ns: i64) -> impl Iterator<Item = i64> {
@@ -38,159 +53,186 @@ fn shard_starts(time: TimeSpan, duration_ns: i64) -> impl Iterator<Item = i64> {
     groups.map(|group| group.first)
 }
 
-impl ShardIds {
-    /// All shards that hold points, sorted by id.
-    pub fn list(&self, engine: &Engine) -> Vec<Shard> {
-        let mut shards = Vec::new();
-        let policies: Vec<_> = engine.with_schema(|schema| {
-            let databases = schema.databases.values();
-            let policies = databases.flat_map(|database| {
-                let tables = schema.tables(Some(&database.name));
-                let policies = database.policies.iter();
-                policies.map(move |policy| (database.name.clone(), policy.clone(), tables.clone()))
-            });
-            policies.collect()
-        });
-        for (database, policy, tables) in policies {
-            let mut starts = BTreeSet::new();
-            for table in tables.iter().filter(|t| t.policy() == policy.name) {
-                starts.extend(table.shard_groups(policy.shard_duration_ns));
-                // An operator accepts the loss of a file by dropping its shards.
-                for time in engine.lost_times(table) {
-                    starts.extend(shard_starts(time, policy.shard_duration_ns));
-                }
-            }
-            for start in starts {
-                let end = start.saturating_add(policy.shard_duration_ns);
-                shards.push(Shard {
-                    id: self.id(&database, &policy.name, start),
-                    database: database.clone(),
-                    policy: policy.name.clone(),
-                    start,
-                    end,
-                    expiry: end.saturating_add(policy.duration_ns),
-                });
+/// All shards that hold points, oldest first.
+fn list(engine: &Engine) -> Vec<Shard> {
+    let mut policies = Vec::new();
+    engine.with_schema(|schema| {
+        for database in schema.databases.values() {
+            let tables = schema.tables(Some(&database.name));
+            for bucket in database.buckets() {
+                let policy = bucket.policy.clone();
+                policies.push((bucket.id(), database.name.clone(), policy, tables.clone()));
             }
         }
-        shards.sort_by_key(|shard| shard.id);
-        shards
-    }
+    });
 
-    fn id(&self, database: &str, policy: &str, start: i64) -> u64 {
-        let mut ids = self.0.lock();
-        let next = ids.len() as u64 + 1;
-        let key = (database.to_string(), policy.to_string(), start);
-        *ids.entry(key).or_insert(next)
-    }
-
-    /// The id of the first shard of a database's policy, for error messages.
-    pub fn first_id(&self, engine: &Engine, database: &str, policy: &str) -> u64 {
-        let shards = self.list(engine);
-        let mut policy_shards = shards
-            .iter()
-            .filter(|shard| shard.database == database && shard.policy == policy);
-        policy_shards.next().map_or(1, |shard| shard.id)
-    }
-
-    /// Deletes all points of a shard. A shard that does not exist is ignored.
-    ///
-    /// # Errors
-    /// When the catalog cannot be written.
-    pub fn drop_shard(
-        &self,
-        id: u64,
-        engine: &Engine,
-        changes: &SchemaChanger,
-    ) -> Result<(), QueryError> {
-        let shards = self.list(engine);
-        let Some(shard) = shards.into_iter().find(|shard| shard.id == id) else {
-            return Ok(());
-        };
-        Ok(changes.apply(&SchemaChange::Delete {
-            database: shard.database,
-            policy: Some(shard.policy),
-            measurements: MeasurementScope::All,
-            series: SeriesPredicate::All,
-            min_time: shard.start,
-            max_time: shard.end.saturating_sub(1),
-        })?)
-    }
-
-    /// `SHOW SHARDS`: one table for each database.
-    pub fn show(&self, engine: &Engine) -> Vec<SeriesChunk> {
-        const COLUMNS: [&str; 8] = [
-            "id",
-            "database",
-            "retention_policy",
-            "shard_group",
-            "start_time",
-            "end_time",
-            "expiry_time",
-            "owners",
-        ];
-        let shards = self.list(engine);
-        let databases: Vec<String> =
-            engine.with_schema(|schema| schema.databases.keys().cloned().collect());
-        let tables = databases.iter().map(|database| {
-            let mut rows = TableBuilder::new(database, &COLUMNS);
-            for shard in shards.iter().filter(|shard| shard.database == *database) {
-                let expiry = if shard.expiry > shard.end {
-                    rfc3339(shard.expiry)
-                } else {
-                    String::new()
-                };
-                rows.push(vec![
-                    count_cell(shard.id),
-                    text_cell(database),
-                    text_cell(&shard.policy),
-                    count_cell(shard.id),
-                    text_cell(rfc3339(shard.start)),
-                    text_cell(rfc3339(shard.end)),
-                    text_cell(expiry),
-                    text_cell(""),
-                ]);
+    let mut shards = Vec::new();
+    for (bucket, database, policy, tables) in policies {
+        let mut starts = BTreeSet::new();
+        for table in tables.iter().filter(|t| t.policy() == policy.name) {
+            starts.extend(table.shard_groups(policy.shard_duration_ns));
+            // An operator accepts the loss of a file by dropping its shards.
+            for time in engine.lost_times(table) {
+                starts.extend(shard_starts(time, policy.shard_duration_ns));
             }
-            rows.finish()
-        });
-        tables.collect()
+        }
+        for start in starts {
+            let end = start.saturating_add(policy.shard_duration_ns);
+            shards.push(Shard {
+                id: shard_id(bucket, start, end),
+                bucket,
+                database: database.clone(),
+                policy: policy.name.clone(),
+                start,
+                end,
+                expiry: end.saturating_add(policy.duration_ns),
+            });
+        }
     }
 
-    /// `SHOW SHARD GROUPS`.
-    pub fn show_groups(&self, engine: &Engine) -> Vec<SeriesChunk> {
-        const COLUMNS: [&str; 6] = [
-            "id",
-            "database",
-            "retention_policy",
-            "start_time",
-            "end_time",
-            "expiry_time",
-        ];
-        let mut rows = TableBuilder::new("shard groups", &COLUMNS);
-        for shard in self.list(engine) {
+    shards.sort_by_key(|shard| shard.start);
+    shards
+}
+
+/// The shard with this id. It is an error if there are several.
+fn find(id: u64, shards: &[Shard]) -> Result<Option<&Shard>, QueryError> {
+    let mut matching = shards.iter().filter(|shard| shard.id == id);
+    let first = matching.next();
+    if matching.next().is_some() {
+        return Err(QueryError::Invalid(format!(
+            "several shards have the id {id}: use DELETE with the policy and the times that SHOW SHARDS lists"
+        )));
+    }
+    Ok(first)
+}
+
+/// Deletes all points of a shard. A shard that does not exist is ignored.
+///
+/// # Errors
+/// When the id fits several shards, this node may lack the shard, or the delete cannot be recorded.
+pub fn drop_shard(id: u64, engine: &Engine, changes: &SchemaChanger) -> Result<(), QueryError> {
+    // This comes before the list, since the missing points may arrive meanwhile.
+    let completeness = check_node_is_complete(engine);
+    let shards = list(engine);
+    let Some(shard) = find(id, &shards)? else {
+        return completeness.map_err(|cause| {
+            QueryError::Unavailable(format!(
+                "only a complete node can tell whether shard {id} exists: use one ({cause})"
+            ))
+        });
+    };
+
+    // A delete goes by names, which the cluster may have given to another bucket while this node lagged.
+    changes.catch_up_for_change()?;
+    let names = engine.with_schema(|schema| {
+        let bucket = schema.bucket_by_id(shard.bucket)?;
+        Some((
+            schema.pin(&bucket.database.name),
+            bucket.policy.name.clone(),
+        ))
+    });
+    let Some((pin, policy)) = names else {
+        return Ok(());
+    };
+
+    let delete = SchemaChange::Delete {
+        database: pin.name.clone(),
+        policy: Some(policy),
+        measurements: MeasurementScope::All,
+        series: SeriesPredicate::All,
+        min_time: shard.start,
+        max_time: shard.end.saturating_sub(1),
+    };
+    Ok(changes.pinned(&[pin]).apply(&delete)?)
+}
+
+/// `SHOW SHARDS`: one table for each database.
+pub fn show(engine: &Engine) -> Vec<SeriesChunk> {
+    const COLUMNS: [&str; 8] = [
+        "id",
+        "database",
+        "retention_policy",
+        "shard_group",
+        "start_time",
+        "end_time",
+        "expiry_time",
+        "owners",
+    ];
+    let shards = list(engine);
+    let databases: Vec<String> =
+        engine.with_schema(|schema| schema.databases.keys().cloned().collect());
+    let tables = databases.iter().map(|database| {
+        let mut rows = TableBuilder::new(database, &COLUMNS);
+        for shard in shards.iter().filter(|shard| shard.database == *database) {
+            let expiry = if shard.expiry > shard.end {
+                rfc3339(shard.expiry)
+            } else {
+                String::new()
+            };
             rows.push(vec![
                 count_cell(shard.id),
-                text_cell(&shard.database),
+                text_cell(database),
                 text_cell(&shard.policy),
+                count_cell(shard.id),
                 text_cell(rfc3339(shard.start)),
                 text_cell(rfc3339(shard.end)),
-                text_cell(rfc3339(shard.expiry)),
+                text_cell(expiry),
+                text_cell(""),
             ]);
         }
-        vec![rows.finish()]
+        rows.finish()
+    });
+    tables.collect()
+}
+
+/// `SHOW SHARD GROUPS`.
+pub fn show_groups(engine: &Engine) -> Vec<SeriesChunk> {
+    const COLUMNS: [&str; 6] = [
+        "id",
+        "database",
+        "retention_policy",
+        "start_time",
+        "end_time",
+        "expiry_time",
+    ];
+    let mut rows = TableBuilder::new("shard groups", &COLUMNS);
+    for shard in list(engine) {
+        rows.push(vec![
+            count_cell(shard.id),
+            text_cell(&shard.database),
+            text_cell(&shard.policy),
+            text_cell(rfc3339(shard.start)),
+            text_cell(rfc3339(shard.end)),
+            text_cell(rfc3339(shard.expiry)),
+        ]);
     }
+    vec![rows.finish()]
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    /// The number comes from the reference implementation of XXH3.
     #[test]
-    fn shard_ids_are_stable() {
-        let ids = ShardIds::default();
-        let first = ids.id("db", "p", 0);
-        let second = ids.id("db", "p", 7);
-        assert_ne!(first, second);
-        assert_eq!(ids.id("db", "p", 0), first);
-        assert_eq!(rfc3339(0), "1970-01-01T00:00:00Z");
+    fn id_of_a_shard_is_the_same_in_every_version() {
+        assert_eq!(shard_id(ResourceId(1), -2, 3), 8_655_533_109_573_788);
+    }
+
+    #[test]
+    fn id_that_fits_two_shards_is_refused() {
+        let shards = [(7, 0), (8, 1), (7, 2)].map(|(id, start)| Shard {
+            id,
+            bucket: ResourceId(1),
+            database: "d".to_string(),
+            policy: "autogen".to_string(),
+            start,
+            end: start + 1,
+            expiry: start + 1,
+        });
+
+        assert!(find(7, &shards).is_err());
+        assert_eq!(find(8, &shards).unwrap(), Some(&shards[1]));
+        assert_eq!(find(9, &shards).unwrap(), None);
     }
 }
