@@ -2,15 +2,19 @@
 //! series are found quickly.
 
 use std::borrow::Cow;
+use std::collections::HashMap;
 
 use crate::series::budget::{IndexBudget, KEY_STEPS, OverlapTest, VALUE_STEPS, set_steps};
 use crate::series::tag_index::{SeriesSet, TagValues};
-use crate::series::{SeriesId, SeriesIndex, encoded_value, push_text, take_text};
+use crate::series::{SeriesId, SeriesIndex, encoded_value, push_text, tag_pairs, take_text};
 
 /// Sets of up to this many series are sorted by comparing their keys, instead of by walking the tag index.
 const MAX_DIRECT_SORT: u64 = if cfg!(test) { 4 } else { 1024 };
 /// The number of items that are sorted before the first one is visited.
 const FIRST_BATCH_LEN: usize = if cfg!(test) { 2 } else { 128 };
+/// A walk through the tag index needs a stack frame and a set of series for each tag key, and writers decide how many
+/// keys there are. Beyond this number, the series are sorted instead.
+const MAX_WALK_DEPTH: usize = if cfg!(test) { 3 } else { 256 };
 
 /// Receives the tag values of a group, and its series in ascending order.
 type GroupVisitor<'a> = dyn FnMut(&[Cow<'_, str>], &mut dyn Iterator<Item = SeriesId>) + 'a;
@@ -55,6 +59,19 @@ fn encode_text(text: &str) -> Vec<u8> {
     encoded
 }
 
+/// Bytes that sort like a list of values, made from the positions and texts of those that are not empty.
+fn group_sort_key(mut values: Vec<(usize, Cow<'_, str>)>) -> Box<[u8]> {
+    values.sort_unstable();
+
+    let mut key = Vec::new();
+    for (position, value) in values {
+        // The list whose next value stands later is empty where the other is not, and so comes first.
+        key.extend((usize::MAX - position).to_be_bytes());
+        push_text(&mut key, &value);
+    }
+    key.into()
+}
+
 impl SeriesIndex {
     /// Calls `visit` for each series of a set in key order. Stops and returns false as soon as `visit` does, or the
     /// budget is exhausted.
@@ -64,18 +81,19 @@ impl SeriesIndex {
         budget: &IndexBudget,
         visit: &mut dyn FnMut(SeriesId) -> bool,
     ) -> bool {
-        self.walk(series, None, budget, visit)
+        self.walk(series, None, 0, budget, visit)
     }
 
-    /// Visits `series` in key order. They must all have the same tags up to and including the tag key `after`.
+    /// Visits `series` in key order. They must all have the same `depth` tags up to and including the tag key `after`.
     fn walk(
         &self,
         series: &SeriesSet,
         after: Option<&str>,
+        depth: usize,
         budget: &IndexBudget,
         visit: &mut dyn FnMut(SeriesId) -> bool,
     ) -> bool {
-        if series.len() <= MAX_DIRECT_SORT {
+        if series.len() <= MAX_DIRECT_SORT || depth == MAX_WALK_DEPTH {
             return self.sort_and_visit(series, budget, visit);
         }
         let keys = self.tag_index().keys_after(after);
@@ -94,7 +112,8 @@ impl SeriesIndex {
             let with_tag = &rest & values.series();
             rest -= &with_tag;
             if !budget.spend(set_steps(series))
-                || !with_tag.is_empty() && !self.walk_values(&with_tag, key, values, budget, visit)
+                || !with_tag.is_empty()
+                    && !self.walk_values(&with_tag, key, values, depth, budget, visit)
             {
                 return false;
             }
@@ -110,6 +129,7 @@ impl SeriesIndex {
         series: &SeriesSet,
         key: &str,
         values: &TagValues,
+        depth: usize,
         budget: &IndexBudget,
         visit: &mut dyn FnMut(SeriesId) -> bool,
     ) -> bool {
@@ -125,7 +145,7 @@ impl SeriesIndex {
             }
             let part = postings.intersection(series);
             remaining -= part.len();
-            if !part.is_empty() && !self.walk(&part, Some(key), budget, visit) {
+            if !part.is_empty() && !self.walk(&part, Some(key), depth + 1, budget, visit) {
                 return false;
             }
             if remaining == 0 {
@@ -241,7 +261,51 @@ impl SeriesIndex {
     /// Groups series by their values of some tags, and passes the values and the series of each group to `visit`. The
     /// groups are sorted by these values; a missing tag has the empty value.
     pub fn visit_groups(&self, series: &SeriesSet, keys: &[String], visit: &mut GroupVisitor<'_>) {
-        self.split_by_index(series, keys, &mut Vec::new(), visit);
+        if keys.len() <= MAX_WALK_DEPTH {
+            self.split_by_index(series, keys, &mut Vec::new(), visit);
+        } else {
+            self.split_by_many_keys(series, keys, visit);
+        }
+    }
+
+    /// Sorts by all tags at once. A series costs nothing for the keys that it lacks.
+    fn split_by_many_keys(
+        &self,
+        series: &SeriesSet,
+        keys: &[String],
+        visit: &mut GroupVisitor<'_>,
+    ) {
+        let mut positions: HashMap<&str, Vec<usize>> = HashMap::new();
+        for (position, key) in keys.iter().enumerate() {
+            positions.entry(key).or_default().push(position);
+        }
+        let present_values = |id: SeriesId| {
+            let mut present = Vec::new();
+            for (key, value) in tag_pairs(self.key(id)).filter(|(_, value)| !value.is_empty()) {
+                for position in positions.get(&*key).into_iter().flatten() {
+                    present.push((*position, value.clone()));
+                }
+            }
+            present
+        };
+
+        let mut members: Vec<_> = series
+            .iter()
+            .map(|id| (group_sort_key(present_values(id)), id))
+            .collect();
+        members.sort_unstable();
+
+        let mut values = vec![Cow::Borrowed(""); keys.len()];
+        for group in members.chunk_by(|a, b| a.0 == b.0) {
+            let present = present_values(group[0].1);
+            for (position, value) in &present {
+                values[*position].clone_from(value);
+            }
+            visit(&values, &mut group.iter().map(|(_, id)| *id));
+            for (position, _) in present {
+                values[position] = Cow::Borrowed("");
+            }
+        }
     }
 
     fn split_by_index<'a>(

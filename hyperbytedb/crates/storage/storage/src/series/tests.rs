@@ -318,18 +318,21 @@ proptest! {
             let actual = first_values(&index, key, Some(&series), usize::MAX, &IndexBudget::unlimited());
             prop_assert_eq!(actual, values.into_iter().collect::<Vec<_>>());
         }
-        let dimensions = ["b".to_owned(), "d".to_owned(), "a".to_owned()];
-        let mut groups: BTreeMap<Vec<String>, Vec<Tags>> = BTreeMap::new();
-        for tags in &expected {
-            let values = dimensions.iter().map(|key| tags.get(key).cloned().unwrap_or_default());
-            groups.entry(values.collect()).or_default().push(tags.clone());
+        // The longer lists are not grouped through the tag index.
+        for keys in ["bda", "cdabc", "dbeb"] {
+            let dimensions: Vec<String> = keys.chars().map(String::from).collect();
+            let mut groups: BTreeMap<Vec<String>, Vec<Tags>> = BTreeMap::new();
+            for tags in &expected {
+                let values = dimensions.iter().map(|key| tags.get(key).cloned().unwrap_or_default());
+                groups.entry(values.collect()).or_default().push(tags.clone());
+            }
+            let mut actual = Vec::new();
+            index.visit_groups(&series, &dimensions, &mut |values, ids| {
+                let values: Vec<String> = values.iter().map(ToString::to_string).collect();
+                actual.push((values, sorted_tags(&index, &ids.collect::<SeriesSet>())));
+            });
+            prop_assert_eq!(actual, groups.into_iter().collect::<Vec<_>>());
         }
-        let mut actual = Vec::new();
-        index.visit_groups(&series, &dimensions, &mut |values, ids| {
-            let values: Vec<String> = values.iter().map(ToString::to_string).collect();
-            actual.push((values, sorted_tags(&index, &ids.collect::<SeriesSet>())));
-        });
-        prop_assert_eq!(actual, groups.into_iter().collect::<Vec<_>>());
     }
 
     #[test]
@@ -468,6 +471,47 @@ fn grouping_by_low_cardinality_tag_reads_no_keys() {
         assert_eq!(regions, 10);
     });
     assert_eq!(key_reads, 0);
+}
+
+fn many_tag_keys() -> Vec<String> {
+    (0..20_000).map(|n| format!("job{n:05}")).collect()
+}
+
+#[test]
+fn series_with_a_tag_key_each_are_grouped_without_overflowing_the_stack() {
+    let keys = many_tag_keys();
+    let writes: Vec<_> = keys
+        .iter()
+        .map(|key| (true, Tags::from([(key.clone(), "done".to_owned())])))
+        .collect();
+    let (index, _) = apply_steps(&writes);
+
+    let mut groups = Vec::new();
+    index.visit_groups(index.live(), &keys, &mut |_, ids| {
+        groups.push(ids.collect::<Vec<_>>());
+    });
+
+    let expected = index.live().iter().rev().map(|id| vec![id]);
+    assert!(expected.eq(groups));
+}
+
+#[test]
+fn series_that_share_many_tags_are_sorted_without_overflowing_the_stack() {
+    let shared: Tags = many_tag_keys()
+        .into_iter()
+        .map(|key| (key, "done".to_owned()))
+        .collect();
+    let writes = ["c", "e", "a", "d", "b"].map(|zone| {
+        let mut tags = shared.clone();
+        tags.insert("zone".to_owned(), zone.to_owned());
+        (true, tags)
+    });
+    let (index, _) = apply_steps(&writes);
+
+    let sorted = sorted_tags(&index, index.live());
+
+    let zones: String = sorted.iter().map(|tags| tags["zone"].as_str()).collect();
+    assert_eq!(zones, "abcde");
 }
 
 /// An index to which a series is added each time that a search has released it.
