@@ -132,6 +132,23 @@ pub struct SelectStatement {
     pub timezone: Option<String>,
 }
 
+impl SelectStatement {
+    /// Returns a copy with different sources. Unlike `clone`, this does not copy the subqueries.
+    #[must_use]
+    pub fn with_sources(&self, sources: Vec<Source>) -> Self {
+        Self {
+            sources,
+            fields: self.fields.clone(),
+            target: self.target.clone(),
+            condition: self.condition.clone(),
+            dimensions: self.dimensions.clone(),
+            sort: self.sort.clone(),
+            timezone: self.timezone.clone(),
+            ..*self
+        }
+    }
+}
+
 /// An item of the select list.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Field {

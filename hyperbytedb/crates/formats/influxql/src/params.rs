@@ -3,13 +3,35 @@
 //! As in InfluxDB, parameters are replaced while the text is split into tokens. They can therefore stand for
 //! identifiers and regular expressions as well as for literals; see [`crate::parse_query_with_params`].
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::duration::{format_duration, parse_duration};
 use crate::token::Token;
 
 /// Values by parameter name, without the `$`.
 pub type Params = BTreeMap<String, ParamValue>;
+
+/// How much the repeated use of parameters may add to a query, in MiB. Each use is a copy of the value.
+pub(crate) const MAX_REPEATED_MIB: usize = 16;
+
+/// Counts what parameters add to a query beyond their first use, which the size of the request already bounds.
+#[derive(Default)]
+pub(crate) struct ParamUses {
+    names: BTreeSet<String>,
+    repeated_bytes: usize,
+}
+
+impl ParamUses {
+    pub(crate) fn add(&mut self, name: &str, value: &ParamValue) {
+        if !self.names.insert(name.to_owned()) {
+            self.repeated_bytes += value.lexeme().1.len();
+        }
+    }
+
+    pub(crate) fn exceeds_limit(&self) -> bool {
+        self.repeated_bytes > MAX_REPEATED_MIB << 20
+    }
+}
 
 /// The value of a parameter.
 #[derive(Debug, Clone, PartialEq)]

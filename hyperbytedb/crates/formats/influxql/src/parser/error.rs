@@ -1,6 +1,7 @@
 //! Parse errors.
 
 use crate::lexer::{Lexeme, Position};
+use crate::params::MAX_REPEATED_MIB;
 
 /// The reason why a text is not valid InfluxQL. `Display` prints the text that follows `error parsing query: ` in
 /// InfluxDB.
@@ -16,6 +17,10 @@ pub enum ParseError {
     WithPosition { message: String, position: Position },
     #[error("{0}")]
     WithoutPosition(String),
+    #[error(
+        "repeated parameters add more than {MAX_REPEATED_MIB} MiB to the query; split it into several requests"
+    )]
+    ParamsTooLarge,
     #[error(
         "invalid operator {operator} in SELECT clause at {position}; operator is intended for WHERE clause"
     )]
@@ -43,7 +48,7 @@ impl ParseError {
             ParseError::Unexpected { position, .. }
             | ParseError::WithPosition { position, .. }
             | ParseError::ConditionInSelect { position, .. } => Some(*position),
-            ParseError::WithoutPosition(_) => None,
+            ParseError::WithoutPosition(_) | ParseError::ParamsTooLarge => None,
         }
     }
 

@@ -26,7 +26,7 @@ pub use error::ParseError;
 use crate::ast::{Expr, Query, Statement};
 use crate::depth::ensure_stack;
 use crate::lexer::{Lexeme, Lexer};
-use crate::params::{ParamValue, Params};
+use crate::params::{ParamUses, ParamValue, Params};
 use crate::token::{Keyword, Token};
 
 /// The maximum nesting of subqueries.
@@ -51,6 +51,15 @@ pub fn parse_query(text: &str) -> Result<Query> {
 /// expression fails with `missing parameter: x`.
 pub fn parse_query_with_params(text: &str, params: &Params) -> Result<Query> {
     let mut parser = Parser::new(text.trim(), params);
+    let query = parse_statements(&mut parser);
+
+    if parser.param_uses.exceeds_limit() {
+        return Err(ParseError::ParamsTooLarge);
+    }
+    query
+}
+
+fn parse_statements(parser: &mut Parser<'_>) -> Result<Query> {
     let mut query = Query::default();
     let mut after_separator = true;
     loop {
@@ -90,6 +99,7 @@ const HISTORY_SIZE: usize = 4;
 struct Parser<'a> {
     lexer: Lexer,
     params: &'a Params,
+    param_uses: ParamUses,
     history: [Lexeme; HISTORY_SIZE],
     latest_index: usize,
     put_back_count: usize,
@@ -103,6 +113,7 @@ impl<'a> Parser<'a> {
         Parser {
             lexer: Lexer::new(text),
             params,
+            param_uses: ParamUses::default(),
             history: std::array::from_fn(|_| Lexeme::default()),
             latest_index: 0,
             put_back_count: 0,
@@ -249,19 +260,26 @@ impl<'a> Parser<'a> {
         } else {
             self.latest_index = (self.latest_index + 1) % HISTORY_SIZE;
             self.history[self.latest_index] = scan(&mut self.lexer);
+
+            let scanned = &self.history[self.latest_index];
+            if let Some(value) = self.param(scanned) {
+                self.param_uses.add(&scanned.text, value);
+            }
         }
         let index = (self.latest_index + HISTORY_SIZE - self.put_back_count) % HISTORY_SIZE;
         let mut lexeme = self.history[index].clone();
-        if lexeme.token == Token::BoundParameter
-            && let Some((token, text)) = self.param(&lexeme).map(ParamValue::lexeme)
-        {
+        if let Some((token, text)) = self.param(&lexeme).map(ParamValue::lexeme) {
             lexeme.token = token;
             lexeme.text = text;
         }
         lexeme
     }
 
+    /// The value that replaces a token. Beyond the limit no parameter has one, which ends the parsing.
     fn param(&self, lexeme: &Lexeme) -> Option<&'a ParamValue> {
+        if lexeme.token != Token::BoundParameter || self.param_uses.exceeds_limit() {
+            return None;
+        }
         self.params.get(lexeme.text.strip_prefix('$')?)
     }
 

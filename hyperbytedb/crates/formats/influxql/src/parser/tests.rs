@@ -510,3 +510,25 @@ fn syntax_errors_redact_misplaced_password() {
         assert!(error.starts_with("found [REDACTED], expected"), "{error}");
     }
 }
+
+#[test]
+fn parameter_of_any_size_is_accepted_once_and_its_repetitions_are_limited() {
+    for (mebibytes, uses, is_accepted) in [(17, 1, true), (1, 17, true), (1, 18, false)] {
+        let value = ParamValue::String("x".repeat(mebibytes << 20));
+        let params = Params::from([("p".to_string(), value)]);
+        for separator in [" OR ", "; SELECT v FROM m WHERE "] {
+            let text = format!(
+                "SELECT v FROM m WHERE {}",
+                vec!["h = $p"; uses].join(separator)
+            );
+
+            let error = parse_query_with_params(&text, &params).err();
+
+            assert_eq!(
+                error,
+                (!is_accepted).then_some(super::ParseError::ParamsTooLarge),
+                "{text}"
+            );
+        }
+    }
+}

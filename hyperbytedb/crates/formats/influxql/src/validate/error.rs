@@ -31,6 +31,8 @@ pub enum ValidateError {
     NonPositiveDuration(String),
     #[error("selector function {0}() cannot be combined with other functions")]
     SelectorCombined(String),
+    #[error("transformations are nested more than {0} levels deep; move some into a subquery")]
+    NestedTooDeeply(usize),
     /// An argument has the wrong kind or size.
     #[error("{0}")]
     Argument(String),

@@ -4,6 +4,9 @@ use super::{Result, SelectValidator, ValidateError, argument, is_math_function, 
 use crate::ast::Expr;
 use crate::depth::ensure_stack;
 
+/// The maximum number of transformations around an aggregate. They are built and evaluated by plain recursion.
+const MAX_TRANSFORMATION_DEPTH: usize = 100;
+
 /// The context of an expression within its select list item.
 #[derive(Clone, Copy)]
 pub(super) struct ExprContext {
@@ -46,9 +49,15 @@ impl SelectValidator {
             Expr::Call { name, args } if is_math_function(name) => {
                 ensure_stack(|| self.check_math_function(name, args, context))
             }
+            Expr::Call { .. } if self.call_depth > MAX_TRANSFORMATION_DEPTH => {
+                Err(ValidateError::NestedTooDeeply(MAX_TRANSFORMATION_DEPTH))
+            }
             Expr::Call { name, args } => {
                 self.call_count += 1;
-                ensure_stack(|| self.check_call(name, args, context))
+                self.call_depth += 1;
+                let result = ensure_stack(|| self.check_call(name, args, context));
+                self.call_depth -= 1;
+                result
             }
             Expr::Distinct(_) => {
                 self.call_count += 1;

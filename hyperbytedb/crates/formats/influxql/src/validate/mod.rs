@@ -56,6 +56,8 @@ struct SelectValidator {
     field_count: usize,
     /// The number of calls so far, including nested ones but not mathematical functions.
     call_count: usize,
+    /// How many of these calls enclose the current expression.
+    call_depth: usize,
     only_selectors: bool,
     has_distinct: bool,
     /// True if the statement also selects plain columns.
@@ -75,6 +77,7 @@ impl SelectValidator {
             has_target: select.target.is_some(),
             field_count: 0,
             call_count: 0,
+            call_depth: 0,
             only_selectors: true,
             has_distinct: false,
             has_columns: false,

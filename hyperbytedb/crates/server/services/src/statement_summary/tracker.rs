@@ -113,7 +113,9 @@ impl StatementRecorder {
                 )
             }
             ParseError::WithPosition { position, .. } => ("parse error", format!("at {position}")),
-            ParseError::WithoutPosition(_) => ("parse error without position", String::new()),
+            ParseError::WithoutPosition(_) | ParseError::ParamsTooLarge => {
+                ("parse error without position", String::new())
+            }
             ParseError::ConditionInSelect { position, .. } => {
                 ("condition in SELECT", format!("at {position}"))
             }
