@@ -53,7 +53,7 @@ where
         // and the version header that clients look for.
         .layer(IdentifyLayer)
         .layer(InFlightLayer(in_flight))
-        .layer(TraceLayer)
+        .layer(TraceLayer::new(metric_label))
         .layer(MetricsLayer::new(metric_label))
         // Compression sits above the remaining layers, so that they see and modify uncompressed responses.
         .layer(

@@ -223,16 +223,11 @@ fn number_lines<'a>(
     errors: &'a [LineError],
     body: &'a [u8],
 ) -> impl Iterator<Item = (usize, &'a LineError)> {
-    fn trim(line: &str) -> &str {
-        line.trim_matches([' ', '\t', '\0', '\r'])
-    }
-    let mut lines = (1..).zip(body.split(|byte| *byte == b'\n'));
+    let mut number = 1;
+    let mut counted_bytes = 0;
     errors.iter().map(move |error| {
-        // A quoted value may contain newlines.
-        let mut parts = error.line.split('\n');
-        let first = trim(parts.next().unwrap_or_default());
-        let found = lines.find(|(_, line)| trim(&String::from_utf8_lossy(line)) == first);
-        lines.by_ref().take(parts.count()).for_each(drop);
-        (found.map_or(0, |(number, _)| number), error)
+        number += memchr::memchr_iter(b'\n', &body[counted_bytes..error.offset]).count();
+        counted_bytes = error.offset;
+        (number, error)
     })
 }

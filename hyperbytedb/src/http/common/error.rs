@@ -17,6 +17,7 @@ use http_server::layers::{
 use hyper::StatusCode;
 use hyper::header::{ALLOW, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE, X_CONTENT_TYPE_OPTIONS};
 use iceberg_node::{CatalogError, ExportRequestError};
+use points::excerpt::{MAX_MESSAGE_BYTES, excerpt};
 use proto::ClusterError;
 use query::error::{ConflictKind, QueryError};
 use replication::ReplicationError;
@@ -175,8 +176,6 @@ pub const RETRY_AFTER_SECONDS: &str = "1";
 /// The maximum length of the `X-Influxdb-Error` header, as in InfluxDB. By default, nginx turns a response with more
 /// than 4 KiB of headers into 502.
 const MAX_ERROR_HEADER_BYTES: usize = 1024;
-/// The maximum length of an [`ErrorMessage`].
-const MAX_ERROR_MESSAGE_BYTES: usize = 16 << 10;
 
 /// An extension of an error's response: its message as one line, for those who give the body another form.
 #[derive(Debug, Clone)]
@@ -328,13 +327,20 @@ impl HttpError {
         }
         let status = self.status();
         let message = self.to_string();
-        let (content_type, body) = format.encode_error(&message);
+        let short_message = excerpt(&message, MAX_MESSAGE_BYTES);
+        // The decoder has its own, higher limit for the list of lines that it cannot parse.
+        let lists_lines = self.code() == FailureCode::Malformed;
+        let (content_type, body) = format.encode_error(if lists_lines {
+            &message
+        } else {
+            &short_message
+        });
         let mut response = respond(status, content_type, body);
         if let HttpError::V2(error) = self {
             response.extensions_mut().insert(error.code);
         }
-        let line = to_line(&message, MAX_ERROR_MESSAGE_BYTES);
-        let header = to_line(&line, MAX_ERROR_HEADER_BYTES);
+        let line = to_line(&short_message);
+        let header = to_line(&line[..line.floor_char_boundary(MAX_ERROR_HEADER_BYTES)]);
         response.extensions_mut().insert(ErrorMessage(line));
         response.extensions_mut().insert(self.kind());
 
@@ -356,10 +362,9 @@ impl HttpError {
     }
 }
 
-/// Shortens a message to a single line.
-fn to_line(message: &str, max_bytes: usize) -> String {
-    let end = message.floor_char_boundary(max_bytes);
-    let line = message[..end].replace(|c: char| c.is_control(), " ");
+/// Turns a message into a single line.
+fn to_line(message: &str) -> String {
+    let line = message.replace(|c: char| c.is_control(), " ");
     line.trim_end().to_string()
 }
 

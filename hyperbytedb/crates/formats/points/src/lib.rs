@@ -1,5 +1,5 @@
 //! Batches of points: the columnar form of a write, line protocol, the WAL encoding, series keys, time spans,
-//! calendar arithmetic, and the quoting of CSV.
+//! calendar arithmetic, and the quoting of CSV and of input in errors.
 //!
 //! This crate does no I/O and depends on no other crate of the workspace. No input may make it panic: sizes and counts
 //! are bounded, and the decoders are fuzzed. Line protocol is decoded once, straight into columns, and nothing
@@ -13,6 +13,7 @@ pub mod columnar;
 pub mod csv;
 pub mod digest;
 pub mod duration;
+pub mod excerpt;
 pub mod line_protocol;
 pub mod series_key;
 mod split;

@@ -3,6 +3,7 @@
 use super::reader::{MsgpackItem, MsgpackReader};
 use super::{ColumnarError, Result};
 use crate::batch::{FieldType, Strings, Values};
+use crate::excerpt::word_excerpt;
 
 /// The values and a presence flag for each row; the flags are `None` if every row has a value.
 type DecodedColumn = (Values, Option<Vec<bool>>);
@@ -137,7 +138,12 @@ fn read_typed_column(mut reader: MsgpackReader<'_>, key_count: usize) -> Result<
                 MsgpackItem::Bytes(bits) => valid = Some(bits),
                 other => return Err(other.unexpected("bytes").with_context("valid")),
             },
-            other => return Err(ColumnarError::new(format!("unknown key {other:?}"))),
+            other => {
+                return Err(ColumnarError::new(format!(
+                    "unknown key {:?}",
+                    word_excerpt(other)
+                )));
+            }
         }
     }
 
@@ -195,7 +201,10 @@ fn parse_type_name(name: &str) -> Result<FieldType> {
         "bool" => FieldType::Boolean,
         "str" => FieldType::String,
         other => {
-            let message = format!("unknown type {other:?}: expected f64, i64, u64, bool or str");
+            let message = format!(
+                "unknown type {:?}: expected f64, i64, u64, bool or str",
+                word_excerpt(other)
+            );
             return Err(ColumnarError::new(message).with_context("type"));
         }
     })

@@ -7,6 +7,7 @@ use super::reader::{MsgpackItem, MsgpackReader};
 use super::tags::{TagColumn, TagSetBudget, build_series, read_tag};
 use super::{ColumnarError, ColumnarOptions, Result};
 use crate::batch::{FieldColumn, Table};
+use crate::excerpt::word_excerpt;
 use crate::line_protocol::{MAX_TIME, MIN_TIME, Precision};
 
 /// The members of a table's map. Large ones are held as readers and decoded later.
@@ -47,7 +48,12 @@ pub fn read_table(
             "fields" => parts.fields = Some(value),
             "values" => parts.values = Some(value),
             "timestamps" => parts.timestamps = Some(value),
-            other => return Err(ColumnarError::new(format!("unknown key {other:?}"))),
+            other => {
+                return Err(ColumnarError::new(format!(
+                    "unknown key {:?}",
+                    word_excerpt(other)
+                )));
+            }
         }
     }
 
@@ -119,7 +125,7 @@ fn read_fields(parts: &TableParts<'_>, options: &ColumnarOptions) -> Result<Vec<
                     .read_string()
                     .map_err(|error| error.with_context("fields"))?;
                 let column = reader.skip()?;
-                add(name, column, format!("fields[{name:?}]"))?;
+                add(name, column, format!("fields[{:?}]", word_excerpt(name)))?;
             }
         }
         (None, Some(name), Some(values)) => add(name, values.clone(), "values".to_string())?,
@@ -174,13 +180,14 @@ fn read_tags(
             }
             read_tag(value, rows)
         });
-        let tag = tag.map_err(|error| error.with_context(&format!("tags[{key:?}]")))?;
+        let tag =
+            tag.map_err(|error| error.with_context(&format!("tags[{:?}]", word_excerpt(key))))?;
         tags.push((key.to_owned(), tag));
     }
     tags.sort_by(|a, b| a.0.cmp(&b.0));
     match tags.windows(2).find(|pair| pair[0].0 == pair[1].0) {
         Some(pair) => {
-            let message = format!("duplicate tag {:?}", pair[0].0);
+            let message = format!("duplicate tag {:?}", word_excerpt(pair[0].0.as_bytes()));
             Err(ColumnarError::new(message))
         }
         None => Ok(tags),

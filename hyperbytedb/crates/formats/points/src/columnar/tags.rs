@@ -7,6 +7,7 @@ use super::reader::{MsgpackItem, MsgpackReader};
 use super::table::{check_row_count, map_array};
 use super::{ColumnarError, Result};
 use crate::batch::{TAG_OVERHEAD_BYTES, TagSet};
+use crate::excerpt::word_excerpt;
 
 /// The values of a tag.
 #[derive(Debug, Clone, PartialEq)]
@@ -76,7 +77,12 @@ fn read_dictionary_tag(
                 })?);
             }
             "index" => index = Some(read_integers(reader.skip()?)?),
-            other => return Err(ColumnarError::new(format!("unknown key {other:?}"))),
+            other => {
+                return Err(ColumnarError::new(format!(
+                    "unknown key {:?}",
+                    word_excerpt(other)
+                )));
+            }
         }
     }
 

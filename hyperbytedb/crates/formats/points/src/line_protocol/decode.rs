@@ -14,10 +14,15 @@ use super::print::push_series;
 use super::time::scan_time;
 use super::{LineError, LineErrorKind, MAX_KEY_LENGTH, Precision};
 use crate::batch::{Batch, Table, TagSet};
+use crate::excerpt::excerpt;
 use crate::utf8::lossy_utf8;
 
 /// The maximum number of rejected lines that are reported individually; further ones are only counted.
 pub const MAX_ERRORS: usize = 1000;
+/// The longest line that an error quotes whole.
+const MAX_QUOTED_LINE_BYTES: usize = 8 << 10;
+/// A list of errors ends with the one that takes it beyond this length.
+const MAX_ERROR_TEXT_BYTES: usize = 256 << 10;
 
 /// The options for decoding a request body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,10 +75,20 @@ pub struct DecodeResult {
 }
 
 impl DecodeResult {
-    /// The error messages, one per line, as InfluxDB returns them. `None` if every line parses.
+    /// The first error messages, one per line, as InfluxDB returns them. `None` if every line parses.
     pub fn error_text(&self) -> Option<String> {
-        let texts: Vec<String> = self.errors.iter().map(LineError::to_string).collect();
-        (!texts.is_empty()).then(|| texts.join("\n"))
+        let (first, others) = self.errors.split_first()?;
+
+        let mut text = first.to_string();
+        for error in others {
+            if text.len() > MAX_ERROR_TEXT_BYTES {
+                text.push_str("\n…");
+                break;
+            }
+            text.push('\n');
+            text.push_str(&error.to_string());
+        }
+        Some(text)
     }
 }
 
@@ -122,7 +137,7 @@ pub fn decode_with_aliases(
         if line.is_empty() {
             continue;
         }
-        if !decoder.decode_line(line, &mut fields) {
+        if !decoder.decode_line(line, start, &mut fields) {
             decoder.decoded.too_many_points = true;
             break;
         }
@@ -189,7 +204,12 @@ impl<'a> LineDecoder<'a> {
     }
 
     /// Decodes one line; `fields` is a reusable buffer. Returns `false` if there are too many points.
-    fn decode_line(&mut self, line: &'a [u8], fields: &mut Vec<ParsedField<'a>>) -> bool {
+    fn decode_line(
+        &mut self,
+        line: &'a [u8],
+        offset: usize,
+        fields: &mut Vec<ParsedField<'a>>,
+    ) -> bool {
         self.decoded.lines += 1;
         match self.decode_point(line, fields) {
             Ok(accepted) => accepted,
@@ -197,8 +217,12 @@ impl<'a> LineDecoder<'a> {
                 self.decoded.failed_lines += 1;
                 self.decoded.fails_in_influxdb |= !reason.is_stored_by_influxdb();
                 if self.decoded.errors.len() < MAX_ERRORS {
-                    let line = String::from_utf8_lossy(line).into_owned();
-                    self.decoded.errors.push(LineError { line, reason });
+                    let line = excerpt(line, MAX_QUOTED_LINE_BYTES);
+                    self.decoded.errors.push(LineError {
+                        line,
+                        offset,
+                        reason,
+                    });
                 }
                 true
             }

@@ -9,9 +9,10 @@ use super::{MAX_KEY_LENGTH, MAX_TIME, MIN_TIME};
 /// A line that was rejected. Prints as `unable to parse '<line>': <reason>`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LineError {
-    /// The line without the blanks before it. Invalid UTF-8 is replaced by
-    /// U+FFFD.
+    /// An [excerpt](crate::excerpt::excerpt) of the line, without the blanks before it.
     pub line: String,
+    /// Where the line begins in the body, in bytes.
+    pub offset: usize,
     pub reason: LineErrorKind,
 }
 

@@ -6,6 +6,7 @@ use super::key::find_unescaped;
 use super::line::skip_blanks;
 use super::number::{parse_boolean, scan_boolean, scan_number};
 use super::{LineErrorKind, MAX_KEY_LENGTH};
+use crate::excerpt::word_excerpt;
 
 /// A field of the current line.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -181,7 +182,7 @@ impl<'a> FieldScanner<'a> {
             let equals = find_unescaped(text, 0, b'=').unwrap_or(text.len());
             let key = &text[..equals];
             if equals + 2 > text.len() {
-                return Err(LineErrorKind::FieldWithoutValue(lossy_string(key)));
+                return Err(LineErrorKind::FieldWithoutValue(word_excerpt(key)));
             }
             let length = self.key_end + 4 + key.len();
             if length > MAX_KEY_LENGTH {
@@ -257,10 +258,6 @@ fn value_end(text: &[u8]) -> usize {
         position += 1;
     }
     position
-}
-
-fn lossy_string(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
 }
 
 /// Appends the text between the quotes of a string. A backslash escapes only a quote or a backslash.

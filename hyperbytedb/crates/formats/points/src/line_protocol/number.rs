@@ -2,6 +2,7 @@
 
 use super::LineErrorKind;
 use super::fields::ParsedValue;
+use crate::excerpt::word_excerpt;
 
 /// So many digits cannot overflow an unsigned number of 64 bits.
 const MAX_SAFE_DIGITS: usize = 19;
@@ -43,10 +44,6 @@ fn parse_eight_digits(digits: [u8; 8]) -> u64 {
     (fours & 0xffff) * 10_000 + (fours >> 32)
 }
 
-fn lossy_string(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).into_owned()
-}
-
 /// The characters seen in a number before its end.
 #[derive(Default)]
 struct NumberSyntax {
@@ -75,7 +72,7 @@ pub(super) fn scan_number(
     {
         return match parse_integer(negative, &line[digits_start..position]) {
             Some(value) => Ok((position + 1, ParsedValue::Integer(value))),
-            None => Err(LineErrorKind::IntegerOutOfRange(lossy_string(
+            None => Err(LineErrorKind::IntegerOutOfRange(word_excerpt(
                 &line[start..position],
             ))),
         };
@@ -137,12 +134,12 @@ fn parse_typed_number(
         (Some(b'i'), [digits @ .., b'i']) if !digits.is_empty() => parse_integer(negative, digits)
             .map(ParsedValue::Integer)
             .ok_or_else(|| {
-                LineErrorKind::IntegerOutOfRange(lossy_string(&number[..number.len() - 1]))
+                LineErrorKind::IntegerOutOfRange(word_excerpt(&number[..number.len() - 1]))
             }),
         (Some(b'u'), [digits @ .., b'u']) if !digits.is_empty() && !negative && allow_unsigned => {
             parse_unsigned(digits)
                 .map(ParsedValue::Unsigned)
-                .ok_or_else(|| LineErrorKind::UnsignedOutOfRange(lossy_string(digits)))
+                .ok_or_else(|| LineErrorKind::UnsignedOutOfRange(word_excerpt(digits)))
         }
         (Some(_), _) => Err(LineErrorKind::InvalidNumber),
         (None, _) if number.len() == non_digit_count => Err(LineErrorKind::InvalidNumber),

@@ -2,6 +2,7 @@
 
 use super::line::skip_blanks;
 use super::{LineErrorKind, MAX_TIME, MIN_TIME, Precision};
+use crate::excerpt::word_excerpt;
 
 /// Reads the text after the fields: the time in nanoseconds, or `None` if the line has no timestamp.
 pub(super) fn scan_time(
@@ -41,7 +42,7 @@ fn parse_timestamp(text: &[u8]) -> Result<i64, LineErrorKind> {
         return Err(LineErrorKind::TimestampWithoutDigits);
     }
     super::number::parse_integer(negative, digits)
-        .ok_or_else(|| LineErrorKind::TimestampTooLarge(String::from_utf8_lossy(text).into_owned()))
+        .ok_or_else(|| LineErrorKind::TimestampTooLarge(word_excerpt(text)))
 }
 
 fn to_nanoseconds(timestamp: i64, precision: Precision) -> Option<i64> {

@@ -9,26 +9,48 @@
 //! - The literals of a statement never appear in spans, and appear in log lines only at debug level or finer.
 //! - Passwords and tokens are never recorded.
 
+use std::sync::LazyLock;
 use std::task::{Context, Poll};
 use std::time::Instant;
 
+use daemon::throttle::CauseThrottle;
 use hyper::{Method, Request, Response, Uri};
 use observability::secrets::redact_generated_tokens;
+use parking_lot::Mutex;
 use tower::{Layer, Service};
 use tracing::instrument::Instrumented;
 use tracing::{Instrument, Span};
 
 use super::{FinishFuture, FinishResponse, RequestId};
 
+/// Limits the warnings by status and route, since anybody can cause a 5xx. Like the log, it belongs to the process.
+static WARNINGS: LazyLock<Mutex<CauseThrottle<(u16, &'static str)>>> =
+    LazyLock::new(Mutex::default);
+
+/// Maps a path to one of a fixed set of routes.
+type RouteOfPath = fn(&str) -> &'static str;
+
 /// Wraps services in [`Trace`].
 #[derive(Debug, Clone, Copy)]
-pub struct TraceLayer;
+pub struct TraceLayer {
+    route_of: RouteOfPath,
+}
+
+impl TraceLayer {
+    #[must_use]
+    pub fn new(route_of: RouteOfPath) -> Self {
+        Self { route_of }
+    }
+}
 
 impl<S> Layer<S> for TraceLayer {
     type Service = Trace<S>;
 
     fn layer(&self, inner: S) -> Trace<S> {
-        Trace { inner }
+        Trace {
+            inner,
+            route_of: self.route_of,
+        }
     }
 }
 
@@ -36,6 +58,7 @@ impl<S> Layer<S> for TraceLayer {
 #[derive(Debug, Clone)]
 pub struct Trace<S> {
     inner: S,
+    route_of: RouteOfPath,
 }
 
 impl<S, In, Out> Service<Request<In>> for Trace<S>
@@ -55,6 +78,7 @@ where
             id: request.extensions().get().cloned(),
             method: request.method().clone(),
             uri: request.uri().clone(),
+            route_of: self.route_of,
             started: Instant::now(),
             span: Span::none(),
         };
@@ -78,6 +102,7 @@ pub struct RequestLog {
     id: Option<RequestId>,
     method: Method,
     uri: Uri,
+    route_of: RouteOfPath,
     started: Instant,
     span: Span,
 }
@@ -85,6 +110,11 @@ pub struct RequestLog {
 impl RequestLog {
     fn id(&self) -> Option<&str> {
         self.id.as_ref().map(|id| &*id.0)
+    }
+
+    fn is_warning_due(&self, status: u16) -> bool {
+        let route = (self.route_of)(self.uri.path());
+        WARNINGS.lock().is_due((status, route))
     }
 
     fn path(&self) -> String {
@@ -99,7 +129,7 @@ impl<Out, E> FinishResponse<Result<Response<Out>, E>> for RequestLog {
         let response = result?;
         let status = response.status().as_u16();
         let elapsed_ms = || self.started.elapsed().as_secs_f64() * 1e3;
-        if response.status().is_server_error() {
+        if response.status().is_server_error() && self.is_warning_due(status) {
             let id = self.id();
             let method = self.method.as_str();
             let path = self.path();

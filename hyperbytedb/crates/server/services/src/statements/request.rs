@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 use auth::{Identity, Permit};
 use bytes::Bytes;
 use influxql::ast::{Grant, MeasurementName, Query, Source, Statement};
+use points::excerpt::{MAX_MESSAGE_BYTES, excerpt};
 use query::context::QueryContext;
 use query::encode::{Encode, ResultMessage, csv};
 use query::error::{ConflictKind, QueryError};
@@ -324,7 +325,8 @@ impl<'a> RequestExecution<'a> {
 
     fn error_message(&self, error: &QueryError) -> String {
         let running = &self.service.running;
-        running.error_message(error, &self.stream.cancelled)
+        let message = running.error_message(error, &self.stream.cancelled);
+        excerpt(message, MAX_MESSAGE_BYTES)
     }
 
     /// Authorizes a statement that is about to run. Admins, and a client that creates the first admin, are checked only

@@ -8,10 +8,9 @@ fn crlf_line_endings_are_accepted() {
     let crlf_body = "m v=1\r\nm s=\"open\"\r\n\r\n# c\r\nm v=x\r\nm v=3 7\r";
     let decoded = decode(crlf_body.as_bytes(), &options);
     assert_eq!((decoded.points, decoded.failed_lines), (3, 1));
-    assert_eq!(
-        decoded,
-        decode(crlf_body.replace('\r', "").as_bytes(), &options)
-    );
+    let mut expected = decode(crlf_body.replace('\r', "").as_bytes(), &options);
+    expected.errors[0].offset = crlf_body.find("m v=x").unwrap();
+    assert_eq!(decoded, expected);
     // Inside a string, the carriage return is data.
     let decoded = decode(b"m s=\"a\r\nb\" 1\r\n", &options);
     assert_eq!(decoded, decode(b"m s=\"a\r\nb\" 1", &options));
