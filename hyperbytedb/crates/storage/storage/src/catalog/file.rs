@@ -58,6 +58,14 @@ pub const VERSION_COLUMN: &str = "_version";
 /// The prefix of a tag's column if the tag key clashes with another column name.
 pub const TAG_PREFIX: &str = "__tag__";
 
+/// The prefix of a field's column if the field's name has a [reserved prefix](has_reserved_prefix).
+pub(crate) const FIELD_PREFIX: &str = "__field__";
+
+/// Returns true if a name begins like the columns of versions or of renamed tags.
+pub(crate) fn has_reserved_prefix(name: &str) -> bool {
+    name.starts_with(VERSION_COLUMN) || name.starts_with(TAG_PREFIX)
+}
+
 /// Returns the name of the column that stores a version for each value of a field that is older than its row.
 #[must_use]
 pub fn value_version_column(physical_name: &str) -> String {
@@ -147,7 +155,7 @@ pub fn renamed_tags(tag_keys: &[String], fields: &[ColumnDef]) -> BTreeMap<Strin
 /// internal column.
 #[must_use]
 pub fn tag_column(key: &str) -> String {
-    if key == "time" || key.starts_with(VERSION_COLUMN) || key.starts_with(TAG_PREFIX) {
+    if key == "time" || has_reserved_prefix(key) {
         format!("{TAG_PREFIX}{key}")
     } else {
         key.to_string()
