@@ -1,9 +1,12 @@
 //! Field types. A field has one type per shard group, and no type while it has no points. The expected responses are
 //! those of InfluxDB 1.6.7.
 
-use process_tests::{Client, Sandbox};
-use serde_json::json;
+use process_tests::{Client, Node, Sandbox};
+use serde_json::{Value, json};
 
+const DAY: i64 = 86_400_000_000_000;
+/// 2024-01-15. A shard group of 52 weeks also has the weeks around it.
+const MONDAY: i64 = 19_737 * DAY;
 const CONFLICT: &str = "field type conflict: input field \"v\" on measurement";
 
 /// Writes a line. Returns the status, and the error if there is one.
@@ -229,4 +232,111 @@ fn widen_integers_stores_integers_in_float_fields() {
     // An integer field rejects floats, since they would lose their fractions.
     assert_stored(client, "i v=1i 1");
     assert_type_conflict(client, "i v=1.5 2", "is type float");
+}
+
+/// A node with the database `d`, which flushes only when it is told to.
+fn start() -> Node {
+    let node = Sandbox::new()
+        .with("flush", "interval_secs", "3600")
+        .start();
+    node.client().run("CREATE DATABASE d");
+    node
+}
+
+/// The first value of each row.
+fn values(client: &Client, statement: &str) -> Value {
+    client
+        .rows("d", statement)
+        .iter()
+        .map(|row| row[1].clone())
+        .collect()
+}
+
+#[test]
+fn type_whose_values_are_removed_refuses_nothing_and_is_not_listed() {
+    let node = start();
+    let client = node.client();
+    assert_stored(client, &format!("m v=20i,retired=1 1\nm v=20.5 {MONDAY}"));
+    execute(client, "DELETE FROM m WHERE time = 1");
+    client.flush();
+
+    assert_stored(client, &format!("m v=21.5 {}", MONDAY + 7 * DAY));
+    assert_eq!(client.rows("d", "SHOW FIELD KEYS"), [["v", "float"]]);
+    assert_eq!(client.rows("d", "SHOW FIELD KEY CARDINALITY"), [[1]]);
+}
+
+#[test]
+fn refused_line_gives_its_other_fields_no_type() {
+    let node = start();
+    let client = node.client();
+    assert_stored(client, "m v=1 1");
+
+    let lines = "m a=true,v=true,z=true 2\nm a=3,v=3,z=3 3\nm a=4,v=4,z=4 4";
+    assert_type_conflict(client, lines, "dropped=1");
+    assert_eq!(values(client, "SELECT a + z FROM m"), json!([6, 8]));
+}
+
+#[test]
+fn dropped_shard_frees_its_types_without_a_flush() {
+    let node = start();
+    let client = node.client();
+    assert_stored(client, &format!("m other=1 1\nm v=0.5 {MONDAY}"));
+    let shards = client.rows("d", "SHOW SHARDS");
+    let shard = shards
+        .iter()
+        .find(|row| row[4] == "2024-01-15T00:00:00Z")
+        .unwrap();
+    execute(client, &format!("DROP SHARD {}", shard[0]));
+
+    // So many writes that the dropped row merges with newer ones.
+    for count in 1..=40 {
+        assert_stored(client, &format!("m v=true {}", MONDAY + count));
+        assert_eq!(values(client, "SELECT count(v) FROM m"), json!([count]));
+    }
+    assert_type_conflict(
+        client,
+        &format!("m v=1.5 {MONDAY}"),
+        "already exists as type boolean",
+    );
+}
+
+#[test]
+fn lengthened_shard_group_takes_reads_and_copies_each_of_its_types() {
+    let node = start();
+    let client = node.client();
+    assert_stored(
+        client,
+        &format!("m v=0.5 {}\nm v=true {MONDAY}", MONDAY - DAY),
+    );
+    execute(
+        client,
+        "ALTER RETENTION POLICY autogen ON d SHARD DURATION 52w",
+    );
+
+    for copy in ["from_memory", "from_files"] {
+        assert_stored(
+            client,
+            &format!("m v=false {}\nm v=1.5 {}", MONDAY + DAY, MONDAY - 1),
+        );
+        assert_type_conflict(client, &format!("m v=1i {MONDAY}"), "is type integer");
+        client.run(&format!(
+            "CREATE DATABASE {copy}; SELECT * INTO {copy}..:MEASUREMENT FROM d..m"
+        ));
+
+        for database in ["d", copy] {
+            let read = |operator| {
+                values(
+                    client,
+                    &format!("SELECT v FROM {database}..m WHERE time {operator} {MONDAY}"),
+                )
+            };
+            assert_eq!(read("<"), json!([0.5, 1.5]), "{database}, {copy}");
+            assert_eq!(read(">="), json!([true, false]), "{database}, {copy}");
+        }
+        client.flush();
+    }
+
+    client.run("CREATE DATABASE long WITH SHARD DURATION 52w");
+    let error = client.query_error("d", "SELECT * INTO long..:MEASUREMENT FROM m");
+    assert!(error.contains("field type conflict"), "{error}");
 }

@@ -51,6 +51,28 @@ fn backfill_uses_field_type_of_each_interval() {
 }
 
 #[test]
+fn backfill_of_a_lengthened_shard_group_uses_the_type_of_each_day() {
+    let node = sandbox().start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    let lines: Vec<String> = (0..28)
+        .map(|day| {
+            format!(
+                "m v={} {}",
+                ["0.5", "true"][day as usize / 7 % 2],
+                START + day * DAY
+            )
+        })
+        .collect();
+    client.write("d", &lines.join("\n"));
+    client.run("ALTER RETENTION POLICY autogen ON d SHARD DURATION 52w");
+
+    client.run("CREATE CONTINUOUS QUERY daily ON d BACKFILL BEGIN SELECT count(v) INTO daily FROM m GROUP BY time(1d) fill(none) END");
+    wait_for_state(client, "daily", "finished");
+    assert_eq!(client.rows("d", "SELECT sum(count) FROM daily")[0][1], 28);
+}
+
+#[test]
 fn backfill_keeps_complete_results_of_partly_expired_intervals() {
     let sandbox = sandbox();
     let node = sandbox.start();

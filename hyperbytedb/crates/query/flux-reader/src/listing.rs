@@ -99,7 +99,9 @@ impl BucketReader<'_> {
         match listing {
             Listing::TagKeys => names = self.schema.tag_keys(database, measurement, selection)?,
             Listing::Fields => {
-                let fields = self.schema.fields_in(&table.name, table.time)?;
+                let fields = self
+                    .schema
+                    .fields_in(&table.name, table.time, self.context)?;
                 names.extend(fields.into_iter().map(|(name, _)| name));
             }
             Listing::TagValues(key) if !table.tag_keys.iter().any(|tag| tag == key) => {}

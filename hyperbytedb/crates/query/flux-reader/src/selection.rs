@@ -111,7 +111,7 @@ impl BucketReader<'_> {
         let all_fields = if info.other_types.is_empty() {
             info.fields
         } else {
-            self.schema.fields_in(&name, time)?
+            self.schema.fields_in(&name, time, self.context)?
         };
 
         let (tags, predicate) = predicate.split_by_fields();

@@ -9,6 +9,7 @@ use std::borrow::Cow;
 use influxql::ast::DataType;
 use storage::{IndexBudget, SeriesFilter};
 
+use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::expression::column_type;
 use crate::scan::{FieldType, TableName, TimeSpan};
@@ -104,11 +105,12 @@ pub trait SchemaView: Send + Sync {
     fn check_complete(&self, _table: &TableName) -> Result<(), QueryError> {
         Ok(())
     }
-    /// All fields with every type that they have in any shard group, sorted.
+    /// All fields with every type in which they still have values, sorted.
     fn field_types(&self, table: &TableName) -> Vec<(String, FieldType)> {
         self.table(table).map_or(Vec::new(), |info| info.fields)
     }
     /// The fields with values in a shard group that overlaps `time`. InfluxDB expands wildcards only to these fields.
+    /// Each has the type in which the statement of `context` reads it.
     ///
     /// # Errors
     /// When only a file can tell a type, and cannot be read.
@@ -116,9 +118,10 @@ pub trait SchemaView: Send + Sync {
         &self,
         table: &TableName,
         time: TimeSpan,
+        context: &QueryContext,
     ) -> Result<Vec<(String, FieldType)>, QueryError>;
-    /// The starts of the shard groups in which a table may have points, in ascending order.
-    fn shard_groups(&self, _table: &TableName) -> Vec<i64> {
+    /// The times around `time` at which the types of [`SchemaView::fields_in`] may change, in ascending order.
+    fn type_period_starts(&self, _table: &TableName, _time: TimeSpan) -> Vec<i64> {
         Vec::new()
     }
     /// Calls `visit` for the selected series in key order, until it returns false or `limit` series were visited. A

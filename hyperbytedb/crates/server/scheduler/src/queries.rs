@@ -88,7 +88,9 @@ impl QueryJob {
             schedule: self.definition.schedule,
             created: self.id.created_ns(),
             last_run: recorded.map(|time| time.min(self.rewound_to.unwrap_or(time))),
+            recorded_run: recorded,
             failures,
+            source_duration_ns: retention.duration_ns,
             retained_since: retention.retained_since,
             expired_before: retention.expired_before,
         }

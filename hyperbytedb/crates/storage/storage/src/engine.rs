@@ -2,6 +2,7 @@
 
 mod anti_entropy;
 mod corrupt_wal;
+mod field_types;
 mod file_check;
 mod history;
 mod identity;
@@ -41,7 +42,7 @@ use std::time::Duration;
 
 use crossbeam_channel::{Sender, bounded, unbounded};
 use parking_lot::{Mutex, RwLock};
-use points::{FieldType, TimeSpan};
+use points::TimeSpan;
 use tokio::sync::watch;
 
 use crate::ballast::Ballast;
@@ -58,7 +59,6 @@ use crate::disk::{DiskFull, DiskMonitor};
 use crate::engine::replicate::OriginLocks;
 use crate::error::Result;
 use crate::faults::{FaultInjector, NoFaults};
-use crate::file_records::read_with_exact_spans;
 use crate::files::{LocalStore, PurgeMessage, PurgeQueue, RemoteStore};
 use crate::flush::flush_all;
 use crate::flush::merger::merge_loop;
@@ -74,7 +74,7 @@ use crate::retention::{RemovalScope, expire, worker::retention_loop};
 use crate::scrub::scrub_loop;
 use crate::state::{
     CompactionState, DeleteQueue, Directories, EnginePositions, EngineState, FileInventory,
-    FlushState, ReplicationState, RetentionState,
+    FlushState, ReplicationState, RetentionState, TypeClaims,
 };
 use crate::summarize::{summarize_now, summary_loop};
 use crate::summary::SummaryStore;
@@ -253,21 +253,6 @@ impl Engine {
         let data = self.state.data_files.clone();
         let summaries = self.state.summaries.clone();
         Ok(Some(ReadView::new(table, time, data, summaries)))
-    }
-
-    /// The fields of a table that may have a value in an inclusive time range, sorted. Each is listed with the type in
-    /// which a query over that range reads it. Do not call it within [`Engine::with_schema`].
-    ///
-    /// # Errors
-    /// When only a file can tell a type, and cannot be read.
-    pub fn fields_in(&self, table: &Table, time: TimeSpan) -> Result<Vec<(String, FieldType)>> {
-        let inner = table.read();
-        if !inner.has_changing_types() {
-            return Ok(inner.fields_in(time));
-        }
-
-        drop(inner);
-        Ok(read_with_exact_spans(&self.state, table, &[time])?.fields_in(time))
     }
 
     /// Calls `read` with the schema.
@@ -473,6 +458,7 @@ fn build_state(
         ballast,
         monotonic: environment.monotonic,
         series_bounds: SeriesBounds::default(),
+        type_claims: TypeClaims::default(),
         merge_queue,
         config,
     })

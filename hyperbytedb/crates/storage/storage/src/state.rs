@@ -16,7 +16,7 @@
 //!    whether the wall clock is trusted, has the same rank.
 //! 4. `series_bounds`: cached upper bounds on the number of series.
 //! 5. `Table::inner` (read-write): one table's columns, series index, memtable and file list.
-//! 6. All other locks: `Catalog::commits`, `Wal::segments`, watermarks, caches and wake-up signals.
+//! 6. All other locks: `Catalog::commits`, `Wal::segments`, `type_claims`, watermarks, caches and wake-up signals.
 //!
 //! Locks of rank 6 are never held while taking a lock of ranks 1 to 5. They nest with each other in only two orders:
 //!
@@ -98,6 +98,7 @@ mod flush;
 mod inventory;
 mod replication;
 mod retention;
+mod type_claims;
 
 pub(crate) use compaction::CompactionState;
 pub(crate) use deletes::{DeleteQueue, PendingDelete, WatchedTable};
@@ -108,6 +109,7 @@ pub(crate) use inventory::{FileInventory, Orphans};
 pub use replication::Arrival;
 pub(crate) use replication::{ReplicationSource, ReplicationState};
 pub(crate) use retention::RetentionState;
+pub(crate) use type_claims::{ClaimedTypes, TableClaims, TypeClaim, TypeClaims};
 
 /// The grace period by which the removal of expired points is delayed, in nanoseconds. A continuous query that was
 /// planned just before a partition expired can therefore still read all of its points.
@@ -146,6 +148,7 @@ pub(crate) struct EngineState {
     pub directories: Directories,
     pub ballast: Ballast,
     pub series_bounds: SeriesBounds,
+    pub type_claims: TypeClaims,
     /// Tables with runs to merge.
     pub merge_queue: Sender<Option<Arc<Table>>>,
 }

@@ -24,6 +24,7 @@ use crate::table::watch::WriteWatch;
 mod accessors;
 mod columns;
 pub mod overlaps;
+pub mod read_types;
 pub mod schema;
 pub mod series_bounds;
 pub mod sources;

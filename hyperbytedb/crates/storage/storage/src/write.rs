@@ -8,5 +8,6 @@ mod later_deletes;
 mod limits;
 pub(crate) mod prepare;
 pub(crate) mod target;
+mod type_conflicts;
 pub mod validate;
 mod widen;

@@ -16,7 +16,7 @@ use crate::output::SelectOutput;
 use crate::plan::{PlanSource, SelectPlan, plan, plan_within, sources};
 use crate::scan::{FieldType, ScanReader, TimeSpan};
 use crate::schema::SchemaView;
-use crate::shard::{shard_range, type_changes};
+use crate::shard::type_changes;
 use crate::window::ALL_TIMES;
 
 /// A part of the result of `SELECT … INTO` in which all rows have the same columns.
@@ -52,7 +52,7 @@ pub fn execute_into(
     for (measurement, single_statement) in split_by_measurement(statement, schema, context)? {
         context.check()?;
         let periods = match plan(&single_statement, schema, context) {
-            Ok(single_plan) => type_periods(&single_plan, schema)?,
+            Ok(single_plan) => type_periods(&single_plan, schema, context)?,
             Err(_) => vec![ALL_TIMES],
         };
 
@@ -147,24 +147,24 @@ fn restrict_plan(select: &SelectPlan, measurement: &str, period: TimeSpan) -> Se
 
 /// Splits the time axis wherever a field of the plan's only table changes type. Statements whose rows depend on each
 /// other are not split.
-fn type_periods(select: &SelectPlan, schema: &dyn SchemaView) -> Result<Vec<TimeSpan>, QueryError> {
+fn type_periods(
+    select: &SelectPlan,
+    schema: &dyn SchemaView,
+    context: &QueryContext,
+) -> Result<Vec<TimeSpan>, QueryError> {
     let is_copy = select.is_raw()
         && [select.limit, select.offset, select.slimit, select.soffset] == [0; 4]
         && select.fill != Fill::Previous;
     let starts = match select.sources.as_slice() {
         [PlanSource::Table(table)] if is_copy && !table.info.other_types.is_empty() => {
             let time = TimeSpan::new(select.time.min, select.time.max);
-            let selected_groups = shard_range(time, table.shard_duration_ns);
-            let mut groups = Vec::new();
-            for start in schema.shard_groups(&table.name) {
-                if selected_groups.contains(start) {
-                    groups.push((
-                        start,
-                        schema.fields_in(&table.name, TimeSpan::new(start, start))?,
-                    ));
-                }
+            let mut types = Vec::new();
+            for start in schema.type_period_starts(&table.name, time) {
+                context.check()?;
+                let fields = schema.fields_in(&table.name, TimeSpan::new(start, start), context)?;
+                types.push((start, fields));
             }
-            type_changes(groups)
+            type_changes(types)
         }
         _ => Vec::new(),
     };

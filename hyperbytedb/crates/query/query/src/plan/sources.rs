@@ -42,7 +42,7 @@ impl Planner<'_> {
             return Ok(None);
         };
 
-        let fields = self.schema.fields_in(&name, self.time)?;
+        let fields = self.schema.fields_in(&name, self.time, self.context)?;
         let policies = self.schema.policies(&name.database).unwrap_or_default();
         let policy = policies.iter().find(|policy| policy.name == name.policy);
         Ok(Some(SourceTable {

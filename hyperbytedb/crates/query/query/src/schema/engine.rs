@@ -6,13 +6,13 @@ use std::sync::Arc;
 use points::FieldType;
 use storage::{Engine, Policy, PolicyName, Schema, Table, TagListing, TimeSpan, tag_pairs};
 
+use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::scan::TableName;
 use crate::schema::table_series::{ROW_STEPS, TableSeries};
 use crate::schema::{
     PolicyInfo, SchemaView, SeriesSelection, TableInfo, TagPair, TagValuesRequest, VisibleDatabases,
 };
-use crate::shard::{WEEK_NS, shard_range};
 
 /// A [`SchemaView`] over the storage engine.
 pub struct EngineSchema {
@@ -119,15 +119,6 @@ impl EngineSchema {
         self.engine
             .with_schema(|schema| schema.find_table(target, &name.measurement).cloned())
     }
-
-    fn shard_duration(&self, name: &TableName) -> i64 {
-        self.engine.with_schema(|schema| {
-            let policy = self
-                .target(name)
-                .and_then(|target| find_policy(schema, target));
-            policy.map_or(WEEK_NS, |policy| policy.shard_duration_ns)
-        })
-    }
 }
 
 impl SchemaView for EngineSchema {
@@ -203,26 +194,28 @@ impl SchemaView for EngineSchema {
         let Some(table) = self.find_table(name) else {
             return Vec::new();
         };
-        table.field_types()
+        table.field_types(TimeSpan::ALL)
     }
 
     fn fields_in(
         &self,
         name: &TableName,
         time: TimeSpan,
+        context: &QueryContext,
     ) -> Result<Vec<(String, FieldType)>, QueryError> {
         let Some(table) = self.find_table(name) else {
             return Ok(Vec::new());
         };
-        let duration = self.shard_duration(name);
-        Ok(self.engine.fields_in(&table, shard_range(time, duration))?)
+        if context.scan_budget.reads_expired() {
+            return Ok(self.engine.fields_with_expired(&table, time)?);
+        }
+        Ok(self.engine.fields_in(&table, time)?)
     }
 
-    fn shard_groups(&self, name: &TableName) -> Vec<i64> {
-        let duration = self.shard_duration(name);
-        let tables = self.find_table(name).into_iter();
-        tables
-            .flat_map(|table| table.shard_groups(duration))
+    fn type_period_starts(&self, name: &TableName, time: TimeSpan) -> Vec<i64> {
+        self.find_table(name)
+            .into_iter()
+            .flat_map(|table| self.engine.type_period_starts(&table, time))
             .collect()
     }
 

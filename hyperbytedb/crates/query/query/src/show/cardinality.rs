@@ -8,6 +8,7 @@ use influxql::{reduce_dimension, validate_cardinality_dimension};
 use storage::SeriesFilter;
 
 use super::predicate::TagPredicate;
+use super::series::table_name;
 use super::tags::KeyFilter;
 use super::{MeasurementFilter, ShowContext, result_chunk, source_measurements, time_bounds};
 use crate::error::QueryError;
@@ -346,7 +347,10 @@ impl ShowContext<'_> {
         }
         let keys = self.dimensions(&database, &measurements, statement)?;
         for name in self.matching_measurements(&database, Some(&policy), &measurements) {
-            let fields = self.fields(&database, &policy, &name);
+            let mut fields = self
+                .schema
+                .field_types(&table_name(&database, &policy, &name));
+            fields.dedup_by(|a, b| a.0 == b.0);
             if fields.is_empty() {
                 continue;
             }

@@ -198,7 +198,7 @@ impl ShowContext<'_> {
         fields.map(|(name, _)| name).collect()
     }
 
-    pub(super) fn fields(
+    fn fields(
         &self,
         database: &str,
         policy: &str,
@@ -211,7 +211,7 @@ impl ShowContext<'_> {
     }
 }
 
-fn table_name(database: &str, policy: &str, measurement: &str) -> TableName {
+pub(super) fn table_name(database: &str, policy: &str, measurement: &str) -> TableName {
     TableName {
         database: database.to_owned(),
         policy: policy.to_owned(),

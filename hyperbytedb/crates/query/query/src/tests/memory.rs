@@ -209,6 +209,7 @@ impl SchemaView for MemoryDatabase {
         &self,
         table: &TableName,
         time: TimeSpan,
+        _context: &QueryContext,
     ) -> Result<Vec<(String, FieldType)>, QueryError> {
         let duration = self
             .policies(&table.database)

@@ -13,8 +13,12 @@ pub struct RunCandidate {
     pub created: i64,
     /// The recorded time of the last run; `None` before the first.
     pub last_run: Option<i64>,
+    /// Later than `last_run` while runs are repeated for late points.
+    pub recorded_run: Option<i64>,
     /// The number of failures since the last successful run.
     pub failures: u32,
+    /// The shortest duration of the sources' policies; `i64::MAX` if no points expire.
+    pub source_duration_ns: i64,
     /// The retention cutoff of the sources. Every source still retains its points from this time on.
     pub retained_since: i64,
     /// Points before this time may have expired already, under a shorter retention policy that was later lengthened.
@@ -110,22 +114,41 @@ impl RunCandidate {
         let retention_ns = now.saturating_sub(self.retained_since);
         let schedule = &self.schedule;
         let intervals = i64::from(schedule.previous_intervals) + 1;
-        let start = if schedule.interval.mean_nanos().saturating_mul(intervals) <= retention_ns {
-            schedule.first_complete_from(self.retained_since)
-        } else if schedule.interval.mean_nanos() <= retention_ns {
-            schedule.first_start_from(self.retained_since)
-        } else {
-            // The interval is longer than the retention period, so it never has all of its points. Like InfluxDB,
-            // compute it from the points that exist.
-            schedule.interval_start(self.retained_since)
-        };
+        let retained_from =
+            if schedule.interval.mean_nanos().saturating_mul(intervals) <= retention_ns {
+                schedule.first_complete_from(self.retained_since)
+            } else {
+                schedule.first_start_from(self.retained_since)
+            };
+
         // Intervals that had not ended by the last run have no complete result yet, so computing them loses nothing.
         let unfinished = schedule.interval_start(self.last_run.unwrap_or(self.created));
+        let never_finished = schedule.interval_start(self.recorded_run.unwrap_or(self.created));
+        let start = self.first_overlong_start().map_or(retained_from, |start| {
+            start.max(never_finished).min(retained_from)
+        });
         let intact_from = schedule
             .first_complete_from(self.expired_before)
             .min(unfinished);
         let readable = times.start.max(start).max(intact_from)..times.end;
         (!readable.is_empty()).then_some(readable)
+    }
+
+    /// The start of the first interval that needs more than the retention period, and so never has all of its points. As
+    /// in InfluxDB, it is computed from those that exist. This may be only a long month, or a day of 25 hours.
+    fn first_overlong_start(&self) -> Option<i64> {
+        let schedule = &self.schedule;
+        let expiring = schedule.interval_start(self.retained_since);
+        if schedule.interval.mean_nanos() > self.source_duration_ns {
+            return Some(expiring);
+        }
+
+        // With a function such as `derivative`, a later interval needs the expiring one too.
+        [expiring, schedule.first_complete_from(expiring)]
+            .into_iter()
+            .find(|start| {
+                schedule.interval_end(*start).saturating_sub(expiring) > self.source_duration_ns
+            })
     }
 
     /// The intervals between the last run and `until`.
@@ -165,7 +188,9 @@ mod tests {
             },
             created: 0,
             last_run,
+            recorded_run: last_run,
             failures: 0,
+            source_duration_ns: i64::MAX,
             retained_since: i64::MIN,
             expired_before: i64::MIN,
         }
@@ -291,12 +316,72 @@ mod tests {
         let run = single_run(daily.clone(), DAY + HOUR).unwrap();
         assert_eq!((run.times, run.skipped), (None, Some(0..DAY)));
         daily.retained_since = DAY - 2 * HOUR;
+        daily.source_duration_ns = 2 * HOUR;
         let run = single_run(daily, DAY + 1).unwrap();
         assert_eq!(
             run.times,
             Some(0..DAY),
             "as in InfluxDB, since the interval is never complete"
         );
+    }
+
+    fn nanoseconds(time: &str) -> i64 {
+        let time = chrono::DateTime::parse_from_rfc3339(time).unwrap();
+        time.timestamp_nanos_opt().unwrap()
+    }
+
+    #[test]
+    fn interval_that_outlasts_the_retention_is_computed_once_and_not_resampled() {
+        let december = "2027-11-30T23:00:00Z";
+        let day_of_25_hours = "2027-10-30T22:00:00Z";
+        let march = "2027-02-28T23:00:00Z";
+        for (interval, start, previous_intervals, duration, partition) in [
+            (Period::Months(1), december, 0, 30 * DAY, DAY),
+            (Period::Months(1), december, 0, 7 * DAY, DAY),
+            (Period::Months(1), december, 1, 30 * DAY, DAY),
+            (Period::Months(1), december, 1, 60 * DAY, DAY),
+            (Period::Months(1), march, 0, 30 * DAY, DAY),
+            (Period::Fixed(DAY), day_of_25_hours, 0, DAY, HOUR),
+        ] {
+            let start = nanoseconds(start);
+            let schedule = Schedule {
+                interval,
+                offset: 0,
+                resample_every: Some(Period::Fixed(HOUR)),
+                resample_for: Some(Period::Months(3)),
+                zone: Some(chrono_tz::Europe::Berlin),
+                previous_intervals,
+            };
+            let computed_from = |last_run: i64, recorded_run: i64, now: i64| {
+                let query = RunCandidate {
+                    schedule,
+                    recorded_run: Some(recorded_run),
+                    source_duration_ns: duration,
+                    retained_since: (now - duration) / partition * partition,
+                    ..minutely(Some(last_run))
+                };
+                Some(single_run(query, now)?.times?.start)
+            };
+
+            let end = schedule.interval_end(start);
+            let before = end - HOUR;
+            let case = format!("{schedule:?} from {start}, {duration}");
+            for delay in [0, HOUR, 2 * HOUR] {
+                assert_eq!(
+                    computed_from(before, before, end + delay),
+                    Some(start),
+                    "{case}"
+                );
+            }
+            // A month that has all of its own points may be computed again.
+            for last_run in [end, before].into_iter().filter(|_| duration < end - start) {
+                assert_eq!(
+                    computed_from(last_run, end, end + HOUR),
+                    Some(end),
+                    "{case}"
+                );
+            }
+        }
     }
 
     #[test]

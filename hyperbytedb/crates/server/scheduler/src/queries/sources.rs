@@ -11,7 +11,7 @@ use points::FieldType;
 use query::error::QueryError;
 use query::expression::compile_regex;
 use query::shard::type_changes;
-use storage::{Engine, Policy, Schema, Table, TableName, TimeSpan, shard_group};
+use storage::{Engine, Policy, Schema, Table, TableName, TimeSpan};
 
 use super::definition::QueryDefinition;
 use super::schedule::Schedule;
@@ -22,6 +22,8 @@ pub struct SourceRetention {
     pub retained_since: i64,
     /// Points before this time may be missing, because they expired before a policy's duration was extended.
     pub expired_before: i64,
+    /// The shortest duration of their policies; `i64::MAX` if no points expire.
+    pub duration_ns: i64,
 }
 
 impl SourceRetention {
@@ -38,9 +40,15 @@ impl SourceRetention {
             let expired_before = policies()
                 .filter_map(|policy| policy.expired_before_ns)
                 .max();
+            let duration_ns = policies()
+                .map(|policy| policy.duration_ns)
+                .filter(|ns| *ns > 0)
+                .min();
+
             Self {
                 retained_since: retained_since.unwrap_or(i64::MIN),
                 expired_before: expired_before.unwrap_or(i64::MIN),
+                duration_ns: duration_ns.unwrap_or(i64::MAX),
             }
         })
     }
@@ -55,13 +63,7 @@ pub fn find_policy<'a>(measurement: &Measurement, schema: &'a Schema) -> Option<
 }
 
 /// The existing tables that a query reads.
-pub struct SourceTables(Vec<SourceTable>);
-
-struct SourceTable {
-    table: Arc<Table>,
-    /// A field has one type within a shard group.
-    shard_duration_ns: i64,
-}
+pub struct SourceTables(Vec<Arc<Table>>);
 
 /// The index of a table and the name of a field in it. The index `None` stands for the field across all tables.
 type SourceField = (Option<usize>, String);
@@ -79,7 +81,7 @@ impl SourceTables {
     }
 
     pub fn table_names(&self) -> impl Iterator<Item = Arc<TableName>> {
-        self.0.iter().map(|source| source.table.name())
+        self.0.iter().map(|table| table.name())
     }
 
     /// The tables to which the query writes.
@@ -107,7 +109,7 @@ impl SourceTables {
     pub fn next_time(&self, time: i64) -> Option<i64> {
         self.0
             .iter()
-            .filter_map(|source| source.table.next_time(time))
+            .filter_map(|table| table.next_time(time))
             .min()
     }
 
@@ -115,7 +117,10 @@ impl SourceTables {
     #[must_use]
     pub fn has_mixed_types(&self) -> bool {
         let mut types = HashMap::new();
-        let mut fields = self.0.iter().flat_map(|source| source.table.field_types());
+        let mut fields = self
+            .0
+            .iter()
+            .flat_map(|table| table.field_types(TimeSpan::ALL));
         fields.any(|(name, field_type)| *types.entry(name).or_insert(field_type) != field_type)
     }
 
@@ -133,15 +138,16 @@ impl SourceTables {
         if schedule.interval_end(times.start) >= times.end || !self.has_mixed_types() {
             return Ok(vec![times]);
         }
-        // All intervals within the same shard groups see the same types.
+        // All intervals within one period see the same types.
         let period_from = |start: i64| {
-            let group_ends = self
+            let last = self
                 .0
                 .iter()
-                .map(|source| shard_group(start, source.shard_duration_ns).last);
-            let next_group = group_ends.min().unwrap_or(i64::MAX).saturating_add(1);
+                .map(|table| engine.type_period(table, start).last)
+                .min()
+                .unwrap_or(i64::MAX);
             let end = schedule
-                .interval_start(next_group)
+                .interval_start(last.saturating_add(1))
                 .max(schedule.interval_end(start));
             start..end.min(times.end)
         };
@@ -165,10 +171,9 @@ impl SourceTables {
         engine: &Engine,
     ) -> Result<Vec<(SourceField, FieldType)>, QueryError> {
         let mut types: HashMap<SourceField, FieldType> = HashMap::new();
-        for (index, source) in self.0.iter().enumerate() {
-            let from = shard_group(times.start, source.shard_duration_ns).first;
-            let to = shard_group(times.end - 1, source.shard_duration_ns).last;
-            for (name, field_type) in engine.fields_in(&source.table, TimeSpan::new(from, to))? {
+        let time = TimeSpan::new(times.start, times.end - 1);
+        for (index, table) in self.0.iter().enumerate() {
+            for (name, field_type) in engine.fields_with_expired(table, time)? {
                 let common_type = types.entry((None, name.clone())).or_insert(field_type);
                 *common_type = field_type.min(*common_type);
                 types.insert((Some(index), name), field_type);
@@ -179,7 +184,7 @@ impl SourceTables {
 }
 
 /// Returns the tables that a source refers to. Regexes are matched after the schema lock is released.
-fn source_tables(source: &Measurement, engine: &Engine) -> Option<Vec<SourceTable>> {
+fn source_tables(source: &Measurement, engine: &Engine) -> Option<Vec<Arc<Table>>> {
     let database = source.database.as_deref()?;
     let (policy, mut tables) = engine.with_schema(|schema| {
         let tables = match &source.name {
@@ -193,9 +198,5 @@ fn source_tables(source: &Measurement, engine: &Engine) -> Option<Vec<SourceTabl
         let pattern = compile_regex(pattern).ok()?;
         tables.retain(|table| pattern.is_match(&table.name().measurement));
     }
-    let tables = tables.into_iter().map(|table| SourceTable {
-        table,
-        shard_duration_ns: policy.shard_duration_ns,
-    });
-    Some(tables.collect())
+    Some(tables)
 }

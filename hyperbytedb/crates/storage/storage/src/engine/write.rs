@@ -283,6 +283,31 @@ mod tests {
         }
     }
 
+    /// The entries of a write that is not committed yet; `None` if it is refused.
+    fn admitted(engine: &Engine, lines: &str) -> Option<Vec<PendingEntry>> {
+        match engine.admit_request(request(lines)).unwrap() {
+            Admission::Accepted { pending, .. } => Some(pending),
+            Admission::Rejected(_) => None,
+        }
+    }
+
+    #[test]
+    fn uncommitted_write_refuses_other_types_only_in_its_shard_group_and_until_it_fails() {
+        let directory = tempfile::tempdir().unwrap();
+        let engine = engine(&directory);
+        let first = admitted(&engine, "m v=1.5 1").unwrap();
+
+        assert!(admitted(&engine, "m v=1i 2").is_none());
+        assert!(admitted(&engine, "m v=1i 1600000000000000000").is_some());
+        assert!(admitted(&engine, "n v=1i 2").is_some());
+
+        let second = admitted(&engine, "m v=2.5 3").unwrap();
+        drop(first);
+        assert!(admitted(&engine, "m v=1i 2").is_none());
+        drop(second);
+        assert!(admitted(&engine, "m v=1i 2").is_some());
+    }
+
     #[test]
     fn write_is_visible_when_its_series_is_deleted_concurrently() {
         let directory = tempfile::tempdir().unwrap();

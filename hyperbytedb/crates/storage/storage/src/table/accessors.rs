@@ -106,14 +106,14 @@ impl Table {
         self.read().resolved_fields()
     }
 
-    /// All fields with all their types, sorted.
+    /// The fields that may have a value in an inclusive time range, with all their types there, sorted.
     #[must_use]
-    pub fn field_types(&self) -> Vec<(String, FieldType)> {
+    pub fn field_types(&self, time_range: TimeSpan) -> Vec<(String, FieldType)> {
         let inner = self.read();
-        let columns = (0..).zip(&inner.columns);
-        let mut types: Vec<_> = columns
-            .filter(|(id, _)| !inner.dropped_columns.contains(id))
-            .map(|(_, column)| (column.name.clone(), inner.read_type(column)))
+        let mut types: Vec<_> = inner
+            .columns_within(time_range)
+            .into_iter()
+            .map(|column| (column.name.clone(), inner.read_type(column)))
             .collect();
         types.sort();
         types.dedup();

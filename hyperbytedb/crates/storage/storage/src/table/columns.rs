@@ -283,37 +283,40 @@ impl TableInner {
         others.collect()
     }
 
-    /// Returns true if memory or a file may have a value of a column in a time range (both ends included).
+    /// The types in which a field may have values in a time range (both ends included), sorted.
     #[must_use]
-    pub fn has_values(&self, column: ColumnId, time_range: TimeSpan) -> bool {
-        let physical = &self.columns[column as usize].physical;
-        self.has_values_where(column, time_range, |file| {
+    pub fn stored_types(&self, field: &str, time_range: TimeSpan) -> Vec<FieldType> {
+        let mut types: Vec<FieldType> = self
+            .field_columns(field)
+            .iter()
+            .filter(|id| {
+                self.has_values_in_files(**id, time_range)
+                    || self.has_values_in_memory(**id, time_range)
+            })
+            .map(|id| self.columns[*id as usize].field_type)
+            .collect();
+        types.sort_unstable();
+        types
+    }
+
+    fn has_values_in_files(&self, column: ColumnId, time_range: TimeSpan) -> bool {
+        let column = &self.columns[column as usize];
+        self.files.iter().any(|file| {
+            let has_values = |part| file.has_values(&column.physical, part);
             self.tombstones
-                .any_visible_part(file, time_range, |part| file.has_values(physical, part))
+                .any_visible_part(file, time_range, has_values)
+                && !self
+                    .tombstones
+                    .is_field_dropped(&column.name, file.versions())
         })
     }
 
-    /// Returns true if memory or a file has a value of a column, even one at a time that has been deleted.
-    #[must_use]
-    pub fn has_stored_values(&self, column: ColumnId) -> bool {
-        let physical = &self.columns[column as usize].physical;
-        self.has_values_where(column, TimeSpan::ALL, |file| {
-            file.has_values(physical, TimeSpan::ALL)
-        })
-    }
-
-    fn has_values_where(
-        &self,
-        column: ColumnId,
-        time_range: TimeSpan,
-        has_values: impl Fn(&FileHandle) -> bool,
-    ) -> bool {
-        let name = &self.columns[column as usize].name;
-        let is_dropped = |versions| self.tombstones.is_field_dropped(name, versions);
-        let in_file = |file: &Arc<FileHandle>| has_values(file) && !is_dropped(file.versions());
-        let mut runs = self.memtable.runs().iter().chain(&self.frozen);
-        self.files.iter().any(in_file)
-            || runs.any(|run| run.has_values(column, time_range) && !is_dropped(run.versions()))
+    fn has_values_in_memory(&self, column: ColumnId, time_range: TimeSpan) -> bool {
+        self.memtable
+            .runs()
+            .iter()
+            .chain(&self.frozen)
+            .any(|run| self.tombstones.leave_values(run, column, time_range))
     }
 
     /// The fields that may have a value in a time range (both ends included), sorted, with the types in which they are read.
@@ -358,9 +361,8 @@ impl TableInner {
             }
         }
         let overlapping = live.filter(|(id, column)| {
-            let mut runs = self.memtable.runs().iter().chain(&self.frozen);
             !not_in_files.contains(column.physical.as_str())
-                || runs.any(|run| run.has_values(*id, time_range))
+                || self.has_values_in_memory(*id, time_range)
         });
         overlapping.map(|(_, column)| column).collect()
     }

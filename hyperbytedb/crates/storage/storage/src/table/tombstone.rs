@@ -26,6 +26,7 @@
 //! Raft leader has announced that no older write can arrive (`purged_below`). An open migration keeps tombstones too,
 //! because it writes points with versions below those of all clients.
 
+mod runs;
 pub mod search;
 
 use std::ops::Range;

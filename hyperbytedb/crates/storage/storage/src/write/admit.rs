@@ -13,15 +13,14 @@ use crate::catalog::record::PolicyName;
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
 use crate::file_records::read_with_exact_spans;
-use crate::state::EngineState;
+use crate::state::{EngineState, TypeClaim};
 use crate::wal::{WalEntry, WalGap, WalPosition, WriteOrigin, encode_entry, encode_marker};
 use crate::write::group_commit::PendingEntry;
 use crate::write::limits;
 use crate::write::prepare::{prepare, prepare_rows};
 use crate::write::target::WriteTarget;
-use crate::write::validate::{
-    RejectedPoints, TypeRules, drop_conflicts, drop_expired, drop_outside_window, groups_in_doubt,
-};
+use crate::write::type_conflicts::{TypeRules, drop_conflicts, groups_in_doubt};
+use crate::write::validate::{RejectedPoints, drop_expired, drop_outside_window};
 
 /// In a cluster, a batch is split into entries of about this many bytes, so that batches of any size can be replicated.
 const ENTRY_BYTES: usize = 4 << 20;
@@ -85,13 +84,15 @@ pub(crate) fn admit(
     if matches!(origin, WriteOrigin::Local | WriteOrigin::Imported) {
         drop_expired(&mut batch, policy.cutoff(now_ns), &mut rejected);
     }
+
+    let mut claims = Vec::new();
     if origin == WriteOrigin::Local {
         drop_outside_window(&mut batch, policy, now_ns, &mut rejected);
         limits::reject_long_strings(state.config.string_bytes_max, &mut batch, &mut rejected);
         limits::reject_excess_tables(state, target, &mut batch, &mut rejected);
         limits::reject_excess_series(state, target, &mut batch, &mut rejected);
         register_empty_series(state, target, &mut batch)?;
-        resolve_type_conflicts(state, target, &mut batch, &mut rejected)?;
+        claims = resolve_type_conflicts(state, target, &mut batch, &mut rejected)?;
     }
 
     if batch.tables.iter().all(|table| table.times.is_empty()) {
@@ -108,6 +109,7 @@ pub(crate) fn admit(
             origin,
             created,
             rows: prepare(state, names, chunk, version)?,
+            claims: claims.clone(),
         })
     };
 
@@ -162,6 +164,7 @@ pub(crate) fn admit_replicated(
                     origin,
                     created,
                     rows: prepare(state, names, entry.batch, version)?,
+                    claims: Vec::new(),
                 }
             }
             None => marker_entry(entry.header.origin, entry.header.stamp.version, None),
@@ -195,6 +198,7 @@ pub(crate) fn admit_rows(
         origin,
         created,
         rows,
+        claims: Vec::new(),
     }))
 }
 
@@ -212,6 +216,7 @@ pub(crate) fn marker_entry(
         },
         created: Version::ZERO,
         rows: Vec::new(),
+        claims: Vec::new(),
     }
 }
 
@@ -244,7 +249,8 @@ fn resolve_type_conflicts(
     target: &WriteTarget,
     batch: &mut Batch,
     rejected: &mut RejectedPoints,
-) -> Result<()> {
+) -> Result<Vec<TypeClaim>> {
+    let mut claims = Vec::new();
     let mut tables = std::mem::take(&mut batch.tables);
     tables.sort_by(|a, b| a.measurement.cmp(&b.measurement));
     for part in tables.chunk_by_mut(|a, b| a.measurement == b.measurement) {
@@ -258,9 +264,10 @@ fn resolve_type_conflicts(
         };
 
         let inner = read_with_exact_spans(state, &table, &groups)?;
-        drop_conflicts(&inner, rules, part, rejected);
+        let table_claims = state.type_claims.of_table(&table.stored_name);
+        claims.extend(drop_conflicts(&inner, table_claims, rules, part, rejected));
     }
     tables.retain(|table| !table.times.is_empty());
     batch.tables = tables;
-    Ok(())
+    Ok(claims)
 }

@@ -48,7 +48,7 @@ use crate::config::SyncPolicy;
 use crate::error::{Result, StorageError};
 use crate::memtable::run::SortedRun;
 use crate::rows::{Rows, Versions};
-use crate::state::{Arrival, EnginePositions, EngineState};
+use crate::state::{Arrival, EnginePositions, EngineState, TypeClaim};
 use crate::table::Table;
 use crate::wal::{self, WriteOrigin};
 use crate::write::admit::{self, Admission};
@@ -84,6 +84,8 @@ pub(crate) struct PendingEntry {
     /// The creation version of the policy that the entry was prepared for. Used to detect a re-created policy.
     pub created: Version,
     pub rows: Vec<PreparedRows>,
+    /// Held until the rows are visible, or the write has failed. The entries of one batch share them.
+    pub claims: Vec<TypeClaim>,
 }
 
 /// The result of a write.
@@ -315,6 +317,8 @@ fn publish(state: &EngineState, position: u64, pending: PendingEntry) -> Vec<Arc
             mergeable.push(prepared.table);
         }
     }
+    drop(pending.claims);
+
     if header.replicated {
         let gap = if header.is_marker {
             wal::decode_entry(&pending.entry)

@@ -3,10 +3,12 @@
 use std::path::Path;
 
 use points::FieldType;
-use storage::{Engine, FileLayout, ReplicationConfig, Version, WriteOrigin};
+use storage::{
+    Engine, FileLayout, ReplicationConfig, SeriesPredicate, TimeSpan, Version, WriteOrigin,
+};
 
 use crate::change_helpers::{ApplyChanges, AtVersion};
-use crate::common::{Value, batch, float, open, table, visible_values, write, write_from};
+use crate::common::{Value, batch, delete, float, open, table, visible_values, write, write_from};
 
 const HOUR: i64 = 3_600_000_000_000;
 
@@ -251,4 +253,22 @@ fn values_written_after_a_field_was_dropped_are_kept() {
             }
         }
     }
+}
+
+#[test]
+fn cluster_node_takes_both_types_after_an_import_and_any_type_after_a_delete() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open_node(directory.path());
+    let point = |time, value| batch("m", &[("a", time, &[("f", value)])]);
+    let is_stored = |time, value| write(&engine, point(time, value)).rows == 1;
+    assert!(is_stored(1, Value::Int(1)));
+    write_from(&engine, point(2, float(0.5)), WriteOrigin::Imported).unwrap();
+
+    assert!(is_stored(3, Value::Int(2)));
+    assert!(is_stored(4, float(1.5)));
+    assert!(!is_stored(5, Value::Text("on".into())));
+
+    delete(&engine, "m", &SeriesPredicate::All, TimeSpan::ALL).unwrap();
+    engine.flush().unwrap();
+    assert!(is_stored(5, Value::Text("on".into())));
 }

@@ -7,9 +7,10 @@ use std::time::Duration;
 
 use crate::change_helpers::ApplyChanges;
 use crate::common::{
-    ManualMonotonicClock, ManualWallClock, VisibleValues, batch, block_on, delete, float,
-    host_predicate, list_files_recursively, manual_clock, visible_values_in, wait_until,
+    ManualMonotonicClock, ManualWallClock, Value, VisibleValues, batch, block_on, delete, float,
+    host_predicate, list_files_recursively, manual_clock, visible_values_in, wait_until, write,
 };
+use points::FieldType;
 use storage::{
     Engine, EngineConfig, Environment, MonotonicClock, PolicyChange, TableName, TimeSpan,
     WriteOrigin, WriteRequest,
@@ -395,4 +396,32 @@ fn corrupt_file_does_not_block_series_cleanup_elsewhere() {
     assert!(error.contains(&*last_file.to_string_lossy()), "{error}");
     let series = ["m", "n"].map(|measurement| node.series_count("day", measurement));
     assert_eq!(series, [Some(2), Some(1)]);
+}
+
+#[test]
+fn expired_values_give_their_type_only_to_readers_that_still_see_them() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = TestNode::open(directory.path(), NOON, |_| {});
+    let engine = &node.engine;
+    node.alter_policy("autogen", 30 * DAY);
+    node.write("autogen", "m", "a", NOON - 30 * DAY + HOUR);
+    write(
+        engine,
+        batch("m", &[("a", NOON, &[("v", Value::Text("on".into()))])]),
+    );
+
+    let name = table_name("autogen", "m");
+    let table = engine
+        .with_schema(|schema| schema.table(&name).cloned())
+        .unwrap();
+    let query_type = || engine.fields_in(&table, TimeSpan::ALL).unwrap()[0].1;
+    let roll_up_type = || engine.fields_with_expired(&table, TimeSpan::ALL).unwrap()[0].1;
+    assert_eq!(query_type(), FieldType::Float);
+
+    node.advance(2 * HOUR);
+    assert_eq!(query_type(), FieldType::String);
+    assert_eq!(roll_up_type(), FieldType::Float);
+
+    node.advance(DAY);
+    assert_eq!(roll_up_type(), FieldType::String);
 }

@@ -1,0 +1,329 @@
+//! Decides which types a write may give its fields.
+//!
+//! **Only values have a type. A point is refused only if its shard group has values of the field, and none of its type.**
+//! So a column without values refuses nothing, a refused point sets no type, and a group with several types takes each
+//! of them. A declared type comes before this rule, and `widen_integers` lets integers pass as floats.
+//!
+//! Until the first values of a group are visible, a [`TypeClaim`] stands for them. A write whose fields have never had
+//! another type is not checked and claims nothing. If it races with another type, the group has both, as it may after a
+//! partition of the cluster, an import or a longer shard duration. `table::read_types` says how such a group is read.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use points::{FieldColumn, FieldType, Table as PointTable, TimeSpan};
+
+use crate::catalog::database::shard_group;
+use crate::state::{ClaimedTypes, TableClaims, TypeClaim};
+use crate::table::TableInner;
+use crate::write::validate::{RejectedPoints, retain_rows, values_type};
+use crate::write::widen::widen;
+
+/// The rules for values whose type differs from the existing type of their field.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct TypeRules {
+    /// The length of a shard group, within which types can conflict.
+    pub shard_duration_ns: i64,
+    /// Whether to store integers as floats if the field already has float values.
+    pub widen_integers: bool,
+}
+
+fn is_widening(incoming: FieldType, existing: FieldType) -> bool {
+    existing == FieldType::Float && matches!(incoming, FieldType::Integer | FieldType::Unsigned)
+}
+
+/// Drops the points that the rule refuses. Returns the claim on the types that the others are the first to have in their
+/// shard groups.
+pub(super) fn drop_conflicts<'a>(
+    inner: &'a TableInner,
+    claims: TableClaims<'a>,
+    rules: TypeRules,
+    tables: &mut [PointTable],
+    rejected: &mut RejectedPoints,
+) -> Option<TypeClaim> {
+    let ambiguous = ambiguous_fields(inner, tables);
+    let floats = float_fields(inner, &ambiguous, tables);
+    let fields = ambiguous
+        .into_iter()
+        .map(|name| CheckedField {
+            declared: inner.declared_type(&name),
+            has_floats: floats.contains(&name),
+            groups: BTreeMap::new(),
+            name,
+        })
+        .collect();
+
+    let mut check = TypeCheck {
+        inner,
+        claims,
+        rules,
+        fields,
+    };
+    for table in tables {
+        check.check_table(table, rejected);
+    }
+    check.into_claim()
+}
+
+/// The shard groups in which the stored types decide whether these points are accepted. `None` if every field has
+/// just the type of its new values, so that there can be no conflict.
+pub(super) fn groups_in_doubt(
+    inner: &TableInner,
+    rules: TypeRules,
+    tables: &[PointTable],
+) -> Option<Vec<TimeSpan>> {
+    let mut ambiguous = ambiguous_fields(inner, tables);
+    if ambiguous.is_empty() {
+        return None;
+    }
+
+    ambiguous.retain(|name| {
+        !inner.field_columns(name).is_empty() && inner.declared_type(name).is_none()
+    });
+    let times = tables
+        .iter()
+        .filter(|table| {
+            table
+                .fields
+                .iter()
+                .any(|field| ambiguous.contains(&field.name))
+        })
+        .flat_map(|table| &table.times);
+
+    let mut groups = BTreeSet::new();
+    let mut last_group: Option<TimeSpan> = None;
+    for &time in times {
+        if !last_group.is_some_and(|group| group.contains(time)) {
+            last_group = Some(shard_group(time, rules.shard_duration_ns));
+            groups.extend(last_group);
+        }
+    }
+    Some(groups.into_iter().collect())
+}
+
+/// The fields that have, or would get, more than one type overall.
+fn ambiguous_fields(inner: &TableInner, tables: &[PointTable]) -> BTreeSet<String> {
+    let fields = tables.iter().flat_map(|table| &table.fields);
+    let is_ambiguous = |field: &&FieldColumn| match inner.field_columns(&field.name) {
+        [id] => inner.read_type(&inner.columns[*id as usize]) != values_type(&field.values),
+        _ => inner.declared_type(&field.name) != Some(values_type(&field.values)),
+    };
+    let ambiguous = fields.filter(is_ambiguous);
+    ambiguous.map(|field| field.name.clone()).collect()
+}
+
+/// Those of `fields` that have float values, either stored or in this write.
+fn float_fields(
+    inner: &TableInner,
+    fields: &BTreeSet<String>,
+    tables: &[PointTable],
+) -> BTreeSet<String> {
+    let incoming = tables.iter().flat_map(|table| &table.fields);
+    let incoming = incoming.filter(|field| values_type(&field.values) == FieldType::Float);
+    let incoming: BTreeSet<&String> = incoming.map(|field| &field.name).collect();
+    let has_floats = |name: &&String| {
+        inner.find_column(name, FieldType::Float).is_some() || incoming.contains(name)
+    };
+    fields.iter().filter(has_floats).cloned().collect()
+}
+
+/// The check of one write's points of one measurement.
+struct TypeCheck<'a> {
+    inner: &'a TableInner,
+    claims: TableClaims<'a>,
+    rules: TypeRules,
+    /// Sorted by name.
+    fields: Vec<CheckedField>,
+}
+
+/// A field whose values may conflict.
+struct CheckedField {
+    name: String,
+    declared: Option<FieldType>,
+    /// Whether it was ever written as a float. Its integers are then also widened in a group without values.
+    has_floats: bool,
+    groups: BTreeMap<TimeSpan, GroupTypes>,
+}
+
+/// The types of one field in one shard group.
+struct GroupTypes {
+    /// The declared type, or else those of its values, sorted.
+    stored: Vec<FieldType>,
+    /// If there are no values, the type that another write has claimed.
+    claimed: Option<FieldType>,
+    /// If there are no values, the type of this write's accepted points.
+    own: Option<FieldType>,
+}
+
+impl GroupTypes {
+    fn existing(&self) -> &[FieldType] {
+        if !self.stored.is_empty() {
+            &self.stored
+        } else if self.claimed.is_some() {
+            self.claimed.as_slice()
+        } else {
+            self.own.as_slice()
+        }
+    }
+}
+
+/// A value that the rule lets in.
+struct AcceptedValue {
+    /// The index in [`TypeCheck::fields`].
+    field: usize,
+    is_widened: bool,
+    /// Whether it has set [`GroupTypes::own`].
+    is_first: bool,
+}
+
+/// A value that the rule refuses.
+struct Conflict {
+    /// The index in [`TypeCheck::fields`].
+    field: usize,
+    incoming: FieldType,
+    existing: FieldType,
+}
+
+impl TypeRules {
+    /// The type in which a value is stored beside values of the `existing` types, which are sorted. The error is the
+    /// type with which it conflicts.
+    fn stored_type(
+        self,
+        incoming: FieldType,
+        existing: &[FieldType],
+        has_floats: bool,
+    ) -> Result<FieldType, FieldType> {
+        let widens_to = |target| self.widen_integers && is_widening(incoming, target);
+        match existing.first() {
+            None if has_floats && widens_to(FieldType::Float) => Ok(FieldType::Float),
+            Some(&first) if widens_to(first) => Ok(first),
+            Some(&first) if !existing.contains(&incoming) => Err(first),
+            _ => Ok(incoming),
+        }
+    }
+}
+
+impl TypeCheck<'_> {
+    /// Removes the rows that have a conflict, and widens the integers of the others where that is due.
+    fn check_table(&mut self, table: &mut PointTable, rejected: &mut RejectedPoints) {
+        let columns = self.checked_columns(table);
+        let mut keep = vec![true; table.times.len()];
+        let mut widened_rows: BTreeMap<usize, Vec<usize>> = BTreeMap::new();
+        let mut accepted = Vec::new();
+
+        for (row, time) in table.times.iter().enumerate() {
+            let group = shard_group(*time, self.rules.shard_duration_ns);
+            accepted.clear();
+            let outcome = columns
+                .iter()
+                .filter(|(_, column)| column.present.as_ref().is_none_or(|present| present[row]))
+                .try_for_each(|(field, column)| {
+                    self.check_value(*field, values_type(&column.values), group)
+                        .map(|value| accepted.push(value))
+                });
+
+            if let Err(conflict) = outcome {
+                keep[row] = false;
+                self.take_back(&accepted, group);
+                rejected.add(|| self.describe(&conflict, &table.measurement), 1);
+                continue;
+            }
+            for value in accepted.iter().filter(|value| value.is_widened) {
+                widened_rows.entry(value.field).or_default().push(row);
+            }
+        }
+
+        for (field, rows) in widened_rows {
+            widen(table, &self.fields[field].name, &rows);
+        }
+        retain_rows(table, &keep);
+    }
+
+    /// The columns that belong to `fields`, each with its index there, in that order.
+    fn checked_columns<'t>(&self, table: &'t PointTable) -> Vec<(usize, &'t FieldColumn)> {
+        let mut columns = Vec::new();
+        for column in &table.fields {
+            if let Ok(index) = self
+                .fields
+                .binary_search_by(|field| field.name.cmp(&column.name))
+            {
+                columns.push((index, column));
+            }
+        }
+        columns.sort_by_key(|(index, _)| *index);
+        columns
+    }
+
+    fn check_value(
+        &mut self,
+        index: usize,
+        incoming: FieldType,
+        group: TimeSpan,
+    ) -> Result<AcceptedValue, Conflict> {
+        let field = &mut self.fields[index];
+        let types = field.groups.entry(group).or_insert_with(|| {
+            let stored = match field.declared {
+                Some(declared) => vec![declared],
+                None => self.inner.stored_types(&field.name, group),
+            };
+            let claimed = if stored.is_empty() {
+                self.claims.find(&field.name, group)
+            } else {
+                None
+            };
+            GroupTypes {
+                stored,
+                claimed,
+                own: None,
+            }
+        });
+
+        let stored_type = self
+            .rules
+            .stored_type(incoming, types.existing(), field.has_floats)
+            .map_err(|existing| Conflict {
+                field: index,
+                incoming,
+                existing,
+            })?;
+
+        // A type that another write has claimed is claimed again, since that write may fail.
+        let is_first = types.stored.is_empty() && types.own.replace(stored_type).is_none();
+        Ok(AcceptedValue {
+            field: index,
+            is_widened: stored_type != incoming,
+            is_first,
+        })
+    }
+
+    /// Forgets the types that the values of a refused row have set.
+    fn take_back(&mut self, values: &[AcceptedValue], group: TimeSpan) {
+        for value in values.iter().filter(|value| value.is_first) {
+            if let Some(types) = self.fields[value.field].groups.get_mut(&group) {
+                types.own = None;
+            }
+        }
+    }
+
+    /// InfluxDB's message.
+    fn describe(&self, conflict: &Conflict, measurement: &str) -> String {
+        format!(
+            "field type conflict: input field \"{}\" on measurement \"{measurement}\" is type {}, already exists as type {}",
+            self.fields[conflict.field].name, conflict.incoming, conflict.existing
+        )
+    }
+
+    fn into_claim(self) -> Option<TypeClaim> {
+        let mut claimed = ClaimedTypes::new();
+        for field in self.fields {
+            let groups: BTreeMap<_, _> = field
+                .groups
+                .into_iter()
+                .filter_map(|(group, types)| Some((group, types.own?)))
+                .collect();
+            if !groups.is_empty() {
+                claimed.insert(field.name, groups);
+            }
+        }
+        self.claims.claim(claimed)
+    }
+}
