@@ -26,7 +26,7 @@ impl ExportedNode {
         Self::start_in(Sandbox::new())
     }
 
-    fn start_in(sandbox: Sandbox) -> Self {
+    pub fn start_in(sandbox: Sandbox) -> Self {
         let node = sandbox.start();
         node.client().run("CREATE DATABASE db");
         Self { node, sandbox }

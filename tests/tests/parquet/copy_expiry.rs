@@ -2,7 +2,8 @@
 
 use std::fs;
 
-use process_tests::tools;
+use process_tests::node::find_files;
+use process_tests::{Sandbox, tools};
 use serde_json::json;
 
 use super::copy::{DAY_US, ExportedNode, FEBRUARY, JANUARY, now_us};
@@ -232,4 +233,68 @@ fn points_that_the_node_shows_again_after_each_extension_of_the_policy_are_copie
         fixture.assert_rows(&json!(rows));
         assert_eq!(fixture.export(&[]), "0 files, 0 B\n");
     }
+}
+
+#[test]
+fn texts_of_expired_and_live_days_get_their_own_column_once_the_field_has_a_number() {
+    let fixture = ExportedNode::start();
+    let mut duckdb = QueryEngine::duckdb();
+    let day = two_days_ago();
+    let early = day + HOUR_US;
+    let late = day + 21 * HOUR_US;
+    for time in [JANUARY, early, late] {
+        fixture.write("m v=\"on\"", time);
+    }
+    fixture.export(&[]);
+
+    fixture.expire_before(day + 12 * HOUR_US);
+    fixture.write("m v=0.5", day + DAY_US);
+    fixture.export(&[]);
+    let mut expected = json!([
+        {"time": JANUARY, "v_string": "on"},
+        {"time": early, "v_string": "on"},
+        {"time": late, "v_string": "on"},
+        {"time": day + DAY_US, "v": 0.5},
+    ]);
+    assert_eq!(json!(duckdb.read_copy(&fixture.directory("m"))), expected);
+
+    // The node's value replaces the copy's, whatever their types.
+    fixture.set_retention_days(30);
+    fixture.write("m v=1.5", early);
+    fixture.export(&[]);
+    expected[1] = json!({"time": early, "v": 1.5});
+    assert_eq!(json!(duckdb.read_copy(&fixture.directory("m"))), expected);
+    duckdb.assert_types_agree(&fixture.directory("m"));
+}
+
+#[test]
+fn days_with_a_second_type_are_exported_again_into_the_copy_of_an_earlier_release() {
+    let fixture = ExportedNode::start_in(Sandbox::new().with("compaction", "enabled", "false"));
+    let day = two_days_ago();
+    fixture.write("m v=0.5", JANUARY);
+    fixture.node.client().flush();
+    fixture.write("m v=1.5", day - 10 * DAY_US);
+    fixture.write("m v=true", day);
+    fixture.export(&[]);
+    fixture.set_retention_days(30);
+
+    // Earlier releases recorded the same fingerprints, but without the columns of other types.
+    let state_path = fixture.sandbox.path().join("copy/_export.json");
+    let state = fs::read_to_string(&state_path).unwrap();
+    fs::write(&state_path, state.replace("+v_boolean ", "")).unwrap();
+    // Their file of the last day had no boolean either.
+    let mut files = find_files(&fixture.directory("m"), ".parquet");
+    files.sort();
+    fs::copy(&files[1], &files[2]).unwrap();
+
+    assert!(fixture.export(&[]).starts_with("1 file, "));
+    assert_eq!(fixture.export(&[]), "0 files, 0 B\n");
+
+    let rows = QueryEngine::duckdb().read_copy(&fixture.directory("m"));
+    let expected = json!([
+        {"time": JANUARY, "v": 0.5},
+        {"time": day - 10 * DAY_US, "v": 1.5},
+        {"time": day, "v_boolean": true},
+    ]);
+    assert_eq!(json!(rows), expected);
 }

@@ -138,11 +138,6 @@ impl CopyModel {
             .client()
             .try_write("db", &format!("{line} {time}000"));
         let reply = reply.expect("a response");
-        // A conflict is possible: after all of a field's values expire or are deleted, the field keeps its type on all
-        // days for a while.
-        if reply.text().contains("field type conflict") {
-            return;
-        }
         assert_eq!(reply.status, 204, "{}", reply.text());
         let cells = [cell, Cell::Text(format!("tag:{tag}"))];
         self.live

@@ -220,6 +220,39 @@ pub fn name_columns(
     columns.collect()
 }
 
+/// The columns, such as `level_string`, for the `other_types` of fields, each with its type. `columns` are those of
+/// [`name_columns`]. Integers get none if their field's column has floats, because that includes them.
+#[must_use]
+pub fn name_other_types(
+    columns: &[ExportColumn],
+    mut other_types: Vec<(String, FieldType)>,
+) -> Vec<(ExportColumn, FieldType)> {
+    let floats: HashSet<&str> = columns
+        .iter()
+        .filter(|column| column.column_type == ColumnType::Float)
+        .map(|column| column.source.key())
+        .collect();
+    other_types.retain(|(key, field_type)| {
+        !(matches!(field_type, FieldType::Integer | FieldType::Unsigned)
+            && floats.contains(key.as_str()))
+    });
+    other_types.sort();
+
+    let mut used_names = UsedNames::new(columns.iter().map(|column| column.name.as_str()));
+    other_types
+        .into_iter()
+        .map(|(key, field_type)| {
+            let column_type = ColumnType::from(field_type);
+            let column = ExportColumn {
+                name: used_names.insert_unique(format!("{key}_{}", column_type.name())),
+                source: ColumnSource::Field(key),
+                column_type,
+            };
+            (column, field_type)
+        })
+        .collect()
+}
+
 /// Returns the Arrow schema for these columns. The schema's metadata describes what each column contains.
 #[must_use]
 pub fn arrow_schema(columns: &[ExportColumn]) -> Schema {

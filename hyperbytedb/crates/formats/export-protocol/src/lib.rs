@@ -9,7 +9,7 @@ use parquet::file::properties::WriterProperties;
 pub use arrow_schema::TimeUnit;
 pub use columns::{
     COLUMNS_METADATA_KEY, ColumnSource, ColumnType, ExportColumn, FileContext, PARTITION_KEYS,
-    UsedNames, arrow_schema, name_columns,
+    UsedNames, arrow_schema, name_columns, name_other_types,
 };
 
 /// The prefix of the last line of an incomplete export.

@@ -1,6 +1,6 @@
 //! The columns of a measurement in SQL.
 
-use export_formats::{ColumnSource, FileContext, UsedNames, name_columns};
+use export_formats::{ColumnSource, FileContext, name_columns, name_other_types};
 use points::FieldType;
 use query::read::TableColumn;
 use query::scan::FieldRef;
@@ -55,32 +55,22 @@ fn list_columns(
     let field_sources = fields
         .iter()
         .map(|(name, field_type)| field_column(name.clone(), *field_type));
-    let named = name_columns(tags, fields, FileContext::Standalone).into_iter();
-    let named = named.zip(tag_sources.chain(field_sources));
-    let named = named.map(|(column, source)| SqlColumn {
-        name: column.name,
-        source,
-    });
-    let mut list: Vec<SqlColumn> = std::iter::once(time).chain(named).collect();
 
-    let mut used_names = UsedNames::new(list.iter().map(|column| column.name.as_str()));
-    for (field, field_type) in other_types {
-        let is_integer = matches!(field_type, FieldType::Integer | FieldType::Unsigned);
-        if is_integer
-            && fields
-                .binary_search(&(field.clone(), FieldType::Float))
-                .is_ok()
-        {
-            continue;
-        }
-        let type_name = export_formats::ColumnType::from(field_type).name();
-        let name = used_names.insert_unique(format!("{field}_{type_name}"));
-        list.push(SqlColumn {
-            name,
-            source: field_column(field, field_type),
+    let columns = name_columns(tags, fields, FileContext::Standalone);
+    let others = name_other_types(&columns, other_types)
+        .into_iter()
+        .map(|(column, field_type)| SqlColumn {
+            source: field_column(column.source.key().to_string(), field_type),
+            name: column.name,
         });
-    }
-    list
+    let named = columns
+        .into_iter()
+        .zip(tag_sources.chain(field_sources))
+        .map(|(column, source)| SqlColumn {
+            name: column.name,
+            source,
+        });
+    std::iter::once(time).chain(named).chain(others).collect()
 }
 
 #[cfg(test)]

@@ -3,9 +3,11 @@
 use std::collections::BTreeMap;
 
 use chrono::DateTime;
-use export_protocol::{ExportColumn, FileContext, name_columns};
+use export_protocol::{ExportColumn, FileContext, name_columns, name_other_types};
+use points::FieldType;
+use points::calendar::DAY_NS;
 use serde::{Deserialize, Serialize};
-use storage::{Engine, StorageError};
+use storage::{DayFingerprint, Engine, StorageError, Table, TimeSpan};
 
 use super::{ExportRequest, is_measurement_unknown, selected_tables};
 
@@ -26,6 +28,9 @@ pub struct MeasurementColumns {
     pub policy: String,
     pub measurement: String,
     pub columns: Vec<ExportColumn>,
+    /// The columns for the other types of fields. Earlier commands expect one column for each field in `columns`.
+    #[serde(default)]
+    pub other_columns: Vec<ExportColumn>,
 }
 
 /// The facts that an exported copy records about a policy. If the policy is dropped later, they show which of its
@@ -110,21 +115,27 @@ pub fn list_days(engine: &Engine, request: &ExportRequest) -> Result<ExportDays,
         )
     });
 
-    let table_days = |(name, _): super::ExportedTable| {
-        let days = engine.day_fingerprints(&name, request.time).into_iter();
-        days.map(move |day| ExportDay {
+    let mut days = Vec::new();
+    let mut measurements = Vec::new();
+    for (name, table) in &tables {
+        let columns = name_columns(&table.tag_keys(), &table.fields(), FileContext::Partitioned);
+        let others = name_other_types(&columns, table.other_types());
+
+        for day in engine.day_fingerprints(name, request.time) {
+            days.push(ExportDay {
+                policy: name.policy.clone(),
+                measurement: name.measurement.clone(),
+                date: format_date(day.start),
+                state: day_state(day, table, &others),
+            });
+        }
+        measurements.push(MeasurementColumns {
             policy: name.policy.clone(),
             measurement: name.measurement.clone(),
-            date: format_date(day.start),
-            state: day.fingerprint,
-        })
-    };
-
-    let measurements = tables.iter().map(|(name, table)| MeasurementColumns {
-        policy: name.policy.clone(),
-        measurement: name.measurement.clone(),
-        columns: name_columns(&table.tag_keys(), &table.fields(), FileContext::Partitioned),
-    });
+            columns,
+            other_columns: others.into_iter().map(|(column, _)| column).collect(),
+        });
+    }
 
     let policies = database.policies.iter().map(|policy| {
         let lifetime = PolicyLifetime {
@@ -137,14 +148,35 @@ pub fn list_days(engine: &Engine, request: &ExportRequest) -> Result<ExportDays,
     Ok(ExportDays {
         policies: policies.collect(),
         created: database.created.0,
-        measurements: measurements.collect(),
-        days: tables.into_iter().flat_map(table_days).collect(),
+        measurements,
+        days,
         expired_before: expired_before(engine, &request.database)?,
         unknown_measurement: is_measurement_unknown(engine, request),
         retained_since: retained_since.collect(),
         has_history: true,
         warned_times: warned_times(engine, &request.database),
     })
+}
+
+/// A day's fingerprint, and the columns of other types in which it has values. Earlier releases exported nulls instead, so
+/// their copies of just these days count as changed.
+fn day_state(day: DayFingerprint, table: &Table, others: &[(ExportColumn, FieldType)]) -> String {
+    let mut state = day.fingerprint;
+    if others.is_empty() {
+        return state;
+    }
+
+    let types = table.field_types(TimeSpan::new(
+        day.start,
+        day.start.saturating_add(DAY_NS - 1),
+    ));
+    for (column, field_type) in others {
+        let field = (column.source.key().to_string(), *field_type);
+        if types.binary_search(&field).is_ok() {
+            state.extend(["+", column.name.as_str(), " "]);
+        }
+    }
+    state
 }
 
 fn warned_times(engine: &Engine, database: &str) -> Vec<WarnedTime> {

@@ -11,7 +11,8 @@ use arrow_schema::{ArrowError, SchemaRef};
 use arrow_select::take::take;
 use bytes::Bytes;
 use export_protocol::{
-    ExportColumn, FileContext, TimeUnit, arrow_schema, name_columns, writer_properties,
+    ExportColumn, FileContext, TimeUnit, arrow_schema, name_columns, name_other_types,
+    writer_properties,
 };
 use parquet::arrow::ArrowWriter;
 use points::{FieldColumn, FieldType, Strings, Table, Values};
@@ -27,13 +28,15 @@ const ROW_GROUP_DIVISOR: usize = 4;
 struct FileColumns {
     schema: SchemaRef,
     tags: Vec<String>,
+    /// The types that the columns of `fields` cannot hold.
+    other_types: Vec<(String, FieldType)>,
     fields: Vec<(String, FieldType)>,
     unit: TimeUnit,
 }
 
 /// Writes the stored points of a time range (in nanoseconds, both ends inclusive) until `send` returns false. Sends
 /// [`NO_POINTS`] if there are none. If a field was written with several types, its column has the type that queries
-/// return, and numbers are converted to that type.
+/// return, and numbers are converted to that type. Its other types get columns of their own, as in SQL.
 ///
 /// # Errors
 /// When a data file is missing or corrupt, or the points in memory cannot be flushed.
@@ -56,7 +59,13 @@ pub fn write_parquet(
         engine.flush()?;
     }
 
-    let columns = FileColumns::new(table.tag_keys(), table.fields(), unit, context);
+    let columns = FileColumns::new(
+        table.tag_keys(),
+        table.fields(),
+        table.other_types(),
+        unit,
+        context,
+    );
     let mut writer: Option<ArrowWriter<Vec<u8>>> = None;
     let mut outcome = Ok(());
     engine.visit_points(&table, time, memory_bytes_max, &mut |points| {
@@ -114,14 +123,26 @@ impl FileColumns {
     fn new(
         tags: Vec<String>,
         fields: Vec<(String, FieldType)>,
+        other_types: Vec<(String, FieldType)>,
         unit: TimeUnit,
         context: FileContext,
     ) -> Self {
+        let named = name_columns(&tags, &fields, context);
+        let others = name_other_types(&named, other_types);
+
+        // The export command takes the last column of a field for its main one.
         let mut columns = vec![ExportColumn::time(unit)];
-        columns.extend(name_columns(&tags, &fields, context));
+        columns.extend_from_slice(&named[..tags.len()]);
+        columns.extend(others.iter().map(|(column, _)| column.clone()));
+        columns.extend_from_slice(&named[tags.len()..]);
+
         Self {
             schema: Arc::new(arrow_schema(&columns)),
             tags,
+            other_types: others
+                .iter()
+                .map(|(column, field_type)| (column.source.key().to_string(), *field_type))
+                .collect(),
             fields,
             unit,
         }
@@ -143,6 +164,13 @@ impl FileColumns {
         for tag in &self.tags {
             let values: StringArray = points.series.iter().map(|tags| tags.get(tag)).collect();
             arrays.push(take(&values, &series_indexes, None)?);
+        }
+        for (name, field_type) in &self.other_types {
+            let columns = points
+                .fields
+                .iter()
+                .filter(|column| column.name == *name && column.field_type() == *field_type);
+            arrays.push(merge_field_columns(columns, *field_type, points.rows())?);
         }
         for (name, field_type) in &self.fields {
             let columns = points.fields.iter().filter(|column| column.name == *name);
@@ -213,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn numeric_types_are_merged_and_a_tag_named_like_a_field_is_prefixed() {
+    fn numbers_are_merged_after_the_other_types_and_a_tag_named_like_a_field_is_prefixed() {
         let tag = |value: &str| TagSet(vec![("v".into(), value.into())]);
         let points = Table {
             measurement: "m".into(),
@@ -238,6 +266,10 @@ mod tests {
         let columns = FileColumns::new(
             vec!["v".into()],
             fields,
+            vec![
+                ("v".into(), FieldType::Integer),
+                ("v".into(), FieldType::Boolean),
+            ],
             TimeUnit::Microsecond,
             FileContext::Standalone,
         );
@@ -248,13 +280,15 @@ mod tests {
             .iter()
             .map(|field| field.name())
             .collect();
-        assert_eq!(names, ["time", "tag_v", "v"]);
+        assert_eq!(names, ["time", "tag_v", "v_boolean", "v"]);
         let times = batch.column(0).as_primitive::<TimestampMicrosecondType>();
         assert_eq!(times.values().as_ref(), [1, -1, 2]);
         let tags: Vec<_> = batch.column(1).as_string::<i32>().iter().collect();
         assert_eq!(tags, [Some("a"), None, Some("a")]);
+        let booleans: Vec<_> = batch.column(2).as_boolean().iter().collect();
+        assert_eq!(booleans, [None, None, Some(true)]);
         let values: Vec<_> = batch
-            .column(2)
+            .column(3)
             .as_primitive::<Float64Type>()
             .iter()
             .collect();

@@ -216,7 +216,8 @@ impl<'a> ExportRun<'a> {
                 &measurement.policy,
                 &measurement.measurement,
             ]);
-            (directory, measurement.columns.clone())
+            let columns = [&measurement.other_columns[..], &measurement.columns[..]].concat();
+            (directory, columns)
         });
 
         Ok(Self {

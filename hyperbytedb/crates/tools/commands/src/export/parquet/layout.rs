@@ -8,7 +8,7 @@
 //! has in the newest of those files. It also keeps its name, unless another column uses that name.
 //!
 //! Each tag and field has one main column. Values that cannot be converted to the type of that column are kept in a
-//! fallback column, such as `v_float`.
+//! fallback column, such as `v_float`. The node exports such columns too. In any list, a field's main column is its last.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -58,13 +58,24 @@ impl ColumnLayout {
         let remaining = same_name.into_iter().chain(renamed);
         main_columns.extend(remaining.map(|column| (column.source.clone(), column)));
 
-        let mut fallback_names = BTreeMap::new();
+        let mut fallback_names: BTreeMap<_, _> = current
+            .iter()
+            .filter(|column| main_columns[&column.source] != **column)
+            .map(|column| {
+                (
+                    (column.source.clone(), column.column_type),
+                    column.name.clone(),
+                )
+            })
+            .collect();
         for (source, column_type) in all_types {
             // `time` never gets a fallback column, because every row must have its timestamp in `time`.
             if *source != ColumnSource::Time && main_columns[source].column_type != column_type {
-                let name =
-                    used_names.insert_unique(format!("{}_{}", source.key(), column_type.name()));
-                fallback_names.insert((source.clone(), column_type), name);
+                fallback_names
+                    .entry((source.clone(), column_type))
+                    .or_insert_with(|| {
+                        used_names.insert_unique(format!("{}_{}", source.key(), column_type.name()))
+                    });
             }
         }
 

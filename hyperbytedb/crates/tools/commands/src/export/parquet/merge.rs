@@ -223,7 +223,11 @@ impl FileMerge<'_> {
             }
             for (column, values) in self.columns.iter().zip(batch.columns()) {
                 let rows = has_value.entry(column.source.clone()).or_default();
-                rows.extend((0..values.len()).map(|row| values.is_valid(row)));
+                // A field has a column for each of its types.
+                rows.resize(first_row + values.len(), false);
+                for (row, is_present) in rows[first_row..].iter_mut().enumerate() {
+                    *is_present |= values.is_valid(row);
+                }
             }
             first_row += batch.num_rows();
         }
