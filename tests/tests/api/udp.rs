@@ -162,3 +162,29 @@ fn invalid_udp_settings_are_reported() {
         assert!(output.contains(&format!("udp.{key}: ")), "{key}: {output}");
     }
 }
+
+#[test]
+fn datagrams_and_requests_to_the_old_name_of_a_database_cause_one_warning_for_each_name() {
+    let sandbox = udp_sandbox();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE udp; ALTER DATABASE udp RENAME TO second; ALTER DATABASE second RENAME TO third");
+
+    for database in ["third", "second", "second"] {
+        client.write(database, "m v=1");
+    }
+    connect_udp(&sandbox).send(b"m v=2").unwrap();
+
+    wait::eventually(TIMEOUT, || {
+        let log = sandbox.log();
+        let warnings: Vec<&str> = log
+            .lines()
+            .filter(|line| line.contains("still use the old name"))
+            .collect();
+        assert_eq!(warnings.len(), 2, "{log}");
+        assert!(
+            warnings[0].contains("second") && warnings[1].contains("udp"),
+            "{log}"
+        );
+    });
+}

@@ -2,7 +2,7 @@
 
 use api_v2::{ApiError, ErrorCode};
 use auth::{Forbidden, Identity, may_write};
-use services::write::WriteError;
+use services::write::{WriteError, warn_if_forwarded};
 use storage::{Action, Bucket, Engine, OldNamePolicy, ResourceId, StorageError};
 
 use super::error::HttpError;
@@ -67,6 +67,9 @@ impl RequestTarget {
                 || database
                     .bucket(self.policy.as_deref())
                     .is_some_and(is_writable);
+            if is_allowed {
+                warn_if_forwarded(&self.database, database);
+            }
             Ok::<_, StorageError>(is_allowed.then(|| database.name.clone()))
         });
         if let Ok(Some(database)) = lookup {
@@ -135,8 +138,13 @@ impl RequestTarget {
                 let target = schema.write_target(database, now_ns).ok()?;
                 target.bucket(Some(policy))
             };
-            match schema.bucket(text).or_else(forwarded) {
+            let named = schema.bucket(text);
+            let is_forwarded = named.is_none();
+            match named.or_else(forwarded) {
                 Some(bucket) if identity.can_use_bucket(Action::Write, &bucket) => {
+                    if is_forwarded {
+                        warn_if_forwarded(database, bucket.database);
+                    }
                     Ok(Self::from(bucket))
                 }
                 None if identity.token_id().is_some() || identity.can_write(database) => Err(

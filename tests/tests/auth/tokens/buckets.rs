@@ -110,3 +110,15 @@ fn links_lead_through_all_pages_once() {
     }
     operator.expect(400, "GET", "buckets?limit=many", &Value::Null);
 }
+
+#[test]
+fn write_of_a_token_to_the_old_name_of_a_database_is_forwarded_with_a_warning() {
+    let sandbox = secured();
+    let (node, operator) = set_up(&sandbox);
+    operator.run("", "CREATE DATABASE old");
+    operator.run("", "ALTER DATABASE old RENAME TO moved");
+
+    assert_eq!(operator.write("old", "m v=1").status, 204);
+    node.stop();
+    assert!(sandbox.log().contains("still use the old name"));
+}

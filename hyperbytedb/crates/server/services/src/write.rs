@@ -2,12 +2,14 @@
 
 mod destination;
 mod error;
+mod old_names;
 mod repairs;
 mod service;
 mod v3;
 
 pub use destination::{WriteDestination, check_current_name};
 pub use error::{DropCause, PartialKind, WriteError};
+pub use old_names::warn_if_forwarded;
 pub use repairs::REPAIR_WARNING;
 pub use service::{BodyFormat, Consistency, WriteRequest, WriteService};
 pub use v3::{RejectedLines, V3Options};

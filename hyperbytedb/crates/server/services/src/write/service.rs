@@ -22,6 +22,7 @@ use tracing::Instrument;
 
 use super::destination::WriteDestination;
 use super::error::{DropCause, PartialKind, WriteError};
+use super::old_names::warn_if_forwarded;
 use super::repairs::RepairLog;
 use super::v3::{self, V3Options};
 use crate::monitor::{Statistics, metrics};
@@ -259,6 +260,10 @@ impl WriteState {
             // Imports and migrations use their names literally, without forwarding.
             if origin == WriteOrigin::Imported || destination.options.migrated.is_some() {
                 return Ok(None);
+            }
+
+            if let Ok(database) = schema.write_target(&destination.database, now_ns) {
+                warn_if_forwarded(&destination.database, database);
             }
             Ok(destination.measurement_renames(schema, now_ns))
         })
