@@ -114,6 +114,7 @@ compat: ## send the same statements to InfluxDB 1.x and to HyperbyteDB
 	@scripts/compat
 	cargo test --release --workspace --quiet --test storage summaries::
 	$(FUZZ_SUMMARIES) --seeds $${COMPAT_SEEDS:-2-8} --rounds 6 --queries $${COMPAT_QUERIES:-1500}
+	python3 -B tests/compat/lifetimes.py --node $(or $(HYPERBYTEDB_BIN),$(TARGET)/release/hyperbytedb) --seeds $${COMPAT_SEEDS:-1-60}
 
 # scripts/cluster lists the variables that make it longer.
 cluster: ## three nodes under killed processes and network failures (an hour); needs root

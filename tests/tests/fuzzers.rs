@@ -1,4 +1,4 @@
-//! One seed of each fuzzer in `tests/compat`. `make compat` runs them for longer.
+//! A short run of each fuzzer in `tests/compat`. `make compat` runs them for longer.
 
 use std::process::Command;
 
@@ -18,6 +18,14 @@ fn random_statements_get_the_same_answers_with_and_without_summaries() {
     tools::s3s_fs();
     let mut fuzzer = Command::new("python3");
     fuzzer.arg("-B").arg(tests_path("compat/fuzz_summaries.py"));
+    let report = tools::run(fuzzer.arg("--node").arg(binary::hyperbytedb()));
+    eprintln!("{report}");
+}
+
+#[test]
+fn random_lives_with_changing_types_keep_what_influxdb_keeps() {
+    let mut fuzzer = Command::new("python3");
+    fuzzer.arg("-B").arg(tests_path("compat/lifetimes.py"));
     let report = tools::run(fuzzer.arg("--node").arg(binary::hyperbytedb()));
     eprintln!("{report}");
 }
