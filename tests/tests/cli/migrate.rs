@@ -1,5 +1,6 @@
 //! Migrates everything from a real InfluxDB: from its files, from backups, and while it runs.
 
+mod absent_databases;
 mod attempts;
 mod finish;
 mod lagging_node;

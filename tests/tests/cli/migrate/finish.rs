@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use process_tests::cluster::RECOVERY_TIMEOUT;
-use process_tests::{Client, Cluster, InfluxDb, binary, tools, wait};
+use process_tests::{Client, Cluster, InfluxDb, Sandbox, binary, tools, wait};
 use serde_json::{Value, json};
 
 use super::{CommandOutput, START_NS, TargetNode, path_str};
@@ -260,7 +260,9 @@ fn run_copies_again_what_the_node_has_lost_or_cannot_read() {
     influxdb.client().run("CREATE DATABASE d");
     influxdb.client().write("d", &numbered_points(5000));
     let files = influxdb.stop();
-    let (mut target, source) = (TargetNode::start(), path_str(files.path()));
+    let mut target =
+        TargetNode::start_in(Sandbox::new().with("retention", "interval", "\"500ms\""));
+    let source = path_str(files.path());
     target.migrate("run", source).assert(0, "equal");
 
     tools::run(

@@ -142,3 +142,35 @@ fn query_that_a_client_created_under_the_same_name_is_kept() {
             .contains("max(v)")
     );
 }
+
+#[test]
+fn database_that_moved_hours_ago_neither_blocks_the_finish_nor_widens_the_backfills_of_others() {
+    let influxdb = influxdb_with_query("INF", "1m");
+    let old = influxdb.client();
+    old.run(
+        "CREATE DATABASE moved; CREATE RETENTION POLICY raw ON moved DURATION 1h REPLICATION 1",
+    );
+    old.run(
+        "CREATE CONTINUOUS QUERY c ON moved BEGIN SELECT sum(v) INTO moved.autogen.o FROM moved.raw.m GROUP BY time(1m) END",
+    );
+    let corrected_ns = (now_ns() / MINUTE_NS - 30) * MINUTE_NS;
+    write_raw(old, &format!("m v=1 {corrected_ns}"));
+    old.write("d", &format!("o v=100 {corrected_ns}"));
+
+    let mut sandbox = Sandbox::new();
+    FakeClock::install(&mut sandbox).set(-3 * 3600);
+    let mut target = TargetNode::start_in(sandbox);
+    target
+        .migrate_with("run", old.url(), &["--db=moved"])
+        .assert(0, "equal");
+    target.node.stop();
+    target.sandbox.launcher.clear();
+    target.node = target.sandbox.start();
+
+    old.run("DROP DATABASE moved");
+    let files = influxdb.stop();
+    target
+        .migrate("finish", path_str(files.path()))
+        .assert(0, "cannot be computed");
+    assert_eq!(results(&target), json!([100]));
+}

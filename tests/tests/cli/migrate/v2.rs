@@ -696,3 +696,33 @@ fn run_advises_moving_the_clients_after_the_finish() {
     output.assert(0, "next, stop InfluxDB, finish");
     output.assert(0, "and only then move the clients");
 }
+
+#[test]
+fn renamed_bucket_takes_the_place_of_its_old_copy() {
+    let mut files = V2Files::new();
+    let target = start_target();
+    let from = path_str(files.path()).to_string();
+    migrate(&target, "run", &from, &[RENAME]).assert(0, "equal");
+
+    let bucket = json!({"name": "meters", "type": 0, "retentionPeriod": 0});
+    files.put_record("bucketsv1", 0xb1, bucket);
+    files.save();
+    migrate(&target, "finish", &from, &[]).assert(0, "removes the copy in \"sensors\"");
+
+    let (_, bucket) = api(
+        &target,
+        "GET",
+        &format!("buckets/{}", id(0xb1)),
+        "operator",
+        "",
+    );
+    assert!(bucket.contains("meters"), "{bucket}");
+}
+
+#[test]
+fn plan_that_the_node_refuses_says_so_and_describes_a_first_run() {
+    let files = V2Files::new();
+    let plan = start_target().migrate_with("plan", path_str(files.path()), &[RENAME]);
+    plan.assert(0, "assumes a first run");
+    plan.assert(0, "sensors");
+}

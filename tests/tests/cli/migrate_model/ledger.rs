@@ -2,7 +2,8 @@
 //!
 //! A migration must end in the old server's final state, with the changes made by the node's clients applied on top.
 //! The ledger therefore applies the old server's changes first and the node's changes second. It ignores migration
-//! runs, crashes and shadow copies (writes that InfluxDB forwards to the node).
+//! runs, crashes and shadow copies (writes that InfluxDB forwards to the node). The operator names the databases
+//! that the old server has dropped, so that the migration removes them.
 //!
 //! A change on the node can refer to a database or policy that the old server later drops. That object must survive if
 //! it holds points that clients wrote to the node, but its settings are then unspecified. If it is empty, it may or may
@@ -148,6 +149,10 @@ impl Ledger {
                 grants.retain(|_, privilege| *privilege != 0);
             }
         }
+    }
+
+    pub fn has_database(&self, name: &str) -> bool {
+        self.databases.contains_key(name)
     }
 
     pub fn password(&self, user: &str) -> Option<&str> {

@@ -82,8 +82,13 @@ pub fn check(schema: &Schema, request: &SyncRequest, as_of_ns: i64) -> Result<()
         return Err(SourceError::OtherServer);
     }
 
-    let names = request.databases.iter().map(|database| &database.name);
-    for name in names.chain(&request.removed_databases) {
+    let names = request
+        .databases
+        .iter()
+        .map(|database| &database.name)
+        .chain(&request.removed_databases)
+        .chain(&request.kept_databases);
+    for name in names {
         if link(name).is_none() && migration.finished_databases.contains(name) {
             return Err(SourceError::Finished(name.clone()));
         }
@@ -122,7 +127,7 @@ pub fn is_last_server(schema: &Schema, request: &SyncRequest) -> bool {
 
 /// Returns true if two sets of fingerprints come from the same InfluxDB server. If both contain a server ID, the IDs
 /// decide. The ID can only be read from files and not over HTTP, so otherwise any shared fingerprint, such as a shard,
-/// counts as a match.
+/// counts as a match, unless another shard contradicts it.
 fn is_same_server(recorded: &BTreeSet<String>, actual: &BTreeSet<String>) -> bool {
     let has_kind = |fingerprints: &BTreeSet<String>, kind: &str| {
         fingerprints
@@ -133,19 +138,52 @@ fn is_same_server(recorded: &BTreeSet<String>, actual: &BTreeSet<String>) -> boo
     if has_kind(recorded, "cluster:") && has_kind(actual, "cluster:") {
         return shared.any(|fingerprint| fingerprint.starts_with("cluster:"));
     }
+
+    // Servers that were set up alike share their first shards. But one server never gives an id to two shards.
+    let recorded_ids: BTreeSet<&str> = recorded
+        .iter()
+        .filter_map(|fingerprint| shard_id(fingerprint))
+        .collect();
+    let has_reused_id = actual
+        .difference(recorded)
+        .filter_map(|fingerprint| shard_id(fingerprint))
+        .any(|id| recorded_ids.contains(id));
+    if has_reused_id {
+        return false;
+    }
+
     // If the recorded server had no shards, no copied data can be lost, so any server is accepted.
     shared.next().is_some() || !has_kind(recorded, "shard:")
+}
+
+/// The id in a fingerprint `shard:DATABASE/ID/START`.
+fn shard_id(fingerprint: &str) -> Option<&str> {
+    fingerprint.strip_prefix("shard:")?.rsplit('/').nth(1)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    fn is_same(recorded: &str, actual: &str) -> bool {
+        let fingerprints = |text: &str| text.split(' ').map(str::to_string).collect();
+        is_same_server(&fingerprints(recorded), &fingerprints(actual))
+    }
+
+    #[test]
+    fn shard_id_that_matches_none_of_its_records_shows_another_server() {
+        let recorded = "cluster:1 url:x shard:d/1/0 shard:a/b/2/0";
+        assert!(is_same(recorded, "url:y shard:d/1/0 shard:d/3/7"));
+        assert!(!is_same(recorded, "url:y shard:d/1/0 shard:d/2/0"));
+        assert!(!is_same(recorded, "url:x shard:d/1/7"));
+        assert!(is_same(recorded, "cluster:1 shard:d/1/7"));
+
+        // A forced run has recorded a second shard with the id.
+        assert!(is_same("shard:d/1/0 shard:d/1/7", "shard:d/1/7"));
+    }
+
     #[test]
     fn server_id_overrides_other_fingerprints() {
-        let fingerprints = |text: &str| text.split(' ').map(str::to_string).collect();
-        let is_same =
-            |recorded, actual| is_same_server(&fingerprints(recorded), &fingerprints(actual));
         assert!(is_same("cluster:1 shard:a", "cluster:1 shard:b"));
         assert!(!is_same("cluster:1 shard:a", "cluster:2 shard:a"));
         assert!(is_same("url:x shard:a", "cluster:2 shard:a"));

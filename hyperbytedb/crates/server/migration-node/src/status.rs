@@ -22,6 +22,7 @@ pub fn describe(engine: &Engine, schema: &Schema, as_of_ns: i64) -> MigrationSta
             let status = PolicyStatus {
                 duration_ns: policy.duration_ns,
                 has_client_duration: false,
+                is_migrated: false,
                 bucket_id: Some(bucket.id()),
                 intact_since_ns: engine
                     .retained_since(policy)
@@ -71,6 +72,7 @@ pub fn describe(engine: &Engine, schema: &Schema, as_of_ns: i64) -> MigrationSta
         );
         database.source_name = Some(link.source_name.clone());
         database.run = link.run;
+        database.is_removed = link.is_removed;
         database.was_fully_selected = link.was_fully_selected;
         database.queries.clone_from(&link.queries);
         database.is_dropped_by_client = record.ownership == Ownership::Dropped;
@@ -81,6 +83,7 @@ pub fn describe(engine: &Engine, schema: &Schema, as_of_ns: i64) -> MigrationSta
             }
             if let Some(policy) = database.policies.get_mut(name) {
                 policy.has_client_duration = record.edits.duration_ns.is_some();
+                policy.is_migrated = record.ownership == Ownership::Migration;
             }
         }
     }

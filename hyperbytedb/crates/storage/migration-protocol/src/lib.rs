@@ -51,8 +51,11 @@ pub struct SyncRequest {
     /// Skips the checks that the source is current and comes from the same server.
     pub is_forced: bool,
     pub databases: Vec<SourceDatabase>,
-    /// Databases on the node whose source database has been dropped.
+    /// Databases on the node whose source database has been dropped, and whose copy is to be removed.
     pub removed_databases: Vec<String>,
+    /// Those whose copy stays. A source that lacks them because it predates them is outdated.
+    #[serde(default)]
+    pub kept_databases: Vec<String>,
     /// If set, only this policy is migrated.
     pub policy: Option<String>,
     pub includes_subscriptions: bool,
@@ -211,6 +214,9 @@ pub struct DatabaseStatus {
     /// The continuous queries that exist on the node, by name.
     pub existing_queries: BTreeMap<String, QueryStatus>,
     pub is_dropped_by_client: bool,
+    /// Whether a step of the migration was told to remove its copy.
+    #[serde(default)]
+    pub is_removed: bool,
     pub policies_dropped_by_clients: BTreeSet<String>,
     pub policies: BTreeMap<String, PolicyStatus>,
 }
@@ -221,6 +227,9 @@ pub struct PolicyStatus {
     pub duration_ns: i64,
     /// True if a client set the duration during the migration.
     pub has_client_duration: bool,
+    /// True if the migration has created it.
+    #[serde(default)]
+    pub is_migrated: bool,
     /// By the node's clock, points before this time may have expired. In nanoseconds since 1970.
     pub intact_since_ns: i64,
     /// Its id as a bucket.

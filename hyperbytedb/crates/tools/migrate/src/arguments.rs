@@ -52,6 +52,7 @@ impl MigrationArgs {
         let mut args = Self::from_arg_matches(&parser.try_get_matches_from(arguments)?)?;
         args.skip
             .retain(|part| *part != SchemaPart::Users || !status.includes_users);
+        args.selection.forbids_removals = true;
         Ok(args)
     }
 

@@ -8,12 +8,15 @@ use client::output::{CommandError, format_time};
 use client::rows::query_rows;
 use influxql::ast::{CreateContinuousQuery, Measurement, MeasurementName, SelectStatement, Source};
 use influxql::quote_ident;
-use migration_protocol::{BackfillOutcome, BackfillStatus, MigrationStatus};
+use migration_protocol::{BackfillOutcome, BackfillStatus, DatabaseStatus, MigrationStatus};
 use storage::migration::VerifyScope;
 use storage::{PolicyName, TimeSpan};
 
 use super::continuous_queries::{existing, parse, pending_statements};
 use super::node_api::NodeApi;
+use super::run::now_ns;
+use super::selection::has_database;
+use super::source::MigrationSource;
 use super::verification::stored_digests;
 
 /// How long after the end of an interval InfluxDB may not have computed it yet. It looks for due queries every second.
@@ -22,9 +25,16 @@ const INFLUXDB_LAG_NS: i64 = 2_000_000_000;
 const STALL_TIMEOUT: Duration = Duration::from_secs(300);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
+/// Results that cannot be computed.
+pub struct Hole {
+    /// The node's name of the query's database.
+    pub database: String,
+    pub message: String,
+}
+
 /// Describes each pending query whose results may have a hole, because points that it would have to read have expired
 /// on the node since the migration was opened.
-pub fn find_holes(status: &MigrationStatus) -> Vec<String> {
+pub fn find_holes(status: &MigrationStatus) -> Vec<Hole> {
     let intact_since = |measurement: &Measurement| {
         let PolicyName { database, policy } = policy_name(measurement)?;
         Some(
@@ -42,34 +52,50 @@ pub fn find_holes(status: &MigrationStatus) -> Vec<String> {
         // Results that would have expired too are not missed.
         let kept_since = query.select.target.as_ref().and_then(intact_since);
         let from_ns = status.opened_ns.max(kept_since)?;
-        (from_ns < until_ns).then(|| {
-            format!(
+        (from_ns < until_ns).then(|| Hole {
+            database: query.database.clone(),
+            message: format!(
                 "the results of {:?} on {:?} from {} to {} cannot be computed, because their source points have expired",
                 query.name,
                 query.database,
                 format_time(from_ns),
                 format_time(until_ns)
-            )
+            ),
         })
     });
     holes.collect()
 }
 
-/// Runs the backfills to their end. `source_ns` is the time of InfluxDB's last change. Returns the errors of those that
-/// failed.
+/// The linked databases by their names on the node, without those that the final run's source lacks.
+pub fn remaining_databases<'a>(
+    status: &'a MigrationStatus,
+    source: Option<&MigrationSource>,
+) -> BTreeMap<&'a str, &'a DatabaseStatus> {
+    status
+        .linked_databases()
+        .filter(|(source_name, ..)| {
+            source.is_none_or(|source| has_database(source.schema(), source_name))
+        })
+        .map(|(_, name, database)| (name, database))
+        .collect()
+}
+
+/// Runs the backfills to their end. `source` is that of the final run. Returns the errors of those that failed.
 pub fn run(
     api: &mut NodeApi,
     status: &MigrationStatus,
     queries: &[CreateContinuousQuery],
-    source_ns: Option<i64>,
+    source: Option<&MigrationSource>,
 ) -> Result<Vec<String>, CommandError> {
-    // The node has capped the times of the runs at its own clock.
-    let runs = status
-        .linked_databases()
-        .filter_map(|(_, _, database)| database.run);
-    let stopped_ns = runs.map(|run| run.as_of_ns).chain(source_ns).min();
+    // The node has capped the times of the runs at its own clock. The last run of a database that InfluxDB has dropped
+    // may be long ago, and says nothing about the stop.
+    let stopped_ns = remaining_databases(status, source)
+        .values()
+        .filter_map(|database| Some(database.run?.as_of_ns))
+        .chain(source.and_then(MigrationSource::as_of_ns))
+        .min();
     let computed_until = stopped_ns
-        .unwrap_or_default()
+        .unwrap_or_else(now_ns)
         .saturating_sub(INFLUXDB_LAG_NS);
     let moved_ns = first_client_points(api, status, queries, computed_until)?;
     let mut failures = Vec::new();

@@ -12,6 +12,7 @@ use migration_protocol::{MigrationStatus, QueryStatus};
 use super::backfills;
 use super::node_api::NodeApi;
 use super::selection::MigrationSelection;
+use super::source::MigrationSource;
 
 /// The statements that create the queries of the open migration.
 pub fn pending_statements(status: &MigrationStatus) -> impl Iterator<Item = &String> {
@@ -40,12 +41,12 @@ pub fn existing<'a>(
         .get(&query.name)
 }
 
-/// Creates the pending queries, and backfills what InfluxDB could not compute. `source_ns` is the time of its last
-/// change. Returns the errors of the queries that failed.
+/// Creates the pending queries, and backfills what InfluxDB could not compute. `source` is that of the final
+/// run. Returns the errors of the queries that failed.
 pub fn start(
     api: &mut NodeApi,
     status: &MigrationStatus,
-    source_ns: Option<i64>,
+    source: Option<&MigrationSource>,
 ) -> Result<Vec<String>, CommandError> {
     let mut failures = Vec::new();
     let mut created = Vec::new();
@@ -65,7 +66,7 @@ pub fn start(
     }
     let created_count = created.len();
     created.retain(CreateContinuousQuery::aggregates_by_time);
-    failures.extend(backfills::run(api, status, &created, source_ns)?);
+    failures.extend(backfills::run(api, status, &created, source)?);
     print(&format!(
         "continuous queries: {created_count} created, {} backfilled\n",
         created.len()

@@ -307,18 +307,28 @@ impl FinishCommand {
                 failures.extend(start_tasks(api, v2).err().map(|error| error.to_string()));
             }
         } else if !self.skip.contains(&SchemaPart::Cqs) {
-            let source_ns = run.and_then(|run| run.source.as_of_ns());
+            let source = run.map(|run| &run.source);
             let status = api.status(None)?;
-            let holes = backfills::find_holes(&status);
-            if !holes.is_empty() && !self.no_clients {
-                holes.iter().for_each(|hole| warn(hole));
+            let holes = if self.no_clients {
+                Vec::new()
+            } else {
+                backfills::find_holes(&status)
+            };
+            holes.iter().for_each(|hole| warn(&hole.message));
+
+            // A database that InfluxDB has dropped does not keep the others from finishing.
+            let remaining = backfills::remaining_databases(&status, source);
+            if holes
+                .iter()
+                .any(|hole| remaining.contains_key(hole.database.as_str()))
+            {
                 self.refuse_unless_forced(
                     "the migration has outlasted a retention policy, so those results lack what clients wrote to the \
                      node in that time. If no client had moved yet, nothing is lost. Otherwise, lengthen the policy, \
                      write those points again, and backfill the queries once the migration is finished",
                 )?;
             }
-            failures = continuous_queries::start(api, &status, source_ns)?;
+            failures = continuous_queries::start(api, &status, source)?;
         }
         failures.iter().for_each(|failure| warn(failure));
         if failures.is_empty() || self.force {

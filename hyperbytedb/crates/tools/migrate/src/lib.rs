@@ -9,6 +9,7 @@
 //! of an earlier comparison is trusted, so `finish` is a run of its own, followed by the close. The state file holds
 //! only the last run's report and options.
 
+mod absent;
 mod arguments;
 mod backfills;
 mod chunks;
@@ -61,12 +62,13 @@ pub struct MigrateCommand {
 
 #[derive(Debug, Clone, Subcommand)]
 enum MigrateSubcommand {
-    /// Show what would be copied and list unreadable data, without writing to the node
+    /// Show what would be copied or removed and list unreadable data, without writing to the node
     Plan(plan::PlanCommand),
     /// Copy the schema, the users and all points, and verify them.
     ///
     /// Safe to repeat: each run applies the changes made in InfluxDB, including deletes, and never reverts changes that
-    /// clients made on this node. Exit status: 3 if something could not be read or created, 5 if values are missing.
+    /// clients made on this node. A database that InfluxDB has dropped is removed only if --db names it. Exit status: 3
+    /// if something could not be read or created, 5 if values are missing.
     Run(run::RunCommand),
     /// Compare every value in InfluxDB with this node, without writing anything.
     ///

@@ -15,6 +15,20 @@ const TIMEOUT: Duration = Duration::from_secs(3600);
 /// The maximum number of attempts per request. Retries cover the few seconds in which a cluster is unavailable after
 /// its leader fails. All operations are safe to retry.
 const MAX_ATTEMPTS: u32 = 30;
+/// The timeout of a request that a command can do without.
+const OPTIONAL_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Like [`NodeApi::status`], but asks only once and does not wait long.
+pub fn try_status(connection: &Connection) -> Result<MigrationStatus, CommandError> {
+    let request = serde_json::to_value(StatusRequest::default())?;
+    let status = connection.request_json(
+        Method::POST,
+        "/api/v1/migration/status",
+        Some(&request),
+        OPTIONAL_TIMEOUT,
+    )?;
+    Ok(serde_json::from_value(status)?)
+}
 
 pub struct NodeApi {
     pub session: HttpSession,

@@ -1,16 +1,18 @@
-//! `migrate plan`: shows what a run would copy.
+//! `migrate plan`: shows what a run would copy or remove.
 
 use std::path::PathBuf;
 use std::time::Instant;
 
 use clap::Args;
 use client::output::{
-    CommandError, escape_line, format_bytes, format_count, format_table, format_time, print,
+    CommandError, escape_line, format_bytes, format_count, format_table, format_time, print, warn,
 };
 use influxdb_files::{Database, RetentionPolicy};
 use migration_protocol::MigrationStatus;
 use migration_protocol::describe_duration;
 
+use super::absent::AbsentDatabases;
+use super::node_api::try_status;
 use super::run::now_ns;
 use super::selection::MigrationSelection;
 use super::source::{MigrationSource, SourceShard};
@@ -30,13 +32,13 @@ pub struct PlanCommand {
 }
 
 impl PlanCommand {
-    /// Prints what a run would copy.
+    /// Prints what a run would copy or remove.
     ///
     /// # Errors
     /// When the source has no InfluxDB data, or a selected database is missing.
     pub fn show(&self) -> Result<(), CommandError> {
         let mut source = self.migration.source.open()?;
-        let status = MigrationStatus::default();
+        let status = self.node_status();
         let selection = source.select(&self.migration.selection, &status)?;
         let schema = source.schema();
         let shards = source.shards();
@@ -58,6 +60,7 @@ impl PlanCommand {
         let mut text = format_table(&rows);
 
         let (mut notes, problems) = source.notes_and_problems();
+        notes.extend(AbsentDatabases::for_run(&source, &selection, &status).notes());
         let (contents, postponed) = match source.v2() {
             Some(v2) => summarize_v2(v2, &selection, &mut notes),
             None => (
@@ -88,6 +91,19 @@ impl PlanCommand {
         Self::estimate(&source, &selection, &shards)?;
         arguments::print_run_command(&self.migration, &source);
         Ok(())
+    }
+
+    /// People make a plan before they have a node, so it can do without one.
+    fn node_status(&self) -> MigrationStatus {
+        let node = self.migration.target.connection();
+        try_status(&node).unwrap_or_else(|error| {
+            warn(&format!(
+                "note: this plan assumes a first run, which removes nothing, because {} (--to) did not say what \
+                 earlier runs have copied: {error}",
+                node.redacted_url()
+            ));
+            MigrationStatus::default()
+        })
     }
 
     /// Reads one sample shard to estimate the total number of values and the read time.

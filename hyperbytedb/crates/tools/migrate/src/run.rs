@@ -5,7 +5,7 @@ use std::thread;
 
 use chrono::Utc;
 use clap::Args;
-use client::output::CommandError;
+use client::output::{CommandError, print};
 use client::progress::ProgressDisplay;
 use migration_protocol::{
     CompleteRequest, DatabaseStatus, MigrationStatus, SyncResponse, is_older,
@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 use storage::TimeSpan;
 use storage::migration::{ValueOutcome, VerifyScope};
 
+use super::absent::AbsentDatabases;
 use super::node_api::NodeApi;
 use super::plan::PlanCommand;
 use super::selection::MigrationSelection;
@@ -21,6 +22,9 @@ use super::source::{MigrationSource, SourceShard};
 use super::state::{Endpoints, MigrationReport, ReportEntry, StateWriter};
 use super::worker::{JobMode, JobResult, JobTarget, MigrationJob, MigrationWorker};
 use super::{MigrationArgs, StateFileArgs, arguments, ranges, report, schema};
+
+const REMOVAL_WARNING: &str =
+    "if you drop a database in InfluxDB first, leave out its --db, or its copy is removed too\n";
 
 /// The options that `run` and `verify` share.
 #[derive(Debug, Clone, Args)]
@@ -32,7 +36,7 @@ struct RunOptions {
     /// Number of shards to read in parallel (default: the number of CPUs, or 1 for a running server)
     #[arg(long)]
     workers: Option<usize>,
-    /// Only show what would be copied, like `migrate plan`
+    /// Only show what would be copied or removed, like `migrate plan`
     #[arg(long)]
     dry_run: bool,
 }
@@ -83,10 +87,14 @@ impl RunCommand {
             mode: JobMode::Copy,
             is_forced: self.force,
         };
+        let may_remove = selection.may_remove_any();
         let state = run.copy(&mut api, &[selection], &self.options.file, Vec::new())?;
         report::check_outcome(&state.report, true)?;
         if !self.no_finish_hint {
             arguments::print_finish_command(args, &source, &api.status(None)?);
+            if may_remove {
+                print(REMOVAL_WARNING);
+            }
         }
         Ok(())
     }
@@ -145,6 +153,9 @@ impl MigrationRun<'_> {
                 &api.status(None)?,
                 &mut read_problems,
             );
+            let absent = AbsentDatabases::for_run(self.source, selection, &status);
+            absent.skip_kept(self.source, &mut new_jobs);
+            notes.extend(absent.notes());
             new_jobs
                 .iter_mut()
                 .for_each(|job| job.scope.source = Some(run));
@@ -333,7 +344,10 @@ impl VerifyCommand {
         check_time_range(&source, &selection)?;
 
         let (mut notes, mut problems) = source.notes_and_problems();
-        let jobs = plan_jobs(&source, &selection, &status, &mut problems);
+        let mut jobs = plan_jobs(&source, &selection, &status, &mut problems);
+        let absent = AbsentDatabases::find(&source, &selection, &status);
+        absent.skip_kept(&source, &mut jobs);
+        notes.extend(absent.kept_notes);
         if jobs.is_empty() && problems.is_empty() {
             return Err("the source has no database to compare".into());
         }

@@ -6,6 +6,7 @@ use influxdb_files::{Database, RetentionPolicy, User};
 use migration_protocol::{MigrationStatus, SourceDatabase, SourceUser, SyncRequest};
 use storage::{PolicyChange, Privilege, Subscription};
 
+use super::absent::AbsentDatabases;
 use super::selection::MigrationSelection;
 use super::source::MigrationSource;
 use super::{MigrationArgs, PROBE_DATABASE, SUBSCRIPTION, SchemaPart, continuous_queries};
@@ -36,15 +37,11 @@ pub fn sync_request(
         Some(description)
     });
 
-    let names: BTreeSet<&str> = schema
-        .databases
-        .iter()
-        .map(|database| database.name.as_str())
-        .collect();
-    let removed = status.linked_databases().filter(|(source_name, name, _)| {
-        *source_name == PROBE_DATABASE
-            || !names.contains(source_name) && selection.target_name(source_name) == Some(*name)
-    });
+    let probes = status
+        .linked_databases()
+        .filter(|(source_name, ..)| *source_name == PROBE_DATABASE)
+        .map(|(_, name, _)| name.to_string());
+    let absent = AbsentDatabases::for_run(source, selection, status);
 
     let (users, organization) = match source.v2().map(|v2| v2.describe(selection, status)) {
         Some(v2) => (v2.users, Some(v2.organization)),
@@ -60,7 +57,8 @@ pub fn sync_request(
         is_from_directory: source.is_directory(),
         is_forced: false,
         databases: databases.collect(),
-        removed_databases: removed.map(|(_, name, _)| name.to_string()).collect(),
+        removed_databases: absent.removed.into_iter().chain(probes).collect(),
+        kept_databases: absent.kept,
         policy: selection.policy.clone(),
         includes_subscriptions: args.includes(SchemaPart::Subscriptions),
         users: args.includes(SchemaPart::Users).then_some(users),

@@ -19,7 +19,8 @@ const INTERNAL_DATABASE: &str = "_internal";
 #[derive(Debug, Clone, Default, PartialEq, Args)]
 pub struct MigrationSelection {
     /// Database to migrate; may be repeated. `OLD:NEW` renames it (default: all except `_internal`). For InfluxDB 2.x,
-    /// `ID:NEW` renames one bucket without leaving out the others
+    /// `ID:NEW` renames one bucket without leaving out the others. Naming a database that InfluxDB has dropped removes
+    /// its copy
     #[arg(long = "db", visible_alias = "database", value_name = "NAME[:NEW]")]
     databases: Vec<String>,
     /// Migrate only this retention policy
@@ -45,6 +46,9 @@ pub struct MigrationSelection {
     /// If set, exactly these databases are selected. Maps source names to target names.
     #[arg(skip)]
     exact_names: Option<BTreeMap<String, String>>,
+    /// True if no database may be removed for being in `databases`, as when they come from a state file.
+    #[arg(skip)]
+    pub forbids_removals: bool,
 }
 
 /// What the final run covers.
@@ -55,6 +59,13 @@ pub struct FinalSelection {
     pub notes: Vec<String>,
     /// Unselected databases of which earlier runs copied a part. It is not known which part.
     pub left_out: Vec<String>,
+}
+
+pub fn has_database(schema: &Schema, name: &str) -> bool {
+    schema
+        .databases
+        .iter()
+        .any(|database| database.name == name)
 }
 
 impl MigrationSelection {
@@ -75,6 +86,25 @@ impl MigrationSelection {
         }
         let earlier = self.earlier_names.get(database).map(String::as_str);
         earlier.or((database != INTERNAL_DATABASE).then_some(database))
+    }
+
+    /// Returns true if this command line names all of a database, and its copy `target`.
+    pub fn may_remove(&self, database: &str, target: &str) -> bool {
+        if !self.allows_removals() {
+            return false;
+        }
+
+        let is_named = self.databases.iter().any(|argument| argument == database);
+        (is_named && database == target) || self.renames().any(|names| names == (database, target))
+    }
+
+    fn allows_removals(&self) -> bool {
+        !(self.forbids_removals || self.only_renames || self.is_partial())
+    }
+
+    /// Returns true if these options would remove a database once InfluxDB has dropped it.
+    pub fn may_remove_any(&self) -> bool {
+        self.allows_removals() && !self.databases.is_empty()
     }
 
     fn renames(&self) -> impl Iterator<Item = (&str, &str)> {
@@ -174,7 +204,10 @@ impl MigrationSelection {
         let linked = status.linked_databases();
         for (source, target, database) in linked.filter(|(source, ..)| *source != PROBE_DATABASE) {
             let is_selected = self.target_name(source) == Some(target);
-            if database.was_fully_selected {
+            if !has_database(schema, source) {
+                // Nothing of it can be left out. The run says what becomes of it.
+                databases.insert((source, target), false);
+            } else if database.was_fully_selected {
                 if !is_selected || self.is_partial() {
                     notes.push(format!(
                         "all of {source:?} is included, as in an earlier step"
@@ -225,12 +258,17 @@ impl MigrationSelection {
             groups.retain(|(_, names)| !names.is_empty());
         }
 
+        let whole = Self {
+            databases: self.databases.clone(),
+            forbids_removals: !self.allows_removals(),
+            ..Self::default()
+        };
         let parts = groups.into_iter().map(|(is_partial, names)| Self {
             exact_names: Some(names),
             ..if is_partial {
                 self.clone()
             } else {
-                Self::default()
+                whole.clone()
             }
         });
         FinalSelection {
@@ -313,6 +351,19 @@ impl MigrationSelection {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn copy_may_be_removed_only_under_the_name_that_is_given() {
+        let selection = MigrationSelection::from_databases(&["a", "b:c"]);
+        assert!(selection.may_remove("a", "a"));
+        assert!(selection.may_remove("b", "c"));
+        assert!(!selection.may_remove("a", "other"));
+        assert!(!selection.may_remove("b", "b"));
+        assert!(!MigrationSelection::default().may_remove("a", "a"));
+
+        let rename = MigrationSelection::from_databases(&["00000000000000b4:c"]).for_buckets();
+        assert!(!rename.may_remove("00000000000000b4", "c"));
+    }
 
     #[test]
     fn database_rename_allows_colon_in_name() {

@@ -17,6 +17,7 @@ use migration_protocol::{
 use observability::secrets::redact_urls_in;
 use url::Url;
 
+use super::absent::AbsentDatabases;
 use super::node_api::NodeApi;
 use super::selection::MigrationSelection;
 use super::source::MigrationSource;
@@ -108,10 +109,10 @@ impl SubscribeCommand {
         request.is_forced = self.force;
         request.users = None;
         let response: SyncResponse = api.call("sync", &request)?;
-        response
-            .notes
-            .iter()
-            .for_each(|note| warn(&format!("note: {note}")));
+        let absent = AbsentDatabases::for_run(&source, &selection, &status);
+        for note in response.notes.into_iter().chain(absent.notes()) {
+            warn(&format!("note: {note}"));
+        }
 
         // Reuse the password, so that existing subscriptions outside the selection keep working.
         let password = existing_password(source.schema())

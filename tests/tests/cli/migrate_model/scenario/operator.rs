@@ -10,7 +10,10 @@ use process_tests::wait;
 
 use super::live::{current_second, wait_for_next_second};
 use super::{OLD_ADMIN, Scenario};
+use crate::migrate_model::change::Change;
+use crate::migrate_model::ledger::Ledger;
 use crate::migrate_model::session::CommandOutcome;
+use crate::migrate_model::state::Values;
 
 /// Ways to leave something out of the last run.
 const NARROW_OPTIONS: [&[&str]; 4] = [
@@ -170,6 +173,7 @@ impl Scenario {
             let mut verify = self.command(&arguments, source);
             self.execute(&mut verify).assert_success();
         }
+        self.remove_dropped_databases(source);
         let mut finish = match state.filter(|_| !self.generator.one_in(3)) {
             Some(state) => {
                 let node = self.any_node();
@@ -189,6 +193,49 @@ impl Scenario {
             let mut finish = self.command(&["migrate", "finish"], source);
             self.execute(&mut finish).assert_success();
         }
+    }
+
+    /// Checks that a run spares the databases that InfluxDB has dropped, and then names each of them.
+    fn remove_dropped_databases(&mut self, source: &str) {
+        let old = Ledger::from_changes(&self.old_changes);
+        let was_dropped = |name: &String| {
+            self.old_changes
+                .iter()
+                .any(|change| matches!(change, Change::DropDatabase(other) if other == name))
+        };
+        let dropped: Vec<String> = self
+            .target
+            .schema()
+            .databases
+            .into_keys()
+            .filter(|name| was_dropped(name) && !old.has_database(name))
+            .collect();
+        if dropped.is_empty() {
+            return;
+        }
+
+        let before = self.values_in(&dropped);
+        let mut run = self.command(&["migrate", "run"], source);
+        let outcome = self.execute(&mut run);
+        self.force_run_if_advised(&outcome, source);
+        assert_eq!(self.values_in(&dropped), before);
+
+        for name in &dropped {
+            let arguments = ["migrate", "run", "--force", "--skip=users", "--db", name];
+            let mut run = self.command(&arguments, source);
+            let outcome = self.execute(&mut run);
+            // A client may have created it, without any step having seen it in InfluxDB.
+            if !outcome.text.contains("InfluxDB has no database") {
+                outcome.assert_success();
+            }
+        }
+    }
+
+    fn values_in(&self, databases: &[String]) -> Values {
+        self.target.wait_in_sync();
+        let mut values = self.target.schema().read_values(self.target.session(0));
+        values.retain(|key, _| databases.contains(&key.database));
+        values
     }
 
     /// Expects success, or a refusal because the directory might be an outdated copy. Points that were forwarded late
