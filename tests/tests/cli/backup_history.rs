@@ -231,3 +231,33 @@ fn restore_names_paused_streams_and_active_subscriptions_without_their_secrets()
         "{output}"
     );
 }
+
+#[test]
+fn keep_zero_keeps_all_backups_and_says_so() {
+    let sandbox = Sandbox::new();
+    let node = start(&sandbox);
+    backup(&sandbox, &node, &[]);
+
+    let (is_success, output) = try_backup(&sandbox, &node, &["--keep", "0"]);
+    assert!(
+        is_success && output.contains("keeps all backups"),
+        "{output}"
+    );
+    assert_eq!(stored(&sandbox, "manifests").len(), 2);
+}
+
+#[test]
+fn keep_spares_the_new_backup_when_an_earlier_one_is_dated_later() {
+    let sandbox = Sandbox::new();
+    let node = start(&sandbox);
+    backup(&sandbox, &node, &[]);
+    let earlier = stored(&sandbox, "manifests").remove(0);
+    let postdated = earlier.with_file_name("22000101T000000.000Z-1.json");
+    fs::rename(earlier, &postdated).unwrap();
+
+    node.client().write("d", "m v=1 1");
+    backup(&sandbox, &node, &["--keep", "1"]);
+    assert!(!postdated.exists());
+    assert_eq!(stored(&sandbox, "manifests").len(), 1);
+    verify(&sandbox);
+}

@@ -60,7 +60,7 @@ pub struct BackupCommand {
     /// Back up only this database, without users
     #[arg(long, visible_alias = "db")]
     database: Option<String>,
-    /// Number of backups to retain for this node or database; older ones are deleted
+    /// Number of backups to retain for this node or database; older ones are deleted. 0 keeps all
     #[arg(long)]
     keep: Option<usize>,
     /// Maximum copy rate in MiB/s; 50 has little impact on the writes of a busy node
@@ -166,8 +166,10 @@ pub(crate) fn create_backup(
     let _ignored = session.send(Method::DELETE, &path, "", Bytes::new(), FILE_TIMEOUT);
 
     let (files_copied, bytes_copied) = result?;
-    if let Some(keep) = command.keep {
-        prune_backups(store, &backup.manifest, keep.max(1))?;
+    match command.keep {
+        Some(0) => warn("note: --keep 0 keeps all backups"),
+        Some(keep) => prune_backups(store, &backup, keep)?,
+        None => {}
     }
 
     let name = &backup.name;

@@ -12,22 +12,29 @@ use crate::store::FileStore;
 /// A younger file that no manifest lists may belong to a backup that is still running.
 const LEFTOVER_AGE: Duration = Duration::from_secs(24 * 3600);
 
-/// Keeps the `keep` newest backups that cover the same node and databases as `newest`, and removes the older ones.
+/// Keeps `keep` backups of the same node and databases: `just_made` and the newest others. Removes the older ones.
 /// Also removes the node's files that no remaining backup refers to.
 pub fn prune_backups(
     store: &FileStore,
-    newest: &Manifest,
+    just_made: &StoredBackup,
     keep: usize,
 ) -> Result<(), CommandError> {
+    let newest = &just_made.manifest;
     // Manifests written by older releases have node ID 0 and match any node.
     let has_same_scope = |other: &Manifest| {
         [newest.node_id(), 0].contains(&other.node_id()) && other.database == newest.database
     };
+
+    // It is the newest even if a wrong clock has given others a later name.
+    let mut names = list_backup_names(store)?;
+    names.retain(|name| *name != just_made.name);
+    names.push(just_made.name.clone());
+
     let mut expired = Vec::new();
     let mut referenced = HashSet::new();
     let mut directories = BTreeSet::new();
     let mut kept_count = 0;
-    for name in list_backup_names(store)?.into_iter().rev() {
+    for name in names.into_iter().rev() {
         let backup = StoredBackup::read(store, &name)?;
         // The directory of node ID 0 contains those of all other nodes.
         if backup.manifest.db_id != 0 && backup.manifest.node_id() == newest.node_id() {
