@@ -48,8 +48,7 @@ pub fn open(
     };
     tracing::error!(path = %path.display(), damage = corruption, "database is corrupt; starting with an empty one");
     on_corruption()
-        .and_then(|()| std::fs::remove_dir_all(path))
-        .and_then(|()| std::fs::create_dir_all(path))
+        .and_then(|()| rocksdb_files::remove_database(path))
         .map_err(describe_error)?;
     Ok(DB::open(&options, path)?)
 }
@@ -143,6 +142,32 @@ mod tests {
 
         let database = open(directory.path(), 1 << 20, || Ok(())).unwrap();
         assert_eq!(database.iterator(rocksdb::IteratorMode::Start).count(), 9);
+    }
+
+    #[test]
+    fn files_of_others_outlive_a_corrupt_database_and_are_not_taken_for_its_own() {
+        let directory = crashed_directory();
+        let others = [
+            "notes.log",
+            "MANIFEST.txt",
+            "files/000001.sst",
+            "app.log/1.parquet",
+        ]
+        .map(|name| directory.path().join(name));
+        for path in &others {
+            std::fs::create_dir_all(path.parent().unwrap()).unwrap();
+            // In a log, these bytes would be corruption.
+            std::fs::write(path, vec![5; 40_000]).unwrap();
+        }
+        let count_records = || {
+            let database = open(directory.path(), 1 << 20, || Ok(())).unwrap();
+            database.iterator(rocksdb::IteratorMode::Start).count()
+        };
+        assert_eq!(count_records(), RECORDS);
+
+        std::fs::write(directory.path().join("CURRENT"), "corrupt").unwrap();
+        assert_eq!(count_records(), 0);
+        assert!(others.iter().all(|path| path.exists()));
     }
 
     /// `DAMAGE_SEEDS=1000` runs 1000 seeds. `make damage` selects this test by the word "damage" in its name.

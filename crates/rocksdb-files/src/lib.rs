@@ -26,6 +26,16 @@ const LAST_TYPE: u8 = 4;
 const DATA_TYPES: std::ops::RangeInclusive<u8> = FULL_TYPE..=LAST_TYPE;
 /// Added to each stored checksum, as RocksDB does for checksums that are stored with their data.
 const CRC_MASK_DELTA: u32 = 0xA282_EAD8;
+/// What stands before and after the number in the names of a database's files.
+const NUMBERED_FILES: [(&str, &str); 7] = [
+    ("", ".log"),
+    ("", ".sst"),
+    ("", ".blob"),
+    ("", ".dbtmp"),
+    ("MANIFEST-", ""),
+    ("OPTIONS-", ""),
+    ("OPTIONS-", ".dbtmp"),
+];
 /// The file name suffix of the copy of a corrupt file.
 pub const CORRUPT_COPY_SUFFIX: &str = ".damaged";
 
@@ -176,15 +186,14 @@ pub fn check_directory(directory: &Path) -> io::Result<DirectoryCheck> {
         let entry = entry?;
         let name = entry.file_name();
         let name = name.to_string_lossy();
-        let log_stem = name.strip_suffix(".log");
-        let is_manifest = name.starts_with("MANIFEST") && !name.ends_with(CORRUPT_COPY_SUFFIX);
-        if log_stem.is_none() && !is_manifest {
+        let log_number = file_number(&name, "", ".log");
+        if log_number.is_none() && file_number(&name, "MANIFEST-", "").is_none() {
             continue;
         }
 
         let check = check_file(&entry.path())
             .map_err(|error| io::Error::new(error.kind(), format!("{name}: {error}")))?;
-        if let Some(number) = log_stem.and_then(|stem| stem.parse::<u64>().ok()) {
+        if let Some(number) = log_number {
             log_ends.insert(number, check.ends_badly);
         }
         if check.corruption != LogCorruption::default() {
@@ -197,6 +206,35 @@ pub fn check_directory(directory: &Path) -> io::Result<DirectoryCheck> {
         corrupt_files,
         older_log_ends_badly: log_ends.into_values().any(|ends_badly| ends_badly),
     })
+}
+
+/// The number in a name such as `000012.log`.
+fn file_number(name: &str, prefix: &str, suffix: &str) -> Option<u64> {
+    name.strip_prefix(prefix)?
+        .strip_suffix(suffix)?
+        .parse()
+        .ok()
+}
+
+/// Removes the files of a database, and nothing else that its directory holds.
+///
+/// # Errors
+/// When the directory cannot be read, or a file cannot be removed.
+pub fn remove_database(directory: &Path) -> io::Result<()> {
+    for entry in fs::read_dir(directory)? {
+        let entry = entry?;
+        if entry.file_name().to_str().is_some_and(is_database_file) {
+            fs::remove_file(entry.path())?;
+        }
+    }
+    Ok(())
+}
+
+fn is_database_file(name: &str) -> bool {
+    matches!(name, "CURRENT" | "IDENTITY")
+        || NUMBERED_FILES
+            .iter()
+            .any(|(prefix, suffix)| file_number(name, prefix, suffix).is_some())
 }
 
 /// Backs up a corrupt file, then patches the records on which RocksDB would loop forever so that it skips them.

@@ -85,10 +85,9 @@ pub struct NodeServices {
 impl NodeServices {
     /// Opens the storage engine.
     pub fn open(config: &Config, environment: Environment) -> Result<Self, AppError> {
-        let meta_dir = Path::new(&config.storage.meta_dir);
         let engine = Arc::new(Engine::open_with(engine_config(config), environment)?);
         // The engine has locked `meta_dir`, so no other process can use a scratch directory inside it.
-        remove_old_scratch_dir(&meta_dir.join("chdb"));
+        remove_old_scratch_dir(&config.scratch_dir("chdb"));
 
         let cluster = &config.cluster;
         let cluster = cluster

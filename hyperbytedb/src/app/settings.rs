@@ -1,7 +1,6 @@
 //! Converts the configuration to the settings of the server's components, so that the crate `config` need not depend
 //! on them.
 
-use std::path::Path;
 use std::time::Duration;
 use streams::StreamSettings;
 
@@ -194,7 +193,7 @@ pub fn sql(config: &Config) -> Option<PoolSettings> {
         threads => threads,
     };
     keys.enabled.then(|| PoolSettings {
-        directory: Path::new(&config.storage.meta_dir).join("sql"),
+        directory: config.scratch_dir("sql"),
         processes_max: keys.processes_max,
         idle_timeout: Duration::from_secs(keys.idle_secs),
         limits: EngineLimits {

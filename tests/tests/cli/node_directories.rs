@@ -1,9 +1,9 @@
-//! What offline commands may change in the directories that a configuration names.
+//! What a start and offline commands may change in the directories that a configuration names.
 
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use process_tests::node::find_files;
+use process_tests::node::{find_files, quote_path};
 use process_tests::{Sandbox, tools};
 
 use crate::influx::assert_failure;
@@ -146,4 +146,24 @@ fn forced_restore_deletes_nothing_if_another_file_would_be_taken_for_the_catalog
     }
     let node = sandbox.start();
     assert_eq!(node.client().rows("d", "SELECT v FROM m").len(), 2);
+}
+
+#[test]
+fn start_with_the_catalog_in_the_data_directory_spares_databases_named_like_scratch_directories() {
+    const DATABASES: [&str; 3] = ["sql", "iceberg", "chdb"];
+    let mut sandbox = Sandbox::new();
+    sandbox.set("storage", "meta_dir", &quote_path(&sandbox.data_dir()));
+    let node = sandbox.start();
+    for name in DATABASES {
+        node.client().run(&format!("CREATE DATABASE {name}"));
+        node.client().write(name, "m v=1 1");
+    }
+    node.client().flush();
+    node.stop();
+
+    let node = sandbox.start();
+    assert_eq!(sandbox.data_files(".parquet").len(), DATABASES.len());
+    for name in DATABASES {
+        assert_eq!(node.client().rows(name, "SELECT v FROM m"), [[1, 1]]);
+    }
 }

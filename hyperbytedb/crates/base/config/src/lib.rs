@@ -20,6 +20,7 @@ pub mod notifications;
 mod peer_port;
 pub mod reference;
 mod repeated;
+mod scratch;
 mod sources;
 mod sql;
 mod validate;

@@ -1,6 +1,6 @@
 //! Access to `iceberg.location`.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::OnceLock;
 
 use config::Config;
@@ -9,7 +9,7 @@ use storage_settings::bucket_settings;
 
 /// The directory for files that are being uploaded.
 pub(crate) fn scratch_dir(config: &Config) -> PathBuf {
-    Path::new(&config.storage.meta_dir).join("iceberg")
+    config.scratch_dir("iceberg")
 }
 
 /// Opens the location on first use, since that may fail or take long.
