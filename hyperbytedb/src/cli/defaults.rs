@@ -1,13 +1,17 @@
 //! Completes the connection options of a command from the file of `--config` and from the terminal. The values become
 //! the defaults of a second parse, so that no command has to know where they come from.
 
+use std::io::{self, IsTerminal};
 use std::path::Path;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
+use client::output::warn;
 use commands::health::local_endpoint;
 use commands::password::ask_for_password;
 use config::ConfigError;
+use observability::secrets::redact_url;
+use url::Url;
 
 /// The id of an option, and its default.
 type OptionDefault = (&'static str, String);
@@ -43,6 +47,17 @@ pub(super) fn find(
             defaults.push(("configured_certificate", certificate));
         }
     }
+
+    if config.is_some()
+        && io::stderr().is_terminal()
+        && let Some(url) = node_from_environment(matches)
+    {
+        warn(&format!(
+            "note: using the node {}, because HYPERBYTEDB_URL takes precedence over --config",
+            redact_url(url.as_str())
+        ));
+    }
+
     for (user, password, file, prompt) in LOGINS {
         // Without a terminal, the server's refusal names the other ways to pass a password.
         if source(matches, user) == Some(ValueSource::CommandLine)
@@ -55,6 +70,23 @@ pub(super) fn find(
         }
     }
     Ok(defaults)
+}
+
+/// The URL in `HYPERBYTEDB_URL`, if it decides which node the command acts on.
+fn node_from_environment(matches: &ArgMatches) -> Option<&Url> {
+    match matches.subcommand() {
+        // These contact no node.
+        Some(("restore", restore)) if !restore.contains_id("database") => None,
+        Some(("backup", backup)) if backup.subcommand().is_some() => None,
+        Some((_, sub_matches)) => node_from_environment(sub_matches),
+        None => {
+            let url_in = |id: &str| matches.try_get_one::<Url>(id).ok().flatten();
+            let is_used = source(matches, "url") == Some(ValueSource::EnvVariable)
+                && url_in("to").is_none()
+                && source(matches, "unix_socket").is_none();
+            url_in("url").filter(|_| is_used)
+        }
+    }
 }
 
 /// Where the value of an option of the innermost subcommand comes from; `None` if it has no value.

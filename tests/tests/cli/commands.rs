@@ -316,3 +316,52 @@ fn version_json_includes_commit_and_formats() {
         assert!(version["formats"][format].as_u64() > Some(1), "{version}");
     }
 }
+
+#[test]
+fn url_variable_beats_the_configuration_and_only_a_terminal_is_told() {
+    tools::find_program("script", "bsdutils");
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let query = format!(
+        "HYPERBYTEDB_URL=http://u:hunter2@{} {} query --config {} 'SHOW DATABASES' 2>&1",
+        node.address(),
+        process_tests::binary::hyperbytedb().display(),
+        sandbox.write_config().display()
+    );
+    let on_terminal = |shell: &str| {
+        tools::run(Command::new("script").args(["--quiet", "--command", shell, "/dev/null"]))
+    };
+
+    let printed = on_terminal(&query);
+    assert!(printed.contains(node.address()), "{printed}");
+    assert!(printed.contains("precedence over --config"), "{printed}");
+    assert!(!printed.contains("hunter2"), "{printed}");
+
+    let with_option = on_terminal(&format!("{query} --url {}", node.url()));
+    assert!(!with_option.contains("note"), "{with_option}");
+
+    let piped = tools::run(Command::new("sh").args(["-c", &query]));
+    assert!(!piped.contains("note"), "{piped}");
+}
+
+#[test]
+fn compressed_export_that_is_refused_leaves_the_earlier_one() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    let mut export = sandbox.command(&[
+        "export",
+        "--db=d",
+        "--compress",
+        "--out=nightly",
+        "--url",
+        node.url(),
+    ]);
+    tools::run(&mut export);
+    let path = sandbox.path().join("nightly");
+    let earlier = fs::read(&path).unwrap();
+
+    node.client().run("DROP DATABASE d");
+    assert_eq!(export.output().unwrap().status.code(), Some(1));
+    assert_eq!(fs::read(&path).unwrap(), earlier);
+}

@@ -1,10 +1,10 @@
 //! `hyperbytedb export`: exports points as line protocol, Parquet files or Iceberg tables.
 
 mod iceberg;
+mod output;
 mod parquet;
 
-use std::fs::File;
-use std::io::{self, BufWriter, ErrorKind, Write};
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -15,12 +15,11 @@ use client::connection::{Connection, ConnectionError, HttpSession, encode_parame
 use client::output::{CommandError, PartialFailure, format_bytes, format_count, report_outcome};
 use client::progress::ProgressDisplay;
 use export_formats::{INCOMPLETE_MARKER, SKIPPED_MARKER};
-use flate2::Compression;
-use flate2::write::GzEncoder;
 use hyper::Method;
 use hyper::body::Incoming;
 use ownership::Mark;
 
+use self::output::ExportOutput;
 use crate::node_directories::warn_if_inside;
 
 /// The timeout for starting an export. It is long because the node first flushes its memtables.
@@ -153,60 +152,20 @@ impl ExportCommand {
 }
 
 fn write_line_protocol(command: &ExportCommand) -> Result<(), CommandError> {
-    let mut out: Box<dyn Write> = match command.out.to_str() {
-        Some("-") => Box::new(io::stdout().lock()),
-        _ => Box::new(LazyFile {
-            path: command.out.clone(),
-            file: None,
-        }),
-    };
-    let omission_notice = if command.compress {
-        let mut encoder = GzEncoder::new(out, Compression::fast());
-        let omission_notice = download_lines(command, &mut encoder)?;
-        out = encoder.finish()?;
-        omission_notice
-    } else {
-        download_lines(command, &mut out)?
-    };
-    out.flush()?;
+    let mut out = ExportOutput::new(&command.out, command.compress);
+    let omission_notice = download_lines(command, &mut out)?;
+    out.finish()?;
+
     match omission_notice {
         Some(message) => Err(PartialFailure(message).into()),
         None => Ok(()),
     }
 }
 
-/// A file that is created on the first write. If the command is interrupted earlier, an existing file survives.
-struct LazyFile {
-    path: PathBuf,
-    file: Option<BufWriter<File>>,
-}
-
-impl LazyFile {
-    fn file(&mut self) -> io::Result<&mut BufWriter<File>> {
-        if self.file.is_none() {
-            self.file = Some(BufWriter::new(File::create(&self.path)?));
-        }
-        self.file
-            .as_mut()
-            .ok_or_else(|| io::Error::other("no file"))
-    }
-}
-
-impl Write for LazyFile {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        self.file()?.write(bytes)
-    }
-
-    /// Also creates the file if nothing was written.
-    fn flush(&mut self) -> io::Result<()> {
-        self.file()?.flush()
-    }
-}
-
 /// Writes lines as they arrive. Returns the node's message about points that it left out.
 fn download_lines(
     command: &ExportCommand,
-    out: &mut dyn Write,
+    out: &mut ExportOutput<'_>,
 ) -> Result<Option<String>, CommandError> {
     let mut path = command.request_path();
     if command.lponly {
