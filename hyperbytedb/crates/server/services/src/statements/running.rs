@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use auth::{Identity, may_see_query};
+use auth::{Identity, generate_id, may_see_query};
 use influxql::ast::Query;
 use parking_lot::Mutex;
 use query::error::QueryError;
@@ -19,14 +19,27 @@ use super::request::may_run_inline;
 const LOW_MEMORY_MESSAGE: &str = "query stopped: the node is low on memory; narrow the time range or the select \
     list, or try again when fewer queries are running";
 
+/// The ids begin below this number, so that they are short enough to type.
+const FIRST_ID_MAX: u64 = 1_000_000_000;
+
 /// All running requests of a process.
 #[derive(Debug, Default)]
 pub struct RunningQueries(Mutex<QueryRegistry>);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct QueryRegistry {
     last_id: u64,
     running: BTreeMap<u64, RunningEntry>,
+}
+
+impl Default for QueryRegistry {
+    /// Begins at a random id, so that a `KILL QUERY` which reaches another node, or a restarted one, stops nothing.
+    fn default() -> Self {
+        Self {
+            last_id: generate_id().0 % FIRST_ID_MAX,
+            running: BTreeMap::new(),
+        }
+    }
 }
 
 /// The statements of a running request.
@@ -304,6 +317,15 @@ mod tests {
         assert!(!queries.kill(id, &Identity::Server));
         drop(second);
         assert_eq!(queries.show(&Identity::Server)[0].rows(), 0);
+    }
+
+    #[test]
+    fn id_from_another_process_kills_nothing() {
+        let elsewhere = register(&Arc::default(), &Arc::default());
+        let queries = Arc::new(RunningQueries::default());
+        let _running = register(&queries, &Arc::default());
+
+        assert!(!queries.kill(elsewhere.id, &Identity::Server));
     }
 
     #[test]
