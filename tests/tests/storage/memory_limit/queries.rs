@@ -4,6 +4,7 @@ use std::fs;
 use std::ops::Range;
 use std::time::Duration;
 
+use process_tests::client::url_encode;
 use process_tests::random::{self, SeededRng};
 use process_tests::{Client, Node, Sandbox};
 
@@ -176,6 +177,29 @@ fn heavy_statements_take_at_most_twice_the_limit_at_one_and_ten_times_the_size_m
         node.kill();
     }
     assert!(failures.is_empty(), "{failures:#?}");
+}
+
+#[test]
+fn long_subquery_is_not_copied_for_each_level_around_it_measured() {
+    let sandbox = quiet_sandbox();
+    let node = sandbox.start();
+    node.client().run(&format!("CREATE DATABASE {DATABASE}"));
+    node.client().write(DATABASE, "m v=7 1");
+    let inner = format!("SELECT v FROM m WHERE host != '{}'", "x".repeat(2 << 20));
+    let statement = format!(
+        "{}{inner}{}",
+        "SELECT v FROM (".repeat(100),
+        ")".repeat(100)
+    );
+    let body = format!("db={DATABASE}&q={}", url_encode(&statement));
+    let form = [("Content-Type", "application/x-www-form-urlencoded")];
+    let before_mib = peak_mib(&node);
+
+    let reply = node.client().send("POST", "/query", &form, &body).unwrap();
+
+    assert!(reply.text().contains(",7]]"), "{}", reply.text());
+    let growth_mib = peak_mib(&node).saturating_sub(before_mib);
+    assert!(growth_mib < 100, "{growth_mib} MiB");
 }
 
 #[test]

@@ -12,6 +12,12 @@ pub trait Named {
     fn name(&self) -> &str;
 }
 
+impl Named for String {
+    fn name(&self) -> &str {
+        self
+    }
+}
+
 /// Distinct items in the order in which they were added.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DistinctList<T> {

@@ -4,6 +4,7 @@
 mod fields;
 pub mod filter;
 pub(super) mod predicate;
+mod size;
 pub(super) mod sources;
 pub(super) mod types;
 
@@ -11,6 +12,7 @@ use chrono_tz::Tz;
 use influxql::ast::{DataType, Expr, Fill, SelectStatement};
 use influxql::{Interval, TimeRange, column_names, ensure_stack, reduce_field, split_condition};
 
+use self::size::PlanBudget;
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::expression::expression_type;
@@ -100,9 +102,10 @@ pub fn plan_within(
         schema,
         context,
         time: period,
+        budget: PlanBudget::new(context),
     };
     let range = planner.split_time_range(select)?.1;
-    let planner = Planner {
+    let mut planner = Planner {
         time: TimeSpan::new(range.min, range.max).intersect(period),
         ..planner
     };
@@ -118,6 +121,7 @@ struct Planner<'a> {
     context: &'a QueryContext,
     /// The time range of the outermost statement. Wildcards expand to the columns that exist in it.
     time: TimeSpan,
+    budget: PlanBudget<'a>,
 }
 
 impl Planner<'_> {
@@ -136,13 +140,13 @@ impl Planner<'_> {
     }
 
     fn plan_select(
-        &self,
+        &mut self,
         select: &SelectStatement,
         is_outermost: bool,
     ) -> Result<SelectPlan, QueryError> {
         let (mut condition, time) = self.split_time_range(select)?;
 
-        let mut statement = select.clone();
+        let mut statement = select.with_sources(Vec::new());
         for field in &mut statement.fields {
             field.expr = reduce_field(&field.expr);
             rewrite_distinct(&mut field.expr);
@@ -153,7 +157,7 @@ impl Planner<'_> {
             .map(influxql::reduce_dimension)
             .collect();
 
-        let sources = self.resolve_sources(&statement.sources)?;
+        let sources = self.resolve_sources(&select.sources)?;
         let source_columns = types::SourceColumns::from_sources(&sources);
         for field in &mut statement.fields {
             source_columns.check_system_names(&field.expr, false)?;
@@ -164,7 +168,7 @@ impl Planner<'_> {
             source_columns.resolve(condition);
         }
 
-        fields::expand_wildcards(&mut statement, &source_columns)?;
+        fields::expand_wildcards(&mut statement, &source_columns, &mut self.budget)?;
         let mut dimensions = dimension_keys(&statement);
         dimensions.sort();
         dimensions.dedup();
@@ -176,7 +180,7 @@ impl Planner<'_> {
             .retain(|field| !matches!(&field.expr, Expr::VarRef { name, .. } if name == "time"));
         let fields = select_items(&statement)?;
 
-        Ok(SelectPlan {
+        let select_plan = SelectPlan {
             fields,
             columns: names,
             time_column,
@@ -197,7 +201,9 @@ impl Planner<'_> {
             timezone: statement.zone(),
             ascending: statement.sort.first().is_none_or(|sort| sort.ascending),
             has_target: statement.target.is_some(),
-        })
+        };
+        self.budget.add_inputs(&select_plan)?;
+        Ok(select_plan)
     }
 }
 

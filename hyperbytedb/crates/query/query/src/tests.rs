@@ -6,6 +6,7 @@ mod explain;
 mod limits;
 mod memory;
 mod operators;
+mod plan_size;
 mod pushdown;
 mod redundant_syntax;
 mod select;

@@ -49,8 +49,9 @@ pub fn execute_into(
         });
     }
 
-    for (measurement, single_statement) in split_by_measurement(statement, schema, context)? {
+    for (measurement, sources) in split_by_measurement(statement, schema, context)? {
         context.check()?;
+        let single_statement = restrict_statement(statement, sources);
         let periods = match plan(&single_statement, schema, context) {
             Ok(single_plan) => type_periods(&single_plan, schema, context)?,
             Err(_) => vec![ALL_TIMES],
@@ -93,28 +94,39 @@ fn has_conflicting_types<'a>(
     })
 }
 
-/// Splits a statement into one statement for each measurement that it reads, keyed by measurement name.
-fn split_by_measurement(
+/// The part of a source that reads one measurement. It borrows its subquery, since a copy of a long one for each of many
+/// measurements would not fit into memory.
+enum SingleSource<'a> {
+    Measurement(Measurement),
+    Subquery(&'a SelectStatement, Vec<SingleSource<'a>>),
+}
+
+fn restrict_statement(
     statement: &SelectStatement,
+    sources: Vec<SingleSource<'_>>,
+) -> SelectStatement {
+    let sources = sources.into_iter().map(|source| match source {
+        SingleSource::Measurement(measurement) => ast::Source::Measurement(measurement),
+        SingleSource::Subquery(inner, sources) => {
+            ast::Source::Subquery(Box::new(restrict_statement(inner, sources)))
+        }
+    });
+    statement.with_sources(sources.collect())
+}
+
+/// Splits the sources of a statement by the name of the measurement that they read.
+fn split_by_measurement<'a>(
+    statement: &'a SelectStatement,
     schema: &dyn SchemaView,
     context: &QueryContext,
-) -> Result<BTreeMap<String, SelectStatement>, QueryError> {
-    let template = SelectStatement {
-        sources: Vec::new(),
-        ..statement.clone()
-    };
-    let mut statements = BTreeMap::new();
-    let mut add = |measurement: String, source: ast::Source| {
-        let single_statement = statements
-            .entry(measurement)
-            .or_insert_with(|| template.clone());
-        single_statement.sources.push(source);
-    };
+) -> Result<BTreeMap<String, Vec<SingleSource<'a>>>, QueryError> {
+    let mut by_measurement: BTreeMap<String, Vec<_>> = BTreeMap::new();
+    let mut add = |measurement, source| by_measurement.entry(measurement).or_default().push(source);
     for source in &statement.sources {
         match source {
             ast::Source::Subquery(inner) => {
-                for (measurement, inner) in split_by_measurement(inner, schema, context)? {
-                    add(measurement, ast::Source::Subquery(Box::new(inner)));
+                for (measurement, sources) in split_by_measurement(inner, schema, context)? {
+                    add(measurement, SingleSource::Subquery(inner, sources));
                 }
             }
             ast::Source::Measurement(pattern) => {
@@ -123,12 +135,12 @@ fn split_by_measurement(
                         name: MeasurementName::Name(table.measurement.clone()),
                         ..pattern.clone()
                     };
-                    add(table.measurement, ast::Source::Measurement(exact_source));
+                    add(table.measurement, SingleSource::Measurement(exact_source));
                 }
             }
         }
     }
-    Ok(statements)
+    Ok(by_measurement)
 }
 
 /// Restricts a plan to one measurement and period, without changing its types.

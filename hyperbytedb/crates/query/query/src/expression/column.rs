@@ -347,6 +347,9 @@ impl Column {
     }
 }
 
+/// The rows for which a new builder has room. Arrow's default takes 8 KiB for each column of a wide result with one row.
+const INITIAL_CAPACITY: usize = 32;
+
 /// Builds a column value by value. The first non-null value determines the type unless one is given. Values of other
 /// types become nulls.
 #[derive(Debug)]
@@ -368,10 +371,18 @@ impl ColumnBuilder {
     #[must_use]
     pub fn new(data_type: Option<DataType>) -> ColumnBuilder {
         let inner = match data_type {
-            Some(DataType::Float) => TypedBuilder::Float(Float64Builder::new()),
-            Some(DataType::Integer) => TypedBuilder::Integer(Int64Builder::new()),
-            Some(DataType::Unsigned) => TypedBuilder::Unsigned(UInt64Builder::new()),
-            Some(DataType::String | DataType::Tag) => TypedBuilder::String(StringBuilder::new()),
+            Some(DataType::Float) => {
+                TypedBuilder::Float(Float64Builder::with_capacity(INITIAL_CAPACITY))
+            }
+            Some(DataType::Integer) => {
+                TypedBuilder::Integer(Int64Builder::with_capacity(INITIAL_CAPACITY))
+            }
+            Some(DataType::Unsigned) => {
+                TypedBuilder::Unsigned(UInt64Builder::with_capacity(INITIAL_CAPACITY))
+            }
+            Some(DataType::String | DataType::Tag) => TypedBuilder::String(
+                StringBuilder::with_capacity(INITIAL_CAPACITY, INITIAL_CAPACITY),
+            ),
             Some(DataType::Boolean) => TypedBuilder::Boolean(BooleanBuilder::new()),
             Some(DataType::AnyField) | None => TypedBuilder::Unknown(0),
         };

@@ -1,8 +1,11 @@
 //! Expands `*` and `/…/` in select lists and in `GROUP BY`.
 
+use std::collections::BTreeSet;
+
 use influxql::ast::{DataType, Expr, Field, SelectStatement, WildcardKind};
 use influxql::ensure_stack;
 
+use super::size::PlanBudget;
 use super::types::SourceColumns;
 use crate::error::QueryError;
 use crate::expression::TextPattern;
@@ -10,10 +13,12 @@ use crate::expression::TextPattern;
 /// Replaces wildcards and patterns by columns.
 ///
 /// # Errors
-/// [`QueryError::Invalid`] where InfluxDB does not allow wildcards, and for invalid patterns.
+/// [`QueryError::Invalid`] where InfluxDB does not allow wildcards, and for invalid patterns. Also fails if the
+/// columns exceed the memory limit, or the statement must stop.
 pub(super) fn expand_wildcards(
     select: &mut SelectStatement,
     schema: &SourceColumns,
+    budget: &mut PlanBudget<'_>,
 ) -> Result<(), QueryError> {
     let is_wildcard = |expr: &Expr| matches!(expr, Expr::Wildcard(_) | Expr::Regex(_));
     let has_wildcard_dimension = select.dimensions.iter().any(is_wildcard);
@@ -25,7 +30,8 @@ pub(super) fn expand_wildcards(
         let columns = wildcard_columns(select, schema, has_wildcard_dimension);
         let mut fields = Vec::new();
         for field in &select.fields {
-            expand_field(field, &columns, &mut fields)?;
+            budget.check()?;
+            expand_field(field, &columns, budget, &mut fields)?;
         }
         select.fields = fields;
     }
@@ -49,14 +55,20 @@ pub(super) fn expand_wildcards(
                     continue;
                 }
             };
+            budget.check()?;
+
             let matching = schema
                 .tags
                 .iter()
                 .filter(|tag| pattern.as_ref().is_none_or(|p| p.is_match(tag)));
-            dimensions.extend(matching.map(|name| Expr::VarRef {
-                name: name.clone(),
-                cast: None,
-            }));
+            for name in matching {
+                let key = Expr::VarRef {
+                    name: name.clone(),
+                    cast: None,
+                };
+                budget.add_column(&key, "")?;
+                dimensions.push(key);
+            }
         }
         select.dimensions = dimensions;
     }
@@ -90,13 +102,8 @@ fn wildcard_columns(
         .map(|(name, data_type)| (name.clone(), *data_type))
         .collect();
     if !has_wildcard_dimension {
-        let is_grouped = |tag: &str| {
-            select
-                .dimensions
-                .iter()
-                .any(|d| matches!(d, Expr::VarRef { name, .. } if name == tag))
-        };
-        let tags = schema.tags.iter().filter(|tag| !is_grouped(tag));
+        let grouped: BTreeSet<String> = super::dimension_keys(select).into_iter().collect();
+        let tags = schema.tags.difference(&grouped);
         columns.extend(tags.map(|tag| (tag.clone(), DataType::Tag)));
     }
     columns.sort();
@@ -113,14 +120,9 @@ fn column_ref(name: &str, data_type: DataType) -> Expr {
 fn expand_field(
     field: &Field,
     columns: &[(String, DataType)],
+    budget: &mut PlanBudget<'_>,
     out: &mut Vec<Field>,
 ) -> Result<(), QueryError> {
-    let to_field = |(name, data_type): &(String, DataType)| Field {
-        expr: column_ref(name, *data_type),
-        alias: None,
-        keep_field_names: false,
-    };
-
     match &field.expr {
         Expr::Wildcard(kind) => {
             let matching = columns.iter().filter(|(_, data_type)| match kind {
@@ -128,14 +130,14 @@ fn expand_field(
                 WildcardKind::Tag => *data_type == DataType::Tag,
                 WildcardKind::Field => *data_type != DataType::Tag,
             });
-            out.extend(matching.map(to_field));
+            push_columns(matching, budget, out)?;
         }
         Expr::Regex(pattern) => {
             let pattern = TextPattern::new(pattern)?;
             let matching = columns.iter().filter(|(name, _)| pattern.is_match(name));
-            out.extend(matching.map(to_field));
+            push_columns(matching, budget, out)?;
         }
-        Expr::Call { .. } => expand_call(field, columns, out)?,
+        Expr::Call { .. } => expand_call(field, columns, budget, out)?,
         Expr::Binary { .. } => {
             if field.expr.any(|e| matches!(e, Expr::Wildcard(_))) {
                 return Err(QueryError::Invalid(format!(
@@ -156,11 +158,29 @@ fn expand_field(
     Ok(())
 }
 
+fn push_columns<'a>(
+    columns: impl Iterator<Item = &'a (String, DataType)>,
+    budget: &mut PlanBudget<'_>,
+    out: &mut Vec<Field>,
+) -> Result<(), QueryError> {
+    for (name, data_type) in columns {
+        let expr = column_ref(name, *data_type);
+        budget.add_column(&expr, "")?;
+        out.push(Field {
+            expr,
+            alias: None,
+            keep_field_names: false,
+        });
+    }
+    Ok(())
+}
+
 /// Expands `mean(*)` and `derivative(mean(/…/))` to one column for each field whose type the innermost function
 /// accepts.
 fn expand_call(
     field: &Field,
     columns: &[(String, DataType)],
+    budget: &mut PlanBudget<'_>,
     out: &mut Vec<Field>,
 ) -> Result<(), QueryError> {
     let Some((function, argument)) = innermost_call(&field.expr) else {
@@ -183,13 +203,16 @@ fn expand_call(
     for (name, data_type) in columns {
         let matches = pattern.as_ref().is_none_or(|p| p.is_match(name));
         if matches && accepts_type(function, *data_type) {
+            let expr = with_argument(&field.expr, &column_ref(name, *data_type));
+            let alias = if field.keep_field_names {
+                name.clone()
+            } else {
+                format!("{}_{name}", field.name())
+            };
+            budget.add_column(&expr, &alias)?;
             out.push(Field {
-                expr: with_argument(&field.expr, &column_ref(name, *data_type)),
-                alias: Some(if field.keep_field_names {
-                    name.clone()
-                } else {
-                    format!("{}_{name}", field.name())
-                }),
+                expr,
+                alias: Some(alias),
                 keep_field_names: false,
             });
         }
@@ -227,12 +250,13 @@ fn with_argument(expr: &Expr, argument: &Expr) -> Expr {
     let Expr::Call { name, args } = expr else {
         return argument.clone();
     };
-    let mut args = args.clone();
-    if let Some(first) = args.first_mut() {
-        *first = ensure_stack(|| with_argument(first, argument));
-    }
+
+    let first = args
+        .first()
+        .map(|first| ensure_stack(|| with_argument(first, argument)));
+    let others = args.iter().skip(1).cloned();
     Expr::Call {
         name: name.clone(),
-        args,
+        args: first.into_iter().chain(others).collect(),
     }
 }

@@ -12,11 +12,14 @@ use crate::shard::WEEK_NS;
 
 impl Planner<'_> {
     pub(super) fn resolve_sources(
-        &self,
+        &mut self,
         sources: &[AstSource],
     ) -> Result<Vec<PlanSource>, QueryError> {
         let mut out = Vec::new();
         for source in sources {
+            if sources.len() > 1 {
+                self.budget.check()?;
+            }
             match source {
                 AstSource::Subquery(inner) => {
                     out.push(PlanSource::Subquery(Box::new(
@@ -27,6 +30,7 @@ impl Planner<'_> {
                     for name in resolve_tables(measurement, self.schema, self.context)? {
                         self.schema.check_complete(&name)?;
                         if let Some(table) = self.resolve_table(name)? {
+                            self.budget.add_table(&table)?;
                             out.push(PlanSource::Table(table));
                         }
                     }

@@ -18,7 +18,7 @@ use crate::blocks::{GroupKey, GroupSeries, apply_direction};
 use crate::distinct::Named;
 use crate::error::QueryError;
 use crate::expression::column::Column;
-use crate::memory_budget::MemoryBudget;
+use crate::memory_budget::{MemoryBudget, Reservation};
 use crate::plan::SelectPlan;
 use crate::scan::TimeSpan;
 use crate::transform::Transform;
@@ -113,6 +113,8 @@ impl CallNode {
                     if is_exhausted || transformed.times.len() > max_rows {
                         return Ok(transformed);
                     }
+                    // The repetitions of nested transformations multiply.
+                    budget.check()?;
                     input_rows = input_rows.saturating_mul(2);
                 }
             }
@@ -228,6 +230,11 @@ pub fn evaluate_leaves<'a>(
         }
     }
 
+    let memory = reserve_passes(
+        select,
+        pushdown_sets.len() + scan_sets.len(),
+        &scan_context.budget,
+    )?;
     for leaf_indices in pushdown_sets {
         let set: Vec<&LeafCall> = leaf_indices.iter().map(|index| &leaves[*index]).collect();
         let groups = pushdown::compute_groups(select, &set, grouping, scan_context)?;
@@ -249,7 +256,36 @@ pub fn evaluate_leaves<'a>(
         .iter()
         .map(|leaf| GroupSeries::empty(leaf.result_type(), aux.len()))
         .collect();
-    Ok(join_streams(streams, empty, grouping.ascending))
+    let groups = join_streams(streams, empty, grouping.ascending);
+    Ok(match memory {
+        Some(memory) => Box::new(memory.attach(groups)),
+        None => groups,
+    })
+}
+
+/// Reserves memory for further passes over a statement's sources, if there are any. Each pass runs all
+/// subqueries again, so their number can double with each level.
+fn reserve_passes(
+    select: &SelectPlan,
+    passes: usize,
+    budget: &MemoryBudget,
+) -> Result<Option<Reservation>, QueryError> {
+    /// Ordinary statements make this many passes over their tables, and keep all their memory for the rows.
+    const FREE_TABLE_PASSES: usize = 4;
+
+    let free_passes = if select.subquery_count() == 0 {
+        FREE_TABLE_PASSES
+    } else {
+        1
+    };
+    if passes <= free_passes {
+        return Ok(None);
+    }
+
+    budget.check()?;
+    let mut memory = budget.reservation();
+    memory.grow((passes - free_passes).saturating_mul(select.pass_bytes()))?;
+    Ok(Some(memory))
 }
 
 impl LeafCall {

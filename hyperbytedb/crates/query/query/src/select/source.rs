@@ -208,11 +208,11 @@ fn scan_table<'a>(
     };
 
     let mut fields = DistinctList::default();
-    let mut tags = Vec::<String>::new();
+    let mut tags = DistinctList::default();
     for column in &request.columns {
         match column.data_type {
-            Some(DataType::Tag) if !column.hidden && !tags.contains(&column.name) => {
-                tags.push(column.name.clone());
+            Some(DataType::Tag) if !column.hidden => {
+                tags.insert(column.name.clone());
             }
             Some(DataType::Tag) | None => {}
             Some(requested_type) => {
@@ -249,7 +249,7 @@ fn scan_table<'a>(
         descending: !request.ascending,
         output: ScanOutput::Rows {
             fields: fields.into_vec(),
-            tags,
+            tags: tags.into_vec(),
             limit: request.limit,
             top_n,
         },
@@ -268,14 +268,14 @@ fn column_origins(
     table: &SourceTable,
     request: &RowRequest,
     fields: &DistinctList<FieldRef>,
-    tags: &[String],
+    tags: &DistinctList<String>,
 ) -> Vec<ColumnOrigin> {
     let find_origin = |column: &ColumnRequest| match column.data_type {
         Some(DataType::Tag) => {
             if let Some(index) = request.dimensions.iter().position(|d| *d == column.name) {
                 return ColumnOrigin::Dimension(index);
             }
-            let index = tags.iter().position(|tag| *tag == column.name);
+            let index = tags.position(&column.name);
             index.map_or(ColumnOrigin::Missing, |index| {
                 ColumnOrigin::Scanned(fields.len() + index)
             })

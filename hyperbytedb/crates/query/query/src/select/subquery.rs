@@ -89,7 +89,7 @@ pub(super) fn run_inner<'a>(
     if dimensions == request.dimensions {
         return Ok(blocks);
     }
-    let position = |key: &String| dimensions.iter().position(|inner| inner == key);
+    let position = |key: &String| dimensions.binary_search(key).ok();
     let outer_indices: Vec<usize> = request.dimensions.iter().filter_map(position).collect();
     Ok(Box::new(blocks.map(move |block| {
         let block = block?;
@@ -216,21 +216,21 @@ fn column_indices(inner: &SelectPlan) -> HashMap<&str, usize> {
     indices
 }
 
-/// Finds a requested column among the columns and dimensions of a subquery.
+/// Finds a requested column among the columns and the sorted dimensions of a subquery.
 fn find_column(
     inner: &SelectPlan,
     columns: &HashMap<&str, usize>,
     column: &ColumnRequest,
     dimensions: &[String],
 ) -> SubqueryColumn {
-    let dimension = dimensions.iter().position(|key| *key == column.name);
+    let dimension = dimensions.binary_search(&column.name).ok();
     if column.hidden {
         return dimension.map_or(SubqueryColumn::Missing, SubqueryColumn::Tag);
     }
     if let Some(index) = columns.get(column.name.as_str()) {
         return SubqueryColumn::Column(*index);
     }
-    let is_inner_dimension = inner.dimensions.contains(&column.name);
+    let is_inner_dimension = inner.dimensions.binary_search(&column.name).is_ok();
     match dimension {
         Some(index) if is_inner_dimension => SubqueryColumn::Tag(index),
         _ => SubqueryColumn::Missing,
