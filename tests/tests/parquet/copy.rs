@@ -155,6 +155,21 @@ fn columns_named_like_directory_keys_survive() {
 }
 
 #[test]
+fn fields_named_like_internal_columns_are_exported_under_their_names() {
+    let fixture = ExportedNode::start();
+    fixture.write("m _version=3i,__tag__a=4", JANUARY);
+    fixture.node.client().flush();
+
+    fixture.export(&[]);
+
+    let rows = QueryEngine::duckdb().read_copy(&fixture.directory("m"));
+    assert_eq!(
+        json!(rows),
+        json!([{"time": JANUARY, "_version": 3, "__tag__a": 4.0}])
+    );
+}
+
+#[test]
 fn export_of_a_single_file_has_the_unflushed_points() {
     let fixture = ExportedNode::start();
     fixture.write("m v=1", JANUARY);

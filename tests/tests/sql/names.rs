@@ -5,7 +5,7 @@ use serde_json::json;
 
 use crate::request::{SqlClient, escape_key, identifier, literal, start_with_database};
 
-const ODD_NAMES: [&str; 16] = [
+const ODD_NAMES: [&str; 18] = [
     "a b",
     "a.b",
     "a,b",
@@ -22,6 +22,8 @@ const ODD_NAMES: [&str; 16] = [
     "100%",
     "t1_0",
     "tables",
+    "_version",
+    "__tag__a",
 ];
 
 #[test]

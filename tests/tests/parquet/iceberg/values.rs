@@ -97,6 +97,18 @@ fn newer_of_two_names_that_differ_only_in_case_gets_a_suffix() {
 }
 
 #[test]
+fn fields_named_like_internal_columns_keep_their_names() {
+    let fixture = IcebergFixture::start();
+    fixture.write("m _version=3i,__tag__a=4", JANUARY);
+
+    fixture.export(&[]);
+
+    fixture
+        .table("m")
+        .assert_rows(&json!([{"time": JANUARY, "_version": 3, "__tag__a": 4}]));
+}
+
+#[test]
 fn measurements_with_odd_names_get_separate_directories_inside_the_location() {
     let fixture = IcebergFixture::start();
     let names = [

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use points::{FieldType, TimeSpan};
 
-use crate::catalog::file::VERSION_COLUMN;
+use crate::catalog::file::{FIELD_PREFIX, has_reserved_prefix};
 use crate::catalog::record::{ColumnDef, DeclaredType};
 use crate::clock::Version;
 use crate::files::FileHandle;
@@ -153,17 +153,16 @@ impl TableInner {
     }
 
     fn unused_physical_name(&self, field: &str, field_type: FieldType) -> String {
-        let is_taken = |name: &str| {
-            name == "time"
-                || name.starts_with(VERSION_COLUMN)
-                || name.starts_with("__tag__")
-                || self.has_tag(name)
-                || self.has_physical_name(name)
+        let is_taken =
+            |name: &str| name == "time" || self.has_tag(name) || self.has_physical_name(name);
+
+        let mut name = if has_reserved_prefix(field) {
+            format!("{FIELD_PREFIX}{field}::{field_type}")
+        } else if is_taken(field) {
+            format!("{field}::{field_type}")
+        } else {
+            return field.to_string();
         };
-        let mut name = field.to_string();
-        if is_taken(&name) {
-            name = format!("{field}::{field_type}");
-        }
         while is_taken(&name) {
             name.push('_');
         }

@@ -75,7 +75,8 @@ enum Maintenance {
 const POLICIES: [&str; 2] = ["autogen", "two"];
 const MEASUREMENTS: [&str; 2] = ["m", "n"];
 const HOSTS: [&str; 3] = ["", "a", "b"];
-const FIELDS: [&str; 3] = ["x", "y", "z"];
+/// Named like a tag, the versions of rows, and the versions of the first field's values.
+const FIELDS: [&str; 3] = ["x", "_version", "_version:x"];
 
 /// Scopes of a delete: one measurement, the other one, both by a regular expression, or all.
 fn scope(scope_index: usize) -> MeasurementScope {
@@ -324,7 +325,7 @@ fn expected_values(operations: &[Operation]) -> BTreeMap<ValueKey, Value> {
                 measurement: target,
                 fields,
             } => visible.retain(|(_, measurement, _, _, field), _| {
-                let name = field.split(':').next();
+                let name = field.rsplit_once(':').map(|(name, _)| name);
                 measurement != target
                     || !fields.iter().any(|dropped| Some(FIELDS[*dropped]) == name)
             }),

@@ -43,8 +43,8 @@ const ALL_TIME: (i64, i64) = (i64::MIN, i64::MAX);
 const POLICIES: [&str; 2] = ["autogen", "short"];
 const MEASUREMENTS: [&str; 2] = ["m", "n"];
 const HOSTS: [&str; 4] = ["a", "b", "c", "d"];
-/// The last field has the same name as a tag key.
-const FIELDS: [&str; 3] = ["v", "w", "x"];
+/// The last field has the same name as a tag key, and the second that of the column to which this tag may move.
+const FIELDS: [&str; 3] = ["v", "__tag__x", "x"];
 
 /// Signed random numbers. The seeds of the regression tests depend on this exact sequence.
 struct ModelRng(SeededRng);
