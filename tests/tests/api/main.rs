@@ -9,6 +9,8 @@ mod api_v3;
 mod clock_changes;
 mod compat;
 mod devices;
+mod error_size;
+mod extreme_input;
 mod failure_codes;
 mod field_types;
 mod flux;

@@ -10,6 +10,7 @@ use http_server::detach::DetachOnDrop;
 use http_server::layers::{Authorizable, BodyReservation, DecodedMemory};
 use points::Batch;
 use points::columnar::{self, ColumnarError, ColumnarOptions};
+use points::excerpt::{MAX_MESSAGE_BYTES, excerpt};
 use points::line_protocol::{DecodeOptions, DecodeResult, Precision, decode_with_aliases};
 use replication::{Cluster, ConsistencyLevel, Duty};
 use storage::{
@@ -372,7 +373,7 @@ impl WriteState {
         let batch = batch.map_err(|error| match error {
             ColumnarError::TooManyPoints(limit) => WriteError::TooManyPoints(limit),
             malformed => WriteError::Parse {
-                reason: malformed.to_string(),
+                reason: excerpt(malformed.to_string(), MAX_MESSAGE_BYTES),
                 rejected: 1,
             },
         })?;
