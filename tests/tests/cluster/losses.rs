@@ -240,12 +240,22 @@ fn reset_is_noticed_after_a_backlog_has_arrived_but_a_restarted_replicator_sees_
 
 #[test]
 fn expired_points_do_not_return_with_a_node_that_missed_the_short_duration() {
-    let mut cluster = start_with_points(quick_cluster());
+    let mut cluster = quick_cluster();
+    cluster.set("retention", "interval", "\"500ms\"");
+    let mut cluster = start_with_points(cluster);
     cluster.wait_in_sync(0);
+    cluster.client(0).flush();
     cluster.client(2).flush();
     cluster.nodes[2].kill();
     let alter = "ALTER RETENTION POLICY autogen ON d DURATION";
     cluster.change_schema(0, "", &format!("{alter} 8d"));
+    wait::until("the hold has ended", RECOVERY_TIMEOUT, || {
+        cluster.nodes[0]
+            .sandbox
+            .data_files(".parquet")
+            .is_empty()
+            .then_some(())
+    });
     cluster.change_schema(0, "", &format!("{alter} INF"));
     cluster.client(0).write("d", "m,h=later v=1 50");
 
@@ -253,4 +263,25 @@ fn expired_points_do_not_return_with_a_node_that_missed_the_short_duration() {
     cluster.wait_for_count(READ_ALL, 1);
     cluster.wait_in_sync(0);
     cluster.wait_for_count(READ_ALL, 1);
+}
+
+#[test]
+fn mistyped_duration_that_is_corrected_through_another_node_costs_no_point() {
+    let cluster = start_with_points(quick_cluster());
+    cluster.wait_in_sync(0);
+    cluster.client(0).flush();
+    let count = read_all(&cluster.nodes[0]).unwrap();
+
+    let alter = "ALTER RETENTION POLICY autogen ON d DURATION";
+    cluster.change_schema(0, "", &format!("{alter} 36500h"));
+    wait::until("the points are hidden", RECOVERY_TIMEOUT, || {
+        cluster
+            .client(1)
+            .rows("d", READ_ALL)
+            .is_empty()
+            .then_some(())
+    });
+
+    cluster.change_schema(1, "", &format!("{alter} 36500d"));
+    cluster.wait_for_count(READ_ALL, count);
 }

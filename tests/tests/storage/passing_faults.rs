@@ -140,8 +140,9 @@ struct NodeOnSmallDisk {
 
 impl NodeOnSmallDisk {
     fn new(min_free_mb: u64) -> Self {
-        let mut sandbox =
-            Sandbox::new().with("storage", "disk_min_free_mb", &min_free_mb.to_string());
+        let mut sandbox = Sandbox::new()
+            .with("storage", "disk_min_free_mb", &min_free_mb.to_string())
+            .with("retention", "interval", "\"500ms\"");
         sandbox.ignore_file_size_signal();
         let mount_point = sandbox.path().join("small");
         for name in ["data", "wal", "meta"] {

@@ -312,7 +312,7 @@ fn summaries_follow_deletes_and_compactions() {
 #[test]
 fn summaries_are_removed_with_dropped_and_expired_data() {
     let mut rng = SeededRng::new(seed());
-    let sandbox = Sandbox::new();
+    let sandbox = Sandbox::new().with("retention", "interval", "\"500ms\"");
     let node = sandbox.start();
     for statement in [
         "DROP MEASUREMENT m",

@@ -74,7 +74,7 @@ fn backfill_of_a_lengthened_shard_group_uses_the_type_of_each_day() {
 
 #[test]
 fn backfill_keeps_complete_results_of_partly_expired_intervals() {
-    let sandbox = sandbox();
+    let sandbox = sandbox().with("retention", "interval", "\"500ms\"");
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d; CREATE RETENTION POLICY raw ON d DURATION INF REPLICATION 1 SHARD DURATION 1d DEFAULT");
@@ -113,11 +113,9 @@ fn backfill_keeps_complete_results_of_partly_expired_intervals() {
     let partial = client.rows("d", &format!("SELECT sum(v) FROM m {grouping}"));
     assert!(!complete.contains(&partial[0]), "{partial:?}");
     client.run("BACKFILL CONTINUOUS QUERY q ON d");
-    let backfill = wait::until("it ends", TIMEOUT, || {
-        Some(backfill_status(client, "q")).filter(|backfill| backfill["percent"] == 100)
-    });
+    let backfill = wait_for_state(client, "q", "incomplete");
     assert_eq!(results(client), complete);
-    assert_eq!(backfill["state"], "incomplete");
+    assert_eq!(backfill["percent"], 100);
     assert!(
         backfill["error"].to_string().contains("delete them first"),
         "{backfill}"

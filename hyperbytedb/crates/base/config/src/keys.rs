@@ -313,8 +313,8 @@ section! {
     pub struct Retention {
         /// Remove expired points from the disk. Queries never return expired points, even if this is off.
         pub enabled: bool = true,
-        /// Maximum interval between checks for expired data. A check also runs as soon as a file expires or a retention
-        /// policy is shortened.
+        /// Maximum interval between checks for expired data. After a start or a shortening of its policy, expired data
+        /// stays for this long, at most 30 minutes.
         pub interval: String = "30m".into(),
     }
 }

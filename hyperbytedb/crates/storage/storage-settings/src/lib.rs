@@ -41,6 +41,8 @@ const S3_REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The number of cores at or above which two compactions run concurrently.
 const MIN_CORES_FOR_TWO_COMPACTIONS: usize = 8;
+/// The interval at which InfluxDB looks for expired shards by default.
+const MAX_EXPIRY_HOLD: Duration = Duration::from_secs(30 * 60);
 
 /// The settings of the storage engine.
 #[must_use]
@@ -115,10 +117,12 @@ pub fn engine_config(config: &Config) -> EngineConfig {
         bytes_per_second_max: compaction.max_mb_per_sec << 20,
     };
 
+    let interval = parse_positive_duration(&config.retention.interval)
+        .unwrap_or(RetentionConfig::default().interval);
     engine.retention = RetentionConfig {
         enabled: config.retention.enabled,
-        interval: parse_positive_duration(&config.retention.interval)
-            .unwrap_or(RetentionConfig::default().interval),
+        interval,
+        hold: interval.min(MAX_EXPIRY_HOLD),
     };
 
     engine

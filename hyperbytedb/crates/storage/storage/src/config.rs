@@ -127,6 +127,8 @@ pub struct RetentionConfig {
     pub enabled: bool,
     /// The maximum interval between searches for expired points.
     pub interval: Duration,
+    /// How long a policy's expired points stay on disk after it was shortened, and after a start.
+    pub hold: Duration,
 }
 
 impl Default for RetentionConfig {
@@ -134,6 +136,7 @@ impl Default for RetentionConfig {
         Self {
             enabled: false,
             interval: Duration::from_secs(1800),
+            hold: Duration::ZERO,
         }
     }
 }

@@ -73,8 +73,8 @@ use crate::read::view::ReadView;
 use crate::retention::{RemovalScope, expire, worker::retention_loop};
 use crate::scrub::scrub_loop;
 use crate::state::{
-    CompactionState, DeleteQueue, Directories, EnginePositions, EngineState, FileInventory,
-    FlushState, ReplicationState, RetentionState, TypeClaims,
+    CompactionState, DeleteQueue, Directories, EnginePositions, EngineState, ExpiryHolds,
+    FileInventory, FlushState, ReplicationState, RetentionState, TypeClaims,
 };
 use crate::summarize::{summarize_now, summary_loop};
 use crate::summary::SummaryStore;
@@ -147,6 +147,9 @@ impl Engine {
         let progress = environment.progress.clone();
         let state = Arc::new(build_state(config, environment, merges, purge, deletes)?);
         let sweep = recovery::recover(&state, &progress)?;
+        state
+            .expiry_holds
+            .begin_all(state.schema.read().databases.values());
         progress.set(StartupStep::Opened);
 
         let panicked = PanickedWorkers::default();
@@ -448,6 +451,7 @@ fn build_state(
         background_counters: BackgroundCounters::default(),
         compaction: CompactionState::default(),
         retention: RetentionState::default(),
+        expiry_holds: ExpiryHolds::new(config.retention.hold, environment.monotonic.clone()),
         scrub: WorkerSignal::default(),
         disks: DiskMonitor::new(
             vec![config.wal_dir.clone(), config.data_dir.clone()],

@@ -294,7 +294,7 @@ fn is_too_old(state: &EngineState, since: SystemTime) -> bool {
 }
 
 /// Returns true well before the node would refuse writes.
-fn is_short_of_space(state: &EngineState) -> bool {
+pub(crate) fn is_short_of_space(state: &EngineState) -> bool {
     let margin = state.config.disk_free_bytes_min.max(MIN_FREE_BYTES);
     !state.disks.has_space_for(&state.config.data_dir, margin)
 }

@@ -93,6 +93,7 @@ impl EnginePositions {
 mod compaction;
 mod deletes;
 mod directories;
+mod expiry_holds;
 mod first_write;
 mod flush;
 mod inventory;
@@ -104,6 +105,7 @@ pub(crate) use compaction::CompactionState;
 pub(crate) use deletes::{DeleteQueue, PendingDelete, WatchedTable};
 pub use directories::DataIdentity;
 pub(crate) use directories::Directories;
+pub(crate) use expiry_holds::ExpiryHolds;
 pub(crate) use flush::{FlushState, TinyTableCount};
 pub(crate) use inventory::{FileInventory, Orphans};
 pub use replication::Arrival;
@@ -142,6 +144,7 @@ pub(crate) struct EngineState {
     pub background_counters: BackgroundCounters,
     pub compaction: CompactionState,
     pub retention: RetentionState,
+    pub expiry_holds: ExpiryHolds,
     /// Stops the scrubber.
     pub scrub: WorkerSignal,
     pub disks: DiskMonitor,
@@ -235,14 +238,20 @@ impl EngineState {
     }
 
     /// The time before which points of a table are removed from disk, in nanoseconds since 1970; `None` if its policy
-    /// keeps them forever, or while the clock is not trusted. Streams delay it until they have sent or counted the points.
+    /// keeps them forever or is held, or while the clock is not trusted. Streams delay it until they have sent or counted
+    /// the points.
     pub fn removal_cutoff(&self, table: &TableName, policy: &Policy) -> Option<i64> {
-        self.cutoff_under(table, policy, |stream| {
+        // This comes first, so that a suspect clock is reported during a hold too.
+        let cutoff = self.cutoff_under(table, policy, |stream| {
             self.retention.local_progress(stream)
-        })
+        });
+
+        let holds = &self.expiry_holds;
+        cutoff.filter(|_| holds.are_waived() || !holds.is_held(policy))
     }
 
     /// Like [`Self::removal_cutoff`], but without what only this node has given up, so that it holds for all members.
+    /// The caller checks the policy's hold.
     pub fn shared_removal_cutoff(&self, table: &TableName, policy: &Policy) -> Option<i64> {
         self.cutoff_under(table, policy, |stream| stream.progress.clone())
     }

@@ -102,6 +102,7 @@ fn member_with_a_low_disk_and_no_leader_counts_expired_points_and_removes_them()
 #[test]
 fn former_member_that_runs_alone_gives_up_expired_points_after_their_maximum_age() {
     let mut cluster = Cluster::new(2);
+    cluster.set("retention", "interval", "\"500ms\"");
     cluster.set("flush", "interval_secs", "1");
     let clock = FakeClock::install(&mut cluster.nodes[0].sandbox);
     let mut cluster = start(cluster);

@@ -42,6 +42,8 @@ fn first_time_ns(source: &Caller) -> u64 {
 
 impl Outage {
     fn start(mut sandbox: Sandbox, stream: Value) -> Self {
+        // Only the stream may keep expired points on the disk, and no hold.
+        sandbox.set("retention", "interval", "\"100ms\"");
         let clock = FakeClock::install(&mut sandbox);
         let (node, source) = set_up(&sandbox);
         set_duration(&source, "1h");

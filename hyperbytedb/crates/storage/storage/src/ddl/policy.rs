@@ -49,11 +49,16 @@ pub(crate) fn alter_policy(
 ) -> Result<()> {
     let _positions = state.positions.lock();
     let mut record = state.schema.read().database(database)?.clone();
-    record.alter_policy(
-        name,
-        change,
-        state.assign_version(context.version).time_ns(),
-    )?;
+    let now_ns = state.assign_version(context.version).time_ns();
+    let old_policies = record.policies.clone();
+    record.alter_policy(name, change, now_ns)?;
+
+    for (old, new) in old_policies.iter().zip(&record.policies) {
+        if new.cutoff(now_ns) > old.cutoff(now_ns) {
+            state.expiry_holds.begin(new);
+        }
+    }
+
     save_database(state, context, record)?;
     state.retention.signal.notify();
     Ok(())

@@ -72,8 +72,11 @@ pub(crate) fn install(state: &EngineState, snapshot: &SchemaSnapshot) -> Result<
         state
             .applied
             .replace(snapshot.applied.clone(), snapshot.results.iter().cloned());
+        // A snapshot does not tell which of its policies were shortened a moment ago.
+        state.expiry_holds.begin_all(snapshot.databases.iter());
         plan.publish(state, snapshot)
     };
+    state.retention.signal.notify();
     let claimed = claim_recreated_values(state);
     state.applied.notify_waiters();
     for (tombstone, tables) in pending_deletes {

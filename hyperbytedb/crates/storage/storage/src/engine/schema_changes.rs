@@ -43,6 +43,11 @@ impl Engine {
             return None;
         }
 
+        // The change may correct a mistake. A waiver does not count, since this node's disk says nothing about its peers'.
+        if state.expiry_holds.is_held(&old) {
+            return None;
+        }
+
         let mut cutoff_ns = state.retained_since(&old, state.expiry_time_ns()?);
         for table in state.tables() {
             let stored = &table.stored_name;

@@ -10,6 +10,8 @@ use crate::ddl::delete::watch_tables;
 use crate::ddl::index_cleanup::remove_empty_series;
 use crate::error::Result;
 use crate::files::FileHandle;
+use crate::flush_plan::lacks_inodes;
+use crate::orphans::is_short_of_space;
 use crate::rows::hidden::TombstoneFilter;
 use crate::state::{EngineState, PLANNING_GRACE_NS};
 use crate::table::Table;
@@ -37,6 +39,7 @@ pub(crate) struct ExpiryOutcome {
 /// in other tables.
 pub(crate) fn expire(state: &EngineState, scope: RemovalScope) -> (ExpiryOutcome, Result<()>) {
     let _running = state.retention.running.lock();
+    state.expiry_holds.set_waived(must_waive_holds(state));
     if let Err(error) = state.catalog.check_writable() {
         return (ExpiryOutcome::default(), Err(error));
     }
@@ -59,6 +62,12 @@ pub(crate) fn expire(state: &EngineState, scope: RemovalScope) -> (ExpiryOutcome
         }
     }
     (expired, combined_result)
+}
+
+/// People also shorten a policy to get space, so a disk that is short cannot wait for the end of a hold.
+pub(super) fn must_waive_holds(state: &EngineState) -> bool {
+    state.expiry_holds.next_end().is_some()
+        && (is_short_of_space(state) || state.disks.is_low_on_space() || lacks_inodes(state))
 }
 
 type FileHandles = Vec<Arc<FileHandle>>;

@@ -1,5 +1,7 @@
 //! Points are removed from disk if, and only if, their retention policy has expired them.
 
+mod holds;
+
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -165,7 +167,7 @@ fn one_hour_policy_retains_at_most_two_hours_of_files() {
 }
 
 #[test]
-fn policy_duration_change_takes_effect_at_once() {
+fn policy_duration_change_takes_effect_at_once_without_a_hold() {
     let directory = tempfile::tempdir().unwrap();
     let node = TestNode::open(directory.path(), NOON, |config| {
         config.retention.enabled = true;
