@@ -14,11 +14,28 @@ import * as signingIn from './browser/signing-in.mjs'
 import * as sql from './browser/sql.mjs'
 import * as taskEditor from './browser/task-editor.mjs'
 
-/** The tests of all modules in a directory. They run both with and without authentication. */
+/** Features are tested with authentication. These take other paths without it, and so run in both modes. */
+const DIFFER_BY_LOGIN = [
+  'history_and_saved_queries_outlive_the_tab_without_passwords',
+  'only_administrators_are_offered_to_kill_queries_of_others',
+  'users_are_created_given_passwords_and_dropped',
+  'random_grants_match_what_the_node_allows',
+]
+
+/** The tests of all modules in a directory. */
 async function testsIn(directory) {
   const base = new URL(`browser/${directory}/`, import.meta.url)
   const modules = await Promise.all(readdirSync(base).map((name) => import(new URL(name, base))))
   return modules.flatMap(Object.entries)
+}
+
+async function featuresFor(node) {
+  const features = await testsIn('features')
+  if (node.user || process.env.ONLY || process.env.FULL_SIZE === '1') return features
+
+  const unknown = DIFFER_BY_LOGIN.find((listed) => !features.some(([name]) => name === listed))
+  if (unknown) throw new Error(`no feature is named ${unknown}: correct DIFFER_BY_LOGIN`)
+  return features.filter(([name]) => DIFFER_BY_LOGIN.includes(name))
 }
 
 async function run(url, rows) {
@@ -31,7 +48,7 @@ async function run(url, rows) {
         ? signingIn
         : { ...pages, ...asking, ...sql, ...prefix, ...origins, ...large, ...completion, ...taskEditor },
     ),
-    ...(await testsIn('features')),
+    ...(await featuresFor(node)),
   ])
   const total = onEmptyNode.length + onFilledNode.length
   const browser = await openBrowser()

@@ -14,6 +14,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use process_tests::random::{seed_or, seeds};
+use process_tests::setting;
 use simulated::determinism::run_seeded;
 use simulated::operator::Operator;
 use simulated::{
@@ -175,12 +176,15 @@ fn single_operator_run() {
 
 #[test]
 fn cluster_converges_under_random_faults() {
-    run_seeds("single_run", seeds("SIM_SEEDS", 8));
+    run_seeds("single_run", seeds("SIM_SEEDS", setting::size(4, 8)));
 }
 
 #[test]
 fn operator_neither_loses_nor_revives_points() {
-    run_seeds("single_operator_run", seeds("SIM_SEEDS", 5));
+    run_seeds(
+        "single_operator_run",
+        seeds("SIM_SEEDS", setting::size(3, 5)),
+    );
 }
 
 #[test]
@@ -227,7 +231,7 @@ fn run_seeds(test: &str, Range { start: first, end }: Range<u64>) {
 fn same_seed_reproduces_same_run() {
     for seed in seeds("SIM_SEEDS", 1).take(3).map(|seed| seed + 1) {
         let first = simulate_in_subprocess(seed, InjectedBug::None).unwrap();
-        for _ in 0..2 {
+        for _ in 0..setting::size(1, 2) {
             assert_eq!(
                 simulate_in_subprocess(seed, InjectedBug::None).unwrap(),
                 first,
@@ -238,12 +242,11 @@ fn same_seed_reproduces_same_run() {
 }
 
 /// Each injected bug must break a run that succeeds without it. Otherwise the simulation would prove nothing.
+/// `make sim` tries all of them.
 #[test]
 fn injected_bugs_are_detected() {
-    for bug in InjectedBug::ALL
-        .into_iter()
-        .filter(|bug| *bug != InjectedBug::None)
-    {
+    let bugs = setting::size(vec![InjectedBug::Deletes], InjectedBug::ALL.to_vec());
+    for bug in bugs.into_iter().filter(|bug| *bug != InjectedBug::None) {
         let test = match bug {
             InjectedBug::Resets => "single_reset_run",
             InjectedBug::Losses => "single_lost_file_run",

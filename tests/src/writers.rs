@@ -6,7 +6,10 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
-use crate::Client;
+use crate::{Client, setting};
+
+/// How long a paced writer waits before each request.
+const PAUSE: Duration = Duration::from_millis(20);
 
 /// Threads that write numbered batches until they are stopped.
 #[derive(Debug)]
@@ -18,6 +21,7 @@ pub struct WriterPool {
 #[derive(Debug, Default)]
 struct WriterState {
     stopping: AtomicBool,
+    is_paced: AtomicBool,
     next_batch: AtomicU64,
     results: Mutex<WriteResults>,
 }
@@ -62,6 +66,10 @@ impl WriterPool {
                 let clients: Vec<Client> = urls.iter().map(|url| Client::new(url)).collect();
                 let mut server = writer;
                 while !shared.stopping.load(Ordering::SeqCst) {
+                    if shared.is_paced.load(Ordering::SeqCst) {
+                        thread::sleep(PAUSE);
+                    }
+
                     let batch_number = shared.next_batch.fetch_add(1, Ordering::SeqCst) + 1;
                     let start = Instant::now();
                     let result = clients[server % clients.len()]
@@ -85,6 +93,15 @@ impl WriterPool {
             threads: threads.collect(),
             shared,
         }
+    }
+
+    /// Slows the writers down, except at full size. They would otherwise take all CPU time for as long as a fault
+    /// lasts. This is not for a test whose fault must hit a write that is under way.
+    #[must_use]
+    pub fn paced(self) -> Self {
+        let is_paced = setting::size(true, false);
+        self.shared.is_paced.store(is_paced, Ordering::SeqCst);
+        self
     }
 
     /// The number of batches acknowledged so far.

@@ -2,12 +2,14 @@
 
 use std::process::Command;
 
-use process_tests::{binary, tests_path, tools};
+use process_tests::{binary, setting, tests_path, tools};
 
 #[test]
 fn random_statements_get_the_answers_of_influxdb() {
     let mut fuzzer = Command::new(tests_path("../scripts/compat"));
     fuzzer.env("COMPAT_ONLY", "fuzz");
+    let queries = setting::env_number("COMPAT_QUERIES", setting::size(150, 300));
+    fuzzer.env("COMPAT_QUERIES", queries.to_string());
     let report = tools::run(fuzzer.env("HYPERBYTEDB_BIN", binary::hyperbytedb()));
     eprintln!("{report}");
 }
@@ -18,6 +20,7 @@ fn random_statements_get_the_same_answers_with_and_without_summaries() {
     tools::s3s_fs();
     let mut fuzzer = Command::new("python3");
     fuzzer.arg("-B").arg(tests_path("compat/fuzz_summaries.py"));
+    fuzzer.args(["--queries", setting::size("100", "240")]);
     let report = tools::run(fuzzer.arg("--node").arg(binary::hyperbytedb()));
     eprintln!("{report}");
 }

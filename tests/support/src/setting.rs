@@ -13,3 +13,13 @@ pub fn optional_env_number(variable: &str) -> Option<u64> {
 pub fn env_number(variable: &str, default: u64) -> u64 {
     optional_env_number(variable).unwrap_or(default)
 }
+
+/// The size of a costly test: `usual`, or `full` with `FULL_SIZE=1`, which the weekly workflow sets.
+#[must_use]
+pub fn size<T>(usual: T, full: T) -> T {
+    if env_number("FULL_SIZE", 0) == 1 {
+        full
+    } else {
+        usual
+    }
+}

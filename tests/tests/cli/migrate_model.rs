@@ -21,6 +21,7 @@ use std::sync::Mutex;
 use std::{panic, thread};
 
 use process_tests::random::seeds;
+use process_tests::setting;
 
 /// A scenario spends most of its time waiting, so several run at once.
 const CONCURRENT_SEEDS: usize = 4;
@@ -49,10 +50,10 @@ fn for_each_seed(count_variable: &str, default_count: u64, run: fn(u64)) {
 
 #[test]
 fn migrated_data_agrees_with_the_model_after_random_changes() {
-    for_each_seed("MIGRATION_SEEDS", 4, scenario::run);
+    for_each_seed("MIGRATION_SEEDS", setting::size(3, 4), scenario::run);
 }
 
 #[test]
 fn each_injected_fault_is_reported_by_verify() {
-    for_each_seed("PLANTED_SEEDS", 2, planted_faults::run);
+    for_each_seed("PLANTED_SEEDS", setting::size(1, 2), planted_faults::run);
 }

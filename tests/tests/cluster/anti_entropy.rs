@@ -86,7 +86,8 @@ fn wiped_node_resyncs_under_load() {
     let urls = cluster.urls()[..2].to_vec();
     let writers = WriterPool::start(2, &urls, "d", |writer, number| {
         format!("m,w={writer} v={number} {number}")
-    });
+    })
+    .paced();
     writers.run_for(Duration::from_secs(1));
     cluster.nodes[2].kill();
     wipe(cluster.nodes[2].sandbox.path(), &STATE_DIRS);

@@ -26,7 +26,8 @@ fn partitioned_or_paused_nodes_converge_as_root() {
     });
     let writers = WriterPool::start(3, &cluster.urls(), "d", |writer, number| {
         format!("m,w={writer} v={number} {number}")
-    });
+    })
+    .paced();
 
     // The leader can neither send nor receive.
     let leader = cluster.leader();
@@ -167,7 +168,8 @@ fn down_or_slow_peer_does_not_delay_others_as_root() {
         }
         let writers = WriterPool::start(2, &urls, name, |writer, number| {
             format!("m,w={writer} v={number} {number}")
-        });
+        })
+        .paced();
         writers.run_for(fault_duration());
         let writes = writers.stop();
         assert!(writes.failures.is_empty(), "{name}: {:?}", writes.failures);

@@ -318,7 +318,7 @@ impl CopyModel {
 fn copy_matches_model_after_random_changes() {
     let mut engines = QueryEngine::all();
     let first = seed_or(1);
-    for seed in first..first + setting::env_number("COPY_SEEDS", 2) {
+    for seed in first..first + setting::env_number("COPY_SEEDS", setting::size(1, 2)) {
         eprintln!("TEST_SEED={seed}");
         let mut model = CopyModel::new(seed);
         for round in 0..EXPORT_ROUNDS {

@@ -10,7 +10,7 @@ use process_tests::compare::{json_equal, nearly_equal};
 use process_tests::{Client, Cluster, InfluxDb, Sandbox, wait};
 use serde_json::Value;
 
-/// How long a test waits for a backfill.
+/// How long a test waits for an event, or for a backfill to get further.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 const SECOND: i64 = 1_000_000_000;
@@ -24,33 +24,56 @@ fn sandbox() -> Sandbox {
     Sandbox::new().with("continuous_queries", "run_interval", "\"100ms\"")
 }
 
-/// The row of `SHOW BACKFILLS` for a query, keyed by column name.
-fn backfill_status(client: &Client, query: &str) -> Value {
+/// The rows of `SHOW BACKFILLS`, keyed by column name.
+fn backfill_statuses(client: &Client) -> Vec<Value> {
     let response = client.query("", "SHOW BACKFILLS");
-    let series = response["results"][0]["series"].as_array().cloned();
+    let series = response["results"][0]["series"].as_array();
+
+    let mut statuses = Vec::new();
     for table in series.into_iter().flatten() {
-        let columns = table["columns"].as_array().cloned().unwrap_or_default();
+        let columns = table["columns"].as_array().expect("columns");
         for row in table["values"].as_array().into_iter().flatten() {
-            if row[0] == query {
-                let cells = columns.iter().enumerate();
-                let cells = cells.map(|(index, name)| {
-                    let name = name.as_str().unwrap_or_default().to_string();
-                    (name, row[index].clone())
-                });
-                return Value::Object(cells.collect());
-            }
+            let cells = columns.iter().enumerate().map(|(index, name)| {
+                let name = name.as_str().unwrap_or_default().to_string();
+                (name, row[index].clone())
+            });
+            statuses.push(Value::Object(cells.collect()));
         }
     }
-    Value::Null
+    statuses
 }
 
+/// The row for a query, or null.
+fn backfill_status(client: &Client, query: &str) -> Value {
+    backfill_statuses(client)
+        .into_iter()
+        .find(|status| status["name"] == query)
+        .unwrap_or_default()
+}
+
+/// How far each backfill has got.
+fn positions(client: &Client) -> Vec<Value> {
+    backfill_statuses(client)
+        .iter()
+        .map(|status| status["computed_until"].clone())
+        .collect()
+}
+
+/// Backfills get only spare CPU time, and wait for each other. So this fails only if none of them gets further.
 fn wait_for_state(client: &Client, query: &str, state: &str) -> Value {
-    let mut last = Value::Null;
-    let status = wait::within(TIMEOUT, || {
-        last = backfill_status(client, query);
-        (last["state"] == state).then(|| last.clone())
-    });
-    status.unwrap_or_else(|| panic!("{query} is not {state}: {last}"))
+    loop {
+        let before = positions(client);
+        let mut last = Value::Null;
+        let reached = wait::within(TIMEOUT, || {
+            last = backfill_status(client, query);
+            (last["state"] == state).then_some(())
+        });
+        if reached.is_some() {
+            return last;
+        }
+
+        assert_ne!(positions(client), before, "{query} is not {state}: {last}");
+    }
 }
 
 /// Generates points for three hosts every ten minutes. They cover two days, then a gap of 400 days, then one more day.

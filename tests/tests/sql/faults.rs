@@ -46,7 +46,7 @@ fn failing_engine_affects_only_its_statement() {
     };
     let mut expected = write_and_count();
     let mut signals = 0;
-    for round in 0..setting::env_number("SQL_FAULTS", 12) {
+    for round in 0..setting::env_number("SQL_FAULTS", setting::size(9, 12)) {
         assert_eq!(sql.value("SELECT count() FROM m"), expected);
         let engine = only_engine(&node);
         let (signal, reason) = match round % 3 {
@@ -57,7 +57,8 @@ fn failing_engine_affects_only_its_statement() {
             ]),
             1 => ("STOP", "was stopped"),
             _ => {
-                let error = sql.error(rng.pick(&GREEDY_STATEMENTS), 400);
+                let turn = round as usize / 3 % GREEDY_STATEMENTS.len();
+                let error = sql.error(GREEDY_STATEMENTS[turn], 400);
                 assert!(error.contains("sql.memory_max_mb"), "{error}");
                 expected = write_and_count();
                 continue;

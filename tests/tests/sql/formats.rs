@@ -4,18 +4,14 @@ use std::fs::{self, File};
 use std::io;
 use std::process::Command;
 
-use process_tests::{Sandbox, tools};
+use process_tests::{Sandbox, setting, tools};
 
 use crate::engines::{Process, only_engine};
 use crate::request::{SqlClient, start_with_database};
 
-const ROWS: u64 = 1_000_000;
 const FORMATS: [&str; 5] = ["json", "jsonl", "csv", "arrow", "parquet"];
-/// The padding makes the result larger than 130 MB before compression. `read_result.py` knows these columns.
+/// The padding adds 128 bytes to each row. `read_result.py` knows these columns.
 const SELECT: &str = "SELECT time, host, n, half, note, hex(randomString(64)) AS padding FROM m";
-/// How much more memory a process may need for five times as many rows, which are over 520 MB more. The engine's peak
-/// varies by over 100 MB between equal runs, so fewer rows could not tell growth from chance.
-const GROWTH_MAX_MB: u64 = 260;
 
 fn line(n: u64) -> String {
     let optional = if n.is_multiple_of(1000) {
@@ -31,7 +27,13 @@ fn line(n: u64) -> String {
 }
 
 #[test]
-fn million_rows_arrive_complete_in_every_format_with_flat_memory_measured() {
+fn large_result_arrives_complete_in_every_format_with_flat_memory_measured() {
+    let checked_rows = setting::size(400_000, 1_000_000);
+    let all_rows = setting::size(2_400_000, 5_000_000);
+    // The further rows have 256 MB of padding, or twice that at full size. The engine's peak varies by about 100 MB
+    // between equal runs, so fewer rows could not tell growth from chance.
+    let growth_max_mb = setting::size(190, 260);
+
     let python = tools::python("duckdb-oldest");
     // With more threads, the engine's peak varies with the number of blocks that they happen to hold.
     let sandbox =
@@ -39,7 +41,7 @@ fn million_rows_arrive_complete_in_every_format_with_flat_memory_measured() {
             .with("query", "page_cache_mb", "1")
             .with("chdb", "max_threads", "1");
     let (node, sql) = start_with_database(&sandbox);
-    for start in (0..5 * ROWS).step_by(100_000) {
+    for start in (0..all_rows).step_by(100_000) {
         sql.write(&(start..start + 100_000).map(line).collect::<String>());
     }
     // The restart resets the node's peak memory.
@@ -59,21 +61,21 @@ fn million_rows_arrive_complete_in_every_format_with_flat_memory_measured() {
             [server, engine].map(Process::peak_memory_mb)
         };
         let before = download(
-            &format!("{SELECT} WHERE n < {ROWS}"),
+            &format!("{SELECT} WHERE n < {checked_rows}"),
             &mut File::create(&path).unwrap(),
         );
         let after = download(SELECT, &mut io::sink());
         eprintln!(
             "{format}: peak MiB of the node and the engine grew from {before:?} to {after:?}"
         );
-        if (0..2).any(|index| after[index] > before[index] + GROWTH_MAX_MB) {
+        if (0..2).any(|index| after[index] > before[index] + growth_max_mb) {
             growing_formats.push(format);
         }
 
         let mut reader = Command::new(&python);
         reader.arg(process_tests::tests_path("tests/sql/read_result.py"));
         let output = tools::run(reader.arg(format).arg(&path));
-        assert_eq!(output, format!("{ROWS} correct rows\n"), "{format}");
+        assert_eq!(output, format!("{checked_rows} correct rows\n"), "{format}");
         fs::remove_file(path).unwrap();
         // The next format gets a new engine, with a peak of its own.
         let engine = only_engine(&node);

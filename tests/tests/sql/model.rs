@@ -15,7 +15,7 @@ use self::points::{Change, Measurement, random_time};
 use crate::random::{Choose, HOSTS};
 use crate::request::{SqlClient, TIMEOUT, compact, literal, start_with_database};
 
-const AGGREGATES_PER_ROUND: u64 = 20;
+const DEFAULT_ROUNDS: u64 = 15;
 
 /// What happens to the stored points in a round.
 #[derive(Debug, Clone, Copy)]
@@ -38,8 +38,12 @@ const STORAGE_STEPS: [StorageStep; 7] = [
     StorageStep::Flush,
 ];
 
+fn aggregates_per_round() -> u64 {
+    setting::size(8, 20)
+}
+
 fn aggregate_count() -> u64 {
-    setting::env_number("SQL_AGGREGATES", 300)
+    setting::env_number("SQL_AGGREGATES", DEFAULT_ROUNDS * aggregates_per_round())
 }
 
 #[test]
@@ -82,7 +86,7 @@ fn check_history(sandbox: Sandbox, seed: u64, aggregates: u64, after_flush: impl
         .iter()
         .cycle()
         .skip(rng.below(Change::ALL.len()));
-    let rounds = aggregates.div_ceil(AGGREGATES_PER_ROUND) as usize;
+    let rounds = aggregates.div_ceil(aggregates_per_round()) as usize;
     let mut non_empty = 0;
     for step in STORAGE_STEPS.iter().cycle().take(rounds) {
         measurement.apply(Change::Write, &node, &mut rng);
@@ -98,7 +102,7 @@ fn check_history(sandbox: Sandbox, seed: u64, aggregates: u64, after_flush: impl
             measurement.apply(change, &node, &mut rng);
         }
         check_rows(&node, &measurement, &mut rng);
-        for _ in 0..AGGREGATES_PER_ROUND {
+        for _ in 0..aggregates_per_round() {
             let groups = Aggregate::random(&measurement, &mut rng).check(&node, &measurement);
             non_empty += u64::from(groups > 0);
         }

@@ -99,7 +99,7 @@ fn random_statements_give_the_same_rows_with_and_without_pushdown() {
         }
     }
 
-    let count = setting::env_number("SQL_STATEMENTS", 200);
+    let count = setting::env_number("SQL_STATEMENTS", setting::size(100, 200));
     let mut tally = Tally::default();
     for _ in 0..count {
         let mut generator = Generator::new(&pool, &mut rng);

@@ -384,7 +384,7 @@ fn readers_see_whole_snapshots_while_two_exports_race() {
         }
     };
     let race = || {
-        for round in 1..=setting::env_number("ICEBERG_RACES", 15) {
+        for round in 1..=setting::env_number("ICEBERG_RACES", setting::size(7, 15)) {
             write_round(round);
             let start = || {
                 fixture

@@ -79,7 +79,7 @@ fn random_rankings_are_the_same_without_pushdown_while_the_points_change() {
     let (node, sql) = start_with_database(&sandbox);
     let pool = TimePool::around(&[PANEL_DAY], &mut rng);
     sql.write(&random_lines("mem", &[0; 9], &mut rng));
-    let count = setting::env_number("SQL_STATEMENTS", 160);
+    let count = setting::env_number("SQL_STATEMENTS", setting::size(80, 160));
     let (mut pushed_down, mut rejected) = (0, 0);
     for round in 0..4 {
         match round {

@@ -172,6 +172,7 @@ impl Load {
         SHAPES.map(|shape| Points {
             shape,
             seed: self.seed,
+            size_percent: 100,
             has_repeats: false,
         })
     }

@@ -1,6 +1,6 @@
 //! Every way to read, on the shapes of data that take the most memory.
 
-use process_tests::{Client, Node, Sandbox, random};
+use process_tests::{Client, Node, Sandbox, random, setting};
 
 use super::load::DATABASE;
 use super::queries::{QUERY_TIMEOUT, peak_mib, quiet_sandbox};
@@ -13,6 +13,16 @@ const ALLOWANCE_MIB: u64 = 16;
 const LIMIT_KEY: &str = "query.memory_max_mb";
 /// A measurement with one point, whose read loads the code and starts the threads.
 const WARM_UP: &str = "warm_up";
+
+/// The data, the limit and the allowance shrink together, so that a read of everything at once fails at each size.
+/// Sparse fields keep their size: they need the whole allowance for the buffers of their many columns.
+fn scaled(shape: Shape, full_size: u64) -> u64 {
+    if shape == Shape::SparseFields {
+        return full_size;
+    }
+
+    setting::size(full_size / 2, full_size)
+}
 
 fn start_with(sandbox: &Sandbox, points: &[Points]) -> Node {
     let node = sandbox.start();
@@ -52,7 +62,8 @@ fn check_read(
         Ok(digest) => digest == expected.of(reader.selection()),
         Err(error) => reader.has_too_large_result(points.shape) && error.contains(LIMIT_KEY),
     };
-    (!is_right || growth_mib > 2 * LIMIT_MIB + ALLOWANCE_MIB).then_some(report)
+    (!is_right || growth_mib > scaled(points.shape, 2 * LIMIT_MIB + ALLOWANCE_MIB))
+        .then_some(report)
 }
 
 /// Returns what is wrong with the reads of one shape, first without and then with repeated points.
@@ -60,6 +71,7 @@ fn check_shape(shape: Shape, seed: u64) -> Vec<String> {
     let mut points = Points {
         shape,
         seed,
+        size_percent: scaled(shape, 100),
         has_repeats: false,
     };
     // One file, as after a compaction.
@@ -67,7 +79,11 @@ fn check_shape(shape: Shape, seed: u64) -> Vec<String> {
     start_with(&sandbox, &[points]).stop();
     sandbox.unset("flush", "wal_size_threshold_mb");
     sandbox.set("server", "memory_mb", "256");
-    sandbox.set("query", "memory_max_mb", &LIMIT_MIB.to_string());
+    sandbox.set(
+        "query",
+        "memory_max_mb",
+        &scaled(shape, LIMIT_MIB).to_string(),
+    );
     sandbox.set("sql", "enabled", "true");
     sandbox.set("sql", "memory_max_mb", "1024");
 
@@ -108,6 +124,7 @@ fn remote_read_whose_response_exceeds_the_limit_is_refused_with_the_key() {
     let points = Points {
         shape,
         seed: random::seed(),
+        size_percent: 100,
         has_repeats: false,
     };
     let sandbox = quiet_sandbox().with("query", "memory_max_mb", "2");

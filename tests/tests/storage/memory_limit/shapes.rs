@@ -20,7 +20,7 @@ pub const SOUGHT_BELOW: f64 = 2.0;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shape {
-    /// 64 MB of log lines, most of which come in one burst.
+    /// 64 MB of log lines at full size, most of which come in one burst.
     LongTexts,
     /// Each line has one of many fields.
     SparseFields,
@@ -67,6 +67,8 @@ impl Digest {
 pub struct Points {
     pub shape: Shape,
     pub seed: u64,
+    /// The share of the shape's full size.
+    pub size_percent: u64,
     /// Whether [`Points::repeated_body`] was written.
     pub has_repeats: bool,
 }
@@ -86,13 +88,16 @@ impl Shape {
             Shape::SparseFields | Shape::LongSeries => VALUE_FIELD,
         }
     }
+}
 
+impl Points {
     fn lines(self) -> u64 {
-        match self {
+        let full_size = match self.shape {
             Shape::LongTexts => 16_000,
             Shape::SparseFields => 30_000,
             Shape::LongSeries => 1_000_000,
-        }
+        };
+        full_size * self.size_percent / 100
     }
 
     /// They are far apart, so that most rows lie between them and must be merged.
@@ -101,18 +106,16 @@ impl Shape {
     }
 
     fn time_ms(self, line: u64) -> u64 {
-        match self {
-            Shape::LongTexts => line + line.saturating_sub(15_000) * 60_000,
+        match self.shape {
+            Shape::LongTexts => line + line.saturating_sub(self.lines() - 1_000) * 60_000,
             Shape::SparseFields | Shape::LongSeries => line * 50,
         }
     }
-}
 
-impl Points {
     /// The field of a line, and its value in line protocol.
     fn field(self, line: u64) -> (String, String) {
         let rng = &mut SeededRng::new(self.seed.wrapping_add(line));
-        let change = u64::from(self.has_repeats && self.shape.repeated_lines().contains(&line));
+        let change = u64::from(self.has_repeats && self.repeated_lines().contains(&line));
         let number = rng.below_u64(100) + change;
 
         let field = match self.shape {
@@ -133,19 +136,16 @@ impl Points {
     fn write_line(self, line: u64, body: &mut String) {
         let (field, value) = self.field(line);
         let measurement = self.shape.measurement();
-        let time_ms = self.shape.time_ms(line);
+        let time_ms = self.time_ms(line);
         writeln!(body, "{measurement},host=a {field}={value} {time_ms}000000").unwrap();
     }
 
     /// Passes all lines to `write`, in several bodies.
     pub fn write_bodies(self, mut write: impl FnMut(&str)) {
         let mut body = String::new();
-        for line in 0..self.shape.lines() {
+        for line in 0..self.lines() {
             self.write_line(line, &mut body);
-            if body.len() > BODY_BYTES
-                || line + 1 == self.shape.lines()
-                || line.is_multiple_of(5_000)
-            {
+            if body.len() > BODY_BYTES || line + 1 == self.lines() || line.is_multiple_of(5_000) {
                 write(&std::mem::take(&mut body));
             }
         }
@@ -156,7 +156,7 @@ impl Points {
         self.has_repeats = true;
 
         let mut body = String::new();
-        for line in self.shape.repeated_lines() {
+        for line in self.repeated_lines() {
             self.write_line(line, &mut body);
         }
         body
@@ -165,9 +165,9 @@ impl Points {
     pub fn expected(self) -> Expected {
         let mut expected = Expected::default();
         let mut last_values = HashMap::new();
-        for line in 0..self.shape.lines() {
+        for line in 0..self.lines() {
             let (field, value) = self.field(line);
-            let time_ms = self.shape.time_ms(line);
+            let time_ms = self.time_ms(line);
             let is_small = value.parse().is_ok_and(|number: f64| number < SOUGHT_BELOW);
 
             expected.all.add(time_ms, &field, &value);
