@@ -2,7 +2,7 @@
 #
 # Builds and tests share Cargo's release profile, so that nothing is compiled twice. `make dist` optimizes further.
 .DEFAULT_GOAL := run
-.PHONY: help setup build run test test-root test-all test-quick check lint bench bench-sql tune compat cluster rolling sim laws damage bucket migration spark sql listeners memory minio trino helm compose installs installed dist image image-s3 package has-dpkg tarball repository sbom checksums audit clean
+.PHONY: help setup build run test test-root test-all test-quick check check-code lint bench bench-sql tune compat cluster rolling sim laws damage bucket migration spark sql listeners memory minio trino helm compose installs installed dist image image-s3 package has-dpkg tarball repository sbom checksums audit clean
 
 TARGET := $(or $(CARGO_TARGET_DIR),target)
 # rustup's cargo may not be on the PATH of the shell that installed it.
@@ -59,25 +59,28 @@ clean: ## remove build output
 FUZZ_SUMMARIES := python3 -B tests/compat/fuzz_summaries.py --node $(or $(HYPERBYTEDB_BIN),$(TARGET)/release/hyperbytedb)
 
 # ONLY=TEXT runs the tests whose names contain the text. FAST=1 leaves out those that need an optimized build.
-test: ## every test that needs no root, with real clients, clusters and crashes; ROOT_TESTS=1 adds the others
+test: ## every test that needs no root and makes no package; ROOT_TESTS=1 adds the others
 	@scripts/test $(if $(filter 1,$(ROOT_TESTS)),all,user)
 
 test-root: ## the tests that need root or containers
 	@scripts/test root
 
-test-all: ## test and test-root in one run; needs root
+test-all: ## all tests, also those of packages; needs root
 	@scripts/test all
 
 test-quick: build ## unit and API tests
 	@scripts/test quick
 
-check: ## formatting, lints, documentation and licences
+check: check-code ## formatting, lints, documentation and licences
+	@scripts/setup deny
+	RUSTDOCFLAGS=-Dwarnings cargo doc --release --no-deps --workspace $(FEATURES)
+	@scripts/deny
+
+check-code: ## only formatting and lints
 	@scripts/setup checks
 	@scripts/lint
 	cargo fmt --all --check
 	cargo clippy --release --workspace --all-targets -- -D warnings
-	RUSTDOCFLAGS=-Dwarnings cargo doc --release --no-deps --workspace $(FEATURES)
-	@scripts/deny
 
 # The part of `make check` that needs no Rust: Python, shell scripts, TypeScript.
 lint: ## only the linters of Python, shell scripts and TypeScript
@@ -106,6 +109,9 @@ tune: ## measure which code runs often, for `make dist PGO=1` to optimize
 	@scripts/tune
 
 ##@ Long test suites (see docs/testing.md)
+
+# `make test` runs the costly tests at a smaller size.
+compat cluster rolling sim laws damage bucket migration spark sql listeners memory: export FULL_SIZE := 1
 
 # Against a real InfluxDB; COMPAT_QUERIES and COMPAT_SEEDS make it large.
 compat: ## send the same statements to InfluxDB 1.x and to HyperbyteDB

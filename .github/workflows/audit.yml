@@ -25,6 +25,11 @@ jobs:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       - run: make installed
 
+  full-size:
+    uses: ./.github/workflows/ci.yml
+    with:
+      full-size: true
+
   seeds:
     strategy:
       fail-fast: false

@@ -6,6 +6,11 @@ on:
   pull_request:
   # Releases and images wait for these tests.
   workflow_call:
+    inputs:
+      full-size:
+        description: Run the costly tests at their full size
+        type: boolean
+        default: false
 
 permissions:
   contents: read
@@ -17,9 +22,10 @@ concurrency:
 jobs:
   ci:
     runs-on: ubuntu-24.04
-    timeout-minutes: 120
+    timeout-minutes: ${{ inputs.full-size && 240 || 120 }}
     env:
       CI_HOME: /tmp/ci-home
+      FULL_SIZE: ${{ inputs.full-size && '1' || '0' }}
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       - uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
@@ -36,7 +42,7 @@ jobs:
           mkdir -p "$CI_HOME"
           chmod a+x "$HOME"
           sudo chown -R root:root . "$CI_HOME"
-      - run: sudo env -i "HOME=$CI_HOME" PATH=/usr/local/bin:/usr/sbin:/usr/bin LANG=C.UTF-8 PACKAGING=1 .ci/run
+      - run: sudo env -i "HOME=$CI_HOME" PATH=/usr/local/bin:/usr/sbin:/usr/bin LANG=C.UTF-8 PACKAGING=1 CHECKS=check "FULL_SIZE=$FULL_SIZE" .ci/run
       - run: sudo env -i "HOME=$CI_HOME" PATH=/usr/local/bin:/usr/sbin:/usr/bin LANG=C.UTF-8 make audit
       # The cache is saved as the runner's user.
       - if: always()

@@ -331,18 +331,44 @@ fn run_that_selects_or_builds_fewer_tests_blames_no_row() {
 }
 
 #[test]
-fn tests_of_packages_are_left_out_only_on_request_and_the_run_says_so() {
+fn tests_of_packages_are_left_out_of_a_users_run_which_says_so() {
     let system = System::complete();
     let notice = "PACKAGING=0 leaves out";
     let is_filtered = |calls: &str| calls.contains("compose::services_running_as_containers");
 
-    let all = system.run("make test");
+    let all = system.run("make test PACKAGING=1");
     assert!(!is_filtered(&all.calls), "{all:#?}");
     assert!(!all.output.contains(notice), "{all:#?}");
 
-    let fewer = system.run("make test PACKAGING=0");
+    let fewer = system.run("make test");
     assert!(is_filtered(&fewer.calls), "{fewer:#?}");
     assert!(fewer.output.contains(notice), "{fewer:#?}");
+}
+
+#[test]
+fn run_ends_with_its_totals_and_shows_the_examples_only_if_they_fail() {
+    let system = System::complete();
+    let cargo = r#"[ "$1" = test ] || exec echo cargo 1.999.0
+        echo 'running 0 tests'; echo 'test result: ok. 1 passed'; [ -z "$BAD_EXAMPLE" ]"#;
+    system.replace("cargo", cargo);
+
+    for (variable, verdict, totals) in [
+        ("", "test: ok ", "8 passed, 0 failed"),
+        ("FAILURES=2", "test: FAILED ", "5 passed, 2 failed"),
+        (
+            "BAD_EXAMPLE=1",
+            "test: FAILED ",
+            "an example in a comment fails",
+        ),
+    ] {
+        let test = system.run(&format!("{variable} scripts/test user"));
+
+        assert_eq!(test.succeeded, variable.is_empty(), "{test:#?}");
+        assert!(test.last_line().starts_with(verdict), "{test:#?}");
+        assert!(test.last_line().contains(totals), "{test:#?}");
+        let shows_examples = test.output.contains("running 0 tests");
+        assert_eq!(shows_examples, variable == "BAD_EXAMPLE=1", "{test:#?}");
+    }
 }
 
 #[test]

@@ -28,10 +28,15 @@ const STAND_INS: [(&str, &str); 14] = [
     ("cargo-nextest", NEXTEST),
 ];
 
-/// Lists the tests in the file `listing`. Of three tests, two match every filter.
+/// Lists the tests in the file `listing`. Of three tests, two match every filter. A run has seven, of which
+/// `FAILURES` fail.
 const NEXTEST: &str = r#"case "$*" in
     *"--message-format human"*) cat listing ;;
     *"--message-format json"*) echo '{"status":"matches"} {"status":"mismatch"} {"status":"matches"}' ;;
+    "nextest run "*)
+        mkdir -p target/nextest/default
+        echo "<testsuites name=\"run\" tests=\"7\" failures=\"${FAILURES:-0}\" errors=\"0\">" >target/nextest/default/junit.xml
+        [ -z "$FAILURES" ] ;;
     esac"#;
 
 /// Writes that file as nextest would, with one test for each row of the table of tools.
