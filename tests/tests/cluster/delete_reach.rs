@@ -101,6 +101,8 @@ fn node_that_lacks_points_refuses_only_the_deletes_that_depend_on_them() {
     let mut cluster = start_with_points(cluster);
     let node = &mut cluster.nodes[0];
     node.client().write("d", "m,host=a v=1 1");
+    node.client()
+        .run("CREATE RETENTION POLICY year ON d DURATION 52w REPLICATION 1");
     node.kill_replicator();
 
     let drop_known_shard = format!("DROP SHARD {}", shard_ids(node.client())[0]);
@@ -113,6 +115,7 @@ fn node_that_lacks_points_refuses_only_the_deletes_that_depend_on_them() {
                 REFUSED,
             ),
             ("DELETE FROM m, job WHERE host != 'a'", REFUSED),
+            ("DELETE FROM year.m WHERE host != 'a'", REFUSED),
             ("DELETE WHERE _name != 'm'", REFUSED),
             ("DELETE WHERE _name::tag != 'm'", REFUSED),
             ("DELETE WHERE host != 'a'", REFUSED),

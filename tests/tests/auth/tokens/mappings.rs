@@ -234,6 +234,28 @@ fn delete_without_a_policy_reaches_only_the_default_bucket() {
 }
 
 #[test]
+fn delete_without_a_policy_is_refused_if_the_request_names_another_bucket() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    let buckets = ["farm", "farm/year"].map(|name| operator.create_bucket(name));
+
+    for (policy, source, expected) in [
+        ("year", "m", [true, true]),
+        ("year", "year.m", [true, false]),
+        ("autogen", "m", [false, true]),
+        ("", "m", [false, true]),
+    ] {
+        fill(&operator, &buckets);
+        let target = format!("/query?db=farm&rp={policy}&q=DELETE+FROM+{source}");
+        let answer = operator.send("POST", &target, b"").text();
+
+        assert_eq!(have_points(&operator, &buckets), expected, "{target}");
+        let is_refused = answer.contains("rp names another");
+        assert_eq!(is_refused, expected == [true, true], "{answer}");
+    }
+}
+
+#[test]
 fn delete_from_a_bucket_removes_nothing_if_one_source_has_the_key_as_a_field() {
     let sandbox = secured();
     let (_node, operator) = set_up(&sandbox);

@@ -193,13 +193,15 @@ fn check_keys_are_known(
     };
 
     let may_match_absent_tag = may_match_absent_tag(condition);
-    for (_, measurements) in scopes {
+    for (policy, measurements) in scopes {
         // The tag of one measurement may be a field of another that lies in the gap.
         if may_match_absent_tag && !matches!(measurements, MeasurementScope::One(_)) {
             return Err(unknown_key_error(first, &gap));
         }
 
-        let tables = tables_in_scopes(&[(None, measurements.clone())], engine, database)?;
+        // It may also be a field in another policy. That is harmless if the condition matches no absent tag.
+        let policy = policy.clone().filter(|_| may_match_absent_tag);
+        let tables = tables_in_scopes(&[(policy, measurements.clone())], engine, database)?;
         let is_tag = |key: &str| {
             key != MEASUREMENT_KEY && tables.iter().any(|table| table.tag_value_count(key) > 0)
         };

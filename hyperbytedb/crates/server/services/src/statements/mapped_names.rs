@@ -13,7 +13,7 @@ use super::names::check_not_old_database;
 /// Checks a statement of a client that uses mappings.
 ///
 /// # Errors
-/// When a mapping diverts the name of a drop, or a `DELETE` needs a default bucket and there is none.
+/// When a mapping diverts the name of a drop, or a `DELETE` needs a default bucket that is missing or not the request's.
 pub(super) fn check_removal(
     statement: &Statement,
     context: &QueryContext,
@@ -34,16 +34,39 @@ pub(super) fn check_removal(
             check_database(alter.database.as_ref().unwrap_or(current), schema)
         }
         Statement::DropRetentionPolicy { name, database } => check_policy(database, name, schema),
-        Statement::Delete(delete)
-            if deletes_from_default_bucket(delete, current, schema)
-                && schema.resolve_names(current, None).is_none() =>
-        {
-            Err(QueryError::Invalid(format!(
-                "default retention policy not set for: {current}; use DELETE FROM policy.measurement"
-            )))
+        Statement::Delete(delete) if deletes_from_default_bucket(delete, current, schema) => {
+            check_default_bucket(current, context.policy.as_deref(), schema)
         }
         _ => Ok(()),
     }
+}
+
+/// A `SELECT` follows the request's policy. If that is another bucket, the delete would hit points that it does not show.
+fn check_default_bucket(
+    database: &str,
+    request_policy: Option<&str>,
+    schema: &Schema,
+) -> Result<(), QueryError> {
+    let Some(default) = schema.resolve_names(database, None) else {
+        return Err(QueryError::Invalid(format!(
+            "default retention policy not set for: {database}; use DELETE FROM policy.measurement"
+        )));
+    };
+
+    let shows_another_bucket =
+        schema
+            .resolve_names(database, request_policy)
+            .is_some_and(|shown| {
+                shown.database.name != default.database.name
+                    || shown.policy.name != default.policy.name
+            });
+    if shows_another_bucket {
+        return Err(QueryError::Invalid(format!(
+            "this DELETE would reach the default bucket of {database}, but rp names another; use DELETE FROM \
+             policy.measurement"
+        )));
+    }
+    Ok(())
 }
 
 /// A mapping that only adds a policy name hides nothing, and one within the database leads to points that are dropped too.
