@@ -143,8 +143,8 @@ fn query_that_a_client_created_under_the_same_name_is_kept() {
     );
 }
 
-#[test]
-fn database_that_moved_hours_ago_neither_blocks_the_finish_nor_widens_the_backfills_of_others() {
+/// The database `moved` was copied hours ago and is now dropped. `d` has a corrected result from after that.
+fn after_an_earlier_move() -> (InfluxDb, TargetNode) {
     let influxdb = influxdb_with_query("INF", "1m");
     let old = influxdb.client();
     old.run(
@@ -168,6 +168,28 @@ fn database_that_moved_hours_ago_neither_blocks_the_finish_nor_widens_the_backfi
     target.node = target.sandbox.start();
 
     old.run("DROP DATABASE moved");
+    (influxdb, target)
+}
+
+#[test]
+fn database_that_moved_hours_ago_widens_no_backfill_of_a_forced_finish_without_the_source() {
+    let (influxdb, target) = after_an_earlier_move();
+    let files = influxdb.stop();
+    target
+        .migrate("run", path_str(files.path()))
+        .assert(0, "equal");
+    drop(files);
+
+    target
+        .migrate_with("finish", "", &["--force"])
+        .assert(3, "without comparing");
+
+    assert_eq!(results(&target), json!([100]));
+}
+
+#[test]
+fn database_that_moved_hours_ago_neither_blocks_the_finish_nor_widens_the_backfills_of_others() {
+    let (influxdb, target) = after_an_earlier_move();
     let files = influxdb.stop();
     target
         .migrate("finish", path_str(files.path()))

@@ -80,6 +80,33 @@ pub fn remaining_databases<'a>(
         .collect()
 }
 
+/// The time up to which the node has InfluxDB's results of a query. The node has capped the times of the runs at its own
+/// clock.
+///
+/// The last run of a database that InfluxDB has dropped may be long ago, and says nothing about the others. Only the
+/// source tells which were dropped, so without it the run that copied the query's results decides.
+fn stop_time(
+    status: &MigrationStatus,
+    query: &CreateContinuousQuery,
+    source: Option<&MigrationSource>,
+) -> Option<i64> {
+    let databases = remaining_databases(status, source);
+    if source.is_none()
+        && let Some(target) = query.select.target.as_ref().and_then(policy_name)
+        && let Some(run) = databases
+            .get(target.database)
+            .and_then(|database| database.run)
+    {
+        return Some(run.as_of_ns);
+    }
+
+    databases
+        .values()
+        .filter_map(|database| Some(database.run?.as_of_ns))
+        .chain(source.and_then(MigrationSource::as_of_ns))
+        .min()
+}
+
 /// Runs the backfills to their end. `source` is that of the final run. Returns the errors of those that failed.
 pub fn run(
     api: &mut NodeApi,
@@ -87,17 +114,16 @@ pub fn run(
     queries: &[CreateContinuousQuery],
     source: Option<&MigrationSource>,
 ) -> Result<Vec<String>, CommandError> {
-    // The node has capped the times of the runs at its own clock. The last run of a database that InfluxDB has dropped
-    // may be long ago, and says nothing about the stop.
-    let stopped_ns = remaining_databases(status, source)
-        .values()
-        .filter_map(|database| Some(database.run?.as_of_ns))
-        .chain(source.and_then(MigrationSource::as_of_ns))
-        .min();
-    let computed_until = stopped_ns
-        .unwrap_or_else(now_ns)
-        .saturating_sub(INFLUXDB_LAG_NS);
-    let moved_ns = first_client_points(api, status, queries, computed_until)?;
+    let computed_until = |query: &CreateContinuousQuery| {
+        stop_time(status, query, source)
+            .unwrap_or_else(now_ns)
+            .saturating_sub(INFLUXDB_LAG_NS)
+    };
+    let Some(latest_ns) = queries.iter().map(computed_until).max() else {
+        return Ok(Vec::new());
+    };
+
+    let moved_ns = first_client_points(api, status, queries, latest_ns)?;
     let mut failures = Vec::new();
     let mut started: Vec<(&CreateContinuousQuery, i64)> = Vec::new();
     for query in writers_first(queries) {
@@ -108,7 +134,7 @@ pub fn run(
             .filter(|(writer, _)| writes_input_for(writer, query));
         let since_ns = raw_times
             .chain(writers.map(|(_, since_ns)| *since_ns))
-            .fold(computed_until, i64::min);
+            .fold(computed_until(query), i64::min);
         started.push((query, since_ns));
         // An interrupted `finish` may have started it already.
         if !backfill_of(status, query).is_some_and(is_running) {

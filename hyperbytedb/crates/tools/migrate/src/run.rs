@@ -23,8 +23,8 @@ use super::state::{Endpoints, MigrationReport, ReportEntry, StateWriter};
 use super::worker::{JobMode, JobResult, JobTarget, MigrationJob, MigrationWorker};
 use super::{MigrationArgs, StateFileArgs, arguments, ranges, report, schema};
 
-const REMOVAL_WARNING: &str =
-    "if you drop a database in InfluxDB first, leave out its --db, or its copy is removed too\n";
+const REMOVAL_WARNING: &str = "if you drop a database in InfluxDB first, leave out its --db, or its copy is removed too; \
+     without any --db, all databases are migrated\n";
 
 /// The options that `run` and `verify` share.
 #[derive(Debug, Clone, Args)]
