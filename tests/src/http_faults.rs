@@ -1,6 +1,6 @@
 //! An HTTP proxy that fails like a cloud service.
 
-use std::io::{Read, Write};
+use std::io::{BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -165,10 +165,11 @@ fn header<'a>(head: &'a str, name: &str) -> Option<&'a str> {
 
 /// Returns `None` if the client has closed its connection.
 fn read_request(mut client: &TcpStream) -> std::io::Result<Option<RawRequest>> {
+    let mut reader = BufReader::new(client);
     let mut head = Vec::new();
     let mut byte = [0];
     while !head.ends_with(b"\r\n\r\n") {
-        if client.read(&mut byte)? == 0 || head.len() > MAX_HEAD_BYTES {
+        if reader.read(&mut byte)? == 0 || head.len() > MAX_HEAD_BYTES {
             return Ok(None);
         }
         head.push(byte[0]);
@@ -179,7 +180,7 @@ fn read_request(mut client: &TcpStream) -> std::io::Result<Option<RawRequest>> {
     }
     let length = header(&head, "content-length").and_then(|length| length.parse().ok());
     let mut body = vec![0; length.unwrap_or(0)];
-    client.read_exact(&mut body)?;
+    reader.read_exact(&mut body)?;
     Ok(Some(RawRequest { head, body }))
 }
 
@@ -191,11 +192,9 @@ fn forward(target: &str, request: &RawRequest) -> std::io::Result<Vec<u8>> {
         name.eq_ignore_ascii_case("connection") || name.eq_ignore_ascii_case("expect")
     };
     let lines = request.head.trim_end().split("\r\n");
-    for line in lines.filter(|line| !is_dropped_header(line)) {
-        service.write_all(line.as_bytes())?;
-        service.write_all(b"\r\n")?;
-    }
-    service.write_all(b"Connection: close\r\n\r\n")?;
+    let kept: Vec<&str> = lines.filter(|line| !is_dropped_header(line)).collect();
+    let head = kept.join("\r\n") + "\r\nConnection: close\r\n\r\n";
+    service.write_all(head.as_bytes())?;
     service.write_all(&request.body)?;
     let mut response = Vec::new();
     service.read_to_end(&mut response)?;

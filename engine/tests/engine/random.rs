@@ -2,12 +2,12 @@
 
 use proptest::prelude::Rng;
 use proptest::test_runner::{RngAlgorithm, TestRng};
+use test_support::setting;
 
 use crate::node::{Node, statement};
 use crate::pushdown::{run_both_ways, sample_rows};
 use crate::tables::{SECOND, START};
 
-const STATEMENTS: usize = 150;
 const ZONES: [&str; 5] = [
     "UTC",
     "Europe/Berlin",
@@ -130,13 +130,14 @@ fn random_statements_answer_the_same_and_most_read_less() {
     let mut generator = Generator(TestRng::from_seed(RngAlgorithm::ChaCha, &[1; 32]));
     let rows = sample_rows();
     let mut node = Node::with_rows(rows.clone());
+    let count = setting::size(70, 150);
     let mut narrowed = 0;
-    for _ in 0..STATEMENTS {
+    for _ in 0..count {
         let answer = run_both_ways(&mut node, &statement(&generator.statement()));
         narrowed += usize::from(node.rows_asked(&answer) < rows.len() * answer.scans.len().max(1));
     }
     assert!(
-        narrowed > STATEMENTS / 2,
+        narrowed > count / 2,
         "only {narrowed} statements were narrowed"
     );
 }

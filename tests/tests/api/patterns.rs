@@ -107,7 +107,7 @@ fn random_patterns_select_and_delete_the_same_series_as_in_influxdb() {
         client.write("tagged", &tagged);
         client.write("named", &named);
     }
-    let count = setting::env_number("PATTERNS", 2000);
+    let count = setting::env_number("PATTERNS", setting::size(800, 2000));
     let (mut differences, mut refused, mut matched) = (Vec::new(), 0, 0);
     for number in 0..count {
         let pattern = random_pattern(&mut rng, 0);

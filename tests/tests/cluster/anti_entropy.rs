@@ -9,7 +9,7 @@ use std::time::Duration;
 use process_tests::clock::FakeClock;
 use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT, STATE_DIRS, wipe};
 use process_tests::random::SeededRng;
-use process_tests::{Cluster, WriterPool, tools, wait};
+use process_tests::{Cluster, WriterPool, setting, tools, wait};
 use serde_json::Value;
 
 fn has_count(count: u64) -> impl Fn(&Value) -> bool {
@@ -39,14 +39,13 @@ fn truncate_wals(cluster: &Cluster) {
     assert_eq!(last_positions.len(), 2, "the writes are in the WALs");
     cluster.create_database("noise");
     let mut rng = SeededRng::new(1);
+    let texts: Vec<String> = (0..8_000).map(|_| rng.text(800)).collect();
     for batch in 0..8 {
-        let line = |row: i64| {
-            let text: String = (0..50)
-                .map(|_| format!("{:x}", rng.between(0, u64::MAX - 1)))
-                .collect();
-            format!("m s=\"{text}\" {}", batch * 8_000 + row)
-        };
-        let lines: Vec<String> = (0..8_000).map(line).collect();
+        let lines: Vec<String> = texts
+            .iter()
+            .zip(batch * 8_000..)
+            .map(|(text, time)| format!("m s=\"{text}\" {time}"))
+            .collect();
         cluster.client(0).write("noise", &lines.join("\n"));
     }
     wait::until("the WALs are truncated", RECOVERY_TIMEOUT, || {
@@ -67,7 +66,8 @@ fn truncate_wals(cluster: &Cluster) {
 fn wiped_node_resyncs_under_load() {
     let mut cluster = eager_sync_cluster(3).start_all();
     cluster.create_database("d");
-    let lines: Vec<String> = (0..50_000_i64)
+    let rows = setting::size(15_000, 50_000);
+    let lines: Vec<String> = (0..rows)
         .map(|row| {
             format!(
                 "old,h=h{} v={row},s=\"x{}\" {}",
@@ -79,7 +79,7 @@ fn wiped_node_resyncs_under_load() {
         .collect();
     cluster.client(0).write("d", &lines.join("\n"));
     cluster.client(1).write("d", "gone v=1 1");
-    cluster.wait_converged("d", "SELECT count(v) FROM old", has_count(50_000));
+    cluster.wait_converged("d", "SELECT count(v) FROM old", has_count(rows));
     cluster.change_schema(1, "d", "DELETE FROM old WHERE h = 'h7'");
     cluster.change_schema(2, "d", "DROP MEASUREMENT gone");
     truncate_wals(&cluster);
@@ -95,7 +95,7 @@ fn wiped_node_resyncs_under_load() {
     cluster.nodes[2].start();
     writers.run_for(Duration::from_secs(2));
     let writes = writers.stop();
-    cluster.wait_converged("d", "SELECT count(v) FROM old", has_count(49_000));
+    cluster.wait_converged("d", "SELECT count(v) FROM old", has_count(rows - rows / 50));
     for index in 0..3 {
         cluster.wait_in_sync(index);
     }

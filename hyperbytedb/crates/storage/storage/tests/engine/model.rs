@@ -28,7 +28,7 @@ use storage::{
     SeriesPredicate, TableName, TimeSpan, WriteOrigin, WriteRequest,
 };
 use test_support::random::{SeededRng, seed_or};
-use test_support::setting::env_number;
+use test_support::setting::{self, env_number};
 
 use crate::change_helpers::{ApplyChanges, DeleteRequest};
 use crate::common::{
@@ -768,7 +768,7 @@ fn run_history_with(
 #[test]
 fn random_histories_match_model() {
     let (first, steps) = (seed_or(1), env_number("MODEL_STEPS", 120));
-    for seed in first..first + env_number("MODEL_SEEDS", 12) {
+    for seed in first..first + env_number("MODEL_SEEDS", setting::size(6, 12)) {
         if let Err(error) = run_history(seed, steps, None) {
             panic!("{error}");
         }

@@ -96,7 +96,10 @@ fn evicted_files_are_read_from_bucket() {
     delete(&engine, "m", &host_predicate("b"), TimeSpan::ALL).unwrap();
     engine.compact(None).unwrap();
     assert_eq!(visible_values(&engine, "m").len(), 4);
-    let is_parquet = |file: &PathBuf| file.extension().unwrap() == "parquet";
+    let is_parquet = |file: &PathBuf| {
+        file.extension()
+            .is_some_and(|extension| extension == "parquet")
+    };
     wait_until("nothing else is left", || {
         list_files_recursively(&data).iter().all(is_parquet)
     });

@@ -130,7 +130,7 @@ fn random_strings_with_latin_1_are_stored_like_those_with_replacement_characters
 #[test]
 fn random_bodies_decode_without_panic() {
     let mut rng = SeededRng::new(seed());
-    for _ in 0..setting::env_number("FUZZ_ITERATIONS", 200_000) {
+    for _ in 0..setting::env_number("FUZZ_ITERATIONS", setting::size(60_000, 200_000)) {
         let body = random_body(&mut rng);
         check_invariants(&body);
     }

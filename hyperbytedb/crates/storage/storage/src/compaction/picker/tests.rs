@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use test_support::random::{SeededRng, seeds};
+use test_support::setting;
 
 use super::widening::WIDEN_AFTER_MS;
 use super::*;
@@ -207,7 +208,9 @@ fn writes() -> impl Strategy<Value = Vec<(Vec<i64>, u8)>> {
 /// The number of random histories; set by `PICKER_CASES`.
 fn cases() -> u32 {
     let value = std::env::var("PICKER_CASES").ok();
-    value.and_then(|text| text.parse().ok()).unwrap_or(300)
+    value
+        .and_then(|text| text.parse().ok())
+        .unwrap_or(setting::size(120, 300))
 }
 
 proptest! {

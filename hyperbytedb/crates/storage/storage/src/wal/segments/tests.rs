@@ -6,6 +6,9 @@ use crate::faults::NoFaults;
 use crate::wal::{EntryStamp, WriteOrigin, encode_entry, set_stamp};
 use points::{Batch, FieldColumn, Strings, Table, TagSet, Values};
 
+/// Noise is slow to make, so it repeats after this many bytes. Snappy and LZ4 look back only half as far.
+const NOISE_BYTES: usize = 128 << 10;
+
 fn open(path: &Path) -> Wal {
     Wal::open(path, Arc::new(NoFaults)).unwrap()
 }
@@ -19,7 +22,10 @@ fn entry(number: u64, bytes: usize) -> Vec<u8> {
         state ^= state << 17;
         char::from(b' ' + (state % 94) as u8)
     };
-    let text: String = (0..bytes).map(|_| random_char()).collect();
+    let block: String = (0..bytes.min(NOISE_BYTES)).map(|_| random_char()).collect();
+    let mut text = block.repeat(bytes.div_ceil(NOISE_BYTES));
+    text.truncate(bytes);
+
     let table = Table {
         measurement: "m".into(),
         series: vec![TagSet::default()],
