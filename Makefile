@@ -108,7 +108,7 @@ tune: ## measure which code runs often, for `make dist PGO=1` to optimize
 	@PGO=1 scripts/setup dist
 	@scripts/tune
 
-##@ Long test suites (see docs/testing.md)
+##@ Long test suites (see docs/internals/testing.md)
 
 # `make test` runs the costly tests at a smaller size.
 compat cluster rolling sim laws damage bucket migration spark sql listeners memory: export FULL_SIZE := 1
@@ -189,7 +189,7 @@ minio: build ## S3 uploads against a real MinIO; needs `minio` on the PATH
 trino: build ## a Trino cluster reads the Iceberg tables from MinIO; needs `trino-server`, its Java and `minio` on the PATH
 	cargo test --release --workspace --test parquet -- --ignored --nocapture iceberg_manual::trino::
 
-helm: build ## the Helm chart on a real Kubernetes API server; see docs/testing.md
+helm: build ## the Helm chart on a real Kubernetes API server; see docs/internals/testing.md
 	@scripts/setup root-tests
 	cargo test --release --workspace --test deployment helm:: -- --include-ignored --test-threads 1
 

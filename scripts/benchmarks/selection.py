@@ -341,7 +341,7 @@ def migration(part: ReportPart) -> Rows:
 
 
 # In the order of the page. `tsbs` and `at_rest` are only in the report: other parts measure the same things. So is
-# `paired`, whose figures describe a change instead of the product, and `sync`, which docs/membership.md quotes.
+# `paired`, whose figures describe a change instead of the product, and `sync`, which the page quotes by hand.
 SELECTIONS: Mapping[str, Callable[[ReportPart], Rows]] = {
     select.__name__: select
     for select in (

@@ -96,58 +96,11 @@ def sizing(t):
     day = 1000 * 10 * 8640
     # What a request costs beside its one line, in lines.
     request = t.number("small_writes", "Server CPU") / t.number("ingest", "Server CPU")
-    table = lambda head, rows: [f"| {head} | |", "|---|---:|", *(f"| {name} | {rounded(figure)} |" for name, figure in rows), ""]
-    cluster = lambda row: t.number("cluster", row)
     return [
-        "## Disk",
-        "",
-        *table(
-            "Bytes per value, including its timestamp",
-            [
-                ("realistic data: mixed types at irregular times", realistic),
-                ("integers at regular intervals", integers),
-                ("floats with two random decimals at regular intervals", t.number("floats", "Bytes per random float")),
-            ],
-        ),
-        "A value is one field of one point. **Example:** 1,000 hosts with 10 fields every 10 seconds write",
-        f"{millions(day)} values a day. Plan for {rounded(day * realistic / 1e6)} MB a day, or {rounded(day * integers / 1e6)} MB in the best case.",
-        "",
-        "## Memory",
-        "",
-        *table(
-            "MB",
-            [
-                ("an empty node", t.number("compare", "Memory of an empty server")),
-                ("a node after 86 million values were written", t.number("compare_large", "Memory after writing")),
-                ("a node at its peak while querying 346 million values", t.number("wide", "Peak memory")),
-                ("each additional 1,000,000 series", t.number("cardinality", "Memory per series")),
-                ("an idle replicator", cluster("Memory of an idle replicator")),
-                ("a replicator with hints for 13 million values", cluster("Memory of a replicator with hints for 13 million")),
-            ],
-        ),
-        "## Speed",
-        "",
-        *table(
-            f"On {t.cores()} cores, shared with the client",
-            [
-                ("rows of 10 fields per second, 5,000 lines per request", t.number("ingest", "Batched writes")),
-                ("single-line writes per second, 200 clients", t.number("small_writes", "Single-line writes")),
-                ("new series per second", t.number("cardinality", "New series")),
-            ],
-        ),
-        f"Send batches: a request costs as much CPU time as about {request:.0f} lines. The benchmarks also time",
-        "[queries](benchmarks.md#queries) and [other kinds of writes](benchmarks.md#telegraf-sparse-rows-and-a-live-dashboard).",
-        "",
-        "## Cluster",
-        "",
-        *table(
-            "CPU time per row, in % of a single node's",
-            [
-                ("the database of each other node", cluster("CPU of each peer's database")),
-                ("the replicator, for each other node", cluster("CPU of the accepting node's replicator")),
-            ],
-        ),
-    ][:-1]
+        "**Example:** 1,000 hosts with 10 fields every 10 seconds write",
+        f"{millions(day)} values a day. Plan for {rounded(day * realistic / 1e6)} MB of disk a day, or {rounded(day * integers / 1e6)} MB for integers at regular intervals.",
+        f"Send batches: a request costs as much CPU time as about {request:.0f} lines.",
+    ]
 
 
 def rewritten(root):

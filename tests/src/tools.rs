@@ -54,7 +54,9 @@ pub fn find_program(name: &str, package: &str) -> PathBuf {
     directories
         .map(|directory| directory.join(name))
         .find(|path| path.is_file())
-        .unwrap_or_else(|| panic!("no {name} on the PATH: install {package} (see docs/testing.md)"))
+        .unwrap_or_else(|| {
+            panic!("no {name} on the PATH: install {package} (see docs/internals/testing.md)")
+        })
 }
 
 /// The path of libfaketime, which fakes the wall clock of a process when preloaded.

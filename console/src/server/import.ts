@@ -11,7 +11,7 @@ export interface TableColumn {
   type: FieldType | null
 }
 
-/** The columns and first rows of a CSV file. docs/csv.md describes the members. */
+/** The columns and first rows of a CSV file. docs/http.md describes the members. */
 export interface Table {
   columns: TableColumn[]
   rows: string[][]

@@ -12,7 +12,10 @@ use crate::{assert_mentions, start_with_points};
 #[ignore = "needs a build without tokens in EARLIER_BUILD"]
 fn first_bucket_id_waits_until_all_nodes_are_upgraded() {
     let earlier = std::env::var_os("EARLIER_BUILD").map(PathBuf::from);
-    assert!(earlier.is_some(), "set EARLIER_BUILD (docs/testing.md)");
+    assert!(
+        earlier.is_some(),
+        "set EARLIER_BUILD (docs/internals/testing.md)"
+    );
     let mut cluster = Cluster::new(3);
     cluster.nodes[2].sandbox.other_build.clone_from(&earlier);
     let mut cluster = start_with_points(cluster);

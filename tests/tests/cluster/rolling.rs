@@ -68,7 +68,7 @@ fn status_names_a_wrong_secret() {
 fn earlier_build() -> PathBuf {
     let directory = std::env::var_os("EARLIER_BUILD");
     directory
-        .expect("set EARLIER_BUILD (docs/testing.md)")
+        .expect("set EARLIER_BUILD (docs/internals/testing.md)")
         .into()
 }
 

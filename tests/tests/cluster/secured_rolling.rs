@@ -13,7 +13,10 @@ use crate::{COUNT, points, start_with_points};
 #[ignore = "needs another build: make rolling"]
 fn cluster_with_certificates_and_no_secret_works_at_each_step_of_an_upgrade() {
     let earlier = std::env::var_os("EARLIER_BUILD").map(PathBuf::from);
-    assert!(earlier.is_some(), "set EARLIER_BUILD (docs/testing.md)");
+    assert!(
+        earlier.is_some(),
+        "set EARLIER_BUILD (docs/internals/testing.md)"
+    );
 
     let directory = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::new(3);

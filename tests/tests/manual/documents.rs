@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use process_tests::{Sandbox, tools};
 
@@ -150,13 +151,13 @@ fn mentioned_config_keys_exist() {
 }
 
 /// The user-facing documents.
-fn documents() -> Vec<PathBuf> {
-    let root = process_tests::tests_path("..");
+fn documents(root: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
     collect_files(&root.join("docs"), &[".md"], &mut files);
     let top_level = [
         "README.md",
         "ARCHITECTURE.md",
+        "CHANGELOG.md",
         "CONTRIBUTING.md",
         "SECURITY.md",
     ];
@@ -184,11 +185,10 @@ fn links(text: &str) -> impl Iterator<Item = &str> {
     targets.filter(|target| !target.contains("://"))
 }
 
-#[test]
-fn document_links_resolve() {
+fn assert_links_resolve(root: &Path) {
     let mut broken = Vec::new();
     let mut link_count = 0;
-    for document in documents() {
+    for document in documents(root) {
         let text = fs::read_to_string(&document).expect("a file of the repository");
         for link in links(&text) {
             link_count += 1;
@@ -210,6 +210,25 @@ fn document_links_resolve() {
     }
     assert!(link_count > 20, "only {link_count} links were found");
     assert!(broken.is_empty(), "{}", broken.join("\n"));
+}
+
+#[test]
+fn document_links_resolve() {
+    assert_links_resolve(&process_tests::tests_path(".."));
+}
+
+#[test]
+fn packaged_manual_has_every_page_and_no_broken_link() {
+    let repository = process_tests::tests_path("..");
+    let package = tempfile::tempdir().unwrap();
+
+    tools::run(Command::new(repository.join("scripts/manual")).arg(package.path()));
+
+    assert_eq!(
+        documents(package.path()).len(),
+        documents(&repository).len()
+    );
+    assert_links_resolve(package.path());
 }
 
 #[test]

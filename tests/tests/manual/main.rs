@@ -5,6 +5,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod clients;
+mod clustering;
 mod documents;
 mod figures;
 mod messages;

@@ -68,7 +68,9 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
         To import historical data from another database, an admin can add the `X-Hyperbytedb-Import` header. With this \
         header, the node rejects a point only if it has expired, and sends no points to subscriptions.\n\n\
         `hyperbytedb import` sends the lines of [an export](import.md#exports) with the `Content-Type` \
-        `application/vnd.hyperbytedb.export`.",
+        `application/vnd.hyperbytedb.export`.\n\n\
+        Replicators send `X-Hyperbytedb-Replicated: true`, so that the write is not replicated again. A sender \
+        that does not [count as a node](security.md#who-counts-as-a-node) gets 403.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/write?db=home&precision=s" --data-binary 'weather,city=Oslo temperature=3.5 1766361600'"#,
         ..Route::new("/write", "POST, OPTIONS", RouteAction::Write)
     },
@@ -240,32 +242,57 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::management("/api/v2/dbrps/{id}", "GET, PATCH, DELETE, OPTIONS")
     },
     Route {
-        description: "`GET` lists the [remotes](streams.md#routes), and `POST` creates one. Only for admins.",
+        description: "`GET` lists the [remotes](streams.md); `name` and `remoteURL` filter the list. `POST` \
+        creates one from `name`, `description`, `remoteURL`, `remoteAPIToken`, `remoteOrgID` and \
+        `allowInsecureTLS`.",
         ..Route::management("/api/v2/remotes", "GET, POST, OPTIONS")
     },
     Route {
-        description: "Returns, changes or deletes a remote. Only for admins.",
+        description: "Returns, changes or deletes a remote. One that is in use cannot be deleted.",
         ..Route::management("/api/v2/remotes/{id}", "GET, PATCH, DELETE, OPTIONS")
     },
     Route {
-        description: "`GET` lists the [replication streams](streams.md#routes), and `POST` creates one. Only for admins.",
+        description: "`GET` lists the [replication streams](streams.md#watch-a-stream); `name`, `remoteID` and \
+        `localBucketID` filter the list. `POST` creates one from these three, `description`, `remoteBucketName` or \
+        else `remoteBucketID`, `sendHistory`, `dropNonRetryableData`, `maxAgeSeconds` (60 to 5,184,000; by default \
+        a week) and `maxQueueSizeBytes` (at least 33,554,430; without effect).\n\n\
+        `localBucketID` is the hexadecimal id that `/api/v2/buckets` lists for a request with a \
+        [token](tokens.md). While authentication is off, any token will do.",
         ..Route::management("/api/v2/replications", "GET, POST, OPTIONS")
     },
     Route {
-        description: "Returns, changes or deletes a stream. `POST` on `ID/validate` tests its destination. Only for admins.",
+        description: "Returns, changes or deletes a stream. `POST` on `ID/validate`, and `?validate=true` on a \
+        creation or a change, send a write without points to the destination, and store nothing. They answer 204, \
+        or 400 with the reason.",
         ..Route::management(
             "/api/v2/replications/{id}",
             "GET, POST, PATCH, DELETE, OPTIONS",
         )
     },
     Route {
-        description: "`GET` lists the [tasks](tasks.md#routes), and `POST` creates one.",
+        description: "`GET` lists the [tasks](tasks.md); `name`, `status` and `user` (an id) filter the list. \
+        `limit` and `after` select a page, and `type=basic` leaves out the scripts. Besides InfluxDB's members, a \
+        task has `lastRunAt`, the end of its last run, and `nextRunAt`. `POST` creates a task from `flux`, \
+        `description` and `status` (`active` or `inactive`).",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/tasks?status=active""#,
         ..Route::management("/api/v2/tasks", "GET, POST, OPTIONS")
     },
     Route {
-        description: "Returns, changes or deletes a task. `ID/runs` and `ID/logs` have its \
-        [runs and logs](tasks.md#routes).",
+        description: "Returns, changes or deletes a task. `PATCH` takes the members of `POST`, and also `name`, \
+        `every`, `cron` and `offset`. These rewrite `option task`; the rest of the script stays byte for byte.\n\n\
+        | `{id}` | Method | Effect |\n\
+        |---|---|---|\n\
+        | `ID/runs` | `GET` | lists the requested runs that have not ended and the last 20 that have, newest \
+        first. `afterTime` and `beforeTime` select by `scheduledFor` |\n\
+        | `ID/runs` | `POST` | requests a run for the time `scheduledFor`, by default the present |\n\
+        | `ID/runs/RUN` | `GET` | returns a run |\n\
+        | `ID/runs/RUN` | `DELETE` | cancels a requested run that is waiting. One that has begun goes on; `KILL \
+        QUERY` stops it |\n\
+        | `ID/runs/RUN/retry` | `POST` | requests a run with the same `scheduledFor` |\n\
+        | `ID/logs`, `ID/runs/RUN/logs` | `GET` | returns the start, the end and the error of each run, and its \
+        counts of points and requests |\n\
+        | `origins` | `GET` | returns `{\"origins\": […]}`, the [allowed origins](alerts.md#allow-a-receiver). It \
+        needs `write` on `tasks` |",
         ..Route::management("/api/v2/tasks/{id}", "GET, POST, PATCH, DELETE, OPTIONS")
     },
     Route {
@@ -354,7 +381,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     },
     Route {
         description: "Lists the continuous queries. Each entry shows the query's last run, and the error if that run \
-        failed. `last_run` is the time at which the run was due. If it is before `created`, the query has not run yet.",
+        failed. `last_run` is the time at which the run was due. It can be before `created`, and `points_written` \
+        then shows whether the query has written anything, as one with `RESAMPLE … FOR` does at once.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/continuous_queries""#,
         duty: Some(Duty::ReadSchema),
         ..Route::for_admins(
@@ -475,7 +503,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     Route {
         access: RouteAccess::Public,
         description: "Redirects browsers to `/console/`. Other clients get 404, as in InfluxDB 1.x, or 200 \
-        [in place of 2.x](from-influxdb-2.md#containers).",
+        [in place of 2.x](drop-in.md#in-place-of-2x).",
         example: r#"curl --fail --header 'Accept: text/html' "$HYPERBYTEDB_URL/""#,
         ..Route::new("/", "GET, HEAD", RouteAction::Root)
     },
@@ -512,8 +540,24 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         timestamp all get the time of the request. Omitted in a dry run. |\n\
         | `first_measurement` | The `name` of the first point's measurement, its first `numeric_field`, and its \
         time range in the file as `start_ms` and `end_ms` (exclusive). Omitted in a dry run. |\n\
-        | `table` | In a dry run of a CSV file, [its columns and first rows](csv.md#preview). A response with status \
-        400 has this member too, if the columns can be read. |",
+        | `table` | In a dry run of a CSV file, the preview that the console shows. If the options do not suit the \
+        file, the status is 400, with `table` beside `error` if the columns can be read. |\n\n\
+        | Member of `table` | Meaning |\n\
+        |---|---|\n\
+        | `columns` | the `name`, `role` and `type` of each column under the given options. `type` is null unless \
+        the column is a field with one known type. If the status is 400, types are inferred from the first rows \
+        only |\n\
+        | `rows` | the first 10 rows as text. Cells are cut off after 200 bytes |\n\
+        | `delimiter`, `has_header` | how the file is split into columns |\n\
+        | `measurement` | the measurement of the first row |\n\
+        | `timezone` | the time zone of times that do not specify one |\n\
+        | `has_other_tables` | true if a table with other columns follows within the first 1,000 rows. Only the \
+        first table is described |\n\
+        | `suggested` | values for the options `time`, `tags`, `columns` and `skip_rows`, where the request does \
+        not set them |\n\n\
+        The roles are `time`, `tag`, `field`, `measurement` and `ignored`. CSV from InfluxDB can also have \
+        `tag_set` (all tags in one cell), `field_name` and `field_value`.\n\n\
+        Suggestions are guesses from the first 1,000 rows. An import never applies them by itself.",
         example: r#"printf 'time,city,temperature\n2025-12-22 00:00,Oslo,3.5\n' | curl --fail --data-binary @- \
   "$HYPERBYTEDB_URL/api/v1/import?db=home&measurement=weather&tags=city""#,
         ..Route::new("/api/v1/import", "POST", RouteAction::Import)
@@ -562,7 +606,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         )
     },
     Route {
-        description: "Lists the nodes of the cluster with their addresses and states.",
+        description: "Lists the nodes of the cluster with their addresses and states. A single node answers 404.",
         ..Route::for_admins(
             "/cluster/nodes",
             "GET",

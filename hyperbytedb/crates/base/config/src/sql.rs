@@ -9,7 +9,7 @@ section! {
     /// [SQL](sql.md), which runs in separate `hyperbytedb-engine` processes. The node starts them on demand.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Sql {
-        /// Accept SQL statements. Off by default with less than 768 MiB of memory, unless
+        /// Accept SQL statements. Off by default with [little memory](install.md#requirements), unless
         /// `sql.clickhouse_bind_address` is set.
         pub enabled: bool = true,
         /// Maximum number of engine processes (1 to 64). Each belongs to one user and runs one statement at a time.

@@ -1,4 +1,4 @@
-//! Generates the list of functions at the end of `docs/flux.md`, and the one from which the console completes names.
+//! Generates the list of functions in `docs/flux-functions.md`, and the one from which the console completes names.
 
 // A failed `unwrap` simply fails the test.
 #![allow(clippy::unwrap_used)]
@@ -48,7 +48,7 @@ fn function_list() -> String {
         let heading = path.map_or("Without an import".to_owned(), |path| {
             format!("`import \"{path}\"`")
         });
-        text += &format!("\n### {heading}\n");
+        text += &format!("\n## {heading}\n");
         let (mut rows, mut named) = (String::new(), BTreeMap::<_, Vec<_>>::new());
         for function in functions {
             match label(function) {
@@ -116,7 +116,7 @@ fn check(file: &str, wanted: impl Fn(&str) -> String) {
 
 #[test]
 fn manual_lists_every_function() {
-    check("docs/flux.md", |page| {
+    check("docs/flux-functions.md", |page| {
         format!(
             "{}{MARK}{}",
             page.split_once(MARK).unwrap().0,

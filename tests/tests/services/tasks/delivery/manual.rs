@@ -1,4 +1,4 @@
-//! The alerts of the manual, compared with a model of what they must have told.
+//! The tasks of the manual. Its alerts are compared with a model of what they must have sent.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -180,6 +180,42 @@ fn silence_alert_tells_each_silence_of_a_sensor_once_despite_missed_runs_and_ref
     home.write(failing, 20, 20 * 60 + 30);
     assert!(run(25, false).is_empty());
     assert_eq!(run(26, false), SILENT);
+}
+
+#[test]
+fn downsampling_task_that_is_run_between_two_hours_keeps_whole_means() {
+    let blocks = page_blocks("docs/tasks.md");
+    let (_, rest) = blocks[0].text.split_once("<<'END'\n").unwrap();
+    let (script, _) = rest.split_once("\nEND\n").unwrap();
+
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE home");
+    client.run("CREATE DATABASE hourly");
+    let lines: Vec<String> = (0..120)
+        .map(|minute| {
+            format!(
+                "air temperature={minute} {}000000000",
+                START_S + minute * 60
+            )
+        })
+        .collect();
+    client.write("home", &lines.join("\n"));
+
+    let api = Api(client, "");
+    let task = api.create(script);
+    for time in ["01:00", "01:40", "02:00"] {
+        let run = api.run(
+            &task,
+            &json!({"scheduledFor": format!("2026-01-01T{time}:00Z")}),
+        );
+        assert_eq!(run["status"], "success", "{run}");
+    }
+
+    let rows = client.rows("hourly", "SELECT temperature FROM air");
+    let means: Vec<_> = rows.iter().map(|row| &row[1]).collect();
+    assert_eq!(json!(means), json!([29.5, 89.5]));
 }
 
 /// The first example of docs/tasks.md takes the mean of everything in that bucket, and fails on a boolean.

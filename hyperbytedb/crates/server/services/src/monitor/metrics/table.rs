@@ -195,7 +195,7 @@ const METRICS: &[Metric] = &[
     counter(engine::WAL_BYTES, "Bytes appended to the WAL."),
     counter(
         engine::WAL_ERRORS,
-        "Failed group commits. None of their writes were stored.",
+        "Failed group commits. Their writes got an error, but may have been stored.",
     ),
     metric(
         engine::WAL_COMMIT_SECONDS,
