@@ -61,8 +61,11 @@ test('a run whose points were rejected does not look successful', () => {
   equal(allText(lastRunStatus(runs, NOW)), 'incomplete')
 })
 
-test('a new continuous query has no last run', () => {
-  equal(lastRunStatus({ ...SCHEDULED, created: '2026-01-01T11:59:00.123456789Z' }, NOW).text, 'not yet')
+test('a new continuous query has a last run once it has written points', () => {
+  const runs = { ...SCHEDULED, created: '2026-01-01T11:30:00.000000789Z' }
+  equal(allText(lastRunStatus(runs, NOW)), '30 min ago\n12 points in 500 ms')
+  equal(lastRunStatus({ ...runs, points_written: undefined }, NOW).text, 'none due since its creation')
+  equal(lastRunStatus({ ...runs, last_run: null }, NOW).text, 'not yet')
   equal(lastRunStatus({ ...SCHEDULED, created: '2026-01-01T10:59:00Z' }, NOW).text, '60 min ago')
 })
 

@@ -35,10 +35,16 @@ export function lastRunStatus(runs: Runs | undefined, now: number): Status {
   // The time and the figures may belong to an earlier run that succeeded.
   if (failures) return { text: 'failed', tone: 'bad', details: [failures > 1 && `${count(failures)} times in a row`] }
   if (error) return { text: 'incomplete', tone: 'bad' }
-  if (!time || (created && Date.parse(time) < Date.parse(created))) return { text: 'not yet', tone: 'faint' }
+  if (!time) return { text: 'not yet', tone: 'faint' }
+
+  // A new query at once makes the run that was due before its creation, which writes points with `RESAMPLE … FOR`.
+  // A restart forgets whether it did.
+  const isFirstRun = created && Date.parse(time) < Date.parse(created)
+  if (isFirstRun && !points) return { text: 'none due since its creation', tone: 'faint' }
+
   const result =
     points !== undefined && seconds !== undefined && `${counted(points, 'point')} in ${duration(seconds * 1000)}`
-  return { text: distance(Date.parse(time), now), details: [result] }
+  return { text: distance(Date.parse(isFirstRun ? created : time), now), details: [result] }
 }
 
 export function nextRunStatus(runs: Runs | undefined, now: number): Status {
