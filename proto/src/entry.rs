@@ -16,6 +16,8 @@ pub const FLAG_REPLICATED: u8 = 1;
 pub const FIXED_BYTES: usize = 1 + 8 + 1 + 1 + 5 * 8;
 /// The maximum length of a name in bytes.
 pub const MAX_NAME_BYTES: usize = 64 << 10;
+/// The number of low bits in a version that follow its millisecond timestamp.
+pub const BITS_BELOW_MILLISECONDS: u32 = 22;
 
 /// The type of the payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -138,7 +140,7 @@ impl<'a> EntryHeader<'a> {
     /// The timestamp of the entry's version, in milliseconds since 1970.
     #[must_use]
     pub fn version_millis(&self) -> u64 {
-        self.version >> 22
+        self.version >> BITS_BELOW_MILLISECONDS
     }
 
     /// Encodes an entry. The storage engine has its own encoder; this one is for code that creates entries without the

@@ -144,17 +144,11 @@ pub fn check_head(
 /// Returns false for routes that may have written before they miss something. Their services catch up with the cluster
 /// where they look it up.
 fn is_repeatable(action: RouteAction) -> bool {
-    !matches!(
-        action,
-        RouteAction::Query
-            | RouteAction::QueryV2
-            | RouteAction::Write
-            | RouteAction::WriteV2
-            | RouteAction::WriteV3
-            | RouteAction::PrometheusWrite
-            | RouteAction::Import
-            | RouteAction::Migration
-    )
+    action.is_write()
+        || matches!(
+            action,
+            RouteAction::Query | RouteAction::QueryV2 | RouteAction::Migration
+        )
 }
 
 /// Increments the total request counter and, if the route supports the method, the route's own counter.

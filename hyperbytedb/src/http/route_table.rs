@@ -79,6 +79,17 @@ pub enum RouteAction {
     Cluster(ClusterOperation),
 }
 
+impl RouteAction {
+    /// Returns true if the route stores the points in a request's body.
+    #[must_use]
+    pub fn is_write(self) -> bool {
+        matches!(
+            self,
+            Self::Write | Self::WriteV2 | Self::WriteV3 | Self::PrometheusWrite | Self::Import
+        )
+    }
+}
+
 /// The operation of a route below `/cluster/`, or of `/internal/drain`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ClusterOperation {

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use openraft::error::{ClientWriteError, RaftError};
 use prost::Message;
+use proto::entry::BITS_BELOW_MILLISECONDS;
 use proto::error::{CODE_HEADER, NOT_CHANGED};
 use proto::limits::CheckLimits;
 use proto::v1::change::Kind;
@@ -38,8 +39,6 @@ use crate::raft::types::{Proposal, ProposalOutcome, Raft};
 /// The total time limit of a proposal.
 pub const PROPOSAL_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_millis(100);
-/// The number of low bits in a version that follow its millisecond timestamp.
-const VERSION_BITS: u32 = 22;
 
 /// A new proposal id.
 #[must_use]
@@ -276,7 +275,7 @@ fn check_version(
     now_ms: u64,
     max_skew_ms: u64,
 ) -> Result<(), ClusterError> {
-    let ahead_ms = (version >> VERSION_BITS).saturating_sub(now_ms);
+    let ahead_ms = (version >> BITS_BELOW_MILLISECONDS).saturating_sub(now_ms);
     if ahead_ms <= max_skew_ms.saturating_mul(2) {
         Ok(())
     } else {
@@ -445,7 +444,7 @@ mod tests {
 
     #[test]
     fn future_version_is_rejected_with_the_address_of_its_origin() {
-        let version = |ms: u64| ms << VERSION_BITS;
+        let version = |ms: u64| ms << BITS_BELOW_MILLISECONDS;
         let check = |version| check_version(version, "b:8086", 1_000_000, 10_000);
         assert_eq!(check(0), Ok(()), "internal changes have no version");
         assert_eq!(check(version(1_020_000)), Ok(()));

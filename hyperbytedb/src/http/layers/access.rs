@@ -60,14 +60,8 @@ fn required_access(path: &str, method: &Method, public_routes: PublicRoutes) -> 
 
 /// Returns true if a request stores points. Its sender may drop them when it gets a 4xx.
 fn is_write(request: &Parts) -> bool {
-    use RouteAction::{Import, PrometheusWrite, Write, WriteV2, WriteV3};
-
-    let action = route_table::find(request.uri.path()).map(|route| route.action);
-    request.method == Method::POST
-        && matches!(
-            action,
-            Some(Write | WriteV2 | WriteV3 | PrometheusWrite | Import)
-        )
+    let route = route_table::find(request.uri.path());
+    request.method == Method::POST && route.is_some_and(|route| route.action.is_write())
 }
 
 /// Returns true if a request is about to be refused for lack of something that another node may have created or granted.

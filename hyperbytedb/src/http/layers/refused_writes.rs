@@ -108,13 +108,8 @@ impl RefusalLog {
         let Some(route) = route_table::find(uri.path()) else {
             return;
         };
-        if !matches!(
-            route.action,
-            RouteAction::Write
-                | RouteAction::WriteV2
-                | RouteAction::WriteV3
-                | RouteAction::PrometheusWrite
-        ) {
+        // The person who imports a file sees the answer, and a preview is refused whenever it lacks an option.
+        if !route.action.is_write() || route.action == RouteAction::Import {
             return;
         }
 

@@ -4,10 +4,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use proto::entry::BITS_BELOW_MILLISECONDS;
 use replicator::clock::{NodeClock, SystemClock};
 
-/// The number of low bits in a version that follow its millisecond timestamp.
-const VERSION_BITS: u32 = 22;
 /// Maximum difference between a version and the true time, in milliseconds: the allowed clock skew plus the message
 /// latency.
 const MAX_DRIFT_MS: u64 = 12_000;
@@ -48,7 +47,7 @@ impl ClockChecker {
 
     /// Checks a version that a node has assigned.
     pub fn check(&self, node_id: u32, version: u64) {
-        let (version_ms, now_ms) = (version >> VERSION_BITS, SystemClock.now_ms());
+        let (version_ms, now_ms) = (version >> BITS_BELOW_MILLISECONDS, SystemClock.now_ms());
         let is_certain = !self.is_uncertain.load(Ordering::Relaxed);
         if is_certain && version_ms.abs_diff(now_ms) > MAX_DRIFT_MS {
             let message =

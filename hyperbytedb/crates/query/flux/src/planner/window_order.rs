@@ -20,7 +20,7 @@ use crate::windows::WindowGrid;
 
 /// What a step means for the order of tables.
 enum OrderEffect {
-    /// InfluxDB sorts its tables, and it does not.
+    /// InfluxDB's version of the step sorts its output tables. Ours passes them on unsorted.
     OmitsSort,
     /// It passes its tables on in the order of their arrival.
     Keeps,
