@@ -144,8 +144,8 @@ pub fn check_head(
 /// Returns false for routes that may have written before they miss something. Their services catch up with the cluster
 /// where they look it up.
 fn is_repeatable(action: RouteAction) -> bool {
-    action.is_write()
-        || matches!(
+    !action.is_write()
+        && !matches!(
             action,
             RouteAction::Query | RouteAction::QueryV2 | RouteAction::Migration
         )
