@@ -216,9 +216,8 @@ impl MigrationAdvice {
              \x20   docker compose run --rm --user root --entrypoint hyperbytedb SERVICE {arguments}\n\n\
              Then start this node with these variables:\n\n{}\n\
              To start empty instead, give the node directories of its own and set {IGNORE_VARIABLE}=true. See \
-             docs/from-influxdb{}.md",
-            node_variables(target, *is_v2),
-            if *is_v2 { "-2" } else { "" }
+             docs/drop-in.md",
+            node_variables(target, *is_v2)
         )
     }
 }

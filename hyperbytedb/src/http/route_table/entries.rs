@@ -69,7 +69,7 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
         header, the node rejects a point only if it has expired, and sends no points to subscriptions.\n\n\
         `hyperbytedb import` sends the lines of [an export](import.md#exports) with the `Content-Type` \
         `application/vnd.hyperbytedb.export`.\n\n\
-        Replicators send `X-Hyperbytedb-Replicated: true`, so that the write is not replicated again. A sender \
+        Replicators send `X-Hyperbytedb-Replicated: true`, so that the write is not replicated again. A caller \
         that does not [count as a node](security.md#who-counts-as-a-node) gets 403.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/write?db=home&precision=s" --data-binary 'weather,city=Oslo temperature=3.5 1766361600'"#,
         ..Route::new("/write", "POST, OPTIONS", RouteAction::Write)
@@ -278,8 +278,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         ..Route::management("/api/v2/tasks", "GET, POST, OPTIONS")
     },
     Route {
-        description: "Returns, changes or deletes a task. `PATCH` takes the members of `POST`, and also `name`, \
-        `every`, `cron` and `offset`. These rewrite `option task`; the rest of the script stays byte for byte.\n\n\
+        description: "Returns, changes or deletes a task. `PATCH` takes `flux`, `description`, `status`, `name`, \
+        `every`, `cron` and `offset`. The last four rewrite `option task`; the rest of the script stays byte for byte.\n\n\
         | `{id}` | Method | Effect |\n\
         |---|---|---|\n\
         | `ID/runs` | `GET` | lists the requested runs that have not ended and the last 20 that have, newest \
