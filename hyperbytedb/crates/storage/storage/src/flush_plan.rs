@@ -94,13 +94,7 @@ fn check_inodes(state: &EngineState) -> Result<(), DiskFull> {
 /// The files of a table's next flush, each with a directory, and the table's own directory.
 fn inodes_for_flush(state: &EngineState, table: &Table) -> u64 {
     let inner = table.read();
-    let runs: Vec<_> = inner
-        .memtable
-        .runs()
-        .iter()
-        .chain(&inner.frozen)
-        .map(|run| run.rows.clone())
-        .collect();
+    let runs: Vec<_> = inner.unflushed_runs().map(|run| run.rows.clone()).collect();
     drop(inner);
     if runs.is_empty() {
         return 0;

@@ -108,8 +108,8 @@ fn visit_batches(
         .iter()
         .filter(|file| file.time_span().overlaps(time));
     let files: Vec<_> = files.cloned().collect();
-    let runs = inner.memtable.runs().iter().chain(&inner.frozen);
-    let runs: Vec<_> = runs
+    let runs: Vec<_> = inner
+        .unflushed_runs()
         .filter(|run| run.time_span().overlaps(time))
         .cloned()
         .collect();

@@ -181,11 +181,15 @@ impl TableInner {
         self.memtable.bytes() + self.frozen.iter().map(|run| run.bytes).sum::<usize>()
     }
 
+    /// All runs in memory: those of the memtable, and those that are being flushed.
+    pub fn unflushed_runs(&self) -> impl Iterator<Item = &SortedRun> + Clone {
+        self.memtable.runs().iter().chain(&self.frozen)
+    }
+
     /// The number of rows that are not flushed yet.
     #[must_use]
     pub fn unflushed_rows(&self) -> usize {
-        let runs = self.memtable.runs().iter().chain(self.frozen.iter());
-        runs.map(|run| run.rows.len()).sum()
+        self.unflushed_runs().map(|run| run.rows.len()).sum()
     }
 
     /// When the first of the unflushed points arrived that belong to the partitions of a file, in milliseconds since
@@ -196,10 +200,7 @@ impl TableInner {
         let end = start(file.max_time).saturating_add(partition_ns - 1);
         let partitions = TimeSpan::new(start(file.min_time), end);
 
-        self.memtable
-            .runs()
-            .iter()
-            .chain(&self.frozen)
+        self.unflushed_runs()
             .filter(|run| run.overlaps(partitions))
             .map(|run| run.min_version.millis())
             .min()
@@ -227,8 +228,8 @@ impl TableInner {
         let unpersisted: SeriesSet = unpersisted
             .filter(|id| *id as usize >= self.series.first_unpersisted)
             .collect();
-        let runs = self.memtable.runs().iter().chain(&self.frozen);
-        let written: SeriesSet = runs
+        let written: SeriesSet = self
+            .unflushed_runs()
             .flat_map(|run| run.series_rows(Some(&unpersisted)))
             .map(|series_rows| series_rows.series)
             .collect();
@@ -308,8 +309,9 @@ impl TableInner {
 
     /// The first and last time, and the lowest and highest version, of each file and each run in memory.
     pub fn source_bounds(&self) -> impl Iterator<Item = (TimeSpan, (Version, Version))> {
-        let runs = self.memtable.runs().iter().chain(&self.frozen);
-        let runs = runs.map(|run| (run.time_span(), run.versions()));
+        let runs = self
+            .unflushed_runs()
+            .map(|run| (run.time_span(), run.versions()));
         let files = self.files.iter();
         runs.chain(files.map(|file| (file.time_span(), file.versions())))
     }
@@ -317,8 +319,7 @@ impl TableInner {
     /// The highest version of any value.
     #[must_use]
     pub fn max_version(&self) -> Version {
-        let runs = self.memtable.runs().iter().chain(&self.frozen);
-        let runs_max = runs.map(|run| run.max_version).max();
+        let runs_max = self.unflushed_runs().map(|run| run.max_version).max();
         let files_max = self.files.iter().map(|file| file.max_version).max();
         runs_max.max(files_max).unwrap_or(Version::ZERO)
     }

@@ -242,11 +242,7 @@ pub(crate) fn series_digests(
 
 /// The hours that have unflushed rows; `None` if there are too many.
 pub(crate) fn busy_hours(table: &Table) -> Option<Vec<i64>> {
-    let runs: Vec<_> = {
-        let inner = table.read();
-        let runs = inner.memtable.runs().iter().chain(&inner.frozen);
-        runs.cloned().collect()
-    };
+    let runs: Vec<_> = table.read().unflushed_runs().cloned().collect();
     let mut hours = BTreeSet::new();
     for run in runs {
         let mut last_hour = None;

@@ -181,8 +181,9 @@ impl ColumnSources {
                 .iter()
                 .any(|stored| stored.physical == *physical)
         });
-        let runs = inner.memtable.runs().iter().chain(&inner.frozen);
-        let runs = runs.filter(|run| run.rows.column(column).is_some());
+        let runs = inner
+            .unflushed_runs()
+            .filter(|run| run.rows.column(column).is_some());
         let may_be_empty = !inner.dropped_columns.contains(&column)
             && files.clone().all(|file| inner.has_deletes_in(file))
             && runs.clone().all(|run| {

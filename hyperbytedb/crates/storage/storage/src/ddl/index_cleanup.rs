@@ -103,13 +103,7 @@ fn find_empty_series(
     }
     let (runs, mut files, tombstones) = {
         let inner = table.read();
-        let runs: Vec<_> = inner
-            .memtable
-            .runs()
-            .iter()
-            .chain(&inner.frozen)
-            .cloned()
-            .collect();
+        let runs: Vec<_> = inner.unflushed_runs().cloned().collect();
         (runs, inner.files.clone(), inner.tombstones.clone())
     };
     // Most series are in the latest files.

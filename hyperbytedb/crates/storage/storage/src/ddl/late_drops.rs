@@ -57,7 +57,7 @@ pub(super) fn record_newer_values(
 /// A lower bound, because a file that has both older and newer rows cannot be read under the `positions` lock.
 fn count_newer_rows(table: &TableInner, version: Version) -> u64 {
     let mut count = 0;
-    for run in table.memtable.runs().iter().chain(&table.frozen) {
+    for run in table.unflushed_runs() {
         if run.max_version > version {
             let rows = 0..run.rows.len();
             count += rows.filter(|row| run.rows.version(*row) > version).count() as u64;

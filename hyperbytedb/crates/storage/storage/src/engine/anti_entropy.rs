@@ -64,13 +64,7 @@ impl Engine {
             .iter()
             .filter_map(|table| {
                 let inner = table.read();
-                inner
-                    .memtable
-                    .runs()
-                    .iter()
-                    .chain(&inner.frozen)
-                    .map(|run| run.min_version)
-                    .min()
+                inner.unflushed_runs().map(|run| run.min_version).min()
             })
             .min()
     }

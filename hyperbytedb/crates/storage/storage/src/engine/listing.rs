@@ -164,8 +164,7 @@ impl Engine {
 /// their first point.
 fn first_inexact_time(inner: &TableInner, files: &[&Arc<FileHandle>]) -> Option<i64> {
     debug_assert!(files.is_sorted_by_key(|file| file.min_time));
-    let runs = inner.memtable.runs().iter().chain(&inner.frozen);
-    let in_memory = runs.map(|run| run.min_time).min();
+    let in_memory = inner.unflushed_runs().map(|run| run.min_time).min();
     let overlaps = |pair: &&[&Arc<FileHandle>]| pair[1].min_time <= pair[0].max_time;
     // The first overlap: before it, each file ends before the next one begins.
     let first_overlap = files.windows(2).find(overlaps).map(|pair| pair[1].min_time);

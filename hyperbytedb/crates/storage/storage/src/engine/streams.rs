@@ -251,8 +251,8 @@ fn read_window(
         .filter(|file| is_needed(file.time_span(), file.max_version))
         .cloned()
         .collect();
-    let runs = inner.memtable.runs().iter().chain(&inner.frozen);
-    let runs: Vec<_> = runs
+    let runs: Vec<_> = inner
+        .unflushed_runs()
         .filter(|run| is_needed(run.time_span(), run.max_version))
         .map(|run| run.rows.clone())
         .collect();

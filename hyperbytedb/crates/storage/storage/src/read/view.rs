@@ -74,10 +74,7 @@ impl ReadView {
             .cloned()
             .collect();
         let runs: Vec<SortedRun> = inner
-            .memtable
-            .runs()
-            .iter()
-            .chain(&inner.frozen)
+            .unflushed_runs()
             .filter(|run| run.overlaps(time))
             .cloned()
             .collect();

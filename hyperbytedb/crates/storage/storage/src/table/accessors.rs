@@ -153,7 +153,7 @@ impl Table {
                 starts.extend(groups.map(|group| group.first));
             }
         }
-        for run in inner.memtable.runs().iter().chain(&inner.frozen) {
+        for run in inner.unflushed_runs() {
             let group = group_at(run.min_time);
             starts.insert(group.first);
             if group.last < run.max_time {
@@ -170,8 +170,7 @@ impl Table {
     pub fn next_time(&self, time: i64) -> Option<i64> {
         let inner = self.read();
         let in_files = inner.files.iter().flat_map(|file| file.time_ranges());
-        let runs = inner.memtable.runs().iter().chain(&inner.frozen);
-        let in_memory = runs.map(|run| run.time_span());
+        let in_memory = inner.unflushed_runs().map(|run| run.time_span());
         let later = in_files.chain(in_memory).filter(|span| span.last >= time);
         later.map(|span| span.first.max(time)).min()
     }

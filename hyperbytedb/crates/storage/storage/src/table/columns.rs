@@ -114,7 +114,7 @@ impl TableInner {
         stale_files: &[(ColumnId, u64)],
     ) -> bool {
         let version = tombstone.tombstone.version;
-        let mut runs = self.memtable.runs().iter().chain(&self.frozen);
+        let mut runs = self.unflushed_runs();
         let mut files = self.files_with_later_values(column, tombstone);
         files.any(|file| !stale_files.contains(&(column, file.id)))
             || runs.any(|run| {
@@ -141,7 +141,7 @@ impl TableInner {
     #[must_use]
     pub fn recorded_columns(&self) -> Vec<ColumnDef> {
         let is_stored = |id: ColumnId, physical: &str| {
-            let mut runs = self.memtable.runs().iter().chain(&self.frozen);
+            let mut runs = self.unflushed_runs();
             let mut columns = self.files.iter().flat_map(|file| &file.columns);
             columns.any(|column| column.physical == physical)
                 || runs.any(|run| run.rows.column(id).is_some())
@@ -311,10 +311,7 @@ impl TableInner {
     }
 
     fn has_values_in_memory(&self, column: ColumnId, time_range: TimeSpan) -> bool {
-        self.memtable
-            .runs()
-            .iter()
-            .chain(&self.frozen)
+        self.unflushed_runs()
             .any(|run| self.tombstones.leave_values(run, column, time_range))
     }
 

@@ -23,13 +23,14 @@ impl Table {
             rows: file.rows,
         });
 
-        let runs = inner.memtable.runs().iter().chain(&inner.frozen);
-        let runs = runs.filter(|run| run.max_version >= cursor);
-        let runs = runs.map(|run| SourceExtent {
-            times: run.time_span(),
-            bytes: run.bytes as u64,
-            rows: run.rows.len() as u64,
-        });
+        let runs = inner
+            .unflushed_runs()
+            .filter(|run| run.max_version >= cursor)
+            .map(|run| SourceExtent {
+                times: run.time_span(),
+                bytes: run.bytes as u64,
+                rows: run.rows.len() as u64,
+            });
 
         files.chain(runs).collect()
     }
