@@ -62,10 +62,6 @@ macro_rules! random_id {
 }
 
 random_id! {
-    /// The id of a catalog. It changes when the catalog is wiped, restored or cloned. 0: unknown.
-    DbId
-}
-random_id! {
     /// The id of a WAL. Positions are only meaningful together with it. 0: unknown.
     WalId
 }

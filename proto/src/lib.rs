@@ -14,7 +14,7 @@ pub mod peer_auth;
 pub mod routes;
 
 pub use error::{ClusterError, ErrorCode};
-pub use ids::{ClusterId, DbId, NodeId, RaftId, WalId, WalPosition};
+pub use ids::{ClusterId, NodeId, RaftId, WalId, WalPosition};
 
 /// The lowest and highest version of the protocol between replicators that this build supports.
 pub const PROTOCOL_VERSIONS: (u32, u32) = (1, 4);

@@ -74,7 +74,7 @@ pub async fn handle(
         .engine
         .replicate(ReplicateRequest {
             node: sender_id,
-            wal_id: wal_id.0,
+            wal_id: storage::WalId(wal_id.0),
             after,
             through,
             gap,
@@ -158,7 +158,7 @@ fn build_response(cluster: &Cluster, outcome: ReplicateResult) -> HttpResponse {
     let headers = response.headers_mut();
     headers.insert(header::WATERMARK, HeaderValue::from(watermark));
     headers.insert(header::NODE_ID, HeaderValue::from(cluster.config.node_id));
-    if let Ok(value) = HeaderValue::from_str(&format!("{:016x}", identity.db_id)) {
+    if let Ok(value) = HeaderValue::from_str(&identity.catalog_id.to_string()) {
         headers.insert(header::DB_ID, value);
     }
     response

@@ -22,10 +22,11 @@ pub struct Mark(pub u64);
 /// What a copy records about the node that changed it last.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Writer {
-    /// The id of its cluster or, without one, `db_id`.
+    /// The id of its cluster or, without one, `catalog_id`.
     pub origin: String,
     /// The id of its catalog, in hexadecimal digits.
-    pub db_id: String,
+    #[serde(rename = "db_id")]
+    pub catalog_id: String,
     pub mark: Mark,
 }
 
@@ -86,7 +87,7 @@ pub fn may_change(
 fn compare_histories(last_writer: &Writer, node: &NodeHistory) -> Result<Basis, Refusal> {
     if node.knows_mark {
         Ok(Basis::Continues)
-    } else if last_writer.db_id == node.writer.db_id {
+    } else if last_writer.catalog_id == node.writer.catalog_id {
         Err(Refusal::Diverged)
     } else if node.runs_in_cluster && last_writer.origin == node.writer.origin {
         Ok(Basis::Peer)
@@ -151,17 +152,17 @@ impl From<Mark> for String {
 mod tests {
     use super::*;
 
-    fn writer(origin: &str, db_id: &str) -> Writer {
+    fn writer(origin: &str, catalog_id: &str) -> Writer {
         Writer {
             origin: origin.into(),
-            db_id: db_id.into(),
+            catalog_id: catalog_id.into(),
             mark: Mark(1),
         }
     }
 
-    fn member(origin: &str, db_id: &str, knows_mark: bool) -> NodeHistory {
+    fn member(origin: &str, catalog_id: &str, knows_mark: bool) -> NodeHistory {
         NodeHistory {
-            writer: writer(origin, db_id),
+            writer: writer(origin, catalog_id),
             knows_mark,
             runs_in_cluster: true,
         }

@@ -78,7 +78,7 @@ impl NodeSource {
     /// The fingerprints of the days in a time range, by day since 1970.
     fn fingerprints(&self, name: &storage::TableName, time: TimeSpan) -> BTreeMap<i64, u64> {
         // File ids mean nothing on another node.
-        let seed = self.engine.identity().db_id;
+        let seed = self.engine.identity().catalog_id.0;
         let days = self.engine.day_fingerprints(name, time).into_iter();
         days.map(|day| {
             let hash = XxHash3_64::oneshot_with_seed(seed, day.fingerprint.as_bytes());

@@ -11,7 +11,9 @@ use proto::v1::{
     SeriesDigestsResponse, SettleLossesRequest, TableId, TablesRequest, TablesResponse, Watermark,
 };
 use proto::{ClusterError, ErrorCode};
-use storage::{Completeness, DigestQuery, Engine, FinishedFetch, TableName, Version, WalPosition};
+use storage::{
+    Completeness, DigestQuery, Engine, FinishedFetch, TableName, Version, WalId, WalPosition,
+};
 use tokio::sync::mpsc;
 use tokio_stream::Stream;
 use tokio_stream::wrappers::ReceiverStream;
@@ -227,7 +229,7 @@ pub fn open_gaps(engine: &Engine, through: &[Watermark]) -> storage::Result<()> 
 fn wal_position(watermark: &Watermark) -> WalPosition {
     WalPosition {
         node: u64::from(watermark.origin_node),
-        wal_id: watermark.log_id,
+        wal_id: WalId(watermark.log_id),
         position: watermark.position,
     }
 }

@@ -31,9 +31,9 @@ pub fn follow(
     request: FollowRequest,
 ) -> Result<impl Stream<Item = Result<FollowItem, Status>>, Status> {
     let wal_id = cluster.engine.identity().wal_id;
-    if request.log_id != wal_id {
+    if request.log_id != wal_id.0 {
         let message = format!(
-            "this node's WAL has ID {wal_id:016x}, not {:016x}: it was lost or restored; restart replication",
+            "this node's WAL has ID {wal_id}, not {:016x}: it was lost or restored; restart replication",
             request.log_id
         );
         return Err(ClusterError::new(ErrorCode::OtherLog, message).into());

@@ -45,7 +45,7 @@ async fn apply_update(cluster: &Arc<Cluster>, update: ProgressUpdate) -> Result<
     let lease = update.role.filter(|role| role.leads);
     let lease_until = lease.map(|role| Instant::now() + Duration::from_millis(role.lease_ms));
     // Positions in the report are meaningless if they refer to a different WAL.
-    let is_current_wal = update.log_id == engine.identity().wal_id;
+    let is_current_wal = update.log_id == engine.identity().wal_id.0;
     cluster.progress.send_modify(|progress| {
         progress.members = update.members as usize;
         progress.has_cluster_time |= update.clock.is_some();

@@ -83,15 +83,15 @@ impl DatabaseService {
 
         let gaps = engine.gaps().into_iter().map(|(origin, gap)| Gap {
             origin_node: origin.node as u32,
-            log_id: origin.wal_id,
+            log_id: origin.wal_id.0,
             after: gap.after,
             through: gap.through,
         });
 
         Ok(StateResponse {
             node_id: self.cluster.config.node_id,
-            db_id: identity.db_id,
-            log_id: identity.wal_id,
+            db_id: identity.catalog_id.0,
+            log_id: identity.wal_id.0,
             cluster_id: cluster_id(&applied),
             positions: Some(Positions {
                 truncated: wal_state.positions.truncated,
@@ -108,7 +108,7 @@ impl DatabaseService {
                 .iter()
                 .map(|origin| Watermark {
                     origin_node: origin.node as u32,
-                    log_id: origin.wal_id,
+                    log_id: origin.wal_id.0,
                     position: origin.watermark.through,
                 })
                 .collect(),

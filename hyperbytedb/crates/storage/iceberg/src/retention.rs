@@ -339,7 +339,7 @@ mod tests {
     fn reset_node_may_change_the_table_only_by_taking_it_over_with_the_same_database() {
         let writer = Writer {
             origin: "a".into(),
-            db_id: "a".into(),
+            catalog_id: "a".into(),
             mark: Mark(1),
         };
         let mut state = table(YOUNG);

@@ -120,9 +120,9 @@ impl BucketClaim {
         }
 
         // The id comes first: the previous owner would take a beat with another id for none at all.
-        if owner.is_none_or(|owner| owner.db_id != beat.writer.db_id) {
-            let db_id = beat.writer.db_id.clone();
-            self.bucket.put(OWNER_KEY, db_id.into_bytes()).await?;
+        if owner.is_none_or(|owner| owner.catalog_id != beat.writer.catalog_id) {
+            let catalog_id = beat.writer.catalog_id.clone();
+            self.bucket.put(OWNER_KEY, catalog_id.into_bytes()).await?;
         }
         self.expected_beats.lock().push(beat.clone());
         beat.write(&self.bucket).await?;
@@ -214,7 +214,7 @@ impl BucketClaim {
             Some(first) => Err(MirrorError::EvictedFilesMissing {
                 location: self.bucket.location(""),
                 first: first.path.clone(),
-                db_id: node.writer.db_id.clone(),
+                catalog_id: node.writer.catalog_id.clone(),
             }),
         }
     }

@@ -191,7 +191,7 @@ mod tests {
         };
         Manifest {
             format: 1,
-            db_id: 1,
+            catalog_id: storage::CatalogId(1),
             lineage: None,
             database: None,
             taken_ns: 0,

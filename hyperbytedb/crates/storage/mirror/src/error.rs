@@ -48,12 +48,12 @@ pub enum MirrorError {
         "{location} has no owner, and lacks files that this node has only in S3, such as \
          {FILES_PREFIX}{first}. Check storage.s3, or copy them there. To go on without them, delete the \
          object {location}{BEAT_KEY} if it exists, and then create the object {location}{OWNER_KEY} with the text \
-         {db_id}; the files that this node does not know are then deleted"
+         {catalog_id}; the files that this node does not know are then deleted"
     )]
     EvictedFilesMissing {
         location: String,
         first: String,
-        db_id: String,
+        catalog_id: String,
     },
     /// Repeats the message of an earlier refusal.
     #[error("{0}")]

@@ -30,7 +30,7 @@ pub(super) fn judge<'a>(
     let verdict = may_change(
         owner.beat.as_ref().map(|beat| &beat.writer),
         Some(node),
-        owner.db_id == node.writer.db_id,
+        owner.catalog_id == node.writer.catalog_id,
         predecessors.contains(owner),
     );
     if let Ok(basis @ (Basis::Continues | Basis::Unmarked | Basis::TakesOver)) = verdict {
@@ -64,10 +64,10 @@ mod tests {
     use super::Judgement::{Allowed, AwaitingCluster, MaySucceed, OwnerReturned, Refused};
     use super::*;
 
-    fn writer(origin: &str, db_id: &str, mark: u64) -> Writer {
+    fn writer(origin: &str, catalog_id: &str, mark: u64) -> Writer {
         Writer {
             origin: origin.into(),
-            db_id: db_id.into(),
+            catalog_id: catalog_id.into(),
             mark: Mark(mark),
         }
     }
@@ -83,14 +83,14 @@ mod tests {
 
     fn owner(beat: Option<Beat>) -> Owner {
         Owner {
-            db_id: "a".into(),
+            catalog_id: "a".into(),
             beat,
         }
     }
 
-    fn node(origin: &str, db_id: &str, knows_mark: bool) -> NodeHistory {
+    fn node(origin: &str, catalog_id: &str, knows_mark: bool) -> NodeHistory {
         NodeHistory {
-            writer: writer(origin, db_id, 9),
+            writer: writer(origin, catalog_id, 9),
             knows_mark,
             runs_in_cluster: true,
         }

@@ -16,7 +16,7 @@ use std::time::Duration;
 use ownership::{Mark, Writer};
 use s3::Bucket;
 use serde::{Deserialize, Serialize};
-use storage::StorageError;
+use storage::{CatalogId, StorageError};
 use storage_settings::MirrorSettings;
 
 use super::MirrorError;
@@ -70,7 +70,7 @@ fn corrupt_beat(bucket: &Bucket, error: &serde_json::Error) -> MirrorError {
 /// The owner of a bucket.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Owner {
-    pub db_id: String,
+    pub catalog_id: String,
     /// `None` if it runs an earlier release.
     pub beat: Option<Beat>,
 }
@@ -79,17 +79,17 @@ impl Owner {
     pub async fn read(bucket: &Bucket) -> Result<Option<Self>, MirrorError> {
         // In the other order, a takeover in between would leave the old owner without a mark to compare.
         let beat = bucket.get(BEAT_KEY).await?;
-        let Some(db_id) = bucket.get(OWNER_KEY).await? else {
+        let Some(catalog_id) = bucket.get(OWNER_KEY).await? else {
             return Ok(None);
         };
-        let db_id = String::from_utf8_lossy(&db_id).trim().to_string();
+        let catalog_id = String::from_utf8_lossy(&catalog_id).trim().to_string();
 
         let beat = beat.map(|json| serde_json::from_slice::<Beat>(&json));
         let beat = beat.transpose();
         let beat = beat.map_err(|error| corrupt_beat(bucket, &error))?;
         Ok(Some(Self {
-            beat: beat.filter(|beat| beat.writer.db_id == db_id),
-            db_id,
+            beat: beat.filter(|beat| beat.writer.catalog_id == catalog_id),
+            catalog_id,
         }))
     }
 
@@ -100,7 +100,7 @@ impl Owner {
     /// Names the owner in its present state, for [`Predecessors`].
     fn exact_name(&self) -> String {
         let mark = self.mark().map_or("unmarked".to_string(), String::from);
-        format!("{} {mark}", self.db_id)
+        format!("{} {mark}", self.catalog_id)
     }
 }
 
@@ -128,18 +128,18 @@ impl Predecessors {
     }
 
     /// Adds a catalog, in whatever state it is.
-    pub fn add(&mut self, db_id: u64) {
-        self.0.push(format!("{db_id:016x}"));
+    pub fn add(&mut self, catalog_id: CatalogId) {
+        self.0.push(catalog_id.to_string());
     }
 
     pub(super) fn contains(&self, owner: &Owner) -> bool {
-        self.0.contains(&owner.db_id) || self.0.contains(&owner.exact_name())
+        self.0.contains(&owner.catalog_id) || self.0.contains(&owner.exact_name())
     }
 
     /// Returns true if a recovery has seen this owner, but in another state.
     pub(super) fn contains_earlier(&self, owner: &Owner) -> bool {
-        let mut db_ids = self.0.iter().filter_map(|name| name.split_once(' '));
-        db_ids.any(|(db_id, _)| db_id == owner.db_id)
+        let mut catalog_ids = self.0.iter().filter_map(|name| name.split_once(' '));
+        catalog_ids.any(|(catalog_id, _)| catalog_id == owner.catalog_id)
     }
 
     /// Stores the owners. Call this only after the catalog is fully restored. Otherwise, the node would take over the

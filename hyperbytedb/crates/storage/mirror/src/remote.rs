@@ -105,7 +105,7 @@ async fn list_if_owned(
 async fn check_owner(bucket: &Bucket, node: &Writer) -> io::Result<()> {
     let owner = tokio::time::timeout(OWNER_TIMEOUT, Owner::read(bucket)).await?;
     let is_node = |owner: Owner| {
-        owner.db_id == node.db_id
+        owner.catalog_id == node.catalog_id
             || owner
                 .beat
                 .is_some_and(|beat| beat.writer.origin == node.origin)

@@ -96,7 +96,7 @@ mod tests {
         let beat = Beat {
             writer: Writer {
                 origin: "cluster".into(),
-                db_id: "a".into(),
+                catalog_id: "a".into(),
                 mark: Mark(mark),
             },
             time_ns: 0,

@@ -26,6 +26,7 @@ use crate::clock::Version;
 use crate::engine::Engine;
 use crate::error::{Result, StorageError};
 use crate::files::{FileHandle, LocalStore, first_corrupt_offset, mismatch_message};
+use crate::ids::CatalogId;
 use crate::parquet::access::DataFiles;
 use crate::table::schema::Schema;
 
@@ -46,12 +47,12 @@ pub(crate) const MANIFEST_FORMAT_SECRETS: u32 = 6;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Manifest {
     pub format: u32,
-    /// The id of the catalog that assigned the file ids; 0 if unknown.
-    #[serde(default)]
-    pub db_id: u64,
-    /// See [`Manifest::node_id`]. Earlier releases ignore it.
+    /// The id of the catalog that assigned the file ids.
+    #[serde(default, rename = "db_id")]
+    pub catalog_id: CatalogId,
+    /// See [`Manifest::lineage()`]. Earlier releases ignore it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub lineage: Option<u64>,
+    pub lineage: Option<CatalogId>,
     /// Set if the backup holds this database alone.
     #[serde(default)]
     pub database: Option<String>,
@@ -83,10 +84,10 @@ pub struct ManifestTable {
 }
 
 impl Manifest {
-    /// Identifies the node. Unlike `db_id`, it stays the same if the node is restored in place or gets a new identity.
+    /// Identifies the node. Unlike `catalog_id`, it stays the same if the node is restored in place or gets a new identity.
     #[must_use]
-    pub fn node_id(&self) -> u64 {
-        self.lineage.unwrap_or(self.db_id)
+    pub fn lineage(&self) -> CatalogId {
+        self.lineage.unwrap_or(self.catalog_id)
     }
 
     /// All files.
@@ -247,7 +248,7 @@ impl Engine {
             },
             migration: migration(&schema, database),
             organization,
-            db_id: state.identity.read().db_id,
+            catalog_id: state.identity.read().catalog_id,
             lineage,
             database: database.map(str::to_string),
             taken_ns: state.clock.now_ns(),

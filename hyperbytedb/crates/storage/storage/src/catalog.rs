@@ -20,6 +20,7 @@ use crate::clock::Version;
 use crate::clock::trust::ClockRecord;
 use crate::error::{Result, StorageError};
 use crate::faults::{FaultInjector, NoFaults};
+use crate::ids::{CatalogId, WalId};
 use crate::kv::{KvPurpose, KvStore};
 use crate::series::load::KeyBatch;
 use crate::wal::{Wal, WalWatermark, Watermarks};
@@ -140,11 +141,11 @@ pub struct FlushPosition {
 /// Identifies this node's data to other nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct CatalogIdentity {
-    /// The id of this catalog.
-    pub db_id: u64,
-    /// The id of the WAL that belongs to it.
+    #[serde(rename = "db_id")]
+    pub catalog_id: CatalogId,
+    /// The id of the WAL that belongs to the catalog.
     #[serde(rename = "log_id")]
-    pub wal_id: u64,
+    pub wal_id: WalId,
 }
 
 /// The record of a table.
@@ -173,12 +174,12 @@ pub struct ReservedWrite<'a> {
 }
 
 impl ReservedWrite<'_> {
-    /// See [`Catalog::prepare`].
+    /// See [`Catalog::commit_without_sync`].
     ///
     /// # Errors
     /// When the changes cannot be written.
-    pub fn prepare(self, transaction: CatalogTransaction) -> Result<()> {
-        self.catalog.prepare(transaction)
+    pub fn commit_without_sync(self, transaction: CatalogTransaction) -> Result<()> {
+        self.catalog.commit_without_sync(transaction)
     }
 }
 
@@ -332,7 +333,7 @@ impl Catalog {
     ///
     /// # Errors
     /// When they cannot be written.
-    pub fn prepare(&self, transaction: CatalogTransaction) -> Result<()> {
+    pub fn commit_without_sync(&self, transaction: CatalogTransaction) -> Result<()> {
         self.kv.write(transaction.into_batch()?, false)
     }
 

@@ -160,7 +160,7 @@ pub(crate) fn update_record(
         std::iter::empty(),
         std::iter::once(&entry),
     );
-    state.catalog.prepare(transaction)?;
+    state.catalog.commit_without_sync(transaction)?;
 
     if let Some(seq) = clean_seq {
         file.raise_clean_seq(seq);

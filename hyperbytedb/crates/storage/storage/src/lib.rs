@@ -29,6 +29,7 @@ mod files;
 mod flush;
 mod flush_plan;
 mod formats;
+mod ids;
 pub mod inspect;
 mod kv;
 mod lock;
@@ -107,6 +108,7 @@ pub use engine::{
 pub use error::{Loss, MigrationError, OrganizationError, Result, StorageError, TaskRefusal};
 pub use files::{FileHandle, PendingBytes, RemoteStore, is_data_file_name, is_day_name};
 pub use formats::FormatVersions;
+pub use ids::{CatalogId, WalId};
 pub use lock::{DirectoryLock, LOCK_FILE};
 pub use memtable::run::SortedRun;
 pub use metrics::BackgroundStats;

@@ -116,7 +116,7 @@ pub(crate) fn sweep(
 
     *state.inventory.orphans.lock() = orphans;
     expire(state);
-    // Its advice to discard them must not be given for the missing files of the catalog.
+    // The warning says how to discard the orphans, but they may have the points of a missing or corrupt file.
     if let Some(warning) = kept_warning(state)
         && are_all_files_intact(state)
     {

@@ -39,5 +39,5 @@ fn forget(state: &EngineState, file: &FileEntry) -> Result<()> {
     let mut changes = CatalogTransaction::default();
     changes.remove_garbage(file);
     // Losing this change in a crash is harmless: the next startup finds that the file is already gone.
-    state.catalog.prepare(changes)
+    state.catalog.commit_without_sync(changes)
 }

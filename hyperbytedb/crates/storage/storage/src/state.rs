@@ -354,13 +354,13 @@ impl EngineState {
 
     /// Identifies this node to a copy of its data.
     pub fn writer(&self, mark: Mark) -> Writer {
-        let db_id = format!("{:016x}", self.identity.read().db_id);
+        let catalog_id = self.identity.read().catalog_id.to_string();
         let cluster_id = self.applied.last_applied().cluster_id;
         Writer {
             origin: cluster_id
                 .filter(|id| !id.is_empty())
-                .unwrap_or(db_id.clone()),
-            db_id,
+                .unwrap_or(catalog_id.clone()),
+            catalog_id,
             mark,
         }
     }

@@ -19,6 +19,7 @@ const LEVELS: &[&[&str]] = &[
         "disk",
         "faults",
         "error",
+        "ids",
         "long_work",
         "simd",
         "metrics",

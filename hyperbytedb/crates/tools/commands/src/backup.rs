@@ -371,8 +371,8 @@ fn print_backups(store: &FileStore) -> Result<(), CommandError> {
         let databases = manifest.databases.iter();
         let databases: Vec<&str> = databases.map(|database| database.name.as_str()).collect();
         print(&format!(
-            "{name}  {:016x}  {}  {}  {}\n",
-            manifest.node_id(),
+            "{name}  {}  {}  {}  {}\n",
+            manifest.lineage(),
             format_time(manifest.taken_ns),
             format_bytes(manifest.files().map(|file| file.bytes).sum()),
             databases.join(", ")

@@ -245,7 +245,7 @@ fn format_catalog(catalog: &CatalogReport) -> String {
     line!(
         text,
         "catalog {} with WAL {}",
-        catalog.db_id,
+        catalog.catalog_id,
         catalog.wal_id
     );
     for database in &catalog.databases {

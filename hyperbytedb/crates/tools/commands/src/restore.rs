@@ -117,12 +117,12 @@ fn select_backup(
             candidates.push(candidate);
         }
     }
-    let node_id = |index: usize| {
+    let lineage = |index: usize| {
         candidates
             .get(index)
-            .map(|stored| stored.manifest.node_id())
+            .map(|stored| stored.manifest.lineage())
     };
-    if (1..candidates.len()).any(|index| node_id(index) != node_id(0)) {
+    if (1..candidates.len()).any(|index| lineage(index) != lineage(0)) {
         let location = &command.from;
         let message = format!(
             "{location} has backups of several nodes: list them with `hyperbytedb backup list {location}` and choose \
@@ -252,9 +252,9 @@ fn check_bucket(
     let mut predecessors = Predecessors::default();
     if force {
         predecessors = Predecessors::read(&config.meta_dir)?;
-        predecessors.add(manifest.db_id);
-        if let Some(db_id) = replaced.db_id {
-            predecessors.add(db_id);
+        predecessors.add(manifest.catalog_id);
+        if let Some(catalog_id) = replaced.catalog_id {
+            predecessors.add(catalog_id);
         }
     }
     match tokio::runtime::Runtime::new()?.block_on(predecessors.check(bucket)) {

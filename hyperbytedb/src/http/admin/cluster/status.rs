@@ -119,7 +119,7 @@ fn node_without_replicator(cluster: &Cluster) -> Node {
         is_self: true,
         last_heartbeat: 0,
         raft: RaftRole::None,
-        db_id: format!("{:016x}", cluster.engine.identity().db_id),
+        db_id: cluster.engine.identity().catalog_id.to_string(),
         is_empty: Some(cluster.is_empty()),
     }
 }

@@ -44,7 +44,7 @@ impl TableSnapshot<'_> {
         if self.table.is_dropped() || !self.table.read().files.iter().any(is_same_file) {
             return Ok(());
         }
-        self.state.catalog.prepare(transaction)
+        self.state.catalog.commit_without_sync(transaction)
     }
 
     /// The sequence number of the newest tombstone that may hide points of a file; 0 if there is none.

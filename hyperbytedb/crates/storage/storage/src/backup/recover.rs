@@ -35,6 +35,7 @@ use crate::config::EngineConfig;
 use crate::error::{Result, StorageError};
 use crate::faults::NoFaults;
 use crate::files::{DirectoryListing, LocalStore};
+use crate::ids::CatalogId;
 use crate::parquet::access::DataFiles;
 
 /// The result of rebuilding a catalog.
@@ -240,7 +241,7 @@ fn infer_manifest(
     Manifest {
         format: MANIFEST_FORMAT,
         organization: Organization::default(),
-        db_id: 0,
+        catalog_id: CatalogId::UNKNOWN,
         lineage: None,
         database: None,
         taken_ns: 0,

@@ -15,6 +15,7 @@ use crate::config::EngineConfig;
 use crate::error::{Result, StorageError};
 use crate::faults::NoFaults;
 use crate::files::{LocalStore, RemoteStore, encode_name, parse_file_id};
+use crate::ids::CatalogId;
 use crate::parquet::access::DataFiles;
 use crate::parquet::footer::Footer;
 
@@ -40,8 +41,8 @@ fn last_file_id(manifest: &Manifest) -> u64 {
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ReplacedCatalog {
     /// `None` if there is no readable catalog, or the node has not started with it.
-    pub db_id: Option<u64>,
-    lineage: Option<u64>,
+    pub catalog_id: Option<CatalogId>,
+    lineage: Option<CatalogId>,
 }
 
 impl ReplacedCatalog {
@@ -57,19 +58,21 @@ impl ReplacedCatalog {
                 let metadata = std::fs::metadata(config.data_dir.join(&file.path));
                 metadata.is_ok_and(|metadata| metadata.len() == file.bytes)
             };
-            let is_own = manifest.node_id() != 0 && manifest.files().any(is_present);
+            let is_own =
+                manifest.lineage() != CatalogId::UNKNOWN && manifest.files().any(is_present);
             return Self {
-                db_id: None,
-                lineage: is_own.then(|| manifest.node_id()),
+                catalog_id: None,
+                lineage: is_own.then(|| manifest.lineage()),
             };
         };
 
         let identity = catalog.identity().ok().flatten();
         let lineage = catalog.lineage().ok().flatten();
         Self {
-            db_id: identity.map(|identity| identity.db_id),
+            catalog_id: identity.map(|identity| identity.catalog_id),
             // The manifests of the earliest releases have no id.
-            lineage: lineage.filter(|lineage| [*lineage, 0].contains(&manifest.node_id())),
+            lineage: lineage
+                .filter(|lineage| [*lineage, CatalogId::UNKNOWN].contains(&manifest.lineage())),
         }
     }
 
@@ -230,7 +233,7 @@ pub fn restore_from(
 
 fn write_if_full(catalog: &Catalog, transaction: &mut CatalogTransaction) -> Result<()> {
     if transaction.bytes() >= BATCH_BYTES {
-        catalog.prepare(std::mem::take(transaction))
+        catalog.commit_without_sync(std::mem::take(transaction))
     } else {
         Ok(())
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use super::{COMMITS, Catalog, CatalogIdentity, IDENTITY, decode};
 use crate::error::{Result, StorageError};
+use crate::ids::CatalogId;
 use crate::kv::{KvPurpose, KvStore};
 use crate::wal::{CatalogCheckpoint, Wal};
 
@@ -13,7 +14,7 @@ use crate::wal::{CatalogCheckpoint, Wal};
 #[derive(Default)]
 pub(super) struct CommitCounter {
     /// `None` before the catalog has an id.
-    db_id: Option<u64>,
+    catalog_id: Option<CatalogId>,
     count: u64,
     /// The count without the transactions that have failed.
     durable_count: u64,
@@ -37,7 +38,7 @@ impl CommitCounter {
             None => 0,
         };
         Ok(Self {
-            db_id: identity.map(|identity| identity.db_id),
+            catalog_id: identity.map(|identity| identity.catalog_id),
             count,
             durable_count: count,
             ..Self::default()
@@ -51,7 +52,9 @@ impl CommitCounter {
     /// When transactions are missing.
     pub fn check_against_wal(&self, wal: &Wal, path: &Path) -> Result<bool> {
         let recorded = wal.catalog_checkpoint()?;
-        let Some(recorded) = recorded.filter(|recorded| self.db_id == Some(recorded.db_id)) else {
+        let Some(recorded) =
+            recorded.filter(|recorded| self.catalog_id == Some(recorded.catalog_id))
+        else {
             return Ok(false);
         };
         match recorded.commit_count.checked_sub(self.count) {
@@ -79,7 +82,9 @@ impl CommitCounter {
     /// Returns the number of the next transaction. `identity` is set if that transaction changes the catalog's id. The
     /// count advances even if the transaction fails, since it may still have reached the disk.
     pub fn next_number(&mut self, identity: Option<CatalogIdentity>) -> u64 {
-        self.db_id = identity.map(|identity| identity.db_id).or(self.db_id);
+        self.catalog_id = identity
+            .map(|identity| identity.catalog_id)
+            .or(self.catalog_id);
         self.count += 1;
         self.count
     }
@@ -97,8 +102,8 @@ impl CommitCounter {
     }
 
     fn checkpoint(&self) -> Option<CatalogCheckpoint> {
-        self.db_id.map(|db_id| CatalogCheckpoint {
-            db_id,
+        self.catalog_id.map(|catalog_id| CatalogCheckpoint {
+            catalog_id,
             commit_count: self.durable_count,
         })
     }

@@ -16,6 +16,7 @@ use super::{
     Catalog, CatalogTransaction, EXPORT_MARK, LINEAGE, MIRROR_MARK, NEWEST_MARKS, PEER_RUNS, decode,
 };
 use crate::error::Result;
+use crate::ids::CatalogId;
 use crate::kv::KvStore;
 
 const HOUR_MS: u64 = 3_600_000;
@@ -151,7 +152,7 @@ impl Catalog {
         })?;
 
         // If a crash loses these changes, the next hour makes them again.
-        self.prepare(transaction)
+        self.commit_without_sync(transaction)
     }
 
     /// The `peer_runs` of the last [`Catalog::commit_mirror_mark`] that had any.
@@ -167,16 +168,16 @@ impl Catalog {
     ///
     /// # Errors
     /// When a record cannot be read.
-    pub fn lineage(&self) -> Result<Option<u64>> {
+    pub fn lineage(&self) -> Result<Option<CatalogId>> {
         match self.kv.get(&[LINEAGE])? {
             Some(value) => decode("the lineage", &value).map(Some),
-            None => Ok(self.identity()?.map(|identity| identity.db_id)),
+            None => Ok(self.identity()?.map(|identity| identity.catalog_id)),
         }
     }
 }
 
 impl CatalogTransaction {
-    pub fn put_lineage(&mut self, lineage: Option<u64>) {
+    pub fn put_lineage(&mut self, lineage: Option<CatalogId>) {
         if let Some(lineage) = lineage {
             self.put([LINEAGE], &lineage);
         }

@@ -15,6 +15,7 @@ use super::{
 };
 use crate::clock::Version;
 use crate::error::Result;
+use crate::ids::WalId;
 
 /// The points that a node must fetch from the other members. Gaps that a WAL's origin declares are kept with the
 /// watermarks instead, because they arrive in the WAL.
@@ -29,7 +30,7 @@ pub struct MissingPoints {
     pub warnings: BTreeMap<LostPoints, Option<String>>,
     /// By node and WAL id, the position up to which a peer has entries that their origin may never deliver. An
     /// entry for this node's own WAL stands for values that a drop has removed by mistake.
-    pub undelivered: BTreeMap<(u64, u64), u64>,
+    pub undelivered: BTreeMap<(u64, WalId), u64>,
     /// Values below this version may have been deleted while the node was away, and have yet to be set aside.
     pub untrusted_below: Option<Version>,
 }
@@ -99,7 +100,7 @@ impl Catalog {
             Ok(())
         })?;
         if let Some(value) = self.kv.get(&[UNDELIVERED])? {
-            let positions: Vec<((u64, u64), u64)> = decode(description, &value)?;
+            let positions: Vec<((u64, WalId), u64)> = decode(description, &value)?;
             missing.undelivered.extend(positions);
         }
         if let Some(value) = self.kv.get(&[UNTRUSTED])? {

@@ -290,7 +290,7 @@ mod tests {
     fn transaction_with_a_record_that_cannot_be_encoded_fails_and_writes_nothing() {
         let directory = tempfile::tempdir().unwrap();
         let catalog = Catalog::open(directory.path(), Arc::new(NoFaults)).unwrap();
-        for write in [Catalog::commit, Catalog::prepare] {
+        for write in [Catalog::commit, Catalog::commit_without_sync] {
             let mut transaction = CatalogTransaction::default();
             transaction.set_new(true);
             // The keys of a JSON object cannot be lists.

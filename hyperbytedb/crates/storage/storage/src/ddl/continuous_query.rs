@@ -74,7 +74,7 @@ pub(crate) fn record_last_runs(state: &EngineState, runs: &[LastRun]) -> Result<
     if recorded.is_empty() {
         return Ok(());
     }
-    state.catalog.prepare(transaction)?;
+    state.catalog.commit_without_sync(transaction)?;
     state.schema.write().last_runs.extend(recorded);
     Ok(())
 }

@@ -89,7 +89,10 @@ fn remove_series(state: &EngineState, table: &Table, series: &[SeriesId]) -> Res
     }
     // No fsync is needed. If this change is lost, the next startup finds the tombstone or the records of removed files,
     // and searches for empty series again. It must follow the series that a flush is writing.
-    state.catalog.reserve_next_write().prepare(transaction)
+    state
+        .catalog
+        .reserve_next_write()
+        .commit_without_sync(transaction)
 }
 
 /// The series that have no visible point any more.

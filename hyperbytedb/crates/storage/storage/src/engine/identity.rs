@@ -7,18 +7,25 @@ use std::iter::once;
 use std::sync::Arc;
 
 use crate::catalog::{CatalogIdentity, CatalogTransaction};
-use crate::engine::recovery::random_id;
 use crate::error::{Result, StorageError};
 use crate::faults::NoFaults;
+use crate::ids::{CatalogId, WalId};
 use crate::state::EngineState;
 use crate::wal::Wal;
 
-/// Reads the ids of the catalog and the WAL, and creates missing ones. Returns false if the WAL does not belong to the
-/// catalog. In that case the catalog was replaced or recreated, and the WAL's watermarks do not apply to it.
+/// Which catalog the entries of a WAL were written beside.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum WalPairing {
+    SameCatalog,
+    /// The catalog was replaced or rebuilt, so the watermarks in the entries do not apply to it.
+    OtherCatalog,
+}
+
+/// Reads the ids of the catalog and the WAL, and creates missing ones.
 ///
 /// # Errors
 /// When a single node finds entries in another WAL than its catalog names. Both keep their contents then.
-pub(super) fn load_or_create_identity(state: &EngineState, flushed: u64) -> Result<bool> {
+pub(super) fn load_or_create_identity(state: &EngineState, flushed: u64) -> Result<WalPairing> {
     let stored = state.catalog.identity()?;
     let mut wal_id = state.wal.id()?;
     let is_wal_empty = state.wal.last().is_none();
@@ -43,7 +50,12 @@ pub(super) fn load_or_create_identity(state: &EngineState, flushed: u64) -> Resu
         _ => create_identity(state, stored)?,
     };
     *state.identity.write() = identity;
-    Ok(stored.map(|stored| stored.wal_id) == wal_id || is_wal_empty)
+
+    if stored.map(|stored| stored.wal_id) == wal_id || is_wal_empty {
+        Ok(WalPairing::SameCatalog)
+    } else {
+        Ok(WalPairing::OtherCatalog)
+    }
 }
 
 /// A bad sector may cost a WAL its id. The node goes on with it if it knows the catalog, or if all of it is replayed.
@@ -64,14 +76,14 @@ fn create_identity(
 
     // A catalog that lost its WAL keeps its id. It gets a new id if the WAL belongs to another catalog.
     let is_wal_empty = state.wal.last().is_none();
-    let db_id = match stored {
-        Some(stored) if is_wal_empty => stored.db_id,
-        _ => random_id(),
+    let catalog_id = match stored {
+        Some(stored) if is_wal_empty => stored.catalog_id,
+        _ => CatalogId::random(),
     };
-    let wal_id = random_id();
+    let wal_id = WalId::random();
     state.wal.set_id(wal_id)?;
 
-    let identity = CatalogIdentity { db_id, wal_id };
+    let identity = CatalogIdentity { catalog_id, wal_id };
     let mut transaction = CatalogTransaction::default();
     transaction.put_identity(&identity);
     transaction.put_lineage(state.catalog.lineage()?);
@@ -81,8 +93,8 @@ fn create_identity(
 }
 
 /// Copies the entries to a WAL in a subdirectory. It is named after the id, so that a repeated start continues it.
-fn keep_copy(state: &EngineState, wal_id: Option<u64>) -> Result<()> {
-    let name = format!("foreign-{:016x}", wal_id.unwrap_or(0));
+fn keep_copy(state: &EngineState, wal_id: Option<WalId>) -> Result<()> {
+    let name = format!("foreign-{}", wal_id.unwrap_or(WalId::UNKNOWN));
     let path = state.config.wal_dir.join(name);
     let copy =
         Wal::open(&path, Arc::new(NoFaults))?.with_buffer_bytes(state.config.wal_buffer_bytes);

@@ -8,8 +8,8 @@ use crate::catalog::record::TableName;
 use crate::catalog::{CatalogIdentity, CatalogTransaction};
 use crate::clock::Version;
 use crate::engine::Engine;
-use crate::engine::recovery::random_id;
 use crate::error::Result;
+use crate::ids::{CatalogId, WalId};
 use crate::state::Arrival;
 
 /// The facts from which the member state of a node follows.
@@ -72,8 +72,8 @@ impl Engine {
         // This comes first: once the ids have changed, nothing else shows that data is missing.
         self.record_missing_anywhere()?;
         let identity = CatalogIdentity {
-            db_id: random_id(),
-            wal_id: random_id(),
+            catalog_id: CatalogId::random(),
+            wal_id: WalId::random(),
         };
         self.state.wal.set_id(identity.wal_id)?;
         let mut transaction = CatalogTransaction::default();
@@ -121,6 +121,6 @@ impl Engine {
         }
         let mut transaction = CatalogTransaction::default();
         transaction.put_runs_settled(time_ns);
-        self.state.catalog.prepare(transaction)
+        self.state.catalog.commit_without_sync(transaction)
     }
 }

@@ -6,7 +6,6 @@
 //! Listing a large data directory takes longer than all the rest of a start. If the catalog is complete and all its
 //! files are on this disk with the right lengths, no result depends on the listing, so it is left to a deferred sweep.
 
-use std::hash::{BuildHasher, RandomState};
 use std::panic::resume_unwind;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,12 +19,13 @@ use crate::ddl::field::free_all_field_types;
 use crate::ddl::index_cleanup::remove_deleted_series;
 use crate::engine::corrupt_wal::{self, EntryPosition, MissingEntries};
 use crate::engine::file_check::{check_files, check_reachable, purge_later};
-use crate::engine::identity::load_or_create_identity;
+use crate::engine::identity::{WalPairing, load_or_create_identity};
 use crate::engine::progress::{StartupProgress, StartupStep};
 use crate::error::{Result, StorageError};
 use crate::files::{DirectoryListing, EVICTED_SUFFIX, FileHandle, PurgeQueue};
 use crate::flush::merger::merge_table;
 use crate::flush::truncate::truncate;
+use crate::ids::random_id;
 use crate::memtable::run::SortedRun;
 use crate::orphans::{CatalogedPaths, DeferredSweep, Evidence};
 use crate::parquet::origin::InputFile;
@@ -76,7 +76,7 @@ pub(crate) fn recover(
         // The WAL may be on the same unmounted disk. If the catalog took a new one now, the right one would be refused.
         check_reachable(state, listing, &files)?;
     }
-    let is_matching_wal = load_or_create_identity(state, position.flushed)?;
+    let pairing = load_or_create_identity(state, position.flushed)?;
 
     let (listing, replayed) = std::thread::scope(|scope| -> Result<_> {
         let thread = std::thread::Builder::new().spawn_scoped(scope, || match early_listing {
@@ -86,7 +86,7 @@ pub(crate) fn recover(
         let thread = thread.map_err(|error| {
             StorageError::io("cannot list directory", &state.config.data_dir, error)
         })?;
-        let replayed = replay(state, position.flushed, is_matching_wal, progress)?;
+        let replayed = replay(state, position.flushed, pairing, progress)?;
         progress.set(StartupStep::CheckingFiles);
         cataloged.extend(files.iter().map(|file| file.path.clone()));
         let listing = thread.join().unwrap_or_else(|panic| resume_unwind(panic))?;
@@ -360,23 +360,11 @@ impl CatalogVisitor for CatalogLoader<'_> {
     }
 }
 
-/// A random, unique id.
-pub(super) fn random_id() -> u64 {
-    loop {
-        // The keys of hash maps are the only source of randomness in the standard library.
-        let id = RandomState::new().hash_one(std::process::id());
-        // 0 means "no WAL".
-        if id != 0 {
-            return id;
-        }
-    }
-}
-
 /// Replays the WAL after the flushed position. Returns the position and the version of each entry.
 fn replay(
     state: &EngineState,
     flushed: u64,
-    is_matching_wal: bool,
+    pairing: WalPairing,
     progress: &StartupProgress,
 ) -> Result<Vec<(u64, Version)>> {
     let mut replayed = Vec::new();
@@ -412,7 +400,7 @@ fn replay(
 
         if !header.replicated {
             last_local = sequence;
-        } else if is_matching_wal {
+        } else if pairing == WalPairing::SameCatalog {
             state
                 .replication
                 .watermarks

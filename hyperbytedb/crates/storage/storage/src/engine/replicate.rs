@@ -9,6 +9,7 @@ use parking_lot::Mutex;
 
 use crate::engine::Engine;
 use crate::error::{Result, StorageError};
+use crate::ids::WalId;
 use crate::state::EngineState;
 use crate::wal::{WalEntry, WalGap, WalPosition, decode_entry, to_replicated};
 use crate::write::admit::{admit_replicated, marker_entry};
@@ -24,7 +25,7 @@ const SCHEMA_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct ReplicateRequest {
     pub node: u64,
     /// The id of that WAL.
-    pub wal_id: u64,
+    pub wal_id: WalId,
     /// The request covers that node's local entries above this position.
     pub after: u64,
     /// The origin's local entries up to this position are in this request or an earlier one.
@@ -51,7 +52,7 @@ pub enum ReplicateResult {
 
 /// Admits one request per WAL at a time.
 #[derive(Default)]
-pub(crate) struct OriginLocks(Mutex<HashMap<(u64, u64), OriginLock>>);
+pub(crate) struct OriginLocks(Mutex<HashMap<(u64, WalId), OriginLock>>);
 
 /// The lock of one WAL.
 type OriginLock = Arc<tokio::sync::Mutex<()>>;
@@ -60,7 +61,7 @@ type OriginLock = Arc<tokio::sync::Mutex<()>>;
 const MAX_ORIGINS: usize = 4096;
 
 impl OriginLocks {
-    fn lock_for(&self, node: u64, wal_id: u64) -> OriginLock {
+    fn lock_for(&self, node: u64, wal_id: WalId) -> OriginLock {
         let mut locks = self.0.lock();
         if locks.len() >= MAX_ORIGINS {
             locks.retain(|_, lock| Arc::strong_count(lock) > 1);

@@ -9,6 +9,7 @@ use crate::catalog::CatalogIdentity;
 use crate::engine::Engine;
 use crate::error::Result;
 use crate::flush::truncate::truncate;
+use crate::ids::WalId;
 use crate::state::EnginePositions;
 use crate::wal::{WalGap, WalWatermark, decode_header};
 
@@ -53,7 +54,7 @@ impl Engine {
 
     /// The position up to which a node's WAL has been applied here.
     #[must_use]
-    pub fn watermark(&self, node: u64, wal_id: u64) -> u64 {
+    pub fn watermark(&self, node: u64, wal_id: WalId) -> u64 {
         self.state
             .replication
             .watermarks

@@ -144,7 +144,7 @@ fn remove_obsolete_tombstones(
         }
     }
     // No fsync is needed: if a crash loses this change, the leftover tombstones hide nothing.
-    state.catalog.prepare(changes)?;
+    state.catalog.commit_without_sync(changes)?;
     let mut schema = state.schema.write();
     for (database, seqs) in &obsolete {
         schema.forget_tombstones(database, seqs);

@@ -63,7 +63,7 @@ pub(super) fn write_ahead(state: &EngineState, tables: &[&FrozenTable]) -> Resul
 
             let write = state.catalog.reserve_next_write();
             MutexGuard::unlock_fair(positions);
-            write.prepare(batch)?;
+            write.commit_without_sync(batch)?;
         }
     }
     Ok(())

@@ -19,7 +19,8 @@ use crate::table::tombstone::DatabaseTombstone;
 #[derive(Debug, Clone, PartialEq, Serialize)]
 pub struct CatalogReport {
     /// The ids by which peers know the catalog and its WAL.
-    pub db_id: String,
+    #[serde(rename = "db_id")]
+    pub catalog_id: String,
     #[serde(rename = "log_id")]
     pub wal_id: String,
     /// WAL entries up to this one are in files.
@@ -145,8 +146,8 @@ impl Inspector {
         }
 
         Ok(CatalogReport {
-            db_id: format!("{:016x}", identity.db_id),
-            wal_id: format!("{:016x}", identity.wal_id),
+            catalog_id: identity.catalog_id.to_string(),
+            wal_id: identity.wal_id.to_string(),
             flushed: catalog.flush_position()?.flushed,
             databases,
             garbage: records.garbage,

@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::Inspector;
 use crate::error::Result;
+use crate::ids::WalId;
 use crate::wal::{Wal, decode_entry};
 
 /// A summary of the WAL.
@@ -53,7 +54,7 @@ impl Inspector {
         let flushed = self.open_catalog()?.flush_position()?.flushed;
         let wal = Wal::open_read_only(&self.wal_dir, &self.new_scratch_dir())?;
         let mut report = WalReport {
-            wal_id: format!("{:016x}", wal.id()?.unwrap_or(0)),
+            wal_id: wal.id()?.unwrap_or(WalId::UNKNOWN).to_string(),
             flushed,
             ..WalReport::default()
         };

@@ -3,11 +3,12 @@
 use std::collections::HashSet;
 
 use crate::clock::Version;
+use crate::ids::WalId;
 use crate::parquet::origin::{FileOrigin, FlushedEntries, InputFile, Sources};
 
 /// The sources of points that a start has, before any worker changes them.
 pub(crate) struct Evidence {
-    pub wal_id: u64,
+    pub wal_id: WalId,
     /// The flushed position of the catalog.
     pub flushed: u64,
     /// The position and the version of each entry that was replayed, in order.

@@ -125,7 +125,7 @@ impl CorruptFiles {
         };
         let mut transaction = CatalogTransaction::default();
         transaction.set_corruption(path, corruption);
-        if let Err(error) = catalog.prepare(transaction) {
+        if let Err(error) = catalog.commit_without_sync(transaction) {
             tracing::warn!(%error, file = path, "cannot record in the catalog whether a file is corrupt");
         }
     }

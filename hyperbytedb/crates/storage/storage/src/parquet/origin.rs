@@ -6,13 +6,14 @@ use super::ORIGIN_KEY;
 use super::footer::Footer;
 use crate::catalog::file::FileEntry;
 use crate::clock::Version;
+use crate::ids::WalId;
 
 /// The origin of a file, which its footer has as JSON.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileOrigin {
     /// The WAL of the node that wrote the file. It gets a new id whenever it or the catalog is replaced.
     #[serde(rename = "wal")]
-    pub wal_id: u64,
+    pub wal_id: WalId,
     #[serde(flatten)]
     pub sources: Sources,
 }

@@ -152,7 +152,8 @@ impl DataIdentity {
 
         if let Some(expected) = self.catalog {
             let continues = |found: CatalogCheckpoint| {
-                found.db_id == expected.db_id && found.commit_count >= expected.commit_count
+                found.catalog_id == expected.catalog_id
+                    && found.commit_count >= expected.commit_count
             };
             if !Catalog::read_checkpoint(&config.meta_dir)?.is_some_and(continues) {
                 return Err(Mismatch::OtherCatalog.at(&config.meta_dir));

@@ -38,6 +38,7 @@ use points::codec::{decode_numbers, encode_numbers};
 
 use super::error::EntryDecodeError;
 use crate::clock::Version;
+use crate::ids::WalId;
 
 pub const FORMAT: u8 = 2;
 const LEGACY_FORMAT: u8 = 1;
@@ -78,7 +79,7 @@ pub enum WriteOrigin {
 pub struct WalPosition {
     pub node: u64,
     /// The id of the WAL.
-    pub wal_id: u64,
+    pub wal_id: WalId,
     pub position: u64,
 }
 
@@ -158,7 +159,7 @@ fn header_bytes(header: &EntryHeader, flags: u8) -> Vec<u8> {
         (false, false) => KIND_BATCH,
     };
     let origin = header.origin;
-    for (index, number) in (0..).zip([origin.node, origin.wal_id, origin.position]) {
+    for (index, number) in (0..).zip([origin.node, origin.wal_id.0, origin.position]) {
         let offset = ORIGIN_OFFSET + 8 * index;
         out[offset..offset + 8].copy_from_slice(&number.to_le_bytes());
     }
@@ -381,7 +382,7 @@ pub fn decode_header(entry: &[u8]) -> Option<EntryHeader> {
         migrated_version,
         origin: WalPosition {
             node: read_u64(entry, ORIGIN_OFFSET)?,
-            wal_id: read_u64(entry, ORIGIN_OFFSET + 8)?,
+            wal_id: WalId(read_u64(entry, ORIGIN_OFFSET + 8)?),
             position: read_u64(entry, ORIGIN_OFFSET + 16)?,
         },
     })
@@ -511,7 +512,7 @@ mod tests {
         assert!(!decode_header(&local_entry).unwrap().replicated);
         let origin = WalPosition {
             node: 3,
-            wal_id: u64::MAX,
+            wal_id: WalId(u64::MAX),
             position: 12,
         };
         for original in [local_entry, legacy_entry("db", 0, 0)] {
@@ -532,7 +533,7 @@ mod tests {
     fn markers_survive_encoding_with_and_without_a_gap() {
         let origin = WalPosition {
             node: 3,
-            wal_id: 4,
+            wal_id: WalId(4),
             position: 12,
         };
         let gap = WalGap {

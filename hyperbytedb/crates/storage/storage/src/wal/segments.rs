@@ -21,6 +21,7 @@ use super::entry::{WalEntry, decode_entry, decode_header};
 use crate::config::WAL_BUFFER_BYTES;
 use crate::error::{Result, StorageError};
 use crate::faults::FaultInjector;
+use crate::ids::{CatalogId, WalId};
 use crate::kv::{DEFAULT_FAMILY, KvPurpose, KvStore};
 
 pub use self::survey::WalSurvey;
@@ -54,21 +55,21 @@ pub struct Wal {
 /// The id and transaction count of the catalog, as recorded in the WAL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CatalogCheckpoint {
-    /// The id of the catalog.
-    pub db_id: u64,
+    #[serde(rename = "db_id")]
+    pub catalog_id: CatalogId,
     /// The number of its transactions.
     pub commit_count: u64,
 }
 
 impl CatalogCheckpoint {
     fn to_bytes(self) -> [u8; 16] {
-        ((u128::from(self.db_id) << 64) | u128::from(self.commit_count)).to_be_bytes()
+        ((u128::from(self.catalog_id.0) << 64) | u128::from(self.commit_count)).to_be_bytes()
     }
 
     fn from_bytes(bytes: &[u8]) -> Option<Self> {
         let packed = u128::from_be_bytes(bytes.try_into().ok()?);
         Some(Self {
-            db_id: (packed >> 64) as u64,
+            catalog_id: CatalogId((packed >> 64) as u64),
             commit_count: packed as u64,
         })
     }
@@ -244,17 +245,17 @@ impl Wal {
     ///
     /// # Errors
     /// When the record cannot be read.
-    pub fn id(&self) -> Result<Option<u64>> {
+    pub fn id(&self) -> Result<Option<WalId>> {
         let record = self.kv.get(IDENTITY_KEY)?;
-        Ok(record.and_then(|id| Some(u64::from_be_bytes(*id.first_chunk()?))))
+        Ok(record.and_then(|id| Some(WalId(u64::from_be_bytes(*id.first_chunk()?)))))
     }
 
     /// Gives the WAL an id, durably.
     ///
     /// # Errors
     /// When it cannot be written.
-    pub fn set_id(&self, id: u64) -> Result<()> {
-        let id = id.to_be_bytes();
+    pub fn set_id(&self, id: WalId) -> Result<()> {
+        let id = id.0.to_be_bytes();
         // A truncation under the former id says nothing about the new positions.
         let records = [(IDENTITY_KEY, &id[..]), (TRUNCATED_KEY, &entry_key(0)[..])];
         self.kv

@@ -9,13 +9,14 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::entry::{WalGap, WalPosition};
+use crate::ids::WalId;
 
 /// Identifies the WAL of another node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 struct WalKey {
     node: u64,
     #[serde(rename = "log")]
-    wal_id: u64,
+    wal_id: WalId,
 }
 
 /// The progress of one WAL.
@@ -37,7 +38,7 @@ pub struct Watermarks(BTreeMap<WalKey, Watermark>);
 pub struct WalWatermark {
     pub node: u64,
     #[serde(rename = "log")]
-    pub wal_id: u64,
+    pub wal_id: WalId,
     #[serde(flatten)]
     pub watermark: Watermark,
 }
@@ -45,7 +46,7 @@ pub struct WalWatermark {
 impl Watermarks {
     /// The watermark of a WAL; 0 if no entry of it has arrived.
     #[must_use]
-    pub fn through(&self, node: u64, wal_id: u64) -> u64 {
+    pub fn through(&self, node: u64, wal_id: WalId) -> u64 {
         let watermark = self.0.get(&WalKey { node, wal_id });
         watermark.map_or(0, |watermark| watermark.through)
     }
@@ -57,7 +58,7 @@ impl Watermarks {
     }
 
     /// Records entries of a WAL that will never arrive. They count as handled.
-    pub fn record_gap(&mut self, node: u64, wal_id: u64, gap: WalGap) {
+    pub fn record_gap(&mut self, node: u64, wal_id: WalId, gap: WalGap) {
         let watermark = self.watermark_mut(node, wal_id);
         // Entries that have already arrived are not missing.
         let after = gap.after.max(watermark.through);
@@ -87,8 +88,7 @@ impl Watermarks {
 
     /// Advances the watermark for a replicated entry in this node's WAL, and records its gap, if any.
     pub fn replay(&mut self, origin: WalPosition, gap: Option<WalGap>) {
-        // Id 0 means no WAL. Forwarded writes and entries that predate WAL ids use it.
-        if origin.wal_id == 0 {
+        if origin.wal_id == WalId::UNKNOWN {
             return;
         }
         if let Some(gap) = gap {
@@ -116,7 +116,7 @@ impl Watermarks {
             .collect()
     }
 
-    fn watermark_mut(&mut self, node: u64, wal_id: u64) -> &mut Watermark {
+    fn watermark_mut(&mut self, node: u64, wal_id: WalId) -> &mut Watermark {
         self.0.entry(WalKey { node, wal_id }).or_default()
     }
 }
@@ -148,23 +148,23 @@ mod tests {
         let mut watermarks = Watermarks::default();
         let position_at = |position| WalPosition {
             node: 2,
-            wal_id: 9,
+            wal_id: WalId(9),
             position,
         };
         watermarks.advance(position_at(5));
         watermarks.advance(position_at(3));
-        assert_eq!(watermarks.through(2, 9), 5);
-        watermarks.record_gap(2, 9, gap(3, 8));
-        watermarks.record_gap(2, 9, gap(8, 10));
-        watermarks.record_gap(2, 9, gap(2, 4));
+        assert_eq!(watermarks.through(2, WalId(9)), 5);
+        watermarks.record_gap(2, WalId(9), gap(3, 8));
+        watermarks.record_gap(2, WalId(9), gap(8, 10));
+        watermarks.record_gap(2, WalId(9), gap(2, 4));
         watermarks.advance(position_at(12));
-        watermarks.record_gap(2, 9, gap(12, 14));
-        assert_eq!(watermarks.through(2, 9), 14);
+        watermarks.record_gap(2, WalId(9), gap(12, 14));
+        assert_eq!(watermarks.through(2, WalId(9)), 14);
         assert_eq!(
             watermarks.list()[0].watermark.gaps,
             [gap(5, 10), gap(12, 14)]
         );
-        assert_eq!(watermarks.through(2, 10), 0, "another WAL");
+        assert_eq!(watermarks.through(2, WalId(10)), 0, "another WAL");
         assert_eq!(
             watermarks.list().into_iter().collect::<Watermarks>(),
             watermarks

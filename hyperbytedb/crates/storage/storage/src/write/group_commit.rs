@@ -46,6 +46,7 @@ use tokio::sync::oneshot;
 use crate::clock::Version;
 use crate::config::SyncPolicy;
 use crate::error::{Result, StorageError};
+use crate::ids::WalId;
 use crate::memtable::run::SortedRun;
 use crate::rows::{Rows, Versions};
 use crate::state::{Arrival, EnginePositions, EngineState, TypeClaim};
@@ -406,7 +407,7 @@ fn prepare_again(
 ) -> Result<Vec<PendingEntry>> {
     let mut entry = wal::decode_entry(&pending.entry)
         .map_err(|error| StorageError::io("cannot decode", "a pending WAL entry", error))?;
-    if entry.header.origin.wal_id != 0 {
+    if entry.header.origin.wal_id != WalId::UNKNOWN {
         return Ok(vec![admit::admit_replicated(state, pending.entry, entry)?]);
     }
     if entry.versions.is_some() {

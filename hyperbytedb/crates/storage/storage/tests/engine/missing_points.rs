@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use storage::{
     Engine, MeasurementScope, RaftEntry, RaftEntryContent, SchemaChange, SeriesPredicate,
-    StorageError, Version, WalPosition, WriteOrigin,
+    StorageError, Version, WalId, WalPosition, WriteOrigin,
 };
 
 use crate::anti_entropy::{open_node, repair};
@@ -135,7 +135,7 @@ fn entries_that_only_a_peer_has_are_a_gap_until_it_is_closed() {
     let directory = tempfile::tempdir().unwrap();
     let position = |position| WalPosition {
         node: 3,
-        wal_id: 7,
+        wal_id: WalId(7),
         position,
     };
     let engine = open(directory.path());
@@ -144,12 +144,16 @@ fn entries_that_only_a_peer_has_are_a_gap_until_it_is_closed() {
     let engine = open(directory.path());
     let refusal = engine.backup(None).err().unwrap();
     assert!(matches!(refusal, StorageError::WritesMissing { node: 3 }));
-    assert_eq!(engine.watermark(3, 7), 0, "the origin may still send them");
+    assert_eq!(
+        engine.watermark(3, WalId(7)),
+        0,
+        "the origin may still send them"
+    );
     engine.close_gaps(position(19));
     assert!(!is_complete(&engine));
     engine.close_gaps(position(20));
     assert!(is_complete(&engine));
-    assert_eq!(engine.watermark(3, 7), 20);
+    assert_eq!(engine.watermark(3, WalId(7)), 20);
 }
 
 #[test]

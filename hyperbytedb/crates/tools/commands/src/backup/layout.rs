@@ -3,8 +3,8 @@
 
 use chrono::DateTime;
 use client::output::CommandError;
-use storage::FileEntry;
 use storage::backup::Manifest;
+use storage::{CatalogId, FileEntry};
 
 use crate::store::FileStore;
 
@@ -82,10 +82,10 @@ impl StoredBackup {
     /// The directory whose files this backup shares with others. Each node has its own, because nodes number their files
     /// independently.
     pub fn shared_dir(&self) -> Option<String> {
-        match (self.layout, self.manifest.db_id) {
+        match (self.layout, self.manifest.catalog_id) {
             (BackupLayout::Flat, _) => None,
-            (BackupLayout::Shared, 0) => Some(FILES_DIR.to_string()),
-            (BackupLayout::Shared, node) => Some(format!("{FILES_DIR}/{node:016x}")),
+            (BackupLayout::Shared, CatalogId::UNKNOWN) => Some(FILES_DIR.to_string()),
+            (BackupLayout::Shared, id) => Some(format!("{FILES_DIR}/{id}")),
         }
     }
 

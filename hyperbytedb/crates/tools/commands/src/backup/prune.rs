@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashSet};
 use std::time::{Duration, SystemTime};
 
 use client::output::CommandError;
+use storage::CatalogId;
 use storage::backup::Manifest;
 
 use super::{StoredBackup, list_backup_names};
@@ -20,9 +21,10 @@ pub fn prune_backups(
     keep: usize,
 ) -> Result<(), CommandError> {
     let newest = &just_made.manifest;
-    // Manifests written by older releases have node ID 0 and match any node.
+    // Manifests written by older releases have no catalog id, and match any node.
     let has_same_scope = |other: &Manifest| {
-        [newest.node_id(), 0].contains(&other.node_id()) && other.database == newest.database
+        [newest.lineage(), CatalogId::UNKNOWN].contains(&other.lineage())
+            && other.database == newest.database
     };
 
     // It is the newest even if a wrong clock has given others a later name.
@@ -36,8 +38,10 @@ pub fn prune_backups(
     let mut kept_count = 0;
     for name in names.into_iter().rev() {
         let backup = StoredBackup::read(store, &name)?;
-        // The directory of node ID 0 contains those of all other nodes.
-        if backup.manifest.db_id != 0 && backup.manifest.node_id() == newest.node_id() {
+        // The directory of an unknown catalog contains those of all other nodes.
+        if backup.manifest.catalog_id != CatalogId::UNKNOWN
+            && backup.manifest.lineage() == newest.lineage()
+        {
             directories.extend(backup.shared_dir());
         }
 

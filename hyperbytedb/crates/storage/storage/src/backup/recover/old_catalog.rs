@@ -21,6 +21,7 @@ use crate::catalog::{Catalog, CatalogVisitor, TableRecord};
 use crate::clock::Version;
 use crate::error::{Result, StorageError};
 use crate::faults::NoFaults;
+use crate::ids::{CatalogId, WalId};
 use crate::kv::{is_mixed, use_newest_manifest};
 use crate::series::load::KeyBatch;
 use crate::table::tombstone::DatabaseTombstone;
@@ -44,12 +45,12 @@ pub(super) struct OldCatalog {
     /// It was read as a whole, and has all the transactions that the WAL has recorded of it.
     pub is_confirmed: bool,
     /// `None` if no node has started with it.
-    pub wal_id: Option<u64>,
+    pub wal_id: Option<WalId>,
     /// The WAL entries up to this one were in files.
     pub flushed: u64,
     /// A file with a later version is newer than the catalog.
     pub known_through: Version,
-    lineage: Option<u64>,
+    lineage: Option<CatalogId>,
     pub tables: BTreeMap<TableName, Vec<ColumnDef>>,
     /// By their paths.
     pub files: BTreeMap<String, (TableName, FileEntry)>,

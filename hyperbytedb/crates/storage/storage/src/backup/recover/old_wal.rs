@@ -12,12 +12,13 @@ use crate::clock::Version;
 use crate::config::EngineConfig;
 use crate::error::{Result, StorageError};
 use crate::faults::NoFaults;
+use crate::ids::WalId;
 use crate::kv::is_mixed;
 use crate::wal::{Wal, WalSurvey, decode_entry, decode_header};
 
 /// The id of a rebuilt WAL. Having one that no catalog knows makes the next start give it a real one, and ignore the
 /// positions of other nodes in its entries.
-const REBUILT_WAL_ID: u64 = 1;
+const REBUILT_WAL_ID: WalId = WalId(1);
 
 /// The state in which a rebuild has found the WAL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

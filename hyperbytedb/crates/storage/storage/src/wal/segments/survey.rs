@@ -8,6 +8,7 @@ use roaring::RoaringTreemap;
 
 use super::{CATALOG_KEY, CatalogCheckpoint, IDENTITY_KEY, TRUNCATED_KEY, Wal, decode_sequence};
 use crate::error::Result;
+use crate::ids::{CatalogId, WalId};
 use crate::kv::salvage_wal_records;
 use crate::wal::decode_header;
 
@@ -15,9 +16,9 @@ use crate::wal::decode_header;
 #[derive(Default)]
 pub struct WalSurvey {
     /// A mixture may have several.
-    ids: HashSet<u64>,
-    /// The highest transaction count of each catalog, by its id.
-    commit_counts: HashMap<u64, u64>,
+    ids: HashSet<WalId>,
+    /// The highest transaction count of each catalog.
+    commit_counts: HashMap<CatalogId, u64>,
     truncated: u64,
     positions: RoaringTreemap,
 }
@@ -27,7 +28,7 @@ impl WalSurvey {
         if let Some(position) = decode_sequence(key) {
             self.positions.insert(position);
         } else if key == IDENTITY_KEY {
-            self.ids.extend(decode_sequence(value));
+            self.ids.extend(decode_sequence(value).map(WalId));
         } else if key == TRUNCATED_KEY
             && let Some(through) = decode_sequence(value)
         {
@@ -35,23 +36,24 @@ impl WalSurvey {
         } else if key == CATALOG_KEY
             && let Some(checkpoint) = CatalogCheckpoint::from_bytes(value)
         {
-            let count = self.commit_counts.entry(checkpoint.db_id).or_default();
+            let count = self.commit_counts.entry(checkpoint.catalog_id).or_default();
             *count = checkpoint.commit_count.max(*count);
         }
     }
 
     /// Returns false if its id is unreadable.
     #[must_use]
-    pub fn has_another_id(&self, id: u64) -> bool {
+    pub fn has_another_id(&self, id: WalId) -> bool {
         !self.ids.is_empty() && !self.has_id(id)
     }
 
     #[must_use]
-    pub fn has_id(&self, id: u64) -> bool {
+    pub fn has_id(&self, id: WalId) -> bool {
         self.ids.contains(&id)
     }
 
-    /// Nothing then tells which of them is the latest.
+    /// Returns true if the WAL has recorded the transactions of more than one catalog, as a mixture may have. Its records do
+    /// not show which of those catalogs is the latest.
     #[must_use]
     pub fn knows_several_catalogs(&self) -> bool {
         self.commit_counts.len() > 1
@@ -65,7 +67,7 @@ impl WalSurvey {
     /// The number of transactions that the WAL has recorded and a catalog lacks; `None` if it does not know the catalog.
     #[must_use]
     pub fn missing_commits(&self, catalog: CatalogCheckpoint) -> Option<u64> {
-        let recorded = self.commit_counts.get(&catalog.db_id)?;
+        let recorded = self.commit_counts.get(&catalog.catalog_id)?;
         Some(recorded.saturating_sub(catalog.commit_count))
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use storage::backup::{CatalogState, LiftedDuration, recover};
 use storage::{
     Engine, EngineConfig, Environment, PolicyChange, ReplicationConfig, SeriesPredicate,
-    StorageError, TimeSpan,
+    StorageError, TimeSpan, WalId,
 };
 use tempfile::TempDir;
 
@@ -51,7 +51,7 @@ fn lifted_week() -> LiftedDuration {
 
 /// The WAL has a point of `m` and one of `unflushed`, at positions that the catalog has flushed of another WAL. Also
 /// returns the id of the WAL.
-fn node_with_returned_wal() -> (TempDir, u64) {
+fn node_with_returned_wal() -> (TempDir, WalId) {
     let (directory, engine) = new_node();
     flush_value(&engine, "m", 1, 1);
     write_value(&engine, "m", 2, 2);
@@ -111,7 +111,7 @@ fn wal_that_returns_to_a_cluster_node_is_copied_for_a_second_node() {
         .unwrap();
 
     let second = tempfile::tempdir().unwrap();
-    let copy = directory.path().join(format!("wal/foreign-{wal_id:016x}"));
+    let copy = directory.path().join(format!("wal/foreign-{wal_id}"));
     copy_tree(&copy, &second.path().join("wal"));
     recover(&config(&second)).unwrap();
     assert_values(&start(&second), "m", &[1, 2]);
