@@ -94,7 +94,7 @@ const PROCESS_CRATES: [&str; 3] = ["daemon", "observability", "proto"];
 /// `migrate`, `commands`) and the server's libraries do not use each other.
 #[rustfmt::skip]
 const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
-    ("flux", &["flux-syntax", "holt-winters", "points", "re2-syntax"]),
+    ("flux", &["flux-syntax", "holt-winters", "points", "re2-syntax", "time-zones"]),
     ("flux-syntax", &[]),
     ("holt-winters", &[]),
     ("http-common", &[]),
@@ -103,13 +103,14 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("points", &[]),
     ("re2-syntax", &[]),
     ("s3", &[]),
-    ("influxql", &["re2-syntax"]),
+    ("time-zones", &[]),
+    ("influxql", &["re2-syntax", "time-zones"]),
     ("file-store", &["s3"]),
     ("doctor", &["flux", "flux-syntax", "influxql", "re2-syntax"]),
-    ("file-formats", &["points"]),
+    ("file-formats", &["points", "time-zones"]),
     ("listener-formats", &["points"]),
     ("storage", &["ownership", "points"]),
-    ("query", &["holt-winters", "influxql", "points", "re2-syntax", "storage"]),
+    ("query", &["holt-winters", "influxql", "points", "re2-syntax", "storage", "time-zones"]),
     ("flux-reader", &["flux", "query", "storage"]),
     ("config", &["http-common", "influxql", "listener-formats", "points"]),
     ("storage-settings", &["config", "s3", "storage"]),
@@ -127,14 +128,14 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("subscriber", &["http-common", "points", "storage"]),
     ("services", &[
         "auth", "flux", "flux-reader", "flux-syntax", "http-common", "http-server", "influxql", "mirror", "points",
-        "query", "re2-syntax", "replication", "sql", "storage", "subscriber",
+        "query", "re2-syntax", "replication", "sql", "storage", "subscriber", "time-zones",
     ]),
     ("bootstrap", &["auth", "config", "influxql", "query", "replication", "services", "storage"]),
     ("migration-node", &["auth", "migration-protocol", "replication", "services", "storage"]),
     ("listeners", &["auth", "listener-formats", "points", "replication", "services", "storage"]),
     ("task-script", &["flux", "flux-syntax", "points", "storage"]),
     ("scheduler", &[
-        "auth", "flux", "influxql", "points", "query", "replication", "services", "storage", "task-script",
+        "auth", "flux", "influxql", "points", "query", "replication", "services", "storage", "task-script", "time-zones",
     ]),
     ("streams", &["http-common", "points", "replication", "services", "storage"]),
     ("api-v2", &[

@@ -271,7 +271,7 @@ fn build_query_service(
             limit => limit,
         },
     };
-    influxql::set_local_zone(query::zone::local_zone(engine.now_ns()));
+    influxql::set_local_zone(time_zones::local_zone(engine.now_ns()));
     let parts = QueryServiceParts {
         engine: engine.clone(),
         changes: components.schema_changer(),

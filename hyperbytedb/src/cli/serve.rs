@@ -38,6 +38,7 @@ pub(super) fn serve(loaded: LoadedConfig, config_file: Option<&Path>, mode: RunM
     }
     tracing::info!("{summary}");
     tracing::info!("{limits}");
+    tracing::info!("time zone rules: {}", time_zones::describe_rules());
     if let Some(Err(error)) = restart {
         tracing::warn!(%error, "cannot apply the allocator settings for small machines");
     }

@@ -33,3 +33,4 @@ mod system_names;
 mod tag_listings;
 mod udp;
 mod unix_socket;
+mod zone_rules;

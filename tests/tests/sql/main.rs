@@ -25,3 +25,4 @@ mod request;
 mod scans;
 mod standard;
 mod timestamps;
+mod zone_rules;

@@ -1,6 +1,6 @@
 //! The `time(…)` term of a `GROUP BY` clause.
 
-use chrono_tz::Tz;
+use time_zones::Zone;
 
 use crate::ast::{CreateContinuousQuery, Expr, SelectStatement, Source};
 use crate::period::Period;
@@ -92,7 +92,7 @@ impl SelectStatement {
     }
 
     /// The time zone of `tz('…')`.
-    pub fn zone(&self) -> Option<Tz> {
+    pub fn zone(&self) -> Option<Zone> {
         self.timezone.as_deref().and_then(find_zone)
     }
 
@@ -130,7 +130,7 @@ pub(crate) fn evaluate_offset(
     offset: &Expr,
     every: i64,
     now: i64,
-    zone: Option<Tz>,
+    zone: Option<Zone>,
 ) -> Option<i64> {
     let timestamp = match offset {
         Expr::Duration(value) => return Some(value % every),

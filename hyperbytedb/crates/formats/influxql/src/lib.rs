@@ -58,7 +58,7 @@ pub use period::Period;
 pub use quote::{ident_needs_quotes, quote_ident, quote_string};
 pub use reduce::math::MATH_FUNCTIONS;
 pub use reduce::{reduce, reduce_dimension, reduce_field};
-pub use time_literal::{TIME_MAX, TIME_MIN, find_zone, set_local_zone, utc_offset};
+pub use time_literal::{TIME_MAX, TIME_MIN, find_zone, set_local_zone};
 pub use time_range::{ConditionError, TimeRange, split_condition};
 pub use validate::{
     ValidateError, validate_cardinality_dimension, validate_select, validate_select_at,

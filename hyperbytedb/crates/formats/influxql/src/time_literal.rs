@@ -2,8 +2,8 @@
 
 use std::sync::OnceLock;
 
-use chrono::{DateTime, NaiveDate, Offset, TimeZone};
-use chrono_tz::Tz;
+use chrono::{DateTime, NaiveDate};
+use time_zones::Zone;
 
 const NANOS_PER_SECOND: i128 = 1_000_000_000;
 
@@ -17,20 +17,23 @@ pub const TIME_MAX: i64 = i64::MAX - 1;
 pub(crate) const LOCAL_ZONE_NAME: &str = "Local";
 
 /// Set only in a server. The inner `None` means that its zone has no known name.
-static LOCAL_ZONE: OnceLock<Option<Tz>> = OnceLock::new();
+static LOCAL_ZONE: OnceLock<Option<Zone>> = OnceLock::new();
 
 /// Sets the zone for which `tz('Local')` stands; `None` refuses such statements. A server calls this once, before it
 /// parses a statement.
-pub fn set_local_zone(zone: Option<Tz>) {
+pub fn set_local_zone(zone: Option<Zone>) {
     LOCAL_ZONE.get_or_init(|| zone);
 }
 
 /// Finds a time zone by name. `''` is UTC. So is `Local` in a client, which does not know the server's zone.
-pub fn find_zone(name: &str) -> Option<Tz> {
+pub fn find_zone(name: &str) -> Option<Zone> {
     match name {
-        "" => Some(Tz::UTC),
-        LOCAL_ZONE_NAME => LOCAL_ZONE.get().copied().unwrap_or(Some(Tz::UTC)),
-        _ => name.parse().ok(),
+        "" => Zone::find("UTC"),
+        LOCAL_ZONE_NAME => LOCAL_ZONE
+            .get()
+            .copied()
+            .unwrap_or_else(|| Zone::find("UTC")),
+        _ => Zone::find(name),
     }
 }
 
@@ -40,7 +43,7 @@ pub(crate) fn canonical_zone_name(name: &str) -> Option<&'static str> {
     if name == LOCAL_ZONE_NAME && LOCAL_ZONE.get().is_none() {
         return Some(LOCAL_ZONE_NAME);
     }
-    find_zone(name).map(Tz::name)
+    find_zone(name).map(Zone::name)
 }
 
 /// Returns true if a string compared with `time` starts like a date.
@@ -57,7 +60,7 @@ fn is_date(text: &str) -> bool {
 
 /// Parses `YYYY-MM-DD`, `YYYY-MM-DD HH:MM:SS[.fraction]` (both in `zone`) or RFC 3339, and returns nanoseconds since
 /// the Unix epoch. The result may not fit in an `i64`.
-pub(crate) fn parse_time(text: &str, zone: Option<Tz>) -> Option<i128> {
+pub(crate) fn parse_time(text: &str, zone: Option<Zone>) -> Option<i128> {
     if !looks_like_time(text) {
         return None;
     }
@@ -137,25 +140,17 @@ fn parse_offset(text: &str) -> Option<i64> {
 
 /// The UTC offset of a local time; `seconds` is that time read as UTC. If a clock change repeats or skips the time, the
 /// result is that of Go's `time.Date`.
-fn local_offset(zone: Tz, seconds: i64) -> i64 {
-    match utc_offset(zone, seconds) {
+fn local_offset(zone: Zone, seconds: i64) -> i64 {
+    match zone.offset_secs(seconds) {
         0 => 0,
-        offset => utc_offset(zone, seconds - offset),
+        offset => zone.offset_secs(seconds - offset),
     }
 }
 
-/// Returns the UTC offset of a time zone in seconds, or 0 if `unix_seconds` is out of range for a `DateTime`.
-pub fn utc_offset(zone: Tz, unix_seconds: i64) -> i64 {
-    DateTime::from_timestamp(unix_seconds, 0).map_or(0, |datetime| {
-        let offset = zone.offset_from_utc_datetime(&datetime.naive_utc());
-        i64::from(offset.fix().local_minus_utc())
-    })
-}
-
 /// Formats a time in RFC 3339 with whole seconds, in `zone` or UTC.
-pub(crate) fn format_seconds(nanoseconds: i128, zone: Option<Tz>) -> String {
+pub(crate) fn format_seconds(nanoseconds: i128, zone: Option<Zone>) -> String {
     let seconds = i64::try_from(nanoseconds.div_euclid(NANOS_PER_SECOND)).unwrap_or(0);
-    let offset = zone.map_or(0, |zone| utc_offset(zone, seconds));
+    let offset = zone.map_or(0, |zone| zone.offset_secs(seconds));
     let Some(local) = DateTime::from_timestamp(seconds + offset, 0) else {
         return String::new();
     };

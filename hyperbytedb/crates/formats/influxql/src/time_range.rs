@@ -1,6 +1,6 @@
 //! Splits a `WHERE` condition into a time range and the rest.
 
-use chrono_tz::Tz;
+use time_zones::Zone;
 
 use crate::ast::{BinaryOp, Expr};
 use crate::depth::ensure_stack;
@@ -96,7 +96,7 @@ pub enum ConditionError {
 pub fn split_condition(
     condition: Option<&Expr>,
     now: i64,
-    zone: Option<Tz>,
+    zone: Option<Zone>,
 ) -> Result<(Option<Expr>, TimeRange), ConditionError> {
     let Some(condition) = condition else {
         return Ok((None, TimeRange::default()));

@@ -6,8 +6,8 @@
 
 use std::fmt;
 
-use chrono::{DateTime, Datelike, LocalResult, NaiveDate, NaiveDateTime, Offset, TimeZone};
-use chrono_tz::Tz;
+use chrono::{DateTime, Datelike, NaiveDate, NaiveDateTime};
+use time_zones::{ClockOffset, Zone};
 
 use crate::error::{Error, Result};
 use crate::value::{Record, Value};
@@ -161,7 +161,7 @@ fn add_months(time: i64, months: i64) -> i128 {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Location {
     /// `None` is UTC.
-    zone: Option<Tz>,
+    zone: Option<Zone>,
     offset_ns: i64,
 }
 
@@ -170,7 +170,7 @@ impl Location {
     pub fn new(zone: &str, offset: Duration) -> Result<Self> {
         let zone = match zone {
             "" | "UTC" => None,
-            name => Some(name.parse().map_err(|_| {
+            name => Some(Zone::find(name).ok_or_else(|| {
                 Error::script(format!(
                     "unknown time zone {name:?}; use a name such as \"Europe/Berlin\""
                 ))
@@ -196,7 +196,7 @@ impl Location {
 
     pub fn to_value(self) -> Value {
         Value::Record(Record::from_pairs([
-            ("zone", Value::from(self.zone.map_or("UTC", Tz::name))),
+            ("zone", Value::from(self.zone.map_or("UTC", Zone::name))),
             ("offset", Value::Duration(Duration::from_ns(self.offset_ns))),
         ]))
     }
@@ -208,13 +208,8 @@ impl Location {
 
     /// How far the clocks are ahead of UTC at a time.
     pub fn offset_ns_at(self, time: i64) -> i64 {
-        let seconds = self.zone.map_or(0, |zone| {
-            zone.offset_from_utc_datetime(&civil(time))
-                .fix()
-                .local_minus_utc()
-        });
-        self.offset_ns
-            .saturating_add(i64::from(seconds) * SECOND_NS)
+        let zone_offset = self.zone.map_or(0, |zone| zone.offsets().offset(time));
+        self.offset_ns.saturating_add(zone_offset)
     }
 
     /// What the clocks show at a time, as if that were a time in UTC.
@@ -226,13 +221,10 @@ impl Location {
     pub fn time_at(self, clock: i64) -> i64 {
         let clock = clock.saturating_sub(self.offset_ns);
         let Some(zone) = self.zone else { return clock };
-        match zone.offset_from_local_datetime(&civil(clock)) {
-            LocalResult::Single(offset) | LocalResult::Ambiguous(offset, _) => {
-                clock.saturating_sub(i64::from(offset.fix().local_minus_utc()) * SECOND_NS)
-            }
-            LocalResult::None => chrono_tz::GapInfo::new(&civil(clock), &zone)
-                .and_then(|gap| gap.end?.timestamp_nanos_opt())
-                .unwrap_or(clock),
+        match zone.offsets().clock_offset(clock) {
+            ClockOffset::Single(offset) => clock.saturating_sub(offset),
+            ClockOffset::Repeated(change) => clock.saturating_sub(change.offset_before),
+            ClockOffset::Skipped(change) => change.time,
         }
     }
 

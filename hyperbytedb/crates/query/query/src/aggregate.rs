@@ -475,7 +475,7 @@ mod tests {
             every: 90 * MINUTE,
             offset: -MINUTE,
             months: 0,
-            timezone: Some(chrono_tz::America::New_York),
+            timezone: time_zones::Zone::find("America/New_York"),
             time: crate::scan::TimeSpan::new(day, day + 24 * 60 * MINUTE),
             ascending: true,
         };

@@ -9,7 +9,7 @@ pub mod msgpack;
 mod number;
 mod time;
 
-use chrono_tz::Tz;
+use time_zones::Zone;
 
 use crate::output::SeriesChunk;
 
@@ -83,7 +83,7 @@ pub trait Encode: Send {
     fn begin_statement(
         &mut self,
         id: usize,
-        timezone: Option<Tz>,
+        timezone: Option<Zone>,
         messages: &[ResultMessage],
         out: &mut Vec<u8>,
     );

@@ -26,7 +26,6 @@ pub mod shard;
 pub mod show;
 pub mod system_names;
 pub mod window;
-pub mod zone;
 
 mod aggregate;
 mod blocks;

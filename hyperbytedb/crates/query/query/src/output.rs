@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use arrow_buffer::ScalarBuffer;
-use chrono_tz::Tz;
 use influxql::ast::DataType;
+use time_zones::Zone;
 
 use crate::error::QueryError;
 use crate::expression::column::Column;
@@ -74,7 +74,7 @@ pub struct SelectOutput<'a> {
     /// The trailing columns that `INTO` writes as tags.
     pub written_tags: Vec<String>,
     /// The time zone in which times are printed, unless the request sets an epoch.
-    pub timezone: Option<Tz>,
+    pub timezone: Option<Zone>,
     pub chunks: ChunkStream<'a>,
 }
 
@@ -113,7 +113,7 @@ impl<'a> StatementOutput<'a> {
 
     /// The time zone in which times are printed.
     #[must_use]
-    pub fn timezone(&self) -> Option<Tz> {
+    pub fn timezone(&self) -> Option<Zone> {
         match self {
             StatementOutput::Select(select) => select.timezone,
             StatementOutput::Series(_) => None,

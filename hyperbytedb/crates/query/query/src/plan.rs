@@ -8,9 +8,9 @@ mod size;
 pub(super) mod sources;
 pub(super) mod types;
 
-use chrono_tz::Tz;
 use influxql::ast::{DataType, Expr, Fill, SelectStatement};
 use influxql::{Interval, TimeRange, column_names, ensure_stack, reduce_field, split_condition};
+use time_zones::Zone;
 
 use self::size::PlanBudget;
 use crate::context::QueryContext;
@@ -41,7 +41,7 @@ pub struct SelectPlan {
     pub offset: u64,
     pub slimit: u64,
     pub soffset: u64,
-    pub timezone: Option<Tz>,
+    pub timezone: Option<Zone>,
     pub ascending: bool,
     /// True if the result is written (`INTO`).
     pub has_target: bool,

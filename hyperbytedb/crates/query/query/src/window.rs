@@ -6,13 +6,11 @@
 pub mod months;
 mod scan_window;
 
-use chrono_tz::Tz;
 use points::TimeSpan;
+use time_zones::{ClockChange, Zone, ZoneOffsets};
 
 use months::MonthBuckets;
 pub use scan_window::{BucketInterval, ScanWindow};
-
-use crate::zone::{ClockChange, ZoneOffsets};
 
 /// The earliest time that InfluxDB supports; also means "no lower bound".
 pub const MIN_TIME: i64 = i64::MIN + 2;
@@ -39,7 +37,7 @@ pub struct TimeBuckets {
     pub offset: i64,
     /// The length in calendar months, or 0 for fixed-length buckets. If it is set, `every` holds the mean length.
     pub months: u32,
-    pub timezone: Option<Tz>,
+    pub timezone: Option<Zone>,
     pub time: TimeSpan,
     pub ascending: bool,
 }
@@ -57,8 +55,8 @@ enum ClockChangeEffect {
 }
 
 /// The offset of a time zone from UTC at a time, in nanoseconds.
-pub fn zone_offset(zone: Tz, time: i64) -> i64 {
-    ZoneOffsets::get(zone).offset(time)
+pub fn zone_offset(zone: Zone, time: i64) -> i64 {
+    zone.offsets().offset(time)
 }
 
 impl TimeBuckets {
@@ -72,7 +70,7 @@ impl TimeBuckets {
         if let Some(months) = self.month_buckets() {
             return months.window(time);
         }
-        match self.timezone.map(ZoneOffsets::get) {
+        match self.timezone.map(Zone::offsets) {
             Some(zone) => (self.start_in_zone(zone, time), self.end_in_zone(zone, time)),
             None => self.utc_window(time),
         }
@@ -122,7 +120,7 @@ impl TimeBuckets {
     fn month_buckets(&self) -> Option<MonthBuckets> {
         (self.months > 0).then(|| MonthBuckets {
             length: self.months.into(),
-            zone: self.timezone.map(ZoneOffsets::get),
+            zone: self.timezone.map(Zone::offsets),
         })
     }
 
@@ -357,7 +355,7 @@ impl TimeBuckets {
             return Some(ScanWindow::Calendar(*self));
         }
         let mut utc_offset = 0;
-        if let Some(zone) = self.timezone.map(ZoneOffsets::get) {
+        if let Some(zone) = self.timezone.map(Zone::offsets) {
             // The first bucket may begin this long before the range.
             let max_bucket_length = self.every.saturating_mul(2);
             let min = self.time.first.saturating_sub(max_bucket_length);

@@ -13,7 +13,7 @@ use layer_rules::LayerRules;
 
 /// The modules, from the lowest level up. A module may use only modules in earlier rows.
 const LEVELS: &[&[&str]] = &[
-    &["distinct", "exact_sum", "kind", "system_names", "zone"],
+    &["distinct", "exact_sum", "kind", "system_names"],
     &["error", "scan_stats"],
     &["scan_budget"],
     &["context"],

@@ -1,5 +1,6 @@
 //! Time formats and their parsers.
 
+mod abbreviation;
 mod date;
 mod detection;
 mod pattern;

@@ -1,6 +1,6 @@
 //! Evaluates operators between two literals.
 
-use chrono_tz::Tz;
+use time_zones::Zone;
 
 use super::FoldedValue;
 use crate::ast::BinaryOp;
@@ -11,7 +11,7 @@ pub(super) fn evaluate_binary(
     op: BinaryOp,
     lhs: &FoldedValue,
     rhs: &FoldedValue,
-    zone: Option<Tz>,
+    zone: Option<Zone>,
 ) -> Option<FoldedValue> {
     match (lhs, rhs) {
         (FoldedValue::NonConstant(_), _) | (_, FoldedValue::NonConstant(_)) => None,
@@ -56,7 +56,7 @@ fn evaluate_duration_lhs(
     op: BinaryOp,
     a: i64,
     rhs: &FoldedValue,
-    zone: Option<Tz>,
+    zone: Option<Zone>,
 ) -> Option<FoldedValue> {
     match rhs {
         FoldedValue::Duration(b) => match op {
@@ -87,7 +87,7 @@ fn evaluate_integer_lhs(
     op: BinaryOp,
     a: i64,
     rhs: &FoldedValue,
-    zone: Option<Tz>,
+    zone: Option<Zone>,
 ) -> Option<FoldedValue> {
     match rhs {
         FoldedValue::Number(_) => evaluate_float_lhs(op, a as f64, rhs),
@@ -172,7 +172,7 @@ fn evaluate_string_lhs(
     op: BinaryOp,
     a: &str,
     rhs: &FoldedValue,
-    zone: Option<Tz>,
+    zone: Option<Zone>,
 ) -> Option<FoldedValue> {
     let as_time = || evaluate_time_lhs(op, parse_time(a, zone)?, rhs, zone);
     match (rhs, op) {
@@ -200,7 +200,7 @@ fn evaluate_time_lhs(
     op: BinaryOp,
     a: i128,
     rhs: &FoldedValue,
-    zone: Option<Tz>,
+    zone: Option<Zone>,
 ) -> Option<FoldedValue> {
     match rhs {
         FoldedValue::Duration(b) | FoldedValue::Integer(b) => match op {

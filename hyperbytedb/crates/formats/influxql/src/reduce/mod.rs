@@ -10,7 +10,7 @@ pub(crate) mod math;
 #[cfg(test)]
 mod tests;
 
-use chrono_tz::Tz;
+use time_zones::Zone;
 
 use crate::ast::{BinaryOp, Expr};
 use crate::depth::ensure_stack;
@@ -22,7 +22,7 @@ pub(crate) struct FoldContext {
     /// The value of `now()`, in nanoseconds.
     pub(crate) now: Option<i64>,
     /// The time zone of dates that do not specify one.
-    pub(crate) zone: Option<Tz>,
+    pub(crate) zone: Option<Zone>,
     /// Evaluates mathematical functions of literals.
     pub(crate) fold_math: bool,
 }
@@ -142,7 +142,7 @@ pub(crate) fn fold_binary(
     op: BinaryOp,
     lhs: FoldedValue,
     rhs: FoldedValue,
-    zone: Option<Tz>,
+    zone: Option<Zone>,
 ) -> FoldedValue {
     // The value that decides a logical operator regardless of the other operand.
     let short_circuit = match op {

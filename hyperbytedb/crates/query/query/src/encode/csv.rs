@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use arrow_array::Array;
-use chrono_tz::Tz;
+use time_zones::Zone;
 
 use super::{Encode, EncodeOptions, Epoch, ResultMessage, number, time};
 use crate::expression::column::Column;
@@ -14,7 +14,7 @@ use crate::output::SeriesChunk;
 #[derive(Debug)]
 pub struct CsvEncoder {
     options: EncodeOptions,
-    timezone: Option<Tz>,
+    timezone: Option<Zone>,
     has_output: bool,
     /// The columns of the current header.
     header: Option<Arc<Vec<String>>>,
@@ -40,7 +40,7 @@ impl Encode for CsvEncoder {
     fn begin_statement(
         &mut self,
         _id: usize,
-        timezone: Option<Tz>,
+        timezone: Option<Zone>,
         _messages: &[ResultMessage],
         _out: &mut Vec<u8>,
     ) {

@@ -3,7 +3,7 @@
 mod cells;
 
 use arrow_array::Array;
-use chrono_tz::Tz;
+use time_zones::Zone;
 
 use self::cells::{ColumnCells, write_quoted, write_string, write_value};
 use super::{Encode, EncodeOptions, Epoch, ResultMessage, number, time};
@@ -15,7 +15,7 @@ use crate::output::SeriesChunk;
 #[derive(Debug)]
 pub struct JsonEncoder {
     options: EncodeOptions,
-    timezone: Option<Tz>,
+    timezone: Option<Zone>,
     statement_id: usize,
     messages: Vec<ResultMessage>,
     /// The number of statements in the open document.
@@ -327,7 +327,7 @@ impl Encode for JsonEncoder {
     fn begin_statement(
         &mut self,
         id: usize,
-        timezone: Option<Tz>,
+        timezone: Option<Zone>,
         messages: &[ResultMessage],
         out: &mut Vec<u8>,
     ) {

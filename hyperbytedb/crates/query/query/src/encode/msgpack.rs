@@ -2,7 +2,7 @@
 //! Each length takes four bytes and is filled in at the end.
 
 use arrow_array::Array;
-use chrono_tz::Tz;
+use time_zones::Zone;
 
 use super::{Encode, EncodeOptions, Epoch, ResultMessage, time};
 use crate::expression::column::Column;
@@ -23,7 +23,7 @@ pub struct MsgpackEncoder {
 #[derive(Debug, Default)]
 struct StatementState {
     id: usize,
-    timezone: Option<Tz>,
+    timezone: Option<Zone>,
     messages: Vec<ResultMessage>,
     series: Vec<u8>,
     series_count: u32,
@@ -181,7 +181,7 @@ impl Encode for MsgpackEncoder {
     fn begin_statement(
         &mut self,
         id: usize,
-        timezone: Option<Tz>,
+        timezone: Option<Zone>,
         messages: &[ResultMessage],
         _out: &mut Vec<u8>,
     ) {
@@ -306,7 +306,7 @@ fn write_integer(value: i64, out: &mut Vec<u8>) {
     }
 }
 
-fn write_timestamp(time_ns: i64, epoch: Epoch, timezone: Option<Tz>, out: &mut Vec<u8>) {
+fn write_timestamp(time_ns: i64, epoch: Epoch, timezone: Option<Zone>, out: &mut Vec<u8>) {
     match epoch {
         Epoch::Rfc3339 => {}
         Epoch::Text => {

@@ -2,8 +2,8 @@
 
 use std::cell::Cell;
 
-use chrono_tz::Tz;
 use points::calendar::date_from_days;
+use time_zones::Zone;
 
 use super::number::write_integer;
 use crate::window::zone_offset;
@@ -47,7 +47,7 @@ fn format_date(days: i64) -> [u8; 10] {
 }
 
 /// Appends a time in RFC 3339, with as many decimals as necessary, in UTC or with the offset of a zone.
-pub(super) fn write_rfc3339(time: i64, timezone: Option<Tz>, out: &mut Vec<u8>) {
+pub(super) fn write_rfc3339(time: i64, timezone: Option<Zone>, out: &mut Vec<u8>) {
     let offset = timezone.map_or(0, |zone| zone_offset(zone, time)) / NANOS_PER_SECOND;
     let local = time.div_euclid(NANOS_PER_SECOND) + offset;
     let nanos = time.rem_euclid(NANOS_PER_SECOND).unsigned_abs();
@@ -84,11 +84,11 @@ pub(super) fn write_epoch(time: i64, divisor: i64, out: &mut Vec<u8>) {
 
 #[cfg(test)]
 mod tests {
-    use super::write_rfc3339;
+    use super::{Zone, write_rfc3339};
 
     fn format_time(time: i64, zone: Option<&str>) -> String {
         let mut out = Vec::new();
-        let zone = zone.map(|name| name.parse().expect("a zone"));
+        let zone = zone.map(|name| Zone::find(name).expect("a zone"));
         write_rfc3339(time, zone, &mut out);
         String::from_utf8(out).expect("ASCII")
     }

@@ -21,7 +21,7 @@ pub struct CallBuilder {
     /// True if the only call is a selector, which returns the time of its point.
     pub is_lone_selector: bool,
     pub fill: Fill,
-    pub timezone: Option<chrono_tz::Tz>,
+    pub timezone: Option<time_zones::Zone>,
     pub interval: Option<Interval>,
     pub ascending: bool,
 }

@@ -2,9 +2,9 @@
 
 use points::calendar::DAY_NS;
 use points::calendar::{first_day_of_month, month_from_days};
+use time_zones::ZoneOffsets;
 
 use super::{MAX_TIME, MIN_TIME};
-use crate::zone::ZoneOffsets;
 
 /// Buckets of a number of months, counted from January 1970 in a time zone.
 pub struct MonthBuckets {
@@ -67,13 +67,14 @@ impl MonthBuckets {
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use time_zones::Zone;
 
     use super::*;
 
-    fn months(length: i64, zone: Option<chrono_tz::Tz>) -> MonthBuckets {
+    fn months(length: i64, zone: Option<Zone>) -> MonthBuckets {
         MonthBuckets {
             length,
-            zone: zone.map(ZoneOffsets::get),
+            zone: zone.map(Zone::offsets),
         }
     }
 
@@ -94,7 +95,7 @@ mod tests {
             )
         );
         let quarter =
-            months(3, Some(chrono_tz::Europe::Berlin)).window(parse_time("2026-03-31T21:59:59Z"));
+            months(3, Zone::find("Europe/Berlin")).window(parse_time("2026-03-31T21:59:59Z"));
         assert_eq!(
             quarter,
             (
@@ -114,10 +115,10 @@ mod tests {
             length in 1_i64..30,
             zone in proptest::sample::select(vec![
                 None,
-                Some(chrono_tz::America::St_Johns),
-                Some(chrono_tz::America::Sao_Paulo),
-                Some(chrono_tz::Pacific::Apia),
-                Some(chrono_tz::Asia::Beirut),
+                Zone::find("America/St_Johns"),
+                Zone::find("America/Sao_Paulo"),
+                Zone::find("Pacific/Apia"),
+                Zone::find("Asia/Beirut"),
             ]),
         ) {
             let months = months(length, zone);

@@ -1,7 +1,7 @@
 //! Tests buckets around clock changes.
 
-use chrono_tz::Tz;
 use proptest::prelude::*;
+use time_zones::Zone;
 
 use super::*;
 
@@ -14,7 +14,11 @@ const MARCH_25: i64 = 18_346 * DAY;
 /// Midnight of 2020-10-21 in UTC; clocks in Europe change at 01:00 on the 25th.
 const OCTOBER_21: i64 = 18_556 * DAY;
 
-fn buckets(every: i64, offset: i64, timezone: Tz, ascending: bool) -> TimeBuckets {
+fn zone(name: &str) -> Zone {
+    Zone::find(name).unwrap()
+}
+
+fn buckets(every: i64, offset: i64, timezone: Zone, ascending: bool) -> TimeBuckets {
     TimeBuckets {
         every,
         offset,
@@ -40,7 +44,7 @@ fn bucket_hours(buckets: &TimeBuckets, from: i64, count: usize) -> Vec<i64> {
 
 #[test]
 fn day_with_clock_change_has_23_or_25_hours() {
-    let rome = chrono_tz::Europe::Rome;
+    let rome = zone("Europe/Rome");
     let from_eight = buckets(DAY, 8 * HOUR, rome, true);
     assert_eq!(
         bucket_hours(&from_eight, MARCH_25 + 2 * DAY + 7 * HOUR, 4),
@@ -61,13 +65,13 @@ fn day_with_clock_change_has_23_or_25_hours() {
         [24, 25, 24]
     );
     // 2019-11-03: midnight is repeated in Havana.
-    let havana = buckets(DAY, 0, chrono_tz::America::Havana, true);
+    let havana = buckets(DAY, 0, zone("America/Havana"), true);
     assert_eq!(
         bucket_hours(&havana, 18_203 * DAY + 4 * HOUR, 3),
         [25, 24, 24]
     );
     // 2018-11-04: midnight is skipped in São Paulo.
-    let sao_paulo = buckets(DAY, 0, chrono_tz::America::Sao_Paulo, true);
+    let sao_paulo = buckets(DAY, 0, zone("America/Sao_Paulo"), true);
     assert_eq!(
         bucket_hours(&sao_paulo, 17_838 * DAY + 3 * HOUR, 3),
         [24, 23, 24]
@@ -76,7 +80,7 @@ fn day_with_clock_change_has_23_or_25_hours() {
 
 #[test]
 fn weeks_begin_on_mondays() {
-    let rome = chrono_tz::Europe::Rome;
+    let rome = zone("Europe/Rome");
     let weeks = buckets(WEEK, 4 * DAY, rome, true);
     let monday = MARCH_25 - 2 * DAY - HOUR;
     assert_eq!(bucket_hours(&weeks, monday, 2), [167, 168]);
@@ -89,7 +93,7 @@ fn weeks_begin_on_mondays() {
 #[test]
 fn boundaries_do_not_move_when_clocks_change_by_whole_buckets() {
     for every in [30 * MINUTE, HOUR] {
-        let mut buckets = buckets(every, 7 * MINUTE, chrono_tz::Europe::Rome, true);
+        let mut buckets = buckets(every, 7 * MINUTE, zone("Europe/Rome"), true);
         buckets.time = TimeSpan::new(MARCH_25, MARCH_25 + 20 * DAY);
         let Some(ScanWindow::Fixed(window)) = buckets.scan_window() else {
             panic!("the clock change does not shift any bucket");
@@ -106,7 +110,7 @@ fn boundaries_do_not_move_when_clocks_change_by_whole_buckets() {
 }
 
 /// InfluxDB's rule for the start of a bucket, since version 1.8.4.
-fn influxdb_bucket_start(buckets: &TimeBuckets, zone: Tz, time: i64) -> i64 {
+fn influxdb_bucket_start(buckets: &TimeBuckets, zone: Zone, time: i64) -> i64 {
     let utc_offset = zone_offset(zone, time);
     let start = time - (time + utc_offset - buckets.offset).rem_euclid(buckets.every);
     let change = utc_offset - zone_offset(zone, start);
@@ -119,7 +123,7 @@ fn influxdb_bucket_start(buckets: &TimeBuckets, zone: Tz, time: i64) -> i64 {
 
 #[test]
 fn bucket_starts_match_influxdb() {
-    let rome = chrono_tz::Europe::Rome;
+    let rome = zone("Europe/Rome");
     let offsets = [
         (DAY, 0),
         (DAY, 8 * HOUR),
@@ -147,31 +151,31 @@ fn bucket_starts_match_influxdb() {
     }
 }
 
-const ZONES: &[Tz] = &[
-    chrono_tz::Europe::Rome,
-    chrono_tz::America::New_York,
-    chrono_tz::America::Havana,
-    chrono_tz::America::Sao_Paulo,
-    chrono_tz::America::St_Johns,
-    chrono_tz::Africa::Casablanca,
-    chrono_tz::Asia::Kathmandu,
-    chrono_tz::Asia::Beirut,
-    chrono_tz::Atlantic::Azores,
-    chrono_tz::Australia::Lord_Howe,
-    chrono_tz::Pacific::Apia,
-    chrono_tz::Pacific::Kwajalein,
+const ZONES: &[&str] = &[
+    "Europe/Rome",
+    "America/New_York",
+    "America/Havana",
+    "America/Sao_Paulo",
+    "America/St_Johns",
+    "Africa/Casablanca",
+    "Asia/Kathmandu",
+    "Asia/Beirut",
+    "Atlantic/Azores",
+    "Australia/Lord_Howe",
+    "Pacific/Apia",
+    "Pacific/Kwajalein",
 ];
 
 /// Times around clock changes, including the changes themselves.
-fn times() -> impl Strategy<Value = (Tz, i64)> {
+fn times() -> impl Strategy<Value = (Zone, i64)> {
     let inputs = (
-        prop::sample::select(ZONES),
+        prop::sample::select(ZONES).prop_map(zone),
         0..400_usize,
         prop_oneof![-3 * DAY..3 * DAY, -2 * HOUR..2 * HOUR, -1..=1_i64],
     );
     inputs.prop_map(|(zone, change, shift)| {
         // Since 1800.
-        let changes = ZoneOffsets::get(zone).changes_after(-170 * 366 * DAY);
+        let changes = zone.offsets().changes_after(-170 * 366 * DAY);
         let selected = changes.get(change % changes.len().max(1));
         (zone, selected.map_or(0, |change| change.time) + shift)
     })

@@ -349,7 +349,7 @@ mod tests {
                 offset: 0,
                 resample_every: Some(Period::Fixed(HOUR)),
                 resample_for: Some(Period::Months(3)),
-                zone: Some(chrono_tz::Europe::Berlin),
+                zone: time_zones::Zone::find("Europe/Berlin"),
                 previous_intervals,
             };
             let computed_from = |last_run: i64, recorded_run: i64, now: i64| {

@@ -15,7 +15,7 @@ use std::ops::Range;
 use influxql::Period;
 use query::window::months::MonthBuckets;
 use query::window::{ALL_TIMES, TimeBuckets, zone_offset};
-use query::zone::ZoneOffsets;
+use time_zones::Zone;
 
 /// The schedule of a query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub struct Schedule {
     /// `RESAMPLE FOR`.
     pub resample_for: Option<Period>,
     /// The time zone that determines the start of days and months.
-    pub zone: Option<chrono_tz::Tz>,
+    pub zone: Option<Zone>,
     /// The number of earlier intervals that the result of an interval depends on: 1 for `derivative(mean(v))`.
     pub previous_intervals: u32,
 }
@@ -162,7 +162,7 @@ impl Schedule {
     fn month_buckets(&self, months: u32) -> MonthBuckets {
         MonthBuckets {
             length: months.into(),
-            zone: self.zone.map(ZoneOffsets::get),
+            zone: self.zone.map(Zone::offsets),
         }
     }
 

@@ -475,7 +475,7 @@ impl<'a> RequestExecution<'a> {
     fn begin_statement(
         &mut self,
         id: usize,
-        timezone: Option<chrono_tz::Tz>,
+        timezone: Option<time_zones::Zone>,
         messages: &[ResultMessage],
     ) {
         self.encoder

@@ -1,6 +1,6 @@
 //! The formats of `${__from:date:…}`: `iso`, `ms`, `seconds`, and the patterns of Moment.js.
 
-use chrono::{DateTime, SecondsFormat};
+use chrono::{DateTime, FixedOffset, SecondsFormat};
 use influxql::find_zone;
 
 /// The tokens of Moment.js with their `strftime` equivalents.
@@ -44,7 +44,10 @@ pub fn format_date(milliseconds: i64, pattern: &str, timezone: &str) -> Option<S
         "seconds" => return Some((milliseconds + 500).div_euclid(1000).to_string()),
         _ => {}
     }
-    let time = time.with_timezone(&find_zone(timezone)?);
+
+    let offset = find_zone(timezone)?.offset_secs(time.timestamp());
+    let time = time.with_timezone(&FixedOffset::east_opt(offset.try_into().ok()?)?);
+
     let mut output = String::new();
     let mut rest = pattern;
     while let Some(first) = rest.chars().next() {

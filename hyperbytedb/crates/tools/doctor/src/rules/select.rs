@@ -1,7 +1,7 @@
 //! Rules for `SELECT`.
 
 use influxql::ast::{Expr, Fill, SelectStatement, Source, Statement};
-use influxql::{find_zone, split_condition, utc_offset};
+use influxql::{find_zone, split_condition};
 use serde_json::Value;
 
 use super::HarmlessRule;
@@ -363,7 +363,7 @@ fn is_at_clock_change(exchange: &Exchange, difference: &Difference, has_offset: 
             let Some(Expr::Duration(interval)) = arguments.first() else {
                 return false;
             };
-            let utc_offset_at = |time: i64| utc_offset(zone, time / SECOND);
+            let utc_offset_at = |time: i64| zone.offset_secs(time / SECOND);
             let offset_changes = utc_offset_at(time.saturating_sub(*interval))
                 != utc_offset_at(time.saturating_add(*interval));
             offset_changes && has_offset == (arguments.len() > 1)

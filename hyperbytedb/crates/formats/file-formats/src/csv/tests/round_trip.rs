@@ -6,9 +6,10 @@ use std::collections::BTreeMap;
 
 use ::points::line_protocol::FieldValue;
 use ::points::{DecodeOptions, decode};
-use chrono::TimeZone;
-use chrono_tz::Tz;
+use chrono::{DateTime, FixedOffset};
 use encoding_rs::{Encoding, WINDOWS_1252};
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
 use proptest::prelude::*;
 use rand::rngs::StdRng;
 use rand::seq::{IndexedRandom, SliceRandom};
@@ -65,7 +66,7 @@ struct CsvStyle {
     mark: DecimalMark,
     thousands: &'static str,
     accounting: bool,
-    zone: Tz,
+    zone: TimeZone,
     pattern: &'static str,
     splits_time: bool,
     missing: &'static str,
@@ -90,11 +91,13 @@ impl CsvStyle {
     }
 
     fn time(&self, seconds: i64) -> Vec<String> {
-        let text = self
+        let rule = self
             .zone
-            .timestamp_opt(seconds, 0)
+            .to_offset_info(Timestamp::from_second(seconds).unwrap());
+        let text = DateTime::from_timestamp(seconds, 0)
             .unwrap()
-            .format(self.pattern)
+            .with_timezone(&FixedOffset::east_opt(rule.offset().seconds()).unwrap())
+            .format(&self.pattern.replace("%Z", rule.abbreviation()))
             .to_string();
         text.splitn(if self.splits_time { 2 } else { 1 }, ' ')
             .map(str::to_string)
@@ -153,7 +156,7 @@ fn random_style(rng: &mut StdRng, zone: &str, pattern: &'static str) -> CsvStyle
         mark,
         thousands: ["", "", separator, " ", "'"].choose(rng).unwrap(),
         accounting: rng.random_bool(0.1),
-        zone: zone.parse().unwrap(),
+        zone: TimeZone::get(zone).unwrap(),
         pattern,
         splits_time: pattern.contains(' ') && rng.random_bool(0.3),
         missing: ["", "", "n/a", "-"].choose(rng).unwrap(),

@@ -60,6 +60,36 @@ fn common_time_formats_need_no_options() {
 }
 
 #[test]
+fn abbreviation_out_of_season_is_refused() {
+    for (zone, text) in [
+        ("America/Vancouver", "2026-08-15 12:00 PST"),
+        ("America/Vancouver", "2027-07-01 12:00 PST"),
+        ("Europe/Berlin", "2026-03-30 12:00 CET"),
+    ] {
+        let options = options(&format!("timezone {zone}"));
+        assert_rejected(&csv_with_times(&[text]), &options, "zone abbreviation");
+    }
+}
+
+#[test]
+fn abbreviation_that_a_zone_has_given_up_keeps_its_offset() {
+    for (city, local, abbreviation, offset) in [
+        ("Vancouver", "2026-11-02 12:00", "MST", "-07:00"),
+        ("Vancouver", "2026-11-02 12:00", "PST", "-08:00"),
+        ("Vancouver", "2027-03-15 12:00", "PDT", "-07:00"),
+        ("Winnipeg", "2030-07-01 12:00", "CDT", "-05:00"),
+        ("Havana", "2027-03-13 12:00", "CST", "-05:00"),
+    ] {
+        let text = format!("{local} {abbreviation}");
+        assert_eq!(
+            import_times(&[&text], &format!("timezone America/{city}")),
+            import_times(&[local], &format!("timezone {offset}")),
+            "{text}"
+        );
+    }
+}
+
+#[test]
 fn time_patterns_are_applied_or_rejected() {
     const DAY: i64 = 24 * HOUR;
     for (pattern, text, expected) in [

@@ -2,9 +2,10 @@
 //!
 //! A time is valid without them, so leaving one out would store wrong times without any error.
 
-use chrono::{TimeZone, Timelike};
-use chrono_tz::{OffsetName, TZ_VARIANTS};
+use chrono::Timelike;
+use time_zones::Zone;
 
+use super::abbreviation::is_known_abbreviation;
 use super::date::{DateOrder, parse_date_time};
 use super::zone::{LocalTime, TimeZoneSpec};
 use crate::csv::error::shell_quote_list;
@@ -31,8 +32,6 @@ const ORDINARY_WORDS: [&str; 9] = [
     "center", "east", "factory", "general", "north", "oral", "south", "wake", "west",
 ];
 const UTC_NAMES: [&str; 5] = ["gmt", "greenwich", "universal", "utc", "zulu"];
-/// A day in January and one in July, in seconds since 1970.
-const WINTER_AND_SUMMER: [i64; 2] = [1_736_899_200, 1_752_537_600];
 
 /// What a column adds to a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -270,8 +269,7 @@ fn has_spoken_zone(header: &str) -> bool {
     let header = format!(" {} ", to_words(header));
     let has = |phrase: &str| header.contains(&format!(" {phrase} "));
     // Shorter names are abbreviations, or as likely to be something else.
-    let mut places = TZ_VARIANTS
-        .iter()
+    let mut places = Zone::all()
         .filter_map(|zone| zone.name().rsplit('/').next())
         .map(to_words)
         .filter(|place| place.len() > 3 && !ORDINARY_WORDS.contains(&place.as_str()));
@@ -288,13 +286,7 @@ fn is_abbreviation(word: &str) -> bool {
         word.to_string()
     };
     let word = word.as_str();
-    let times = TZ_VARIANTS
-        .iter()
-        .flat_map(|zone| WINTER_AND_SUMMER.map(|time| zone.timestamp_opt(time, 0).single()));
     (2..=5).contains(&word.len())
         && !["UTC", "GMT"].contains(&word)
-        && (INFORMAL_ABBREVIATIONS.contains(&word)
-            || times
-                .flatten()
-                .any(|time| time.offset().abbreviation() == Some(word)))
+        && (INFORMAL_ABBREVIATIONS.contains(&word) || is_known_abbreviation(word))
 }

@@ -1,9 +1,10 @@
 //! Converts local times to instants.
 
-use chrono::{DateTime, Datelike, LocalResult, NaiveDateTime, NaiveTime, TimeDelta, TimeZone};
-use chrono_tz::{OffsetName, Tz};
+use chrono::{DateTime, Datelike, NaiveDateTime, NaiveTime, TimeDelta};
+use time_zones::{ClockOffset, Zone};
 
 use super::SECOND;
+use super::abbreviation::former_offset;
 use crate::csv::number::is_digits;
 
 /// A time in nanoseconds since 1970.
@@ -39,7 +40,7 @@ pub enum TimeError {
 /// A time zone.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TimeZoneSpec {
-    Named(Tz),
+    Named(Zone),
     /// Seconds east of UTC.
     Fixed(i32),
 }
@@ -73,9 +74,7 @@ impl<'a> ZoneSuffix<'a> {
         if (3..=5).contains(&text.len()) && text.bytes().all(|byte| byte.is_ascii_uppercase()) {
             return Some(Self::Abbreviation(text));
         }
-        text.parse()
-            .ok()
-            .map(|zone| Self::Zone(TimeZoneSpec::Named(zone)))
+        Zone::find(text).map(|zone| Self::Zone(TimeZoneSpec::Named(zone)))
     }
 }
 
@@ -84,7 +83,7 @@ impl TimeZoneSpec {
 
     /// Parses a name such as `Europe/Berlin`, or an offset.
     pub fn from_name(name: &str) -> Option<Self> {
-        let named = || name.parse().ok().map(Self::Named);
+        let named = || Zone::find(name).map(Self::Named);
         // The time zone database has `GMT+0`, but no other name that looks like an offset.
         parse_offset(name).map(Self::Fixed).or_else(named)
     }
@@ -104,55 +103,66 @@ impl TimeZoneSpec {
             Self::Named(zone) => zone,
             Self::Fixed(_) if abbreviation.is_some() => return Err(TimeError::WrongAbbreviation),
             Self::Fixed(offset_seconds) => {
-                let time = local.and_utc().timestamp_nanos_opt();
-                let time =
-                    time.and_then(|time| time.checked_sub(i64::from(offset_seconds) * SECOND));
-                return time.map(ParsedTime::Exact).ok_or(TimeError::Unreadable);
+                return to_instant(local, i64::from(offset_seconds) * SECOND)
+                    .map(ParsedTime::Exact);
             }
         };
 
-        let nanoseconds =
-            |time: DateTime<Tz>| time.timestamp_nanos_opt().ok_or(TimeError::Unreadable);
-        let (earlier, later) = match zone.from_local_datetime(&local) {
-            LocalResult::Single(time) => (time, time),
-            LocalResult::Ambiguous(earlier, later) => (earlier, later),
-            // If clocks skip midnight, a date without a time refers to the first moment of that day.
-            LocalResult::None if local.time() == NaiveTime::MIN => {
-                let first = zone
-                    .from_local_datetime(&(local + TimeDelta::hours(1)))
-                    .single();
-                first
-                    .map(|time| (time, time))
-                    .ok_or(TimeError::Nonexistent)?
-            }
-            LocalResult::None => return Err(TimeError::Nonexistent),
-        };
-
-        let matches_abbreviation = |time: DateTime<Tz>| {
-            abbreviation.is_none_or(|name| time.offset().abbreviation() == Some(name))
-        };
-        match (matches_abbreviation(earlier), matches_abbreviation(later)) {
-            (true, true) if earlier != later => Ok(ParsedTime::Repeated {
-                earlier: nanoseconds(earlier)?,
-                later: nanoseconds(later)?,
+        let (earlier, later) = find_occurrences(zone, local)?;
+        let matches_abbreviation =
+            |time: i64| abbreviation.is_none_or(|name| zone.uses_abbreviation(name, time));
+        if earlier != later && matches_abbreviation(earlier) && matches_abbreviation(later) {
+            return Ok(ParsedTime::Repeated {
+                earlier,
+                later,
                 day: local.num_days_from_ce(),
-            }),
-            (true, _) => nanoseconds(earlier).map(ParsedTime::Exact),
-            (_, true) => nanoseconds(later).map(ParsedTime::Exact),
-            _ => Err(TimeError::WrongAbbreviation),
+            });
         }
+        if let Some(time) = [earlier, later]
+            .into_iter()
+            .find(|time| matches_abbreviation(*time))
+        {
+            return Ok(ParsedTime::Exact(time));
+        }
+
+        let offset = abbreviation
+            .and_then(|name| former_offset(zone, name, earlier))
+            .ok_or(TimeError::WrongAbbreviation)?;
+        to_instant(local, offset).map(ParsedTime::Exact)
     }
 
     /// The local time at an instant.
     pub fn local(self, time: i64) -> NaiveDateTime {
-        match self {
-            Self::Named(zone) => zone.timestamp_nanos(time).naive_local(),
-            Self::Fixed(offset_seconds) => DateTime::from_timestamp_nanos(
-                time.saturating_add(i64::from(offset_seconds) * SECOND),
-            )
-            .naive_utc(),
-        }
+        let offset = match self {
+            Self::Named(zone) => zone.offsets().offset(time),
+            Self::Fixed(offset_seconds) => i64::from(offset_seconds) * SECOND,
+        };
+        DateTime::from_timestamp_nanos(time.saturating_add(offset)).naive_utc()
     }
+}
+
+/// The first and the last instant at which a zone's clocks show a local time.
+fn find_occurrences(zone: Zone, local: NaiveDateTime) -> Result<(i64, i64), TimeError> {
+    match zone.offsets().clock_offset(to_instant(local, 0)?) {
+        ClockOffset::Single(offset) => to_instant(local, offset).map(|time| (time, time)),
+        ClockOffset::Repeated(change) => Ok((
+            to_instant(local, change.offset_before)?,
+            to_instant(local, change.offset_after)?,
+        )),
+        // If clocks skip midnight, a date without a time refers to the first moment of that day.
+        ClockOffset::Skipped(_) if local.time() == NaiveTime::MIN => {
+            find_occurrences(zone, local + TimeDelta::hours(1))
+        }
+        ClockOffset::Skipped(_) => Err(TimeError::Nonexistent),
+    }
+}
+
+fn to_instant(local: NaiveDateTime, offset_ns: i64) -> Result<i64, TimeError> {
+    local
+        .and_utc()
+        .timestamp_nanos_opt()
+        .and_then(|clock| clock.checked_sub(offset_ns))
+        .ok_or(TimeError::Unreadable)
 }
 
 /// Parses `Z`, `UTC`, `+01:00`, `-0330` or `GMT+1`, and returns seconds east of UTC.

@@ -377,7 +377,7 @@ proptest! {
         delays in vec(prop_oneof![3 => Just(0), 1 => 0..300_i64], 40),
     ) {
         let from = parse_time("2011-01-01T00:00:00Z");
-        let changes = schedule.zone.map_or(&[][..], |zone| ZoneOffsets::get(zone).changes_after(from));
+        let changes = schedule.zone.map_or(&[][..], |zone| zone.offsets().changes_after(from));
         let change_time = changes.get(change_index).map_or(from, |change| change.time);
         let mut checkpoint = schedule.checkpoint_for(change_time - runs_before * schedule.run_period().mean_nanos());
         let mut computed_until = schedule.interval_start(checkpoint);
