@@ -40,6 +40,8 @@ function proposal(name: string, label: string, value: string): AdvicePart {
     case 'tags':
       if (!item) return { text: 'the role Field', isControl: true }
       return { text: 'Role: Tag', apply: (settings) => withRoles(settings, [[item, 'tag']]) }
+    case 'fields':
+      return { text: 'Role: Field', apply: (settings) => withRoles(settings, [[item, 'field']]) }
     case 'time': {
       const columns = value.split(/(?<!\\),/).map(unescapeItem)
       const roles = columns.map((column): [string, Role] => [column, 'time'])

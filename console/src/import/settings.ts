@@ -100,7 +100,9 @@ export function importParameters(detected: Table, settings: Settings): ImportPar
   if (changedTo('time').length) setList('time', inTimeOrder(detected, having('time')))
   // An empty list tells the node that text columns are fields.
   if (suggested.tags || changedTo('tag').length) parameters.tags = list(changedTo('tag'))
-  setList('fields', changedTo('field'))
+  // The node asks about a field with the name of a stored tag, unless the user has chosen that role.
+  const chosenFields = having('field').filter((name) => settings.roles.has(name))
+  setList('fields', chosenFields)
   setList('ignore', changedTo('ignored'))
   const [measurementColumn] = changedTo('measurement')
   if (measurementColumn) parameters.measurement_column = measurementColumn

@@ -93,7 +93,6 @@ interface ImporterProps {
 }
 
 function Importer({ destination, existing, onCreated }: ImporterProps): JSX.Element {
-  const { isAdmin } = useAccess()
   const [source, setSource] = useDraft<Source | undefined>('write.source', undefined)
   const [settings, setSettings] = useDraft('write.settings', NO_SETTINGS)
   const [attempt, setAttempt] = useDraft<Attempt | undefined>('write.attempt', undefined)
@@ -136,7 +135,6 @@ function Importer({ destination, existing, onCreated }: ImporterProps): JSX.Elem
         <ImportPreview
           key={source.fileName && source.id}
           source={source}
-          database={isAdmin ? undefined : destination?.db}
           destination={destination}
           settings={settings}
           onChange={changeSettings}

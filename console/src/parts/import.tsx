@@ -19,8 +19,6 @@ interface SettingsProps {
 
 interface Props extends SettingsProps {
   source: Source
-  /** A database that the user may write to. An admin needs none. */
-  database: string | undefined
   /** Undefined for a new database. */
   destination: Destination | undefined
   /** Renders what follows the preview. `preview` is undefined unless it is current and has points to write. */
@@ -34,12 +32,12 @@ const isIncompletePoint = (source: Source, preview: Preview | undefined): boolea
   !source.fileName && preview?.table?.rows.length === 0
 
 /** Shows how the node reads a source, and lets the user change that. */
-export function ImportPreview({ source, database, destination, footer, ...props }: Props): JSX.Element {
+export function ImportPreview({ source, destination, footer, ...props }: Props): JSX.Element {
   const { settings } = props
-  const key = JSON.stringify([source.id, database, settings.options, [...settings.roles], [...settings.types]])
+  const key = JSON.stringify([source.id, destination, settings.options, [...settings.roles], [...settings.types]])
   const loaded = useLoaded(key, async (signal) => {
     if (document.activeElement?.matches('input:not([type=file]), textarea')) await typingRests()
-    return loadPreview(source, settings, database, signal)
+    return loadPreview(source, settings, destination, signal)
   })
   const { value: preview, error, isLoading } = useLast(loaded)
   // An invalid option gives no table. The controls must stay, so that it can be corrected.
@@ -64,7 +62,7 @@ export function ImportPreview({ source, database, destination, footer, ...props 
           <Advice {...props} message={isIncomplete ? INCOMPLETE_POINT : problemText(preview.problem, table)} />
         </p>
       )}
-      {table && destination && <RoleClashes {...props} destination={destination} table={table} />}
+      {table && destination && !preview?.problem && <RoleClashes {...props} destination={destination} table={table} />}
       {preview && <FirstPoints {...props} preview={preview} />}
       <AdvancedOptions {...props} isCsv={isCsv} />
       {footer(!isLoading && preview?.report?.points.length ? preview : undefined)}

@@ -89,11 +89,12 @@ async function upload<T>(
 export async function dryRun(
   source: Source,
   parameters: ImportParameters,
-  db: string | undefined,
+  destination: Destination | undefined,
   signal: AbortSignal,
 ): Promise<DryRun> {
   try {
-    const report = await upload<Report & { table?: Table }>(source, { ...parameters, db, dry_run: 'true' }, signal)
+    const query = { ...parameters, ...destination, dry_run: 'true' }
+    const report = await upload<Report & { table?: Table }>(source, query, signal)
     return { report, table: report.table }
   } catch (error) {
     if (!hasStatus(error, 400)) throw error

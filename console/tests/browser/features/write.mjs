@@ -61,11 +61,12 @@ export const the_destination_stays_with_the_draft = (browser, node) =>
     await page.getByText('Nothing was written.').waitFor()
 
     await node.query(`ALTER DATABASE "${DB}" RENAME TO "${DB}-renamed"`)
-    // The new address also makes the page reload its list of databases.
+    await page.getByRole('button', { name: 'retention policy missing' }).click()
+    const failure = page.getByRole('alert').filter({ hasText: 'was renamed' })
+    await failure.filter({ hasText: 'Nothing was written' }).waitFor()
+    // The new address makes the page reload the preview and its list of databases.
     await page.getByLabel('Retention policy').selectOption('')
-    await page.getByRole('button', { name: `Write to ${DB}`, exact: true }).click()
-    const failure = page.getByRole('alert').filter({ hasText: /was renamed.*Nothing was written/ })
-    await failure.waitFor()
+    await failure.filter({ hasNotText: 'Nothing was written' }).waitFor()
     await page.getByRole('button', { name: 'New database' }).click()
     await failure.waitFor({ state: 'detached' })
     await page.getByRole('textbox', { name: 'New database' }).fill(DB)
@@ -105,6 +106,24 @@ export const roles_and_types_are_detected_and_changed_by_a_click = (browser, nod
     await choose(page, 'Role of v', 'tag')
     await page.getByRole('button', { name: 'Make it a field' }).click()
     deepEqual(await previewColumns(page), ['time: time', 'v: field float', 'w: field float'])
+  })
+
+export const column_with_the_name_of_a_stored_tag_needs_a_choice = (browser, node) =>
+  withWritePage(browser, node, DB, async (page, write) => {
+    await page.getByLabel('Line protocol').fill('Tag,id=1 v=1 1\nField,id=1 v=1 1')
+    await write()
+    await page.getByRole('status').getByText('2 points written.').waitFor()
+
+    for (const [role, point] of Object.entries({ Tag: 'Tag,id=1 v=2', Field: 'Field id=1,v=2' })) {
+      await dropFile(page, `${role}.csv`, 'time,id,v\n2026-01-31 12:00,1,2\n')
+      await page.getByRole('alert').getByText('hide the tag').waitFor()
+      equal(await page.getByRole('button', { name: `Write to ${DB}` }).isDisabled(), true)
+
+      await page.getByRole('button', { name: `Role: ${role}` }).click()
+      equal(await firstPoint(page), `${point} ${NOON}`)
+      await write()
+      await page.getByRole('status').getByText('1 point written.').waitFor()
+    }
   })
 
 export const files_of_every_kind_get_a_preview = (browser, node) =>

@@ -1,5 +1,8 @@
 //! `/api/v1/import`: imports a file uploaded by a browser, using the same code as `hyperbytedb import`.
 
+use std::collections::HashSet;
+use std::sync::Arc;
+
 use auth::Identity;
 use bytes::Bytes;
 use client::failure::FailureCode;
@@ -9,13 +12,14 @@ use import::{FileUpload, UPLOAD_OPTIONS, WriteResponse};
 use points::line_protocol::Precision;
 use serde_json::json;
 use services::write::{BodyFormat, WriteRequest, WriteService, check_current_name};
-use storage::{Engine, OldNamePolicy, WriteOrigin};
+use storage::{Action, Engine, OldNamePolicy, WriteOrigin};
 use tokio::runtime::Handle;
 use tower::{Service, ServiceExt};
 
 use crate::http::common::error::HttpError;
 use crate::http::common::request::{HttpRequest, RequestParameters};
 use crate::http::common::response::{HttpResponse, json};
+use crate::http::common::target::RequestTarget;
 use crate::http::v1::write;
 
 /// `POST /api/v1/import?db=…`.
@@ -25,10 +29,10 @@ use crate::http::v1::write;
 pub async fn handle(
     service: Authorize<WriteService>,
     request: &mut HttpRequest,
-    engine: &Engine,
+    engine: &Arc<Engine>,
 ) -> Result<HttpResponse, HttpError> {
     if is_preview_without_database(&request.parameters, &request.identity) {
-        return preview(read_upload(request).await?).await;
+        return preview(read_upload(request).await?, |_| HashSet::new()).await;
     }
 
     let write::WriteHead {
@@ -48,8 +52,14 @@ pub async fn handle(
 
     let is_dry_run = request.parameters.flag("dry_run")?;
     let upload = read_upload(request).await?;
+    let find_tags = {
+        let engine = engine.clone();
+        let identity = request.identity.clone();
+        let target = target.clone();
+        move |measurement: &str| stored_tags(&engine, &identity, &target, measurement)
+    };
     if is_dry_run {
-        return preview(upload).await;
+        return preview(upload, find_tags).await;
     }
 
     let template = WriteRequest {
@@ -69,7 +79,7 @@ pub async fn handle(
 
     let runtime = Handle::current();
     let task = tokio::task::spawn_blocking(move || {
-        upload.write(&mut |precision, is_own_export, lines| {
+        upload.write(&find_tags, &mut |precision, is_own_export, lines| {
             let request = WriteRequest {
                 precision: Precision::parse(precision).unwrap_or(template.precision),
                 format: if is_own_export {
@@ -114,8 +124,42 @@ async fn read_upload(request: &mut HttpRequest) -> Result<FileUpload, HttpError>
     })
 }
 
-async fn preview(upload: FileUpload) -> Result<HttpResponse, HttpError> {
-    let task = tokio::task::spawn_blocking(move || upload.preview());
+/// The node's [`import::TagLookup`].
+fn stored_tags(
+    engine: &Engine,
+    identity: &Identity,
+    target: &RequestTarget,
+    measurement: &str,
+) -> HashSet<String> {
+    let readable = engine.with_schema(|schema| {
+        let identity = identity.refreshed(schema);
+        let can_read =
+            |policy: &str| identity.can_use_policy(Action::Read, &target.database, Some(policy));
+        let database = schema.databases.get(&target.database)?;
+        let policy = &database.bucket(target.policy.as_deref())?.policy.name;
+
+        let mut tables = schema.measurement_tables(&target.database, measurement);
+        tables.retain(|table| can_read(table.policy()));
+        can_read(policy).then(|| (policy.clone(), tables))
+    });
+    let Some((policy, tables)) = readable else {
+        return HashSet::new();
+    };
+
+    let mut tags: HashSet<String> = tables.iter().flat_map(|table| table.tag_keys()).collect();
+    if let Some(table) = tables.iter().find(|table| table.policy() == policy) {
+        for (field, _) in table.fields() {
+            tags.remove(&field);
+        }
+    }
+    tags
+}
+
+async fn preview(
+    upload: FileUpload,
+    find_tags: impl Fn(&str) -> HashSet<String> + Send + 'static,
+) -> Result<HttpResponse, HttpError> {
+    let task = tokio::task::spawn_blocking(move || upload.preview(&find_tags));
     match task.await.map_err(|_| HttpError::Internal)? {
         Ok(preview) => Ok(json(StatusCode::OK, &json!(preview))),
         Err(failure) if failure.table.is_some() => {

@@ -95,6 +95,19 @@ pub fn parse_rejected_count(message: &str) -> u64 {
     dropped_count(message).unwrap_or(0) + message.matches(PARSE_ERROR).count() as u64
 }
 
+/// Returns true if a statement has failed because its database or policy is missing, or the login may not read it. A
+/// token is not always shown which.
+#[must_use]
+pub fn is_missing_or_denied(message: &str) -> bool {
+    [
+        "database not found",
+        "retention policy not found",
+        "error authorizing query",
+    ]
+    .iter()
+    .any(|text| message.contains(text))
+}
+
 #[cfg(test)]
 mod tests {
     use super::FailureCode::{

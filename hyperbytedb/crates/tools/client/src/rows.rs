@@ -50,7 +50,15 @@ pub fn query_rows(
     statement: &str,
 ) -> Result<Vec<ResultRow>, ConnectionError> {
     let response = session.query(format!("q={}", encode_parameter(statement)), QUERY_TIMEOUT)?;
-    let response: Value = serde_json::from_slice(&response).unwrap_or_default();
+    parse_rows(statement, &response)
+}
+
+/// The rows in the body of a response.
+///
+/// # Errors
+/// When the body reports an error, which is then prefixed with `statement`.
+pub fn parse_rows(statement: &str, response: &[u8]) -> Result<Vec<ResultRow>, ConnectionError> {
+    let response: Value = serde_json::from_slice(response).unwrap_or_default();
     let results = response["results"].as_array().into_iter().flatten();
     let mut rows = Vec::new();
     for result in results.chain([&response]) {

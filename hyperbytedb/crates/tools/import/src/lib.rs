@@ -4,6 +4,7 @@ mod advice;
 mod bucket;
 mod clock;
 mod csv;
+mod hidden_tags;
 mod input;
 mod joined;
 mod lines;
@@ -53,6 +54,7 @@ use summary::CsvSummary;
 
 pub use bucket::{BucketWrite, InputFormat};
 pub use client::retry::WriteResponse;
+pub use hidden_tags::TagLookup;
 pub use joined::{InputPart, SkippedLines};
 pub use statements::execute;
 pub use upload::{FileUpload, PreviewError, UPLOAD_OPTIONS, UploadResult};
@@ -267,6 +269,10 @@ impl ImportCommand {
         let name = input.name();
         self.read(&mut input, &mut |mut detected| {
             detected.notes.iter().for_each(|note| warn(note));
+            if let Some(plan) = detected.plan {
+                hidden_tags::check_with_node(plan, self, &name)?;
+            }
+
             let import = Self {
                 precision: Some(detected.precision.to_string()),
                 ..self.clone()

@@ -9,6 +9,7 @@ use points::{Batch, DecodeOptions};
 use serde::Serialize;
 
 use super::clock::{ImportClock, now_ns};
+use super::hidden_tags::{self, TagLookup};
 use super::input::InputFile;
 use super::lines::Record;
 use super::ordering::CompletionTracker;
@@ -127,12 +128,12 @@ impl FileUpload {
     /// Returns the first points without writing them.
     ///
     /// # Errors
-    /// When the file's format is not supported, or an option is invalid.
-    pub fn preview(&self) -> Result<UploadResult, PreviewError> {
+    /// When the file's format is not supported, an option is invalid, or a column would hide a tag.
+    pub fn preview(&self, find_tags: &TagLookup<'_>) -> Result<UploadResult, PreviewError> {
         let mut table: Option<TablePreview> = None;
         let result = self.open().and_then(|(import, mut input)| {
             table = preview_table(&import, &input)?;
-            read(&import, &mut input, &mut |detected, preview| {
+            read(&import, &mut input, find_tags, &mut |detected, preview| {
                 if let (Some(table), Some(plan)) = (table.as_mut(), detected.plan) {
                     table.apply_plan(plan);
                 }
@@ -153,12 +154,16 @@ impl FileUpload {
     ///
     /// # Errors
     /// Like [`FileUpload::preview`], and when nothing can be written.
-    pub fn write(&self, write: &mut WriteFn<'_>) -> Result<UploadResult, CommandError> {
+    pub fn write(
+        &self,
+        find_tags: &TagLookup<'_>,
+        write: &mut WriteFn<'_>,
+    ) -> Result<UploadResult, CommandError> {
         let (import, mut input) = self.open()?;
         let clock = ImportClock::new(import.precision(), now_ns());
         let mut duplicates = BatchDuplicates::default();
 
-        let mut result = read(&import, &mut input, &mut |detected, result| {
+        let mut result = read(&import, &mut input, find_tags, &mut |detected, result| {
             let shared = ImportState::new(RejectedLines::default(), CompletionTracker::new(None));
             let is_csv = detected.plan.is_some();
             let clock = if is_csv {
@@ -261,10 +266,15 @@ impl FileUpload {
 fn read(
     import: &ImportCommand,
     input: &mut InputFile,
+    find_tags: &TagLookup<'_>,
     consume: &mut dyn FnMut(&mut DetectedInput<'_>, &mut UploadResult) -> Result<(), CommandError>,
 ) -> Result<UploadResult, CommandError> {
     let mut result = UploadResult::default();
     import.read(input, &mut |mut detected| {
+        if let Some(plan) = detected.plan {
+            hidden_tags::check(plan, find_tags)?;
+        }
+
         result.warnings = std::mem::take(&mut detected.notes);
         consume(&mut detected, &mut result)
     })?;

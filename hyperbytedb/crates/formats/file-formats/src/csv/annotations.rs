@@ -232,6 +232,7 @@ impl Annotations {
                 column.default = annotation(&self.defaults);
             }
             let is_group = parse_group(cell, &annotation(&self.groups))?;
+            column.is_declared |= !annotation(&self.groups).is_empty();
             // In a Flux result, the columns other than `_value` identify the series.
             let is_tag = is_group || is_unannotated && has_value_column && !cell.contains('|');
             if is_tag && matches!(column.role, ColumnRole::Field | ColumnRole::Time) {
@@ -369,6 +370,7 @@ fn parse_column_declaration(name: &str, datatype: &str) -> Result<CsvColumn, Str
         syntax,
         default: default.to_string(),
         time_format,
+        is_declared: !kind.is_empty(),
         ..CsvColumn::new(name, role)
     })
 }

@@ -189,6 +189,11 @@ pub enum CsvError {
         shell_quote_item(column)
     )]
     TagOrField { column: String, cell: ExampleCell },
+    #[error(
+        "column {column:?} would become a field, and hide the tag of that name in the measurement {measurement:?}; use --tags {name} to store it as that tag, or --fields {name} to store it as a field",
+        name = shell_quote_item(column)
+    )]
+    HiddenTag { column: String, measurement: String },
     #[error("{0}. To import the file as it is, use --tags ''")]
     Conflicts(RowConflicts),
 }

@@ -42,8 +42,10 @@ impl ExamplesByMark {
 /// What the first pass over the file found in a field: the first example of each kind of value.
 #[derive(Default)]
 pub(super) struct FieldProfile {
-    measurement: String,
+    pub(super) measurement: String,
     pub(super) name: String,
+    /// True if a value comes from a column that is not declared as a field.
+    pub(super) is_undeclared: bool,
     /// The type given in the options. If none was given, the first pass fills in the inferred type.
     pub(super) field_type: Option<FieldType>,
     pub(super) has_explicit_type: bool,

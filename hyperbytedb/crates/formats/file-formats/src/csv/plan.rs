@@ -1,5 +1,6 @@
 //! Determines how to read a file, before anything is written.
 
+use std::collections::BTreeMap;
 use std::io::{self, BufReader, Cursor, Read};
 
 use super::header::{CsvLayout, HEAD_BYTES};
@@ -110,6 +111,21 @@ impl CsvPlan {
             }
             _ => Ok(()),
         }
+    }
+
+    /// For each measurement, the columns that become fields although no option or annotation says so.
+    #[must_use]
+    pub fn undeclared_fields(&self) -> BTreeMap<&str, Vec<&str>> {
+        let mut names: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        for field in &self.survey.fields.profiles {
+            if field.is_undeclared {
+                names
+                    .entry(&field.measurement)
+                    .or_default()
+                    .push(&field.name);
+            }
+        }
+        names
     }
 
     pub(super) fn delimiter(&self) -> u8 {

@@ -153,8 +153,11 @@ impl<'a> FieldSurvey<'a> {
                     .or(cell.column.field_type);
                 self.fields.insert(measurement, cell.name, explicit_type)
             });
+
+            let profile = &mut self.fields.profiles[index];
+            profile.is_undeclared |= cell.column.is_undeclared_field();
             if cell.column.syntax.is_inferred(cell.text) {
-                self.fields.profiles[index].observe(row.record.line, cell.text, self.options);
+                profile.observe(row.record.line, cell.text, self.options);
             }
         }
         Ok(())

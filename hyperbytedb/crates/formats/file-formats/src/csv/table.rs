@@ -40,6 +40,8 @@ pub enum ColumnRole {
 pub(super) struct CsvColumn {
     pub(super) name: String,
     pub(super) role: ColumnRole,
+    /// True if an option or an annotation gives the role.
+    pub(super) is_declared: bool,
     pub(super) syntax: CellSyntax,
     /// The type from the options.
     pub(super) field_type: Option<FieldType>,
@@ -57,6 +59,7 @@ impl CsvColumn {
         Self {
             name: name.to_string(),
             role,
+            is_declared: false,
             syntax: CellSyntax::Inferred,
             field_type: None,
             time_format: None,
@@ -64,6 +67,11 @@ impl CsvColumn {
             template: None,
             note: None,
         }
+    }
+
+    /// Returns true if the column is a field only because nothing says what it is.
+    pub(super) fn is_undeclared_field(&self) -> bool {
+        self.role == ColumnRole::Field && !self.is_declared && self.field_type.is_none()
     }
 }
 
@@ -392,6 +400,7 @@ fn apply_roles(
             column.name = name.trim().to_string();
         }
         column.role = role;
+        column.is_declared = true;
     }
     Ok(())
 }

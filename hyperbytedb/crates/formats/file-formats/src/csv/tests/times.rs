@@ -90,6 +90,30 @@ fn abbreviation_that_a_zone_has_given_up_keeps_its_offset() {
 }
 
 #[test]
+fn only_sss_after_a_separator_other_than_a_decimal_one_counts_milliseconds() {
+    for (pattern, text, microseconds) in [
+        (":SSS", ":5", 5_000),
+        (":SSS", ":50", 50_000),
+        (":SSS", ":050", 50_000),
+        (" SSS", " 5", 5_000),
+        ("'s'SSS", "s5", 5_000),
+        (":SSS", ":5001", 500_100),
+        (".SSS", ".5", 500_000),
+        ("'.'SSS", ".5", 500_000),
+        (",SSS", ",5", 500_000),
+        ("SSS", "5", 500_000),
+        (":SS", ":5", 500_000),
+        (":SSSSSS", ":5", 500_000),
+        (":fff", ":5", 500_000),
+    ] {
+        let file = format!("time;v\n2026-01-31 12:00:00{text};1\n");
+        let options = options(&format!("time-format yyyy-MM-dd HH:mm:ss{pattern}"));
+        let expected = format!("m v=1 {}\n", NOON + microseconds * 1000);
+        assert_eq!(import_lines(&file, &options), expected, "{pattern} {text}");
+    }
+}
+
+#[test]
 fn time_patterns_are_applied_or_rejected() {
     const DAY: i64 = 24 * HOUR;
     for (pattern, text, expected) in [

@@ -45,7 +45,11 @@ const GO_ELEMENTS: [(&str, &str); 28] = [
 
 /// A time pattern that has been validated: none of its parts is ignored during parsing.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TimePattern(Vec<Item<'static>>);
+pub struct TimePattern {
+    items: Vec<Item<'static>>,
+    /// True for `ss:SSS` and the like. Loggers do not pad such a number, so `:5` is 5 ms, whereas `.5` is 500 ms.
+    counts_milliseconds: bool,
+}
 
 impl TimePattern {
     /// Parses a pattern such as `%d.%m.%Y` or `dd.MM.yyyy`. The error is the reason why it is invalid.
@@ -53,7 +57,11 @@ impl TimePattern {
         if text.contains('%') {
             Self::from_strftime(&text.replace("'T'", "T").replace("'Z'", "Z"))
         } else {
-            Self::from_strftime(&translate_letters(text))
+            let (strftime, counts_milliseconds) = translate_letters(text);
+            Ok(Self {
+                counts_milliseconds,
+                ..Self::from_strftime(&strftime)?
+            })
         }
     }
 
@@ -78,11 +86,12 @@ impl TimePattern {
     }
 
     fn from_strftime(text: &str) -> Result<Self, &'static str> {
-        let pattern = Self(
-            StrftimeItems::new(text)
+        let pattern = Self {
+            items: StrftimeItems::new(text)
                 .parse_to_owned()
                 .map_err(|_| UNKNOWN_FORMAT_MESSAGE)?,
-        );
+            counts_milliseconds: false,
+        };
         pattern.validate().map(|()| pattern)
     }
 
@@ -94,12 +103,12 @@ impl TimePattern {
         };
 
         let has_numeric = |parts: &[Numeric]| {
-            self.0
+            self.items
                 .iter()
                 .any(|item| matches!(item, Item::Numeric(part, _) if parts.contains(part)))
         };
         let has_fixed = |parts: &[Fixed]| {
-            self.0
+            self.items
                 .iter()
                 .any(|item| matches!(item, Item::Fixed(part) if parts.contains(part)))
         };
@@ -143,7 +152,7 @@ impl TimePattern {
     pub fn parse<'a>(&self, text: &'a str) -> Option<LocalTime<'a>> {
         let mut parsed = Parsed::new();
         let mut scanner = TimeScanner(text);
-        let mut items = self.0.as_slice();
+        let mut items = self.items.as_slice();
         let mut is_hour_24 = false;
         let mut suffix = None;
 
@@ -172,6 +181,15 @@ impl TimePattern {
                     parsed
                         .set_hour(if is_hour_24 { 0 } else { hour.into() })
                         .ok()?;
+                }
+                Item::Numeric(Numeric::Nanosecond, _)
+                    if self.counts_milliseconds && digits <= 3 =>
+                {
+                    let milliseconds: i64 = scanner
+                        .take_while(|byte| byte.is_ascii_digit())
+                        .parse()
+                        .ok()?;
+                    parsed.set_nanosecond(milliseconds * 1_000_000).ok()?;
                 }
                 Item::Numeric(Numeric::Nanosecond, _) => {
                     parsed.set_nanosecond(scanner.fraction()?.into()).ok()?;
@@ -221,7 +239,7 @@ impl TimePattern {
 
     /// A pattern that ends with a literal `Z` or `UTC` describes times in UTC.
     fn literal_zone(&self) -> Option<ZoneSuffix<'static>> {
-        let is_utc = matches!(self.0.last()?, Item::OwnedLiteral(text) if matches!(&**text, "Z" | "UTC" | "GMT"));
+        let is_utc = matches!(self.items.last()?, Item::OwnedLiteral(text) if matches!(&**text, "Z" | "UTC" | "GMT"));
         is_utc.then_some(ZoneSuffix::Zone(TimeZoneSpec::UTC))
     }
 }
@@ -286,12 +304,13 @@ fn complete_date(mut parsed: Parsed) -> Option<NaiveDate> {
     parsed.to_naive_date().ok()
 }
 
-/// Translates a pattern such as `yyyy-MM-dd'T'HH:mm` to `strftime`.
-fn translate_letters(pattern: &str) -> String {
+/// Translates a pattern such as `yyyy-MM-dd'T'HH:mm` to `strftime`. Also returns whether its `%f` counts milliseconds.
+fn translate_letters(pattern: &str) -> (String, bool) {
     let unquoted = || pattern.split('\'').step_by(2);
     let has_am_pm = unquoted().any(|part| part.contains(['a', 'A']) || part.contains("tt"));
     let mut out = String::new();
     let mut previous = "";
+    let mut counts_milliseconds = false;
 
     for (index, mut rest) in pattern.split('\'').enumerate() {
         if index % 2 == 1 {
@@ -324,11 +343,14 @@ fn translate_letters(pattern: &str) -> String {
                     continue;
                 }
             };
+            if item == "%f" && run == "SSS" {
+                counts_milliseconds = !out.ends_with("%S") && !out.ends_with(['.', ',']);
+            }
             out.push_str(item);
             previous = item;
         }
     }
-    out
+    (out, counts_milliseconds)
 }
 
 fn translate_go_layout(mut layout: &str) -> String {
