@@ -393,6 +393,28 @@ fn node_that_runs_short_of_inodes_says_so_and_recovers_by_combining_files_as_roo
 }
 
 #[test]
+fn shortage_of_inodes_wakes_the_compactor_of_a_node_with_nothing_to_flush_as_root() {
+    let mut machine = NodeOnSmallDisk::new(1);
+    machine.sandbox.set("compaction", "interval_secs", "3600");
+    let node = machine.sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    for day in 0..12 {
+        client.write("d", &old_day(10, day));
+        client.flush();
+    }
+
+    machine.leave_inodes(&node, 200);
+    wait::until("the node has lacked inodes", TIMEOUT, || {
+        let _measures_the_disks = client.get("/health");
+        machine.sandbox.log().contains("free inodes").then_some(())
+    });
+    wait::until("the node takes writes", TIMEOUT, || {
+        (client.try_write("d", "m v=1").ok()?.status == 204).then_some(())
+    });
+}
+
+#[test]
 fn flush_that_lacks_inodes_leaves_no_file_and_the_node_starts_again_as_root() {
     let machine = NodeOnSmallDisk::new(1);
     let node = machine.sandbox.start();

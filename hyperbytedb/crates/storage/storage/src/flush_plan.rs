@@ -44,7 +44,11 @@ pub(crate) fn split_rules_for(state: &EngineState, table: &Table) -> SplitRules 
 /// The disk that has too little space or too few inodes for more points, if any. The caller must hold neither the
 /// schema's lock nor a table's.
 pub(crate) fn full_disk(state: &EngineState) -> Option<DiskFull> {
-    state.disks.full_disk(|| check_inodes(state))
+    let full = state.disks.full_disk(|| check_inodes(state));
+    state
+        .compaction
+        .set_inode_shortage(matches!(full, Some(DiskFull::Inodes { .. })));
+    full
 }
 
 /// Returns true while writes are rejected because the disk of the data files lacks inodes. See [`full_disk`] for locks.

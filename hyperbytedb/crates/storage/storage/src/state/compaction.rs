@@ -1,6 +1,7 @@
 //! The state that the compaction threads share.
 
 use std::collections::{HashMap, HashSet};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
@@ -20,6 +21,7 @@ const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_secs(60), Duration::
 #[derive(Default)]
 pub(crate) struct CompactionState {
     pub signal: WorkerSignal,
+    has_inode_shortage: AtomicBool,
     active: Mutex<ActiveCompactions>,
     released: Condvar,
     /// Files that could not be read, by path, with the start and the length of the backoff.
@@ -49,6 +51,16 @@ impl Drop for CompactionClaim<'_> {
 }
 
 impl CompactionState {
+    /// Wakes the workers when a shortage begins, since writes are refused until they have combined files.
+    pub fn set_inode_shortage(&self, has_shortage: bool) {
+        let had_shortage = self
+            .has_inode_shortage
+            .swap(has_shortage, Ordering::Relaxed);
+        if has_shortage && !had_shortage {
+            self.signal.notify();
+        }
+    }
+
     /// Waits until fewer than `max_running` compactions run, and claims a table; `None` if it is already claimed.
     pub fn try_claim(&self, table: &TableName, max_running: usize) -> Option<CompactionClaim<'_>> {
         let mut active = self.active.lock();
