@@ -154,6 +154,34 @@ tests:
         exp_samples: []
   - interval: 1m
     input_series:
+      - {series: "hyperbytedb_files_damaged{instance=\"a\"}", values: "1x20"}
+    promql_expr_test:
+      - eval_time: 15m
+        expr: count(ALERTS{alertname="FileDamaged", alertstate="firing"})
+        exp_samples: [{labels: "{}", value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_files_damaged{instance=\"a\"}", values: "1x5 0x15"}
+    promql_expr_test:
+      - eval_time: 15m
+        expr: count(ALERTS{alertname="FileDamaged", alertstate="firing"})
+        exp_samples: []
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_wal_corrupt{instance=\"a\"}", values: "1x20"}
+    promql_expr_test:
+      - eval_time: 15m
+        expr: count(ALERTS{alertname="WalCorrupt", alertstate="firing"})
+        exp_samples: [{labels: "{}", value: 1}]
+  - interval: 1m
+    input_series:
+      - {series: "hyperbytedb_wal_corrupt{instance=\"a\"}", values: "1x5 0x15"}
+    promql_expr_test:
+      - eval_time: 15m
+        expr: count(ALERTS{alertname="WalCorrupt", alertstate="firing"})
+        exp_samples: []
+  - interval: 1m
+    input_series:
       - {series: "hyperbytedb_clock_doubted{instance=\"a\"}", values: "1x30"}
     promql_expr_test:
       - eval_time: 15m

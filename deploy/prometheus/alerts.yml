@@ -76,13 +76,21 @@ groups:
           description: "{{ $labels.instance }} has failed {{ $value | humanize }} times within an hour."
           runbook_url: docs/runbook.md#compactionfailing
       - alert: FileDamaged
-        expr: "increase(hyperbytedb_files_put_aside_total[1d]) > 0 or increase(hyperbytedb_files_damaged_total[1d]) > 0"
+        expr: "increase(hyperbytedb_files_put_aside_total[1d]) > 0 or increase(hyperbytedb_files_damaged_total[1d]) > 0 or hyperbytedb_files_damaged > 0"
         for: 0m
         labels: {severity: ticket}
         annotations:
           summary: "A data file was damaged"
           description: "{{ $labels.instance }} has a file that is not what was written. In a cluster its points are fetched from another node."
           runbook_url: docs/runbook.md#filedamaged
+      - alert: WalCorrupt
+        expr: "hyperbytedb_wal_corrupt == 1"
+        for: 0m
+        labels: {severity: page}
+        annotations:
+          summary: "A WAL was corrupt"
+          description: "{{ $labels.instance }} may have lost acknowledged points."
+          runbook_url: docs/runbook.md#walcorrupt
       - alert: ClockDoubted
         expr: "hyperbytedb_clock_doubted == 1"
         for: 5m

@@ -37,7 +37,7 @@ pub struct EngineStatus {
     pub background: BackgroundStats,
     /// The number of running compactions.
     pub running_compactions: usize,
-    /// Files that could not be read and are excluded from compaction for a while.
+    /// Files that are corrupt or missing, or that compaction skips because it could not read them.
     pub corrupt_files: usize,
     /// Orphans, whether they are copies or kept for good.
     pub orphaned_files: usize,
@@ -99,6 +99,9 @@ impl Engine {
     pub fn status(&self) -> EngineStatus {
         let state = &self.state;
         let (cached_footers, footer_bytes) = state.data_files.footer_cache_size();
+        let mut corrupt_files = state.compaction.excluded_files(state.monotonic.now());
+        corrupt_files.extend(state.data_files.corrupt_paths());
+
         EngineStatus {
             unflushed_bytes: self.unflushed_bytes(),
             unflushed_bytes_max: state.config.cache_bytes_max,
@@ -113,7 +116,7 @@ impl Engine {
             store_failed: state.check_stores().is_err(),
             background: state.background_counters.snapshot(),
             running_compactions: state.compaction.running_count(),
-            corrupt_files: state.compaction.excluded_files(state.monotonic.now()).len(),
+            corrupt_files: corrupt_files.len(),
             orphaned_files: state.inventory.orphans.lock().paths().count(),
             wal_entries_lost: state.wal_entries_lost.load(Ordering::Relaxed),
             clock_suspect: state.retention.is_suspended(),

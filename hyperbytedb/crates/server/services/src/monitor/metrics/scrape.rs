@@ -43,6 +43,7 @@ pub(super) mod names {
     pub const CLUSTER_UNCONFIRMED: &str = "hyperbytedb_cluster_unconfirmed";
     pub const LOSS_WARNINGS: &str = "hyperbytedb_loss_warnings";
     pub const TABLES_INCOMPLETE: &str = "hyperbytedb_tables_incomplete";
+    pub const WAL_CORRUPT: &str = "hyperbytedb_wal_corrupt";
     pub const WAL_ENTRIES_LOST: &str = "hyperbytedb_wal_entries_lost";
     pub const FILES_ORPHANED: &str = "hyperbytedb_files_orphaned";
     pub const CLOCK_SUSPECT: &str = "hyperbytedb_clock_doubted";
@@ -158,6 +159,8 @@ impl ScrapeHandler {
         update_process_metrics(sources);
         update_counters(&sources.statistics);
         update_engine_metrics(&sources.engine.status());
+        let is_wal_corrupt = sources.engine.corrupt_wal_copy().is_some();
+        set_gauge(names::WAL_CORRUPT, u64::from(is_wal_corrupt));
         update_query_metrics(sources);
         if let Some(cluster) = &sources.cluster {
             update_cluster_metrics(cluster);

@@ -305,7 +305,7 @@ const METRICS: &[Metric] = &[
     gauge(names::COMPACTIONS_RUNNING, "Compactions in progress."),
     gauge(
         names::FILES_CORRUPT,
-        "Files that compaction could not read. They are skipped for an hour, and their paths are logged.",
+        "Data files that are corrupt or missing, or that compaction skips as unreadable. Their paths are logged.",
     ),
     metric(
         names::MEMBER_STATE,
@@ -324,6 +324,10 @@ const METRICS: &[Metric] = &[
     gauge(
         names::LOSS_WARNINGS,
         "In a cluster: tables that may lack points which only a damaged node had, until an operator accepts the loss.",
+    ),
+    gauge(
+        names::WAL_CORRUPT,
+        "1 while `/health` reports a corrupt WAL.",
     ),
     gauge(
         names::WAL_ENTRIES_LOST,
