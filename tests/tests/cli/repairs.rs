@@ -3,6 +3,7 @@
 use std::fs;
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::Path;
+use std::process::Command;
 use std::time::Duration;
 
 use process_tests::cluster::wipe;
@@ -88,7 +89,8 @@ fn health_of_a_node_with_a_missing_file_advises_a_rebuild_that_keeps_its_schema(
         node.client().query("d", queries)
     };
     let before = describe(&node);
-    node.stop();
+    // A clean stop would leave no entries in the WAL.
+    node.kill();
 
     let (is_success, output) = sandbox.run_with_config(&RECOVER);
     assert!(
@@ -281,4 +283,75 @@ fn backup_of_one_database_replaces_only_a_node_that_has_nothing_else() {
         succeed(&sandbox, &restore[..5]);
         assert_eq!(count(&sandbox.start(), "d"), 1);
     }
+}
+
+#[test]
+fn restore_after_the_loss_of_the_catalog_keeps_newer_files_and_says_how_to_take_them_in() {
+    let sandbox = Sandbox::new();
+    let node = node_with_points(&sandbox);
+    node.client().run("CREATE USER u WITH PASSWORD 'p'");
+    succeed(
+        &sandbox,
+        &["backup", "--to", "backups", "--url", node.url()],
+    );
+    node.client().write("d", "m v=2 1700000000000000000");
+    node.client().flush();
+    node.client().write("d", "m v=3 3");
+    node.kill();
+    wipe(sandbox.path(), &["meta"]);
+    assert_mentions(&sandbox.run_until_exit().output, &["no catalog"]);
+
+    let restore = ["restore", "--from", "backups", "--force"];
+    let (is_restored, refusal) = sandbox.run_with_config(&restore[..3]);
+    assert!(!is_restored);
+    assert_mentions(&refusal, &["1 file (", "recover --from files"]);
+    assert_mentions(&succeed(&sandbox, &restore), &["kept: 1 file ("]);
+
+    for (directory, kept) in [
+        (sandbox.data_dir(), ".replaced-1/files/."),
+        (sandbox.wal_dir(), ".replaced-1/."),
+    ] {
+        tools::run(
+            Command::new("cp")
+                .args(["-a", kept, "."])
+                .current_dir(directory),
+        );
+    }
+    succeed(&sandbox, &RECOVER);
+    let node = sandbox.start();
+    assert_eq!(count(&node, "d"), 3);
+    assert_eq!(node.client().rows("d", "SHOW USERS").len(), 1);
+}
+
+#[test]
+fn gauges_of_the_alerts_show_a_missing_file_and_a_corrupt_wal_until_they_are_mended() {
+    let sandbox = Sandbox::new();
+    node_with_points(&sandbox).stop();
+    let file = sandbox.data_files(".parquet").remove(0);
+    let contents = fs::read(&file).unwrap();
+    fs::remove_file(&file).unwrap();
+    let wal_copy = sandbox.wal_dir().join("000004.log.damaged");
+    fs::write(&wal_copy, "").unwrap();
+
+    // The counter of corrupt files does not outlast a restart.
+    sandbox.start().kill();
+    let node = sandbox.start();
+    assert_mentions(
+        &node.client().get("/metrics").text(),
+        &[
+            "\nhyperbytedb_files_damaged 1",
+            "\nhyperbytedb_wal_corrupt 1",
+        ],
+    );
+
+    fs::write(file, contents).unwrap();
+    fs::remove_file(wal_copy).unwrap();
+    assert_eq!(node.client().get("/health").status, 200);
+    assert_mentions(
+        &node.client().get("/metrics").text(),
+        &[
+            "\nhyperbytedb_files_damaged 0",
+            "\nhyperbytedb_wal_corrupt 0",
+        ],
+    );
 }

@@ -220,6 +220,18 @@ fn decode<T: DeserializeOwned>(description: &str, value: &[u8]) -> Result<T> {
     })
 }
 
+fn decode_garbage(key: &[u8], value: &[u8]) -> Result<FileEntry> {
+    let description = "a file to be removed";
+    let (path, _) = split_name(&key[1..]).ok_or_else(|| truncated_key_error(description))?;
+    let garbage: GarbageRecord = decode(description, value)?;
+
+    Ok(FileEntry {
+        id: garbage.id,
+        path: path.to_string(),
+        ..FileEntry::default()
+    })
+}
+
 /// Receives the contents of the catalog at startup.
 pub trait CatalogVisitor {
     /// # Errors
@@ -496,6 +508,23 @@ impl Catalog {
         Ok(runs)
     }
 
+    /// The paths of all data files, including the garbage.
+    ///
+    /// # Errors
+    /// When a record cannot be read.
+    pub fn file_paths(&self) -> Result<Vec<String>> {
+        let mut paths = Vec::new();
+        self.kv.scan_prefix(&[FILE], |_, value| {
+            paths.push(decode::<FileEntry>("a data file", value)?.path);
+            Ok(())
+        })?;
+        self.kv.scan_prefix(&[GARBAGE], |key, value| {
+            paths.push(decode_garbage(key, value)?.path);
+            Ok(())
+        })?;
+        Ok(paths)
+    }
+
     /// Visits all records that belong to databases: first tables, then series, files, tombstones and garbage.
     ///
     /// # Errors
@@ -522,15 +551,7 @@ impl Catalog {
             visitor.visit_tombstone(database, decode("a delete", value)?)
         })?;
         self.kv.scan_prefix(&[GARBAGE], |key, value| {
-            let description = "a file to be removed";
-            let (path, _) =
-                split_name(&key[1..]).ok_or_else(|| truncated_key_error(description))?;
-            let garbage: GarbageRecord = decode(description, value)?;
-            visitor.visit_garbage(FileEntry {
-                id: garbage.id,
-                path: path.to_string(),
-                ..FileEntry::default()
-            })
+            visitor.visit_garbage(decode_garbage(key, value)?)
         })
     }
 }

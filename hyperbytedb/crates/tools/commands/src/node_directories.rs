@@ -15,7 +15,7 @@ use storage_settings::engine_config;
 
 /// The subdirectory of the data directory that holds the files of a backup until all have arrived.
 pub(crate) const STAGING_DIR: &str = ".restoring";
-/// The subdirectories, each with a number, that hold what a recovery from the bucket has replaced. No database has such a
+/// The subdirectories, each with a number, that hold what a restore or a recovery has replaced. No database has such a
 /// directory, since a leading dot is encoded.
 pub(crate) const REPLACED_DIR: &str = ".replaced";
 const SUMMARY_DIR: &str = ".summaries";

@@ -31,12 +31,15 @@ use tempfile::TempDir;
 
 use self::fetch::{copy_files, link_files};
 pub use self::recover::{RecoverCommand, run_recover};
+use self::replaced::{describe_files, find_unknown_files, move_node_aside};
 use super::backup::{StoredBackup, list_backup_names};
 use super::node_directories::{
     Contents, STAGING_DIR, absolute_engine_config, describe_directories, examine, foreign_error,
     move_contents, remove_node,
 };
 use super::store::{FileStore, open_store_with_config};
+
+const NOT_EMPTY: &str = "these directories are not empty; use --force to replace the node's data";
 
 /// Restore a backup to an empty node, or one database to a running node.
 ///
@@ -50,7 +53,9 @@ pub struct RestoreCommand {
     /// Name of the backup, as printed by `backup list` (default: the newest)
     #[arg(long)]
     manifest: Option<String>,
-    /// Delete the node's data first, and let the backup replace the contents of its bucket
+    /// Delete the node's data first, and let the backup replace the contents of its bucket.
+    ///
+    /// If there are data files that the node's catalog does not know, its local data is moved aside instead.
     #[arg(long)]
     force: bool,
     /// Restore only this database, to the node at `--url`.
@@ -66,7 +71,11 @@ pub struct RestoreCommand {
 }
 
 /// Locks the directories that are about to be filled. They must be empty or, with `force`, belong to a node.
-fn lock_for_replacement(config: &Config, force: bool) -> Result<DirectoryLock, CommandError> {
+fn lock_for_replacement(
+    config: &Config,
+    force: bool,
+    refusal: impl FnOnce() -> Result<String, CommandError>,
+) -> Result<DirectoryLock, CommandError> {
     let engine_config = absolute_engine_config(config);
     // This comes first, because taking the lock creates directories and files.
     let contents = examine(&engine_config)?;
@@ -75,9 +84,7 @@ fn lock_for_replacement(config: &Config, force: bool) -> Result<DirectoryLock, C
     }
     let lock = DirectoryLock::acquire(&engine_config)?;
     if contents == Contents::Node && !force {
-        return Err(
-            "these directories are not empty; use --force to replace the node's data".into(),
-        );
+        return Err(refusal()?.into());
     }
     if contents == Contents::Nothing && force && Path::new(&config.storage.data_dir).is_relative() {
         warn(
@@ -152,13 +159,14 @@ fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), Command
     let bucket = mirror_settings(config);
     // This comes before the lock, whose errors would advise stopping the node and adding `--force`.
     check_no_other_data(&command.from, &stored, &absolute_engine_config(config))?;
-    let _lock = lock_for_replacement(config, command.force)?;
+    let _lock = lock_for_replacement(config, command.force, || explain_refusal(config, manifest))?;
     let config = absolute_engine_config(config);
     let replaced = ReplacedCatalog::read(&config, TempDir::new()?.path(), manifest);
     let predecessors = match &bucket {
         Some(bucket) => check_bucket(bucket, &config, manifest, &replaced, command.force)?,
         None => None,
     };
+
     // None of the node's data is removed until the whole backup has arrived intact.
     let staging_dir = config.data_dir.join(STAGING_DIR);
     if staging_dir.exists() {
@@ -166,7 +174,12 @@ fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), Command
     }
     fs::create_dir_all(&staging_dir)?;
     copy_files(&store, &stored, &staging_dir, config.disk_free_bytes_min)?;
-    remove_node(&config)?;
+    if find_unknown_files(&config, &replaced, manifest)?.is_empty() {
+        remove_node(&config)?;
+    } else {
+        move_node_aside(&config, manifest, "the backup")?;
+    }
+
     move_contents(&staging_dir, &config.data_dir)?;
     backup::restore(&config, manifest)?;
     replaced.pass_on_lineage(&config)?;
@@ -178,6 +191,42 @@ fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), Command
     let files = format_count(manifest.files().count() as u64, "file");
     print(&format!("{name}: {files}; start the node\n"));
     Ok(())
+}
+
+/// Says why a node is not replaced without `--force`, and how to keep the points that have outlived its catalog.
+fn explain_refusal(config: &Config, manifest: &Manifest) -> Result<String, CommandError> {
+    let engine_config = absolute_engine_config(config);
+    let replaced = ReplacedCatalog::read(&engine_config, TempDir::new()?.path(), manifest);
+    let unknown = find_unknown_files(&engine_config, &replaced, manifest)?;
+    if unknown.is_empty() && replaced.catalog_id.is_some() {
+        return Ok(NOT_EMPTY.to_string());
+    }
+
+    let has_bucket = mirror_settings(config).is_some();
+    let better_way = if config.cluster.enabled {
+        "start the node with empty directories, so that it copies its peers"
+    } else if has_bucket {
+        "run `hyperbytedb recover --from s3 --force`"
+    } else if !unknown.is_empty() {
+        "restore to empty directories, copy the surviving data files and WAL in without overwriting, and run \
+         `hyperbytedb recover --from files`; deleted points may return"
+    } else {
+        return Ok(NOT_EMPTY.to_string());
+    };
+
+    let mut message = format!("{NOT_EMPTY}. ");
+    if !unknown.is_empty() {
+        let files = describe_files(&unknown)?;
+        message +=
+            &format!("That moves aside {files} which neither the catalog nor the backup has. ");
+    }
+    if has_bucket {
+        message +=
+            "The bucket then loses the files that the backup lacks, even those that only it has. ";
+    }
+    Ok(format!(
+        "{message}To keep the points that the backup lacks in service, {better_way}. See docs/damage.md"
+    ))
 }
 
 /// Fails if the backup of one database would replace more than that database.

@@ -1,6 +1,7 @@
 //! Writes a new catalog from a backup manifest.
 
-use std::path::Path;
+use std::collections::HashSet;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::thread::ScopedJoinHandle;
 
@@ -37,12 +38,14 @@ fn last_file_id(manifest: &Manifest) -> u64 {
     ids.fold(now, u64::max)
 }
 
-/// What a restore keeps of the catalog that it replaces.
-#[derive(Debug, Clone, Copy, Default)]
+/// What a restore needs of the catalog that it replaces.
+#[derive(Debug, Clone, Default)]
 pub struct ReplacedCatalog {
     /// `None` if there is no readable catalog, or the node has not started with it.
     pub catalog_id: Option<CatalogId>,
     lineage: Option<CatalogId>,
+    /// The data files that it knows. If it is unreadable, it knows none, so that none is deleted.
+    pub files: HashSet<PathBuf>,
 }
 
 impl ReplacedCatalog {
@@ -63,16 +66,22 @@ impl ReplacedCatalog {
             return Self {
                 catalog_id: None,
                 lineage: is_own.then(|| manifest.lineage()),
+                files: HashSet::new(),
             };
         };
 
         let identity = catalog.identity().ok().flatten();
         let lineage = catalog.lineage().ok().flatten();
+        let paths = catalog.file_paths().unwrap_or_default();
         Self {
             catalog_id: identity.map(|identity| identity.catalog_id),
             // The manifests of the earliest releases have no id.
             lineage: lineage
                 .filter(|lineage| [*lineage, CatalogId::UNKNOWN].contains(&manifest.lineage())),
+            files: paths
+                .iter()
+                .map(|path| config.data_dir.join(path))
+                .collect(),
         }
     }
 

@@ -16,7 +16,7 @@ use storage_settings::mirror_settings;
 use tempfile::TempDir;
 
 use super::replaced::move_node_aside;
-use super::{lock_for_replacement, print_destinations};
+use super::{NOT_EMPTY, lock_for_replacement, print_destinations};
 use crate::node_directories::{
     Contents, absolute_engine_config, describe_directories, examine, foreign_error,
 };
@@ -70,7 +70,7 @@ fn recover_from_bucket(config: &Config, force: bool) -> Result<(), CommandError>
     let engine_config = absolute_engine_config(config);
     let runtime = tokio::runtime::Runtime::new()?;
     let remote = runtime.block_on(mirror::find_mirrored_node(&settings))?;
-    let _lock = lock_for_replacement(config, force)?;
+    let _lock = lock_for_replacement(config, force, || Ok(NOT_EMPTY.to_string()))?;
 
     // No local data is touched until the bucket is known to be complete, and its owner to be gone.
     let on_wait = |silence: Duration| {
@@ -83,7 +83,7 @@ fn recover_from_bucket(config: &Config, force: bool) -> Result<(), CommandError>
     let senders = task_script::deactivate_senders(&mut recovery.manifest.organization);
     let replaced =
         ReplacedCatalog::read(&engine_config, TempDir::new()?.path(), &recovery.manifest);
-    move_node_aside(&engine_config, &recovery.manifest)?;
+    move_node_aside(&engine_config, &recovery.manifest, "the bucket")?;
     runtime.block_on(recovery.restore(&engine_config, &settings))?;
     replaced.pass_on_lineage(&engine_config)?;
 
@@ -179,7 +179,7 @@ fn print_files(report: &RecoveryReport) {
     for path in &report.left_out {
         print(&format!(
             "set aside: {path}, whose database, policy, measurement or field seems to have been dropped, or has \
-             another type now. A second node can read it: see docs/damage.md\n"
+             another type or column now. A second node can read it: see docs/damage.md\n"
         ));
     }
     for (path, reason) in &report.unreadable {
