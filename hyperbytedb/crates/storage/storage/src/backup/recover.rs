@@ -3,6 +3,7 @@
 //! It deletes nothing. A file that it does not take in gets a suffix, unless other files have its points, and a store
 //! that it replaces stays in a subdirectory. The stores change only at the end, so a failed attempt can be repeated.
 
+mod columns;
 mod file_entry;
 mod files;
 mod old_catalog;
@@ -58,7 +59,8 @@ pub struct RecoveryReport {
     pub replaced: Vec<PathBuf>,
     /// The missing files of the old catalog. Other files or the WAL may have their points.
     pub given_up: Vec<String>,
-    /// The new paths of the files whose database, policy, measurement or field seems to have been dropped.
+    /// The new paths of the files whose database, policy, measurement or field seems to have been dropped, or whose
+    /// columns do not fit their table.
     pub left_out: Vec<String>,
     /// The new paths of unreadable files, with the reasons.
     pub unreadable: Vec<(PathBuf, String)>,

@@ -1,8 +1,10 @@
 //! Chooses the data files of a rebuilt catalog, among the node's files and its orphans.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::path::PathBuf;
 
+use super::columns::{PhysicalNames, are_in_conflict};
 use super::file_entry::{parse_table_name, read_file_entry};
 use super::old_catalog::{CatalogState, OldCatalog};
 use super::policies::OldestPoints;
@@ -40,7 +42,8 @@ enum Verdict {
     Known(TableName, FileEntry),
     New(TableName, FileEntry),
     Garbage,
-    Dropped,
+    /// Its table seems to have been dropped, or its columns do not fit.
+    SetAside,
     Unreadable(String),
 }
 
@@ -54,7 +57,8 @@ impl FoundFiles {
         let mut paths: Vec<&str> = listing.paths().collect();
         paths.retain(|path| is_finished_data_file(path));
         paths.sort_unstable();
-        let verdicts = judge_all(data, listing, old, &paths, &given_up)?;
+        let mut verdicts = judge_all(data, listing, old, &paths, &given_up)?;
+        set_aside_conflicts(&mut verdicts, old);
 
         let mut found = Self::default();
         for directory in listing.forbidden_directories() {
@@ -75,7 +79,7 @@ impl FoundFiles {
                     files.push((table, FileEntry { path, ..file }));
                 }
                 Verdict::Garbage => found.garbage.push(path.to_string()),
-                Verdict::Dropped => {
+                Verdict::SetAside => {
                     found
                         .left_out
                         .push(rename(data.store(), path, UNTRUSTED_SUFFIX)?)
@@ -214,11 +218,46 @@ fn judge_unknown(
     let was_kept = path != original_path(path) && !path.ends_with(COPY_SUFFIX);
     let shares_history =
         !was_kept && origin.is_some_and(|origin| Some(origin.wal_id) == old.wal_id);
-    if shares_history && old.is_dropped(&table, &file) || old.has_conflicting_column(&table, &file)
-    {
-        Verdict::Dropped
+    if shares_history && old.is_dropped(&table, &file) {
+        Verdict::SetAside
     } else {
         Verdict::New(table, file)
+    }
+}
+
+/// Sets aside the files whose columns do not fit their table. An intact record of the table decides first, or else the
+/// files that the old catalog lists. Among equals, the later file wins.
+fn set_aside_conflicts(verdicts: &mut [(&str, Verdict)], old: &OldCatalog) {
+    let is_intact = old.state == CatalogState::Intact;
+    let mut by_precedence: Vec<&mut Verdict> =
+        verdicts.iter_mut().map(|(_, verdict)| verdict).collect();
+    by_precedence.sort_by_key(|verdict| match verdict {
+        Verdict::Known(_, file) => Some((0, Reverse(file.max_version))),
+        Verdict::New(_, file) => Some((1, Reverse(file.max_version))),
+        _ => None,
+    });
+
+    let mut tables: BTreeMap<TableName, PhysicalNames> = BTreeMap::new();
+    for verdict in by_precedence {
+        let (table, file) = match &*verdict {
+            Verdict::Known(table, file) if !is_intact => (table, file),
+            Verdict::New(table, file) => (table, file),
+            _ => continue,
+        };
+
+        let names = tables.entry(table.clone()).or_insert_with(|| {
+            let recorded = old.tables.get(table).filter(|_| is_intact);
+            PhysicalNames::new(recorded.into_iter().flatten())
+        });
+        if file
+            .columns
+            .iter()
+            .any(|column| names.has_conflicting_column(column))
+        {
+            *verdict = Verdict::SetAside;
+        } else {
+            names.add(&file.columns);
+        }
     }
 }
 
@@ -240,6 +279,10 @@ fn group_by_table(mut files: Vec<(TableName, FileEntry)>, old: &OldCatalog) -> V
         let is_described = old.state == CatalogState::Intact && old.files.contains_key(&file.path);
         for column in file.columns.iter().filter(|_| !is_described) {
             if !table.columns.contains(column) {
+                // The record of a corrupt catalog may be outdated.
+                table
+                    .columns
+                    .retain(|recorded| !are_in_conflict(recorded, column));
                 table.columns.push(column.clone());
             }
         }

@@ -256,21 +256,6 @@ impl OldCatalog {
             && !self.tables.contains_key(table)
     }
 
-    /// Returns true if a column of a file has the name of another field or type of its table, and would be read as that.
-    /// The field was dropped, or the table was created anew.
-    pub fn has_conflicting_column(&self, table: &TableName, file: &FileEntry) -> bool {
-        let is_intact = self.state == CatalogState::Intact;
-        let Some(columns) = self.tables.get(table).filter(|_| is_intact) else {
-            return false;
-        };
-
-        file.columns.iter().any(|stored| {
-            let is_successor =
-                |column: &ColumnDef| column.physical == stored.physical && column != stored;
-            columns.iter().any(is_successor)
-        })
-    }
-
     /// Gives up the tombstones that would delete files from before their policy was created. Whoever deleted could not
     /// see those points.
     pub fn spare_earlier_history(
