@@ -348,17 +348,16 @@ impl App {
             server.abort();
         }
         if reason == StopReason::Restart {
+            if self.engine.has_detached_store() {
+                leave_stores_open(self.engine);
+            }
             return;
         }
 
         // After a failure, a disk may have been replaced. Memory then has the only copy of the latest points.
-        let has_failed = self.engine.store_failure().is_some();
-        if has_failed {
-            // Closing RocksDB would write a MANIFEST to the new disk, which lists the files of the old one.
-            std::mem::forget(self.engine.clone());
-        }
-        if self.flush_on_shutdown || has_failed {
-            flush_before_exit(self.engine).await;
+        self.engine.fail_wal_if_detached();
+        if self.flush_on_shutdown || self.engine.store_failure().is_some() {
+            flush_before_exit(self.engine.clone()).await;
         }
         if let Some(mirror) = self.mirror {
             if !self.flush_on_shutdown {
@@ -368,14 +367,23 @@ impl App {
             }
             mirror.finish().await;
         }
+
+        if self.engine.store_failure().is_some() || self.engine.has_detached_store() {
+            leave_stores_open(self.engine);
+        }
     }
+}
+
+/// Closing RocksDB would delete the files on a new disk, or write a MANIFEST there that lists those of the old one.
+fn leave_stores_open(engine: Arc<Engine>) {
+    std::mem::forget(engine);
 }
 
 async fn flush_before_exit(engine: Arc<Engine>) {
     tracing::info!("stopping: flushing memory to files");
-    let result = tokio::task::spawn_blocking(move || engine.flush()).await;
+    let result = tokio::task::spawn_blocking(move || engine.flush_before_stop()).await;
     if let Ok(Err(error)) = result {
-        tracing::warn!(%error, "flush failed; the latest points are only in the WAL");
+        tracing::warn!(%error, "flush failed; the latest points may be only in the WAL");
     }
 }
 

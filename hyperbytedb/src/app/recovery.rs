@@ -147,7 +147,8 @@ impl Recovery {
         let serving_since = Instant::now();
         let failure = loop {
             let watched = engine.clone();
-            let _checked = tokio::task::spawn_blocking(move || watched.fail_detached_wal()).await;
+            let _checked =
+                tokio::task::spawn_blocking(move || watched.fail_wal_if_detached()).await;
 
             match engine.store_failure() {
                 Some(failure) => break failure,

@@ -1,7 +1,7 @@
 //! A node's disks are unmounted, mounted again or replaced while it runs, mostly after its WAL has failed.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
@@ -218,4 +218,94 @@ fn peer_gets_the_points_that_only_the_memory_of_a_node_with_a_replaced_wal_had()
     write_third_point(node);
     cluster.nodes[0].start_replicator();
     cluster.wait_for_count("SELECT count(v) FROM m", 3);
+}
+
+/// Does to a directory what mounting or unmounting the disk `NAME.disk` does.
+fn exchange_disk(sandbox: &Sandbox, name: &str) {
+    let directory = sandbox.path().join(name);
+    let disk = directory.with_extension("disk");
+    let moving = directory.with_extension("moving");
+
+    fs::create_dir_all(&disk).unwrap();
+    fs::rename(&directory, &moving).unwrap();
+    fs::rename(&disk, &directory).unwrap();
+    fs::rename(&moving, &disk).unwrap();
+}
+
+fn read_files(sandbox: &Sandbox, directories: &[&str]) -> Vec<(PathBuf, Vec<u8>)> {
+    directories
+        .iter()
+        .flat_map(|name| find_files(&sandbox.path().join(name), ""))
+        .filter(|path| !path.ends_with("BALLAST"))
+        .map(|path| (path.clone(), fs::read(path).unwrap()))
+        .collect()
+}
+
+#[test]
+fn stop_right_after_a_mount_changes_nothing_on_the_mounted_disk() {
+    const DIRECTORIES: [&str; 3] = ["data", "meta", "wal"];
+    for mounted in [&DIRECTORIES[..], &["meta"], &["wal"]] {
+        let sandbox = Sandbox::new();
+        let node = sandbox.start();
+        node.client().run("CREATE DATABASE d");
+        node.client().write("d", "m v=1 1");
+        node.stop();
+        sandbox.start().stop();
+
+        for name in DIRECTORIES {
+            exchange_disk(&sandbox, name);
+        }
+        let node = sandbox.start();
+        node.client().run("CREATE DATABASE d");
+        node.client().write("d", "m v=1 2\nm v=1 3");
+
+        node.freeze();
+        for name in mounted {
+            exchange_disk(&sandbox, name);
+        }
+        let files = read_files(&sandbox, mounted);
+        node.signal("TERM");
+        node.signal("CONT");
+        node.wait_stopped();
+        assert!(read_files(&sandbox, mounted) == files, "{mounted:?}");
+
+        // Beside another WAL, the points in memory must have been flushed.
+        if mounted == ["wal"] {
+            assert_eq!(count(&sandbox.start()), 2);
+        }
+    }
+}
+
+#[test]
+fn node_whose_catalog_is_unmounted_refuses_writes_until_it_is_back() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", "m v=1 1\nm v=1 2");
+
+    exchange_disk(&sandbox, "meta");
+    wait_for_log(&sandbox, "cannot restart yet");
+    assert_eq!(node.client().try_write("d", "m v=1 9").unwrap().status, 503);
+
+    exchange_disk(&sandbox, "meta");
+    assert_recovers(&sandbox, node);
+}
+
+#[test]
+fn wal_of_a_clean_stop_returns_without_a_rebuild_or_deleted_points() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", "m v=1 1\nm v=1 2");
+    let _checked_below = node.client().rows("d", "DELETE FROM m WHERE time = 2");
+    node.stop();
+
+    exchange_disk(&sandbox, "wal");
+    let node = sandbox.start();
+    write_third_point(&node);
+    node.stop();
+
+    exchange_disk(&sandbox, "wal");
+    let node = sandbox.start();
+    assert_eq!(node.client().rows("d", "SELECT v FROM m"), [[1, 1], [3, 1]]);
 }

@@ -63,6 +63,7 @@ use crate::files::{LocalStore, PurgeMessage, PurgeQueue, RemoteStore};
 use crate::flush::flush_all;
 use crate::flush::merger::merge_loop;
 use crate::flush::schedule::flush_if_due;
+use crate::flush::truncate::truncate_before_stop;
 use crate::flush::worker::flush_loop;
 use crate::flush_plan::full_disk;
 use crate::kv::check_stores_unmixed;
@@ -271,6 +272,15 @@ impl Engine {
         // Check the clock here, because shutdown flushes and the next startup cannot tell a clock jump from downtime.
         self.state.check_clock();
         flush_all(&self.state)
+    }
+
+    /// Like [`Engine::flush`], but a single node also removes the flushed entries of the WAL's newest segment.
+    ///
+    /// # Errors
+    /// See [`Engine::flush`].
+    pub fn flush_before_stop(&self) -> Result<()> {
+        self.flush()?;
+        truncate_before_stop(&self.state)
     }
 
     /// Compacts the files of all measurements, or those of one database, until each partition consists of one file, or

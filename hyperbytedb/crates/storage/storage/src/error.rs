@@ -149,7 +149,7 @@ pub enum StorageError {
     )]
     EmptyDataDirectory { path: PathBuf },
     #[error(
-        "there is no catalog in {meta_dir}, but there are points in {data_path}, which starting without the catalog \
+        "there is no catalog in {meta_dir}, but {data_path} shows that the node has points, which a start without it \
          would give up: is the disk of storage.meta_dir mounted, and is the path correct? If the catalog is \
          lost, `hyperbytedb recover --from files` rebuilds it from the data files and the WAL. A cluster node can \
          instead start with all three directories empty, and gets its data from the other nodes"

@@ -89,7 +89,7 @@ fn flush_locked(state: &EngineState) -> Result<()> {
 /// pointless if the WAL was replaced: its successor has another id, and tells them of a gap.
 fn sync_for_peers(state: &EngineState) -> Result<()> {
     match state.sync_wal() {
-        Err(_) if state.is_wal_replaced()? => Ok(()),
+        Err(_) if !state.is_wal_in_place()? => Ok(()),
         result => result,
     }
 }

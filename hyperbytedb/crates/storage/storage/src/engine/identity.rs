@@ -2,6 +2,10 @@
 //!
 //! The catalog's flushed position means nothing in another WAL, whose entries up to there would be discarded unread.
 //! Such a WAL appears if its disk was mounted late, so that the node has run with a new one in between.
+//!
+//! The directory beneath the mount point may also hold an old copy of the WAL, with the same id. New entries there would
+//! take the positions of the real WAL's unflushed ones. So a single node gives such a copy a new id, which makes the real
+//! WAL another one when it returns. The copy is not refused, since a copy of a running node looks the same.
 
 use std::iter::once;
 use std::sync::Arc;
@@ -21,41 +25,101 @@ pub(super) enum WalPairing {
     OtherCatalog,
 }
 
+/// Returns true if the WAL is the one that the catalog names, and no old copy of it. No id changes then.
+pub(super) fn is_current_wal(state: &EngineState, flushed: u64) -> Result<bool> {
+    let named = state.catalog.identity()?.map(|stored| stored.wal_id);
+    Ok(state.wal.id()? == named && !is_old_copy(state, flushed)?)
+}
+
+/// In a cluster, the peers notice that a WAL has gone back.
+fn is_old_copy(state: &EngineState, flushed: u64) -> Result<bool> {
+    Ok(state.replication.source.is_none() && state.wal.end()? < flushed)
+}
+
 /// Reads the ids of the catalog and the WAL, and creates missing ones.
 ///
 /// # Errors
 /// When a single node finds entries in another WAL than its catalog names. Both keep their contents then.
 pub(super) fn load_or_create_identity(state: &EngineState, flushed: u64) -> Result<WalPairing> {
     let stored = state.catalog.identity()?;
-    let mut wal_id = state.wal.id()?;
-    let is_wal_empty = state.wal.last().is_none();
+    let wal_id = state.wal.id()?;
+    let has_entries = state.wal.last().is_some();
+    let is_single_node = state.replication.source.is_none();
 
-    if let Some(stored) = stored
-        && Some(stored.wal_id) != wal_id
-        && !is_wal_empty
-    {
-        if state.replication.source.is_some() {
+    if let Some(stored) = stored {
+        let has_lost_id =
+            is_single_node && has_entries && wal_id.is_none() && may_adopt_wal(state, flushed)?;
+        if wal_id == Some(stored.wal_id) || has_lost_id {
+            let identity = continue_wal(state, stored, flushed)?;
+            *state.identity.write() = identity;
+            return Ok(WalPairing::SameCatalog);
+        }
+
+        if has_entries {
+            if is_single_node {
+                let path = state.config.wal_dir.clone();
+                return Err(StorageError::ForeignWal { path });
+            }
             keep_copy(state, wal_id)?;
-        } else if wal_id.is_none() && may_adopt_wal(state, flushed)? {
-            state.wal.set_id(stored.wal_id)?;
-            wal_id = Some(stored.wal_id);
-        } else {
-            let path = state.config.wal_dir.clone();
-            return Err(StorageError::ForeignWal { path });
         }
     }
 
-    let identity = match stored {
-        Some(stored) if Some(stored.wal_id) == wal_id => stored,
-        _ => create_identity(state, stored)?,
-    };
+    let identity = create_identity(state, stored, flushed)?;
     *state.identity.write() = identity;
 
-    if stored.map(|stored| stored.wal_id) == wal_id || is_wal_empty {
-        Ok(WalPairing::SameCatalog)
-    } else {
+    let predates_ids = stored.is_none() && wal_id.is_none();
+    if has_entries && !predates_ids {
         Ok(WalPairing::OtherCatalog)
+    } else {
+        Ok(WalPairing::SameCatalog)
     }
+}
+
+/// Goes on with the catalog's WAL, which may have lost its id, or be an old copy.
+fn continue_wal(
+    state: &EngineState,
+    stored: CatalogIdentity,
+    flushed: u64,
+) -> Result<CatalogIdentity> {
+    if is_old_copy(state, flushed)? {
+        return renew_wal_id(state, stored, flushed);
+    }
+
+    if state.wal.id()?.is_none() {
+        state.wal.set_id(stored.wal_id, flushed)?;
+    }
+    Ok(stored)
+}
+
+/// The catalog keeps its own id, since that owns the mirror.
+///
+/// A crash must not leave two different WAL ids, which a start would refuse. In between, the WAL therefore has none, but
+/// knows the catalog. The next start adopts it, finds it still behind, and begins again.
+fn renew_wal_id(
+    state: &EngineState,
+    stored: CatalogIdentity,
+    flushed: u64,
+) -> Result<CatalogIdentity> {
+    tracing::warn!(
+        "the WAL in storage.wal_dir ends before the last flush, so the latest points may be missing: it is an old \
+         copy, or a power failure has cost its unsynced entries. If its disk is not mounted, stop the node and mount it"
+    );
+
+    if let Some(checkpoint) = state.catalog.checkpoint() {
+        state.wal.set_catalog_checkpoint(checkpoint)?;
+    }
+    state.wal.erase_id()?;
+
+    let identity = CatalogIdentity {
+        wal_id: WalId::random(),
+        ..stored
+    };
+    let mut transaction = CatalogTransaction::default();
+    transaction.put_identity(&identity);
+    state.catalog.commit(transaction)?;
+
+    state.wal.set_id(identity.wal_id, flushed)?;
+    Ok(identity)
 }
 
 /// A bad sector may cost a WAL its id. The node goes on with it if it knows the catalog, or if all of it is replayed.
@@ -66,6 +130,7 @@ fn may_adopt_wal(state: &EngineState, flushed: u64) -> Result<bool> {
 fn create_identity(
     state: &EngineState,
     stored: Option<CatalogIdentity>,
+    flushed: u64,
 ) -> Result<CatalogIdentity> {
     if stored.is_some() {
         tracing::warn!(
@@ -81,7 +146,7 @@ fn create_identity(
         _ => CatalogId::random(),
     };
     let wal_id = WalId::random();
-    state.wal.set_id(wal_id)?;
+    state.wal.set_id(wal_id, flushed)?;
 
     let identity = CatalogIdentity { catalog_id, wal_id };
     let mut transaction = CatalogTransaction::default();

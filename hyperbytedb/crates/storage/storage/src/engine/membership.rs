@@ -75,7 +75,7 @@ impl Engine {
             catalog_id: CatalogId::random(),
             wal_id: WalId::random(),
         };
-        self.state.wal.set_id(identity.wal_id)?;
+        self.state.wal.set_id(identity.wal_id, 0)?;
         let mut transaction = CatalogTransaction::default();
         transaction.put_identity(&identity);
         transaction.put_lineage(self.state.catalog.lineage()?);

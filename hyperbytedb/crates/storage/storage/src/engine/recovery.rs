@@ -19,7 +19,7 @@ use crate::ddl::field::free_all_field_types;
 use crate::ddl::index_cleanup::remove_deleted_series;
 use crate::engine::corrupt_wal::{self, EntryPosition, MissingEntries};
 use crate::engine::file_check::{check_files, check_reachable, purge_later};
-use crate::engine::identity::{WalPairing, load_or_create_identity};
+use crate::engine::identity::{WalPairing, is_current_wal, load_or_create_identity};
 use crate::engine::progress::{StartupProgress, StartupStep};
 use crate::error::{Result, StorageError};
 use crate::files::{DirectoryListing, EVICTED_SUFFIX, FileHandle, PurgeQueue};
@@ -53,7 +53,7 @@ pub(crate) fn recover(
     let position = state.catalog.flush_position()?;
     check_catalog_not_lost(state)?;
 
-    let early_listing = if state.catalog.is_complete() {
+    let early_listing = if state.catalog.is_complete() && is_current_wal(state, position.flushed)? {
         None
     } else {
         // A start that is refused for evicted files must not make the WAL confirm this catalog first.
@@ -252,9 +252,11 @@ fn check_catalog_not_lost(state: &EngineState) -> Result<()> {
         let file = path.strip_suffix(EVICTED_SUFFIX).unwrap_or(path);
         file.ends_with(".parquet")
     };
+    // After a single node's clean stop, only the truncated position shows that the node has points.
+    let has_flushed_points = state.replication.source.is_none() && state.wal.end()? > 0;
     let data_path = if state.data_files.store().list()?.iter().any(is_data) {
         &state.config.data_dir
-    } else if state.wal.last().is_some() {
+    } else if state.wal.last().is_some() || has_flushed_points {
         &state.config.wal_dir
     } else {
         return Ok(());

@@ -29,12 +29,17 @@ impl Engine {
         self.state.check_stores().err()
     }
 
-    /// Makes the WAL fail if its disk was unmounted or replaced. Writes would still succeed on the old disk, where the
-    /// next start does not look. It may block on a disk that hangs.
-    pub fn fail_detached_wal(&self) {
-        if self.state.is_wal_detached() {
-            self.state.wal.give_up("its disk was unmounted or replaced");
-        }
+    /// Returns true if the disk of the WAL or the catalog was unmounted or replaced. The engine must not be dropped then:
+    /// closing RocksDB deletes the files that it does not know from whichever directory its path leads to.
+    #[must_use]
+    pub fn has_detached_store(&self) -> bool {
+        self.state.detached_store().is_some()
+    }
+
+    /// Makes the WAL fail if a store is detached. Writes would still succeed on the old disk, where the next start does
+    /// not look. It may block on a disk that hangs.
+    pub fn fail_wal_if_detached(&self) {
+        self.state.fail_wal_if_detached();
     }
 
     /// Checks that the directories of the WAL and the catalog take synced writes now. On a full disk, it first gives up

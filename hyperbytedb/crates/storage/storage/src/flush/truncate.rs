@@ -39,6 +39,26 @@ pub(crate) fn truncate(state: &EngineState) -> Result<()> {
     Ok(())
 }
 
+/// Also truncates the open segment of a single node. If the next start had another WAL, those entries would get this one
+/// refused when it returns, and the rebuild would bring back their deleted points.
+///
+/// # Errors
+/// When the WAL cannot be truncated.
+pub(crate) fn truncate_before_stop(state: &EngineState) -> Result<()> {
+    let _no_flush = state.flush.running.lock();
+    state.fail_wal_if_detached();
+
+    // A rebuild can take the points of a missing or corrupt file from the entries.
+    let may_need_entries =
+        state.replication.source.is_some() || !state.data_files.corrupt_paths().is_empty();
+    if may_need_entries || state.wal.check_writable().is_err() {
+        return Ok(());
+    }
+
+    state.wal.close_segment();
+    truncate(state)
+}
+
 /// The position up to which the size and age limits force truncation. When the disk is low on space, the size limit
 /// is zero.
 fn forced_truncation_position(state: &EngineState, source: &ReplicationSource) -> Result<u64> {

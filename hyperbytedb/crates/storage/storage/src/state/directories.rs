@@ -124,6 +124,14 @@ fn read_lock(directory: &Path) -> io::Result<(u64, u64)> {
     Ok((file.dev(), file.ino()))
 }
 
+/// Returns true if a store's path no longer leads to the lock file that is open. A read error proves nothing.
+fn is_detached(directory: &Path, open_lock: (u64, u64)) -> bool {
+    match read_lock(directory) {
+        Ok(found) => found != open_lock,
+        Err(error) => error.kind() == io::ErrorKind::NotFound,
+    }
+}
+
 fn read_catalog_lock(config: &EngineConfig) -> Result<(u64, u64)> {
     let directory = &config.meta_dir;
     read_lock(directory).map_err(|error| StorageError::io("cannot read", directory, error))
@@ -197,16 +205,36 @@ impl EngineState {
         self.data_files.store().check_mounted()
     }
 
-    /// Returns true if the WAL's path no longer leads to the files that are open. A read error proves nothing.
-    pub fn is_wal_detached(&self) -> bool {
-        let Some(opened) = self.directories.wal_lock else {
-            return false;
-        };
+    /// The directory of the WAL or the catalog, if its path no longer leads to the files that are open.
+    pub fn detached_store(&self) -> Option<&Path> {
+        let stores = [
+            (&self.config.wal_dir, self.directories.wal_lock),
+            (&self.config.meta_dir, Some(self.directories.catalog_lock)),
+        ];
 
-        match read_lock(&self.config.wal_dir) {
-            Ok(found) => found != opened,
-            Err(error) => error.kind() == io::ErrorKind::NotFound,
+        stores
+            .into_iter()
+            .find(|(directory, lock)| lock.is_some_and(|lock| is_detached(directory, lock)))
+            .map(|(directory, _)| directory.as_path())
+    }
+
+    /// The catalog stays writable, so that the points in memory can be flushed if it is in its place, or comes back.
+    pub fn fail_wal_if_detached(&self) {
+        if let Some(directory) = self.detached_store() {
+            let reason = format!(
+                "the disk of {} was unmounted or replaced",
+                directory.display()
+            );
+            self.wal.give_up(&reason);
         }
+    }
+
+    /// Returns false if the WAL's directory is empty, or has another WAL or an earlier copy.
+    pub fn is_wal_in_place(&self) -> Result<bool> {
+        let found = StoreIdentity::read(&self.config.wal_dir, KvPurpose::Wal)?;
+        Ok(found
+            .zip(self.directories.wal.as_ref())
+            .is_some_and(|(found, opened)| found.continues(opened)))
     }
 
     /// Returns true if the WAL's directory is empty, as on a new disk.
@@ -219,6 +247,9 @@ impl EngineState {
 
     /// Fails if the next start might find the transaction of a flush without its files, or the reverse.
     pub fn check_flush_target(&self) -> Result<()> {
+        // A flush may come before the next poll, and must not truncate the WAL on a disk that was just mounted.
+        self.fail_wal_if_detached();
+
         let config = &self.config;
         self.directories.mount_points.check_without_wal(config)?;
         if self.wal.check_writable().is_ok() {

@@ -241,7 +241,7 @@ impl Wal {
         self.kv.sync()
     }
 
-    /// The id of this WAL; positions of another WAL have no meaning here. `None` if it never had one.
+    /// The id of this WAL; positions of another WAL have no meaning here. `None` if it has none.
     ///
     /// # Errors
     /// When the record cannot be read.
@@ -250,16 +250,42 @@ impl Wal {
         Ok(record.and_then(|id| Some(WalId(u64::from_be_bytes(*id.first_chunk()?)))))
     }
 
-    /// Gives the WAL an id, durably.
+    /// Gives the WAL an id, durably. A truncation under the former id says nothing about the new positions, so
+    /// `truncated` replaces its record. No entry is removed.
     ///
     /// # Errors
     /// When it cannot be written.
-    pub fn set_id(&self, id: WalId) -> Result<()> {
-        let id = id.0.to_be_bytes();
-        // A truncation under the former id says nothing about the new positions.
-        let records = [(IDENTITY_KEY, &id[..]), (TRUNCATED_KEY, &entry_key(0)[..])];
+    pub fn set_id(&self, id: WalId, truncated: u64) -> Result<()> {
+        self.write_records(&[
+            (IDENTITY_KEY, &id.0.to_be_bytes()),
+            (TRUNCATED_KEY, &entry_key(truncated)),
+        ])
+    }
+
+    /// Leaves the WAL without an id, durably.
+    ///
+    /// # Errors
+    /// When that cannot be written.
+    pub fn erase_id(&self) -> Result<()> {
+        self.write_records(&[(IDENTITY_KEY, &[])])
+    }
+
+    fn write_records(&self, records: &[(&[u8], &[u8])]) -> Result<()> {
         self.kv
-            .write_into(DEFAULT_FAMILY, records.into_iter(), true)
+            .write_into(DEFAULT_FAMILY, records.iter().copied(), true)
+    }
+
+    /// The highest position that the WAL has, or has truncated; 0 if there is none.
+    ///
+    /// # Errors
+    /// When the record cannot be read.
+    pub fn end(&self) -> Result<u64> {
+        let truncated = self
+            .kv
+            .get(TRUNCATED_KEY)?
+            .as_deref()
+            .and_then(decode_sequence);
+        Ok(truncated.max(self.last()).unwrap_or(0))
     }
 
     /// The transaction count that the catalog last recorded, with the id of that catalog.
@@ -394,6 +420,11 @@ impl Wal {
         segments.kept_count = Some(count);
     }
 
+    /// Lets a truncation drop the newest segment, however small it is. The next append begins another.
+    pub fn close_segment(&self) {
+        self.segments.lock().is_open = false;
+    }
+
     /// Removes the entries up to and including `through` from disk, except those that share a segment with later
     /// entries.
     ///
@@ -410,16 +441,27 @@ impl Wal {
         if truncated.is_empty() && !has_legacy {
             return Ok(());
         }
-        let dropped = truncated
-            .iter()
-            .try_for_each(|first| self.kv.drop_family(&segment_name(*first)));
-        let result = dropped.and_then(|()| self.record_truncation(through, has_legacy));
+
+        let result = self
+            .drop_segments(&truncated, through)
+            .and_then(|()| self.record_truncation(through, has_legacy));
         if result.is_err() {
             let mut segments = self.segments.lock();
             segments.has_legacy_entries |= has_legacy;
             segments.restore(truncated);
         }
         result
+    }
+
+    fn drop_segments(&self, starts: &[u64], through: u64) -> Result<()> {
+        if self.last() <= Some(through) {
+            // Otherwise a crash would set the end of the WAL back, and the next start would take it for an old copy.
+            self.write_records(&[(TRUNCATED_KEY, &entry_key(through))])?;
+        }
+
+        starts
+            .iter()
+            .try_for_each(|first| self.kv.drop_family(&segment_name(*first)))
     }
 
     /// Records how far the WAL is truncated. A rebuild finds holes by it. Flushing it also makes RocksDB start a

@@ -1,6 +1,7 @@
 //! Starts and rebuilds in directories that were copied at different times.
 
 mod returning;
+mod wal_ends;
 
 use std::fs;
 use std::path::{Path, PathBuf};

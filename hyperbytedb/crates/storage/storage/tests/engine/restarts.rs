@@ -221,3 +221,17 @@ fn cluster_node_flushes_unsynced_entries_only_if_its_peers_will_learn_of_a_gap()
     let gap = engine.local_entries(0, 1 << 20).unwrap().gap;
     assert_eq!(gap.unwrap().through, 2);
 }
+
+#[test]
+fn cluster_node_flushes_unsynced_entries_when_it_stops_beside_another_wal() {
+    let mut machine = Machine::new();
+    machine.config.replication = Some(ReplicationConfig::default());
+    machine.config.sync = SyncPolicy::Interval(Duration::from_secs(3600));
+    drop(crate::common::open(&machine.path("other"), |_| {}));
+    let engine = machine.open_with_failed_wal();
+
+    machine.exchange("wal", "other/wal");
+    engine.flush_before_stop().unwrap();
+    machine.abandon(engine);
+    assert_eq!(times(&machine.open()), [1, 2]);
+}

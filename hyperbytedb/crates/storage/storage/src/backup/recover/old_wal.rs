@@ -77,7 +77,7 @@ impl OldWal {
             wal.append(sequence, std::iter::once(entry), false)
         })?;
         wal.sync()?;
-        wal.set_id(REBUILT_WAL_ID)?;
+        wal.set_id(REBUILT_WAL_ID, 0)?;
 
         Ok(Self {
             state,
@@ -90,6 +90,11 @@ impl OldWal {
     /// Puts a new WAL in place, and returns the directory of the old one. Call it last, since the lock of an intact WAL
     /// keeps a node from starting.
     pub fn close(self) -> Result<Option<PathBuf>> {
+        if !self.survey.has_entries() {
+            // Its truncated position would make a start take a rebuilt catalog without databases for a lost one.
+            self.wal.set_id(REBUILT_WAL_ID, 0)?;
+        }
+
         drop(self.wal);
         self.replacement.map(Replacement::swap).transpose()
     }

@@ -17,7 +17,7 @@ use crate::change_helpers::ApplyChanges;
 use crate::common::{batch, copy_tree, delete, float, table, visible_values, write};
 use crate::crash::FailAfterEffects;
 
-fn replace_directory(name: &str, source: &TempDir, target: &TempDir) {
+pub(super) fn replace_directory(name: &str, source: &TempDir, target: &TempDir) {
     fs::remove_dir_all(target.path().join(name)).unwrap();
     copy_tree(&source.path().join(name), &target.path().join(name));
 }
@@ -196,6 +196,44 @@ fn kept_orphans_are_taken_in_unless_the_node_has_peers_or_their_column_has_anoth
     // Hiding the dropped point in the WAL would also hide the older one.
     assert_values(&engine, "m", &[1, 2]);
     assert_eq!(visible_values(&engine, "retyped").len(), 1);
+}
+
+#[test]
+fn files_whose_columns_have_other_names_are_set_aside_with_or_without_a_catalog() {
+    let flush_float = |engine: &Engine, day: i64| {
+        write(
+            engine,
+            batch("m", &[("a", day * DAY, &[("v", float(1.5))])]),
+        );
+        engine.flush().unwrap();
+    };
+    let (old, engine) = new_node();
+    flush_value(&engine, "m", 1, 1);
+    flush_float(&engine, 100);
+    write(
+        &engine,
+        batch("m", &[("a", 200 * DAY, &[("w", float(2.5))])]),
+    );
+    engine.flush().unwrap();
+    drop(engine);
+
+    for has_catalog in [true, false] {
+        let (directory, engine) = new_node();
+        flush_float(&engine, 300);
+        engine.flush_before_stop().unwrap();
+        drop(engine);
+        copy_tree(&old.path().join("data"), &directory.path().join("data"));
+        if !has_catalog {
+            fs::remove_dir_all(directory.path().join("meta")).unwrap();
+        }
+
+        assert_eq!(recover(&config(&directory)).unwrap().left_out.len(), 2);
+        let days: Vec<i64> = visible_values(&start(&directory), "m")
+            .into_keys()
+            .map(|(_, time, _)| time / DAY)
+            .collect();
+        assert_eq!(days, [200, 300]);
+    }
 }
 
 #[test]
