@@ -27,6 +27,7 @@ mod remote_write;
 mod request_heads;
 mod scans;
 mod select_into;
+mod small_answers;
 mod statements;
 mod subqueries;
 mod system_names;

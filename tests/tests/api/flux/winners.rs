@@ -93,6 +93,23 @@ fn selector_of_groups_reads_only_the_winners_a_second_time() {
 }
 
 #[test]
+fn filtered_last_of_a_group_comes_from_its_last_series_even_if_others_are_newer() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE db");
+    let line = |row| format!("m,host={} a={row} {}\n", row / 400, 4_000 - row);
+    node.client()
+        .write("db", &(0..4_000).map(line).collect::<String>());
+
+    let script = r#"from(bucket: "db") |> range(start: 0, stop: 1)
+        |> filter(fn: (r) => r._field == "a" and r._value > 0.0) |> group() |> last()"#;
+    let (plain, _) = ask(&node, script, false);
+    let (pushed, rows_read) = ask(&node, script, true);
+    assert_eq!(difference(&plain, &pushed), None);
+    assert!(rows_read.is_some_and(|rows| rows < 400), "{rows_read:?}");
+}
+
+#[test]
 fn last_of_a_group_keeps_the_sign_of_its_zero() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();

@@ -215,6 +215,7 @@ fn outputs(fields: &[SelectedField], aggregate: &Aggregate) -> Vec<(Range<usize>
                         tags: Vec::new(),
                         limit,
                         top_n: None,
+                        end_rows: None,
                     },
                 )
             };

@@ -6,6 +6,7 @@
 
 mod predicate;
 
+use std::borrow::Cow;
 use std::fmt;
 
 use arrow_array::RecordBatch;
@@ -62,6 +63,8 @@ pub enum ScanOutput {
         limit: Option<u64>,
         /// If set, the reader may omit rows that are not in the top or bottom N.
         top_n: Option<TopN>,
+        /// If set, the reader may omit all other rows.
+        end_rows: Option<EndRows>,
     },
     /// One row for each group. With a window, one row for each bucket of a group in which any call has a value. `time`
     /// is the start of the bucket, or of the scan without a window. A call without a value in the bucket is null.
@@ -101,6 +104,21 @@ pub struct TopN {
     pub count: usize,
     pub bottom: bool,
     pub window: Option<BucketInterval>,
+}
+
+/// The oldest or newest points of each group among those that have a field, including all ties.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct EndRows {
+    /// The index among the fields.
+    pub field: usize,
+    pub end: SeriesEnd,
+}
+
+/// One end of a series.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SeriesEnd {
+    First,
+    Last,
 }
 
 /// One aggregate or selector over one field.
@@ -232,6 +250,9 @@ pub struct ScanPlan {
     pub rows: u64,
 }
 
+/// Receives the values of a group's dimensions. It must be quick, since writes to the table may wait for it.
+pub type GroupVisitor<'a> = dyn FnMut(&[Cow<'_, str>]) + 'a;
+
 /// Executes scans. Call it only on threads that may block.
 pub trait ScanReader: Send + Sync {
     /// Starts a scan.
@@ -240,6 +261,18 @@ pub trait ScanReader: Send + Sync {
     /// Fails if the engine or a file cannot be read, or a limit of `context` is exceeded. The iterator may also return
     /// errors.
     fn scan(&self, scan: &Scan, context: &QueryContext) -> Result<BatchStream, QueryError>;
+
+    /// Calls `visit` at least once for each group of a scan that has a point with any field, in any order. The scan's
+    /// filter must concern only tags, and its output is ignored.
+    ///
+    /// # Errors
+    /// As [`ScanReader::scan`].
+    fn visit_groups(
+        &self,
+        scan: &Scan,
+        context: &QueryContext,
+        visit: &mut GroupVisitor<'_>,
+    ) -> Result<(), QueryError>;
 
     /// Describes how a scan would be executed, without reading rows; `None` if the measurement does not exist.
     ///

@@ -59,6 +59,7 @@ pub fn run_outermost<'a>(
         reader,
         context,
         budget: MemoryBudget::new(context),
+        series_filters: Arc::default(),
     };
     let scope = SelectScope {
         time: effective_time_range(select, context),
@@ -132,11 +133,16 @@ pub fn run<'a>(
     mut scope: SelectScope,
     scan_context: &ScanContext<'a>,
 ) -> Result<BlockStream<'a>, QueryError> {
-    scope.groups = slimit::limited_groups(select, &scope, scan_context)?.map(Arc::new);
+    let mut scan_context = scan_context.clone();
+    if let Some(page) = slimit::find_page(select, &scope, &scan_context)? {
+        scope.groups = Some(Arc::new(page.groups));
+        scan_context.series_filters = Arc::new(page.series_filters);
+    }
+
     let blocks = if select.is_raw() {
-        raw::run_raw(select, &scope, scan_context)?
+        raw::run_raw(select, &scope, &scan_context)?
     } else {
-        run_functions(select, &scope, scan_context)?
+        run_functions(select, &scope, &scan_context)?
     };
     slimit::limit_groups(select, scope, blocks, &scan_context.budget)
 }

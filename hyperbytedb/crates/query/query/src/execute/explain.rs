@@ -16,8 +16,8 @@ use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::output::SeriesChunk;
 use crate::scan::{
-    AggregateCall, AggregateFunction, BatchStream, Scan, ScanOutput, ScanPlan, ScanReader,
-    ScanWindow,
+    AggregateCall, AggregateFunction, BatchStream, GroupVisitor, Scan, ScanOutput, ScanPlan,
+    ScanReader, ScanWindow, SeriesEnd,
 };
 use crate::schema::SchemaView;
 use crate::show::{result_chunk, string_column};
@@ -143,6 +143,18 @@ impl ScanReader for RecordingReader<'_> {
         })))
     }
 
+    fn visit_groups(
+        &self,
+        scan: &Scan,
+        context: &QueryContext,
+        visit: &mut GroupVisitor<'_>,
+    ) -> Result<(), QueryError> {
+        if !self.analyze {
+            return Ok(());
+        }
+        self.reader.visit_groups(scan, context, visit)
+    }
+
     fn explain(&self, scan: &Scan, context: &QueryContext) -> Result<Option<ScanPlan>, QueryError> {
         self.reader.explain(scan, context)
     }
@@ -235,6 +247,7 @@ fn describe_output(output: &ScanOutput) -> String {
             tags,
             limit,
             top_n,
+            end_rows,
         } => {
             let names = fields.iter().map(|field| &field.name).chain(tags);
             let mut text = format!(
@@ -247,6 +260,13 @@ fn describe_output(output: &ScanOutput) -> String {
             }
             if let Some(top_n) = top_n {
                 let _infallible = write!(text, ", top or bottom {} per series", top_n.count);
+            }
+            if let Some(rows) = end_rows {
+                let end = match rows.end {
+                    SeriesEnd::First => "first",
+                    SeriesEnd::Last => "last",
+                };
+                let _infallible = write!(text, ", {end} {} per group", fields[rows.field].name);
             }
             text
         }

@@ -10,6 +10,7 @@ mod distribution;
 mod entries;
 mod filter;
 mod first_last;
+mod group_listing;
 mod groups;
 mod limit;
 mod page_filter;
@@ -41,7 +42,9 @@ use super::open::{Snapshot, ViewSource};
 use super::plan::base_plan;
 use crate::context::QueryContext;
 use crate::error::QueryError;
-use crate::scan::{BatchStream, Scan, ScanOutput, ScanPlan, ScanReader, TableName, TimeSpan};
+use crate::scan::{
+    BatchStream, GroupVisitor, Scan, ScanOutput, ScanPlan, ScanReader, TableName, TimeSpan,
+};
 
 pub use series::{FieldPoints, SeriesPoints, SeriesScan, SeriesStream};
 pub use slices::{GroupSlice, GroupSlices};
@@ -115,10 +118,20 @@ impl ScanReader for DirectReader {
         ranges::read(&self.views, scan, &units, self.max_threads, context)
     }
 
+    fn visit_groups(
+        &self,
+        scan: &Scan,
+        context: &QueryContext,
+        visit: &mut GroupVisitor<'_>,
+    ) -> Result<(), QueryError> {
+        group_listing::visit_groups(&self.views, scan, context, visit)
+    }
+
     fn explain(&self, scan: &Scan, context: &QueryContext) -> Result<Option<ScanPlan>, QueryError> {
         Ok(self.open(scan, context)?.map(|units| ScanPlan {
             executor: "direct",
             reason: match scan.output {
+                _ if units.limit_scan().is_some() => "series are searched from one end",
                 ScanOutput::Rows { .. } => "raw points are read in storage order",
                 ScanOutput::Aggregates { .. } if !units.summaries.is_empty() => {
                     "summaries replace rows where possible"

@@ -32,6 +32,21 @@ impl Predicate {
             text: Some(Arc::new(text)),
         }
     }
+
+    /// Also requires a condition on tags. The text stays the same.
+    #[must_use]
+    pub fn and_tags(self, tags: SeriesFilter) -> Self {
+        let mut parts = match self.condition {
+            Condition::All(parts) => parts,
+            other => vec![other],
+        };
+        parts.push(Condition::Tags(tags));
+
+        Self {
+            condition: Condition::all(parts),
+            text: self.text,
+        }
+    }
 }
 
 impl From<Condition> for Predicate {

@@ -59,6 +59,7 @@ pub(super) fn run_raw<'a>(
         allow_mixed_types: true,
         sorted_by_time: false,
         top_n: None,
+        end_rows: None,
         bounded_columns: Vec::new(),
     };
     let input = source::read_rows(select, &request, scans)?;

@@ -1,7 +1,11 @@
 //! Reads the rows of a statement's sources.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use influxql::Interval;
 use influxql::ast::{DataType, Expr};
+use storage::SeriesFilter;
 
 use super::batches::into_blocks;
 use super::subquery_rows;
@@ -16,7 +20,10 @@ use crate::memory_budget::MemoryBudget;
 use crate::plan::filter::{TableFilter, for_table};
 use crate::plan::predicate;
 use crate::plan::{PlanSource, SelectPlan, SourceTable};
-use crate::scan::{FieldRef, FieldType, Scan, ScanOutput, ScanReader, TimeSpan, TopN};
+use crate::scan::{
+    Condition, EndRows, FieldRef, FieldType, Predicate, Scan, ScanOutput, ScanReader, TimeSpan,
+    TopN,
+};
 
 /// The context that all steps of a statement share.
 #[derive(Clone)]
@@ -24,6 +31,8 @@ pub struct ScanContext<'a> {
     pub reader: &'a dyn ScanReader,
     pub context: &'a QueryContext,
     pub budget: MemoryBudget,
+    /// By measurement, the series to which `SLIMIT` and `SOFFSET` restrict all scans.
+    pub series_filters: Arc<BTreeMap<String, SeriesFilter>>,
 }
 
 /// A column requested from every source.
@@ -75,6 +84,8 @@ pub struct RowRequest {
     pub bounded_columns: Vec<usize>,
     /// If set, tables may omit rows that are not in the top or bottom N. Its `field` is an index into `columns`.
     pub top_n: Option<TopN>,
+    /// If set, tables may omit all other rows. Its `field` is an index into `columns`.
+    pub end_rows: Option<EndRows>,
 }
 
 /// The rows of all sources of a statement that match its condition.
@@ -235,6 +246,10 @@ fn scan_table<'a>(
         let field = fields.position(&field)?;
         needs_no_cast.then_some(TopN { field, ..top_n })
     });
+    let end_rows = request.end_rows.and_then(|rows| match origins[rows.field] {
+        ColumnOrigin::Scanned(field) if field < fields.len() => Some(EndRows { field, ..rows }),
+        _ => None,
+    });
 
     let types: Vec<Option<DataType>> = request
         .columns
@@ -252,6 +267,7 @@ fn scan_table<'a>(
             tags: tags.into_vec(),
             limit: request.limit,
             top_n,
+            end_rows,
         },
     };
 
@@ -346,6 +362,21 @@ pub fn run_scan<'a>(scan: &Scan, scans: &ScanContext<'a>) -> Result<BlockStream<
     if scan.time.is_empty() {
         return Ok(Box::new(std::iter::empty()));
     }
-    let batches = scans.reader.scan(scan, scans.context)?;
+
+    let batches = match scans.series_filters.get(&scan.table.measurement) {
+        Some(series) => scans
+            .reader
+            .scan(&restrict_scan(scan, series.clone()), scans.context)?,
+        None => scans.reader.scan(scan, scans.context)?,
+    };
     Ok(into_blocks(batches, scan, scans.context))
+}
+
+fn restrict_scan(scan: &Scan, series: SeriesFilter) -> Scan {
+    let mut restricted = scan.clone();
+    restricted.filter = Some(match restricted.filter {
+        Some(filter) => filter.and_tags(series),
+        None => Predicate::with_text(Condition::Tags(series), "the series within SLIMIT"),
+    });
+    restricted
 }

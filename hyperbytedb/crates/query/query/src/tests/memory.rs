@@ -13,8 +13,8 @@ use crate::expression::column::{Column, ColumnBuilder};
 use crate::expression::compare_with_number;
 use crate::expression::value::Value;
 use crate::scan::{
-    AggregateCall, AggregateFunction, BatchStream, Condition, FieldRef, FieldType, Scan,
-    ScanOutput, ScanPlan, ScanReader, ScanWindow, TableName, TestInput, TimeSpan,
+    AggregateCall, AggregateFunction, BatchStream, Condition, FieldRef, FieldType, GroupVisitor,
+    Scan, ScanOutput, ScanPlan, ScanReader, ScanWindow, TableName, TestInput, TimeSpan,
 };
 use crate::schema::{
     PolicyInfo, SchemaView, SeriesSelection, TableInfo, TagPair, TagValuesRequest,
@@ -416,6 +416,32 @@ impl ScanReader for MemoryDatabase {
             .map(|from| Ok(batch.slice(from, step.min(batch.num_rows() - from))))
             .collect();
         Ok(Box::new(batches.into_iter()))
+    }
+
+    fn visit_groups(
+        &self,
+        scan: &Scan,
+        _context: &QueryContext,
+        visit: &mut GroupVisitor<'_>,
+    ) -> Result<(), QueryError> {
+        let rows = MemoryDatabase::table(self, &scan.table)
+            .into_iter()
+            .flat_map(|table| &table.rows)
+            .filter(|row| scan.time.contains(row.time))
+            .filter(|row| {
+                scan.filter
+                    .iter()
+                    .all(|filter| row.meets(&filter.condition))
+            });
+        for row in rows {
+            let values: Vec<_> = scan
+                .dimensions
+                .iter()
+                .map(|key| row.tag(key).into())
+                .collect();
+            visit(&values);
+        }
+        Ok(())
     }
 
     fn explain(

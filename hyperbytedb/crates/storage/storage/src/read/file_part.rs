@@ -31,6 +31,8 @@ pub struct FilePart {
     pub(crate) file: Arc<FileHandle>,
     pub(crate) ranges: Vec<RowRange>,
     pub rows: u64,
+    /// Inherited from the part that this one was cut from, because a range that is cut no longer knows its times.
+    is_within_time_range: bool,
 }
 
 impl FilePart {
@@ -40,6 +42,7 @@ impl FilePart {
             file,
             rows: range.rows,
             ranges: vec![range],
+            is_within_time_range: range.times.is_some(),
         }
     }
 
@@ -67,6 +70,7 @@ impl FilePart {
     pub(crate) fn push(&mut self, range: RowRange) {
         self.rows += range.rows;
         self.ranges.push(range);
+        self.is_within_time_range &= range.times.is_some();
     }
 
     /// The time range of the part's whole file.
@@ -79,7 +83,11 @@ impl FilePart {
     #[must_use]
     pub fn split(&self, max_rows: u64) -> Vec<FilePart> {
         let pieces = self.ranges.iter().flat_map(|range| range.split(max_rows));
-        Self::from_ranges(&self.file, pieces.collect(), max_rows)
+        let mut parts = Self::from_ranges(&self.file, pieces.collect(), max_rows);
+        for part in &mut parts {
+            part.is_within_time_range |= self.is_within_time_range;
+        }
+        parts
     }
 
     /// The number of series in the part.
@@ -99,14 +107,15 @@ impl FilePart {
         })
     }
 
-    /// The first or last `rows` rows of each series. The time of a single such row is known from the footer if the
-    /// whole series is within the query's time range.
+    /// The first or last rows of each series. `rows` tells how many, given the series and the number that it has.
+    /// The time of a single such row is known from the footer if the whole series is within the query's time range.
     #[must_use]
-    pub fn first_or_last_rows(&self, from_end: bool, rows: u64) -> FilePart {
+    pub fn end_rows(&self, from_end: bool, rows: impl Fn(SeriesId, u64) -> u64) -> FilePart {
         let mut ranges = Vec::new();
         for series_ranges in self.ranges.chunk_by(|a, b| a.series == b.series) {
             let start = ranges.len();
-            let mut remaining = rows;
+            let total = series_ranges.iter().map(|range| range.rows).sum();
+            let mut remaining = rows(series_ranges[0].series, total);
             let mut take = |range: &RowRange| {
                 let count = range.rows.min(remaining);
                 remaining -= count;
@@ -137,7 +146,7 @@ impl FilePart {
     /// Returns true if all rows are in the query's time range, so that reading returns each of them.
     #[must_use]
     pub fn is_within_time_range(&self) -> bool {
-        self.ranges.iter().all(|range| range.times.is_some())
+        self.is_within_time_range
     }
 
     /// Restricts the part to the rows at `positions`, which are ascending indexes into the part's rows. `times` holds
@@ -232,6 +241,8 @@ impl FilePart {
         FilePart {
             file: self.file.clone(),
             rows: ranges.iter().map(|range| range.rows).sum(),
+            is_within_time_range: self.is_within_time_range
+                || ranges.iter().all(|range| range.times.is_some()),
             ranges,
         }
     }

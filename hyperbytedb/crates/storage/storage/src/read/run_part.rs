@@ -60,12 +60,13 @@ impl RunPart {
         counts
     }
 
-    /// The first `rows` rows of each series, or the last.
+    /// The first or last rows of each series. `rows` tells how many, given the series and the number that it has.
     #[must_use]
-    pub fn first_or_last_rows(&self, from_end: bool, rows: u64) -> RunPart {
+    pub fn end_rows(&self, from_end: bool, rows: impl Fn(SeriesId, u64) -> u64) -> RunPart {
         let mut part = Self::new(&self.run);
         let mut by_series = self.by_series();
-        for (_, total) in self.series_rows() {
+        for (series, total) in self.series_rows() {
+            let rows = rows(series, total);
             let mut to_skip = if from_end {
                 total.saturating_sub(rows)
             } else {
@@ -155,9 +156,9 @@ mod tests {
         assert_eq!(parts[0].ranges, [0..1, 2..3]);
         assert_eq!(parts[1].ranges.first(), Some(&(3..6)));
         assert_eq!(parts[0].read(&[0]).unwrap().times, [1, 3]);
-        let edge_times = |part: usize, from_end, rows| {
+        let edge_times = |part: usize, from_end, rows: u64| {
             parts[part]
-                .first_or_last_rows(from_end, rows)
+                .end_rows(from_end, |_, _| rows)
                 .read(&[0])
                 .unwrap()
                 .times

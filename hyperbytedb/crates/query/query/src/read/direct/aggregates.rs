@@ -126,6 +126,16 @@ pub fn aggregate_with(
         return plan.finish(total, Vec::new());
     }
 
+    if let Some(limit_scan) = units.limit_scan() {
+        let total = Mutex::new(new_partial());
+        limit_scan.read(scan, units, &plan.groups, context, |rows| {
+            let mut total = total.lock();
+            plan.aggregate_rows(&mut total, rows, rows.by_series(), units)?;
+            total.reserve()
+        })?;
+        return plan.finish(total.into_inner(), Vec::new());
+    }
+
     let has_constant_state = calls.iter().all(|call| call.function.has_constant_state());
     let mut total = match plan.run_pass(&new_partial, units, context) {
         // Each thread has its own copy of the buckets. A scan of several groups is split instead.

@@ -17,18 +17,11 @@ use super::units::{ScanUnit, ScanUnits, map_units};
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::read::cost::{SINGLE_ROW_COST, UNIT_ROWS, VALUES_PER_COST_UNIT};
-use crate::scan::{AggregateCall, AggregateFunction, ScanOutput};
-
-/// One end of a series.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum SeriesEnd {
-    First,
-    Last,
-}
+use crate::scan::{AggregateCall, AggregateFunction, ScanOutput, SeriesEnd};
 
 impl SeriesEnd {
     /// Maps a time to its read priority, which is higher the closer the time is to this end of the series.
-    pub fn priority(self, time: i64) -> i64 {
+    pub(super) fn priority(self, time: i64) -> i64 {
         match self {
             SeriesEnd::First => !time,
             SeriesEnd::Last => time,
@@ -137,7 +130,7 @@ fn read_view(
             view = Cow::Owned(view.for_series(remaining));
         }
 
-        let source_units = split_source(units, &view, source, context)?;
+        let source_units = split_source(units, &view, source, UNIT_ROWS, context)?;
         total_cost += source_units
             .iter()
             .map(|unit| unit_cost(&view, unit))
@@ -206,16 +199,17 @@ pub fn sources_by_priority(view: &ReadView, end: SeriesEnd) -> Vec<(i64, RowSour
     sources
 }
 
-/// Splits a source into units, restricted to the series of the view. A unit is small enough to be read at once, unless
-/// it has only one series.
+/// Splits a source into units, restricted to the series of the view. A unit is small enough to be read at once, and
+/// has at most `unit_rows` rows, unless it has only one series.
 pub fn split_source(
     units: &ScanUnits,
     view: &ReadView,
     source: RowSource,
+    unit_rows: u64,
     context: &QueryContext,
 ) -> Result<Vec<ScanUnit>, QueryError> {
     let max_rows =
-        |time| Ok::<_, QueryError>(units.piece_rows(view, time, context)?.min(UNIT_ROWS));
+        |time| Ok::<_, QueryError>(units.piece_rows(view, time, context)?.min(unit_rows));
     Ok(match source {
         RowSource::Slice(slice) => vec![ScanUnit::Slice(slice)],
         RowSource::Run(run) => {

@@ -1,260 +1,133 @@
-//! Reads the first or the last rows of each group, for `LIMIT`. Reads only the ends of the series, and only
-//! from sources that may contain such rows.
+//! Reads the first or the last matching rows of each group: for `LIMIT`, and for a lone `first` or `last` that has a
+//! filter or needs its whole row. A row matches if it passes the filter and has one of the required fields.
+//!
+//! Sources are opened starting with the one closest to the requested end, and read in rounds. A round takes the next
+//! rows of each series that may still contribute, so no row is read twice. The more rows of a series have been searched,
+//! the more the next round takes. After a few fruitless rounds, these are whole sources, several at a time, as in any
+//! other scan. The values that are read thus depend on the age of the result, and not on the length of the history.
 
-use std::borrow::Cow;
-use std::collections::HashMap;
-use std::sync::Arc;
+mod progress;
+mod rounds;
 
 use parking_lot::Mutex;
-use storage::{ColumnId, ReadView, Rows, SeriesId, SeriesSet};
+use storage::{ColumnId, ReadView, Rows};
 
-use super::first_last::{self, SeriesEnd};
-use super::groups::{NO_GROUP, SeriesGroups};
-use super::source_part::SourcePart;
-use super::units::{ScanUnit, ScanUnits, map_units};
+use self::progress::GroupProgress;
+use self::rounds::RowSearch;
+use super::first_last::required_end;
+use super::groups::SeriesGroups;
+use super::units::ScanUnits;
 use crate::context::QueryContext;
 use crate::error::QueryError;
-use crate::read::cost::{SINGLE_ROW_COST, VALUES_PER_COST_UNIT};
-use crate::scan::{Scan, ScanOutput};
+use crate::read::cost::SINGLE_ROW_COST;
+use crate::read::layout::ColumnLayout;
+use crate::scan::{FieldRef, Scan, ScanOutput, SeriesEnd};
 
-/// The factor by which the per-series row limit grows if too few of the rows read so far have a requested field.
-const GROWTH_FACTOR: u64 = 16;
-
-/// A scan that reads only the first or last `limit` rows of each group.
+/// A scan that reads only the first or last `limit` matching rows of each group, and those with the same times.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LimitScan {
     end: SeriesEnd,
-    /// The maximum number of rows to return for each group.
+    /// At least 1.
     limit: u64,
 }
 
 impl LimitScan {
-    /// Plans a limited read for a scan without a filter; `None` if the scan needs all rows, or if reading only the ends
-    /// of its series would be no faster.
+    /// Plans a limited read; `None` if the scan needs all rows, or if reading only the ends of its series would be no
+    /// faster.
     #[must_use]
     pub fn for_scan(scan: &Scan, view: &ReadView, series_count: u64) -> Option<Self> {
-        let ScanOutput::Rows {
-            limit: Some(limit),
-            top_n: None,
-            ..
-        } = scan.output
-        else {
-            return None;
+        let (end, limit) = match &scan.output {
+            // This pays even for short series, whose rows would otherwise all be sorted.
+            ScanOutput::Rows {
+                end_rows: Some(rows),
+                ..
+            } => {
+                return Some(Self {
+                    end: rows.end,
+                    limit: 1,
+                });
+            }
+            ScanOutput::Rows {
+                limit: Some(limit @ 1..),
+                top_n: None,
+                ..
+            } => {
+                let end = if scan.descending {
+                    SeriesEnd::Last
+                } else {
+                    SeriesEnd::First
+                };
+                (end, *limit)
+            }
+            ScanOutput::Aggregates { calls, .. } if calls.len() == 1 => {
+                (required_end(&scan.output)?, 1)
+            }
+            _ => return None,
         };
-        let end = if scan.descending {
-            SeriesEnd::Last
-        } else {
-            SeriesEnd::First
-        };
-        let cost = limit.saturating_add(SINGLE_ROW_COST);
-        let cost = cost.saturating_mul(series_count);
+
+        let cost = limit
+            .saturating_add(SINGLE_ROW_COST)
+            .saturating_mul(series_count);
         (cost < view.estimate_slice_rows(view.time)).then_some(Self { end, limit })
     }
 
-    /// The maximum number of rows that are read from each source.
+    /// The maximum number of rows that each source contributes.
     #[must_use]
     pub fn max_rows(self, series_count: u64) -> u64 {
         self.limit.saturating_mul(series_count)
     }
 
-    /// Passes the rows to `visit`, and possibly more.
-    ///
-    /// Sources are read starting with the one closest to the requested end. Once a group has enough rows, it is not
-    /// read from sources that are further from that end.
+    /// Passes the rows to `visit`, and possibly further matching ones.
     ///
     /// # Errors
     /// When a file is missing or corrupt, the scan reads too much for a request that runs inline, or `visit` fails.
     pub fn read(
         self,
+        scan: &Scan,
         units: &ScanUnits,
         groups: &SeriesGroups,
         context: &QueryContext,
         visit: impl Fn(&Rows) -> Result<(), QueryError> + Sync,
     ) -> Result<(), QueryError> {
-        let mut lists = units.lists.iter();
-        lists.try_for_each(|list| self.read_view(units, &list.view, groups, context, &visit))
-    }
+        let required = required_columns(&scan.output, &units.layout);
+        let progress = Mutex::new(GroupProgress::new(self, groups, context)?);
+        let mut searches: Vec<RowSearch<'_, '_>> = units
+            .lists
+            .iter()
+            .map(|list| RowSearch::new(self, units, &list.view, &progress, &required, context))
+            .collect();
 
-    fn read_view(
-        self,
-        units: &ScanUnits,
-        whole: &ReadView,
-        groups: &SeriesGroups,
-        context: &QueryContext,
-        visit: &(impl Fn(&Rows) -> Result<(), QueryError> + Sync),
-    ) -> Result<(), QueryError> {
-        let columns = units.layout.column_ids();
-        let budget = &context.scan_budget;
-        let mut view = Cow::Borrowed(whole);
-        let mut progress = Mutex::new(GroupProgress::new(self, groups));
-        let mut total_cost = 0;
-
-        for (priority, source) in first_last::sources_by_priority(whole, self.end) {
-            if progress.get_mut().mark_complete(priority) {
-                let mut remaining = view.series() & &units.series;
-                remaining -= progress.get_mut().complete_series(&remaining);
-                if remaining.is_empty() {
-                    break;
-                }
-                view = Cow::Owned(view.for_series(remaining));
-            }
-
-            let source_units = first_last::split_source(units, &view, source, context)?;
-            total_cost += source_units
-                .iter()
-                .map(|unit| first_last::unit_cost(&view, unit))
-                .sum::<u64>();
-            budget.check(total_cost / VALUES_PER_COST_UNIT)?;
-
-            map_units(&source_units, units.threads, context, |unit| {
-                let mut record = |rows: &Rows| {
-                    progress.lock().record(rows);
-                    visit(rows)
-                };
-                let row_sets = match unit {
-                    ScanUnit::File(part)
-                        if self.limit
-                            <= units.piece_rows(&view, part.file_time_span(), context)? =>
-                    {
-                        self.read_part(part, &view, &columns)?
-                    }
-                    ScanUnit::Run(part) => self.read_part(part, &view, &columns)?,
-                    unit => return units.visit(&view, unit, context, &mut record),
-                };
-                row_sets.iter().try_for_each(|rows| {
-                    budget.add(rows.len() as u64, rows.data_bytes() as u64);
-                    record(rows)
-                })
-            })?;
+        // The views take turns, because a group may have series in each of them.
+        while let Some(search) = searches
+            .iter_mut()
+            .max_by_key(|search| search.next_priority())
+            && let Some(priority) = search.next_priority()
+        {
+            progress.lock().mark_complete(priority);
+            search.read_next_sources(&visit)?;
         }
         Ok(())
     }
-
-    /// Reads the first or last rows of each series in a part. Reads more rows of a series if its rows lack all
-    /// requested fields or fall in a merge window.
-    fn read_part<P: SourcePart>(
-        self,
-        part: &P,
-        view: &ReadView,
-        columns: &[ColumnId],
-    ) -> Result<Vec<Arc<Rows>>, QueryError> {
-        let mut result = Vec::new();
-        let mut remaining = part.for_series(
-            &part
-                .series_rows()
-                .iter()
-                .map(|(series, _)| *series)
-                .collect(),
-        );
-        let mut limit = self.limit;
-        loop {
-            let ends = remaining.take_end_rows(self.end == SeriesEnd::Last, limit);
-            let rows = ends.read(view, columns)?;
-            let complete = self.complete_series(&rows, &remaining, &ends);
-            let incomplete = remaining
-                .series_rows()
-                .into_iter()
-                .map(|(series, _)| series);
-            let incomplete: SeriesSet = incomplete
-                .filter(|series| !complete.contains(*series))
-                .collect();
-            if incomplete.is_empty() {
-                result.push(Arc::new(rows));
-                return Ok(result);
-            }
-            let complete_ranges = rows
-                .by_series()
-                .filter(|(series, _)| complete.contains(*series));
-            let complete_ranges: Vec<_> = complete_ranges.map(|(_, range)| range).collect();
-            result.push(Arc::new(rows.take_ranges(&complete_ranges, None)?));
-            remaining = remaining.for_series(&incomplete);
-            limit = limit.saturating_mul(GROWTH_FACTOR);
-        }
-    }
-
-    /// The series for which enough rows, or all rows, have been read.
-    fn complete_series<P: SourcePart>(self, rows: &Rows, part: &P, ends: &P) -> SeriesSet {
-        let mut complete: SeriesSet = part
-            .series_rows()
-            .into_iter()
-            .zip(ends.series_rows())
-            .filter(|((_, total_rows), (_, rows_read))| total_rows == rows_read)
-            .map(|((series, _), _)| series)
-            .collect();
-        for (series, range) in rows.by_series() {
-            if range.len() as u64 >= self.limit
-                && range.filter(|row| has_value(rows, *row)).count() as u64 >= self.limit
-            {
-                complete.insert(series);
-            }
-        }
-        complete
-    }
 }
 
-/// Returns true if a row has a value in one of the columns.
-fn has_value(rows: &Rows, row: usize) -> bool {
-    rows.columns
+/// The columns of which a matching row has at least one, sorted. Those that only the filter reads are not among them.
+fn required_columns(output: &ScanOutput, layout: &ColumnLayout) -> Vec<ColumnId> {
+    let fields: Vec<&FieldRef> = match output {
+        ScanOutput::Rows {
+            fields,
+            end_rows: Some(rows),
+            ..
+        } => vec![&fields[rows.field]],
+        ScanOutput::Rows { fields, .. } => fields.iter().collect(),
+        ScanOutput::Aggregates { calls, .. } => calls.iter().map(|call| &call.field).collect(),
+    };
+
+    let mut columns: Vec<ColumnId> = fields
         .iter()
-        .any(|column| column.values.is_valid(row))
-}
-
-/// Tracks the rows found so far for each group.
-struct GroupProgress<'a> {
-    limit_scan: LimitScan,
-    groups: &'a SeriesGroups,
-    /// For each group, the priorities of the up to `limit` rows that are nearest to the end, closest first.
-    priority: HashMap<u32, Vec<i64>>,
-    /// True for groups that need nothing from other sources.
-    complete: Vec<bool>,
-}
-
-impl<'a> GroupProgress<'a> {
-    fn new(limit_scan: LimitScan, groups: &'a SeriesGroups) -> Self {
-        Self {
-            limit_scan,
-            groups,
-            priority: HashMap::new(),
-            complete: vec![false; groups.count()],
-        }
-    }
-
-    fn record(&mut self, rows: &Rows) {
-        let limit = usize::try_from(self.limit_scan.limit).unwrap_or(usize::MAX);
-        for (series, range) in rows.by_series() {
-            let group = self.groups.get(series);
-            if group == NO_GROUP || self.complete[group as usize] {
-                continue;
-            }
-            let closest = self.priority.entry(group).or_default();
-            let with_value = range.filter(|row| has_value(rows, *row));
-            closest.extend(with_value.map(|row| self.limit_scan.end.priority(rows.times[row])));
-            closest.sort_unstable_by(|a, b| b.cmp(a));
-            closest.truncate(limit);
-        }
-    }
-
-    /// Marks a group as complete if it already has `limit` rows with a higher priority than `source_priority`.
-    /// Returns true if any group was marked.
-    fn mark_complete(&mut self, source_priority: i64) -> bool {
-        let open_groups = self.priority.len();
-        let limit = self.limit_scan.limit;
-        let complete = &mut self.complete;
-        self.priority.retain(|group, closest| {
-            let is_complete = closest.len() as u64 >= limit
-                && closest.last().is_none_or(|last| *last > source_priority);
-            complete[*group as usize] |= is_complete;
-            !is_complete
-        });
-        self.priority.len() < open_groups
-    }
-
-    /// The given series that belong to complete groups.
-    fn complete_series(&self, series: &SeriesSet) -> SeriesSet {
-        let is_complete = |series: &SeriesId| {
-            let complete = self.complete.get(self.groups.get(*series) as usize);
-            complete.is_none_or(|complete| *complete)
-        };
-        series.iter().filter(is_complete).collect()
-    }
+        .filter_map(|field| layout.field_index(&field.name, field.field_type))
+        .flat_map(|index| &layout.fields[index].columns)
+        .copied()
+        .collect();
+    columns.sort_unstable();
+    columns
 }

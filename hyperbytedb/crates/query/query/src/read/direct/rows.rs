@@ -107,7 +107,7 @@ pub fn read_sorted_rows(
         buffer.lock().push(rows)
     };
     match units.limit_scan() {
-        Some(limit_scan) => limit_scan.read(units, &groups, context, keep)?,
+        Some(limit_scan) => limit_scan.read(scan, units, &groups, context, keep)?,
         None => {
             map_units(&units.all(), units.threads, context, |(view, unit)| {
                 units.visit(view, unit, context, &mut |rows| keep(rows))

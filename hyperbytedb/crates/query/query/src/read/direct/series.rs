@@ -132,6 +132,7 @@ impl SeriesScan {
                 tags: Vec::new(),
                 limit: None,
                 top_n: None,
+                end_rows: None,
             },
         }
     }

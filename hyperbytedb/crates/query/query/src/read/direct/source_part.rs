@@ -10,7 +10,8 @@ use crate::error::QueryError;
 /// A subset of the series and rows of one source.
 pub trait SourcePart: Sized {
     fn series_rows(&self) -> Vec<(SeriesId, u64)>;
-    fn take_end_rows(&self, last: bool, rows: u64) -> Self;
+    /// The first or last rows of each series. `rows` tells how many, given the series and the number that it has.
+    fn end_rows(&self, last: bool, rows: impl Fn(SeriesId, u64) -> u64) -> Self;
     fn for_series(&self, series: &SeriesSet) -> Self;
     fn split(&self, max_rows: u64) -> Vec<Self>;
     /// The time range of the whole source.
@@ -28,8 +29,8 @@ impl SourcePart for FilePart {
         self.series_rows().collect()
     }
 
-    fn take_end_rows(&self, last: bool, rows: u64) -> Self {
-        self.first_or_last_rows(last, rows)
+    fn end_rows(&self, last: bool, rows: impl Fn(SeriesId, u64) -> u64) -> Self {
+        self.end_rows(last, rows)
     }
 
     fn for_series(&self, series: &SeriesSet) -> Self {
@@ -79,8 +80,8 @@ impl SourcePart for RunPart {
         self.series_rows()
     }
 
-    fn take_end_rows(&self, last: bool, rows: u64) -> Self {
-        self.first_or_last_rows(last, rows)
+    fn end_rows(&self, last: bool, rows: impl Fn(SeriesId, u64) -> u64) -> Self {
+        self.end_rows(last, rows)
     }
 
     fn for_series(&self, series: &SeriesSet) -> Self {

@@ -249,6 +249,7 @@ fn field_scan(view: &ReadView, mut fields: Vec<FieldRef>, all_fields: bool) -> S
             tags: Vec::new(),
             limit: None,
             top_n: None,
+            end_rows: None,
         },
     }
 }

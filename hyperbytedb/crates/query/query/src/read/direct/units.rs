@@ -14,7 +14,7 @@ use storage::{
 
 use super::counts;
 use super::filter::{RowFilter, set_indices};
-use super::first_last::{self, SeriesEnd, required_end};
+use super::first_last::{self, required_end};
 use super::limit::LimitScan;
 use super::source_part::SourcePart;
 use super::summaries;
@@ -26,13 +26,14 @@ use crate::read::cost::{
 };
 use crate::read::layout::ColumnLayout;
 use crate::read::open::{ViewSource, open_view};
-use crate::scan::{AggregateCall, Scan, ScanOutput};
+use crate::scan::{AggregateCall, Scan, ScanOutput, SeriesEnd};
 use crate::scan_budget::ScanBudget;
 
 /// How much slower an aggregate is, at worst, if it must buffer its values.
 const SLOW_AGGREGATE_FACTOR: u64 = 8;
 
 /// A unit of work: rows that are read together.
+#[derive(Clone)]
 pub enum ScanUnit {
     File(FilePart),
     /// Some series of files that overlap other sources and may need merging.
@@ -155,16 +156,22 @@ impl ScanUnits {
             view.series_in_range()
         };
 
-        let mut end = None;
-        let mut limit_scan = None;
-        if filter.is_none() {
-            end = required_end(&scan.output);
-            limit_scan = LimitScan::for_scan(scan, &view, series.len());
-        }
-        let (effort, rows) = match (end, limit_scan) {
-            (Some(_), _) => (DuplicateCheck::Quick, first_last::read_cost(series.len())),
-            (_, Some(limit_scan)) => (DuplicateCheck::Quick, limit_scan.max_rows(series.len())),
-            (None, None) => (DuplicateCheck::Thorough, 0),
+        let end = required_end(&scan.output).filter(|_| filter.is_none());
+        let limit_scan = match end {
+            Some(_) => None,
+            None => LimitScan::for_scan(scan, &view, series.len()),
+        };
+        let rows = match (end, limit_scan) {
+            (Some(_), _) => first_last::read_cost(series.len()),
+            (_, Some(limit_scan)) => limit_scan.max_rows(series.len()),
+            (None, None) => 0,
+        };
+
+        // With a filter, the search from one end may go through all rows.
+        let effort = if filter.is_none() && (end.is_some() || limit_scan.is_some()) {
+            DuplicateCheck::Quick
+        } else {
+            DuplicateCheck::Thorough
         };
         examine_overlaps(&mut view, effort, context)?;
 
@@ -199,7 +206,11 @@ impl ScanUnits {
             self.lists.push(list);
         }
 
-        self.threads = thread_count(self.rows, &self.layout, max_threads);
+        self.threads = match self.limit_scan {
+            // Each of its rounds decides whether it needs them.
+            Some(_) => max_threads,
+            None => thread_count(self.rows, &self.layout, max_threads),
+        };
         Ok(self)
     }
 
@@ -289,6 +300,7 @@ impl ScanUnits {
                 tags,
                 limit: None,
                 top_n: None,
+                end_rows: None,
             } if self.filter.is_none() => {
                 result_cost(self.rows, fields.len() + tags.len()).max(self.rows)
             }
@@ -351,8 +363,7 @@ impl ScanUnits {
         if part.rows == 0 {
             return Ok(Vec::new());
         }
-        // The whole unit is asked, because a range that was cut no longer knows its times.
-        if unit.is_within_time_range()
+        if part.is_within_time_range()
             && let Some(rows) = filter.read(&part, view, &self.layout, budget)?
         {
             return Ok(vec![Arc::new(rows)]);
@@ -409,7 +420,8 @@ impl ScanUnits {
     }
 }
 
-fn thread_count(rows: u64, layout: &ColumnLayout, max_threads: usize) -> usize {
+/// The number of threads that so many rows justify.
+pub fn thread_count(rows: u64, layout: &ColumnLayout, max_threads: usize) -> usize {
     match rows * layout.fields.len().max(1) as u64 {
         0..MIN_PARALLEL_VALUES => 1,
         _ => max_threads,

@@ -102,6 +102,11 @@ impl Contest {
             view.select(series.clone());
             let units =
                 ScanUnits::with_summaries(view, &scan, fully_filtered, max_threads, context)?;
+            if self.by_position && units.limit_scan().is_some() {
+                // That read would skip series because of their times.
+                winners |= series;
+                continue;
+            }
             context.scan_budget.check(units.cost(&scan.output))?;
 
             let batches =

@@ -13,7 +13,7 @@ use crate::error::QueryError;
 use crate::expression::column::Column;
 use crate::memory_budget::{MemoryBudget, Reservation};
 use crate::plan::SelectPlan;
-use crate::scan::{ScanWindow, TopN};
+use crate::scan::{EndRows, ScanWindow, SeriesEnd, TopN};
 use crate::select::source::{ColumnRequest, RowRequest, ScanContext, read_rows};
 
 /// Computes leaf calls that share a time range and buckets, using a single scan.
@@ -57,6 +57,10 @@ pub(super) fn compute_groups<'a>(
             [(leaf, field)] => top_n_for(leaf, *field),
             _ => None,
         },
+        end_rows: match inputs.as_slice() {
+            [(leaf, field)] => end_rows_for(leaf, *field),
+            _ => None,
+        },
     };
 
     if let Some(groups) = fold::compute_groups(select, &inputs, &request, scans)? {
@@ -93,6 +97,16 @@ fn top_n_for(leaf: &LeafCall, field: usize) -> Option<TopN> {
             Some(ScanWindow::Calendar(_)) => return None,
         },
     })
+}
+
+/// The rows that `first` and `last` need from each group without `GROUP BY time`.
+fn end_rows_for(leaf: &LeafCall, field: usize) -> Option<EndRows> {
+    let end = match leaf.function {
+        ReduceFunction::First => SeriesEnd::First,
+        ReduceFunction::Last => SeriesEnd::Last,
+        _ => return None,
+    };
+    (leaf.buckets.every == 0).then_some(EndRows { field, end })
 }
 
 /// Computes leaf calls from rows sorted by group and time. `inputs` pairs each call with the index of its value

@@ -46,7 +46,7 @@ impl ValueSearch<'_> {
     ) -> Result<(), QueryError> {
         let from_end = self.end == SeriesEnd::Last;
         let series_rows = part.series_rows();
-        let ends = self.read_rows(&part.take_end_rows(from_end, 1), self.columns)?;
+        let ends = self.read_rows(&part.end_rows(from_end, |_, _| 1), self.columns)?;
         visit(&ends)?;
         if ends.len() == series_rows.len() && has_all_values(&ends, self.columns.len()) {
             return Ok(());
@@ -71,7 +71,11 @@ impl ValueSearch<'_> {
             if !open.series_rows().iter().any(is_long) {
                 return self.read_step(open, &mut missing, visit);
             }
-            self.read_step(open.take_end_rows(from_end, step_rows), &mut missing, visit)?;
+            self.read_step(
+                open.end_rows(from_end, |_, _| step_rows),
+                &mut missing,
+                visit,
+            )?;
             step_rows *= GROWTH_FACTOR;
         }
         Ok(())

@@ -11,9 +11,8 @@ use storage::{ReadView, Rows, SeriesId, SeriesSet, TimeSpan};
 
 use super::{PointReader, field_columns};
 use crate::error::QueryError;
-use crate::read::direct::first_last::SeriesEnd;
 use crate::read::direct::units::ScanUnits;
-use crate::scan::FieldRef;
+use crate::scan::{FieldRef, SeriesEnd};
 
 /// Each window is at least this many times as long as the one before.
 pub(super) const GROWTH_FACTOR: u64 = 4;

@@ -9,7 +9,7 @@ use super::ends::{GROWTH_FACTOR, expected_length, nearest_source};
 use super::{PointReader, TableRange, select_segments};
 use crate::context::QueryContext;
 use crate::error::QueryError;
-use crate::read::direct::first_last::SeriesEnd;
+use crate::scan::SeriesEnd;
 
 /// The search holds a time for each point. For more points than this, the ranges stay as they are.
 const POINTS_MAX: usize = 1 << 20;

@@ -6,10 +6,9 @@ use storage::{ReadView, Rows};
 use super::ends::EndSearch;
 use super::{PointReader, field_columns, field_values};
 use crate::error::QueryError;
-use crate::read::direct::first_last::SeriesEnd;
 use crate::read::direct::top_n::candidate_rows;
 use crate::read::direct::units::ScanUnits;
-use crate::scan::{FieldRef, TopN};
+use crate::scan::{FieldRef, SeriesEnd, TopN};
 
 /// The first `count` points of each series, and those that tie with the last of them. All fields must be among the
 /// scan's columns.

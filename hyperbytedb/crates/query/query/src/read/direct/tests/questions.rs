@@ -173,6 +173,7 @@ impl Question {
                     tags: vec!["host".into()],
                     limit: *limit,
                     top_n: None,
+                    end_rows: None,
                 }
             }
         };
