@@ -77,11 +77,47 @@ fn check_all(client: &Client, points: &Points) {
     }
 }
 
-fn footer_cache_bytes(client: &Client) -> u64 {
+fn footer_cache_metric(client: &Client, name: &str) -> u64 {
+    let prefix = format!("hyperbytedb_footer_cache_{name} ");
     let metrics = client.get("/metrics").text();
-    let mut lines = metrics.lines();
-    let bytes = lines.find_map(|line| line.strip_prefix("hyperbytedb_footer_cache_bytes "));
-    bytes.unwrap().parse().unwrap()
+    let value = metrics.lines().find_map(|line| line.strip_prefix(&prefix));
+    value.unwrap().parse().unwrap()
+}
+
+#[test]
+fn repeated_query_for_one_series_reads_no_footer_although_the_keys_exceed_the_cache() {
+    const FILES: u64 = 4;
+    let sandbox =
+        Sandbox::new()
+            .with("query", "footer_cache_mb", "1")
+            .with("compaction", "enabled", "false");
+    let mut node = sandbox.start();
+    node.client().run("CREATE DATABASE db");
+    let label = "x".repeat(1_000);
+    for time in 0..FILES {
+        let lines: Vec<String> = (0..500)
+            .map(|host| format!("m,host=h{host},label={label} v={host}i {time}"))
+            .collect();
+        node.client().write("db", &lines.join("\n"));
+        node.stop();
+        node = sandbox.start();
+    }
+
+    let client = node.client();
+    let misses = [7, 8].map(|host| {
+        let response = client.query(
+            "db",
+            &format!("SELECT sum(v) FROM m WHERE host = 'h{host}'"),
+        );
+        assert_eq!(
+            response["results"][0]["series"][0]["values"][0][1],
+            host * FILES
+        );
+        assert_eq!(footer_cache_metric(client, "entries"), FILES);
+        footer_cache_metric(client, "misses_total")
+    });
+    assert!(misses[0] >= FILES, "{misses:?}");
+    assert_eq!(misses[1], misses[0]);
 }
 
 #[test]
@@ -115,8 +151,8 @@ fn aggregates_of_very_many_series_match_a_model_and_decode_no_list_of_series() {
         &in_most_regions,
     );
     check_all(client, &points);
-    // A decoded list takes more than 50 bytes for each series.
-    assert!(footer_cache_bytes(client) < 2 * FILE_HOSTS * 20);
+    // A decoded list takes 48 bytes for each series.
+    assert!(footer_cache_metric(client, "bytes") < 2 * FILE_HOSTS * 20);
 
     // A query of one series decodes the lists, which the streams then use.
     check(
@@ -126,7 +162,7 @@ fn aggregates_of_very_many_series_match_a_model_and_decode_no_list_of_series() {
         "WHERE host = 'h7'",
         &|host, _, _| host == 7,
     );
-    assert!(footer_cache_bytes(client) > 2 * FILE_HOSTS * 50);
+    assert!(footer_cache_metric(client, "bytes") > 2 * FILE_HOSTS * 48);
     check_all(client, &points);
 
     // Some of these points overwrite earlier ones, first from a file and then from memory.

@@ -409,8 +409,8 @@ section! {
         /// Size in MiB of the cache for parsed Parquet footers. The least used entries are evicted first.
         /// Dictionaries get an eighth of this size in addition, up to 32 MiB.
         /// The indexes of summaries get a quarter of this size in addition, and checksums an eighth.
-        /// Lower by default on [small machines](sizing.md#memory-limits).
-        pub footer_cache_mb: usize = 256,
+        /// Lower by default on [most machines](sizing.md#memory-limits).
+        pub footer_cache_mb: usize = 2048,
         /// Size in MiB of the cache for the values that were read from data files. The cache stores them in a compact
         /// form.
         /// Lower by default on [small machines](sizing.md#memory-limits).

@@ -1,9 +1,10 @@
 //! Lowers the default memory limits to fit the machine.
 //!
 //! Each limit is a share of the *budget*: the machine's memory, less what the node needs whatever its limits are. A
-//! limit never exceeds its built-in default, and a machine with 8 GB reaches all of them. The shares were chosen with
-//! the load in `tests/tests/storage/memory_limit.rs`. They leave much of the budget unassigned, because a request body
-//! takes several times its size while it is decoded, and because the series index has no limit in bytes.
+//! limit never exceeds its built-in default. A machine with 8 GB reaches all of them but that of the footer cache, whose
+//! contents grow with the series and the files. The shares were chosen with the load in
+//! `tests/tests/storage/memory_limit.rs`. They leave much of the budget unassigned, because a request body takes several
+//! times its size while it is decoded, and because the series index has no limit in bytes.
 //!
 //! A key that the user has set never changes. The keys that validation relates to it are fitted around it, so that a
 //! configuration that is valid on one machine is valid on all.

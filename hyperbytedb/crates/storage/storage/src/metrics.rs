@@ -26,6 +26,13 @@ pub(crate) fn record_points_newer_than_drop(points: u64) {
     counter!(POINTS_NEWER_THAN_DROP).increment(points);
 }
 
+pub const FOOTER_CACHE_MISSES: &str = "hyperbytedb_footer_cache_misses_total";
+
+/// Counts a footer or the index of a summary that is read into its cache. One key sets the size of both caches.
+pub(crate) fn record_footer_cache_miss() {
+    counter!(FOOTER_CACHE_MISSES).increment(1);
+}
+
 pub const FILES_QUARANTINED: &str = "hyperbytedb_files_put_aside_total";
 
 /// Counts a corrupt file that was quarantined.

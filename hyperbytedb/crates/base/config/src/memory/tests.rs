@@ -83,9 +83,12 @@ fn valid_settings_stay_valid_and_unchanged_on_every_machine() {
                 assert_eq!(config.pointer(&pointer(key)), Some(value), "{key}");
             }
         }
-        for mebibytes in [7400, u64::MAX >> 20] {
-            assert_eq!(derive(mebibytes, settings).0, configure(settings));
-        }
+
+        let mut expected = configure(settings);
+        assert_eq!(derive(u64::MAX >> 20, settings).0, expected);
+        // Only this limit still grows beyond 8 GB.
+        expected.query.footer_cache_mb = 293;
+        assert_eq!(derive(7400, settings).0, expected);
     }
 }
 
@@ -112,7 +115,7 @@ fn limits_never_shrink_when_memory_grows() {
 
 #[test]
 fn footers_and_summary_indexes_fit_into_one_share() {
-    for mebibytes in [256, 512, 1024, 4096] {
+    for mebibytes in [256, 512, 1024, 4096, 32_768] {
         let query = derive(mebibytes, &[]).0.query;
         let cache_bytes = (query.footer_cache_mb << 20) + query.summary_cache_bytes();
         let budget_bytes = (mebibytes as usize - FIXED_MB) << 20;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use super::series_ranges::{SeriesList, SeriesSpan};
+use super::series_list::SeriesList;
+use super::series_ranges::{SeriesReader, SeriesSpan};
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex};
 
@@ -18,7 +19,7 @@ pub fn is_narrow_selection(selection: &SeriesSet, file_series: u64) -> bool {
     selection.len() < file_series / 32
 }
 
-/// A file's list of series.
+/// A file's list of series. Its owner keeps the compressed text, which alone has the keys.
 pub struct FileSeries {
     list: SeriesList,
     is_sorted: bool,
@@ -64,9 +65,10 @@ impl FileSeries {
     }
 
     /// Calls `visit` with the position and the id of each selected series, in row order. Without a selection, visits
-    /// all series.
+    /// all series. `text` is what the list was decoded from.
     pub fn visit(
         &self,
+        text: &str,
         index: &SeriesIndex,
         selection: Option<&SeriesSet>,
         mut visit: impl FnMut(usize, SeriesId),
@@ -83,19 +85,20 @@ impl FileSeries {
                     visit(position, id);
                 }
             }
-            selection => self.visit_at(0..self.list.count(), index, selection, visit),
+            selection => self.visit_at(text, 0..self.list.count(), index, selection, visit),
         }
     }
 
     /// As [`FileSeries::visit`], but only for some positions.
     pub fn visit_at(
         &self,
+        text: &str,
         positions: Range<usize>,
         index: &SeriesIndex,
         selection: Option<&SeriesSet>,
         mut visit: impl FnMut(usize, SeriesId),
     ) {
-        let ids = self.ids(index);
+        let ids = self.ids(text, index);
         let ids = ids.ids.iter().enumerate().take(positions.end);
         for (position, id) in ids.skip(positions.start) {
             if *id != NO_SERIES && selection.is_none_or(|selection| selection.contains(*id)) {
@@ -104,7 +107,7 @@ impl FileSeries {
         }
     }
 
-    fn ids(&self, index: &SeriesIndex) -> Arc<FileSeriesIds> {
+    fn ids(&self, text: &str, index: &SeriesIndex) -> Arc<FileSeriesIds> {
         if let Some(cached) = &*self.ids.lock()
             && cached.drop_count == index.drop_count()
             && cached
@@ -113,8 +116,10 @@ impl FileSeries {
         {
             return cached.clone();
         }
-        let find = |position| index.find(self.list.key(position)).unwrap_or(NO_SERIES);
-        let ids: Vec<SeriesId> = (0..self.list.count()).map(find).collect();
+
+        let ids = self
+            .look_up_ids(text, index)
+            .expect("the same reader has decoded the list from this text");
         let issued_ids = ids.contains(&NO_SERIES).then(|| index.issued_ids());
         let computed = Arc::new(FileSeriesIds {
             ids,
@@ -123,5 +128,18 @@ impl FileSeries {
         });
         *self.ids.lock() = Some(computed.clone());
         computed
+    }
+
+    /// The id at each position; `None` if the text is corrupt.
+    fn look_up_ids(&self, text: &str, index: &SeriesIndex) -> Option<Vec<SeriesId>> {
+        let mut reader = SeriesReader::new(text)?;
+        let mut ids = Vec::with_capacity(self.list.count());
+        let mut next_id = 0;
+        for _ in 0..self.list.count() {
+            let (key, _) = reader.current()?;
+            ids.push(index.find_next(key, &mut next_id).unwrap_or(NO_SERIES));
+            reader.advance()?;
+        }
+        Some(ids)
     }
 }

@@ -18,10 +18,12 @@ use super::dictionary_cache::DictionaryCache;
 use super::file_series::FileSeries;
 use super::intervals::RegularIntervals;
 use super::page_cache::PageCache;
-use super::series_ranges::{self, SeriesList, SeriesReader, SeriesSpan};
+use super::series_list::SeriesList;
+use super::series_ranges::{SeriesReader, SeriesSpan};
 use super::{INTERVALS_KEY, SERIES_KEY};
 use crate::error::{Result, StorageError};
 use crate::files::ReadAt;
+use crate::metrics::record_footer_cache_miss;
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex};
 
@@ -53,7 +55,12 @@ impl Footer {
     /// Reads the series of the file one by one; `None` if their list is corrupt.
     #[must_use]
     pub fn series_reader(&self) -> Option<SeriesReader> {
-        find_metadata_value(&self.metadata, SERIES_KEY).and_then(SeriesReader::new)
+        SeriesReader::new(self.series_text())
+    }
+
+    fn series_text(&self) -> &str {
+        self.metadata_value(SERIES_KEY)
+            .expect("a footer without a list of series is rejected when it is read")
     }
 
     /// Returns true if the list of series is decoded, which visiting the spans requires.
@@ -147,7 +154,8 @@ impl Footer {
         visit: &mut dyn FnMut(SeriesSpan, SeriesId),
     ) {
         let visit_position = |position, id| visit(self.series.span(position), id);
-        self.series.visit(index, selection, visit_position);
+        self.series
+            .visit(self.series_text(), index, selection, visit_position);
     }
 
     /// As [`Footer::visit_spans`], but only for some positions in the list of series.
@@ -159,8 +167,13 @@ impl Footer {
         visit: &mut dyn FnMut(SeriesSpan, SeriesId),
     ) {
         let visit_position = |position, id| visit(self.series.span(position), id);
-        self.series
-            .visit_at(positions, index, selection, visit_position);
+        self.series.visit_at(
+            self.series_text(),
+            positions,
+            index,
+            selection,
+            visit_position,
+        );
     }
 }
 
@@ -234,8 +247,10 @@ impl FooterCache {
         {
             return Ok(footer.clone());
         }
-        let footer = self.read(local_path, open, with_series)?;
-        let footer = Arc::new(footer);
+
+        record_footer_cache_miss();
+        let footer = Arc::new(self.read(local_path, open, with_series)?);
+
         let mut footers = self.footers.lock();
         let mut bytes = self.bytes.load(Ordering::Relaxed) + footer.bytes;
         if let Some((_, replaced)) = footers.push(path.to_owned(), footer.clone()) {
@@ -332,7 +347,7 @@ fn read_footer(
     let intervals = find_metadata_value(&metadata, INTERVALS_KEY);
     let decoded = if with_series {
         text.and_then(|text| {
-            let series = series_ranges::decode(text)?;
+            let series = SeriesList::decode(text)?;
             let sorted = series.is_sorted();
             let intervals = intervals.map(|text| RegularIntervals::decode(text, series.spans()));
             Some((series, sorted, intervals))

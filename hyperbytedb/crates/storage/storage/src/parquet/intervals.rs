@@ -323,7 +323,8 @@ fn take_positive(rest: &mut &[u8]) -> Option<i64> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::parquet::series_ranges::{self, SeriesList, SeriesRange};
+    use crate::parquet::series_list::SeriesList;
+    use crate::parquet::series_ranges::{self, SeriesRange};
     use proptest::prelude::*;
 
     /// Builds times from parts of (rows, step, gap to the previous part).
@@ -374,7 +375,7 @@ mod tests {
 
     fn build_intervals(series: &[Vec<i64>]) -> (RegularIntervals, SeriesList) {
         let ranges = series_ranges_for(series);
-        let list = series_ranges::decode(&series_ranges::encode(&ranges).unwrap()).unwrap();
+        let list = SeriesList::decode(&series_ranges::encode(&ranges).unwrap()).unwrap();
         let text = encode(series);
         (RegularIntervals::decode(&text, list.spans()).unwrap(), list)
     }

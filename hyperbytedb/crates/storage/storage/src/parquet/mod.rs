@@ -36,6 +36,7 @@ pub mod presence;
 pub mod read;
 pub mod rle;
 pub mod row_group;
+pub mod series_list;
 pub mod series_ranges;
 pub mod spill;
 #[cfg(test)]

@@ -108,9 +108,12 @@ impl ReadView {
                 }),
             }
         };
-        index
-            .series
-            .visit(&self.table.read().series, self.selection(), &mut add_series);
+        index.series.visit(
+            &index.series_text,
+            &self.table.read().series,
+            self.selection(),
+            &mut add_series,
+        );
     }
 
     /// The rows that a part stands for. They need no merge.

@@ -25,7 +25,7 @@ use super::{BLOCK_LENGTHS, Statistic};
 use crate::catalog::file::FileEntry;
 use crate::parquet::compressors::{ZSTD_LEVEL, compress};
 use crate::parquet::file_series::FileSeries;
-use crate::parquet::series_ranges;
+use crate::parquet::series_list::SeriesList;
 
 /// Ends every summary. A new format needs only another number here, since unreadable summaries are rebuilt.
 const MAGIC: [u8; 4] = *b"HBS1";
@@ -173,6 +173,8 @@ pub struct Segment {
 pub struct SummaryIndex {
     pub block_ns: i64,
     pub series: FileSeries,
+    /// What `series` was decoded from.
+    pub series_text: String,
     pub segments: Vec<Segment>,
     pub fields: Vec<FieldInfo>,
     chunks: Vec<ChunkLocation>,
@@ -192,7 +194,7 @@ impl SummaryIndex {
             return None;
         }
         let stored: StoredIndex = serde_json::from_slice(&zstd::decode_all(bytes).ok()?).ok()?;
-        let list = series_ranges::decode(&stored.series)?;
+        let list = SeriesList::decode(&stored.series)?;
 
         let mut segments = Vec::with_capacity(stored.segments.len());
         let mut first_series = 0_usize;
@@ -230,6 +232,7 @@ impl SummaryIndex {
         is_consistent.then_some(Self {
             block_ns: trailer.block_ns?,
             series: FileSeries::new(list, is_sorted),
+            series_text: stored.series,
             segments,
             fields: stored.fields,
             chunks,
@@ -250,6 +253,7 @@ impl SummaryIndex {
         let strings = self.fields.iter().flat_map(|field| &field.strings);
         size_of::<Self>()
             + self.series.bytes()
+            + self.series_text.len()
             + size_of_val(self.segments.as_slice())
             + size_of_val(self.fields.as_slice())
             + size_of_val(self.chunks.as_slice())

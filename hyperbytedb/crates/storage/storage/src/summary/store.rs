@@ -18,6 +18,7 @@ use super::writer::SummaryJob;
 use crate::catalog::file::FileEntry;
 use crate::error::{Result, StorageError};
 use crate::files::{FileHandle, SUMMARY_DIRECTORY, SummaryStatus};
+use crate::metrics::record_footer_cache_miss;
 use crate::parquet::access::DataFiles;
 use crate::parquet::packed_numbers::PackedNumbers;
 use crate::parquet::page_cache::{CachedPage, PageCacheKey};
@@ -152,6 +153,8 @@ impl SummaryStore {
         if let Some(index) = self.indexes.get(&file.id) {
             return Some(index);
         }
+
+        record_footer_cache_miss();
         let index = self
             .read_index(file)
             .inspect_err(|error| self.discard(file, error));

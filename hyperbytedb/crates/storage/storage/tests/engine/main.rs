@@ -21,6 +21,7 @@ mod digests_after_deletes;
 mod drops;
 mod fields;
 mod file_corruption;
+mod file_series;
 mod formats;
 mod inspect;
 mod late_drops;

@@ -429,6 +429,10 @@ const METRICS: &[Metric] = &[
         names::FOOTER_BYTES,
         "Approximate size of the footer cache in bytes.",
     ),
+    counter(
+        engine::FOOTER_CACHE_MISSES,
+        "Footers and summary indexes that had to be read into their caches.",
+    ),
     gauge(
         names::SUMMARY_CACHE_BYTES_MAX,
         "Maximum size of the cache of summary indexes in bytes (a quarter of `query.footer_cache_mb`).",
