@@ -275,6 +275,20 @@ fn undelivered_warning(node: &Node) -> Option<String> {
     ))
 }
 
+/// Says why a node that lacks points does not get them.
+fn sync_warnings(node: &Node) -> Vec<String> {
+    let lacks_points = node.read_state(|state| state.syncing || !state.gaps.is_empty());
+    if !lacks_points {
+        return Vec::new();
+    }
+
+    node.directory
+        .peers()
+        .iter()
+        .filter_map(|peer| node.sessions.failure_warning(&peer.address))
+        .collect()
+}
+
 /// A message for each current problem.
 #[must_use]
 pub fn current_problems(node: &Node) -> Vec<String> {
@@ -290,6 +304,7 @@ pub fn current_problems(node: &Node) -> Vec<String> {
     problems.extend(node.formation_problems.lock().iter().cloned());
     problems.extend(node.lost_majority.lock().clone());
     problems.extend(undelivered_warning(node));
+    problems.extend(sync_warnings(node));
     problems.extend(clock_skew_warning(node));
     problems.extend(node.directory.tls().get().expiry_warning());
     if let Some(error) = node.replication.hint_log.last_error.lock().clone() {

@@ -25,6 +25,7 @@ use crate::node::sessions::SessionReport;
 /// The longest time that a chunk of rows may take to arrive, if it has the link to itself.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(60);
 /// The number of small tables that are fetched at once, since each spends most of its time on round trips.
+/// The peer sizes its chunks for this limit and the next (`storage::anti_entropy::chunks`).
 const CONCURRENT_SMALL_TABLES: u32 = 8;
 /// The tables that are fetched at once have no more rows together than one chunk of a large table may have.
 const SMALL_TABLE_MAX_VALUES: u64 = 8_192;

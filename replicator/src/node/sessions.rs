@@ -10,6 +10,9 @@ use proto::v1::LastSession;
 use proto::{ClusterError, ErrorCode};
 use tokio::time::Instant;
 
+/// A single failure is common while a node joins or restarts.
+const MIN_REPORTED_FAILURES: u64 = 2;
+
 /// The result of a session.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SessionReport {
@@ -30,6 +33,8 @@ pub struct SessionStats {
     /// The progress of the running session, in percent.
     percent: AtomicU32,
     last_sessions: Mutex<BTreeMap<String, LastSession>>,
+    /// The number of sessions with each peer that have failed since the last completed one.
+    failure_counts: Mutex<BTreeMap<String, u64>>,
     /// The peers that could not read their own data, and have completed no session since.
     unreadable_peers: Mutex<BTreeSet<String>>,
     warnings: Mutex<BTreeMap<String, FailureThrottle>>,
@@ -55,6 +60,17 @@ impl SessionStats {
     #[must_use]
     pub fn last_session(&self, peer: &str) -> Option<LastSession> {
         self.last_sessions.lock().get(peer).cloned()
+    }
+
+    /// A warning with the last error, if the sessions with a peer keep failing.
+    #[must_use]
+    pub fn failure_warning(&self, peer: &str) -> Option<String> {
+        let error = self.last_session(peer)?.error;
+        let count = *self.failure_counts.lock().get(peer)?;
+
+        (count >= MIN_REPORTED_FAILURES).then(|| {
+            format!("the last {count} attempts to fetch points from {peer} have failed: {error}")
+        })
     }
 
     /// Converts the error with which a peer has answered a request for its data.
@@ -89,6 +105,7 @@ impl SessionStats {
         match outcome {
             Ok(report) => {
                 warnings.end();
+                self.failure_counts.lock().remove(peer);
                 self.unreadable_peers.lock().remove(peer);
                 self.completed.fetch_add(1, Ordering::Relaxed);
                 self.differing_ranges
@@ -102,6 +119,11 @@ impl SessionStats {
                 if warnings.is_due(&error.message) {
                     tracing::warn!(peer, %error, "cannot compare data with a peer; will retry");
                 }
+                *self
+                    .failure_counts
+                    .lock()
+                    .entry(peer.to_string())
+                    .or_default() += 1;
                 self.failed.fetch_add(1, Ordering::Relaxed);
                 session.error.clone_from(&error.message);
             }

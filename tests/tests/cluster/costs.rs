@@ -116,3 +116,44 @@ fn deletes_that_match_no_series_of_a_file_do_not_make_a_node_read_it_again() {
     let readings = file_readings(&cluster.nodes[0]) - readings_before;
     assert!(readings < 2.0, "the file was read {readings} times");
 }
+
+fn peak_mebibytes(node: &ClusterNode) -> u64 {
+    let pid = node.database.as_ref().unwrap().pid();
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
+    let line = status.lines().find(|line| line.starts_with("VmHWM:"));
+    let kibibytes = line.unwrap().split_whitespace().nth(1).unwrap();
+    kibibytes.parse::<u64>().unwrap() >> 10
+}
+
+#[test]
+fn source_of_a_sync_never_has_a_whole_page_of_long_texts_in_memory() {
+    let mut cluster = Cluster::new(2);
+    cluster.set_peers(&[0]);
+    cluster.nodes[0].start();
+    cluster.wait_until_settled();
+    cluster.create_database("d");
+    let padding = "x".repeat(9_000);
+    for first in (0..8_000).step_by(500) {
+        let lines: Vec<String> = (first..first + 500)
+            .map(|time| format!("m,source=b v=1,body=\"{time}{padding}\" {time}"))
+            .collect();
+        cluster.client(0).write("d", &lines.join("\n"));
+    }
+    cluster.client(0).write(
+        "d",
+        "m,source=a v=1,body=\"ok\" 0\nm,source=a v=1,body=\"ok\" 8000",
+    );
+    cluster.nodes[0].run("compact --wait");
+
+    cluster.nodes[0].kill_database();
+    cluster.nodes[0].sandbox.set("server", "memory_mb", "256");
+    cluster.nodes[0].start_database();
+    cluster.wait_until_settled();
+    let peak_before = peak_mebibytes(&cluster.nodes[0]);
+
+    add_second_node(&mut cluster);
+
+    let growth = peak_mebibytes(&cluster.nodes[0]) - peak_before;
+    assert!(growth < 64, "{growth} MiB for 69 MiB of texts");
+    cluster.wait_for_count(crate::COUNT, 8_002);
+}

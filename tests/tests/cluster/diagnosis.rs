@@ -207,3 +207,33 @@ fn stopped_peer_is_logged_once_and_is_no_reason_to_rebuild() {
     assert!(count_lines(&log, "cannot compare") <= 2, "{log}");
     assert!(!log.contains("ERROR"), "{log}");
 }
+
+#[test]
+fn status_of_a_new_node_names_the_error_of_its_sync_until_that_succeeds() {
+    let mut cluster = Cluster::new(2);
+    cluster.set_peers(&[0]);
+    cluster.nodes[0].start();
+    cluster.wait_until_settled();
+    cluster.create_database("d");
+    cluster.client(0).write("d", "m v=1 1");
+    cluster.nodes[0].run("compact --wait");
+
+    cluster.nodes[1]
+        .sandbox
+        .set("storage", "disk_min_free_mb", "1000000000");
+    cluster.nodes[1].start();
+    let command = format!("cluster add-node 2 {}", cluster.nodes[1].address);
+    wait::eventually(RECOVERY_TIMEOUT, || cluster.nodes[0].run(&command));
+    let (_, text) = wait_for_status(&cluster.nodes[1], &[], "attempts to fetch points from");
+    let (_, error) = text.split_once("have failed: ").unwrap();
+    assert_mentions(error.lines().next().unwrap(), "disk_min_free_mb");
+
+    cluster.nodes[1].kill_database();
+    cluster.nodes[1]
+        .sandbox
+        .set("storage", "disk_min_free_mb", "0");
+    cluster.nodes[1].start_database();
+    cluster.nodes[1].wait_for_state("member");
+    let (_, text) = status(&cluster.nodes[1], &[]);
+    assert!(!text.contains("attempts"), "{text}");
+}

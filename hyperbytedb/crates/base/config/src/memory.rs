@@ -46,6 +46,9 @@ const MB_PER_WAL_BUFFER_MB: usize = 128;
 /// Replication streams share a sixteenth of the memory, up to [`STREAMS_MAX_MB`].
 const MB_PER_STREAMS_MB: usize = 16;
 const STREAMS_MAX_MB: usize = 256;
+/// A chunk of rows for a peer exists about eight times while it is read, encoded and queued. These copies may take an
+/// eighth of the memory.
+const MB_PER_REPAIR_CHUNK_MB: usize = 64;
 /// The tags that one MessagePack body repeats may take this fraction of the memory, up to [`COPIED_TAGS_MAX_MB`].
 /// Like the other limits, they reach that with 8 GB, of which the kernel leaves less than 8 GiB.
 const MB_PER_COPIED_TAGS_MB: usize = 28;
@@ -109,6 +112,14 @@ impl MachineMemory {
     #[must_use]
     pub fn wal_buffer_bytes_max(self) -> usize {
         (self.mebibytes() / MB_PER_WAL_BUFFER_MB)
+            .max(2)
+            .saturating_mul(1 << 20)
+    }
+
+    /// The most memory that one chunk of rows for a peer may take.
+    #[must_use]
+    pub fn repair_chunk_bytes_max(self) -> usize {
+        (self.mebibytes() / MB_PER_REPAIR_CHUNK_MB)
             .max(2)
             .saturating_mul(1 << 20)
     }

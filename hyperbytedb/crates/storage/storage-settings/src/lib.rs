@@ -60,6 +60,8 @@ pub fn engine_config(config: &Config) -> EngineConfig {
     };
     let wal_buffer_bytes_max = config.memory().wal_buffer_bytes_max();
     engine.wal_buffer_bytes = engine.wal_buffer_bytes.min(wal_buffer_bytes_max);
+    let repair_chunk_bytes_max = config.memory().repair_chunk_bytes_max();
+    engine.repair_chunk_bytes = engine.repair_chunk_bytes.min(repair_chunk_bytes_max);
 
     engine.cache_bytes_max = config.storage.cache_max_memory_mb << 20;
     engine.flush_bytes = config.flush.wal_size_threshold_mb << 20;

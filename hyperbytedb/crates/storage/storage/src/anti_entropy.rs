@@ -23,6 +23,7 @@
 //! that corruption does not spread to other nodes.
 
 mod cells;
+mod chunks;
 mod rows;
 mod slices;
 mod spans;

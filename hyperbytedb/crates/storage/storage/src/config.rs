@@ -201,6 +201,8 @@ pub struct EngineConfig {
     pub disk_free_bytes_min: u64,
     /// The size of the file that reserves space for a start on a full disk, in bytes; 0 = no such file.
     pub ballast_bytes: u64,
+    /// The most memory that one chunk of rows for another node takes, in bytes, unless it is a single row.
+    pub repair_chunk_bytes: usize,
     /// The size of the cache of parsed file footers, in bytes.
     pub footer_cache_bytes: usize,
     /// The size of the cache of the summaries' indexes, in bytes.
@@ -242,6 +244,7 @@ impl EngineConfig {
             widen_integers: false,
             disk_free_bytes_min: 0,
             ballast_bytes: 0,
+            repair_chunk_bytes: 16 << 20,
             footer_cache_bytes: 256 << 20,
             summary_cache_bytes: 64 << 20,
             page_cache_bytes: 64 << 20,

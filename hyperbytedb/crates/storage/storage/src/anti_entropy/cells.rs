@@ -69,7 +69,6 @@ pub(crate) fn digest_cells(
 
         let is_within = |hour: &i64| hours.0 <= *hour && *hour <= hours.1;
         let is_single_cell = cell_start(hours.0) == cell_start(hours.1)
-            && hours == span.hours
             && !query.excluded_hours.iter().any(&is_within);
 
         let files = span.files.iter().map(|file| snapshot.files[*file].clone());
@@ -85,8 +84,7 @@ pub(crate) fn digest_cells(
 
         match &span_digest.hours {
             Some(by_hour) if !is_single_cell => {
-                let included = by_hour.iter();
-                let included = included.filter(|(hour, _)| is_within(hour) && !is_excluded(*hour));
+                let included = by_hour.iter().filter(|(hour, _)| !is_excluded(*hour));
                 for (hour, digest) in included {
                     digests.entry(cell_start(*hour)).or_default().add(*digest);
                 }
@@ -113,11 +111,50 @@ fn span_digests(
     hours: (i64, i64),
     by_hour: bool,
 ) -> Result<SpanDigests> {
-    let key = cache_key(snapshot, files, span.hours);
+    let key = cache_key(snapshot, files, hours);
     if let Some(cached) = cache.get(key)
         && (!by_hour || cached.hours.is_some())
     {
         return Ok(cached);
+    }
+
+    let mut hourly = hourly_digests(snapshot, cache, span, files, hours)?;
+    hourly.retain(|(hour, _)| (hours.0..=hours.1).contains(hour));
+    let digests = from_hourly(hourly);
+
+    // Each comparison clips the span in which the retention's cutoff lies. The cutoff moves every hour, and so does the
+    // key, which is why only the total is kept.
+    let is_whole_span = hours == span.hours;
+    if is_whole_span || !by_hour {
+        let mut cache_entry = digests.clone();
+        if !is_whole_span || !is_recent(snapshot, hours.1) {
+            cache_entry.hours = None;
+        }
+        cache.put(key, cache_entry);
+    }
+
+    Ok(digests)
+}
+
+fn is_recent(snapshot: &TableSnapshot<'_>, hour: i64) -> bool {
+    snapshot
+        .files
+        .iter()
+        .all(|file| hour_range(file).1 - hour <= RECENT_HOURS_CACHED)
+}
+
+/// The digest of each of the `hours`, and perhaps of other hours of `span`.
+fn hourly_digests(
+    snapshot: &TableSnapshot<'_>,
+    cache: &DigestCache,
+    span: &HourSpan,
+    files: &[Arc<FileHandle>],
+    hours: (i64, i64),
+) -> Result<Vec<(i64, Digest)>> {
+    if let Some(cached) = cache.get(cache_key(snapshot, files, span.hours))
+        && let Some(hourly) = cached.hours
+    {
+        return Ok(hourly.to_vec());
     }
 
     // Set if a single file covers exactly this span.
@@ -136,38 +173,17 @@ fn span_digests(
         snapshot.verify(files)?;
     }
 
-    let hourly = match stored.flatten() {
-        Some(stored) => stored,
-        None => {
-            let hourly = compute_digests(snapshot, files, hours, None)?;
-            if hours == span.hours
-                && let Some(file) = sole_file
-            {
-                snapshot.store_digests(file, &hourly)?;
-            }
-            hourly
-        }
-    };
-    let digests = from_hourly(hourly);
-
-    if hours == span.hours {
-        let newest = snapshot.files.iter().map(|file| hour_range(file).1).max();
-        let is_recent = hours.1
-            >= newest
-                .unwrap_or(i64::MAX)
-                .saturating_sub(RECENT_HOURS_CACHED);
-        let cache_entry = SpanDigests {
-            total: digests.total,
-            hours: if is_recent {
-                digests.hours.clone()
-            } else {
-                None
-            },
-        };
-        cache.put(key, cache_entry);
+    if let Some(stored) = stored.flatten() {
+        return Ok(stored);
     }
 
-    Ok(digests)
+    let hourly = compute_digests(snapshot, files, hours, None)?;
+    if hours == span.hours
+        && let Some(file) = sole_file
+    {
+        snapshot.store_digests(file, &hourly)?;
+    }
+    Ok(hourly)
 }
 
 fn from_hourly(hourly: Vec<(i64, Digest)>) -> SpanDigests {
@@ -200,7 +216,7 @@ fn compute_digests(
     let fields: Vec<u64> = snapshot.columns.iter().map(field_hash).collect();
     let mut merger = snapshot
         .merge_rows(files, hours_to_time_range(hours), None)?
-        .keeping_sparse_columns();
+        .with_strict_sparse_limit(snapshot.state.config.repair_chunk_bytes as u64);
     let mut digests: BTreeMap<i64, Digest> = BTreeMap::new();
     while let Some(chunk) = merger.next_batch()? {
         let series: Vec<u64> = chunk.keys.iter().map(|key| series_hash(key)).collect();
@@ -228,7 +244,7 @@ pub(crate) fn series_digests(
     snapshot.verify(&files)?;
     let mut merger = snapshot
         .merge_rows(&files, time_range, None)?
-        .keeping_sparse_columns();
+        .with_strict_sparse_limit(snapshot.state.config.repair_chunk_bytes as u64);
     let mut digests: BTreeMap<u64, Digest> = BTreeMap::new();
     while let Some(chunk) = merger.next_batch()? {
         let series: Vec<u64> = chunk.keys.iter().map(|key| series_hash(key)).collect();

@@ -9,6 +9,7 @@ use arrow_schema::DataType;
 use bytes::Bytes;
 use points::{Batch, FieldColumn, Strings, Table as PointTable, TimeSpan, Values};
 
+use super::chunks::{chunk_bytes_max, split_into_chunks, take_rows};
 use super::slices::split_into_slices;
 use super::{TableSnapshot, hours_to_time_range};
 use crate::catalog::record::{ColumnDef, TableName};
@@ -51,16 +52,28 @@ pub(crate) fn visit_rows(
         .map(|file| (file.min_time, file.bytes))
         .collect();
 
+    let table_rows: u64 = snapshot.files.iter().map(|file| file.rows).sum();
+    // The dense copy is freed before `visit` waits for the other node.
+    let encode = |chunk| {
+        let (batch, versions) = chunk_to_batch(name, chunk, &snapshot.columns);
+        encode_rows(&name.database, &name.policy, created, &batch, &versions)
+    };
+
     for slice in split_into_slices(time_range, starts_and_sizes) {
         let files = snapshot.files_within(slice);
         snapshot.verify(&files)?;
 
-        let mut merger = snapshot.merge_rows(&files, slice, key_filter)?;
-        while let Some(chunk) = merger.next_batch()? {
-            let (batch, versions) = chunk_to_batch(name, chunk, &snapshot.columns);
-            let entry = encode_rows(&name.database, &name.policy, created, &batch, &versions);
-            if !visit(entry.into()) {
-                return Ok(());
+        let merger = snapshot.merge_rows(&files, slice, key_filter)?;
+        let table_values = (table_rows as f64 * merger.values_per_file_row()) as u64;
+        let max_bytes = chunk_bytes_max(snapshot.state.config.repair_chunk_bytes, table_values);
+
+        let mut merger = merger.with_strict_sparse_limit(max_bytes as u64);
+        while let Some(batch) = merger.next_batch()? {
+            for rows in split_into_chunks(&batch, max_bytes) {
+                let entry = encode(take_rows(&batch, rows)?);
+                if !visit(entry.into()) {
+                    return Ok(());
+                }
             }
         }
     }

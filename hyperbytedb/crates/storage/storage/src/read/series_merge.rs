@@ -13,6 +13,7 @@ use crate::error::Result;
 use crate::files::FileHandle;
 use crate::parquet::PAGE_ROWS;
 use crate::parquet::access::DataFiles;
+use crate::parquet::density::mean_values_per_row;
 use crate::parquet::footer::Footer;
 use crate::parquet::read::{ReadMode, RowRange, select_series_rows};
 use crate::parquet::series_ranges::{SeriesReader, SeriesSpan};
@@ -170,14 +171,38 @@ impl<'a> SeriesMerger<'a> {
         in_pages + in_batch
     }
 
+    /// The mean number of values in a row of the files.
+    #[must_use]
+    pub fn values_per_file_row(&self) -> f64 {
+        let mut rows = 0;
+        let mut values = 0.0;
+        for source in &self.sources {
+            if let MergeSource::File { file, footer, .. } = source {
+                rows += file.rows;
+                values += file.rows as f64 * mean_values_per_row(footer.metadata.metadata());
+            }
+        }
+        values / rows.max(1) as f64
+    }
+
     /// Lowers the memory limit of a batch, and keeps to it even if a page of large rows must be decoded several times.
     #[must_use]
-    pub fn with_strict_limit(mut self, max_bytes: u64) -> Self {
+    pub fn with_strict_limit(self, max_bytes: u64) -> Self {
+        self.limit_strictly(max_bytes, Footer::row_bytes)
+    }
+
+    /// As [`SeriesMerger::with_strict_limit`], for a caller that does not make a whole batch dense.
+    #[must_use]
+    pub fn with_strict_sparse_limit(self, max_bytes: u64) -> Self {
+        self.limit_strictly(max_bytes, Footer::sparse_row_bytes)
+    }
+
+    fn limit_strictly(mut self, max_bytes: u64, file_row_bytes: fn(&Footer) -> u64) -> Self {
         self.spec.max_bytes = self.spec.max_bytes.min(max_bytes);
         self.batch_rows = batch_rows(
             &self.spec,
             &self.sources,
-            Footer::row_bytes,
+            file_row_bytes,
             MIN_STRICT_BATCH_ROWS,
         );
         self.cuts_pages = self.batch_rows < PAGE_ROWS as u64;

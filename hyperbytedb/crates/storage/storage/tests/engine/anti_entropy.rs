@@ -39,7 +39,7 @@ pub fn open_node(directory: &Path, node: u64) -> Engine {
     })
 }
 
-fn digest_cells(engine: &Engine, cell_hours: i64) -> Vec<DigestCell> {
+pub fn digest_cells(engine: &Engine, cell_hours: i64) -> Vec<DigestCell> {
     let query = DigestQuery {
         cell_hours,
         ..ALL_HOURS

@@ -47,7 +47,7 @@ impl Comparison {
         let mut lines = Vec::new();
         for addr in &self.syncing {
             lines.push(format!(
-                "{addr}: initial sync in progress, or fetching a lost file"
+                "{addr}: initial sync in progress, or fetching a lost file; `hyperbytedb cluster status` on it names any error"
             ));
         }
         for node in &self.not_members {
