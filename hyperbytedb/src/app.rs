@@ -271,7 +271,7 @@ impl App {
 
         // Clients must not reach a node that is not set up yet, so the other listeners open after this.
         first_start::run(config, &services, &http, servers, with_users).await?;
-        let listeners = ingest::bind_listeners(config, engine, statistics).await?;
+        let listeners = ingest::bind_listeners(config, engine, statistics)?;
         let backend = WriteBackend {
             engine: engine.clone(),
             schema_changer: components.schema_changer(),

@@ -43,8 +43,9 @@ pub struct Environment {
 pub enum AppError {
     #[error(transparent)]
     Tls(#[from] certificates::TlsError),
-    #[error("cannot listen on {address}: {error}")]
+    #[error("cannot listen on {address} ({key}): {error}")]
     Listen {
+        key: &'static str,
         address: String,
         error: std::io::Error,
     },
@@ -99,7 +100,7 @@ impl App {
         let tls = tls::load(&config)?;
         let address = config.cluster.replicator_address();
         let sockets = environment.sockets;
-        let listener = listen(sockets.as_ref(), &address).await?;
+        let listener = listen(sockets.as_ref(), "cluster.replicator_addr", &address).await?;
         let (local_listener, socket) = listen_local(sockets.as_ref(), &config).await?;
         let node = build_node(config, sockets, tls, environment.random, environment.clock);
         let mut tasks = JoinSet::new();
@@ -228,11 +229,16 @@ async fn bootstrap_standalone(config: Config, environment: Environment) -> Resul
     Ok(())
 }
 
-async fn listen(sockets: &dyn Sockets, address: &str) -> Result<Box<dyn Listener>, AppError> {
+async fn listen(
+    sockets: &dyn Sockets,
+    key: &'static str,
+    address: &str,
+) -> Result<Box<dyn Listener>, AppError> {
     sockets
         .listen(address)
         .await
         .map_err(|error| AppError::Listen {
+            key,
             address: address.to_string(),
             error,
         })
@@ -244,10 +250,12 @@ async fn listen_local(
 ) -> Result<(Box<dyn Listener>, Option<PathBuf>), AppError> {
     let address = &config.cluster.replicator_grpc_addr;
     if !address.is_empty() {
-        return Ok((listen(sockets, address).await?, None));
+        let listener = listen(sockets, "cluster.replicator_grpc_addr", address).await?;
+        return Ok((listener, None));
     }
     let path = PathBuf::from(config.cluster.socket_path(REPLICATOR_SOCKET));
     let listener = server::bind_unix(&path).map_err(|error| AppError::Listen {
+        key: "cluster.socket_dir",
         address: path.display().to_string(),
         error,
     })?;

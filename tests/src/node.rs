@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use crate::binary;
 use crate::client::Client;
-use crate::wait;
+use crate::{privileges, wait};
 
 /// The timeout for startup, including WAL replay.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
@@ -118,6 +118,19 @@ impl Sandbox {
         self.launcher = ["sh", "-c", r#"trap "" XFSZ; exec "$@""#, "sh"]
             .map(String::from)
             .into();
+    }
+
+    /// Starts each process in a new namespace, such as `--mount`, which a shell script prepares.
+    pub fn unshare(&mut self, namespace: &str, preparation: &str) {
+        privileges::require_namespaces();
+        let script = format!("{preparation}\nexec \"$@\"");
+
+        let mut launcher = vec!["unshare", namespace];
+        if !privileges::is_root() {
+            launcher.push("--map-root-user");
+        }
+        launcher.extend(["sh", "-ec", &script, "sh"]);
+        self.launcher = launcher.into_iter().map(str::to_string).collect();
     }
 
     /// The URL scheme for clients: `http` or `https`.
@@ -486,7 +499,7 @@ fn listening_url(log: &Path, offset: u64) -> Option<String> {
     let (_, rest) = line.split_once(HTTP_LISTEN_MESSAGE)?;
     let (scheme_suffix, address) = rest.split_once("://")?;
     let end = address
-        .find(|c: char| !(c.is_ascii_digit() || c == '.' || c == ':'))
+        .find(|c: char| !(c.is_ascii_hexdigit() || ".:[]".contains(c)))
         .unwrap_or(address.len());
     Some(format!("http{scheme_suffix}://{}", &address[..end]))
 }

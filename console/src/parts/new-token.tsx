@@ -13,6 +13,9 @@ type Resource = Permission['resource']
 
 const ALL_BUCKETS: Resource = { type: 'buckets' }
 
+/** Many programs look up the organization before they use a bucket. This page is for admins, who may all grant it. */
+const READ_ORGANIZATION: Permission = { action: 'read', resource: { type: 'orgs' } }
+
 const labelOf = ({ name }: Resource): string => name ?? 'all buckets'
 
 const loadResources = async (signal: AbortSignal): Promise<Resource[]> => [
@@ -26,11 +29,12 @@ function TokenForm({ onCreated, onCancel }: { onCreated(text: string): void; onC
   const [permissions, setPermissions] = useState<Permission[]>([])
   const [error, setError] = useState<Error>()
   const [isRunning, setRunning] = useState(false)
+  const granted = [...permissions, READ_ORGANIZATION]
   const submit = async (event: Event): Promise<void> => {
     event.preventDefault()
     setRunning(true)
     try {
-      onCreated(await createToken({ description, permissions }))
+      onCreated(await createToken({ description, permissions: granted }))
     } catch (error) {
       setError(error as Error)
       setRunning(false)
@@ -62,7 +66,7 @@ function TokenForm({ onCreated, onCancel }: { onCreated(text: string): void; onC
         ]}
       />
       <p class="statement" aria-live="polite">
-        {permissions.map(describePermission).join(', ') || 'Choose at least one right.'}
+        {permissions.length ? granted.map(describePermission).join(', ') : 'Choose at least one right.'}
       </p>
       <Problem error={error} />
       <footer>

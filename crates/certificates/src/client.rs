@@ -8,6 +8,7 @@ use rustls::crypto::ring;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use crate::files::{PemContents, TlsError};
+use crate::problem::explain_identity_error;
 use crate::server::ServerTlsFiles;
 use crate::trust::server_verifier;
 
@@ -87,9 +88,12 @@ impl ClientTlsFiles {
             .with_custom_certificate_verifier(verifier);
         match identity {
             None => Ok(builder.with_no_client_auth()),
-            Some((chain, key)) => builder
-                .with_client_auth_cert(chain, key)
-                .map_err(|error| TlsError::invalid_content(Path::new("client certificate"), error)),
+            Some((chain, key)) => builder.with_client_auth_cert(chain, key).map_err(|error| {
+                TlsError::invalid_content(
+                    Path::new("client certificate"),
+                    explain_identity_error(&error),
+                )
+            }),
         }
     }
 }

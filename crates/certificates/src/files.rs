@@ -106,6 +106,22 @@ impl PemContents {
     }
 }
 
+/// Reads a file of trusted certificates, for a library that takes its text and panics if one of them is malformed.
+///
+/// # Errors
+/// When the file cannot be read, or has such a certificate.
+pub fn read_checked_authorities(path: &Path) -> Result<Vec<u8>, TlsError> {
+    let bytes = read_file(path)?;
+
+    for (number, certificate) in (1..).zip(CertificateDer::pem_slice_iter(&bytes)) {
+        if !certificate.is_ok_and(|der| webpki::anchor_from_trusted_cert(&der).is_ok()) {
+            let message = format!("certificate {number} is malformed; replace or remove it");
+            return Err(TlsError::invalid_content(path, message));
+        }
+    }
+    Ok(bytes)
+}
+
 /// The earliest expiry time of several certificates, in seconds since 1970; 0 if none can be read.
 pub(crate) fn earliest_expiry(chain: &[CertificateDer<'_>]) -> i64 {
     let expiries = chain

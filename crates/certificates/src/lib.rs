@@ -3,18 +3,21 @@
 //! - `files` reads certificates and keys. Its errors name the file that cannot be used.
 //! - `server` and `client` turn them into TLS configurations.
 //! - `trust` decides which servers a client trusts.
+//! - `problem` explains why a certificate is refused.
 //! - `reload` reloads files that were replaced while a process runs.
 //! - `expiry` reads when a certificate expires.
 
 mod client;
 mod expiry;
 mod files;
+mod problem;
 mod reload;
 mod server;
 mod trust;
 
 pub use client::{ClientIdentity, ClientTlsFiles};
-pub use files::{PemContents, TlsError};
+pub use files::{PemContents, TlsError, read_checked_authorities};
+pub use problem::{CertificateProblem, UnsupportedCertificate};
 pub use reload::{Reloadable, ignore_hangups};
 pub use server::ServerTlsFiles;
 pub use trust::accept_any_certificate;

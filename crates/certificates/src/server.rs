@@ -7,6 +7,7 @@ use rustls::crypto::ring;
 use rustls::server::{ServerConfig, WebPkiClientVerifier};
 
 use crate::files::{PemContents, TlsError, earliest_expiry, expired_message};
+use crate::problem::explain_identity_error;
 
 /// The paths of the certificates.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -65,7 +66,7 @@ impl ServerTlsFiles {
                 rustls::Error::General(_) => &self.key,
                 _ => &self.certificates,
             };
-            TlsError::invalid_content(path, error)
+            TlsError::invalid_content(path, explain_identity_error(&error))
         })?;
         config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
         Ok(Arc::new(config))

@@ -261,17 +261,23 @@ pub fn back_up_and_repair(path: &Path, corruption: &LogCorruption) -> io::Result
 #[must_use]
 pub fn is_corruption_error(error: &rocksdb::Error) -> bool {
     let message = error.to_string();
-    // An I/O error with this text means that a file listed in the MANIFEST is missing.
-    let is_missing = message.contains("No such file or directory");
+    // An I/O error with this text means that a file listed in the MANIFEST is missing. The lock file holds no data.
+    let is_missing = message.contains("No such file or directory") && !message.contains("/LOCK: ");
     // RocksDB reports some failed reads as corruption, and then quotes their error.
     is_missing || error.kind() == ErrorKind::Corruption && !message.contains("IO error")
 }
 
-/// Returns true if another process has the database open.
+/// Returns true if the database is already open, in another process or in this one.
 #[must_use]
 pub fn is_lock_error(error: &rocksdb::Error) -> bool {
     let message = error.to_string();
-    error.kind() == ErrorKind::IOError && message.contains("/LOCK: ")
+    // The lock also fails if its file cannot be opened, or if the file system has no locks.
+    let is_taken = message.contains("While lock file")
+        && (message.ends_with("Resource temporarily unavailable")
+            || message.ends_with("Permission denied"));
+    let is_open_here = message.contains("lock hold by current process");
+
+    error.kind() == ErrorKind::IOError && (is_taken || is_open_here)
 }
 
 /// Sends RocksDB's warnings and errors to the log of this process. Otherwise RocksDB writes its own log files, which

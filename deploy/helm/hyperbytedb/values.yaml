@@ -78,6 +78,9 @@ persistence:
   # Empty = the default class.
   storageClass: ""
 
+# Where the nodes listen: "0.0.0.0" for IPv4, or "::" for IPv4 and IPv6.
+bindAddress: "0.0.0.0"
+
 service:
   type: ClusterIP
   port: 8086

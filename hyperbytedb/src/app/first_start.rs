@@ -12,8 +12,9 @@ use std::path::Path;
 use bootstrap::{FirstAdmin, FirstStart, FirstStartError};
 use config::Config;
 use config::influxdb2::FOLLOWS_FILE_MARKER;
+use daemon::sockets::listen;
 use daemon::throttle::SOCKET_ERROR_PAUSE;
-use http_server::server::{Listeners, Server, listen, raise_open_file_limit};
+use http_server::server::{Listeners, Server, raise_open_file_limit};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 

@@ -19,7 +19,7 @@ use super::AppError;
 const OPEN_FILES_DIVISOR: usize = 12;
 
 /// Binds every enabled listener.
-pub async fn bind_listeners(
+pub fn bind_listeners(
     config: &Config,
     engine: &Engine,
     statistics: &Statistics,
@@ -40,7 +40,7 @@ pub async fn bind_listeners(
             "{transport}://{} ({}.bind_address)",
             settings.address, keys.path
         );
-        let listener = Listener::bind(settings, parser, statistics).await;
+        let listener = Listener::bind(settings, parser, statistics);
         listeners.push(listener.map_err(|error| AppError::Listen { address, error })?);
     }
     Ok(listeners)

@@ -7,10 +7,11 @@ use std::os::fd::{AsFd, BorrowedFd, OwnedFd};
 use std::sync::Arc;
 
 use config::Config;
+use daemon::sockets::listen;
 use http_server::layers::DrainLayer;
 use http_server::server::{
     CONNECTIONS_MAX, DrainingServer, Listeners, Server, ServerError, ServerSettings, SocketAccess,
-    UnixSocket, listen, raise_open_file_limit,
+    UnixSocket, raise_open_file_limit,
 };
 use storage::StartupProgress;
 use tokio::net::TcpListener;
@@ -247,10 +248,20 @@ fn bind_main(
     settings: &ServerSettings,
     inherited: Option<BorrowedFd<'_>>,
 ) -> Result<(Server, OwnedFd), AppError> {
-    let (tcp, socket) = listen_on_main_port(keys, inherited).map_err(|error| AppError::Listen {
-        address: format!("{}:{}", keys.bind_address, keys.port),
-        error,
-    })?;
+    let ip = keys
+        .bind_address
+        .parse::<IpAddr>()
+        .map_err(|error| AppError::Listener {
+            key: "server.bind_address".to_string(),
+            reason: error.to_string(),
+        })?;
+    let address = SocketAddr::new(ip, keys.port);
+
+    let (tcp, socket) =
+        listen_on_main_port(address, inherited).map_err(|error| AppError::Listen {
+            address: format!("{address} (server.bind_address, server.port)"),
+            error,
+        })?;
     let unix = if keys.unix_socket_enabled {
         Some(bind_unix_socket(keys)?)
     } else {
@@ -261,18 +272,12 @@ fn bind_main(
 
 /// Returns the listener, and a second handle of it.
 fn listen_on_main_port(
-    keys: &config::Server,
+    address: SocketAddr,
     inherited: Option<BorrowedFd<'_>>,
 ) -> io::Result<(TcpListener, OwnedFd)> {
     let listener = match inherited {
         Some(socket) => TcpListener::from_std(socket.try_clone_to_owned()?.into())?,
-        None => {
-            let ip: IpAddr = keys
-                .bind_address
-                .parse()
-                .or(Err(io::ErrorKind::InvalidInput))?;
-            listen(SocketAddr::new(ip, keys.port))?
-        }
+        None => listen(address)?,
     };
     let socket = listener.as_fd().try_clone_to_owned()?;
     Ok((listener, socket))
@@ -286,7 +291,7 @@ fn bind_unix_socket(keys: &config::Server) -> Result<UnixSocket, AppError> {
         None => Err(io::ErrorKind::InvalidInput.into()),
     };
     let socket = socket.map_err(|error| AppError::Listen {
-        address: format!("unix://{path}"),
+        address: format!("unix://{path} (server.unix_socket_path)"),
         error,
     })?;
     tracing::info!("listening on unix://{path}");

@@ -7,8 +7,8 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use daemon::sockets::listen;
 use daemon::throttle::FailureThrottle;
-use http_server::server::listen;
 use replication::Cluster;
 use tokio::net::{TcpListener, lookup_host};
 

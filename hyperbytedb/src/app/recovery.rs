@@ -28,6 +28,7 @@ use std::time::Duration;
 use std::{env, io};
 
 use config::Config;
+use daemon::sockets::effective_ip;
 use rustix::process::{Pid, WaitOptions, waitpid};
 use storage::{DataIdentity, Engine, StorageError};
 use storage_settings::engine_config;
@@ -266,7 +267,7 @@ fn take_main_port(keys: &config::Server) -> io::Result<Option<OwnedFd>> {
     rustix::stdio::dup2_stdin(File::open("/dev/null")?)?;
 
     let address = listener.local_addr()?;
-    let has_same_ip = keys.bind_address.parse::<IpAddr>() == Ok(address.ip());
+    let has_same_ip = keys.bind_address.parse::<IpAddr>().map(effective_ip) == Ok(address.ip());
     let has_same_port = keys.port == 0 || keys.port == address.port();
     Ok((has_same_ip && has_same_port).then(|| listener.into()))
 }

@@ -42,7 +42,10 @@ pub(super) fn serve(loaded: LoadedConfig, config_file: Option<&Path>, mode: RunM
     if let Some(Err(error)) = restart {
         tracing::warn!(%error, "cannot apply the allocator settings for small machines");
     }
-    for warning in warnings {
+    for warning in warnings
+        .into_iter()
+        .chain(check::read_only_warnings(&config))
+    {
         tracing::warn!("{warning}");
     }
     let influxdb_conf = std::env::var_os("INFLUXDB_CONFIG_PATH").map(PathBuf::from);

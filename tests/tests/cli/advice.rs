@@ -1,5 +1,7 @@
 //! The mistakes of a newcomer get an answer that names the next step.
 
+use std::net::TcpListener;
+
 use process_tests::{Sandbox, tools};
 
 use crate::influx::assert_failure;
@@ -98,4 +100,40 @@ fn restore_tells_a_location_without_backups_from_one_with_only_a_database() {
         advice,
     );
     assert_failure(&mut restore("backups"), 1, "pass --database or --manifest");
+}
+
+#[test]
+fn taken_port_is_reported_with_its_key() {
+    let occupant = TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = occupant.local_addr().unwrap().port().to_string();
+
+    let exit = Sandbox::new()
+        .with("server", "port", &port)
+        .run_until_exit();
+
+    assert!(exit.output.contains("server.port"), "{}", exit.output);
+}
+
+#[test]
+fn influxd_recovery_is_refused_with_the_command_that_replaces_it() {
+    let sandbox = Sandbox::new();
+    let mut recovery = sandbox.command(&["influxd", "recovery", "user", "update"]);
+    assert_failure(&mut recovery, 2, "hyperbytedb reset-password");
+}
+
+#[test]
+fn read_only_wal_or_catalog_is_not_called_a_running_node_in_namespace() {
+    let mut sandbox = Sandbox::new();
+    sandbox.start().stop();
+
+    for name in ["wal", "meta"] {
+        sandbox.unshare("--mount", &format!("mount --bind -o ro {name} {name}"));
+        let output = sandbox.run_until_exit().output;
+
+        let path = sandbox.path().join(name);
+        let advice = format!("ReadWritePaths={}", path.display());
+        assert!(output.contains(&advice), "{output}");
+        assert!(output.contains("Read-only file system"), "{output}");
+        assert!(!output.contains("is running"), "{output}");
+    }
 }

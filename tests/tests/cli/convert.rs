@@ -44,7 +44,7 @@ fn conversion_ignores_encoding_and_line_endings() {
         converted[0].contains("max_body_size_bytes = 52428800"),
         "{converted:?}"
     );
-    assert!(converted[0].contains("0.0.0.0:8089"), "{converted:?}");
+    assert!(converted[0].contains("[::]:8089"), "{converted:?}");
     assert!(
         converted.iter().all(|output| *output == converted[0]),
         "{converted:?}"

@@ -167,3 +167,70 @@ fn restored_buckets_keep_their_names_and_descriptions() {
         "already exists",
     );
 }
+
+#[test]
+fn password_or_token_with_a_colon_manages_buckets_and_tokens() {
+    let text = r#"
+        influx setup --host $URL -u ida -p long:enough -o mill -b flour -t ida:token --force >/dev/null
+        for INFLUX_TOKEN in ida:long:enough ida:token; do
+            export INFLUX_TOKEN
+            bran=$(influx bucket create -n bran --hide-headers | cut -f 1)
+            influx bucket update -i $bran -n meal >/dev/null
+            influx bucket list -n meal --hide-headers | cut -f 2
+            token=$(influx auth create --write-bucket $bran --hide-headers | cut -f 1)
+            influx auth list | grep -c $bran
+            influx auth delete -i $token >/dev/null
+            influx bucket delete -n meal >/dev/null
+        done
+    "#;
+
+    for sandbox in [secured(), Sandbox::new()] {
+        link(&sandbox, "influx");
+        let node = sandbox.start();
+        assert_eq!(run(&sandbox, &node, text), "meal\n1\nmeal\n1");
+    }
+}
+
+#[test]
+fn delete_with_a_password_as_its_token_needs_the_id_of_the_bucket() {
+    let sandbox = Sandbox::new();
+    let node = start_open(&sandbox);
+    node.client()
+        .run("CREATE RETENTION POLICY archive ON d DURATION INF REPLICATION 1");
+    let text = "
+        export INFLUX_HOST=$URL INFLUX_TOKEN=ida:password
+        for bucket in d d/archive; do influx write -b $bucket 'm v=1 1'; done
+        range='--start 1970-01-01T00:00:00Z --stop 1971-01-01T00:00:00Z'
+        influx delete -b d $range 2>&1 | grep -e --bucket-id
+        influx delete --bucket-id $(influx bucket list -n d --hide-headers | cut -f 1) $range
+    ";
+
+    run(&sandbox, &node, text);
+
+    assert_eq!(values(&node, "d"), [0_i64; 0]);
+    assert_eq!(node.client().rows("d", "SELECT v FROM archive.m").len(), 1);
+}
+
+#[test]
+fn bucket_with_the_name_of_a_database_is_refused_with_the_command_that_lists_it_so() {
+    let sandbox = secured();
+    let node = start(&sandbox);
+    let refusal = |name: &str| {
+        let mut create = script(&sandbox, &node, r#"influx bucket create -n "$NAME""#);
+        assert_failure(create.env("NAME", name), 1, "already exists")
+    };
+
+    for (name, policy) in [("home", "autogen"), ("ida's $HOME", "month")] {
+        let create = format!("CREATE DATABASE {name:?} WITH DURATION 30d NAME {policy}");
+        let mut query = sandbox.command(&["query", "--url", node.url(), "--user", "ida", &create]);
+        tools::run(query.env("HYPERBYTEDB_PASSWORD", "long-enough"));
+        assert!(!refusal(&format!("{name}/{policy}")).contains("bucket update"));
+
+        let message = refusal(name);
+        run(&sandbox, &node, message.split('`').nth(1).expect(&message));
+
+        let list = run(&sandbox, &node, r"influx bucket list | tr -s '\t'");
+        assert!(list.contains(&format!("\t{name}\t720h")), "{list}");
+        assert!(!refusal(name).contains("bucket update"));
+    }
+}

@@ -3,10 +3,12 @@
 // Clippy allows `unwrap` in tests, but not in their helpers.
 #![allow(clippy::unwrap_used)]
 
+mod addresses;
 mod advice;
 mod backup;
 mod backup_history;
 mod backup_repair;
+mod certificates;
 mod commands;
 mod convert;
 mod doctor;

@@ -19,7 +19,7 @@ export async function tokens_are_created_shown_once_and_revoked(browser, node) {
     await button(dialog, 'Create token').click()
     const token = await dialog.locator('code').textContent()
     await submit(page, 'Done')
-    await page.getByRole('row', { name: HOSTILE }).getByText(`read ${DATABASE}/autogen`).waitFor()
+    await page.getByRole('row', { name: HOSTILE }).getByText(`read ${DATABASE}/autogen, read all orgs`).waitFor()
     equal((await page.content()).includes(token), false)
     await assertAccessible(page, 'tokens')
 

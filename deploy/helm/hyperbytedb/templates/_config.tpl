@@ -59,7 +59,7 @@ cluster.socket_dir: the containers of a pod share it
 cluster.tls_ca_path: use tls.existingSecret
 collectd: use listeners.collectd
 graphite: use listeners.graphite
-server.bind_address: the probes and Services rely on it
+server.bind_address: use bindAddress
 server.port: use service.port
 server.tls_cert_path: use tls.existingSecret
 server.tls_enabled: use tls.enabled
@@ -98,8 +98,10 @@ storage.s3.endpoint = {{ include "hyperbytedb.tomlValue" . }}
 {{- end }}
 
 {{- define "hyperbytedb.nodeToml" -}}
+{{- $address := .Values.bindAddress | default "0.0.0.0" }}
+{{- $host := ternary "[::]" $address (eq $address "::") -}}
 {{ include "hyperbytedb.storageToml" . }}
-server.bind_address = "0.0.0.0"
+server.bind_address = "{{ $address }}"
 server.port = 8086
 auth.enabled = {{ .Values.auth.enabled }}
 {{- if .Values.tls.enabled }}
@@ -121,7 +123,7 @@ cluster.tls_ca_path = "/etc/hyperbytedb-tls/ca.crt"
 {{- end }}
 {{- end }}
 {{- if .Values.listeners.clickhouse.enabled }}
-sql.clickhouse_bind_address = "0.0.0.0:{{ int .Values.listeners.clickhouse.port }}"
+sql.clickhouse_bind_address = "{{ $host }}:{{ int .Values.listeners.clickhouse.port }}"
 {{- end }}
 {{- include "hyperbytedb.userSettings" (list "" (omit .Values.config "storage")) }}
 {{- range $section := list "udp" "graphite" "collectd" }}
@@ -129,7 +131,7 @@ sql.clickhouse_bind_address = "0.0.0.0:{{ int .Values.listeners.clickhouse.port 
 
 [[{{ $section }}]]
 enabled = true
-bind_address = "0.0.0.0:{{ int .port }}"
+bind_address = "{{ $host }}:{{ int .port }}"
 {{- include "hyperbytedb.userSettings" (list "" (omit . "port")) }}
 {{- end }}
 {{- end }}

@@ -18,6 +18,10 @@
   valueFrom:
     secretKeyRef: {name: {{ include "hyperbytedb.clusterSecret" . | quote }}, key: secret}
 {{- end }}
+{{- if eq (toString .Values.bindAddress) "::" }}
+{{- /* The images set this variable to 0.0.0.0, which would override the file. */}}
+- {name: HYPERBYTEDB__SERVER__BIND_ADDRESS, value: "::"}
+{{- end }}
 {{- with .Values.extraEnv }}
 {{ toYaml . }}
 {{- end }}

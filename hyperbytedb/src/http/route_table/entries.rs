@@ -135,7 +135,8 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
         description: "`GET` lists the retention policies of all databases as buckets. The `name` parameter selects a \
         single bucket. To paginate, use `limit` with either `offset` or `after` (the `id` of the last bucket on the \
         previous page). `POST` creates a retention policy, and also creates the database if it does not exist. With \
-        a token, [buckets](tokens.md#buckets) can have plain names, and their ids are 16 hexadecimal digits.",
+        a token or the header `X-Hyperbytedb-V2-Buckets`, [buckets](tokens.md#buckets) can have plain names, and \
+        their ids are 16 hexadecimal digits.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v2/buckets?limit=20"
 curl --fail "$HYPERBYTEDB_URL/api/v2/buckets" --data-binary \
     '{"name": "home/year", "retentionRules": [{"everySeconds": 31536000}]}'"#,

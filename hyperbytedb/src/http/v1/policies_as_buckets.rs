@@ -1,7 +1,7 @@
 //! `/api/v2/buckets` as InfluxDB 1.x answers it, for clients without a token. Each retention policy is presented as a
 //! bucket whose name and id are `database/policy`.
 
-use api_v2::{RetentionRule, max_body_bytes, rule_options};
+use api_v2::{RetentionRule, V2_BUCKETS_HEADER, max_body_bytes, rule_options};
 use auth::{Identity, authorize, may_use_policy};
 use hyper::{Method, StatusCode};
 use influxql::ast::{
@@ -60,7 +60,9 @@ impl BucketRequest {
 /// `database/policy` exists only here.
 pub fn serves(request: &HttpRequest) -> bool {
     let id = route_table::id_segment(request.uri.path());
-    request.client == ClientKind::V1 || id.contains('/') || id.to_ascii_lowercase().contains("%2f")
+    let expects_v1 =
+        request.client == ClientKind::V1 && !request.headers.contains_key(V2_BUCKETS_HEADER);
+    expects_v1 || id.contains('/') || id.to_ascii_lowercase().contains("%2f")
 }
 
 /// `GET /api/v2/buckets` and `POST /api/v2/buckets`.

@@ -83,6 +83,43 @@ fn token_never_outlasts_the_rights_that_it_came_from() {
 }
 
 #[test]
+fn token_from_the_command_reads_the_organization_if_its_creator_may() {
+    let sandbox = secured();
+    let (node, operator) = set_up(&sandbox);
+    let id = text(&operator.get("orgs")["orgs"][0]["id"]);
+
+    let mut rights = ["authorizations", "users", "buckets"]
+        .map(|kind| on_all("write", kind))
+        .to_vec();
+    let (without_right, _) = operator.create_token(&rights);
+    rights.push(json!({ "action": "read", "resource": { "type": "orgs", "id": id } }));
+    let (with_right, _) = operator.create_token(&rights);
+
+    for (password, status) in [
+        ("password", 200),
+        (with_right.token.as_str(), 200),
+        (without_right.token.as_str(), 401),
+    ] {
+        let mut create = sandbox.command(&["token", "create", "--write", "first"]);
+        create.args(["--url", node.url(), "--user", "root"]);
+        let token = tools::run(create.env("HYPERBYTEDB_PASSWORD", password));
+
+        let holder = operator.with(token.trim());
+        holder.expect(status, "GET", &format!("orgs/{id}"), &Value::Null);
+        assert_eq!(holder.write("first", "m v=1").status, 204);
+
+        let list = operator.get(&format!(
+            "authorizations?token={}",
+            url_encode(&holder.token)
+        ));
+        let path = format!("authorizations/{}", text(&list["authorizations"][0]["id"]));
+        for state in ["inactive", "active"] {
+            with_right.expect(200, "PATCH", &path, &json!({ "status": state }));
+        }
+    }
+}
+
+#[test]
 fn command_manages_tokens_which_survive_a_crash_and_a_restore_as_hashes() {
     let sandbox = secured().with("logging", "access_log", "true");
     let node = sandbox.start();

@@ -260,6 +260,12 @@ fn api_server_accepts_upgrades_between_value_sets() {
         "ssd"
     );
 
+    values["bindAddress"] = "::".into();
+    plane.release(&values, &[]);
+    let settings = node_settings(&plane);
+    assert_eq!(settings["server"]["bind_address"], "::");
+    assert_eq!(settings["udp"][1]["bind_address"], "[::]:8090");
+
     values["tls"] = json!({"enabled": true, "existingSecret": "tls"});
     check_generated_secrets_are_stable(&plane, &values);
     check_text_stays_text(&plane);

@@ -86,16 +86,12 @@ fn add_default_bind_addresses(converted: &mut ConvertedConfig) {
     let mut missing = Vec::new();
     let server = converted.settings.get("server");
     if server.and_then(|keys| keys.get("bind_address")).is_none() {
-        missing.push((
-            "[http]".to_string(),
-            "server".to_string(),
-            "0.0.0.0".to_string(),
-        ));
+        missing.push(("[http]".to_string(), "server".to_string(), "::".to_string()));
     }
     let defaults = serde_json::json!(Config::default());
     for (name, index) in converted.listeners_without_address() {
         let default = defaults[name]["bind_address"].as_str().unwrap_or_default();
-        let address = default.replace("127.0.0.1", "0.0.0.0");
+        let address = default.replace("127.0.0.1", "[::]");
         missing.push((format!("[[{name}]]"), instance_path(name, index), address));
     }
     for (influxdb_section, section, address) in missing {

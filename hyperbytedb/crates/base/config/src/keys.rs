@@ -93,7 +93,8 @@ section! {
     /// The HTTP server.
     #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
     pub struct Server {
-        /// IP address to listen on. If this key is not set, a cluster node also listens at `cluster.cluster_addr`,
+        /// IP address to listen on. `0.0.0.0` means all IPv4 addresses, and `::` adds those of IPv6 if the kernel has it.
+        /// If this key is not set, a cluster node also listens at `cluster.cluster_addr`,
         /// [for its peers only](clustering.md#the-smallest-configuration).
         pub bind_address: String = "127.0.0.1".into(),
         /// Port to listen on. 0 picks a free port and logs it.

@@ -17,6 +17,7 @@ mod memory;
 mod monitoring;
 mod native_file;
 pub mod notifications;
+mod oversights;
 mod peer_port;
 pub mod reference;
 mod repeated;
@@ -136,6 +137,8 @@ pub fn load_with_warnings(file: Option<&Path>) -> Result<LoadedConfig, ConfigErr
     let mut errors = Vec::new();
     warnings.extend(influxdb.warnings(&config));
     warnings.extend(http::ineffective_key_warnings(&config));
+    warnings.extend(oversights::missing_switch_warnings(&config, &settings));
+    warnings.extend(oversights::tilde_warnings(&config));
     warnings.extend(peer_port::warnings(&config));
     validate::check_values(&config, &mut errors);
     errors.extend(influxdb.unmet_restrictions(&config));

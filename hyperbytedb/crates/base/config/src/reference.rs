@@ -5,6 +5,7 @@ use std::fmt::Write;
 use proto::config::{ConfigSection, Replication, SyncQuorum};
 use toml::{Table, Value};
 
+use super::ignored_keys::{ignored_keys, is_ignored};
 use super::keys::Notifications;
 use super::keys::{Compaction, Retention};
 use super::{
@@ -64,12 +65,14 @@ A configuration file only needs the keys that differ from the defaults:
     bind_address = \"0.0.0.0\"
     port = 9086
 
-Unknown keys are errors. Each error names its key. If you set a key that has no effect, both
-the log and `config check` tell you so.
+Unknown keys are errors. Each error names its key. The log and `config check` warn of
+[obsolete keys](#obsolete-keys), of an S3 bucket without `storage.backend`, and of peers, a listener or a rate limit
+without `enabled`. Other keys of a feature that is off may be ignored silently.
 
-They also report a `./node.toml` that `--config` does not name, and a variable that spells a key with the wrong
-underscores, such as `HYPERBYTEDB_SERVER_PORT`. If such a variable asks for a protection that the node would lack, as
-`HYPERBYTEDB_AUTH_ENABLED=true` does, the node does not start. At the start, the log line that begins with
+They also report a directory that begins with `~`, a `./node.toml` that `--config` does not name, and a variable that
+spells a key with the wrong underscores, such as `HYPERBYTEDB_SERVER_PORT`. If such a variable asks for a protection
+that the node would lack, as `HYPERBYTEDB_AUTH_ENABLED=true` does, the node does not start.
+At the start, the log line that begins with
 `configuration:` names the files and directories in use, and says whether authentication and TLS are on.
 
 [`hyperbytedb config`](command-line.md) checks, shows and converts configurations.
@@ -94,6 +97,9 @@ pub fn document() -> String {
         );
         for key in section.keys {
             let path = format!("{name}.{}", key.name);
+            if is_ignored(&path) {
+                continue;
+            }
             let Some(default) = format_default(&defaults, &path) else {
                 continue;
             };
@@ -101,6 +107,11 @@ pub fn document() -> String {
             let description = lines.join(" ");
             let _written = writeln!(text, "| `{path}` | {default} | {description} |");
         }
+    }
+
+    text.push_str("\n## Obsolete keys\n\nThese are accepted so that existing files still load, but have no effect:\n\n");
+    for key in ignored_keys() {
+        let _written = writeln!(text, "- `{key}`");
     }
     text
 }
@@ -157,7 +168,9 @@ mod tests {
         let defaults = Table::try_from(Config::default()).unwrap();
         collect_keys(&defaults, "", &mut keys);
         let document = document();
-        let rows = document.lines().filter_map(|line| line.strip_prefix("| `"));
+        let rows = document
+            .lines()
+            .filter_map(|line| line.strip_prefix("| `").or(line.strip_prefix("- `")));
         let documented: BTreeSet<String> = rows
             .filter_map(|row| Some(row.split_once('`')?.0.to_string()))
             .collect();
@@ -166,11 +179,6 @@ mod tests {
 
     #[test]
     fn each_description_gives_the_unit_and_says_if_the_key_is_ignored() {
-        let ignored: Vec<&str> = super::super::ignored_keys::IGNORED_KEYS
-            .iter()
-            .chain(proto::config::IGNORED_KEYS)
-            .copied()
-            .collect();
         let units = [
             ("_secs", "econds"),
             ("_ms", "illiseconds"),
@@ -183,11 +191,11 @@ mod tests {
                 let (path, description) = (format!("{name}.{}", key.name), key.lines.concat());
                 assert!(description.ends_with('.'), "{path}: {description}");
                 assert!(!description.contains('|'), "{path}: {description}");
-                let is_ignored = description.trim().starts_with("No effect");
-                assert_eq!(is_ignored, ignored.contains(&path.as_str()), "{path}");
+                let says_no_effect = description.trim().starts_with("No effect");
+                assert_eq!(says_no_effect, is_ignored(&path), "{path}");
                 let unit = units.iter().find(|(suffix, _)| path.ends_with(suffix));
                 if let Some((_, unit)) = unit
-                    && !is_ignored
+                    && !says_no_effect
                 {
                     assert!(description.contains(unit), "{path}: {description}");
                 }

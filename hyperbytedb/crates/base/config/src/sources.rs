@@ -8,7 +8,7 @@ use proto::config::{Toml, environment};
 use serde_json::{Map, Value};
 
 use super::Config;
-use super::ignored_keys::IGNORED_KEYS;
+use super::ignored_keys::is_ignored;
 use super::influxdb::InfluxDbSettings;
 use super::repeated::{REPEATED_SECTIONS, number_instances, parse_index};
 
@@ -53,10 +53,6 @@ impl Settings {
 
     /// A warning for each key that this version accepts but ignores.
     pub fn ignored_key_warnings(&self) -> Vec<String> {
-        let is_ignored = |path: &str| {
-            let mut ignored = IGNORED_KEYS.iter().chain(proto::config::IGNORED_KEYS);
-            ignored.any(|key| path == *key || (key.ends_with('.') && path.starts_with(key)))
-        };
         let mut warnings = Vec::new();
         for_each_key(&self.0, &mut Vec::new(), &mut |path, _| {
             let path = path.join(".");

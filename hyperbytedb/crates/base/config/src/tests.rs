@@ -238,3 +238,61 @@ fn value_that_toml_cannot_express_is_an_error_and_not_an_empty_file() {
     config.storage.disk_min_free_mb = u64::MAX;
     config.changed_to_toml().unwrap_err();
 }
+
+fn load_warnings(text: &str) -> Vec<String> {
+    let mut file = tempfile::NamedTempFile::new().unwrap();
+    file.write_all(text.as_bytes()).unwrap();
+    load_with_warnings(Some(file.path())).unwrap().warnings
+}
+
+#[test]
+fn configured_feature_gets_a_warning_unless_its_switch_is_set() {
+    let bucket = "storage.s3.bucket = 'b'";
+    for (text, switch, choice) in [
+        (bucket, "storage.backend", "storage.backend = 'local'"),
+        (bucket, "storage.backend", "iceberg.location = 's3://b/t'"),
+        (
+            "[cluster]\npeers = 'b:8086'",
+            "cluster.enabled",
+            "enabled = false",
+        ),
+        (
+            "[rate_limit]\nmax_requests_per_second = 9",
+            "rate_limit.enabled",
+            "enabled = true",
+        ),
+        (
+            "[collectd]\ndatabase = 'd'",
+            "collectd.enabled",
+            "enabled = false",
+        ),
+        (
+            "[[udp]]\n[[udp]]\ndatabase = 'd'",
+            "udp.1.enabled",
+            "enabled = true",
+        ),
+    ] {
+        let warnings = load_warnings(text);
+        assert!(
+            matches!(&warnings[..], [warning] if warning.contains(switch)),
+            "{text}: {warnings:?}"
+        );
+
+        assert_eq!(load_warnings(&format!("{text}\n{choice}")), [""; 0]);
+    }
+}
+
+#[test]
+fn every_directory_that_begins_with_a_tilde_gets_a_warning() {
+    let mut keys = vec!["iceberg.location".to_string()];
+    let defaults = serde_json::json!(Config::default());
+    sources::for_each_key(&defaults, &mut Vec::new(), &mut |path, _| {
+        keys.extend(Some(path.join(".")).filter(|key| key.ends_with("_dir")));
+    });
+
+    for key in keys {
+        let warnings = load_warnings(&format!("{key} = '~/d'")).concat();
+        assert!(warnings.starts_with(&format!("{key}: ~")), "{key}");
+        assert_eq!(load_warnings(&format!("{key} = './~/d'")), [""; 0]);
+    }
+}

@@ -5,6 +5,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
+use certificates::CertificateProblem;
 
 /// The code that a service returns to a machine with a wrong clock.
 const CLOCK_SKEW_CODE: &str = "RequestTimeTooSkewed";
@@ -88,9 +89,26 @@ where
         None => BucketError::Unreachable {
             action,
             location,
-            message: format_with_causes(&error),
+            message: match CertificateProblem::find(&error) {
+                Some(problem) => explain_certificate(&problem),
+                None => format_with_causes(&error),
+            },
         },
     }
+}
+
+fn explain_certificate(problem: &CertificateProblem) -> String {
+    let advice = match problem {
+        CertificateProblem::Unsupported(reason) => return reason.to_string(),
+        // The client library has no way to trust such a certificate.
+        CertificateProblem::MarkedAsCa => {
+            "issue it again with `openssl req -x509 -addext basicConstraints=CA:FALSE` or from a separate CA, and set \
+             storage.s3.ca_path to the new certificate or that CA"
+        }
+        CertificateProblem::UnknownIssuer => "set storage.s3.ca_path to the certificate or its CA",
+        CertificateProblem::Other(_) => "check storage.s3.endpoint, or replace the certificate",
+    };
+    format!("its certificate is not trusted: {problem}; {advice}")
 }
 
 /// The text of an error with its causes, which the library's own text leaves out.

@@ -28,7 +28,7 @@ use aws_smithy_http_client::tls::{Provider, TlsContext, TrustStore};
 use bytes::Bytes;
 
 pub use error::BucketError;
-use error::{file_error, request_error};
+use error::request_error;
 pub use upload::MAX_SINGLE_PUT_BYTES;
 
 type Result<T> = std::result::Result<T, BucketError>;
@@ -412,7 +412,8 @@ where
 fn http_client(ca_path: Option<&Path>) -> Result<SharedHttpClient> {
     let mut store = TrustStore::default();
     if let Some(path) = ca_path {
-        let pem = std::fs::read(path).map_err(|error| file_error(path, error))?;
+        let pem = certificates::read_checked_authorities(path)
+            .map_err(|error| BucketError::Tls(error.to_string()))?;
         store = store.with_pem_certificate(pem);
     }
     let context = TlsContext::builder().with_trust_store(store).build();

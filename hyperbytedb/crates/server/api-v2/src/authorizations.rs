@@ -13,7 +13,7 @@ use storage::{
 };
 
 use crate::organization::{check_organization_parameters, requesting_user, user_path};
-use crate::permissions::{grant, permission_json, require_right_to_grant};
+use crate::permissions::{grant, narrow, permission_json, require_right_to_grant};
 use crate::request::{check_length, non_empty, unauthorized};
 use crate::{
     ApiError, ApiRequest, ApiResponse, ErrorCode, Management, check_organization, format_time,
@@ -234,8 +234,9 @@ pub(crate) fn update(
             require_user_access(identity, Action::Write, token, schema)?;
         }
         // To activate a token is to grant its permissions again.
-        let mut granted = token.permissions.iter();
-        granted.try_for_each(|permission| require_right_to_grant(identity, permission))
+        token.permissions.iter().try_for_each(|permission| {
+            require_right_to_grant(identity, &narrow(*permission, schema))
+        })
     })?;
     node.apply(OrganizationChange::UpdateToken {
         id,

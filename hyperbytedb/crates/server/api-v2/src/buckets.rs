@@ -11,8 +11,8 @@ use auth::Identity;
 use services::organization::{new_bucket, split_bucket_name};
 use services::statements::rename_database;
 use storage::{
-    Action, Bucket, BucketLabel, DatabasePin, OrganizationChange, OrganizationError, PolicyChange,
-    ResourceId, ResourceType, Schema, SchemaChange,
+    Action, Bucket, BucketLabel, DatabasePin, NewBucket, OrganizationChange, OrganizationError,
+    PolicyChange, ResourceId, ResourceType, Schema, SchemaChange, shell_flag,
 };
 
 use crate::mappings::check_name_can_be_freed;
@@ -148,8 +148,40 @@ pub(crate) fn create(node: &Management, request: &ApiRequest) -> Result<ApiRespo
     })?;
     bucket.label.description = body.description.unwrap_or_default();
     let id = bucket.label.id;
-    node.apply(OrganizationChange::CreateBucket(Box::new(bucket)))?;
+
+    let change = OrganizationChange::CreateBucket(Box::new(bucket.clone()));
+    if let Err(mut error) = node.apply(change) {
+        if error.code == ErrorCode::Conflict
+            && let Some(advice) = node
+                .engine
+                .with_schema(|schema| rename_advice(&bucket, schema))
+        {
+            error.message = format!("{}; {advice}", error.message);
+        }
+        return Err(error);
+    }
+
     Ok(ApiResponse::created(current_json(node, id)?))
+}
+
+/// The way out for an application that can neither find a plain name in the list nor create it, because the default
+/// policy of that database is listed as `database/policy`.
+fn rename_advice(new: &NewBucket, schema: &Schema) -> Option<String> {
+    let existing = schema
+        .databases
+        .get(&new.database)?
+        .buckets()
+        .find(Bucket::is_default)?;
+    let is_in_the_way = existing.occupies_plain_name() || existing.policy.name == new.policy;
+    if !new.label.has_plain_name || existing.has_plain_name() || !is_in_the_way {
+        return None;
+    }
+
+    let id = existing.id();
+    let name_flag = shell_flag("name", &new.database);
+    Some(format!(
+        "to list it under the plain name, run `influx bucket update --id {id} {name_flag}`"
+    ))
 }
 
 /// The bucket as it is after a change. Reporting the result of a change needs no right to read.

@@ -36,7 +36,7 @@ use scheduler::TaskService;
 use storage::{Engine, OrganizationChange, Schema, SchemaChange, StreamChange};
 use streams::StreamService;
 
-pub use api_types::RetentionRule;
+pub use api_types::{RetentionRule, V2_BUCKETS_HEADER};
 pub use buckets::rule_options;
 pub use error::{ApiError, ErrorCode};
 pub use organization::check_organization;

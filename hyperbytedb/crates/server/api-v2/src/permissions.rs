@@ -61,6 +61,17 @@ pub(crate) fn is_for_one_bucket(permission: &Permission) -> bool {
         && matches!(permission.scope, PermissionScope::One(_))
 }
 
+/// An equivalent permission that more users may grant: to read all organizations is to read the only one.
+pub(crate) fn narrow(mut permission: Permission, schema: &Schema) -> Permission {
+    if permission.action == Action::Read
+        && permission.resource == ResourceType::Orgs
+        && permission.scope == PermissionScope::All
+    {
+        permission.scope = PermissionScope::One(schema.organization.id());
+    }
+    permission
+}
+
 /// Checks that nobody passes on more than they have.
 pub(crate) fn require_right_to_grant(
     grantor: &Identity,

@@ -21,7 +21,7 @@ mod transport;
 mod unix;
 mod wake_filter;
 
-pub use accept::{DrainingServer, Listeners, Server, ServerError, ServerSettings, listen};
+pub use accept::{DrainingServer, Listeners, Server, ServerError, ServerSettings};
 pub use activity::ConnectionTimeouts;
 pub use metrics::{CERTIFICATE_EXPIRY, CONNECTIONS, CONNECTIONS_MAX, LAST_BACKUP_TIME};
 pub use open_files::raise_open_file_limit;

@@ -21,6 +21,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use daemon::sockets::{bind_udp, listen};
 use listener_formats::Parser;
 use services::monitor::{ListenerProtocol, ListenerStatistics, Statistics};
 use socket2::SockRef;
@@ -71,19 +72,20 @@ impl Listener {
     ///
     /// # Errors
     /// When the address is not available, or the buffer size cannot be set.
-    pub async fn bind(
+    pub fn bind(
         settings: ListenerSettings,
         parser: Box<dyn Parser>,
         statistics: &Statistics,
     ) -> io::Result<Self> {
+        let configured: SocketAddr = settings.address.parse().map_err(io::Error::other)?;
         let (socket, transport, address) = match settings.tcp {
             Some(limits) => {
-                let socket = TcpListener::bind(&settings.address).await?;
+                let socket = listen(configured)?;
                 let address = configure(&SockRef::from(&socket), settings.read_buffer_bytes)?;
                 (Socket::Tcp(socket, limits), "tcp", address)
             }
             None => {
-                let socket = UdpSocket::bind(&settings.address).await?;
+                let socket = bind_udp(configured)?;
                 let address = configure(&SockRef::from(&socket), settings.read_buffer_bytes)?;
                 (Socket::Udp(socket), "udp", address)
             }

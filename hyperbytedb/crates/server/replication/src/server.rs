@@ -32,8 +32,12 @@ const REPLICATOR_WARNING_INTERVAL: Duration = Duration::from_secs(600);
 /// The reason why the server cannot start.
 #[derive(Debug, thiserror::Error)]
 pub enum ReplicationServerError {
-    #[error("cannot listen on {address} for the replicator (cluster.socket_dir): {message}")]
-    Listen { address: String, message: String },
+    #[error("cannot listen on {address} for the replicator ({key}): {message}")]
+    Listen {
+        key: &'static str,
+        address: String,
+        message: String,
+    },
 }
 
 /// A bound listener for the replicator.
@@ -60,6 +64,7 @@ impl ReplicationServer {
         } else {
             let result = TcpListener::bind(&address).await;
             ReplicatorListener::Tcp(result.map_err(|error| ReplicationServerError::Listen {
+                key: "cluster.database_grpc_addr",
                 address,
                 message: error.to_string(),
             })?)
@@ -123,6 +128,7 @@ async fn warn_until_replicator_responds(cluster: &Cluster) {
 /// Binds a socket that only this user may open. A stale socket file of a killed process is replaced.
 fn bind_unix(path: &Path) -> Result<UnixListener, ReplicationServerError> {
     let listen_error = |message: String| ReplicationServerError::Listen {
+        key: "cluster.socket_dir",
         address: path.display().to_string(),
         message,
     };

@@ -36,6 +36,10 @@ pub use self::tasks::{
     LogEvent, LogList, OriginList, Run, RunBody, RunList, Task, TaskBody, TaskList,
 };
 
+/// The header with which a client that has a password asks for the buckets of 2.x. A session would get them too, but is
+/// valid only on one of the nodes behind a proxy.
+pub const V2_BUCKETS_HEADER: &str = "x-hyperbytedb-v2-buckets";
+
 /// A response that lists resources.
 pub trait List: DeserializeOwned {
     type Item;

@@ -8,7 +8,7 @@ use arrow_schema::ArrowError;
 
 use crate::disk::DiskFull;
 
-pub use self::loss::Loss;
+pub use self::loss::{Loss, shell_flag};
 
 /// An error of the storage engine.
 #[derive(Debug, Clone, thiserror::Error)]

@@ -105,7 +105,9 @@ pub use engine::{
     ReplicateResult, ReplicationPosition, Settlement, StartupProgress, StartupStep, StreamReader,
     Unsent, WriteOptions, WriteRequest,
 };
-pub use error::{Loss, MigrationError, OrganizationError, Result, StorageError, TaskRefusal};
+pub use error::{
+    Loss, MigrationError, OrganizationError, Result, StorageError, TaskRefusal, shell_flag,
+};
 pub use files::{FileHandle, PendingBytes, RemoteStore, is_data_file_name, is_day_name};
 pub use formats::FormatVersions;
 pub use ids::{CatalogId, WalId};

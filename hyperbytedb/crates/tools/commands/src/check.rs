@@ -6,7 +6,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
 use certificates::PemContents;
-use config::Config;
+use config::{Config, Storage};
 use rustix::fs::{Access, access, statvfs};
 use rustix::io::Errno;
 use rustix::process::{getegid, geteuid};
@@ -22,11 +22,7 @@ const PROBE_KEY: &str = "tried-by-config-check";
 pub fn find_problems(config: &Config, offline: bool) -> Vec<String> {
     let storage = &config.storage;
     let mut problems = Vec::new();
-    for (key, directory) in [
-        ("storage.data_dir", &storage.data_dir),
-        ("storage.wal_dir", &storage.wal_dir),
-        ("storage.meta_dir", &storage.meta_dir),
-    ] {
+    for (key, directory) in storage_directories(storage) {
         let result = test_write(Path::new(directory), storage.disk_min_free_mb << 20);
         problems.extend(result.err().map(|reason| format!("{key}: {reason}")));
     }
@@ -50,6 +46,15 @@ pub fn find_problems(config: &Config, offline: bool) -> Vec<String> {
     problems
 }
 
+/// The node's directories, each with its key.
+fn storage_directories(storage: &Storage) -> [(&'static str, &str); 3] {
+    [
+        ("storage.data_dir", &storage.data_dir),
+        ("storage.wal_dir", &storage.wal_dir),
+        ("storage.meta_dir", &storage.meta_dir),
+    ]
+}
+
 /// Loads the files for TLS as a start does, if it is on. Returns a message if a certificate has expired.
 ///
 /// # Errors
@@ -70,11 +75,7 @@ pub fn load_certificates(config: &Config) -> Result<Option<String>, String> {
 /// When a directory is not writable. The message contains the key, the owner of the directory, and a remedy.
 pub fn check_write_access(config: &Config) -> Result<(), String> {
     let storage = &config.storage;
-    for (key, directory) in [
-        ("storage.data_dir", &storage.data_dir),
-        ("storage.wal_dir", &storage.wal_dir),
-        ("storage.meta_dir", &storage.meta_dir),
-    ] {
+    for (key, directory) in storage_directories(storage) {
         let absolute = std::path::absolute(directory).map_err(|error| error.to_string())?;
         // Find the nearest existing ancestor, since any missing directories will be created in it.
         let nearest_existing = absolute.ancestors().find_map(|ancestor| {
@@ -95,6 +96,30 @@ pub fn check_write_access(config: &Config) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// A warning for each directory on a read-only mount. It is no error, because a node that restarts after a fault of its
+/// disk waits for that disk.
+#[must_use]
+pub fn read_only_warnings(config: &Config) -> Vec<String> {
+    let warning = |(key, directory): (&str, &str)| {
+        let absolute = std::path::absolute(directory).ok()?;
+        let nearest_existing = absolute.ancestors().find(|ancestor| ancestor.exists())?;
+        if access(nearest_existing, Access::WRITE_OK) != Err(Errno::ROFS) {
+            return None;
+        }
+
+        let path = absolute.display();
+        Some(format!(
+            "{key}: {path} is on a read-only mount; mount it writable or, under systemd, create it and add \
+             ReadWritePaths={path} with `systemctl edit hyperbytedb`"
+        ))
+    };
+
+    storage_directories(&config.storage)
+        .into_iter()
+        .filter_map(warning)
+        .collect()
 }
 
 /// Explains why this user and group cannot write to or create a directory, and how to fix it.

@@ -36,6 +36,8 @@ pub(crate) enum FlagError {
     InvalidValue(&'static str, &'static str),
     #[error("-{0} is not supported: {1}")]
     Unsupported(&'static str, &'static str),
+    #[error("{0} is not supported: {1}")]
+    UnsupportedCommand(&'static str, &'static str),
     #[error("-{0} needs -{1}")]
     Requires(&'static str, &'static str),
     #[error("-{0} has no effect with -{1}")]

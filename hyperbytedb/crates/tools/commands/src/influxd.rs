@@ -79,6 +79,9 @@ const RESTORE_FLAGS: [(&str, FlagKind); 9] = [
     ("datadir", OFFLINE),
 ];
 
+const RECOVERY_ADVICE: &str = "stop the node and run `hyperbytedb reset-password USER`; with that password, \
+                               `hyperbytedb token create --operator --user USER` then replaces a lost token";
+
 const USAGE: &str = "Usage of influxd, as provided by HyperbyteDB:
   influxd [run] [-config FILE] [-pidfile FILE]
         Run a node. FILE is an influxdb.conf or a node.toml (default: INFLUXDB_CONFIG_PATH).
@@ -180,6 +183,7 @@ fn parse(arguments: &[OsString]) -> Result<(InfluxdCommand, GoFlags), FlagError>
             flags.require("newdb", "db")?;
             (InfluxdCommand::Restore, flags)
         }
+        Some("recovery") => return Err(FlagError::UnsupportedCommand("recovery", RECOVERY_ADVICE)),
         Some("help") => return Err(FlagError::Help),
         _ => {
             return Err(FlagError::Operands(

@@ -17,7 +17,7 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Create, list and revoke tokens.
 ///
 /// A token is a credential with rights on single buckets. A bucket is `database`, which means its default retention
-/// policy, or `database/policy`.
+/// policy, or `database/policy`. A new token may also read the organization, if its creator may.
 #[derive(Debug, Clone, Args)]
 pub struct TokenCommand {
     #[command(subcommand)]
@@ -113,10 +113,16 @@ fn execute(command: &TokenCommand) -> Result<(), ConnectionError> {
     let (response, text) = match &command.action {
         TokenAction::Create(new) => {
             let session = request(Method::GET, "/api/v1/session", None)?;
+            let mut permissions = new.permissions();
+            if !new.operator {
+                let is_admin = session["admin"] == true;
+                permissions.extend(organization_permission(&command.connection, is_admin)?);
+            }
+
             let body = json!({
                 "description": new.description,
                 "user": new.owner,
-                "permissions": new.permissions(),
+                "permissions": permissions,
             });
             let token = request(Method::POST, PATH, Some(&body))?;
             if session["authentication"] == false {
@@ -143,6 +149,25 @@ fn execute(command: &TokenCommand) -> Result<(), ConnectionError> {
         print(&text);
     }
     Ok(())
+}
+
+/// The permission to read the organization, if the creator may grant it. Many programs look up the organization before
+/// they use a bucket.
+fn organization_permission(
+    connection: &Connection,
+    is_admin: bool,
+) -> Result<Option<Value>, ConnectionError> {
+    let mut resource = json!({ "type": ResourceType::Orgs });
+    if !is_admin {
+        // A migration can change the id, but others may have the right only for that.
+        let list = connection.request_json(Method::GET, "/api/v2/orgs", None, REQUEST_TIMEOUT)?;
+        let Some(id) = list["orgs"][0]["id"].as_str() else {
+            return Ok(None);
+        };
+        resource["id"] = id.into();
+    }
+
+    Ok(Some(json!({ "action": "read", "resource": resource })))
 }
 
 fn format_list(list: &Value) -> String {

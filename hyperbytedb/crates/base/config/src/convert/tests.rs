@@ -126,16 +126,16 @@ fn every_listener_is_converted_in_its_position() {
     let converted = convert(listeners).unwrap();
     let expected = r#"
             [server]
-            bind_address = "0.0.0.0"
+            bind_address = "::"
             [[udp]]
             enabled = true
-            bind_address = "0.0.0.0:8089"
+            bind_address = "[::]:8089"
             database = "one"
             [[udp]]
             enabled = false
             [[udp]]
             enabled = true
-            bind_address = "0.0.0.0:8090"
+            bind_address = "[::]:8090"
             database = "two"
         "#;
     assert_eq!(
@@ -185,18 +185,18 @@ fn keys_are_converted_or_reported() {
             cache_max_memory_mb = 1024
             [server]
             query_timeout_secs = 90
-            bind_address = "0.0.0.0"
+            bind_address = "::"
             port = 9999
             tls_enabled = true
             tls_cert_path = "/etc/ssl/influxdb.pem"
             tls_key_path = "/etc/ssl/influxdb.pem"
             [udp]
             enabled = true
-            bind_address = "0.0.0.0:8089"
+            bind_address = "[::]:8089"
             batch_timeout = "2s"
             [graphite]
             enabled = true
-            bind_address = "0.0.0.0:2003"
+            bind_address = "[::]:2003"
             database = "graphite"
             [collectd]
             enabled = false
@@ -265,7 +265,7 @@ fn defaults_of_newer_influxdb_are_supported() {
         "#;
     let converted = convert(newer_defaults).unwrap();
     assert_eq!(converted.unsupported, [""; 0]);
-    let expected = "[server]\nbind_address = \"0.0.0.0\"";
+    let expected = "[server]\nbind_address = \"::\"";
     assert_eq!(converted.settings, expected.parse::<Table>().unwrap());
 }
 

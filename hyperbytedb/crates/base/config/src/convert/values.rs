@@ -171,11 +171,11 @@ fn parse_size(value: &Value) -> Option<i64> {
     (0.0..9e15).contains(&bytes).then_some(bytes as i64)
 }
 
-/// Parses `host:port`. An empty host, as in `:8086`, means all addresses.
+/// Parses `host:port`. In InfluxDB, both `:8086` and `0.0.0.0:8086` mean all addresses, including those of IPv6.
 fn parse_address(value: &Value) -> Option<(String, i64)> {
     let (host, port) = value.as_str()?.rsplit_once(':')?;
     let host = match host.trim_matches(['[', ']']) {
-        "" => "0.0.0.0",
+        "" | "0.0.0.0" => "::",
         "localhost" => "127.0.0.1",
         host => host,
     };

@@ -12,7 +12,7 @@ use hyper::body::{Body, Incoming};
 use hyper::{Request, Response};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use hyper_util::server::conn::auto;
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tower::{BoxError, Service, ServiceBuilder, ServiceExt};
 
@@ -26,9 +26,6 @@ use crate::layers::{Classify, ClientAddress};
 
 /// The maximum number of concurrent requests on an HTTP/2 connection.
 const MAX_STREAMS: u32 = 256;
-/// The accept backlog; the system may allow less. The usual 128 is too small when thousands of agents reconnect at
-/// once.
-pub(super) const BACKLOG: u32 = 4096;
 /// The flow-control window of an HTTP/2 connection, in bytes.
 const WINDOW_BYTES: u32 = 1 << 20;
 /// The maximum number of headers in a request, as imposed by the HTTP library.
@@ -53,21 +50,6 @@ pub struct ServerSettings {
     pub classify: Classify,
     /// Accept only HTTPS on the TCP listener.
     pub tls: Option<ServerTlsFiles>,
-}
-
-/// Listens on a port; 0 picks a free one.
-///
-/// # Errors
-/// When the address is in use or does not belong to this machine.
-pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
-    let socket = match address {
-        SocketAddr::V4(_) => TcpSocket::new_v4()?,
-        SocketAddr::V6(_) => TcpSocket::new_v6()?,
-    };
-    // Makes the port available again as soon as its previous owner exits.
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    socket.listen(BACKLOG)
 }
 
 /// The reason why the server cannot start.

@@ -9,8 +9,6 @@ use std::path::{Path, PathBuf};
 use nix::unistd::Group;
 use tokio::net::{UnixListener, UnixStream};
 
-use super::accept::BACKLOG;
-
 /// The mode of directories that are created for a shared socket: others may pass through, but not list or change them.
 const SHARED_DIRECTORY_MODE: u32 = 0o711;
 
@@ -58,7 +56,7 @@ impl UnixSocket {
         }
         fs::set_permissions(path, Permissions::from_mode(access.mode))?;
         Ok(Self {
-            listener: socket.listen(BACKLOG)?,
+            listener: socket.listen(daemon::sockets::BACKLOG.into())?,
             _file: file,
         })
     }

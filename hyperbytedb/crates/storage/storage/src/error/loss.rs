@@ -68,8 +68,9 @@ impl Loss {
     }
 }
 
-/// Operators paste the command into a shell, and anybody who may write chooses the names.
-fn shell_flag(flag: &str, name: &str) -> String {
+/// A flag for the command in a message. Operators paste that into a shell, and anybody who may write chooses the names.
+#[must_use]
+pub fn shell_flag(flag: &str, name: &str) -> String {
     let is_plain = |character: char| character.is_ascii_alphanumeric() || "_.".contains(character);
     if name.chars().all(is_plain) {
         return format!("--{flag} {name}");

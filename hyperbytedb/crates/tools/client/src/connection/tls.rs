@@ -3,9 +3,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use certificates::{ClientTlsFiles, PemContents, TlsError, accept_any_certificate};
+use certificates::{
+    CertificateProblem, ClientTlsFiles, PemContents, TlsError, UnsupportedCertificate,
+    accept_any_certificate,
+};
 use http_common::client::HttpClientError;
-use rustls::{CertificateError, ClientConfig};
+use rustls::ClientConfig;
 
 use super::{Connection, ConnectionError, ServerKind};
 
@@ -38,22 +41,24 @@ impl Connection {
 
     /// The error for a failure to connect, with advice if the cause is the server's certificate.
     pub(super) fn connect_error(&self, error: &HttpClientError) -> ConnectionError {
-        let cause = match error {
-            HttpClientError::Io(error) => error
-                .get_ref()
-                .and_then(|cause| cause.downcast_ref::<rustls::Error>()),
-            _ => None,
-        };
-        let Some(rustls::Error::InvalidCertificate(cause)) = cause else {
+        let HttpClientError::Io(cause) = error else {
             return self.unreachable_error(error);
         };
-        let problem = match cause {
-            // A self-signed certificate that may also sign others causes `Other`.
-            CertificateError::UnknownIssuer
-            | CertificateError::BadSignature
-            | CertificateError::Other(_) => "neither it nor its CA is known here".to_string(),
-            cause => cause.to_string(),
+        let url = self.redacted_url();
+        let problem = match CertificateProblem::find(cause) {
+            None => return self.unreachable_error(error),
+            // This one may pass, so writes are tried again.
+            Some(CertificateProblem::Unsupported(reason @ UnsupportedCertificate::Handshake)) => {
+                return self.unreachable_error(reason);
+            }
+            Some(CertificateProblem::Unsupported(reason)) => {
+                return ConnectionError::Untrusted(format!("cannot connect to {url}: {reason}"));
+            }
+            // Commands accept such a certificate once it is among the trusted ones.
+            Some(CertificateProblem::MarkedAsCa) => CertificateProblem::UnknownIssuer,
+            Some(problem) => problem,
         };
+
         let advice = match self.server {
             ServerKind::Node => "pass the certificate or its CA with --ca FILE",
             ServerKind::InfluxDb => "pass the certificate or its CA with --from-ca FILE",
@@ -63,8 +68,7 @@ impl Connection {
             ServerKind::Other => "add the certificate or its CA to those of the system",
         };
         ConnectionError::Untrusted(format!(
-            "the certificate of {} is not trusted: {problem}; {advice}",
-            self.redacted_url()
+            "the certificate of {url} is not trusted: {problem}; {advice}"
         ))
     }
 }

@@ -22,7 +22,7 @@ const DURATION_SYNTAX: DurationSyntax = DurationSyntax {
     has_signed_terms: true,
 };
 
-const BUCKET_WORD: Word = &["bucket"];
+pub(super) const BUCKET_WORD: Word = &["bucket"];
 const DBRP: Word = &["dbrp"];
 
 const RETENTION_FLAG: Flag = Flag::value(

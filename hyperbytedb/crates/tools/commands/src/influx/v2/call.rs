@@ -6,7 +6,7 @@ use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use api_types::{List, OrganizationList};
+use api_types::{List, OrganizationList, V2_BUCKETS_HEADER};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use client::connection::Connection;
@@ -21,6 +21,7 @@ use serde_json::Value;
 use url::form_urlencoded::Serializer;
 
 use super::Result;
+use super::buckets::BUCKET_WORD;
 use super::command::Command;
 use crate::go_flags::{FlagError, GoFlags, environment_variable};
 use crate::health::local_endpoint;
@@ -415,7 +416,13 @@ impl<'a> Call<'a> {
         if let Some(connection) = self.api.get() {
             return Ok(connection);
         }
+
         let mut connection = self.connection()?;
+        // The token may be `USER:PASSWORD`. `delete` must then keep the list of 1.x, which includes the buckets that the
+        // user may only write: without a match, it would reach all policies.
+        if self.command.words.first() == Some(&BUCKET_WORD) {
+            connection = connection.with_header(V2_BUCKETS_HEADER, "1");
+        }
         if matches!(self.target()?.1, Login::Password(..)) {
             connection = connection.to_v2_client(REQUEST_TIMEOUT)?;
         }

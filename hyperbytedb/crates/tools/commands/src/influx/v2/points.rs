@@ -2,9 +2,11 @@
 
 use std::io::{self, Write};
 
+use api_types::BucketList;
 use serde_json::json;
 
 use super::Result;
+use super::buckets::BUCKETS;
 use super::call::{Call, with_query};
 use super::command::{Command, DELETE, Flag, V1};
 use crate::flux::{FluxClient, FluxFormat, query_request};
@@ -94,9 +96,15 @@ fn delete(call: &Call<'_>) -> Result {
     let name = call
         .id_or_name("bucket")
         .filter(|name| storage::ResourceId::parse(name).is_none());
-    let found = name.and_then(|name| super::buckets::select(call, Some(&name), None).ok());
-    if let Some(bucket) = found.as_ref().and_then(|buckets| buckets.first()) {
-        path = format!("{path}&bucketID={}", super::call::checked_id(&bucket.id)?);
+    let buckets = match name {
+        Some(name) => call.list::<BucketList>(&with_query(BUCKETS, &[("name", Some(&name))]))?,
+        None => Vec::new(),
+    };
+    if let Some(bucket) = buckets.first() {
+        let id = storage::ResourceId::parse(&bucket.id).ok_or(
+            "with USER:PASSWORD as the token, pass the --bucket-id that `influx bucket list` shows",
+        )?;
+        path = format!("{path}&bucketID={id}");
     }
     call.submit(&path, &body)
 }
