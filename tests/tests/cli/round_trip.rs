@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::fs;
 
 use process_tests::random::{SeededRng, seed_or};
-use process_tests::{Client, Node, Sandbox};
+use process_tests::{Client, Node, Sandbox, tools};
 use serde_json::{Map, Value, json};
 
 /// The fields of each point, by measurement, tags and time.
@@ -331,4 +331,28 @@ fn names_that_only_into_can_store_are_restored() {
     });
     assert!(original.contains("\"time\""), "{original}");
     assert_eq!(restored, original);
+}
+
+#[test]
+fn query_prints_floats_of_full_precision_unchanged() {
+    let mut rng = SeededRng::new(seed_or(1));
+    let values: Vec<f64> = (0..1000).map(|_| rng.next_u64() as f64 / 1e17).collect();
+    let lines: String = values
+        .iter()
+        .enumerate()
+        .map(|(time, value)| format!("m v={value} {time}\n"))
+        .collect();
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", &lines);
+
+    let mut command = sandbox.command(&["query", "--db", "d", "--output", "csv"]);
+    let csv = tools::run(command.args(["--url", node.url(), "SELECT v FROM m"]));
+
+    let printed: Vec<f64> = csv
+        .lines()
+        .filter_map(|line| line.rsplit(',').next()?.parse().ok())
+        .collect();
+    assert_eq!(printed, values);
 }
