@@ -84,6 +84,8 @@ bindAddress: "0.0.0.0"
 service:
   type: ClusterIP
   port: 8086
+  # ClientIP keeps each client address on one node, which exports, backups and sign-ins need. None spreads its connections.
+  sessionAffinity: ClientIP
   annotations: {}
 
 # Lets a drain evict one node at a time. A single node has no budget, since it could only block the drain.

@@ -8,6 +8,8 @@ metadata:
   {{- end }}
 spec:
   type: {{ .Values.service.type }}
+  {{- /* `helm upgrade --reuse-values` from an earlier chart lacks this value. */}}
+  sessionAffinity: {{ .Values.service.sessionAffinity | default "ClientIP" }}
   selector: {{- include "hyperbytedb.selectorLabels" (list . "database") | nindent 4 }}
   ports:
     - {name: {{ include "hyperbytedb.scheme" . }}, port: {{ int .Values.service.port }}, targetPort: 8086, protocol: TCP}

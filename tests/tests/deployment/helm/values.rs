@@ -101,6 +101,21 @@ fn unknown_and_contradictory_values_are_refused() {
     }
 }
 
+#[test]
+#[ignore = "needs Helm: make helm"]
+fn service_keeps_a_client_on_one_node_unless_that_is_turned_off() {
+    let home = tempfile::tempdir().unwrap();
+    for (values, expected) in [
+        ("replicas=1", "sessionAffinity: ClientIP"),
+        ("service.sessionAffinity=None", "sessionAffinity: None"),
+    ] {
+        let mut helm = Command::new(program("helm"));
+        isolate(&mut helm, home.path());
+        let manifests = tools::run(helm.args(["template", "db", "--set", values]).arg(chart()));
+        assert!(manifests.contains(expected), "{values}: {manifests}");
+    }
+}
+
 /// Kubernetes 1.30 to 1.33 ignore the `minReadySeconds` of a parallel StatefulSet, but all versions wait for readiness.
 #[test]
 #[ignore = "needs Helm: make helm"]
