@@ -85,6 +85,7 @@ pub struct NodeServices {
 impl NodeServices {
     /// Opens the storage engine.
     pub fn open(config: &Config, environment: Environment) -> Result<Self, AppError> {
+        warn_if_case_is_ignored(Path::new(&config.storage.data_dir));
         let engine = Arc::new(Engine::open_with(engine_config(config), environment)?);
         // The engine has locked `meta_dir`, so no other process can use a scratch directory inside it.
         remove_old_scratch_dir(&config.scratch_dir("chdb"));
@@ -236,6 +237,19 @@ impl NodeServices {
             max_decompressed_body_bytes: config.server.decompressed_body_limit(),
             max_row_limit: config.query.max_row_limit,
         }))
+    }
+}
+
+fn warn_if_case_is_ignored(data_dir: &Path) {
+    match file_store::ignores_case(data_dir) {
+        Ok(false) => {}
+        Ok(true) => tracing::warn!(
+            directory = %data_dir.display(),
+            "the disk of storage.data_dir ignores the case of names, so measurements such as kWh and kwh share a \
+             directory, and their files can be mistaken for orphans: move the data to a disk that tells them apart"
+        ),
+        // A node must start on a full disk too.
+        Err(error) => tracing::debug!(%error, "cannot check whether the disk ignores case"),
     }
 }
 

@@ -6,6 +6,7 @@
 mod addresses;
 mod advice;
 mod backup;
+mod backup_expiry;
 mod backup_history;
 mod backup_repair;
 mod certificates;
@@ -19,6 +20,7 @@ mod influx;
 mod influx_2;
 mod influxd;
 mod inspect;
+mod letter_case;
 mod login;
 mod migrate;
 mod migrate_model;

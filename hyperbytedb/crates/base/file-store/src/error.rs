@@ -16,6 +16,11 @@ pub enum StoreError {
     ObjectNotFound(String),
     #[error("{}: {error}", path.display())]
     Io { path: PathBuf, error: io::Error },
+    #[error(
+        "{0} and {1} are one directory, because the disk ignores the case of names: use a disk that tells them apart \
+         or, after a rename, a new location"
+    )]
+    SharedDirectory(String, String),
     #[error("cannot start the S3 client: {0}")]
     Runtime(io::Error),
     #[error(transparent)]

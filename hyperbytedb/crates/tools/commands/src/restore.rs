@@ -1,6 +1,7 @@
 //! `hyperbytedb restore`: restores nodes and databases from backups.
 
 mod copy;
+mod expiry;
 mod fetch;
 mod recover;
 mod replaced;
@@ -29,6 +30,7 @@ use storage_settings::{MirrorSettings, mirror_settings};
 use task_script::deactivate_senders;
 use tempfile::TempDir;
 
+use self::expiry::BackupRetention;
 use self::fetch::{copy_files, link_files};
 pub use self::recover::{RecoverCommand, run_recover};
 use self::replaced::{describe_files, find_unknown_files, move_node_aside};
@@ -362,6 +364,7 @@ pub(crate) fn write_database(
         return Err(format!("the backup has no database {database}").into());
     };
 
+    let retention = BackupRetention::take_from(&mut stored.manifest);
     let (_scratch, engine) = open_backup(store, &stored)?;
     let mut session = connection.session()?;
     for statement in create_statements(&source_database) {
@@ -373,7 +376,7 @@ pub(crate) fn write_database(
         ));
     }
 
-    let rejected_count = copy::copy_points(&engine, name, None, connection)?;
+    let rejected_count = copy::copy_points(&engine, &retention, name, None, connection)?;
 
     for query in &source_database.continuous_queries {
         match new_name {
@@ -415,9 +418,12 @@ pub(crate) fn write_policy(
         .manifest
         .tables
         .retain(|table| table.name.policy == source.policy);
+
+    let retention = BackupRetention::take_from(&mut stored.manifest);
     let (_scratch, engine) = open_backup(store, &stored)?;
     check_rejected(copy::copy_points(
         &engine,
+        &retention,
         target.database,
         Some(target.policy),
         connection,

@@ -6,6 +6,7 @@
 use std::collections::HashMap;
 
 use client::output::{CommandError, warn};
+use file_store::CaseConflicts;
 use storage::FileEntry;
 
 use super::{StoredBackup, find_corruption_in_store, list_backup_names};
@@ -103,8 +104,11 @@ pub fn check_all_stored(backup: &StoredBackup, store: &FileStore) -> Result<(), 
         return Ok(());
     };
     let lengths = store.list(&directory)?;
-    match backup.file_keys().find(|key| !lengths.contains_key(key)) {
-        None => Ok(()),
-        Some(key) => Err(format!("{key} was removed during the backup: run it again").into()),
-    }
+    let Some(key) = backup.file_keys().find(|key| !lengths.contains_key(key)) else {
+        return Ok(());
+    };
+
+    // The file may be listed under another spelling of its directory.
+    CaseConflicts::find(store, [&key])?.check(&key)?;
+    Err(format!("{key} was removed during the backup: run it again").into())
 }

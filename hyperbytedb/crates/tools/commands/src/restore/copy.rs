@@ -11,13 +11,16 @@ use points::columnar::ColumnarEncoder;
 use points::{Batch, FieldColumn, Table, TagSet, TimeSpan};
 use storage::Engine;
 
+use super::expiry::{BackupRetention, warn_of_expired_points};
+
 /// The target size of a request body.
 const BODY_BYTES: usize = 1 << 20;
 
 /// Writes all points of a database to the node's database of the same name; with `policy`, all to that policy. Returns
-/// the number of rejected points.
+/// the number of rejected points, and warns of expired ones.
 pub fn copy_points(
     engine: &Engine,
+    retention: &BackupRetention,
     database: &str,
     policy: Option<&str>,
     connection: &Connection,
@@ -32,12 +35,17 @@ pub fn copy_points(
         pending: Vec::new(),
         body: ColumnarEncoder::default(),
         rejected_count: 0,
+        expired_count: 0,
         reported_measurements: HashSet::new(),
     };
     for table in engine.with_schema(|schema| schema.tables(Some(database))) {
+        let cutoff_ns = retention.cutoff(&table, engine.now_ns());
+        sender.expired_count += retention.count_expired(engine, &table, cutoff_ns)?;
+
         sender.set_target(database, policy.unwrap_or(&table.name().policy))?;
         let mut result = Ok(());
-        engine.visit_points(&table, TimeSpan::ALL, usize::MAX, &mut |chunk| {
+        let time = TimeSpan::new(cutoff_ns, i64::MAX);
+        engine.visit_points(&table, time, usize::MAX, &mut |chunk| {
             result = uniform_parts(chunk)
                 .into_iter()
                 .try_for_each(|part| sender.push(part));
@@ -46,6 +54,8 @@ pub fn copy_points(
         result?;
     }
     sender.flush()?;
+
+    warn_of_expired_points(sender.expired_count, database);
     Ok(sender.rejected_count)
 }
 
@@ -99,6 +109,7 @@ struct PointSender {
     pending: Vec<Table>,
     body: ColumnarEncoder,
     rejected_count: u64,
+    expired_count: u64,
     reported_measurements: HashSet<String>,
 }
 
@@ -154,8 +165,11 @@ impl PointSender {
         let is_malformed = status == 400 && response.code == FailureCode::Malformed;
         match (status, parts) {
             (204, _) => Ok(()),
-            // These points have expired since they were read.
-            (400, _) if response.code == FailureCode::Expired => Ok(()),
+            // These points have expired since they were read, or by the node's clock. Without a count, it is at least one.
+            (400, _) if response.code == FailureCode::Expired => {
+                self.expired_count += response.rejected_lines.unwrap_or(1);
+                Ok(())
+            }
             _ if status != 413 && !is_malformed => {
                 Err(ConnectionError::Rejected(format!("{status}: {message}")))
             }
