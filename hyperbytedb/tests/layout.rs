@@ -147,7 +147,7 @@ const ALLOWED_DEPENDENCIES: &[(&str, &[&str])] = &[
         "services", "sql", "storage", "storage-settings",
     ]),
     ("client", &["config", "http-common", "influxql"]),
-    ("import", &["client", "file-formats", "influxql", "points"]),
+    ("import", &["client", "export-protocol", "file-formats", "influxql", "points"]),
     ("migrate", &[
         "client", "flux-syntax", "influxdb-files", "influxql", "migration-protocol", "points", "storage", "task-script",
     ]),

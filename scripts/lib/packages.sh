@@ -108,6 +108,7 @@ find_test_packages() {
     need golang-github-influxdata-influxdb1-client-dev has_go_client
     need nginx-light have nginx
     need caddy
+    need haproxy
     need prometheus
     need collectd-core have collectd
     need victoria-metrics have vmctl
@@ -130,11 +131,10 @@ find_test_packages() {
 find_root_test_packages() {
     # Faults between the hosts of a cluster.
     need nftables have nft
-    # Machines that systemd has booted, and their load balancer.
+    # Machines that systemd has booted.
     need debootstrap
     need debian-archive-keyring compgen -G '/usr/share/keyrings/debian-archive-keyring.*'
     need systemd-container have systemd-nspawn
-    need haproxy
     # Lets the containers of a private Docker engine download packages.
     need slirp4netns
     need python3-yaml /usr/bin/python3 -c 'import yaml'

@@ -347,7 +347,9 @@ impl RouteBackends {
             RouteAction::Storage => Ok(compaction::usage(engine)),
             RouteAction::Compact => Box::pin(self.compactions.handle(engine, request)).await,
             RouteAction::Backup => Box::pin(self.backups.handle(engine, cluster, request)).await,
-            RouteAction::Export => Box::pin(backup::export(&self.reads, engine, request)).await,
+            RouteAction::Export => {
+                Box::pin(backup::export(&self.reads, engine, cluster, request)).await
+            }
             RouteAction::Iceberg => {
                 Box::pin(iceberg::handle(self.iceberg_export.as_ref(), request)).await
             }

@@ -329,6 +329,34 @@ fn complete_lines_of_a_truncated_file_are_imported() {
     assert_eq!(rows[0][2].as_f64(), Some(noise(written - 1) as f64));
 }
 
+#[test]
+fn export_that_was_broken_off_is_reported_like_a_truncated_file() {
+    const MARKER: &str = "\n# BROKEN OFF: query interrupted\n";
+    const REASON: &str = "the export was broken off (query interrupted)";
+    let fixture = ImportFixture::new();
+
+    let broken = fixture.write_file("broken", format!("m v=1 1\n{MARKER}"));
+    for options in [&[][..], &["--resume"], &["--resume"]] {
+        let output = fixture.import(&broken, options);
+
+        assert_eq!(output.status, Some(3), "{output:?}");
+        assert!(output.stderr.contains("ends unexpectedly"), "{output:?}");
+        assert!(output.stderr.contains(REASON), "{output:?}");
+    }
+
+    let body = format!("m v=1 2\n{MARKER}");
+    let upload = fixture
+        .client()
+        .send("POST", "/api/v1/import?db=d", &[], body.as_bytes())
+        .unwrap();
+    assert_eq!(upload.status, 400);
+    assert!(upload.text().contains(REASON), "{}", upload.text());
+
+    let quoted = fixture.write_file("quoted", format!("m v=1 3\nm text=\"{MARKER}\" 3\n"));
+    assert_eq!(fixture.import(&quoted, &[]).status, Some(0));
+    assert_eq!(fixture.rows("SELECT count(v) FROM m")[0][1], 3);
+}
+
 const SAMPLE_CSV: &str = "Time,City,Temp,Note\n2026-01-31 12:00,K\u{f6}ln,1234.5,ok\n2026-01-31 13:00,K\u{f6}ln,,\n2026-01-31 14:00,K\u{f6}ln,0.5,\n";
 
 #[test]

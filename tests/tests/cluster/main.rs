@@ -15,6 +15,7 @@ mod dropped_fields;
 mod faults;
 mod iceberg;
 mod incomplete;
+mod lagging_copies;
 mod late_drops;
 mod load_balancer;
 mod losses;
@@ -53,6 +54,13 @@ const READ_ALL: &str = "SELECT count(v) FROM m WHERE v >= 0";
 fn points(numbers: Range<u64>) -> String {
     let lines = numbers.map(|number| format!("m v={number} {number}"));
     lines.collect::<Vec<_>>().join("\n")
+}
+
+/// One point of the measurement `m` on each of these days since 1970.
+fn daily_points(days: Range<u64>) -> String {
+    const DAY_NS: u64 = 86_400_000_000_000;
+    days.map(|day| format!("m v=1 {}\n", day * DAY_NS))
+        .collect()
 }
 
 /// Starts a cluster whose database `d` has `points(0..100)` on all nodes.

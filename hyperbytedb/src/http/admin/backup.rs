@@ -15,10 +15,12 @@ use export_formats::{
     is_measurement_unknown, list_days, write_digests, write_lines, write_parquet,
 };
 use http_server::server::LAST_BACKUP_TIME;
+use hyper::header::HeaderValue;
 use hyper::{Method, StatusCode};
 use metrics::gauge;
 use ownership::Mark;
 use parking_lot::Mutex;
+use proto::frame::header;
 use query::error::QueryError;
 use replication::{Cluster, Duty, check_duty};
 use serde_json::json;
@@ -178,11 +180,43 @@ impl ActiveBackups {
 ///   `export --parquet` uses in its directory names.
 /// - `expiry`: for each policy, the time in nanoseconds before which points may have expired.
 /// - `history`: whether this node continues the history of a copy that has `mark`, and the copy's next mark.
+/// - `wait`: waits for the earlier writes to other members, and names the nodes whose writes may not have arrived.
 /// - `iceberg_tables` and `iceberg_rows`: see [`iceberg_source`].
+///
+/// The headers name this node, so that a command notices if a proxy spreads its requests over several.
 ///
 /// # Errors
 /// When the database, policy or measurement does not exist, or a parameter is invalid.
 pub async fn export(
+    reads: &ReadService,
+    engine: &Arc<Engine>,
+    cluster: Option<&Cluster>,
+    request: &HttpRequest,
+) -> Result<HttpResponse, HttpError> {
+    let mut response = match request.parameters.get("format") {
+        Some("wait") => wait_for_earlier_writes(cluster).await,
+        _ => export_selection(reads, engine, request).await?,
+    };
+
+    let headers = response.headers_mut();
+    if let Ok(id) = HeaderValue::from_str(&engine.identity().catalog_id.to_string()) {
+        headers.insert(header::DB_ID, id);
+    }
+    if let Some(cluster) = cluster {
+        headers.insert(header::NODE_ID, HeaderValue::from(cluster.config.node_id));
+    }
+    Ok(response)
+}
+
+async fn wait_for_earlier_writes(cluster: Option<&Cluster>) -> HttpResponse {
+    let nodes = match cluster {
+        Some(cluster) => cluster.wait_for_earlier_writes().await,
+        None => None,
+    };
+    json(StatusCode::OK, &json!({ "undelivered_from": nodes }))
+}
+
+async fn export_selection(
     reads: &ReadService,
     engine: &Arc<Engine>,
     request: &HttpRequest,

@@ -432,12 +432,15 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         cutoff may have expired. |\n\
         | `format=history` | Says whether the node knows the `mark` of [a copy](recovery.md), and returns the next \
         one. |\n\
+        | `format=wait` | Waits for earlier writes to other members. After a timeout, `undelivered_from` names \
+        them. |\n\
         | `format=iceberg_tables` | Lists the tables, columns and days for `export --iceberg`. `db` is \
         optional. |\n\
         | `format=iceberg_rows` | Returns the rows of the day that begins at `day` (days since 1970) as an \
         Arrow stream, for `export --iceberg`. |\n\n\
         A line protocol export fails if `rp` or `measurement` does not exist, or if `start` is after `end`. If an \
-        export fails midway or is killed, its last line begins with `# BROKEN OFF`, and the connection breaks.",
+        export fails midway or is killed, its last line begins with `# BROKEN OFF`, and the connection breaks. The \
+        header `X-Hyperbytedb-Db-Id` identifies the node, and so does `X-Hyperbytedb-Node-Id` in a cluster.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/export?db=home&measurement=weather""#,
         ..Route::for_admins("/api/v1/export", "GET", RouteAction::Export)
     },

@@ -12,7 +12,6 @@ mod status;
 mod users;
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 use migration_protocol::{
     COPY_USER, MigrationStatus, SourceTask, StatusRequest, SyncRequest, SyncResponse, is_older,
@@ -22,10 +21,10 @@ use storage::migration::{MigrationStep, RunRecord, SourceLink};
 use storage::{
     Engine, MigrationError, Schema, SchemaChange, SecretChange, Secrets, StorageError, Version,
 };
+use tokio::runtime::Handle;
 
 /// The maximum number of planning rounds. A new round starts for each stage, and whenever a client changes the schema.
 const MAX_PLAN_ROUNDS: usize = 200;
-const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Changes that move the schema towards the source's, and messages for the user.
 #[derive(Debug, Default, PartialEq)]
@@ -271,23 +270,10 @@ impl MigrationService {
         self.schema_changer.apply(&SchemaChange::Migration(step))
     }
 
-    /// A run compares with this node only, so it cannot remove a copied point that is still on its way here. Waits for
-    /// such points until a silent member counts as disconnected, and then names the nodes that may still have some.
+    /// A run compares with this node only, so it cannot remove a copied point that is still on its way here.
     fn wait_for_earlier_writes(&self) -> Option<String> {
         let cluster = self.cluster.as_ref()?;
-        let version = self.engine.next_version();
-        let started = Instant::now();
-        loop {
-            // A node that has just started knows no peer until its replicator reports.
-            let is_uninformed = cluster.member_count() > 1 && cluster.replicated_below().is_none();
-            let nodes = cluster
-                .undelivered_from(version)
-                .or_else(|| is_uninformed.then(|| "other nodes".to_string()))?;
-            if started.elapsed() >= cluster.config.peer_timeout() {
-                return Some(nodes);
-            }
-            std::thread::sleep(POLL_INTERVAL);
-        }
+        Handle::current().block_on(cluster.wait_for_earlier_writes())
     }
 
     /// The time at which the source was captured, capped at the current time. `None` means now.

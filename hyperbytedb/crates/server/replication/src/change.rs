@@ -107,6 +107,12 @@ impl SchemaChanger {
         self.check_duty(Duty::WritePoints).is_ok() && self.engine.with_schema(check).is_ok()
     }
 
+    /// `None` for a standalone node.
+    #[must_use]
+    pub fn cluster(&self) -> Option<&Cluster> {
+        self.cluster.as_deref()
+    }
+
     /// Returns true if changes are ordered by a cluster.
     #[must_use]
     pub fn is_clustered(&self) -> bool {

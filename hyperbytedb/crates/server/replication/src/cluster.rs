@@ -36,6 +36,8 @@ const MAX_DROPPED_NAMES: usize = 256;
 const DROPPED_NAME_TTL: Duration = Duration::from_secs(60);
 /// The period after startup during which requests wait for the cluster time.
 const CLUSTER_TIME_WAIT: Duration = Duration::from_secs(5);
+/// The interval at which a wait for the writes of other nodes checks whether they have arrived.
+const DELIVERY_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The latest progress report of the replicator.
 #[derive(Debug, Clone, Default)]
@@ -304,6 +306,24 @@ impl Cluster {
             names = peers.iter().map(name).collect();
         }
         (!names.is_empty()).then(|| names.join(", "))
+    }
+
+    /// Waits for the writes that any member has acknowledged before this call. Gives up after the time in which a silent
+    /// member counts as disconnected, and then names the nodes that may still have some.
+    pub async fn wait_for_earlier_writes(&self) -> Option<String> {
+        let version = self.engine.next_version();
+        let started = Instant::now();
+        loop {
+            // A node that has just started knows no peer until its replicator reports.
+            let is_uninformed = self.member_count() > 1 && self.replicated_below().is_none();
+            let nodes = self
+                .undelivered_from(version)
+                .or_else(|| is_uninformed.then(|| "other nodes".to_string()))?;
+            if started.elapsed() >= self.config.peer_timeout() {
+                return Some(nodes);
+            }
+            tokio::time::sleep(DELIVERY_POLL_INTERVAL).await;
+        }
     }
 
     /// Records that a name was dropped.

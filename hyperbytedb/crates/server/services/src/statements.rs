@@ -7,6 +7,7 @@ pub mod backfills;
 mod continuous_queries;
 mod continuous_run;
 mod delete;
+mod earlier_writes;
 mod error;
 mod export;
 mod flux;

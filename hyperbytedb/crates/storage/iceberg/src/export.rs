@@ -3,14 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use file_store::FileStore;
+use file_store::{CaseConflicts, FileStore};
 
 use crate::catalog::{DatabaseIndex, list_directories, read_index, update_index};
 use crate::commit::Location;
 use crate::layout::{TableDirectory, encode_name};
 use crate::retention::is_same_database;
 use crate::source::{NodeListing, Source, TableName};
-use crate::table::export_table;
+use crate::table::{export_table, follows_peer};
 use crate::{IcebergError, Result};
 
 /// The node's statistics, which are exported only on request.
@@ -29,6 +29,8 @@ pub struct ExportOptions {
     pub keep: Duration,
     /// Makes the node the owner of the tables of its databases, even if it does not continue their history.
     pub take_over: bool,
+    /// Set if [`may_follow_peer`] has returned false. A table that another member has written since then fails.
+    pub expects_no_peer: bool,
 }
 
 /// What a run has done.
@@ -69,10 +71,32 @@ pub fn export(
     options: &ExportOptions,
 ) -> Result<ExportReport> {
     let node = source.list()?;
+    export_listed(source, &node, store, options)
+}
+
+/// Like [`export`], for a caller that has the result of [`Source::list`].
+///
+/// # Errors
+/// See [`export`].
+pub fn export_listed(
+    source: &mut dyn Source,
+    node: &NodeListing,
+    store: &FileStore,
+    options: &ExportOptions,
+) -> Result<ExportReport> {
     let mut report = ExportReport::default();
-    let selection = select_tables(&node, store, options, &mut report)?;
-    check_names(&node, &selection, options, &mut report)?;
-    let mut tables: Vec<_> = selection.into_iter().collect();
+    let selection = select_tables(node, store, options, &mut report)?;
+    check_names(node, &selection, options, &mut report)?;
+
+    let conflicts = CaseConflicts::find(store, selection.keys().map(|table| table.key("")))?;
+    let mut tables = Vec::new();
+    for (directory, name) in selection {
+        match conflicts.check(&directory.key("")) {
+            Ok(()) => tables.push((directory, name)),
+            Err(error) => report.add_failure(directory.prefix(), error.into())?,
+        }
+    }
+
     // After a rename, write the points under the new name before removing them under the old one.
     tables.sort_by_key(|(_, name)| name.is_none());
     let location = Location::new(store);
@@ -80,6 +104,35 @@ pub fn export(
         export_database(source, &location, database, options, &mut report)?;
     }
     Ok(report)
+}
+
+/// Returns true if another member of the node's cluster may have been the last to write a selected table. An export would
+/// then remove the points that have yet to reach the node. Changes nothing.
+///
+/// # Errors
+/// When the node or the location is unavailable.
+pub fn may_follow_peer(
+    source: &mut dyn Source,
+    node: &NodeListing,
+    store: &FileStore,
+    options: &ExportOptions,
+) -> Result<bool> {
+    let location = Location::new(store);
+    for (directory, name) in select_tables(node, store, options, &mut ExportReport::default())? {
+        match follows_peer(source, &location, &directory, name.as_ref()) {
+            Err(error) if error.ends_run() => return Err(error),
+            // The export reports these errors, and leaves the table alone.
+            Ok(false)
+            | Err(
+                IcebergError::ForeignTable
+                | IcebergError::NewerFormat(_)
+                | IcebergError::Corrupt { .. },
+            ) => {}
+            // Any other error may have passed by then.
+            Ok(true) | Err(_) => return Ok(true),
+        }
+    }
+    Ok(false)
 }
 
 fn export_database(

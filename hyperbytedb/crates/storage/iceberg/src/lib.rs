@@ -26,7 +26,9 @@ mod table;
 
 pub use catalog::{CatalogEntry, LoadedTable, list_database_tables, list_tables, load_table};
 pub use error::IcebergError;
-pub use export::{ExportOptions, ExportReport, TableFailure, export};
+pub use export::{
+    ExportOptions, ExportReport, TableFailure, export, export_listed, may_follow_peer,
+};
 pub use source::{
     DatabaseInfo, DayHeader, DaySink, MeasurementInfo, NodeListing, PolicyInfo, Source,
     TableListing, TableName,

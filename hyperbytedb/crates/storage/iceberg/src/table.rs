@@ -69,6 +69,30 @@ pub fn export_table(
     Ok(Some(CatalogEntry::new(state)))
 }
 
+/// Returns true if [`export_table`] would take a table over from another member of the node's cluster.
+pub fn follows_peer(
+    source: &mut dyn Source,
+    location: &Location<'_>,
+    directory: &TableDirectory,
+    name: Option<&TableName>,
+) -> Result<bool> {
+    let table = StoredTable::open(location, directory, name.is_some())?;
+    let Some(latest) = table.and_then(|table| table.latest) else {
+        return Ok(false);
+    };
+
+    let name = name.unwrap_or(&latest.state.name);
+    let was_moved_away = TableDirectory::new(name) != *directory;
+    if was_moved_away {
+        return Ok(false);
+    }
+
+    let provenance = &latest.state.provenance;
+    let listing = source.describe(name, Some(provenance.database_created), provenance.mark())?;
+    let verdict = check_owner(&latest.state, &listing, false);
+    Ok(matches!(verdict, Ok(Basis::Peer)))
+}
+
 /// Commits the node's points. Returns false if they must not be exported; see [`Succession::Blocked`].
 fn update(
     source: &mut dyn Source,
@@ -103,6 +127,10 @@ fn update(
     let created = (table.latest.as_ref()).map(|_| state.provenance.database_created);
     let listing = source.describe(&state.name, created, state.provenance.mark())?;
     let basis = check_owner(&state, &listing, options.take_over)?;
+    if basis == Basis::Peer && options.expects_no_peer {
+        return Err(IcebergError::ConcurrentExport);
+    }
+
     let succession = update_provenance(&mut state, &listing);
     let is_allowed = succession != Succession::Blocked;
     let mut export = TableExport {

@@ -3,6 +3,7 @@
 mod iceberg;
 mod output;
 mod parquet;
+mod session;
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -82,7 +83,7 @@ pub struct ExportCommand {
     #[arg(long, value_parser = parse_keep, value_name = "DURATION")]
     #[arg(requires = "to", conflicts_with = "parquet")]
     keep: Option<Duration>,
-    /// With `--parquet` or `--iceberg`: make the copy follow this node after a restore or a reset.
+    /// With `--parquet` or `--iceberg`: make the copy follow this node after a restore, a reset or the loss of a member.
     ///
     /// The points that the node lacks are removed from the copy, unless they are old enough to have expired.
     #[arg(long, requires = "to")]

@@ -3,6 +3,7 @@
 use std::io::{self, BufRead, Cursor, Read};
 
 use client::output::warn;
+use export_protocol::INCOMPLETE_MARKER;
 use file_formats::csv::{CsvCounts, CsvError};
 use file_formats::pause::is_pause;
 use points::line_protocol::{LineErrorKind, is_complete_line};
@@ -255,6 +256,18 @@ pub fn starts_with_statement(head: &[u8]) -> bool {
     first.is_some_and(|line| influxql::parse_query(line).is_ok())
 }
 
+/// The error to report if this is the line with which a node ends an export that has failed.
+fn incomplete_export_error(line: &[u8]) -> Option<io::Error> {
+    let reason = line
+        .strip_prefix(INCOMPLETE_MARKER.as_bytes())?
+        .strip_prefix(b":")?;
+    let message = format!(
+        "the export was broken off ({}); export again",
+        String::from_utf8_lossy(reason).trim()
+    );
+    Some(io::Error::new(io::ErrorKind::UnexpectedEof, message))
+}
+
 fn has_unescaped_quote(line: &[u8]) -> bool {
     let mut is_escaped = false;
     line.iter().any(|&byte| {
@@ -280,6 +293,11 @@ impl RecordSource for LineRecords<'_> {
             if line.is_empty() {
                 return Ok(None);
             }
+            if let Some(error) = incomplete_export_error(line) {
+                points.truncate(start);
+                return Err(error);
+            }
+
             let text = || String::from_utf8_lossy(line).trim().to_string();
             // The node skips only these blanks, so a measurement can begin with any other white space.
             let mut content = line.trim_ascii_end().iter();

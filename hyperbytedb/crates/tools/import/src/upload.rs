@@ -368,8 +368,8 @@ fn write_all(
 
     loop {
         let start = text.len();
-        let next = detected.records.next(&mut text)?;
-        if let Some((number, record)) = &next {
+        let next = detected.records.next(&mut text);
+        if let Ok(Some((number, record))) = &next {
             match record {
                 Record::Point => {
                     clock.add_missing_time(&mut text, start);
@@ -389,13 +389,15 @@ fn write_all(
             }
         }
 
-        if next.is_none() || text.len() >= BATCH_BYTES {
+        // The lines before a read error are valid.
+        let is_at_end = !matches!(next, Ok(Some(_)));
+        if is_at_end || text.len() >= BATCH_BYTES {
             let body = Bytes::from(std::mem::take(&mut text));
             sender.write_lines("", &body, &lines, 0)?;
             observe(&clock.decode(&body));
             lines.clear();
         }
-        if next.is_none() {
+        if next?.is_none() {
             return Ok(());
         }
     }

@@ -26,6 +26,7 @@ use query::output::{SeriesChunk, StatementOutput};
 use query::scan_budget::ScanBudget;
 use storage::{Schema, long_work};
 
+use super::earlier_writes::EarlierWrites;
 use super::error::StatementError;
 use super::influxql_read::QueryRequest;
 use super::into;
@@ -316,9 +317,10 @@ impl<'a> RequestExecution<'a> {
 
     /// Fails a response that would otherwise look complete.
     fn fail_response(&mut self, error: &QueryError, message: String) {
+        let is_partial_copy = matches!(error, QueryError::WriteRejected(_));
         if !is_ordinary(error) {
             self.failure = Some(QueryError::Unavailable(message).into());
-        } else if self.has_rows || self.request.is_strict {
+        } else if self.has_rows || is_partial_copy || self.request.is_strict {
             self.failure = Some(StatementError::Invalid(message));
         }
     }
@@ -357,6 +359,11 @@ impl<'a> RequestExecution<'a> {
         let service = self.service;
         context.check()?;
 
+        // Before planning, because these writes may bring new measurements and fields.
+        let cluster = service.changes.cluster();
+        let earlier_writes =
+            EarlierWrites::wait(statement, cluster, self.stream.permit(), context)?;
+
         let schema = service.schema_for(&self.permit);
         let scope = self.permit.scope.clone();
         let statement = scope
@@ -365,7 +372,7 @@ impl<'a> RequestExecution<'a> {
         let qualified = self.qualify_statement(statement, context)?;
         let statement = qualified.as_ref();
 
-        let messages = &self.messages(statement);
+        let messages = &self.messages(statement, &earlier_writes);
         let identity = &self.permit.identity;
         let output = match statement_kind(statement).executor {
             StatementExecutor::Change => {
@@ -383,7 +390,9 @@ impl<'a> RequestExecution<'a> {
             }
             StatementExecutor::Query => match statement {
                 Statement::Select(select) if select.target.is_some() => {
-                    into::written_count_output(into::store(service, select, &self.permit, context)?)
+                    let written = into::store(service, select, &self.permit, context)?;
+                    earlier_writes.check_copy(written)?;
+                    into::written_count_output(written)
                 }
                 _ => {
                     execute_statement(statement, schema.as_ref(), service.reader.as_ref(), context)?
@@ -509,8 +518,12 @@ impl<'a> RequestExecution<'a> {
     }
 
     /// The warnings about a statement that is about to run.
-    fn messages(&self, statement: &Statement) -> Vec<ResultMessage> {
-        let mut warnings = Vec::new();
+    fn messages(
+        &self,
+        statement: &Statement,
+        earlier_writes: &EarlierWrites,
+    ) -> Vec<ResultMessage> {
+        let mut warnings = Vec::from_iter(earlier_writes.warning());
         // As in InfluxDB.
         if self.request.read_only && statement_kind(statement).effect == StatementEffect::Changes {
             warnings.push(format!(

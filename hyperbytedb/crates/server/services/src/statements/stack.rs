@@ -17,8 +17,8 @@ use http_server::layers::{Authorize, AuthorizeLayer};
 use sql::EnginePool;
 use tower::{Service, ServiceBuilder, ServiceExt};
 
-pub use self::admit::SlotPools;
 use self::admit::{Admit, ReadFuture};
+pub use self::admit::{SlotPools, wait_until_cancelled};
 pub use self::call::{Read, ReadCall, ReadOrigin, RunningRead};
 use self::cancel::Cancel;
 use self::prepare::{List, Timeout};

@@ -170,6 +170,11 @@ impl ResultStream {
         self.send(ResponseChunk::Last(rest));
     }
 
+    /// The permit of the request, for a statement that waits for something other than its client.
+    pub fn permit(&mut self) -> Option<&mut QueryPermit> {
+        self.permit.as_mut()
+    }
+
     /// The time spent waiting for the client since the last call.
     pub fn take_wait_time(&mut self) -> Duration {
         std::mem::take(&mut self.wait_time)

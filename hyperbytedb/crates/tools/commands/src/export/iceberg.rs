@@ -4,24 +4,23 @@ use std::io;
 use std::path::Path;
 use std::time::Duration;
 
-use bytes::Bytes;
-use client::connection::{ConnectionError, HttpSession, encode_parameter, is_access_denied};
+use client::connection::{ConnectionError, encode_parameter, is_access_denied};
 use client::output::{CommandError, PartialFailure, format_count, print, warn};
-use hyper::Method;
 use hyper::body::Incoming;
 use iceberg::{
-    DaySink, DayStreamDecoder, ExportOptions, IcebergError, NodeListing, Source, TableListing,
-    TableName,
+    DaySink, DayStreamDecoder, ExportOptions, ExportReport, IcebergError, NodeListing, Source,
+    TableListing, TableName,
 };
 use ownership::Mark;
 use serde::de::DeserializeOwned;
 
-use super::{EXPORT_TIMEOUT, ExportCommand, describe_changes, mark_parameter, read_export};
-use crate::store::open_destination;
+use super::session::ExportSession;
+use super::{ExportCommand, describe_changes, mark_parameter, read_export};
+use crate::store::{FileStore, open_destination};
 
 const DEFAULT_KEEP: Duration = Duration::from_secs(24 * 3600);
 
-struct HttpSource(HttpSession);
+struct HttpSource(ExportSession);
 
 /// Brings the tables at a location up to date.
 ///
@@ -39,13 +38,16 @@ pub fn write(
         measurement: command.measurement.clone(),
         keep: command.keep.unwrap_or(DEFAULT_KEEP),
         take_over: command.take_over,
+        expects_no_peer: false,
     };
-    let mut source = HttpSource(command.connection.session()?);
-    let report = iceberg::export(&mut source, &store, &options).map_err(|error| match error {
-        // The type of this error decides the exit status.
-        IcebergError::NodeUnavailable(error) | IcebergError::Node(error) => error,
-        error => error.into(),
-    })?;
+    let mut source = HttpSource(ExportSession::open(&command.connection)?);
+    let report = source
+        .export(&store, options)
+        .map_err(|error| match error {
+            // The type of this error decides the exit status.
+            IcebergError::NodeUnavailable(error) | IcebergError::Node(error) => error,
+            error => error.into(),
+        })?;
     print(&format!(
         "{}, {} changed, {}\n",
         format_count(report.tables, "table"),
@@ -64,22 +66,39 @@ pub fn write(
 }
 
 impl HttpSource {
+    fn export(
+        &mut self,
+        store: &FileStore,
+        mut options: ExportOptions,
+    ) -> Result<ExportReport, IcebergError> {
+        let mut listing = self.list()?;
+        if self.0.can_wait_for_peers() && !options.take_over {
+            if iceberg::may_follow_peer(self, &listing, store, &options)? {
+                self.0
+                    .wait_for_peers()
+                    .map_err(IcebergError::NodeUnavailable)?;
+                listing = self.list()?;
+            } else {
+                options.expects_no_peer = true;
+            }
+        }
+
+        iceberg::export_listed(self, &listing, store, &options)
+    }
+
     fn get(&mut self, parameters: &str) -> Result<Incoming, IcebergError> {
         let path = format!("/api/v1/export?{parameters}");
-        let response = self
-            .0
-            .send(Method::GET, &path, "", Bytes::new(), EXPORT_TIMEOUT);
-        let response = response.map_err(node_error)?;
+        let response = self.0.send(&path).map_err(IcebergError::NodeUnavailable)?;
         if is_access_denied(response.status) {
-            let result = self.0.check_status(response);
+            let result = self.0.http.check_status(response);
             return result.map_err(|error| IcebergError::NodeUnavailable(error.into()));
         }
-        self.0.check_status(response).map_err(node_error)
+        self.0.http.check_status(response).map_err(node_error)
     }
 
     fn get_json<T: DeserializeOwned>(&mut self, parameters: &str) -> Result<T, IcebergError> {
         let body = self.get(parameters)?;
-        let json = self.0.read_to_end(body).map_err(node_error)?;
+        let json = self.0.http.read_to_end(body).map_err(node_error)?;
         serde_json::from_slice(&json).map_err(|error| IcebergError::Node(error.into()))
     }
 }
@@ -112,7 +131,7 @@ impl Source for HttpSource {
         let body = self.get(&format!("format=iceberg_rows&{name}&day={day}"))?;
         let mut decoder = DayStreamDecoder::new(sink);
         let mut decoded = Ok(());
-        let received = read_export(&mut self.0, body, &mut |bytes| {
+        let received = read_export(&mut self.0.http, body, &mut |bytes| {
             decoded = decoder.push(bytes);
             let result = decoded.as_ref().copied();
             result.map_err(|_| io::ErrorKind::InvalidData.into())

@@ -2,8 +2,8 @@
 //!
 //! The exported copy has one file for each measurement and day. Each run takes these steps:
 //!
-//! 1. Check that the node may change the copy. Record which exported points may have expired on the node. These points
-//!    are never removed from the copy.
+//! 1. Check that the node may change the copy. If another member wrote it last, wait for that member's points and list
+//!    again. Record which exported points may have expired on the node. These points are never removed from the copy.
 //! 2. Download the days whose points have changed or are gone. Also download the days whose columns no longer fit the
 //!    measurement's [`ColumnLayout`], even if they are outside `--start` and `--end`. A download replaces the day's
 //!    file, but keeps its expired points.
@@ -24,13 +24,11 @@ mod state;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use bytes::Bytes;
 use chrono::{DateTime, Utc};
-use client::connection::{ConnectionError, HttpSession, encode_parameter};
+use client::connection::{ConnectionError, encode_parameter};
 use client::output::{CommandError, PartialFailure, format_count, print, warn};
 use export_formats::{ExportColumn, TimeUnit};
-use hyper::Method;
-use serde::de::DeserializeOwned;
+use file_store::CaseConflicts;
 
 use self::day::{DayFile, FILE_NAME, directory_key};
 use self::layout::ColumnLayout;
@@ -39,7 +37,8 @@ use self::merge::{RetainedRows, retain_expired_points};
 use self::owner::{Claim, Refused};
 use self::rewrite::{RewrittenFile, read_columns, rewrite};
 use self::state::ExportState;
-use super::{EXPORT_TIMEOUT, ExportCommand, describe_changes};
+use super::session::{ExportSession, NodeChanged};
+use super::{ExportCommand, describe_changes};
 use crate::store::{FileStore, open_destination};
 
 /// The number of files after which the state is written, so that an interrupted export can resume there.
@@ -79,22 +78,12 @@ pub fn write(
     config: Option<&Path>,
 ) -> Result<(), CommandError> {
     let store = open_destination(location, config)?;
-    let mut state = ExportState::read(&store)?;
-    let mut session = command.connection.session()?;
-    let path = format!("{}&format=days", command.request_path());
-    let listing: NodeListing = get_json(&mut session, &path)?;
-    let database = command.database();
-    let created = state
-        .databases
-        .insert(database.to_string(), listing.created);
-    if created.is_some_and(|created| created != listing.created) {
-        return Err(format!(
-            "{location} holds an export of an earlier database named {database}, which was dropped: export to another location"
-        )
-        .into());
+    let mut session = ExportSession::open(&command.connection)?;
+    let (mut state, mut listing, mut claim) = prepare(command, location, &store, &mut session)?;
+    if claim.follows_peer && !command.take_over && session.can_wait_for_peers() {
+        session.wait_for_peers()?;
+        (state, listing, claim) = prepare(command, location, &store, &mut session)?;
     }
-    state.timestamps.clone_from(&command.timestamps);
-    let claim = Claim::new(command, &mut session, &listing, &mut state)?;
 
     let mut run = ExportRun::new(command, store, state, claim, &listing)?;
     // A dropped measurement must still be removed from the copy.
@@ -123,10 +112,36 @@ pub fn write(
     Err(PartialFailure(format!("{days} could not be copied")).into())
 }
 
-fn get_json<T: DeserializeOwned>(session: &mut HttpSession, path: &str) -> Result<T, CommandError> {
-    let response = session.send(Method::GET, path, "", Bytes::new(), EXPORT_TIMEOUT)?;
-    let body = session.check_status(response)?;
-    Ok(serde_json::from_slice(&session.read_to_end(body)?)?)
+/// Reads the state of the copy and the node's days, and checks that the node may change the copy. Changes nothing.
+fn prepare(
+    command: &ExportCommand,
+    location: &str,
+    store: &FileStore,
+    session: &mut ExportSession,
+) -> Result<(ExportState, NodeListing, Claim), CommandError> {
+    let database = command.database();
+    let directory = directory_key(&[database]);
+    CaseConflicts::find(store, [&directory])?
+        .check(&directory)
+        .map_err(|error| PartialFailure(error.to_string()))?;
+
+    let mut state = ExportState::read(store)?;
+    let path = format!("{}&format=days", command.request_path());
+    let listing: NodeListing = session.get_json(&path)?;
+
+    let created = state
+        .databases
+        .insert(database.to_string(), listing.created);
+    if created.is_some_and(|created| created != listing.created) {
+        return Err(format!(
+            "{location} holds an export of an earlier database named {database}, which was dropped: export to another location"
+        )
+        .into());
+    }
+    state.timestamps.clone_from(&command.timestamps);
+
+    let claim = Claim::new(command, session, &listing, &mut state)?;
+    Ok((state, listing, claim))
 }
 
 impl ExportCommand {
@@ -140,7 +155,7 @@ impl ExportCommand {
     /// Fetches the expiry cutoff of a file's retention policy, in nanoseconds. Older points may have expired.
     fn fetch_expiry_cutoff(
         &self,
-        session: &mut HttpSession,
+        session: &mut ExportSession,
         listing: &NodeListing,
         file: &DayFile,
     ) -> Result<Option<i64>, CommandError> {
@@ -150,7 +165,7 @@ impl ExportCommand {
         }
         let database = encode_parameter(self.database());
         let path = format!("/api/v1/export?format=expiry&db={database}");
-        let by_policy: BTreeMap<String, i64> = get_json(session, &path)?;
+        let by_policy: BTreeMap<String, i64> = session.get_json(&path)?;
         Ok(by_policy.get(&file.policy).copied())
     }
 
@@ -347,9 +362,10 @@ impl<'a> ExportRun<'a> {
 
     fn download_all(
         &mut self,
-        session: &mut HttpSession,
+        session: &mut ExportSession,
         downloads: Downloads,
     ) -> Result<(), CommandError> {
+        let conflicts = CaseConflicts::find(&self.store, downloads.keys())?;
         for key in downloads.keys() {
             self.state.days.insert(key.clone(), String::new());
             self.state.columns.remove(key);
@@ -361,13 +377,18 @@ impl<'a> ExportRun<'a> {
             if index % CHECKPOINT_FILES == 0 {
                 self.state.write(&self.store)?;
             }
+            if let Err(error) = conflicts.check(&key) {
+                self.report_failure(key, &error.into());
+                continue;
+            }
+
             let is_warned = self.listing.is_warned(&file);
             match self.download(session, &key, file) {
                 // The day must be downloaded again once the warning has ended.
                 Ok(false) if is_warned => {}
                 Ok(true) => drop(self.state.days.insert(key, fingerprint)),
                 Ok(false) => drop(self.state.days.remove(&key)),
-                Err(error) if is_unreachable(&error) || error.is::<Refused>() => return Err(error),
+                Err(error) if ends_run(&error) => return Err(error),
                 Err(error) => self.report_failure(key, &error),
             }
         }
@@ -378,7 +399,7 @@ impl<'a> ExportRun<'a> {
     /// if no points are left. Returns true if the node has points for that day.
     fn download(
         &mut self,
-        session: &mut HttpSession,
+        session: &mut ExportSession,
         key: &str,
         file: DayFile,
     ) -> Result<bool, CommandError> {
@@ -497,9 +518,10 @@ impl<'a> ExportRun<'a> {
     }
 }
 
-fn is_unreachable(error: &CommandError) -> bool {
-    matches!(
+fn ends_run(error: &CommandError) -> bool {
+    let is_unreachable = matches!(
         error.downcast_ref(),
         Some(ConnectionError::Unreachable { .. })
-    )
+    );
+    is_unreachable || error.is::<Refused>() || error.is::<NodeChanged>()
 }

@@ -58,7 +58,7 @@ where
 }
 
 /// Fails if the deadline comes first.
-async fn wait_until_cancelled(
+pub async fn wait_until_cancelled(
     cancelled: &AtomicBool,
     deadline: Option<Instant>,
 ) -> Result<(), QueryError> {

@@ -4,15 +4,14 @@ use std::fs::File;
 use std::io::{BufWriter, Write};
 use std::path::Path;
 
-use bytes::Bytes;
 use chrono::{DateTime, NaiveDate, Utc};
-use client::connection::{HttpSession, encode_parameter};
+use client::connection::encode_parameter;
 use client::output::CommandError;
 use export_formats::{NO_POINTS, PARTITION_KEYS};
-use hyper::Method;
 use percent_encoding::percent_decode_str;
 
-use crate::export::{EXPORT_TIMEOUT, read_export};
+use crate::export::read_export;
+use crate::export::session::ExportSession;
 
 pub const FILE_NAME: &str = "points.parquet";
 const DAY_NS: i64 = 86_400_000_000_000;
@@ -94,17 +93,15 @@ impl DayFile {
     /// Saves the day's points to a path. Returns the size of the file, or 0 if there are no points.
     pub fn download(
         &self,
-        session: &mut HttpSession,
+        session: &mut ExportSession,
         timestamps: &str,
         destination: &Path,
     ) -> Result<u64, CommandError> {
-        let request = self.request_path(timestamps);
-        let response = session.send(Method::GET, &request, "", Bytes::new(), EXPORT_TIMEOUT)?;
-        let body = session.check_status(response)?;
+        let body = session.get(&self.request_path(timestamps))?;
         let mut out = BufWriter::new(File::create(destination)?);
         let mut length = 0;
         let mut tail = Vec::new();
-        read_export(session, body, &mut |bytes| {
+        read_export(&mut session.http, body, &mut |bytes| {
             length += bytes.len() as u64;
             tail.extend_from_slice(&bytes[bytes.len().saturating_sub(MAGIC.len())..]);
             let excess = tail.len().saturating_sub(MAGIC.len());

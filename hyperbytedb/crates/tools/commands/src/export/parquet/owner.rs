@@ -1,12 +1,11 @@
 //! Applies the rule of the crate `ownership` to the files of one database.
 
-use client::connection::HttpSession;
 use client::output::CommandError;
 use ownership::{Basis, NodeHistory, Refusal, Writer, may_change};
 
-use super::get_json;
 use super::listing::NodeListing;
 use super::state::ExportState;
+use crate::export::session::ExportSession;
 use crate::export::{ExportCommand, mark_parameter};
 use crate::store::FileStore;
 
@@ -27,13 +26,15 @@ pub struct Claim {
     request_path: Option<String>,
     /// The node's latest answer. The state gets it only with a change, so that an idle clone locks nobody out.
     writer: Option<Writer>,
+    /// Another member wrote the files last, so they may have points that have yet to reach this node.
+    pub follows_peer: bool,
 }
 
 impl Claim {
     /// Checks that the node which has sent `listing` may change the export. If it is a new owner, records it in `state`.
     pub fn new(
         command: &ExportCommand,
-        session: &mut HttpSession,
+        session: &mut ExportSession,
         listing: &NodeListing,
         state: &mut ExportState,
     ) -> Result<Self, CommandError> {
@@ -47,9 +48,12 @@ impl Claim {
             request_path: listing.has_history.then(path),
             writer: state.writers.get(&key).cloned(),
             key,
+            follows_peer: false,
         };
 
-        if claim.ask(session, command.take_over)? != Basis::Continues {
+        let basis = claim.ask(session, command.take_over)?;
+        claim.follows_peer = basis == Basis::Peer;
+        if basis != Basis::Continues {
             claim.record(state);
         }
         Ok(claim)
@@ -58,7 +62,7 @@ impl Claim {
     /// Call it after reading from the node and before changing a file. Fails if the node was replaced meanwhile.
     pub fn renew(
         &mut self,
-        session: &mut HttpSession,
+        session: &mut ExportSession,
         state: &mut ExportState,
         store: &FileStore,
     ) -> Result<(), CommandError> {
@@ -73,11 +77,11 @@ impl Claim {
         state.write(store).inspect_err(|_| state.writers = stored)
     }
 
-    fn ask(&mut self, session: &mut HttpSession, take_over: bool) -> Result<Basis, CommandError> {
+    fn ask(&mut self, session: &mut ExportSession, take_over: bool) -> Result<Basis, CommandError> {
         let mut history: Option<NodeHistory> = None;
         if let Some(path) = &self.request_path {
             let mark = mark_parameter(self.writer.as_ref().map(|writer| writer.mark));
-            history = Some(get_json(session, &format!("{path}{mark}"))?);
+            history = Some(session.get_json(&format!("{path}{mark}"))?);
         }
 
         // The caller has compared the database's creation version, which is the only id of earlier exports.

@@ -1,0 +1,144 @@
+//! Lets a `SELECT … INTO` that copies all times wait for the writes that other members have acknowledged.
+//!
+//! The original is often dropped next, and that drop also removes the points that had not reached this node. The wait
+//! takes seconds even in a healthy cluster, so statements with a time condition, which scripts send in loops, skip it.
+//!
+//! The statement copies whatever the outcome. Only an error stops a `DROP` that follows, so it fails if this node knows
+//! that it is stale. A member that is merely silent causes a warning, so that scripts keep working during an outage.
+
+use std::time::Duration;
+
+use influxql::ast::{Expr, SelectStatement, Source, Statement};
+use query::context::QueryContext;
+use query::error::QueryError;
+use replication::{Cluster, Duty, check_duty};
+use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
+
+use super::admission::QueryPermit;
+use super::stack::wait_until_cancelled;
+
+/// The most statements that wait without their slot. Each occupies a thread of the blocking pool, which writes and
+/// replication need too.
+const MAX_PAUSED_STATEMENTS: usize = 64;
+static PAUSED_STATEMENTS: Semaphore = Semaphore::const_new(MAX_PAUSED_STATEMENTS);
+
+const ADVICE: &str = "keep the original, and repeat the statement when `hyperbytedb cluster status --wait-equal 60` succeeds";
+
+/// What a node knows about the writes that were acknowledged before a statement.
+pub enum EarlierWrites {
+    /// They have arrived, or the statement does not wait for them.
+    NoneMissing,
+    Unconfirmed {
+        nodes: String,
+    },
+    Missing {
+        reason: String,
+    },
+}
+
+impl EarlierWrites {
+    /// Blocks if the statement needs them, and releases `permit` meanwhile.
+    ///
+    /// # Errors
+    /// When the statement is killed or times out. The request may then be left without its slot.
+    pub fn wait(
+        statement: &Statement,
+        cluster: Option<&Cluster>,
+        permit: Option<&mut QueryPermit>,
+        context: &QueryContext,
+    ) -> Result<Self, QueryError> {
+        let Some(cluster) = cluster.filter(|_| copies_all_times(statement)) else {
+            return Ok(Self::NoneMissing);
+        };
+
+        Handle::current().block_on(async {
+            tokio::select! {
+                outcome = without_slot(permit, Self::wait_for_delivery(cluster)) => Ok(outcome),
+                result = wait_until_cancelled(&context.cancelled, context.deadline) => {
+                    result?;
+                    Err(QueryError::Killed)
+                }
+            }
+        })
+    }
+
+    async fn wait_for_delivery(cluster: &Cluster) -> Self {
+        // The replicator forgets the backlog of a peer that falls silent during the wait.
+        let had_backlog = !cluster.progress.borrow().backlog.is_zero();
+        let Some(nodes) = cluster.wait_for_earlier_writes().await else {
+            return Self::NoneMissing;
+        };
+
+        match stale_reason(cluster).await {
+            Some(reason) => Self::Missing { reason },
+            None if had_backlog => Self::Missing {
+                reason: format!("this node was behind, and has no confirmation from {nodes}"),
+            },
+            None => Self::Unconfirmed { nodes },
+        }
+    }
+
+    pub fn warning(&self) -> Option<String> {
+        match self {
+            Self::Unconfirmed { nodes } => Some(format!(
+                "the copy may lack points that were written to {nodes}: {ADVICE}"
+            )),
+            Self::NoneMissing | Self::Missing { .. } => None,
+        }
+    }
+
+    /// Call it after the copy, with the number of its points.
+    ///
+    /// # Errors
+    /// When the node was stale. As for rejected points, this is an error of the statement, which no proxy retries.
+    pub fn check_copy(&self, written: usize) -> Result<(), QueryError> {
+        match self {
+            Self::Missing { reason } => Err(QueryError::WriteRejected(format!(
+                "the copy may be incomplete (written={written}): {reason}; {ADVICE}"
+            ))),
+            Self::NoneMissing | Self::Unconfirmed { .. } => Ok(()),
+        }
+    }
+}
+
+async fn without_slot<T>(permit: Option<&mut QueryPermit>, wait: impl Future<Output = T>) -> T {
+    let (Some(permit), Ok(_paused)) = (permit, PAUSED_STATEMENTS.try_acquire()) else {
+        return wait.await;
+    };
+
+    permit.pause();
+    let outcome = wait.await;
+    permit.resume().await;
+    outcome
+}
+
+async fn stale_reason(cluster: &Cluster) -> Option<String> {
+    // With `cluster.read_while_syncing`, a node executes statements during its initial sync.
+    if let Err(error) = check_duty(&cluster.engine, Duty::ReadPoints) {
+        return Some(error.to_string());
+    }
+    if let Err(error) = cluster.engine.check_no_gap() {
+        return Some(error.to_string());
+    }
+
+    cluster.staleness(Duration::ZERO).await
+}
+
+fn copies_all_times(statement: &Statement) -> bool {
+    matches!(statement, Statement::Select(select) if select.target.is_some() && reads_all_times(select))
+}
+
+/// Returns true if no time condition applies to one of the measurements that are read.
+fn reads_all_times(select: &SelectStatement) -> bool {
+    let has_time_condition = select
+        .condition
+        .as_ref()
+        .is_some_and(|condition| condition.any(Expr::is_time));
+
+    !has_time_condition
+        && select.sources.iter().any(|source| match source {
+            Source::Measurement(_) => true,
+            Source::Subquery(subquery) => reads_all_times(subquery),
+        })
+}
