@@ -125,7 +125,11 @@ fn influxdb_variables_override_single_keys_of_influxdb_conf() {
     ];
     let sandbox = sandbox_with_conf(text, &variables);
     let output = tools::run(&mut sandbox.command(&["config", "show", "--changed"]));
-    let lines: Vec<&str> = output.lines().filter(|line| line.contains('=')).collect();
+    // The footer cache follows the memory even of a large machine.
+    let lines: Vec<&str> = output
+        .lines()
+        .filter(|line| line.contains('=') && !line.starts_with("footer_cache_mb"))
+        .collect();
     for line in [
         r#"jwt_secret = "jwt""#,
         "tls_enabled = true",
