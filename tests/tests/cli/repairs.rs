@@ -285,6 +285,14 @@ fn backup_of_one_database_replaces_only_a_node_that_has_nothing_else() {
     }
 }
 
+fn copy_back(directory: &Path, kept: &str) {
+    tools::run(
+        Command::new("cp")
+            .args(["-a", kept, "."])
+            .current_dir(directory),
+    );
+}
+
 #[test]
 fn restore_after_the_loss_of_the_catalog_keeps_newer_files_and_says_how_to_take_them_in() {
     let sandbox = Sandbox::new();
@@ -307,20 +315,92 @@ fn restore_after_the_loss_of_the_catalog_keeps_newer_files_and_says_how_to_take_
     assert_mentions(&refusal, &["1 file (", "recover --from files"]);
     assert_mentions(&succeed(&sandbox, &restore), &["kept: 1 file ("]);
 
-    for (directory, kept) in [
-        (sandbox.data_dir(), ".replaced-1/files/."),
-        (sandbox.wal_dir(), ".replaced-1/."),
-    ] {
-        tools::run(
-            Command::new("cp")
-                .args(["-a", kept, "."])
-                .current_dir(directory),
-        );
-    }
+    copy_back(&sandbox.data_dir(), ".replaced-1/files/.");
+    copy_back(&sandbox.wal_dir(), ".replaced-1/.");
     succeed(&sandbox, &RECOVER);
     let node = sandbox.start();
     assert_eq!(count(&node, "d"), 3);
     assert_eq!(node.client().rows("d", "SHOW USERS").len(), 1);
+}
+
+#[test]
+fn wal_that_outlives_its_catalog_survives_a_restore_and_brings_back_newer_policies() {
+    let sandbox = Sandbox::new();
+    let node = node_with_points(&sandbox);
+    let client = node.client();
+    client.run("CREATE DATABASE dropped; CREATE DATABASE lengthened WITH DURATION 1d");
+    client.write("dropped", "m v=1 1");
+    client.run("DROP DATABASE dropped");
+    succeed(
+        &sandbox,
+        &["backup", "--to", "backups", "--url", node.url()],
+    );
+
+    client.run("CREATE DATABASE newer; ALTER RETENTION POLICY autogen ON lengthened DURATION INF");
+    for database in ["d", "newer", "lengthened"] {
+        client.write(database, "m v=2 2");
+    }
+    node.kill();
+    wipe(sandbox.path(), &["meta"]);
+
+    let restore = ["restore", "--from", "backups", "--force"];
+    let (_, refusal) = sandbox.run_with_config(&restore[..3]);
+    assert_mentions(&refusal, &["recover --from files"]);
+    succeed(&sandbox, &restore);
+    copy_back(&sandbox.wal_dir(), ".replaced-1/.");
+    succeed(&sandbox, &RECOVER);
+
+    let node = sandbox.start();
+    let counts = ["d", "newer", "lengthened"].map(|database| count(&node, database));
+    assert_eq!(counts, [2, 1, 1]);
+    assert_mentions(
+        &node.client().query_error("dropped", "SELECT v FROM m"),
+        &["database not found"],
+    );
+}
+
+#[test]
+fn restore_keeps_a_wal_that_the_replaced_catalog_does_not_name() {
+    let sandbox = Sandbox::new();
+    let node = node_with_points(&sandbox);
+    succeed(
+        &sandbox,
+        &["backup", "--to", "backups", "--url", node.url()],
+    );
+    node.client().write("d", "m v=2 2");
+    node.kill();
+
+    let unmounted = sandbox.path().join("unmounted");
+    fs::rename(sandbox.wal_dir(), &unmounted).unwrap();
+    sandbox.start().stop();
+    fs::remove_dir_all(sandbox.wal_dir()).unwrap();
+    fs::rename(&unmounted, sandbox.wal_dir()).unwrap();
+
+    succeed(&sandbox, &["restore", "--from", "backups", "--force"]);
+    copy_back(&sandbox.wal_dir(), ".replaced-1/.");
+    succeed(&sandbox, &RECOVER);
+    assert_eq!(count(&sandbox.start(), "d"), 2);
+}
+
+#[test]
+fn repeated_rebuild_is_refused_and_revives_no_dropped_database() {
+    let sandbox = Sandbox::new();
+    let node = node_with_points(&sandbox);
+    node.client().run("CREATE DATABASE dropped");
+    node.client().write("dropped", "m v=1 1");
+    node.client().run("DROP DATABASE dropped");
+    node.kill();
+    fs::write(sandbox.wal_dir().join("CURRENT"), "corrupt").unwrap();
+
+    succeed(&sandbox, &RECOVER);
+    let (is_success, output) = sandbox.run_with_config(&RECOVER);
+
+    assert!(!is_success, "{output}");
+    let error = sandbox
+        .start()
+        .client()
+        .query_error("dropped", "SELECT v FROM m");
+    assert_mentions(&error, &["database not found"]);
 }
 
 #[test]

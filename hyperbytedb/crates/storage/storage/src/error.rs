@@ -151,8 +151,8 @@ pub enum StorageError {
     #[error(
         "there is no catalog in {meta_dir}, but {data_path} shows that the node has points, which a start without it \
          would give up: is the disk of storage.meta_dir mounted, and is the path correct? If the catalog is \
-         lost, `hyperbytedb recover --from files` rebuilds it from the data files and the WAL. A cluster node can \
-         instead start with all three directories empty, and gets its data from the other nodes"
+         lost, `hyperbytedb recover --from files` rebuilds it from the data files and the WAL. With all three \
+         directories empty, a node starts anew, and in a cluster gets its data from the other nodes"
     )]
     LostCatalog {
         meta_dir: PathBuf,

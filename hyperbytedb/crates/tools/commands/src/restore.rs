@@ -57,7 +57,7 @@ pub struct RestoreCommand {
     manifest: Option<String>,
     /// Delete the node's data first, and let the backup replace the contents of its bucket.
     ///
-    /// If there are data files that the node's catalog does not know, its local data is moved aside instead.
+    /// If data files or WAL entries are unknown to the node's catalog, its local data is moved aside instead.
     #[arg(long)]
     force: bool,
     /// Restore only this database, to the node at `--url`.
@@ -176,7 +176,7 @@ fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), Command
     }
     fs::create_dir_all(&staging_dir)?;
     copy_files(&store, &stored, &staging_dir, config.disk_free_bytes_min)?;
-    if find_unknown_files(&config, &replaced, manifest)?.is_empty() {
+    if find_unknown_files(&config, &replaced, manifest)?.is_empty() && !replaced.has_unknown_wal {
         remove_node(&config)?;
     } else {
         move_node_aside(&config, manifest, "the backup")?;
@@ -185,6 +185,12 @@ fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), Command
     move_contents(&staging_dir, &config.data_dir)?;
     backup::restore(&config, manifest)?;
     replaced.pass_on_lineage(&config)?;
+    if bucket.is_some() && command.force && replaced.catalog_id.is_none() {
+        warn(
+            "warning: if the bucket has files that the backup lacks, the node will delete them. To keep their points, \
+             run `hyperbytedb recover --from s3 --force` before the start",
+        );
+    }
     if let Some(predecessors) = predecessors {
         predecessors.write(&config.meta_dir)?;
         print("when the node starts, the restored state replaces the contents of its bucket\n");
@@ -200,18 +206,19 @@ fn explain_refusal(config: &Config, manifest: &Manifest) -> Result<String, Comma
     let engine_config = absolute_engine_config(config);
     let replaced = ReplacedCatalog::read(&engine_config, TempDir::new()?.path(), manifest);
     let unknown = find_unknown_files(&engine_config, &replaced, manifest)?;
-    if unknown.is_empty() && replaced.catalog_id.is_some() {
+    let has_unknown_data = !unknown.is_empty() || replaced.has_unknown_wal;
+    if !has_unknown_data && replaced.catalog_id.is_some() {
         return Ok(NOT_EMPTY.to_string());
     }
 
     let has_bucket = mirror_settings(config).is_some();
     let better_way = if config.cluster.enabled {
-        "start the node with empty directories, so that it copies its peers"
+        "move the surviving files away, and start the node with empty directories, so that it copies its peers"
     } else if has_bucket {
         "run `hyperbytedb recover --from s3 --force`"
-    } else if !unknown.is_empty() {
+    } else if has_unknown_data {
         "restore to empty directories, copy the surviving data files and WAL in without overwriting, and run \
-         `hyperbytedb recover --from files`; deleted points may return"
+         `hyperbytedb recover --from files` before any start; deleted points may return"
     } else {
         return Ok(NOT_EMPTY.to_string());
     };
@@ -219,8 +226,9 @@ fn explain_refusal(config: &Config, manifest: &Manifest) -> Result<String, Comma
     let mut message = format!("{NOT_EMPTY}. ");
     if !unknown.is_empty() {
         let files = describe_files(&unknown)?;
-        message +=
-            &format!("That moves aside {files} which neither the catalog nor the backup has. ");
+        message += &format!(
+            "Neither the catalog nor the backup has {files}, so that data is moved aside. "
+        );
     }
     if has_bucket {
         message +=

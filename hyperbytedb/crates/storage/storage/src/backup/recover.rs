@@ -96,7 +96,9 @@ fn rebuild(config: &EngineConfig, may_give_up_all: bool) -> Result<RecoveryRepor
     let data = DataFiles::new(store, 0, 0);
     let listing = data.store().listing()?;
     listing.check_readable(old.files.keys().map(String::as_str))?;
-    check_need(config, &old, &wal, &listing)?;
+
+    let entries = unknown_entries(&wal, &old)?;
+    check_need(config, &old, &wal, &entries, &listing)?;
     data.set_evicted(listing.evicted_files())?;
 
     let files = old.files.len();
@@ -106,10 +108,11 @@ fn rebuild(config: &EngineConfig, may_give_up_all: bool) -> Result<RecoveryRepor
         return Err(StorageError::AllFilesMissing { path, files });
     }
 
+    let wal_version = old_wal::newest_version(&wal.wal)?;
     let mut dropped = BTreeMap::new();
     let shares_positions = wal.state == WalState::Intact && !old.names_another_wal(&wal.survey);
     if old.state == CatalogState::Intact && shares_positions {
-        old.known_through = old.known_through.max(old_wal::newest_version(&wal.wal)?);
+        old.known_through = old.known_through.max(wal_version);
         dropped = old_wal::dropped_tables(&wal.wal, &old)?;
     }
 
@@ -120,7 +123,10 @@ fn rebuild(config: &EngineConfig, may_give_up_all: bool) -> Result<RecoveryRepor
     old.spare_earlier_history(&found.taken_in)?;
 
     let garbage = std::mem::take(&mut found.garbage);
-    let mut report = describe(found, &wal, old)?;
+    let mut report = describe(found, entries, &wal, old);
+    // Otherwise a second rebuild would take the entries of a dropped policy for those of a new one.
+    report.manifest.version = report.manifest.version.max(wal_version);
+
     if report.old_catalog == CatalogState::Lost {
         restore(config, &report.manifest)?;
     } else {
@@ -137,6 +143,7 @@ fn check_need(
     config: &EngineConfig,
     old: &OldCatalog,
     wal: &OldWal,
+    entries: &OldestByPolicy,
     listing: &DirectoryListing,
 ) -> Result<()> {
     let has_peers = config.replication.is_some();
@@ -151,6 +158,7 @@ fn check_need(
         .filter(|path| listing.is_missing(path))
         .count();
     match (missing, files::count_orphans(listing, old)) {
+        (0, 0) if old.is_unused() && !entries.is_empty() => Ok(()),
         (0, 0) => Err(StorageError::IntactCatalog {
             path: config.meta_dir.clone(),
         }),
@@ -166,6 +174,23 @@ fn is_foreign(wal: &OldWal, old: &OldCatalog) -> bool {
     wal.survey.has_entries() && old.names_another_wal(&wal.survey)
 }
 
+/// A WAL that has only been away for a while still confirms its catalog, which knows what was dropped since.
+fn is_from_another_catalog(wal: &OldWal, old: &OldCatalog) -> bool {
+    !old.is_confirmed && old.wal_id.is_some_and(|id| wal.survey.has_another_id(id))
+}
+
+/// The points in the WAL whose policies the old catalog may lack, although they were not dropped.
+fn unknown_entries(wal: &OldWal, old: &OldCatalog) -> Result<OldestByPolicy> {
+    if old.state != CatalogState::Intact || is_from_another_catalog(wal, old) {
+        old_wal::policies(&wal.wal, None)
+    } else if old.is_unused() {
+        // A WAL that has outlived its catalog was copied beside a restored one.
+        old_wal::policies(&wal.wal, Some(old.known_through))
+    } else {
+        Ok(BTreeMap::new())
+    }
+}
+
 /// Adds the files that the old catalog did not list to the points of the WAL.
 fn with_new_files(mut points: OldestByPolicy, found: &FoundFiles) -> OldestByPolicy {
     for (table, oldest) in &found.taken_in {
@@ -175,19 +200,16 @@ fn with_new_files(mut points: OldestByPolicy, found: &FoundFiles) -> OldestByPol
 }
 
 /// Builds the new catalog's contents.
-fn describe(found: FoundFiles, wal: &OldWal, old: OldCatalog) -> Result<RecoveryReport> {
-    // A WAL that has only been away for a while still confirms its catalog, which knows what was dropped since.
+fn describe(
+    found: FoundFiles,
+    entries: OldestByPolicy,
+    wal: &OldWal,
+    old: OldCatalog,
+) -> RecoveryReport {
     let is_wal_foreign = is_foreign(wal, &old);
-    let is_from_another_catalog =
-        !old.is_confirmed && old.wal_id.is_some_and(|id| wal.survey.has_another_id(id));
-    let entries = if old.state != CatalogState::Intact || is_from_another_catalog {
-        old_wal::policies(&wal.wal)?
-    } else {
-        BTreeMap::new()
-    };
     let new_points = with_new_files(entries, &found);
     // In its own WAL, the entries from before a policy was created are those of a dropped one.
-    let foreign_points = if is_from_another_catalog {
+    let foreign_points = if is_from_another_catalog(wal, &old) {
         new_points.clone()
     } else {
         with_new_files(BTreeMap::new(), &found)
@@ -212,7 +234,7 @@ fn describe(found: FoundFiles, wal: &OldWal, old: OldCatalog) -> Result<Recovery
         .map(|database| (database.name.clone(), database.default_policy.clone()))
         .collect();
 
-    Ok(RecoveryReport {
+    RecoveryReport {
         manifest,
         old_catalog,
         is_doubtful,
@@ -227,7 +249,7 @@ fn describe(found: FoundFiles, wal: &OldWal, old: OldCatalog) -> Result<Recovery
         unreadable: found.unreadable,
         new_checksums: found.new_checksums,
         guessed_defaults,
-    })
+    }
 }
 
 /// What follows from the files, and from the (database, policy) pairs of the WAL.

@@ -16,9 +16,10 @@ use crate::config::EngineConfig;
 use crate::error::{Result, StorageError};
 use crate::faults::NoFaults;
 use crate::files::{LocalStore, RemoteStore, encode_name, parse_file_id};
-use crate::ids::CatalogId;
+use crate::ids::{CatalogId, WalId};
 use crate::parquet::access::DataFiles;
 use crate::parquet::footer::Footer;
+use crate::wal::Wal;
 
 /// A node fills this database by itself, with its statistics.
 const INTERNAL_DATABASE: &str = "_internal";
@@ -46,6 +47,8 @@ pub struct ReplacedCatalog {
     lineage: Option<CatalogId>,
     /// The data files that it knows. If it is unreadable, it knows none, so that none is deleted.
     pub files: HashSet<PathBuf>,
+    /// There may be entries in a WAL that it does not name.
+    pub has_unknown_wal: bool,
 }
 
 impl ReplacedCatalog {
@@ -67,6 +70,7 @@ impl ReplacedCatalog {
                 catalog_id: None,
                 lineage: is_own.then(|| manifest.lineage()),
                 files: HashSet::new(),
+                has_unknown_wal: is_unknown_wal(&config.wal_dir, scratch, None),
             };
         };
 
@@ -82,6 +86,11 @@ impl ReplacedCatalog {
                 .iter()
                 .map(|path| config.data_dir.join(path))
                 .collect(),
+            has_unknown_wal: is_unknown_wal(
+                &config.wal_dir,
+                scratch,
+                identity.map(|identity| identity.wal_id),
+            ),
         }
     }
 
@@ -94,6 +103,17 @@ impl ReplacedCatalog {
         transaction.put_lineage(self.lineage);
         Catalog::open(&config.meta_dir, Arc::new(NoFaults))?.commit(transaction)
     }
+}
+
+/// Returns true if a WAL may have entries, and is not known to be the one with `named_id`.
+fn is_unknown_wal(wal_dir: &Path, scratch: &Path, named_id: Option<WalId>) -> bool {
+    let Ok(wal) = Wal::open_read_only(wal_dir, scratch) else {
+        // A rebuild may still read parts of it.
+        return wal_dir.join("CURRENT").exists();
+    };
+
+    let is_named = named_id.is_some() && wal.id().is_ok_and(|id| id == named_id);
+    wal.last().is_some() && !is_named
 }
 
 /// Returns true if a node, which may be running, has users or databases that a manifest lacks. If its catalog is lost

@@ -211,6 +211,11 @@ impl OldCatalog {
         self.state == CatalogState::Corrupt && !self.is_confirmed
     }
 
+    /// Returns true if no node has run with it since it was restored or rebuilt.
+    pub fn is_unused(&self) -> bool {
+        self.wal_id.is_none() && self.flushed == 0
+    }
+
     pub fn names_another_wal(&self, wal: &WalSurvey) -> bool {
         self.wal_id.is_some_and(|id| !wal.has_id(id))
     }

@@ -100,9 +100,9 @@ impl OldWal {
     }
 }
 
-/// Returns the (database, policy) pairs that have points in the WAL. They must be recreated, because replay skips
-/// entries whose policy does not exist.
-pub(super) fn policies(wal: &Wal) -> Result<OldestByPolicy> {
+/// Returns the (database, policy) pairs that have points in the WAL, or in its entries after a version. They must be
+/// recreated, because replay skips entries whose policy does not exist.
+pub(super) fn policies(wal: &Wal, after: Option<Version>) -> Result<OldestByPolicy> {
     let mut policies = BTreeMap::new();
     wal.scan(0, |_, bytes| {
         // The next start reports a corrupt entry.
@@ -112,7 +112,9 @@ pub(super) fn policies(wal: &Wal) -> Result<OldestByPolicy> {
 
         let version = entry.header.stamp.version;
         let times = entry.batch.tables.iter().flat_map(|table| &table.times);
-        if let Some(time_ns) = times.copied().min() {
+        if Some(version) > after
+            && let Some(time_ns) = times.copied().min()
+        {
             OldestPoints { version, time_ns }.add_to(&mut policies, (entry.database, entry.policy));
         }
         Ok(true)
@@ -120,11 +122,13 @@ pub(super) fn policies(wal: &Wal) -> Result<OldestByPolicy> {
     Ok(policies)
 }
 
-/// The version of the last entry.
+/// The highest version of any entry. With peers, that need not be the last one's.
 pub(super) fn newest_version(wal: &Wal) -> Result<Version> {
     let mut newest = Version::ZERO;
-    wal.scan(wal.last().unwrap_or(0), |_, bytes| {
-        newest = decode_header(bytes).map_or(newest, |header| header.stamp.version);
+    wal.scan(0, |_, bytes| {
+        if let Some(header) = decode_header(bytes) {
+            newest = newest.max(header.stamp.version);
+        }
         Ok(true)
     })?;
     Ok(newest)
