@@ -69,6 +69,7 @@ fn new_field_with_the_name_of_a_tag_is_refused_unless_declared() {
 
         assert_asks(import(&fixture, FILE, &[]));
         assert_asks(import(&fixture, FILE, &[dry_run]));
+        assert_asks(import(&fixture, FILE, &[("types", "id=string")]));
         assert_asks(import(&fixture, FILE, &[("tags", "site")]));
         assert_asks(import(&fixture, &FILE.replace("site", "site|tag"), &[]));
         assert_eq!(fixture.rows("SELECT v FROM m").len(), 1);
@@ -77,7 +78,6 @@ fn new_field_with_the_name_of_a_tag_is_refused_unless_declared() {
         assert_eq!(fixture.rows("SELECT v FROM m WHERE id = '1'").len(), 2);
 
         import(&fixture, FILE, &[("measurement", "other")]).unwrap();
-        import(&fixture, FILE, &[dry_run, ("types", "id=integer")]).unwrap();
         import(&fixture, &FILE.replace("id", "id|long"), &[dry_run]).unwrap();
         import(&fixture, FILE, &[("fields", "id")]).unwrap();
 

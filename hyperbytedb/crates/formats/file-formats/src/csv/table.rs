@@ -69,9 +69,10 @@ impl CsvColumn {
         }
     }
 
-    /// Returns true if the column is a field only because nothing says what it is.
+    /// Returns true if the column is a field only because nothing says what it is. `--types` does not count, since the
+    /// question about a column's type advises it before the stored tags are known.
     pub(super) fn is_undeclared_field(&self) -> bool {
-        self.role == ColumnRole::Field && !self.is_declared && self.field_type.is_none()
+        self.role == ColumnRole::Field && !self.is_declared
     }
 }
 
