@@ -8,6 +8,7 @@ mod write;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
+use process_tests::http_faults::HttpFaultProxy;
 use process_tests::{Node, Sandbox, tools};
 
 use crate::influx::{assert_failure, link};
@@ -209,6 +210,24 @@ fn delete_with_a_password_as_its_token_needs_the_id_of_the_bucket() {
 
     assert_eq!(values(&node, "d"), [0_i64; 0]);
     assert_eq!(node.client().rows("d", "SELECT v FROM archive.m").len(), 1);
+}
+
+#[test]
+fn delete_that_cannot_look_up_its_bucket_deletes_nothing() {
+    let sandbox = Sandbox::new();
+    let node = start_open(&sandbox);
+    node.client().write("d", "m v=1 1");
+    let hide_buckets = |head: &str, _: &[u8]| {
+        head.contains("/api/v2/buckets")
+            .then_some(("404 Not Found", ""))
+    };
+    let proxy = HttpFaultProxy::with_interceptor(node.address(), 0, Box::new(hide_buckets));
+    let text = "influx delete --host $PROXY -t any -b d --start 1970-01-01T00:00:00Z --stop 1971-01-01T00:00:00Z";
+
+    let mut delete = script(&sandbox, &node, text);
+    assert_failure(delete.env("PROXY", proxy.url()), 1, "--bucket-id");
+
+    assert_eq!(values(&node, "d"), [1]);
 }
 
 #[test]

@@ -97,12 +97,17 @@ fn delete(call: &Call<'_>) -> Result {
         .id_or_name("bucket")
         .filter(|name| storage::ResourceId::parse(name).is_none());
     let buckets = match name {
-        Some(name) => call.list::<BucketList>(&with_query(BUCKETS, &[("name", Some(&name))]))?,
+        Some(name) => call
+            .list::<BucketList>(&with_query(BUCKETS, &[("name", Some(&name))]))
+            .map_err(|error| {
+                format!("cannot look up the bucket, which --bucket-id avoids: {error}")
+            })?,
         None => Vec::new(),
     };
     if let Some(bucket) = buckets.first() {
         let id = storage::ResourceId::parse(&bucket.id).ok_or(
-            "with USER:PASSWORD as the token, pass the --bucket-id that `influx bucket list` shows",
+            "with USER:PASSWORD as the token, pass the --bucket-id that `influx bucket list` shows, or sign in with \
+             `influx config create -p USER:PASSWORD`",
         )?;
         path = format!("{path}&bucketID={id}");
     }
