@@ -21,6 +21,8 @@ pub use offsets::{ClockChange, ClockOffset, ZoneOffsets};
 use system::SystemRules;
 
 const SECOND_NS: i64 = 1_000_000_000;
+/// The rules have this name for a machine whose zone is not set. In the header of a CSV file, it is an ordinary word.
+const PLACEHOLDER: &str = "Factory";
 
 static SYSTEM_RULES: LazyLock<Option<SystemRules>> =
     LazyLock::new(|| SystemRules::read_if_newer(jiff_tzdb::VERSION));
@@ -35,6 +37,7 @@ static ZONES: LazyLock<HashMap<&str, ZoneEntry>> = LazyLock::new(|| {
     // A later entry replaces an earlier one.
     bundled
         .chain(system)
+        .filter(|(name, _)| *name != PLACEHOLDER)
         .map(|(name, file)| (name, ZoneEntry::new(name, file)))
         .collect()
 });
@@ -151,7 +154,7 @@ mod tests {
         for name in ["UTC", "CET", "EST5EDT", "US/Pacific", "Etc/GMT+7"] {
             assert_eq!(Zone::find(name).map(Zone::name), Some(name));
         }
-        for name in ["", "utc", "Europe", "Etc/Unknown", "Etc/../UTC"] {
+        for name in ["", "utc", "Europe", "Factory", "Etc/Unknown", "Etc/../UTC"] {
             assert_eq!(Zone::find(name), None, "{name}");
         }
     }
