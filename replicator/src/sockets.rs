@@ -58,7 +58,11 @@ impl Listener for UnixListener {
 impl Sockets for TcpSockets {
     fn listen<'a>(&'a self, address: &'a str) -> IoFuture<'a, Box<dyn Listener>> {
         Box::pin(async move {
-            let listener = TcpListener::bind(address).await?;
+            let listener = match address.parse() {
+                Ok(address) => daemon::sockets::listen(address)?,
+                // A host name must be resolved.
+                Err(_) => TcpListener::bind(address).await?,
+            };
             Ok(Box::new(listener) as Box<dyn Listener>)
         })
     }
