@@ -100,6 +100,32 @@ fn fruitless_search_reads_no_row_twice_and_skips_pages() {
 }
 
 #[test]
+fn fruitless_search_in_short_series_does_not_decode_their_pages_in_every_round() {
+    let sandbox = Sandbox::new().with("query", "page_cache_mb", "1");
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE db");
+    let line = |row: u64| {
+        let request = row.wrapping_mul(0x9e37_79b9_7f4a_7c15);
+        format!("log,pod=p{} request=\"{request:064b}\" {row}\n", row % 100)
+    };
+    client.write("db", &(0..ROWS).map(line).collect::<String>());
+    client.flush();
+
+    let pages_decoded = |function: &str| {
+        let misses = || client.metric("hyperbytedb_page_cache_misses_total");
+        let before = misses();
+        let statement = format!("SELECT {function}(request) FROM log WHERE request =~ /2/");
+        assert_eq!(rows_read(client, &statement), ROWS);
+        misses() - before
+    };
+
+    let in_scan = pages_decoded("count");
+    let in_search = pages_decoded("last");
+    assert!(in_search < 3 * in_scan, "{in_search} against {in_scan}");
+}
+
+#[test]
 fn match_in_a_series_that_needs_a_merge_ends_the_search_in_the_others() {
     let (_sandbox, node) = node_with_meters();
     let client = node.client();

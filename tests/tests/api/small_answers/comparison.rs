@@ -305,7 +305,13 @@ fn selectors_limits_and_pages_match_statements_that_read_everything() {
 
     for seed in seeds("READ_SEEDS", 2) {
         let rng = &mut SeededRng::new(seed);
-        let sandbox = Sandbox::new().with("compaction", "enabled", "false");
+        // Without a cache, a search takes larger steps.
+        let page_cache_mb = if seed % 2 == 0 { "0" } else { "64" };
+        let sandbox = Sandbox::new().with("compaction", "enabled", "false").with(
+            "query",
+            "page_cache_mb",
+            page_cache_mb,
+        );
         let node = sandbox.start();
         let client = node.client();
         client.run("CREATE DATABASE db WITH SHARD DURATION 1d");

@@ -507,6 +507,12 @@ impl ReadView {
             .any(|file| self.data_files.is_evicted(file))
     }
 
+    /// The size of the cache for decoded pages, in bytes.
+    #[must_use]
+    pub fn page_cache_bytes(&self) -> u64 {
+        self.data_files.page_cache().status().bytes_max
+    }
+
     /// The local path of a file.
     #[must_use]
     pub fn local_path(&self, file: &FileEntry) -> std::path::PathBuf {

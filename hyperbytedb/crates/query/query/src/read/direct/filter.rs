@@ -54,6 +54,12 @@ impl RowFilter {
         }
     }
 
+    /// The columns of the first term, which are read even for rows that do not match.
+    #[must_use]
+    pub fn leading_columns(&self) -> &[ColumnId] {
+        self.terms.first().map_or(&[], |term| &term.columns)
+    }
+
     /// The most columns that are dense at once while rows are tested.
     #[must_use]
     pub fn max_dense_columns(&self) -> usize {

@@ -326,6 +326,11 @@ impl ScanUnits {
         self.filter.is_some()
     }
 
+    #[must_use]
+    pub fn filter(&self) -> Option<&RowFilter> {
+        self.filter.as_ref()
+    }
+
     /// Reads a unit at once, whatever its size. Only [`ScanUnits::visit_while`] may call this, since it bounds the size.
     ///
     /// # Errors

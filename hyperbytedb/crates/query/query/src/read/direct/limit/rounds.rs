@@ -41,8 +41,8 @@ pub struct RowSearch<'a, 'g> {
     required: &'a [ColumnId],
     context: &'a QueryContext,
     progress: &'a Mutex<GroupProgress<'g>>,
-    /// The rows that the first round takes from each series.
-    first_step: u64,
+    /// The fewest rows that a round takes from a series.
+    min_step: u64,
     /// The rows of each series that have been searched without reaching the limit.
     searched_rows: HashMap<SeriesId, u64>,
     /// Their sum, and the rows that were merged without a match.
@@ -68,7 +68,7 @@ impl<'a, 'g> RowSearch<'a, 'g> {
         required: &'a [ColumnId],
         context: &'a QueryContext,
     ) -> Self {
-        let first_step = if units.has_filter() {
+        let min_step = if units.has_filter() {
             let expected_rows = limit_scan
                 .limit
                 .saturating_mul(ROWS_PER_MATCH * progress.lock().group_count() as u64);
@@ -86,7 +86,7 @@ impl<'a, 'g> RowSearch<'a, 'g> {
             required,
             context,
             progress,
-            first_step,
+            min_step,
             searched_rows: HashMap::default(),
             total_searched_rows: 0,
             cost: 0,
@@ -107,9 +107,32 @@ impl<'a, 'g> RowSearch<'a, 'g> {
 
         let mut parts = self.open_sources()?;
         while !parts.is_empty() {
+            if self.total_searched_rows > 0 && self.overflows_page_cache(&parts)? {
+                self.min_step = self.min_step.max(UNIT_ROWS);
+            }
             parts = self.run_round(&parts, visit)?;
         }
         Ok(())
+    }
+
+    /// Returns true if small steps would make the filter decode the same pages in every round. Even a single row of a
+    /// series needs its whole page, so a round over many short series decodes all of a file.
+    fn overflows_page_cache(&self, parts: &[ScanUnit]) -> Result<bool, QueryError> {
+        let Some(filter) = self.units.filter() else {
+            return Ok(false);
+        };
+
+        let mut bytes = 0;
+        for part in parts {
+            if let ScanUnit::File(part) = part {
+                let page_rows = part.rows.min((part.series_count() * PAGE_ROWS) as u64);
+                let row_bytes = self
+                    .view
+                    .row_bytes(part.file_time_span(), filter.leading_columns())?;
+                bytes += page_rows * row_bytes;
+            }
+        }
+        Ok(bytes > self.view.page_cache_bytes())
     }
 
     fn exclude_complete_groups(&mut self) {
@@ -210,7 +233,7 @@ impl<'a, 'g> RowSearch<'a, 'g> {
     /// The number of rows that the current round takes from a series in each part.
     fn step(&self, series: SeriesId) -> u64 {
         let searched = self.searched_rows.get(&series).copied().unwrap_or(0);
-        searched.saturating_mul(GROWTH_FACTOR).max(self.first_step)
+        searched.saturating_mul(GROWTH_FACTOR).max(self.min_step)
     }
 
     fn starts_at_last_row(&self) -> bool {
