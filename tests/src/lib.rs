@@ -12,6 +12,7 @@ pub mod cluster;
 pub mod compare;
 pub mod compose;
 pub mod disk;
+pub mod export_marks;
 pub mod fault_proxy;
 pub mod http_faults;
 pub mod https;

@@ -7,6 +7,7 @@ use std::{fs, thread};
 
 use process_tests::client::url_encode;
 use process_tests::cluster::RECOVERY_TIMEOUT;
+use process_tests::export_marks::strip_marks;
 use process_tests::fault_proxy::{FaultProxy, LinkFaults};
 use process_tests::http_faults::HttpFaultProxy;
 use process_tests::node::find_files;
@@ -86,7 +87,7 @@ fn while_copy_runs(client: &Client, target: &str, action: impl FnOnce(&Value)) -
 }
 
 #[test]
-fn export_that_follows_a_peer_waits_for_its_points_and_lists_again() {
+fn export_that_may_follow_a_peer_waits_for_its_points_and_lists_again() {
     let (cluster, link) = start_cluster(LONG_WAIT);
     let lagging = &cluster.nodes[LAGGING];
     let link_to_heal = link.clone();
@@ -99,12 +100,22 @@ fn export_that_follows_a_peer_waits_for_its_points_and_lists_again() {
     let address = lagging.database.as_ref().unwrap().address();
     let proxy = HttpFaultProxy::with_interceptor(address, 0, Box::new(heal_when_export_waits));
 
-    for (format, days) in [("parquet", 1..4), ("iceberg", 4..7)] {
+    for (format, has_mark, days) in [
+        ("parquet", true, 1..4),
+        ("iceberg", true, 4..7),
+        ("parquet", false, 7..10),
+        ("iceberg", false, 10..13),
+    ] {
         let location = tempfile::tempdir().unwrap();
         let arguments = export_arguments(format, location.path());
         write_late(&cluster, &link, &daily_points(days));
         cluster.nodes[PUNCTUAL].run(&arguments);
-        write_late(&cluster, &link, &format!("after_{format} v=1 1"));
+        if !has_mark {
+            strip_marks(location.path());
+        }
+
+        let measurement = format!("after_{format}_{has_mark}");
+        write_late(&cluster, &link, &format!("{measurement} v=1 1"));
 
         let mut command = lagging.sandbox.command(&[]);
         let report = tools::run(
@@ -115,7 +126,7 @@ fn export_that_follows_a_peer_waits_for_its_points_and_lists_again() {
 
         assert!(!report.contains("removed"), "{report}");
         let files = find_files(location.path(), ".parquet");
-        assert_mentions(&format!("{files:?}"), &format!("after_{format}"));
+        assert_mentions(&format!("{files:?}"), &measurement);
     }
 }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 
+use process_tests::export_marks::{edit_writers, strip_marks};
 use process_tests::mirror::MirrorObjects;
 use process_tests::node::find_files;
 use process_tests::{S3Service, Sandbox};
@@ -12,7 +13,6 @@ use tempfile::TempDir;
 
 use crate::engines::{QueryEngine, Row};
 use crate::iceberg::readers::{IcebergReader, TableAddress};
-use crate::ownership::{edit_writers, strip_marks};
 
 const UNKNOWN_MARK: &str = "0123456789abcdef";
 

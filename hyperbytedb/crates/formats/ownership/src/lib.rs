@@ -97,6 +97,12 @@ fn compare_histories(last_writer: &Writer, node: &NodeHistory) -> Result<Basis, 
 }
 
 impl Basis {
+    /// Returns true if another member may have written an existing copy last. One without a mark does not say who did.
+    #[must_use]
+    pub fn may_follow_peer(self) -> bool {
+        matches!(self, Self::Peer | Self::Unmarked)
+    }
+
     /// The writer that a copy records with a change. An earlier release has none, but keeps the last one valid unless it
     /// takes the copy over.
     #[must_use]

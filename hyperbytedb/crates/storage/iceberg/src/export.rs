@@ -10,7 +10,7 @@ use crate::commit::Location;
 use crate::layout::{TableDirectory, encode_name};
 use crate::retention::is_same_database;
 use crate::source::{NodeListing, Source, TableName};
-use crate::table::{export_table, follows_peer};
+use crate::table::{export_table, may_take_over_from_peer};
 use crate::{IcebergError, Result};
 
 /// The node's statistics, which are exported only on request.
@@ -119,7 +119,7 @@ pub fn may_follow_peer(
 ) -> Result<bool> {
     let location = Location::new(store);
     for (directory, name) in select_tables(node, store, options, &mut ExportReport::default())? {
-        match follows_peer(source, &location, &directory, name.as_ref()) {
+        match may_take_over_from_peer(source, &location, &directory, name.as_ref()) {
             Err(error) if error.ends_run() => return Err(error),
             // The export reports these errors, and leaves the table alone.
             Ok(false)

@@ -69,8 +69,8 @@ pub fn export_table(
     Ok(Some(CatalogEntry::new(state)))
 }
 
-/// Returns true if [`export_table`] would take a table over from another member of the node's cluster.
-pub fn follows_peer(
+/// Returns true if [`export_table`] may take a table over from another member of the node's cluster.
+pub fn may_take_over_from_peer(
     source: &mut dyn Source,
     location: &Location<'_>,
     directory: &TableDirectory,
@@ -90,7 +90,7 @@ pub fn follows_peer(
     let provenance = &latest.state.provenance;
     let listing = source.describe(name, Some(provenance.database_created), provenance.mark())?;
     let verdict = check_owner(&latest.state, &listing, false);
-    Ok(matches!(verdict, Ok(Basis::Peer)))
+    Ok(verdict.is_ok_and(Basis::may_follow_peer))
 }
 
 /// Commits the node's points. Returns false if they must not be exported; see [`Succession::Blocked`].

@@ -2,8 +2,8 @@
 //!
 //! The exported copy has one file for each measurement and day. Each run takes these steps:
 //!
-//! 1. Check that the node may change the copy. If another member wrote it last, wait for that member's points and list
-//!    again. Record which exported points may have expired on the node. These points are never removed from the copy.
+//! 1. Check that the node may change the copy. If another member may have written it last, wait for its points and
+//!    list again. Record which exported points may have expired on the node. These are never removed from the copy.
 //! 2. Download the days whose points have changed or are gone. Also download the days whose columns no longer fit the
 //!    measurement's [`ColumnLayout`], even if they are outside `--start` and `--end`. A download replaces the day's
 //!    file, but keeps its expired points.
@@ -80,7 +80,7 @@ pub fn write(
     let store = open_destination(location, config)?;
     let mut session = ExportSession::open(&command.connection)?;
     let (mut state, mut listing, mut claim) = prepare(command, location, &store, &mut session)?;
-    if claim.follows_peer && !command.take_over && session.can_wait_for_peers() {
+    if claim.may_follow_peer && !command.take_over && session.can_wait_for_peers() {
         session.wait_for_peers()?;
         (state, listing, claim) = prepare(command, location, &store, &mut session)?;
     }
@@ -140,7 +140,7 @@ fn prepare(
     }
     state.timestamps.clone_from(&command.timestamps);
 
-    let claim = Claim::new(command, session, &listing, &mut state)?;
+    let claim = Claim::new(command, session, &listing, &mut state, store)?;
     Ok((state, listing, claim))
 }
 
@@ -189,11 +189,7 @@ impl<'a> ExportRun<'a> {
         claim: Claim,
         listing: &'a NodeListing,
     ) -> Result<Self, CommandError> {
-        // A database keeps its creation version when it is renamed.
-        let names = state.databases.iter().filter(|(name, created)| {
-            **name == command.database() || (**created == listing.created && **created != 0)
-        });
-        let directories: Vec<_> = names.map(|(name, _)| directory_key(&[name])).collect();
+        let directories = state.database_directories(command.database(), listing.created);
         let mut files = BTreeMap::new();
         for directory in &directories {
             let directory = directory.trim_end_matches('/');

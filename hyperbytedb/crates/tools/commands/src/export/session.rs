@@ -24,9 +24,9 @@ pub struct NodeChanged;
 
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "the export is unchanged: another member wrote it last, and points that were written to {nodes} may not have \
-     reached all members. Repeat the command when `hyperbytedb cluster status --wait-equal 60` succeeds, use the \
-     address of the node that exported last, or export to a new location, which may lack these points. Only if a \
+    "the export is unchanged: another member may have written it last, and points that were written to {nodes} may \
+     not have reached all members. Repeat the command when `hyperbytedb cluster status --wait-equal 60` succeeds, use \
+     the address of the node that exported last, or export to a new location, which may lack these points. Only if a \
      member is lost for good, pass `--take-over`, which removes the points that this node lacks"
 )]
 struct WritesUndelivered {

@@ -26,8 +26,8 @@ pub struct Claim {
     request_path: Option<String>,
     /// The node's latest answer. The state gets it only with a change, so that an idle clone locks nobody out.
     writer: Option<Writer>,
-    /// Another member wrote the files last, so they may have points that have yet to reach this node.
-    pub follows_peer: bool,
+    /// Another member may have written the files last, with points that have yet to reach this node.
+    pub may_follow_peer: bool,
 }
 
 impl Claim {
@@ -37,6 +37,7 @@ impl Claim {
         session: &mut ExportSession,
         listing: &NodeListing,
         state: &mut ExportState,
+        store: &FileStore,
     ) -> Result<Self, CommandError> {
         // A database keeps its creation version when it is renamed. Those of the oldest catalogs have none.
         let key = match listing.created {
@@ -48,11 +49,13 @@ impl Claim {
             request_path: listing.has_history.then(path),
             writer: state.writers.get(&key).cloned(),
             key,
-            follows_peer: false,
+            may_follow_peer: false,
         };
 
         let basis = claim.ask(session, command.take_over)?;
-        claim.follows_peer = basis == Basis::Peer;
+        let directories = state.database_directories(command.database(), listing.created);
+        claim.may_follow_peer = basis.may_follow_peer() && has_policies(store, &directories)?;
+
         if basis != Basis::Continues {
             claim.record(state);
         }
@@ -96,4 +99,15 @@ impl Claim {
             state.writers.insert(self.key.clone(), writer.clone());
         }
     }
+}
+
+/// Returns false for a new copy, from which no run can remove anything.
+fn has_policies(store: &FileStore, directories: &[String]) -> Result<bool, CommandError> {
+    for directory in directories {
+        let policies = store.list_directories(directory.trim_end_matches('/'))?;
+        if !policies.is_empty() {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }

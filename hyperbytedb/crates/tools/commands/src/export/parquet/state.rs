@@ -9,7 +9,7 @@ use export_formats::{ExportColumn, PolicyLifetime};
 use ownership::Writer;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::day::DayFile;
+use super::day::{DayFile, directory_key};
 use crate::store::FileStore;
 
 /// The key of the state file. Other programs ignore files whose names start with an underscore.
@@ -64,6 +64,15 @@ impl ExportState {
         serde_json::from_slice(&text).map_err(|error| {
             format!("{STATE_KEY}: {error}; remove it to export everything again").into()
         })
+    }
+
+    /// The directories of a database under its present and earlier names. A rename keeps the creation version.
+    pub fn database_directories(&self, database: &str, created: u64) -> Vec<String> {
+        self.databases
+            .iter()
+            .filter(|(name, version)| *name == database || (**version == created && created != 0))
+            .map(|(name, _)| directory_key(&[name]))
+            .collect()
     }
 
     /// Records that a file's points before `before_ns` may have expired. A later change to the retention policy never
