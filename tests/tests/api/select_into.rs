@@ -1,4 +1,4 @@
-//! `SELECT … INTO :MEASUREMENT` where one field name has several types.
+//! `SELECT … INTO` where one field name has several types, or the copy fails.
 
 use std::collections::BTreeSet;
 
@@ -106,4 +106,27 @@ fn select_into_can_aggregate_a_field_whose_type_differs_by_measurement() {
         "m4 mean=4 0",
     ];
     assert_eq!(export(client, "copy"), expected.map(String::from).into());
+}
+
+#[test]
+fn copy_that_fails_gets_an_error_status_in_csv() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    client.write("d", "m v=1 1\ntext v=\"a\" 1");
+
+    for (target, status) in [
+        ("copy", 200),
+        ("text", 400),
+        ("missing.m", 400),
+        ("missing..m", 400),
+    ] {
+        let path = format!("/query?db=d&q=SELECT+v+INTO+{target}+FROM+m");
+        let reply = client
+            .send("POST", &path, &[("Accept", "application/csv")], ())
+            .unwrap();
+
+        assert_eq!(reply.status, status, "{target}: {}", reply.text());
+    }
 }

@@ -351,6 +351,7 @@ fn export_that_was_broken_off_is_reported_like_a_truncated_file() {
         .unwrap();
     assert_eq!(upload.status, 400);
     assert!(upload.text().contains(REASON), "{}", upload.text());
+    assert!(upload.text().contains("1 written"), "{}", upload.text());
 
     let quoted = fixture.write_file("quoted", format!("m v=1 3\nm text=\"{MARKER}\" 3\n"));
     assert_eq!(fixture.import(&quoted, &[]).status, Some(0));

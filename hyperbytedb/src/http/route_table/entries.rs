@@ -28,8 +28,9 @@ pub const ROUTES: &[Route] = &[
         | `read_only=true` | Rejects statements that make changes; see below. |\n\n\
         The `Accept` header selects JSON (the default), CSV (`application/csv`) or MessagePack \
         (`application/x-msgpack`). If an individual statement fails, the status is still 200, and the body contains \
-        the statement's error. CSV has no place for errors: the response is empty if the statement is at fault and no \
-        rows precede it. Otherwise the status is 400 or 503, or, if rows were already sent, the error is appended and \
+        the statement's error. CSV has no place for errors: the response is empty if the statement is at fault, has no \
+        `INTO`, and no rows precede it. \
+        Otherwise the status is 400 or 503, or, if rows were already sent, the error is appended and \
         the connection breaks. If a request makes changes, the `X-Hyperbytedb-Code` header classifies its first \
         error, unless rows were already sent: `already_exists`, `policy_conflict` (another default policy) or \
         `other`.\n\n\

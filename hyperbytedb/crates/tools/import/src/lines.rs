@@ -262,7 +262,7 @@ fn incomplete_export_error(line: &[u8]) -> Option<io::Error> {
         .strip_prefix(INCOMPLETE_MARKER.as_bytes())?
         .strip_prefix(b":")?;
     let message = format!(
-        "the export was broken off ({}); export again",
+        "the export was broken off ({}), and nothing after its line `{INCOMPLETE_MARKER}` is read; export again",
         String::from_utf8_lossy(reason).trim()
     );
     Some(io::Error::new(io::ErrorKind::UnexpectedEof, message))

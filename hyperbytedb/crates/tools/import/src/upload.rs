@@ -104,6 +104,21 @@ pub struct RejectionReason {
 /// of HyperbyteDB.
 pub type WriteFn<'a> = dyn FnMut(&str, bool, &Bytes) -> WriteResponse + 'a;
 
+impl UploadResult {
+    /// Adds the progress to the error of an import that ends early, which would otherwise seem to have stored nothing.
+    fn explain_interruption(&self, error: CommandError) -> CommandError {
+        if self.written == 0 {
+            return error;
+        }
+
+        format!(
+            "{error}. Lines so far: {} written, {} rejected",
+            self.written, self.rejected
+        )
+        .into()
+    }
+}
+
 impl FileUpload {
     fn to_command(&self) -> Result<ImportCommand, CommandError> {
         let flags =
@@ -177,14 +192,18 @@ impl FileUpload {
                     duplicates.observe(batch);
                 }
             };
-            write_all(
+            let outcome = write_all(
                 detected,
                 clock,
                 &shared,
                 write,
                 &mut observe,
                 &mut result.warnings,
-            )?;
+            );
+            result.written = shared.written.into_inner();
+            let rejected = shared.rejected.into_inner();
+            result.rejected = rejected.count();
+            outcome.map_err(|error| result.explain_interruption(error))?;
 
             let rejections = shared.rejections.into_inner();
             if let Some(counts) = detected.records.finish_csv()? {
@@ -204,9 +223,6 @@ impl FileUpload {
                     .map(str::to_string),
             );
 
-            result.written = shared.written.into_inner();
-            let rejected = shared.rejected.into_inner();
-            result.rejected = rejected.count();
             let reasons = rejected.first_reasons().into_iter();
             let reasons = reasons.map(|(line, lines, reason)| RejectionReason {
                 line,

@@ -309,18 +309,19 @@ impl<'a> RequestExecution<'a> {
         }
 
         if !self.encoder.shows_errors() {
-            self.fail_response(&error, message);
+            self.fail_response(statement, &error, message);
         }
         // Skipping the rest of a script that revokes would leave more rights in place.
         Ok(has_result || matches!(error, QueryError::Conflict(ConflictKind::RightRemains, _)))
     }
 
     /// Fails a response that would otherwise look complete.
-    fn fail_response(&mut self, error: &QueryError, message: String) {
-        let is_partial_copy = matches!(error, QueryError::WriteRejected(_));
+    fn fail_response(&mut self, statement: &Statement, error: &QueryError, message: String) {
+        // A script may drop the original next.
+        let is_copy = matches!(statement, Statement::Select(select) if select.target.is_some());
         if !is_ordinary(error) {
             self.failure = Some(QueryError::Unavailable(message).into());
-        } else if self.has_rows || is_partial_copy || self.request.is_strict {
+        } else if self.has_rows || is_copy || self.request.is_strict {
             self.failure = Some(StatementError::Invalid(message));
         }
     }
