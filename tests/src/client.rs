@@ -149,15 +149,6 @@ impl Client {
         let _document = self.query("", statements);
     }
 
-    /// The value of a metric that is a whole number.
-    pub fn metric(&self, name: &str) -> u64 {
-        self.get("/metrics")
-            .text()
-            .lines()
-            .find_map(|line| line.strip_prefix(name)?.strip_prefix(' ')?.parse().ok())
-            .unwrap_or_else(|| panic!("the node has no metric {name}"))
-    }
-
     /// Writes the memtables to files, and compacts nothing.
     pub fn flush(&self) {
         let body = r#"{"measurement": "no such measurement", "wait_secs": 60}"#;

@@ -77,6 +77,13 @@ fn check_all(client: &Client, points: &Points) {
     }
 }
 
+fn footer_cache_metric(client: &Client, name: &str) -> u64 {
+    let prefix = format!("hyperbytedb_footer_cache_{name} ");
+    let metrics = client.get("/metrics").text();
+    let value = metrics.lines().find_map(|line| line.strip_prefix(&prefix));
+    value.unwrap().parse().unwrap()
+}
+
 #[test]
 fn repeated_query_for_one_series_reads_no_footer_although_the_keys_exceed_the_cache() {
     const FILES: u64 = 4;
@@ -106,8 +113,8 @@ fn repeated_query_for_one_series_reads_no_footer_although_the_keys_exceed_the_ca
             response["results"][0]["series"][0]["values"][0][1],
             host * FILES
         );
-        assert_eq!(client.metric("hyperbytedb_footer_cache_entries"), FILES);
-        client.metric("hyperbytedb_footer_cache_misses_total")
+        assert_eq!(footer_cache_metric(client, "entries"), FILES);
+        footer_cache_metric(client, "misses_total")
     });
     assert!(misses[0] >= FILES, "{misses:?}");
     assert_eq!(misses[1], misses[0]);
@@ -145,7 +152,7 @@ fn aggregates_of_very_many_series_match_a_model_and_decode_no_list_of_series() {
     );
     check_all(client, &points);
     // A decoded list takes 48 bytes for each series.
-    assert!(client.metric("hyperbytedb_footer_cache_bytes") < 2 * FILE_HOSTS * 20);
+    assert!(footer_cache_metric(client, "bytes") < 2 * FILE_HOSTS * 20);
 
     // A query of one series decodes the lists, which the streams then use.
     check(
@@ -155,7 +162,7 @@ fn aggregates_of_very_many_series_match_a_model_and_decode_no_list_of_series() {
         "WHERE host = 'h7'",
         &|host, _, _| host == 7,
     );
-    assert!(client.metric("hyperbytedb_footer_cache_bytes") > 2 * FILE_HOSTS * 48);
+    assert!(footer_cache_metric(client, "bytes") > 2 * FILE_HOSTS * 48);
     check_all(client, &points);
 
     // Some of these points overwrite earlier ones, first from a file and then from memory.

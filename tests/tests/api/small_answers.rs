@@ -100,29 +100,24 @@ fn fruitless_search_reads_no_row_twice_and_skips_pages() {
 }
 
 #[test]
-fn fruitless_search_in_short_series_does_not_decode_their_pages_in_every_round() {
-    let sandbox = Sandbox::new().with("query", "page_cache_mb", "1");
-    let node = sandbox.start();
-    let client = node.client();
-    client.run("CREATE DATABASE db");
-    let line = |row: u64| {
-        let request = row.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        format!("log,pod=p{} request=\"{request:064b}\" {row}\n", row % 100)
-    };
-    client.write("db", &(0..ROWS).map(line).collect::<String>());
-    client.flush();
+fn search_goes_on_in_small_steps_only_if_their_pages_fit_the_cache() {
+    for (page_cache_mb, expected_rows) in [("64", 1..=ROWS / 10), ("1", ROWS..=ROWS)] {
+        let sandbox = Sandbox::new().with("query", "page_cache_mb", page_cache_mb);
+        let node = sandbox.start();
+        let client = node.client();
+        client.run("CREATE DATABASE db");
+        let line = |row: u64| format!("m,pod=p{} v={} {row}\n", row % 100, row % 500);
+        client.write("db", &(0..ROWS).map(line).collect::<String>());
+        client.flush();
 
-    let pages_decoded = |function: &str| {
-        let misses = || client.metric("hyperbytedb_page_cache_misses_total");
-        let before = misses();
-        let statement = format!("SELECT {function}(request) FROM log WHERE request =~ /2/");
-        assert_eq!(rows_read(client, &statement), ROWS);
-        misses() - before
-    };
+        // The last row of no series matches, but every page has one that does.
+        let rows = rows_read(client, "SELECT last(v) FROM m WHERE v < 100");
 
-    let in_scan = pages_decoded("count");
-    let in_search = pages_decoded("last");
-    assert!(in_search < 3 * in_scan, "{in_search} against {in_scan}");
+        assert!(
+            expected_rows.contains(&rows),
+            "{rows} rows with {page_cache_mb} MiB"
+        );
+    }
 }
 
 #[test]

@@ -94,7 +94,17 @@ impl LimitScan {
         let mut searches: Vec<RowSearch<'_, '_>> = units
             .lists
             .iter()
-            .map(|list| RowSearch::new(self, units, &list.view, &progress, &required, context))
+            .map(|list| {
+                RowSearch::new(
+                    self,
+                    &scan.output,
+                    units,
+                    &list.view,
+                    &progress,
+                    &required,
+                    context,
+                )
+            })
             .collect();
 
         // The views take turns, because a group may have series in each of them.

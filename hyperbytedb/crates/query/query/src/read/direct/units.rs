@@ -288,11 +288,17 @@ impl ScanUnits {
     /// The cost of executing the scan. One cost unit is the time to add one row to a result.
     #[must_use]
     pub fn cost(&self, output: &ScanOutput) -> u64 {
+        self.cost_for_rows(output, self.rows)
+    }
+
+    /// What the scan would cost if it read so many rows.
+    #[must_use]
+    pub fn cost_for_rows(&self, output: &ScanOutput, rows: u64) -> u64 {
         match output {
             ScanOutput::Aggregates { calls, .. } => {
                 let is_slow = |call: &AggregateCall| !call.function.has_constant_state();
                 let factor = 1 + SLOW_AGGREGATE_FACTOR * u64::from(calls.iter().any(is_slow));
-                self.rows * factor * self.layout.fields.len().max(1) as u64 / VALUES_PER_COST_UNIT
+                rows * factor * self.layout.fields.len().max(1) as u64 / VALUES_PER_COST_UNIT
             }
             // A filter or a limit may leave few of the rows.
             ScanOutput::Rows {
@@ -301,10 +307,8 @@ impl ScanUnits {
                 limit: None,
                 top_n: None,
                 end_rows: None,
-            } if self.filter.is_none() => {
-                result_cost(self.rows, fields.len() + tags.len()).max(self.rows)
-            }
-            ScanOutput::Rows { .. } => self.rows,
+            } if self.filter.is_none() => result_cost(rows, fields.len() + tags.len()).max(rows),
+            ScanOutput::Rows { .. } => rows,
         }
     }
 

@@ -15,7 +15,7 @@ use crate::read::cost::{RANGE_ROWS, UNIT_ROWS, VALUES_PER_COST_UNIT};
 use crate::read::direct::first_last::{RowSource, sources_by_priority, split_source, unit_cost};
 use crate::read::direct::source_part::SourcePart;
 use crate::read::direct::units::{ScanUnit, ScanUnits, map_units, thread_count};
-use crate::scan::SeriesEnd;
+use crate::scan::{ScanOutput, SeriesEnd};
 
 /// A round takes this many times the rows that have been searched without reaching the limit.
 const GROWTH_FACTOR: u64 = 8;
@@ -31,6 +31,7 @@ type SharedVisitor<'a> = dyn Fn(&Rows) -> Result<(), QueryError> + Sync + 'a;
 /// The search for the rows of a [`LimitScan`] in one view.
 pub struct RowSearch<'a, 'g> {
     limit_scan: LimitScan,
+    output: &'a ScanOutput,
     units: &'a ScanUnits,
     /// Restricted to the groups that are not complete.
     view: Cow<'a, ReadView>,
@@ -62,6 +63,7 @@ struct PartOutcome {
 impl<'a, 'g> RowSearch<'a, 'g> {
     pub fn new(
         limit_scan: LimitScan,
+        output: &'a ScanOutput,
         units: &'a ScanUnits,
         view: &'a ReadView,
         progress: &'a Mutex<GroupProgress<'g>>,
@@ -79,6 +81,7 @@ impl<'a, 'g> RowSearch<'a, 'g> {
 
         Self {
             limit_scan,
+            output,
             units,
             view: Cow::Borrowed(view),
             complete_count: 0,
@@ -269,7 +272,7 @@ impl<'a, 'g> RowSearch<'a, 'g> {
                 .view
                 .estimate_slice_rows(self.view.time)
                 .min(self.view.estimated_rows());
-            budget.check(all_rows / VALUES_PER_COST_UNIT)?;
+            budget.check(self.units.cost_for_rows(self.output, all_rows))?;
         }
         Ok(())
     }
