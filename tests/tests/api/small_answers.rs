@@ -140,6 +140,30 @@ fn match_in_a_series_that_needs_a_merge_ends_the_search_in_the_others() {
 }
 
 #[test]
+fn first_of_booleans_with_one_time_is_false_on_every_path() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE db");
+    client.write(
+        "db",
+        "m,h=a ok=true,v=1 1\nm,h=b ok=false,v=1 1\nm,h=c ok=true,v=1 1",
+    );
+
+    for rest in [
+        "FROM m",
+        ", v FROM m",
+        ", count(v) FROM m",
+        "FROM m WHERE v > 0",
+        "FROM m WHERE time >= 0 AND time < 1s GROUP BY time(1s)",
+        "FROM (SELECT * FROM m)",
+    ] {
+        let rows = client.rows("db", &format!("SELECT first(ok) {rest}"));
+        assert_eq!(rows[0][1], false, "{rest}");
+    }
+}
+
+#[test]
 fn page_of_groups_reads_only_its_series() {
     let (_sandbox, node) = node_with_meters();
     let client = node.client();

@@ -161,6 +161,9 @@ enum SelectorKind {
 
 /// Value types that selectors support.
 trait SelectorType: Send + 'static {
+    /// True if `first` breaks a tie in favour of the smaller value, as InfluxDB does for booleans.
+    const FIRST_PREFERS_SMALLER: bool = false;
+
     type Array: Array + 'static;
     type Value: PartialOrd + Clone + Send + 'static;
     fn value(array: &Self::Array, row: usize) -> Self::Value;
@@ -213,6 +216,8 @@ where
 struct BooleanSelector;
 
 impl SelectorType for BooleanSelector {
+    const FIRST_PREFERS_SMALLER: bool = true;
+
     type Array = BooleanArray;
     type Value = bool;
     fn value(array: &BooleanArray, row: usize) -> bool {
@@ -256,7 +261,7 @@ impl<P: SelectorType> SelectorAccumulator<P> {
     }
 
     /// Returns true if `new` should replace `current`. On a tie, `min` and `max` prefer the earlier point, and `first`
-    /// and `last` prefer the larger value.
+    /// and `last` usually prefer the larger value.
     fn prefers(&self, new: (i64, &P::Value), current: (i64, &P::Value)) -> bool {
         let (time, value) = new;
         let (current_time, current_value) = current;
@@ -266,6 +271,9 @@ impl<P: SelectorType> SelectorAccumulator<P> {
             }
             SelectorKind::Max => {
                 value > current_value || (value == current_value && time < current_time)
+            }
+            SelectorKind::First if P::FIRST_PREFERS_SMALLER => {
+                time < current_time || (time == current_time && value < current_value)
             }
             SelectorKind::First => {
                 time < current_time || (time == current_time && value > current_value)
