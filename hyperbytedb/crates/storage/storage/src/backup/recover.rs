@@ -108,7 +108,7 @@ fn rebuild(config: &EngineConfig, may_give_up_all: bool) -> Result<RecoveryRepor
         return Err(StorageError::AllFilesMissing { path, files });
     }
 
-    let wal_version = old_wal::newest_version(&wal.wal)?;
+    let wal_version = wal.survey.newest_version;
     let mut dropped = BTreeMap::new();
     let shares_positions = wal.state == WalState::Intact && !old.names_another_wal(&wal.survey);
     if old.state == CatalogState::Intact && shares_positions {

@@ -14,7 +14,7 @@ use crate::error::{Result, StorageError};
 use crate::faults::NoFaults;
 use crate::ids::WalId;
 use crate::kv::is_mixed;
-use crate::wal::{Wal, WalSurvey, decode_entry, decode_header};
+use crate::wal::{Wal, WalSurvey, decode_entry};
 
 /// The id of a rebuilt WAL. Having one that no catalog knows makes the next start give it a real one, and ignore the
 /// positions of other nodes in its entries.
@@ -120,18 +120,6 @@ pub(super) fn policies(wal: &Wal, after: Option<Version>) -> Result<OldestByPoli
         Ok(true)
     })?;
     Ok(policies)
-}
-
-/// The highest version of any entry. With peers, that need not be the last one's.
-pub(super) fn newest_version(wal: &Wal) -> Result<Version> {
-    let mut newest = Version::ZERO;
-    wal.scan(0, |_, bytes| {
-        if let Some(header) = decode_header(bytes) {
-            newest = newest.max(header.stamp.version);
-        }
-        Ok(true)
-    })?;
-    Ok(newest)
 }
 
 /// The tables that have flushed entries but are not in an intact catalog, each with the version of its last such entry.

@@ -7,6 +7,7 @@ use std::path::Path;
 use roaring::RoaringTreemap;
 
 use super::{CATALOG_KEY, CatalogCheckpoint, IDENTITY_KEY, TRUNCATED_KEY, Wal, decode_sequence};
+use crate::clock::Version;
 use crate::error::Result;
 use crate::ids::{CatalogId, WalId};
 use crate::kv::salvage_wal_records;
@@ -21,12 +22,14 @@ pub struct WalSurvey {
     commit_counts: HashMap<CatalogId, u64>,
     truncated: u64,
     positions: RoaringTreemap,
+    /// The highest version of any entry. With peers, that need not be the last one's.
+    pub newest_version: Version,
 }
 
 impl WalSurvey {
     fn add(&mut self, key: &[u8], value: &[u8]) {
         if let Some(position) = decode_sequence(key) {
-            self.positions.insert(position);
+            self.add_entry(position, value);
         } else if key == IDENTITY_KEY {
             self.ids.extend(decode_sequence(value).map(WalId));
         } else if key == TRUNCATED_KEY
@@ -38,6 +41,13 @@ impl WalSurvey {
         {
             let count = self.commit_counts.entry(checkpoint.catalog_id).or_default();
             *count = checkpoint.commit_count.max(*count);
+        }
+    }
+
+    fn add_entry(&mut self, position: u64, entry: &[u8]) {
+        self.positions.insert(position);
+        if let Some(header) = decode_header(entry) {
+            self.newest_version = self.newest_version.max(header.stamp.version);
         }
     }
 
@@ -99,8 +109,8 @@ impl Wal {
             }
         }
 
-        self.scan(0, |position, _| {
-            survey.positions.insert(position);
+        self.scan(0, |position, entry| {
+            survey.add_entry(position, entry);
             Ok(true)
         })?;
         Ok(survey)
