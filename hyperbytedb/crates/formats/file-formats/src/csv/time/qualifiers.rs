@@ -28,8 +28,8 @@ const ZONE_PHRASES: [&str; 7] = [
     "beijing",
 ];
 /// Names in the time zone database that mean something else in a header.
-const ORDINARY_WORDS: [&str; 9] = [
-    "center", "east", "factory", "general", "north", "oral", "south", "wake", "west",
+const ORDINARY_WORDS: [&str; 8] = [
+    "center", "east", "general", "north", "oral", "south", "wake", "west",
 ];
 const UTC_NAMES: [&str; 5] = ["gmt", "greenwich", "universal", "utc", "zulu"];
 
