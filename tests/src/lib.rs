@@ -3,6 +3,7 @@
 //!
 //! Functions panic on failure, because they are only used in tests.
 
+pub mod advice;
 pub mod binary;
 pub mod bucket_snapshot;
 pub mod checkout;
