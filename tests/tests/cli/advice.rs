@@ -2,7 +2,7 @@
 
 use std::net::TcpListener;
 
-use process_tests::{Sandbox, tools};
+use process_tests::{Sandbox, advice, tools};
 
 use crate::influx::assert_failure;
 
@@ -136,4 +136,23 @@ fn read_only_wal_or_catalog_is_not_called_a_running_node_in_namespace() {
         assert!(output.contains("Read-only file system"), "{output}");
         assert!(!output.contains("is running"), "{output}");
     }
+}
+
+#[test]
+fn advice_for_a_rename_onto_a_taken_name_merges_all_series_in_all_policies() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run(
+        "CREATE DATABASE d; CREATE RETENTION POLICY \"a year\" ON d DURATION INF REPLICATION 1",
+    );
+    client.write("d", "m,h=a v=1 1\nty\\ po,h=a v=1 2\nty\\ po,h=b v=1 2");
+    client.run("SELECT * INTO d.\"a year\".:MEASUREMENT FROM d..\"ty po\" GROUP BY *");
+
+    let refusal = client.query_error("d", "ALTER MEASUREMENT \"ty po\" RENAME TO m");
+    client.run(advice::find(&refusal, "SELECT"));
+
+    let counts = ["autogen", "\"a year\""]
+        .map(|policy| client.rows("d", &format!("SELECT v FROM {policy}.m")).len());
+    assert_eq!(counts, [3, 2], "{refusal}");
 }

@@ -8,7 +8,7 @@ use std::process::{Command, Output};
 use process_tests::https::SelfSignedCert;
 use process_tests::node::quote_path;
 use process_tests::random::{self, SeededRng};
-use process_tests::{Node, Sandbox, binary, setting, tools};
+use process_tests::{Node, Sandbox, advice, binary, setting, tools};
 use serde_json::json;
 
 /// A link to the program, as the image has.
@@ -289,6 +289,37 @@ fn script_refuses_to_delete_while_a_policy_is_selected() {
     let script = "USE d.r\nclear rp\nDELETE FROM m";
     tools::run(&mut influx(&sandbox, &node, &["-execute", script]));
     assert!(client.rows("d", "SELECT * FROM m").is_empty());
+}
+
+#[test]
+fn advice_for_a_delete_in_the_selected_policy_spares_the_other_policies() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run(
+        "CREATE DATABASE d; CREATE RETENTION POLICY \"a year\" ON d DURATION INF REPLICATION 1",
+    );
+    client.write("d", "m,h=a v=1 1\nm,h=b v=2 2");
+    let shell = |statement: &str| {
+        let script = format!("USE d.\"a year\"\n{statement}");
+        influx(&sandbox, &node, &["-execute", &script])
+    };
+
+    for (statement, points_left) in [
+        ("DELETE FROM m", 0),
+        ("DELETE WHERE time < 2", 1),
+        ("DELETE FROM \"a year\".other, /m/ WHERE h = 'a'", 1),
+        ("DROP SERIES FROM m WHERE h = 'a'", 1),
+        ("DROP MEASUREMENT other; DROP MEASUREMENT m", 0),
+    ] {
+        client.run("SELECT * INTO d.\"a year\".m FROM d..m GROUP BY *");
+        let refusal = assert_failure(&mut shell(statement), 1, "all retention policies");
+        tools::run(&mut shell(advice::find(&refusal, "DELETE")));
+
+        let counts = ["\"a year\"", "autogen"]
+            .map(|policy| client.rows("d", &format!("SELECT v FROM {policy}.m")).len());
+        assert_eq!(counts, [points_left, 2], "{statement}");
+    }
 }
 
 #[test]

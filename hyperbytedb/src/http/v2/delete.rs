@@ -233,8 +233,7 @@ fn build_statement(
                 }
             }
             Condition::Equal { key, .. } if key == FIELD_KEY && rules == DeleteRules::V2 => {
-                let message =
-                    "delete by field is not supported: use ALTER MEASUREMENT … DROP FIELD";
+                let message = "delete by field is not supported";
                 return Err(ApiError::new(ErrorCode::NotImplemented, message).into());
             }
             Condition::Equal { key, value, is_tag } => {

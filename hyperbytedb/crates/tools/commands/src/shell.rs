@@ -5,6 +5,7 @@
 
 mod columns;
 mod command;
+mod deletes;
 mod json;
 mod printer;
 mod prompt;
@@ -22,12 +23,12 @@ use client::output::{escape_multiline, warn};
 use client::rows::query_rows;
 use client::server_url::parse_database_url;
 use hyper::Method;
-use influxql::ast::Statement;
-use influxql::{parse_query, quote_ident};
+use influxql::quote_ident;
 use url::form_urlencoded::Serializer;
 
 use self::columns::align_columns;
 pub(crate) use self::command::{ShellCommand, split_script};
+use self::deletes::check_for_selected_policy;
 use self::printer::ResultPrinter;
 pub(crate) use self::prompt::run_prompt;
 use self::response::{QueryResponse, ResponseReader};
@@ -83,6 +84,12 @@ pub(crate) enum ShellError {
          retention polices."
     )]
     UnknownPolicy { database: String, policy: String },
+    /// Holds the same statements, with each delete kept within the selected policy.
+    #[error(
+        "this could delete from all retention policies, not only the selected one, so nothing was run; to delete \
+         from that alone, run `{0}`"
+    )]
+    WideDelete(String),
     /// One of the shell's own commands is malformed, or cannot run here.
     #[error("{0}")]
     Usage(&'static str),
@@ -138,11 +145,12 @@ impl Shell {
 
     fn execute(&mut self, command: ShellCommand<'_>) -> Result<(), ShellError> {
         match command {
-            ShellCommand::Query(text) if self.settings.policy.is_some() => {
-                check_for_selected_policy(text)?;
+            ShellCommand::Query(text) => {
+                if let Some(policy) = &self.settings.policy {
+                    check_for_selected_policy(text, policy)?;
+                }
                 self.query(text)?;
             }
-            ShellCommand::Query(text) => self.query(text)?,
             ShellCommand::Insert { target, point } => self.insert(&target, point)?,
             ShellCommand::Use { database, policy } => self.use_database(database, policy)?,
             ShellCommand::Connect(address) => self.reconnect(address)?,
@@ -307,23 +315,6 @@ impl Shell {
             settings.chunk_size,
         ))
     }
-}
-
-/// Checks statements that run while a policy is selected. InfluxDB's client parses these itself, too.
-fn check_for_selected_policy(text: &str) -> Result<(), ShellError> {
-    let is_delete = |statement: &Statement| {
-        matches!(
-            statement,
-            Statement::Delete(_) | Statement::DropSeries(_) | Statement::DropMeasurement { .. }
-        )
-    };
-    let query = parse_query(text).map_err(|error| ShellError::Syntax(error.to_string()))?;
-    if query.statements.iter().any(is_delete) {
-        return Err(ShellError::Usage(
-            "this could delete from all retention policies, not only the selected one; run `clear rp` first",
-        ));
-    }
-    Ok(())
 }
 
 /// Returns the version that the server reports.

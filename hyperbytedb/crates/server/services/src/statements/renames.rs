@@ -1,7 +1,7 @@
 //! `ALTER DATABASE` and `ALTER MEASUREMENT … RENAME TO`.
 
 use influxql::ast::{CreateContinuousQuery, MeasurementName, SelectStatement, Statement};
-use influxql::parse_statement;
+use influxql::{parse_statement, quote_ident};
 use query::error::{ConflictKind, QueryError};
 use replication::SchemaChanger;
 use storage::{BackfillState, MeasurementRename, NameChange, QueryEdit, Schema, SchemaChange};
@@ -64,29 +64,60 @@ pub fn rename_measurement(
         let renames = &schema.database(database)?.measurement_names;
         check_measurement_exists(schema, database, from)?;
         if check_measurement_exists(schema, database, to).is_ok() {
-            return Err(QueryError::Conflict(ConflictKind::AlreadyExists, format!(
-                "measurement {to:?} already exists: drop or rename it first, or merge both with SELECT INTO"
-            )));
+            return Err(name_taken_error(schema, database, from, to));
         }
         let queries = edit_queries(schema, |query| {
             check_back_reference(&mut query.select, database, from)?;
             visit_measurements(&mut query.select, &mut |measurement| {
-                let has_name = matches!(&measurement.name, MeasurementName::Name(name) if name == from);
+                let has_name =
+                    matches!(&measurement.name, MeasurementName::Name(name) if name == from);
                 if has_name && measurement.database.as_deref() == Some(database) {
                     measurement.name = MeasurementName::Name(to.to_string());
                 }
             });
-Ok(())
+            Ok(())
         })?;
         let from = from.to_string();
-let to = to.to_string();
+        let to = to.to_string();
         Ok(MeasurementRename {
             database: database.to_string(),
-            name: NameChange { from, to, forward_ns, queries },
+            name: NameChange {
+                from,
+                to,
+                forward_ns,
+                queries,
+            },
             renames_seen: renames.len() as u64,
         })
     })?;
     Ok(changes.apply(&SchemaChange::RenameMeasurement(rename))?)
+}
+
+/// A rename covers all policies and keeps the tags, so the advised merge must too.
+fn name_taken_error(schema: &Schema, database: &str, from: &str, to: &str) -> QueryError {
+    let copy_in = |policy: &str| {
+        let place = format!("{}.{}", quote_ident(database), quote_ident(policy));
+        format!(
+            "SELECT * INTO {place}.{} FROM {place}.{} GROUP BY *",
+            quote_ident(to),
+            quote_ident(from)
+        )
+    };
+    let statements: Vec<String> = schema
+        .measurement_tables(database, from)
+        .iter()
+        .filter(|table| table.series_count() > 0)
+        .map(|table| copy_in(&table.name().policy))
+        .collect();
+
+    QueryError::Conflict(
+        ConflictKind::AlreadyExists,
+        format!(
+            "measurement {to:?} already exists: rename it first, or drop it with its points. To merge both, each \
+             retention policy needs a copy, which overwrites values of the same series and time: `{}`",
+            statements.join("; ")
+        ),
+    )
 }
 
 /// Checks that a measurement has a series in at least one policy.
