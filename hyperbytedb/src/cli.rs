@@ -5,14 +5,16 @@ mod aliases;
 mod defaults;
 mod serve;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue};
 use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
-use client::output::{EXIT_MISCONFIGURED, check_output, fail, print, print_json, report_outcome};
+use client::output::{
+    EXIT_MISCONFIGURED, check_output, fail, print, print_json, report_outcome, shell_quote,
+};
 use commands::compact::CompactCommand;
 use commands::influxd::RunMode;
 use commands::inspect::InspectCommand;
@@ -212,6 +214,7 @@ fn run_subcommand() -> ExitCode {
     }
 
     let config = arguments.config.as_deref();
+    name_in_advice(config);
     match &arguments.command {
         Some(Command::Version { json }) => {
             print_version(*json);
@@ -287,6 +290,17 @@ fn run_subcommand() -> ExitCode {
         }
         _ => serve(loaded, arguments.config.as_deref(), RunMode::Serve),
     }
+}
+
+/// Makes the commands that messages advise work on the same node, from any directory.
+fn name_in_advice(config_file: Option<&Path>) {
+    let Some(config_file) = config_file else {
+        return;
+    };
+
+    // Without a current directory, the path as it was given is the best there is.
+    let file = std::path::absolute(config_file).unwrap_or_else(|_| config_file.to_path_buf());
+    storage::advise_config_file(&shell_quote(&file.to_string_lossy()));
 }
 
 fn print_version(json: bool) {

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Parser;
+use daemon::directory_owners::DirectoryOwners;
 use daemon::private_files::{make_private, set_private_umask};
 use replicator::app::{self, App, Environment};
 use replicator::config::{self, Config};
@@ -58,7 +59,16 @@ fn main() -> ExitCode {
         .enable_all()
         .build();
     match runtime {
-        Ok(runtime) if arguments.force_new_cluster => runtime.block_on(force_new_cluster(config)),
+        Ok(runtime) if arguments.force_new_cluster => {
+            let owners = DirectoryOwners::record(&[Path::new(&config.cluster.replicator_dir)]);
+            let status = runtime.block_on(force_new_cluster(config));
+            // No task may create a file afterwards.
+            drop(runtime);
+            match owners.hand_back() {
+                Ok(()) => status,
+                Err(error) => report_failure(1, &error),
+            }
+        }
         Ok(runtime) => runtime.block_on(run(config)),
         Err(error) => report_failure(1, &error),
     }

@@ -15,7 +15,7 @@ pub enum RaftStoreError {
     /// A record of the log cannot be encoded or decoded.
     #[error(transparent)]
     Record(ClusterError),
-    #[error("{}: {error}; {REJOIN_HINT}", path.display())]
+    #[error("cannot read {}: {error}", path.display())]
     ReadIdentity { path: PathBuf, error: io::Error },
     #[error("{}: {reason}; {REJOIN_HINT}", path.display())]
     CorruptIdentity { path: PathBuf, reason: String },

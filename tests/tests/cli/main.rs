@@ -28,5 +28,7 @@ mod node_directories;
 mod output;
 mod prompt;
 mod repairs;
+mod repairs_by_root;
 mod round_trip;
 mod sql;
+mod unreadable_files;

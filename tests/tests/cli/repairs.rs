@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use process_tests::cluster::wipe;
 use process_tests::node::find_files;
-use process_tests::{Node, Sandbox, tools, wait};
+use process_tests::{Cluster, Node, Sandbox, advice, tools, wait};
 
 const RECOVER: [&str; 3] = ["recover", "--from", "files"];
 
@@ -118,6 +118,43 @@ fn health_of_a_node_with_a_missing_file_advises_a_rebuild_that_keeps_its_schema(
     let node = sandbox.start();
     assert_eq!(describe(&node), before);
     assert_mentions(&node.client().get("/api/v2/tasks").text(), &["copy"]);
+}
+
+#[test]
+fn advice_for_a_lost_data_directory_of_a_single_node_says_its_cost_and_keeps_the_wal() {
+    let sandbox = Sandbox::new();
+    node_with_points(&sandbox).stop();
+    let node = sandbox.start();
+    node.client().write("d", "m v=2 2");
+    node.kill();
+    wipe(sandbox.path(), &["data"]);
+
+    let refusal = sandbox.run_until_exit().output;
+    assert_mentions(&refusal, &["mounted?", "gives up all their points"]);
+    assert!(!refusal.contains("--from s3"), "{refusal}");
+    advice::follow(&refusal, "hyperbytedb recover");
+
+    assert_eq!(count(&sandbox.start(), "d"), 1);
+}
+
+#[test]
+fn advice_for_a_lost_data_directory_of_a_member_leads_to_its_peers() {
+    let mut cluster = Cluster::start(3);
+    cluster.create_database("d");
+    cluster.client(0).write("d", "m v=1 1");
+    cluster.wait_for_count("SELECT count(v) FROM m", 1);
+    let member = &mut cluster.nodes[2];
+    member.client().flush();
+    member.kill();
+    wipe(member.sandbox.path(), &["data"]);
+
+    let refusal = member.sandbox.run_until_exit().output;
+    assert_mentions(&refusal, &["mounted?", "copies its peers", "undelivered"]);
+    assert!(!refusal.contains("recover --from"), "{refusal}");
+    wipe(member.sandbox.path(), &["data", "wal", "meta"]);
+    member.start();
+
+    cluster.wait_for_count("SELECT count(v) FROM m", 1);
 }
 
 #[test]

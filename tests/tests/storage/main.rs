@@ -5,6 +5,7 @@
 
 mod bad_input;
 mod bucket;
+mod bucket_advice;
 mod bucket_contract;
 mod bucket_faults;
 mod bucket_owner;

@@ -2,7 +2,7 @@
 
 use ownership::Refusal;
 use s3::BucketError;
-use storage::StorageError;
+use storage::{StorageError, recover_command};
 
 use super::FILES_PREFIX;
 use super::owner::{BEAT_KEY, OWNER_KEY};
@@ -35,7 +35,8 @@ pub enum MirrorError {
     OwnerIsAlive { location: String },
     #[error(
         "the owner of {location} has run again since this node was recovered from it. If this node is to replace it, \
-         stop it and repeat `hyperbytedb recover --from s3 --force`"
+         stop it and repeat {}",
+        recover_command("--from s3 --force")
     )]
     OwnerReturned { location: String },
     #[error(
@@ -84,7 +85,8 @@ fn remedies(location: &str) -> String {
         "To keep both, set another storage.s3.prefix, after copying to it the objects under {FILES_PREFIX} that this \
          node has only in S3. Otherwise, deleting the object {location}{OWNER_KEY} replaces the bucket's data with this \
          node's, and deletes the points that only the bucket has; first stop every other node that uses it. \
-         `hyperbytedb recover --from s3 --force` does the opposite, and moves aside the points that only this node has"
+         {} does the opposite, and moves aside the points that only this node has",
+        recover_command("--from s3 --force")
     )
 }
 

@@ -323,24 +323,26 @@ fn last_runs(schema: &Schema, is_selected: impl Fn(&str) -> bool) -> Vec<LastRun
 /// checksums, only its length is checked.
 ///
 /// # Errors
-/// When the directory cannot be used.
+/// When the file cannot be read, which says nothing about its contents.
 pub fn verify_copy(directory: &Path, file: &FileEntry) -> Result<Option<String>> {
     let store = LocalStore::open_read_only(directory)?;
     let reader = match store.open_file(&file.path) {
-        Ok(reader) => reader,
-        Err(error) => return Ok(Some(error.to_string())),
+        Err(error) if store.lacks(&file.path) => return Ok(Some(error.to_string())),
+        reader => reader?,
     };
-    let corruption = match reader.length() {
-        Ok(length) if length != file.bytes => {
-            Some(format!("it has {length} bytes instead of {}", file.bytes))
-        }
-        Ok(_) if file.crc32c.is_empty() => None,
-        Ok(_) => match first_corrupt_offset(reader.as_ref(), &file.crc32c) {
-            Ok(None) => None,
-            Ok(Some(offset)) => Some(mismatch_message(offset)),
-            Err(error) => Some(format!("cannot be read: {error}")),
-        },
-        Err(error) => Some(format!("cannot be read: {error}")),
-    };
-    Ok(corruption)
+
+    let read_error = |error| StorageError::io("cannot read file", store.path(&file.path), error);
+    let length = reader.length().map_err(read_error)?;
+    if length != file.bytes {
+        return Ok(Some(format!(
+            "it has {length} bytes instead of {}",
+            file.bytes
+        )));
+    }
+    if file.crc32c.is_empty() {
+        return Ok(None);
+    }
+
+    let offset = first_corrupt_offset(reader.as_ref(), &file.crc32c).map_err(read_error)?;
+    Ok(offset.map(mismatch_message))
 }

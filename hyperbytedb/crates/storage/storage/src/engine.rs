@@ -57,7 +57,7 @@ use crate::config::EngineConfig;
 use crate::ddl::delete::delete_cleanup_loop;
 use crate::disk::{DiskFull, DiskMonitor};
 use crate::engine::replicate::OriginLocks;
-use crate::error::Result;
+use crate::error::{RepairSource, Result};
 use crate::faults::{FaultInjector, NoFaults};
 use crate::files::{LocalStore, PurgeMessage, PurgeQueue, RemoteStore};
 use crate::flush::flush_all;
@@ -140,6 +140,12 @@ impl Engine {
     /// # Errors
     /// See [`Engine::open`].
     pub fn open_with(config: EngineConfig, environment: Environment) -> Result<Self> {
+        let repair = RepairSource::new(config.replication.is_some(), environment.remote.is_some());
+        Self::recover_and_start(config, environment)
+            .map_err(|error| error.with_repair_source(repair))
+    }
+
+    fn recover_and_start(config: EngineConfig, environment: Environment) -> Result<Self> {
         let (merges, merge_queue) = bounded(MERGE_QUEUE_CAPACITY);
         let (commits, commit_queue) = bounded(COMMIT_QUEUE_CAPACITY);
         let (purge, purge_queue) = unbounded();

@@ -1,6 +1,7 @@
 //! The errors of the storage engine. Every message names the affected object.
 
 mod loss;
+mod repair;
 
 use std::path::{Path, PathBuf};
 
@@ -9,6 +10,7 @@ use arrow_schema::ArrowError;
 use crate::disk::DiskFull;
 
 pub use self::loss::{Loss, shell_flag};
+pub use self::repair::{RepairSource, advise_config_file, config_flag, recover_command};
 
 /// An error of the storage engine.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -69,7 +71,8 @@ pub enum StorageError {
     #[error("a continuous query that uses this name was changed concurrently: try again")]
     QueryChanged,
     #[error(
-        "database {database:?} has reached the limit of {limit} measurement renames: use SELECT INTO instead"
+        "database {database:?} has reached the limit of {limit} measurement renames: copy the points instead, with \
+         `SELECT * INTO policy.new FROM policy.old GROUP BY *` for each retention policy"
     )]
     TooManyRenames { database: String, limit: usize },
     /// The memory for unflushed points is full and the flush has not caught up. Clients match this text and retry.
@@ -103,15 +106,19 @@ pub enum StorageError {
     #[error("WAL entry {sequence} is corrupt: {message}")]
     CorruptWalEntry { sequence: u64, message: String },
     #[error(
-        "the WAL in {path} cannot be read: {message}. Nothing was removed. On a single node, \
-         `hyperbytedb recover --from files` gets its readable points back. Move that directory away only to start \
-         without the points that were not in a data file yet; in a cluster, other nodes restore them"
+        "the WAL in {path} cannot be read: {message}. Nothing was removed. {}",
+        .repair.for_corrupt_wal()
     )]
-    UnreadableWal { path: PathBuf, message: String },
+    UnreadableWal {
+        path: PathBuf,
+        message: String,
+        repair: RepairSource,
+    },
     #[error(
         "the WAL in {path} is not the one that the catalog names, as after a start without its disk, and a start \
          would lose its points. Nothing was changed. If storage.wal_dir and storage.meta_dir are right and their \
-         disks are mounted, `hyperbytedb recover --from files` takes those points in"
+         disks are mounted, {} takes those points in; deleted points may return",
+        recover_command("--from files")
     )]
     ForeignWal { path: PathBuf },
     #[error("the record of {description} is corrupt: {message}")]
@@ -143,34 +150,36 @@ pub enum StorageError {
     )]
     DirectoryNotEmpty { path: PathBuf },
     #[error(
-        "{path} is empty, but the catalog lists files in it: is its disk mounted? If the files are lost for \
-         good, `hyperbytedb recover --from files --force` keeps the schema, the users and the points in the WAL. A \
-         node with S3 uses `--from s3` instead, and a cluster node starts with storage.data_dir, storage.wal_dir and storage.meta_dir all empty"
+        "{path} is empty, but the catalog lists files in it: is its disk mounted? If the files are lost for good, {}",
+        .repair.for_lost_files()
     )]
-    EmptyDataDirectory { path: PathBuf },
+    EmptyDataDirectory { path: PathBuf, repair: RepairSource },
     #[error(
         "there is no catalog in {meta_dir}, but {data_path} shows that the node has points, which a start without it \
-         would give up: is the disk of storage.meta_dir mounted, and is the path correct? If the catalog is \
-         lost, `hyperbytedb recover --from files` rebuilds it from the data files and the WAL. With all three \
-         directories empty, a node starts anew, and in a cluster gets its data from the other nodes"
+         would give up: is the disk of storage.meta_dir mounted, and is the path correct? If the catalog is lost, {}",
+        .repair.for_lost_catalog()
     )]
     LostCatalog {
         meta_dir: PathBuf,
         data_path: PathBuf,
+        repair: RepairSource,
     },
     /// The catalog lacks records that were written to it.
     #[error(
-        "the catalog in {path} is corrupt: {message}. Nothing was removed. `hyperbytedb recover --from files` \
-         rebuilds it from the data files, the WAL and its readable parts. A cluster node can instead start \
-         with storage.data_dir, storage.wal_dir and storage.meta_dir all empty, and gets its data from the \
-         other nodes"
+        "the catalog in {path} is corrupt: {message}. Nothing was removed. {}",
+        .repair.for_corrupt_catalog()
     )]
-    CorruptCatalog { path: PathBuf, message: String },
+    CorruptCatalog {
+        path: PathBuf,
+        message: String,
+        repair: RepairSource,
+    },
     /// The list of files of the WAL or the catalog is older than it once was.
     #[error(
         "{path} has files from different times, as after an archive was unpacked over it, and a start would lose \
          points. Nothing was changed. Move storage.data_dir, storage.wal_dir and storage.meta_dir aside, and unpack the \
-         archive into new ones. To keep the later points too, run `hyperbytedb recover --from files` instead"
+         archive into new ones. To keep the later points too, run {} instead; deleted points may return",
+        recover_command("--from files")
     )]
     MixedStore { path: PathBuf },
     #[error(
@@ -190,9 +199,14 @@ pub enum StorageError {
     OrphansNeedSecondNode { files: usize },
     #[error(
         "none of the catalog's {files} file(s) is in {path}. If they are elsewhere, correct storage.data_dir or copy \
-         them here. To give them all up, run `hyperbytedb recover --from files --force`"
+         them here. If they are lost for good, {}",
+        .repair.for_lost_files()
     )]
-    AllFilesMissing { path: PathBuf, files: usize },
+    AllFilesMissing {
+        path: PathBuf,
+        files: usize,
+        repair: RepairSource,
+    },
     #[error("a node is running in {path}: stop it first")]
     NodeRunning { path: PathBuf },
     #[error("the storage engine has stopped: {0}")]

@@ -19,7 +19,9 @@ mod verified;
 
 pub use checksum::{ChecksumWriter, MISMATCH, first_corrupt_offset, mismatch_message};
 pub use handle::{FileHandle, MatchedDeletes, PurgeMessage, PurgeQueue};
-pub use local::{DirectoryListing, EVICTED_SUFFIX, LocalStore, PendingFile, SUMMARY_DIRECTORY};
+pub use local::{
+    DirectoryListing, EVICTED_SUFFIX, LocalStore, PendingFile, SUMMARY_DIRECTORY, is_absent,
+};
 pub use name::{
     data_file_path, encode_name, is_data_file_name, is_day_name, parse_file_id, table_directory,
     table_directory_of, with_next_file_id,

@@ -23,7 +23,7 @@ use self::directory::{check_files, exists};
 use self::mixture::{ProgressMarker, remove_markers};
 use self::tuning::{options, recovery_mode, save_space};
 use crate::disk::free_bytes;
-use crate::error::{Result, StorageError};
+use crate::error::{RepairSource, Result, StorageError};
 use crate::faults::{FaultInjector, NoFaults, SyncTarget};
 
 pub use self::directory::StoreIdentity;
@@ -73,10 +73,12 @@ fn corruption_error(purpose: KvPurpose, path: &Path, message: String) -> Storage
         KvPurpose::Metadata => StorageError::CorruptCatalog {
             path: path.into(),
             message,
+            repair: RepairSource::default(),
         },
         KvPurpose::Wal => StorageError::UnreadableWal {
             path: path.into(),
             message,
+            repair: RepairSource::default(),
         },
     }
 }

@@ -106,7 +106,8 @@ pub use engine::{
     Unsent, WriteOptions, WriteRequest,
 };
 pub use error::{
-    Loss, MigrationError, OrganizationError, Result, StorageError, TaskRefusal, shell_flag,
+    Loss, MigrationError, OrganizationError, RepairSource, Result, StorageError, TaskRefusal,
+    advise_config_file, config_flag, recover_command, shell_flag,
 };
 pub use files::{FileHandle, PendingBytes, RemoteStore, is_data_file_name, is_day_name};
 pub use formats::FormatVersions;

@@ -2,6 +2,7 @@
 
 use std::fs::File;
 use std::path::Path;
+use std::time::SystemTime;
 
 use rustix::fs::{FlockOperation, fcntl_lock};
 
@@ -38,7 +39,12 @@ fn lock(directory: &Path) -> Result<File> {
     options.create(true).truncate(false).read(true).write(true);
     let file = options.open(directory.join(LOCK_FILE)).map_err(io_error)?;
     match fcntl_lock(&file, FlockOperation::NonBlockingLockExclusive) {
-        Ok(()) => Ok(file),
+        Ok(()) => {
+            // A repair by root gives the service only the files that it has changed, and one that was killed may have
+            // created this one. Only the file's owner may set the time, and only root needs to.
+            let _ignored = file.set_modified(SystemTime::now());
+            Ok(file)
+        }
         Err(rustix::io::Errno::AGAIN | rustix::io::Errno::ACCESS) => {
             Err(StorageError::NodeRunning {
                 path: directory.into(),

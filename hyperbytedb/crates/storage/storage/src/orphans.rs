@@ -26,7 +26,7 @@ use crossbeam_channel::Sender;
 pub(crate) use self::evidence::Evidence;
 use self::name::{COPY_SUFFIX, KEPT_SUFFIX, is_finished_data_file, rename};
 use crate::catalog::file::FileEntry;
-use crate::error::{Result, StorageError};
+use crate::error::{Result, StorageError, config_flag, recover_command};
 use crate::files::{DirectoryListing, EVICTED_SUFFIX, LocalStore};
 use crate::parquet::access::DataFiles;
 use crate::parquet::origin::FileOrigin;
@@ -206,7 +206,7 @@ fn read_origin(state: &EngineState, path: &str) -> Result<Option<FileOrigin>> {
     Ok(FileOrigin::read(&footer))
 }
 
-/// Says how many orphans are kept for good, and what to do with them. It names no file, since anybody may read it.
+/// Says how many orphans are kept for good, and what to do with them. It names none of them, since anybody may read it.
 pub(crate) fn kept_warning(state: &EngineState) -> Option<String> {
     /// Probes come often, and there may be years of files. Those that this misses are noticed by [`expire`].
     const CHECKED_FILES: usize = 64;
@@ -232,13 +232,17 @@ pub(crate) fn kept_warning(state: &EngineState) -> Option<String> {
     }
 
     let advice = if state.replication.source.is_some() || state.data_files.has_evicted_files() {
-        "Read them on a second node, as docs/damage.md says"
+        "Read them on a second node, as docs/damage.md says".to_string()
     } else {
-        "To take them in, stop the node and run `hyperbytedb recover --from files`"
+        format!(
+            "To take them in, stop the node and run {}, after which deleted points may return",
+            recover_command("--from files")
+        )
     };
     Some(format!(
         "{count} orphan(s) in storage.data_dir may have points that queries do not see. {advice}. To discard them, \
-         remove the files *.parquet{KEPT_SUFFIX}, which `hyperbytedb inspect orphans` lists"
+         remove the files *.parquet{KEPT_SUFFIX}, which `hyperbytedb inspect orphans{}` lists",
+        config_flag()
     ))
 }
 

@@ -92,7 +92,7 @@ pub(crate) fn quarantine_failed_file(
     };
     let failed_file = failed_file.filter(is_lost);
     if failed_file.is_some() {
-        state.data_files.store().check_mounted()?;
+        state.check_data_not_empty()?;
     }
     match failed_file {
         Some(file) => quarantine_file(state, table, &file, &error.to_string()),
@@ -167,7 +167,7 @@ pub(crate) fn quarantine_corrupt_files(state: &EngineState) -> Result<()> {
     if state.replication.source.is_none() || data.corrupt_paths().is_empty() {
         return Ok(());
     }
-    state.data_files.store().check_mounted()?;
+    state.check_data_not_empty()?;
     for table in state.tables() {
         for file in table.files() {
             if let Some(error) = data.corruption(&file.path) {

@@ -8,6 +8,7 @@ use std::sync::OnceLock;
 
 use chrono::{DateTime, SecondsFormat};
 use config::ConfigError;
+pub use daemon::shell::shell_quote;
 use influxql::{TIME_MAX, TIME_MIN};
 use observability::secrets::redact_urls_in;
 use serde::Serialize;
@@ -171,16 +172,6 @@ pub fn report_outcome(outcome: Result<(), impl Into<CommandError>>) -> ExitCode 
         Some(ConnectionError::NotCompared(_)) => ExitCode::from(EXIT_PARTIAL),
         _ => failure_code,
     }
-}
-
-/// Quotes a word, if necessary, so that a printed command can be pasted into a shell.
-#[must_use]
-pub fn shell_quote(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-=:,".contains(c);
-    if word.chars().all(is_plain) {
-        return word.to_string();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }
 
 /// Formats a value for display.

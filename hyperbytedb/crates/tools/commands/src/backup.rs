@@ -22,8 +22,8 @@ use crossbeam_channel::Sender;
 use file_store::StoreError;
 use hyper::Method;
 use serde::Deserialize;
-use storage::FileEntry;
 use storage::backup::{ChecksumWriter, Manifest, verify_copy};
+use storage::{FileEntry, StorageError};
 
 pub(crate) use self::layout::{BackupLayout, StoredBackup, list_backup_names};
 use self::prune::prune_backups;
@@ -301,6 +301,7 @@ fn verify(location: &str, store: &FileStore) -> Result<(), CommandError> {
     }
     let mut seen = HashSet::new();
     let mut corrupt_count = 0_u64;
+    let mut unreadable_count = 0_u64;
     let mut read_bytes = 0;
     for name in names {
         let backup = StoredBackup::read(store, &name)?;
@@ -311,18 +312,31 @@ fn verify(location: &str, store: &FileStore) -> Result<(), CommandError> {
                 continue;
             }
             read_bytes += file.bytes;
-            if let Some(corruption) = find_corruption_in_store(store, &key, file)? {
-                let place = format!("{}/{key}", location.trim_end_matches('/'));
-                print(&format!(
-                    "{}: {corruption} (stored as {place})\n",
-                    file.path
-                ));
-                corrupt_count += 1;
+            match find_corruption_in_store(store, &key, file) {
+                Ok(None) => {}
+                Ok(Some(corruption)) => {
+                    let place = format!("{}/{key}", location.trim_end_matches('/'));
+                    print(&format!(
+                        "{}: {corruption} (stored as {place})\n",
+                        file.path
+                    ));
+                    corrupt_count += 1;
+                }
+                Err(error) if error.is::<StorageError>() => {
+                    print(&format!("not checked: {error}\n"));
+                    unreadable_count += 1;
+                }
+                Err(error) => return Err(error),
             }
         }
     }
     let files = format_count(seen.len() as u64, "file");
     match corrupt_count {
+        0 if unreadable_count > 0 => Err(format!(
+            "{unreadable_count} of {files} cannot be read, and may well be intact: correct the cause, and verify again. \
+             For a bad sector, see docs/backup.md"
+        )
+        .into()),
         0 => {
             print(&format!(
                 "{files}, {}: all checksums match\n",
@@ -343,7 +357,7 @@ fn verify(location: &str, store: &FileStore) -> Result<(), CommandError> {
 /// Checks a file in a store and returns a description of any corruption.
 ///
 /// # Errors
-/// When the bucket is unreachable, which does not mean that the file is corrupt.
+/// When the bucket is unreachable or the file cannot be read, which does not mean that it is corrupt.
 pub fn find_corruption_in_store(
     store: &FileStore,
     key: &str,
@@ -356,12 +370,12 @@ pub fn find_corruption_in_store(
     }
 }
 
-/// A full disk or an unreachable bucket does not mean that a file is corrupt.
+/// A full disk, a read error or an unreachable bucket does not mean that a file is corrupt.
 fn is_environment_failure(error: &CommandError) -> bool {
     match error.downcast_ref() {
         Some(StoreError::ObjectNotFound(_)) => false,
         Some(_) => true,
-        None => error.is::<std::io::Error>(),
+        None => error.is::<std::io::Error>() || error.is::<StorageError>(),
     }
 }
 

@@ -79,8 +79,8 @@ const RESTORE_FLAGS: [(&str, FlagKind); 9] = [
     ("datadir", OFFLINE),
 ];
 
-const RECOVERY_ADVICE: &str = "stop the node and run `hyperbytedb reset-password USER`; with that password, \
-                               `hyperbytedb token create --operator --user USER` then replaces a lost token";
+const RECOVERY_ADVICE: &str = "stop the node and run `hyperbytedb reset-password USER` with its --config; with \
+    that password, `hyperbytedb token create --operator --user USER` then replaces a lost token";
 
 const USAGE: &str = "Usage of influxd, as provided by HyperbyteDB:
   influxd [run] [-config FILE] [-pidfile FILE]

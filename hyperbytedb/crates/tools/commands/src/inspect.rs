@@ -17,7 +17,7 @@ use storage::inspect::{
     CatalogReport, DatabaseReport, FileReport, FileVerdict, FileVerification, Inspector,
     OrphanReport, PolicyReport, WalReport, inspect_file,
 };
-use storage::{EngineConfig, MeasurementScope, SeriesPredicate, StorageError};
+use storage::{EngineConfig, MeasurementScope, SeriesPredicate, StorageError, config_flag};
 
 use crate::node_directories::{absolute_engine_config, describe_directories};
 
@@ -143,6 +143,7 @@ fn verify(command: &InspectCommand, inspector: &Inspector) -> Result<ExitCode, S
     let mut file_count = 0_u64;
     let mut bytes_read = 0;
     let mut bad_files = Vec::new();
+    let mut unreadable_files = Vec::new();
     let mut evicted_count = 0_u64;
 
     inspector.verify(&mut |verification: FileVerification| {
@@ -152,7 +153,9 @@ fn verify(command: &InspectCommand, inspector: &Inspector) -> Result<ExitCode, S
                 return true;
             }
             FileVerdict::Good | FileVerdict::Readable => None,
-            FileVerdict::Corrupt { message } => Some(message.as_str()),
+            FileVerdict::Corrupt { message } | FileVerdict::Unreadable { message } => {
+                Some(message.as_str())
+            }
             FileVerdict::Missing => Some("missing"),
         };
 
@@ -166,14 +169,19 @@ fn verify(command: &InspectCommand, inspector: &Inspector) -> Result<ExitCode, S
             // Printed immediately, because reading everything may take hours.
             print(&format!("{}: {problem}\n", verification.path));
         }
-        bad_files.push(verification);
+        if matches!(verification.verdict, FileVerdict::Unreadable { .. }) {
+            unreadable_files.push(verification);
+        } else {
+            bad_files.push(verification);
+        }
         true
     })?;
 
-    let is_intact = bad_files.is_empty();
+    let is_intact = bad_files.is_empty() && unreadable_files.is_empty();
     if command.json {
         print_json(&serde_json::json!({
             "files": file_count, "bytes": bytes_read, "damaged": bad_files, "evicted": evicted_count,
+            "unreadable": unreadable_files,
         }));
     } else {
         let bad_count = bad_files.len();
@@ -182,10 +190,17 @@ fn verify(command: &InspectCommand, inspector: &Inspector) -> Result<ExitCode, S
             format_count(file_count, "file"),
             format_bytes(bytes_read)
         ));
+        if !unreadable_files.is_empty() {
+            print(&format!(
+                "not checked: {} that cannot be read\n",
+                format_count(unreadable_files.len() as u64, "file")
+            ));
+        }
         if evicted_count > 0 {
             print(&format!(
-                "not checked: {} only in the bucket; run `hyperbytedb inspect bucket --read`\n",
-                format_count(evicted_count, "file")
+                "not checked: {} only in the bucket; run `hyperbytedb inspect bucket --read{}`\n",
+                format_count(evicted_count, "file"),
+                config_flag()
             ));
         }
     }

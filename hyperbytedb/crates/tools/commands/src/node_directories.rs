@@ -102,12 +102,25 @@ pub(crate) fn examine(config: &EngineConfig) -> io::Result<Contents> {
     while let Some(directory) = pending.pop() {
         for path in list(&directory)? {
             if !path.symlink_metadata()?.is_dir() {
+                check_readable_if_data(&path)?;
                 return Ok(Contents::Foreign(path));
             }
             pending.push(path);
         }
     }
     Ok(Contents::Nothing)
+}
+
+/// A data file whose footer cannot be read must not pass for another program's.
+fn check_readable_if_data(path: &Path) -> io::Result<()> {
+    if has_data_file_name(path) && path.is_file() {
+        fs::File::open(path).map_err(|error| with_path(path, &error))?;
+    }
+    Ok(())
+}
+
+fn with_path(path: &Path, error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 
 /// Returns true if there is a catalog or a WAL, even a corrupt one.
@@ -259,10 +272,7 @@ fn list(directory: &Path) -> io::Result<Vec<PathBuf>> {
     let entries = match fs::read_dir(directory) {
         Ok(entries) => entries,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Vec::new()),
-        Err(error) => {
-            let message = format!("{}: {error}", directory.display());
-            return Err(io::Error::new(error.kind(), message));
-        }
+        Err(error) => return Err(with_path(directory, &error)),
     };
     let mut paths = Vec::new();
     for entry in entries {

@@ -4,6 +4,7 @@ mod copy;
 mod expiry;
 mod fetch;
 mod recover;
+mod refusals;
 mod replaced;
 
 use std::fs;
@@ -14,34 +15,35 @@ use api_types::{BucketBody, BucketList};
 use bytes::Bytes;
 use clap::Args;
 use client::connection::{Connection, HttpSession};
-use client::output::{CommandError, PartialFailure, format_count, print, report_outcome, warn};
+use client::output::{
+    CommandError, PartialFailure, fail, format_count, print, report_outcome, warn,
+};
 use config::Config;
+use daemon::directory_owners::DirectoryOwners;
 use export_formats::create_statements;
 use hyper::{Method, StatusCode};
 use influxql::quote_ident;
-use mirror::{MirrorError, Predecessors};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use storage::backup::{self, Manifest, ReplacedCatalog};
 use storage::{
     Database, DeclaredType, DirectoryLock, Engine, EngineConfig, PolicyName, Privilege, ResourceId,
-    Streams,
+    Streams, recover_command,
 };
-use storage_settings::{MirrorSettings, mirror_settings};
+use storage_settings::mirror_settings;
 use task_script::deactivate_senders;
 use tempfile::TempDir;
 
 use self::expiry::BackupRetention;
 use self::fetch::{copy_files, link_files};
 pub use self::recover::{RecoverCommand, run_recover};
-use self::replaced::{describe_files, find_unknown_files, move_node_aside};
+use self::refusals::{check_bucket, check_no_other_data, explain_refusal};
+use self::replaced::{find_unknown_files, move_node_aside};
 use super::backup::{StoredBackup, list_backup_names};
 use super::node_directories::{
     Contents, STAGING_DIR, absolute_engine_config, describe_directories, examine, foreign_error,
     move_contents, remove_node,
 };
 use super::store::{FileStore, open_store_with_config};
-
-const NOT_EMPTY: &str = "these directories are not empty; use --force to replace the node's data";
 
 /// Restore a backup to an empty node, or one database to a running node.
 ///
@@ -98,10 +100,23 @@ fn lock_for_replacement(
 
 #[must_use]
 pub fn run(command: &RestoreCommand, config: &Config) -> ExitCode {
-    report_outcome(match &command.database {
-        None => restore_node(command, config),
-        Some(database) => restore_database(command, database, config),
-    })
+    match &command.database {
+        None => run_repair(config, || restore_node(command, config)),
+        Some(database) => report_outcome(restore_database(command, database, config)),
+    }
+}
+
+/// Runs a command that fills the node's directories. If root runs it, the service can open them afterwards.
+fn run_repair(config: &Config, repair: impl FnOnce() -> Result<(), CommandError>) -> ExitCode {
+    let storage = &config.storage;
+    let directories = [&storage.data_dir, &storage.wal_dir, &storage.meta_dir].map(Path::new);
+    let owners = DirectoryOwners::record(&directories);
+
+    let status = report_outcome(repair());
+    match owners.hand_back() {
+        Ok(()) => status,
+        Err(error) => fail(&error),
+    }
 }
 
 /// The backup with the given name, or the newest one for which `is_candidate` returns true.
@@ -185,11 +200,13 @@ fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), Command
     move_contents(&staging_dir, &config.data_dir)?;
     backup::restore(&config, manifest)?;
     replaced.pass_on_lineage(&config)?;
-    if bucket.is_some() && command.force && replaced.catalog_id.is_none() {
-        warn(
+    // The replaced catalog proves nothing: a start on a new machine creates one, even if it is refused.
+    if bucket.is_some() && command.force {
+        warn(&format!(
             "warning: if the bucket has files that the backup lacks, the node will delete them. To keep their points, \
-             run `hyperbytedb recover --from s3 --force` before the start",
-        );
+             run {} before the start",
+            recover_command("--from s3 --force")
+        ));
     }
     if let Some(predecessors) = predecessors {
         predecessors.write(&config.meta_dir)?;
@@ -201,68 +218,6 @@ fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), Command
     Ok(())
 }
 
-/// Says why a node is not replaced without `--force`, and how to keep the points that have outlived its catalog.
-fn explain_refusal(config: &Config, manifest: &Manifest) -> Result<String, CommandError> {
-    let engine_config = absolute_engine_config(config);
-    let replaced = ReplacedCatalog::read(&engine_config, TempDir::new()?.path(), manifest);
-    let unknown = find_unknown_files(&engine_config, &replaced, manifest)?;
-    let has_unknown_data = !unknown.is_empty() || replaced.has_unknown_wal;
-    if !has_unknown_data && replaced.catalog_id.is_some() {
-        return Ok(NOT_EMPTY.to_string());
-    }
-
-    let has_bucket = mirror_settings(config).is_some();
-    let better_way = if config.cluster.enabled {
-        "move the surviving files away, and start the node with empty directories, so that it copies its peers"
-    } else if has_bucket {
-        "run `hyperbytedb recover --from s3 --force`"
-    } else if has_unknown_data {
-        "restore to empty directories, copy the surviving data files and WAL in without overwriting, and run \
-         `hyperbytedb recover --from files` before any start; deleted points may return"
-    } else {
-        return Ok(NOT_EMPTY.to_string());
-    };
-
-    let mut message = format!("{NOT_EMPTY}. ");
-    if !unknown.is_empty() {
-        let files = describe_files(&unknown)?;
-        message += &format!(
-            "Neither the catalog nor the backup has {files}, so that data is moved aside. "
-        );
-    }
-    if has_bucket {
-        message +=
-            "The bucket then loses the files that the backup lacks, even those that only it has. ";
-    }
-    Ok(format!(
-        "{message}To keep the points that the backup lacks in service, {better_way}. See docs/damage.md"
-    ))
-}
-
-/// Fails if the backup of one database would replace more than that database.
-fn check_no_other_data(
-    location: &str,
-    stored: &StoredBackup,
-    config: &EngineConfig,
-) -> Result<(), CommandError> {
-    let Some(database) = &stored.manifest.database else {
-        return Ok(());
-    };
-    if examine(config)? != Contents::Node
-        || !backup::has_more_than(config, TempDir::new()?.path(), &stored.manifest)?
-    {
-        return Ok(());
-    }
-
-    Err(format!(
-        "this backup has only the database {database}, and would delete this node's other databases and its users. \
-         Restore it to empty directories, or to the running node with `hyperbytedb restore --from {location} \
-         --manifest {} --database {database} --as NEW_NAME`",
-        stored.name
-    )
-    .into())
-}
-
 /// Names what sends the points of a restored node to other servers. Their URLs are left out, since they may contain
 /// passwords. `senders` has the ids of the tasks that the restore has made inactive.
 fn print_destinations(manifest: &Manifest, senders: &[u64]) {
@@ -271,7 +226,7 @@ fn print_destinations(manifest: &Manifest, senders: &[u64]) {
     for stream in manifest.organization.streams.iter().flat_map(Streams::iter) {
         if bucket_ids.contains(&stream.definition.bucket) {
             print(&format!(
-                "paused: stream {:?}, until `influx replication update --id {}`\n",
+                "paused: stream {:?}, until `hyperbytedb influx replication update --id {}`\n",
                 stream.definition.name, stream.id
             ));
         }
@@ -280,7 +235,7 @@ fn print_destinations(manifest: &Manifest, senders: &[u64]) {
     for task in manifest.organization.tasks.values() {
         if senders.contains(&task.id) {
             print(&format!(
-                "inactive: task {:?}, which sends, until `influx task update --id {} --status active`\n",
+                "inactive: task {:?}, which sends, until `hyperbytedb influx task update --id {} --status active`\n",
                 task.definition.name,
                 ResourceId(task.id)
             ));
@@ -297,39 +252,6 @@ fn print_destinations(manifest: &Manifest, senders: &[u64]) {
             ));
         }
     }
-}
-
-/// Checks that the restored node will be able to use its bucket. With `force`, returns the predecessors whose bucket
-/// contents the restored node may take over: the node that it replaces, and the node that the backup was taken from.
-fn check_bucket(
-    bucket: &MirrorSettings,
-    config: &EngineConfig,
-    manifest: &Manifest,
-    replaced: &ReplacedCatalog,
-    force: bool,
-) -> Result<Option<Predecessors>, CommandError> {
-    let mut predecessors = Predecessors::default();
-    if force {
-        predecessors = Predecessors::read(&config.meta_dir)?;
-        predecessors.add(manifest.catalog_id);
-        if let Some(catalog_id) = replaced.catalog_id {
-            predecessors.add(catalog_id);
-        }
-    }
-    match tokio::runtime::Runtime::new()?.block_on(predecessors.check(bucket)) {
-        Ok(()) => {}
-        Err(MirrorError::OwnedByOther { location }) if !force => {
-            let advice =
-                "set another storage.s3.prefix, or use --force to replace them with the backup";
-            return Err(format!("{location} already contains a node's files: {advice}").into());
-        }
-        Err(error) if error.is_permanent() => return Err(error.into()),
-        // A restore must be possible while the bucket is down.
-        Err(error) => warn(&format!(
-            "the node will check its bucket when it starts: {error}"
-        )),
-    }
-    Ok(force.then_some(predecessors))
 }
 
 /// Restores one database to a running node.

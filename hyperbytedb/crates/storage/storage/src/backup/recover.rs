@@ -33,7 +33,7 @@ use crate::catalog::record::TableName;
 use crate::catalog::{Catalog, CatalogTransaction};
 use crate::clock::{SystemClock, Version, WallClock};
 use crate::config::EngineConfig;
-use crate::error::{Result, StorageError};
+use crate::error::{RepairSource, Result, StorageError};
 use crate::faults::NoFaults;
 use crate::files::{DirectoryListing, LocalStore};
 use crate::ids::CatalogId;
@@ -103,9 +103,14 @@ fn rebuild(config: &EngineConfig, may_give_up_all: bool) -> Result<RecoveryRepor
 
     let files = old.files.len();
     if files > 0 && !may_give_up_all && files::missing_files(&listing, &old).len() == files {
-        data.store().check_mounted()?;
+        let repair = RepairSource::new(config.replication.is_some(), false);
+        data.store().check_mounted(repair)?;
         let path = config.data_dir.clone();
-        return Err(StorageError::AllFilesMissing { path, files });
+        return Err(StorageError::AllFilesMissing {
+            path,
+            files,
+            repair,
+        });
     }
 
     let wal_version = wal.survey.newest_version;

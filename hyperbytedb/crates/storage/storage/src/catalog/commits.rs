@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use super::{COMMITS, Catalog, CatalogIdentity, IDENTITY, decode};
-use crate::error::{Result, StorageError};
+use crate::error::{RepairSource, Result, StorageError};
 use crate::ids::CatalogId;
 use crate::kv::{KvPurpose, KvStore};
 use crate::wal::{CatalogCheckpoint, Wal};
@@ -65,6 +65,7 @@ impl CommitCounter {
                     "its last {missing} of {} transactions are missing",
                     recorded.commit_count
                 ),
+                repair: RepairSource::default(),
             }),
         }
     }

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use crate::catalog::file::FileEntry;
 use crate::clock::Version;
 use crate::engine::Engine;
-use crate::error::Result;
+use crate::error::{Result, recover_command};
 use crate::files::{DirectoryListing, FileHandle, PurgeMessage, table_directory_of};
 use crate::orphans::{self, CatalogedPaths, Evidence};
 use crate::parquet::origin::InputFile;
@@ -72,7 +72,7 @@ pub(super) fn check_reachable(
     files: &[Arc<FileHandle>],
 ) -> Result<()> {
     if !files.is_empty() {
-        state.data_files.store().check_mounted()?;
+        state.check_data_not_empty()?;
     }
     listing.check_readable(files.iter().map(|file| file.path.as_str()))
 }
@@ -112,7 +112,8 @@ fn record_recoverable(state: &EngineState, missing: &[&FileEntry]) -> Result<()>
     if !recoverable.is_empty() {
         tracing::error!(
             files = recoverable.len(),
-            "data files are missing. {RECOVERY_ADVICE}"
+            "data files are missing. {}",
+            missing_files_advice()
         );
     }
     *state.inventory.recoverable.lock() = recoverable;
@@ -128,8 +129,13 @@ fn oldest_entry_version(state: &EngineState) -> Result<Option<Version>> {
     Ok(oldest)
 }
 
-const RECOVERY_ADVICE: &str = "Orphans or the WAL may hold the points of the missing files, as in a copy of a \
-    running node: unless you have those files elsewhere, stop the node and run `hyperbytedb recover --from files`";
+fn missing_files_advice() -> String {
+    format!(
+        "Orphans or the WAL may hold the points of the missing files, as in a copy of a running node: unless you have \
+         those files elsewhere, stop the node and run {}, after which deleted points may return",
+        recover_command("--from files")
+    )
+}
 
 impl Engine {
     /// The number of orphans that may have the only copy of their points, and what to do with them.
@@ -140,12 +146,12 @@ impl Engine {
 
     /// What to do if a file is still missing whose points a rebuild of the catalog may bring back.
     #[must_use]
-    pub fn recovery_advice(&self) -> Option<&'static str> {
+    pub fn recovery_advice(&self) -> Option<String> {
         let recoverable = self.state.inventory.recoverable.lock().clone();
         let is_missing = |path: &String| self.state.data_files.corruption(path).is_some();
         recoverable
             .iter()
             .any(is_missing)
-            .then_some(RECOVERY_ADVICE)
+            .then(missing_files_advice)
     }
 }

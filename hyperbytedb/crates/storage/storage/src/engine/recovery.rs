@@ -21,7 +21,7 @@ use crate::engine::corrupt_wal::{self, EntryPosition, MissingEntries};
 use crate::engine::file_check::{check_files, check_reachable, purge_later};
 use crate::engine::identity::{WalPairing, is_current_wal, load_or_create_identity};
 use crate::engine::progress::{StartupProgress, StartupStep};
-use crate::error::{Result, StorageError};
+use crate::error::{RepairSource, Result, StorageError};
 use crate::files::{DirectoryListing, EVICTED_SUFFIX, FileHandle, PurgeQueue};
 use crate::flush::merger::merge_table;
 use crate::flush::truncate::truncate;
@@ -264,6 +264,7 @@ fn check_catalog_not_lost(state: &EngineState) -> Result<()> {
     Err(StorageError::LostCatalog {
         meta_dir: state.config.meta_dir.clone(),
         data_path: data_path.clone(),
+        repair: RepairSource::default(),
     })
 }
 

@@ -16,7 +16,7 @@ use crossbeam_channel::{Receiver, Sender};
 use parking_lot::Mutex;
 use rustix::fs::{AtFlags, statat};
 
-use crate::error::{Result, StorageError};
+use crate::error::{RepairSource, Result, StorageError};
 use crate::faults::{FaultInjector, NoFaults, SyncTarget};
 use crate::files::ReadAt;
 
@@ -44,6 +44,16 @@ pub struct PendingFile {
     temp_path: PathBuf,
     target: PathBuf,
     faults: Arc<dyn FaultInjector>,
+}
+
+/// Returns true if there is known to be no file at a path.
+pub fn is_absent(path: &Path) -> bool {
+    fs::metadata(path).is_err_and(|error| {
+        matches!(
+            error.kind(),
+            io::ErrorKind::NotFound | io::ErrorKind::NotADirectory
+        )
+    })
 }
 
 impl LocalStore {
@@ -143,6 +153,12 @@ impl LocalStore {
                 (pending, file)
             })
             .map_err(|error| StorageError::io("cannot create file", temp_path, error))
+    }
+
+    /// Returns true if a file is known not to exist. One that cannot be reached may be intact.
+    #[must_use]
+    pub fn lacks(&self, relative_path: &str) -> bool {
+        is_absent(&self.path(relative_path))
     }
 
     /// Opens a file for reading.
@@ -273,12 +289,12 @@ impl LocalStore {
     ///
     /// # Errors
     /// When the directory is empty or cannot be read.
-    pub fn check_mounted(&self) -> Result<()> {
+    pub fn check_mounted(&self, repair: RepairSource) -> Result<()> {
         let path = self.root.clone();
         let mut entries = fs::read_dir(&path)
             .map_err(|error| StorageError::io("cannot list directory", &path, error))?;
         if entries.all(|entry| entry.is_ok_and(|entry| entry.file_name() == SUMMARY_DIRECTORY)) {
-            return Err(StorageError::EmptyDataDirectory { path });
+            return Err(StorageError::EmptyDataDirectory { path, repair });
         }
         Ok(())
     }

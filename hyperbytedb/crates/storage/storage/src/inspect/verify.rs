@@ -37,6 +37,10 @@ pub enum FileVerdict {
     },
     /// The file is in the catalog but does not exist.
     Missing,
+    /// The file cannot be opened or read, and may well be intact.
+    Unreadable {
+        message: String,
+    },
     /// The file is only in the S3 bucket, so it was not checked.
     Evicted,
 }
@@ -70,7 +74,15 @@ impl Inspector {
 
     /// Returns `None` if the file was compacted or removed in the meantime.
     fn verify_file(&self, file: &FileEntry) -> Result<Option<FileVerdict>> {
-        let Ok(reader) = self.store.open_file(&file.path) else {
+        let unreadable = |message: String| FileVerdict::Unreadable { message };
+        let opened = self.store.open_file(&file.path);
+        if let Err(error) = &opened
+            && !self.store.lacks(&file.path)
+        {
+            return Ok(Some(unreadable(error.to_string())));
+        }
+
+        let Ok(reader) = opened else {
             if self.store.has_eviction_marker(&file.path) {
                 return Ok(Some(FileVerdict::Evicted));
             }
@@ -89,7 +101,7 @@ impl Inspector {
             match first_corrupt_offset(reader.as_ref(), &file.crc32c) {
                 Ok(None) => FileVerdict::Good,
                 Ok(Some(offset)) => corrupt(mismatch_message(offset)),
-                Err(error) => corrupt(format!("cannot be read: {error}")),
+                Err(error) => unreadable(format!("cannot be read: {error}")),
             },
         ))
     }

@@ -424,7 +424,7 @@ impl DataFiles {
             Ok(()) if !file.crc32c.is_empty() => self.compare_checksums(file),
             result => result,
         };
-        match result.map_err(|error| find_corruption(&error, state)) {
+        match result.map_err(|error| find_corruption(&error, &self.local_path(file), state)) {
             Ok(()) => {
                 tracing::info!(
                     file = file.path,

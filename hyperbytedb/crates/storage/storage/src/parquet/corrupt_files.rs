@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use crate::catalog::corruption::{Corruption, FileState};
 use crate::catalog::{Catalog, CatalogTransaction};
 use crate::error::{Result, StorageError};
-use crate::files::MISMATCH;
+use crate::files::{MISMATCH, is_absent};
 
 /// The corrupt files by their paths in the catalog.
 #[derive(Default)]
@@ -42,7 +42,7 @@ fn is_mismatch(corruption: &Corruption) -> bool {
     corruption.reason.contains(MISMATCH)
 }
 
-/// The state of a file; `None` if it is missing.
+/// The state of a file; `None` if it is missing, or cannot be reached.
 pub fn file_state(path: &Path) -> Option<FileState> {
     let metadata = std::fs::metadata(path).ok()?;
     Some(FileState {
@@ -53,10 +53,14 @@ pub fn file_state(path: &Path) -> Option<FileState> {
 }
 
 /// Describes the corruption that an error shows; `None` for a read error, which may be temporary.
-pub fn find_corruption(error: &StorageError, state: Option<FileState>) -> Option<Corruption> {
+pub fn find_corruption(
+    error: &StorageError,
+    path: &Path,
+    state: Option<FileState>,
+) -> Option<Corruption> {
     let reason = match error {
         StorageError::CorruptFile { message, .. } => message.clone(),
-        _ if state.is_none() => "the file is missing".to_string(),
+        _ if state.is_none() && is_absent(path) => "the file is missing".to_string(),
         _ => return None,
     };
     Some(Corruption { reason, state })
@@ -77,7 +81,7 @@ impl CorruptFiles {
 
     /// Records and logs a file if the error means that it is corrupt or missing. Each file is logged only once.
     pub fn record(&self, path: &str, local_path: &Path, error: &StorageError) {
-        let Some(corruption) = find_corruption(error, file_state(local_path)) else {
+        let Some(corruption) = find_corruption(error, local_path, file_state(local_path)) else {
             return;
         };
         let mut files = self.files.lock();

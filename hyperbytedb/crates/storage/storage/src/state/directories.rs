@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 use super::EngineState;
 use crate::catalog::Catalog;
 use crate::config::EngineConfig;
-use crate::error::{Result, StorageError};
+use crate::error::{RepairSource, Result, StorageError};
 use crate::kv::{KvPurpose, StoreIdentity};
 use crate::lock::LOCK_FILE;
 use crate::wal::CatalogCheckpoint;
@@ -202,7 +202,16 @@ impl EngineState {
             .mount_points
             .data
             .check(&self.config.data_dir)?;
-        self.data_files.store().check_mounted()
+        self.check_data_not_empty()
+    }
+
+    /// Fails if the data directory is empty, as it is while its disk is not mounted.
+    pub fn check_data_not_empty(&self) -> Result<()> {
+        let repair = RepairSource::new(
+            self.config.replication.is_some(),
+            self.data_files.remote().is_some(),
+        );
+        self.data_files.store().check_mounted(repair)
     }
 
     /// The directory of the WAL or the catalog, if its path no longer leads to the files that are open.

@@ -95,7 +95,15 @@ fn find_listings(
 }
 
 fn matches_checksums(store: &FileStore, key: &str, file: &FileEntry) -> Result<bool, CommandError> {
-    Ok(!file.crc32c.is_empty() && find_corruption_in_store(store, key, file)?.is_none())
+    if file.crc32c.is_empty() {
+        return Ok(false);
+    }
+
+    match find_corruption_in_store(store, key, file) {
+        // A copy that cannot be read must not prevent a good one.
+        Err(error) if error.is::<storage::StorageError>() => Ok(false),
+        corruption => Ok(corruption?.is_none()),
+    }
 }
 
 /// Checks that no `--keep` of another backup has removed a file while no manifest listed it.

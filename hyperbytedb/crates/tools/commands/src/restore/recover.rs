@@ -4,19 +4,18 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use client::output::{
-    CommandError, format_bytes, format_count, format_time, print, report_outcome, warn,
-};
+use client::output::{CommandError, format_bytes, format_count, format_time, print, warn};
 use config::Config;
 use influxql::{format_duration, quote_ident};
 use mirror::OwnerEnd;
 use storage::backup::{self, CatalogState, RecoveryReport, ReplacedCatalog, WalState};
-use storage::{DirectoryLock, EngineConfig, StorageError};
+use storage::{DirectoryLock, EngineConfig, RepairSource, StorageError, recover_command};
 use storage_settings::mirror_settings;
 use tempfile::TempDir;
 
+use super::refusals::NOT_EMPTY;
 use super::replaced::move_node_aside;
-use super::{NOT_EMPTY, lock_for_replacement, print_destinations};
+use super::{lock_for_replacement, print_destinations, run_repair};
 use crate::node_directories::{
     Contents, absolute_engine_config, describe_directories, examine, foreign_error,
 };
@@ -54,7 +53,7 @@ pub struct RecoverCommand {
 #[must_use]
 pub fn run_recover(recover: &RecoverCommand, config: &Config) -> ExitCode {
     print(&format!("{}\n", describe_directories(config)));
-    report_outcome(match recover.from.as_str() {
+    run_repair(config, || match recover.from.as_str() {
         "s3" => recover_from_bucket(config, recover.force),
         _ => recover_from_files(
             &absolute_engine_config(config),
@@ -131,14 +130,15 @@ fn recover_from_files(
     };
     if let Err(StorageError::EvictedFiles { files }) = recovered {
         return Err(format!(
-            "{files} data file(s) are only in the bucket, so the files on this disk are incomplete: use \
-             `hyperbytedb recover --from s3 --force`, which moves aside what has not reached the bucket, and says how \
-             to get it back. If a start refuses only the WAL, move that away instead, and read it on a second node as \
-             docs/damage.md says"
+            "{files} data file(s) are only in the bucket, so the files on this disk are incomplete: use {}, which \
+             moves aside what has not reached the bucket, and says how to get it back. If a start refuses only the \
+             WAL, move that away instead, and read it on a second node as docs/damage.md says",
+            recover_command("--from s3 --force")
         )
         .into());
     }
-    let report = recovered?;
+    let repair = RepairSource::new(config.replication.is_some(), has_bucket);
+    let report = recovered.map_err(|error| error.with_repair_source(repair))?;
 
     print_files(&report);
     print_wal(&report);
@@ -146,11 +146,19 @@ fn recover_from_files(
     print_durations(&report);
     print(EXPORT_ADVICE);
     print_destinations(&report.manifest, &[]);
+
     // Taking over the bucket would delete the copies of any files that this disk has lost.
-    let next_step = if has_bucket {
+    let next_step = if !has_bucket {
+        "start the node".to_string()
+    } else if report.given_up.is_empty() {
         "the bucket belongs to the old catalog, so set a new storage.s3.prefix, and start the node"
+            .to_string()
     } else {
-        "start the node"
+        format!(
+            "the bucket may have the files that were given up, so run {} before the start. Only to go on without \
+             them, set a new storage.s3.prefix instead",
+            recover_command("--from s3 --force")
+        )
     };
     print(&format!(
         "{} of {}; {next_step}\n",

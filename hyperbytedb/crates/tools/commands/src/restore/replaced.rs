@@ -8,7 +8,7 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use client::output::{CommandError, format_bytes, format_count, print};
+use client::output::{CommandError, format_bytes, format_count, print, shell_quote};
 use storage::backup::{Manifest, ReplacedCatalog, create_numbered_directory};
 use storage::{EngineConfig, is_finished_data_file};
 
@@ -147,7 +147,7 @@ fn write_config(node_dir: &Path, wal_dir: &Path) -> io::Result<PathBuf> {
 }
 
 fn print_way_back(kept: &str, node_dir: &Path, wal_dir: &Path, config_file: &Path) {
-    let config_file = config_file.display();
+    let config_file = shell_quote(&config_file.to_string_lossy());
     print(&format!(
         "kept: {kept} in {}, and the WAL in {}. To get their points back, start this node, and \
          serve them with a temporary one, which has no users:\n  \

@@ -2,6 +2,8 @@
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashMap, HashSet};
+use std::fs::File;
+use std::io::ErrorKind;
 use std::path::PathBuf;
 
 use super::columns::{PhysicalNames, are_in_conflict};
@@ -169,11 +171,23 @@ fn judge_all<'a>(
         if old.garbage.contains(path) && is_complete {
             verdicts.push((path, Verdict::Garbage));
         } else {
+            check_permission(data, path)?;
             let table = tables.get(directory).copied().cloned();
             verdicts.push((path, judge_unknown(data, old, path, table)));
         }
     }
     Ok(verdicts)
+}
+
+/// Fails for a file that another user could take in. It would otherwise be left out for good, like a corrupt one.
+fn check_permission(data: &DataFiles, path: &str) -> Result<()> {
+    let path = data.store().path(path);
+    match File::open(&path) {
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => {
+            Err(StorageError::io("cannot open file", path, error))
+        }
+        _ => Ok(()),
+    }
 }
 
 /// The file keeps its checksums, so that damage to it is still noticed. Its series are all that a rebuild reads.

@@ -36,7 +36,7 @@ pub struct DirectoryListing {
     files: foldhash::HashMap<String, Option<u64>>,
     /// The files that are not the node's, and the directories that cannot hold any of the node's.
     others: Vec<PathBuf>,
-    /// The directories that the node may not read.
+    /// The directories that the node may not read, and the links that it may not follow.
     forbidden: HashSet<PathBuf>,
     root: PathBuf,
     pub(super) empty_day_directories: Vec<PathBuf>,
@@ -221,6 +221,9 @@ impl DirectoryEntries {
                 Ok(stat) if FileType::from_raw_mode(stat.st_mode).is_dir() => {
                     self.subdirectories.push(path);
                 }
+                Err(Errno::ACCESS) if entry.file_type().is_symlink() => self.forbidden.push(path),
+                // The directory may be listed, but not entered.
+                Err(Errno::ACCESS) => return Err(Errno::ACCESS),
                 stat => {
                     let length = stat.ok().and_then(|stat| u64::try_from(stat.st_size).ok());
                     self.files
