@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::{CommandOutput, START_NS, TargetNode, path_str};
 
-const TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An InfluxDB with two databases of one point each, a continuous query and a user.
 pub(super) fn small_influxdb() -> InfluxDb {
@@ -383,4 +383,33 @@ fn names_and_strings_that_are_not_utf8_are_reported_apart_as_repaired() {
     output.assert(0, "repaired: 1 × names");
     output.assert(0, "may have merged");
     assert!(!output.text.contains("not copied"), "{}", output.text);
+}
+
+#[test]
+fn forced_run_after_the_finish_revives_a_dropped_user_only_from_another_server() {
+    let [files, other_files] = [(); 2].map(|()| small_influxdb().stop());
+    let source = path_str(files.path());
+    let target = TargetNode::start();
+    let client = target.node.client();
+    target
+        .migrate("finish", source)
+        .assert(0, "migration finished");
+    client.run("DROP USER anna; DROP DATABASE e");
+
+    target
+        .migrate("run", source)
+        .assert(1, "migrate run --force");
+    target
+        .migrate_with("run", source, &["--force"])
+        .assert(0, "\"anna\" was dropped here");
+    assert_eq!(names(client, "SHOW USERS"), json!([]));
+    assert_eq!(point_count(client, "e"), 1);
+
+    target
+        .migrate("finish", source)
+        .assert(0, "migration finished");
+    target
+        .migrate_with("run", path_str(other_files.path()), &["--force"])
+        .assert(0, "equal");
+    assert_eq!(names(client, "SHOW USERS"), json!(["anna"]));
 }

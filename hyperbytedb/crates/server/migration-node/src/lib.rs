@@ -104,12 +104,14 @@ impl MigrationService {
         // `finish` relies on a forced run to have removed whatever the source lacks.
         let must_see_all_points = request.is_final || request.is_forced;
         let undelivered = (must_see_all_points && was_open).then(|| self.wait_for_earlier_writes());
+        let is_same_server = self
+            .engine
+            .with_schema(|schema| source::is_last_server(schema, request));
         self.apply_step(MigrationStep::Open {
             source_fingerprints: request.source_marks.clone(),
-            reset_users: request.is_forced,
-            is_same_server: self
-                .engine
-                .with_schema(|schema| source::is_last_server(schema, request)),
+            // What was dropped here stays dropped. Only another server's user of that name is another person.
+            reset_users: request.is_forced && !is_same_server,
+            is_same_server,
         })?;
 
         let mut run = None;
