@@ -4,6 +4,7 @@ mod absent_databases;
 mod attempts;
 mod finish;
 mod lagging_node;
+mod recreated_databases;
 mod roll_ups;
 pub(crate) mod v2;
 

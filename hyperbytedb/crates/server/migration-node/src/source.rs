@@ -5,18 +5,20 @@ use std::collections::BTreeSet;
 
 use chrono::{DateTime, SecondsFormat};
 use migration_protocol::{SyncRequest, is_older};
-use storage::Schema;
+use storage::{Schema, shell_flag};
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SourceError {
     #[error(
         "the open migration seems to be from another InfluxDB. If this is the same server, use `hyperbytedb migrate \
-         run --force`. Otherwise, complete that migration first, or abandon it with `hyperbytedb migrate cancel`"
+         run --force`, which removes the copied points that this source lacks. Otherwise, complete that migration \
+         first, or abandon it with `hyperbytedb migrate cancel`"
     )]
     OtherServer,
     #[error(
         "the source is from {source_time}, but {database:?} was copied as of {applied_time}, so this run would undo newer \
-         changes: use a newer source, or `hyperbytedb migrate run --force` if this is InfluxDB's current state"
+         changes: use a newer source, or `hyperbytedb migrate run --force` if this is InfluxDB's current state, \
+         which removes the copied points that it lacks"
     )]
     StaleSource {
         database: String,
@@ -41,6 +43,16 @@ pub enum SourceError {
         "database {old:?} was renamed to {new:?}: free the old name with DROP DATABASE, or choose another with --db"
     )]
     OldName { old: String, new: String },
+    #[error(
+        "InfluxDB has none of the earlier shards of {originals:?}, as if an agent had created that again after a drop, \
+         so a run would remove all copied points there. Nothing was changed. To keep the copy, move the agent and drop \
+         the database in InfluxDB again, which loses the points that only InfluxDB has. To replace the copy with what \
+         InfluxDB has now, add --force, or name all of it with {flags}"
+    )]
+    Recreated {
+        originals: Vec<String>,
+        flags: String,
+    },
 }
 
 /// # Errors
@@ -113,7 +125,35 @@ pub fn check(schema: &Schema, request: &SyncRequest, as_of_ns: i64) -> Result<()
             });
         }
     }
-    Ok(())
+
+    let recreated: Vec<(&str, &str)> = request
+        .recreated_databases
+        .iter()
+        .filter_map(|name| Some((link(name)?.source_name.as_str(), name.as_str())))
+        .collect();
+    check_none_recreated(&recreated)
+}
+
+/// `recreated` has the names in InfluxDB and on the node.
+fn check_none_recreated(recreated: &[(&str, &str)]) -> Result<(), SourceError> {
+    if recreated.is_empty() {
+        return Ok(());
+    }
+
+    let mut originals = Vec::new();
+    let mut flags = Vec::new();
+    for &(original, copy) in recreated {
+        originals.push(original.to_string());
+        flags.push(if original == copy {
+            shell_flag("db", copy)
+        } else {
+            shell_flag("db", &format!("{original}:{copy}"))
+        });
+    }
+    Err(SourceError::Recreated {
+        originals,
+        flags: flags.join(" "),
+    })
 }
 
 /// Returns true if there is evidence that the last migration came from the server of this request.

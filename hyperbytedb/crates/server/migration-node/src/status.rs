@@ -56,6 +56,9 @@ pub fn describe(engine: &Engine, schema: &Schema, as_of_ns: i64) -> MigrationSta
     };
     status.opened_ns = Some(migration.opened.time_ns());
     status.closed_ns = migration.closed.map(storage::Version::time_ns);
+    status
+        .source_marks
+        .clone_from(&migration.source_fingerprints);
     status.includes_users = migration.users_as_of_ns != 0;
     status.is_subscribed = schema.user(migration_protocol::COPY_USER).is_ok();
 
@@ -72,6 +75,7 @@ pub fn describe(engine: &Engine, schema: &Schema, as_of_ns: i64) -> MigrationSta
         );
         database.source_name = Some(link.source_name.clone());
         database.run = link.run;
+        database.schema_as_of_ns = link.schema_as_of_ns;
         database.is_removed = link.is_removed;
         database.was_fully_selected = link.was_fully_selected;
         database.queries.clone_from(&link.queries);

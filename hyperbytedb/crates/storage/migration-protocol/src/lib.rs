@@ -56,6 +56,10 @@ pub struct SyncRequest {
     /// Those whose copy stays. A source that lacks them because it predates them is outdated.
     #[serde(default)]
     pub kept_databases: Vec<String>,
+    /// Those whose source database seems to have been created again, and whose copy the owner has not given up. The
+    /// node refuses the request for them, unless the source is outdated or another server, which explains more.
+    #[serde(default)]
+    pub recreated_databases: Vec<String>,
     /// If set, only this policy is migrated.
     pub policy: Option<String>,
     pub includes_subscriptions: bool,
@@ -176,6 +180,10 @@ pub struct MigrationStatus {
     /// False for an older node, which would ignore [`SyncRequest::organization`].
     #[serde(default)]
     pub knows_organization: bool,
+    /// The [`SyncRequest::source_marks`] of all steps. Empty for an older node, which would ignore
+    /// [`SyncRequest::recreated_databases`].
+    #[serde(default)]
+    pub source_marks: BTreeSet<String>,
     /// After [`StatusRequest::waits_for_points`]: a warning, if points may still be on their way to this node.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delivery_warning: Option<String>,
@@ -207,6 +215,9 @@ pub struct DatabaseStatus {
     /// The version that corresponds to the source snapshot named in the request.
     pub source_version: Option<Version>,
     pub run: Option<RunRecord>,
+    /// The time of the newest source that its schema was synced with, in nanoseconds since 1970.
+    #[serde(default)]
+    pub schema_as_of_ns: i64,
     /// Whether a step of the migration has selected all policies and all times.
     pub was_fully_selected: bool,
     /// The statements that will create InfluxDB's continuous queries.

@@ -44,7 +44,8 @@ pub struct FinishCommand {
     #[arg(long)]
     workers: Option<usize>,
     /// Finish even if InfluxDB is running, it has forwarded points that the source lacks, or results of continuous
-    /// queries may be missing. Also finish if the comparison or a continuous query fails; the exit status shows that
+    /// queries may be missing. Also finish if the comparison or a continuous query fails; the exit status shows that.
+    /// It replaces the copy of a database that InfluxDB has dropped and created again
     #[arg(long)]
     force: bool,
     /// No client has used the node, so the source is right whatever earlier attempts did, and however long they took
@@ -185,19 +186,23 @@ impl FinishCommand {
         let name = args.source.name();
         // Refuse a URL before asking it: a server that has been stopped would only be reported as unreachable.
         if args.source.connection().is_some() {
-            self.refuse_unless_forced(&format!("{name} is not a directory, and {STILL_RUNNING}"))?;
+            self.refuse_run_unless_forced(
+                status,
+                &format!("{name} is not a directory, and {STILL_RUNNING}"),
+            )?;
         }
 
         let mut source = args.source.open()?;
         args.check_source_is_not_target(status)?;
         if source.is_in_use() {
-            self.refuse_unless_forced(&format!(
-                "{name} belongs to a running server, and {STILL_RUNNING}"
-            ))?;
+            self.refuse_run_unless_forced(
+                status,
+                &format!("{name} belongs to a running server, and {STILL_RUNNING}"),
+            )?;
         }
         let is_backup = args.source.connection().is_none() && !source.is_directory();
         if is_backup && status.is_subscribed && self.from.is_none() {
-            self.refuse_unless_forced(&format!(
+            self.refuse_run_unless_forced(status, &format!(
                 "the last run read the backup {name} while InfluxDB was in use, and {STILL_RUNNING}"
             ))?;
         }
@@ -205,7 +210,7 @@ impl FinishCommand {
         let selection = source.select(&args.selection, status)?;
         let mut selection = selection.widen(source.schema(), status);
         if !selection.left_out.is_empty() {
-            self.refuse_unless_forced(&format!(
+            self.refuse_run_unless_forced(status, &format!(
                 "earlier runs copied parts of {:?}, which are not selected now: select them with --db, and with the \
                  --rp, --start and --end of those runs",
                 selection.left_out
@@ -218,7 +223,7 @@ impl FinishCommand {
             parts.filter_map(|part| part.target_name(&database.name))
         });
         if are_all_dropped(targets, status) {
-            self.refuse_unless_forced(&format!(
+            self.refuse_run_unless_forced(status, &format!(
                 "every selected database was dropped on the node, so no point would be copied; {}",
                 report::START_OVER
             ))?;
@@ -240,6 +245,7 @@ impl FinishCommand {
             workers: self.workers,
             mode: JobMode::Final,
             is_forced: self.no_clients,
+            replaces_copies: self.force || self.no_clients,
         };
         let state = run.copy(api, &selection.parts, &self.file, selection.notes)?;
         Ok(FinalRun {
@@ -352,6 +358,20 @@ impl FinishCommand {
         }
         warn(&format!("overridden by --force: {reason}"));
         Ok(())
+    }
+
+    /// For a refusal that comes before the run, which would also have protected an earlier run's copies.
+    fn refuse_run_unless_forced(
+        &self,
+        status: &MigrationStatus,
+        reason: &str,
+    ) -> Result<(), CommandError> {
+        self.refuse_unless_forced(reason).map_err(|refusal| {
+            if !status.is_open() {
+                return refusal;
+            }
+            format!("{refusal}, which also replaces the copy of any database that InfluxDB has dropped and created again").into()
+        })
     }
 }
 

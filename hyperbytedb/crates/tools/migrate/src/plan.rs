@@ -13,6 +13,7 @@ use migration_protocol::describe_duration;
 
 use super::absent::AbsentDatabases;
 use super::node_api::try_status;
+use super::recreated::RecreatedDatabases;
 use super::run::now_ns;
 use super::selection::MigrationSelection;
 use super::source::{MigrationSource, SourceShard};
@@ -61,6 +62,7 @@ impl PlanCommand {
 
         let (mut notes, problems) = source.notes_and_problems();
         notes.extend(AbsentDatabases::for_run(&source, &selection, &status).notes());
+        notes.extend(RecreatedDatabases::find(&source, &status).plan_notes(&selection));
         let (contents, postponed) = match source.v2() {
             Some(v2) => summarize_v2(v2, &selection, &mut notes),
             None => (

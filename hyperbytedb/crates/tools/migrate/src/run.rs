@@ -17,6 +17,7 @@ use storage::migration::{ValueOutcome, VerifyScope};
 use super::absent::AbsentDatabases;
 use super::node_api::NodeApi;
 use super::plan::PlanCommand;
+use super::recreated::RecreatedDatabases;
 use super::selection::MigrationSelection;
 use super::source::{MigrationSource, SourceShard};
 use super::state::{Endpoints, MigrationReport, ReportEntry, StateWriter};
@@ -46,7 +47,8 @@ pub struct RunCommand {
     #[command(flatten)]
     options: RunOptions,
     /// Run even if the source appears to be older than in the last run, appears to be a different server, or the
-    /// migration is already finished. The source is treated as InfluxDB's current state
+    /// migration is already finished. The source is treated as InfluxDB's current state, and also replaces the copy of
+    /// a database that InfluxDB has dropped and created again
     #[arg(long)]
     force: bool,
     /// Do not advise `migrate finish`, because the calling command ends the migration
@@ -86,6 +88,7 @@ impl RunCommand {
             workers: self.options.workers,
             mode: JobMode::Copy,
             is_forced: self.force,
+            replaces_copies: self.force,
         };
         let may_remove = selection.may_remove_any();
         let state = run.copy(&mut api, &[selection], &self.options.file, Vec::new())?;
@@ -109,6 +112,8 @@ pub struct MigrationRun<'a> {
     pub mode: JobMode,
     /// Treats the source as InfluxDB's current state.
     pub is_forced: bool,
+    /// Replaces the copy of a database that InfluxDB has created again, even if no `--db` names it.
+    pub replaces_copies: bool,
 }
 
 impl MigrationRun<'_> {
@@ -141,6 +146,13 @@ impl MigrationRun<'_> {
             request.as_of_ns = self
                 .confirmed_time(api, selection, &status)?
                 .or(request.as_of_ns);
+            let recreated = RecreatedDatabases::find(self.source, &status);
+            notes.extend(recreated.guard(
+                &mut request,
+                selection,
+                selections,
+                self.replaces_copies,
+            ));
             let response: SyncResponse = api.call("sync", &request)?;
             let run = response
                 .run
@@ -358,6 +370,7 @@ impl VerifyCommand {
             workers: self.options.workers,
             mode: JobMode::Verify,
             is_forced: false,
+            replaces_copies: false,
         };
         let results = run.process(&jobs)?;
 

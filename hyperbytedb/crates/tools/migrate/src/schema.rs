@@ -59,6 +59,7 @@ pub fn sync_request(
         databases: databases.collect(),
         removed_databases: absent.removed.into_iter().chain(probes).collect(),
         kept_databases: absent.kept,
+        recreated_databases: Vec::new(),
         policy: selection.policy.clone(),
         includes_subscriptions: args.includes(SchemaPart::Subscriptions),
         users: args.includes(SchemaPart::Users).then_some(users),

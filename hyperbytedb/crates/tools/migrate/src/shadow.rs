@@ -19,6 +19,7 @@ use url::Url;
 
 use super::absent::AbsentDatabases;
 use super::node_api::NodeApi;
+use super::recreated::RecreatedDatabases;
 use super::selection::MigrationSelection;
 use super::source::MigrationSource;
 use super::{MigrationArgs, PROBE_DATABASE, SUBSCRIPTION, arguments, schema};
@@ -54,7 +55,8 @@ struct SubscribeCommand {
     /// URL at which InfluxDB reaches the node (default: --to)
     #[arg(long, value_parser = parse_database_url)]
     destination: Option<Url>,
-    /// Continue even if the migration is already finished or appears to be from a different server
+    /// Continue even if the migration is already finished or appears to be from a different server, or if InfluxDB has
+    /// created a copied database again, whose copy the next run then replaces
     #[arg(long)]
     force: bool,
 }
@@ -108,9 +110,20 @@ impl SubscribeCommand {
         request.is_run = false;
         request.is_forced = self.force;
         request.users = None;
+        let replaced = RecreatedDatabases::find(&source, &status).guard(
+            &mut request,
+            &selection,
+            std::slice::from_ref(&selection),
+            self.force,
+        );
         let response: SyncResponse = api.call("sync", &request)?;
         let absent = AbsentDatabases::for_run(&source, &selection, &status);
-        for note in response.notes.into_iter().chain(absent.notes()) {
+        for note in response
+            .notes
+            .into_iter()
+            .chain(absent.notes())
+            .chain(replaced)
+        {
             warn(&format!("note: {note}"));
         }
 

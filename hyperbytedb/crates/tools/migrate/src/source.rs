@@ -21,6 +21,7 @@ use super::arguments::{option, path_option};
 use super::losses::{DataLoss, NAME_NOT_UTF8, NOT_UTF8};
 use super::selection::MigrationSelection;
 use super::server::InfluxServer;
+use super::shard_marks;
 use super::v2::{Places, V2Source, place_buckets};
 
 /// The optional prefix of a backup's path.
@@ -318,9 +319,10 @@ impl MigrationSource {
     pub fn identity_markers(&self) -> BTreeSet<String> {
         let mut shards = self.shards();
         shards.sort_by_key(|shard| std::cmp::Reverse(shard.id));
-        let shards = shards.iter().take(IDENTITY_SHARDS);
-        let shards =
-            shards.map(|shard| format!("shard:{}/{}/{}", shard.database, shard.id, shard.start));
+        let shards = shards
+            .iter()
+            .take(IDENTITY_SHARDS)
+            .flat_map(shard_marks::for_shard);
         let server = match self {
             Self::Files(files) => format!("cluster:{}", files.dataset.schema.cluster_id),
             Self::Server(server) => format!("url:{}", server.redacted_url()),

@@ -10,7 +10,8 @@ use process_tests::wait;
 
 use super::live::{current_second, wait_for_next_second};
 use super::{OLD_ADMIN, Scenario};
-use crate::migrate_model::change::Change;
+use crate::migrate_model::change::{Change, PolicyChange};
+use crate::migrate_model::generate::DATABASES;
 use crate::migrate_model::ledger::Ledger;
 use crate::migrate_model::session::CommandOutcome;
 use crate::migrate_model::state::Values;
@@ -58,7 +59,11 @@ impl Scenario {
             proxy.heal();
             command.args(["--destination", &format!("http://{}", proxy.address())]);
         }
-        self.execute(&mut command).assert_success();
+        let mut outcome = self.execute(&mut command);
+        if !self.recreated_databases(&outcome).is_empty() {
+            outcome = self.execute(command.arg("--force"));
+        }
+        outcome.assert_success();
     }
 
     pub fn back_up(&mut self) {
@@ -86,11 +91,11 @@ impl Scenario {
         if self.maybe_abort_run(source, &[]) {
             return;
         }
-        let mut outcome = self.run_with_concurrent_clients(source, &[]).0;
+        let mut outcome = self.run_and_replace_copies(source, &[]);
         // In a backup, a shard that deletes have emptied looks the same as a shard that was left out.
         let option = "--missing-shards-are-empty";
         if outcome.status == Some(3) && outcome.text.contains(option) {
-            outcome = self.run_with_concurrent_clients(source, &[option]).0;
+            outcome = self.run_and_replace_copies(source, &[option]);
         }
         if outcome.status != Some(3) || !outcome.text.contains("the backup may not contain all") {
             outcome.assert_success();
@@ -112,7 +117,7 @@ impl Scenario {
             return;
         }
         self.last_source_second = current_second();
-        let (outcome, _) = self.run_with_concurrent_clients(&url, options);
+        let outcome = self.run_and_replace_copies(&url, options);
         // Passwords cannot be read over HTTP, only from InfluxDB's files, so the run may report a missing user.
         if skips_users || outcome.status != Some(3) {
             outcome.assert_success();
@@ -238,10 +243,70 @@ impl Scenario {
         values
     }
 
-    /// Expects success, or a refusal because the directory might be an outdated copy. Points that were forwarded late
-    /// and killed runs make it look like one. Then forces a run, as the message advises, and returns true.
+    /// The databases for which a step was refused because InfluxDB has none of their shards. Only a drop may cause that.
+    fn recreated_databases(&self, outcome: &CommandOutcome) -> Vec<&'static str> {
+        let Some((_, refusal)) = outcome.text.split_once("none of the earlier shards") else {
+            return Vec::new();
+        };
+        let names: Vec<&str> = DATABASES
+            .into_iter()
+            .filter(|name| refusal.contains(&format!("{name:?}")))
+            .collect();
+
+        let has_dropped_shards = |name: &&str| {
+            self.old_changes.iter().any(|change| match change {
+                Change::DropDatabase(database)
+                | Change::Policy {
+                    database,
+                    change: PolicyChange::Drop,
+                    ..
+                } => database == name,
+                _ => false,
+            })
+        };
+        let is_justified = !names.is_empty() && names.iter().all(has_dropped_shards);
+        assert!(
+            is_justified && outcome.status == Some(1),
+            "{}",
+            outcome.text
+        );
+        names
+    }
+
+    /// A complete run. If it is refused for databases that were created again, names them first, as the message advises.
+    fn run_and_replace_copies(&mut self, source: &str, options: &[&str]) -> CommandOutcome {
+        let outcome = self.run_with_concurrent_clients(source, options).0;
+        let names = self.recreated_databases(&outcome);
+        if names.is_empty() {
+            return outcome;
+        }
+
+        let (mut run, _) = self.run_command(source, options);
+        let repeated = self.execute(&mut run);
+        assert_eq!(
+            self.recreated_databases(&repeated),
+            names,
+            "{}",
+            repeated.text
+        );
+
+        run.args(names.iter().map(|name| format!("--db={name}")));
+        let replacement = self.execute(&mut run);
+        assert!(
+            replacement.text.contains("replaces the copy"),
+            "{}",
+            replacement.text
+        );
+
+        self.run_with_concurrent_clients(source, options).0
+    }
+
+    /// Expects success, or a refusal because a database was created again or the directory might be an outdated copy.
+    /// Points that were forwarded late and killed runs make it look like one. Then forces a run, as the message advises,
+    /// and returns true.
     fn force_run_if_advised(&mut self, outcome: &CommandOutcome, source: &str) -> bool {
-        let is_advised = outcome.status == Some(1) && outcome.text.contains("migrate run --force");
+        let is_advised = outcome.status == Some(1) && outcome.text.contains("migrate run --force")
+            || !self.recreated_databases(outcome).is_empty();
         if is_advised {
             self.history
                 .record(outcome.text.lines().last().unwrap_or_default());

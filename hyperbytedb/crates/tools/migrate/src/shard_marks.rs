@@ -1,0 +1,118 @@
+//! The marks by which a node remembers InfluxDB's shards. It adds those of each sync to the migration, and removes none.
+//!
+//! | Mark | Meaning |
+//! |---|---|
+//! | `shard:DATABASE/ID/START` | The source had this shard. The node tells servers apart by these. |
+//! | `extent:DATABASE/ID/START/END/POLICY` | When that shard expires. Earlier releases did not record it. |
+//! | `released:DATABASE/ID/START` | The shard is gone, and its copy needs no protection any more. |
+
+use std::collections::BTreeSet;
+
+use migration_protocol::DatabaseStatus;
+
+use super::source::SourceShard;
+
+const SHARD: &str = "shard";
+const EXTENT: &str = "extent";
+const RELEASED: &str = "released";
+
+/// A shard that an earlier step has seen.
+#[derive(Debug, PartialEq, Eq)]
+pub struct RecordedShard {
+    pub id: u64,
+    /// Its end, or its start if that alone is known. In nanoseconds since 1970.
+    pub earliest_end_ns: i64,
+    policy: Option<String>,
+    /// `DATABASE/ID/START`.
+    key: String,
+}
+
+impl RecordedShard {
+    /// The policies of a copy that may have its points.
+    pub fn possible_policies<'a>(&self, copy: &'a DatabaseStatus) -> Vec<&'a str> {
+        copy.policies
+            .keys()
+            .filter(|name| self.policy.as_ref().is_none_or(|policy| policy == *name))
+            .map(String::as_str)
+            .collect()
+    }
+
+    pub fn release_mark(&self) -> String {
+        format!("{RELEASED}:{}", self.key)
+    }
+}
+
+pub fn for_shard(shard: &SourceShard) -> [String; 2] {
+    let key = format!("{}/{}/{}", shard.database, shard.id, shard.start);
+    [
+        format!("{SHARD}:{key}"),
+        format!("{EXTENT}:{key}/{}/{}", shard.end, shard.policy),
+    ]
+}
+
+/// The shards of a database in `marks` that are not released.
+pub fn recorded_shards(marks: &BTreeSet<String>, database: &str) -> Vec<RecordedShard> {
+    let parse = |mark: &String| {
+        let key = mark.strip_prefix(SHARD)?.strip_prefix(':')?;
+        let numbers = key.strip_prefix(database)?.strip_prefix('/')?;
+        let (id, start) = numbers.split_once('/')?;
+        let id = id.parse().ok()?;
+        let start_ns = start.parse().ok()?;
+
+        let extent = find_extent(marks, key);
+        Some(RecordedShard {
+            id,
+            earliest_end_ns: extent.map_or(start_ns, |(end_ns, _)| end_ns),
+            policy: extent.map(|(_, policy)| policy.to_string()),
+            key: key.to_string(),
+        })
+    };
+
+    marks
+        .iter()
+        .filter_map(parse)
+        .filter(|shard| !marks.contains(&shard.release_mark()))
+        .collect()
+}
+
+/// The end and the policy of a shard.
+fn find_extent<'a>(marks: &'a BTreeSet<String>, key: &str) -> Option<(i64, &'a str)> {
+    let prefix = format!("{EXTENT}:{key}/");
+    let mark = marks.range(prefix.clone()..).next()?;
+    let (end, policy) = mark.strip_prefix(&prefix)?.split_once('/')?;
+    Some((end.parse().ok()?, policy))
+}
+
+/// Keeps the shards of a database from being recorded. An extent alone has no effect.
+pub fn withhold(marks: &mut BTreeSet<String>, database: &str) {
+    for shard in recorded_shards(marks, database) {
+        marks.remove(&format!("{SHARD}:{}", shard.key));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn shards_are_found_by_their_whole_database_name_with_or_without_an_extent() {
+        let marks = "cluster:1 shard:a/1/-5 extent:a/1/-5/7/x/y shard:a/2/10 shard:a/3/20 released:a/3/20 \
+                     shard:a/4/5/30 shard:ab/6/40";
+        let mut marks: BTreeSet<String> = marks.split(' ').map(str::to_string).collect();
+        let describe = |marks: &BTreeSet<String>, database| -> Vec<_> {
+            recorded_shards(marks, database)
+                .into_iter()
+                .map(|shard| (shard.id, shard.earliest_end_ns, shard.policy))
+                .collect()
+        };
+
+        assert_eq!(
+            describe(&marks, "a"),
+            [(1, 7, Some("x/y".to_string())), (2, 10, None)]
+        );
+
+        withhold(&mut marks, "a");
+        assert_eq!(describe(&marks, "a"), []);
+        assert_eq!(describe(&marks, "a/4"), [(5, 30, None)]);
+    }
+}

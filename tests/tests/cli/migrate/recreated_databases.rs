@@ -1,0 +1,109 @@
+//! The copy of a database that InfluxDB has dropped, and that an agent has created again, stays until the owner decides.
+
+use process_tests::{InfluxDb, wait};
+
+use super::finish::{TIMEOUT, point_count, small_influxdb};
+use super::{CommandOutput, TargetNode, path_str};
+
+const REFUSED: &str = "none of the earlier shards of [\"d\"]";
+const REPLACED: &str = "replaces the copy in";
+
+fn run(influxdb: &InfluxDb, target: &TargetNode, options: &[&str]) -> CommandOutput {
+    let options = [&["--skip=users"], options].concat();
+    target.migrate_with("run", influxdb.client().url(), &options)
+}
+
+/// Gives `d` two points in place of its one.
+fn recreate(influxdb: &InfluxDb) {
+    influxdb.client().run("DROP DATABASE d; CREATE DATABASE d");
+    influxdb.client().write("d", "m v=1 1\nm v=2 2");
+}
+
+#[test]
+fn copy_survives_every_step_that_does_not_name_it_and_a_second_drop_ends_the_refusal() {
+    let influxdb = small_influxdb();
+    let url = influxdb.client().url();
+    let target = TargetNode::start();
+    run(&influxdb, &target, &[]).assert(0, "equal");
+    recreate(&influxdb);
+
+    target.migrate("plan", url).assert(0, "a run is refused");
+    let subscribe = [
+        "shadow",
+        "subscribe",
+        "--from",
+        url,
+        "--to",
+        target.node.url(),
+    ];
+    let output = target.sandbox.command(&subscribe).output().unwrap();
+    CommandOutput::from(output).assert(1, REFUSED);
+    run(&influxdb, &target, &["--db=e"]).assert(1, REFUSED);
+    run(&influxdb, &target, &["--db=d", "--rp=autogen"]).assert(1, REFUSED);
+
+    // This run records no shard of `d`, so the next one is still refused.
+    run(&influxdb, &target, &["--db=e", "--force"]).assert(0, "equal");
+    run(&influxdb, &target, &[]).assert(1, "drop the database in InfluxDB again");
+
+    influxdb.client().run("DROP DATABASE d");
+    let files = influxdb.stop();
+    target
+        .migrate("finish", path_str(files.path()))
+        .assert(0, "\"d\" keeps its points");
+    assert_eq!(point_count(target.node.client(), "d"), 1);
+}
+
+#[test]
+fn finish_of_another_database_is_refused_until_it_is_forced() {
+    let influxdb = small_influxdb();
+    let target = TargetNode::start();
+    run(&influxdb, &target, &[]).assert(0, "equal");
+    recreate(&influxdb);
+    target
+        .migrate("finish", "")
+        .assert(1, "--force, which also replaces the copy");
+    let files = influxdb.stop();
+    let finish = |options: &[&str]| target.migrate_with("finish", path_str(files.path()), options);
+
+    finish(&["--db=e"]).assert(1, REFUSED);
+    assert_eq!(point_count(target.node.client(), "d"), 1);
+
+    finish(&["--db=e", "--force"]).assert(0, REPLACED);
+    assert_eq!(point_count(target.node.client(), "d"), 2);
+}
+
+#[test]
+fn advised_name_replaces_the_copy_for_good_even_with_an_empty_database() {
+    let influxdb = small_influxdb();
+    let target = TargetNode::start();
+    run(&influxdb, &target, &["--db=d:old"]).assert(0, "equal");
+    influxdb.client().run("DROP DATABASE d; CREATE DATABASE d");
+
+    run(&influxdb, &target, &[]).assert(1, "--db='d:old'");
+    run(&influxdb, &target, &["--db=d:old"]).assert(0, REPLACED);
+
+    assert_eq!(point_count(target.node.client(), "old"), 0);
+    run(&influxdb, &target, &[]).assert(0, "equal");
+}
+
+#[test]
+fn only_a_shard_that_cannot_have_expired_in_its_own_policy_causes_the_refusal() {
+    let influxdb = InfluxDb::start_with(&[("INFLUXDB_RETENTION_CHECK_INTERVAL", "100ms")]);
+    let old = influxdb.client();
+    old.run("CREATE DATABASE d; CREATE RETENTION POLICY hour ON d DURATION 1h REPLICATION 1");
+    old.run("CREATE DATABASE e; CREATE RETENTION POLICY unused ON e DURATION INF REPLICATION 1");
+    old.write("d", "m v=1 1");
+    old.write("e", "m v=1 1");
+    let target = TargetNode::start();
+    run(&influxdb, &target, &[]).assert(0, "equal");
+
+    old.run("ALTER RETENTION POLICY autogen ON e DURATION 1w");
+    wait::until("the shard has expired", TIMEOUT, || {
+        let shards = old.query("", "SHOW SHARD GROUPS").to_string();
+        (!shards.contains("\"e\"")).then_some(())
+    });
+    run(&influxdb, &target, &[]).assert(0, "equal");
+
+    recreate(&influxdb);
+    run(&influxdb, &target, &[]).assert(1, REFUSED);
+}
