@@ -9,7 +9,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
 use process_tests::http_faults::HttpFaultProxy;
-use process_tests::{Node, Sandbox, tools};
+use process_tests::{Node, Sandbox, advice, tools};
 
 use crate::influx::{assert_failure, link};
 
@@ -32,6 +32,7 @@ fn script(sandbox: &Sandbox, node: &Node, text: &str) -> std::process::Command {
 /// Starts a node and sets it up, after which commands need no flags.
 fn start(sandbox: &Sandbox) -> Node {
     link(sandbox, "influx");
+    link(sandbox, "hyperbytedb");
     let node = sandbox.start();
     let table = tools::run(&mut script(sandbox, &node, SETUP));
     assert_eq!(
@@ -246,10 +247,28 @@ fn bucket_with_the_name_of_a_database_is_refused_with_the_command_that_lists_it_
         assert!(!refusal(&format!("{name}/{policy}")).contains("bucket update"));
 
         let message = refusal(name);
-        run(&sandbox, &node, message.split('`').nth(1).expect(&message));
+        run(
+            &sandbox,
+            &node,
+            advice::find(&message, "hyperbytedb influx"),
+        );
 
         let list = run(&sandbox, &node, r"influx bucket list | tr -s '\t'");
         assert!(list.contains(&format!("\t{name}\t720h")), "{list}");
         assert!(!refusal(name).contains("bucket update"));
     }
+}
+
+#[test]
+fn refused_delete_by_field_advises_no_wider_delete() {
+    let sandbox = Sandbox::new();
+    let node = start(&sandbox);
+    let delete = "influx delete -b flour --start 2020-01-01T00:00:00Z --stop 2020-01-02T00:00:00Z -p '_field=\"v\"'";
+
+    let message = assert_failure(&mut script(&sandbox, &node, delete), 1, "by field");
+
+    assert!(
+        message.trim_end().ends_with("is not supported"),
+        "{message}"
+    );
 }

@@ -219,8 +219,8 @@ fn revoke_fails_exactly_if_a_role_or_a_bucket_permission_still_gives_the_right()
     let body =
         json!({ "token": "scale", "permissions": [on_bucket("write", &first_bucket(&operator))] });
     let login = create_login(&operator, &body, "weighs-sacks");
-    let remove_role = format!("influx org members remove --member {otto}");
-    let delete_login = format!("influx v1 auth delete --id {}", &login[1..]);
+    let remove_role = format!("hyperbytedb influx org members remove --member {otto}");
+    let delete_login = format!("hyperbytedb influx v1 auth delete --id {}", &login[1..]);
     let result = |statement: &str| operator.query("", statement).json()["results"][0].take();
 
     operator.run("", "GRANT ALL ON first TO otto");

@@ -180,7 +180,7 @@ fn rename_advice(new: &NewBucket, schema: &Schema) -> Option<String> {
     let id = existing.id();
     let name_flag = shell_flag("name", &new.database);
     Some(format!(
-        "to list it under the plain name, run `influx bucket update --id {id} {name_flag}`"
+        "to list it under the plain name, run `hyperbytedb influx bucket update --id {id} {name_flag}`"
     ))
 }
 

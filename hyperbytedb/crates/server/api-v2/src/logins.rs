@@ -180,7 +180,7 @@ fn resolve(body: &AuthorizationBody, creator: &Identity, schema: &Schema) -> Res
     if schema.user(name).is_ok_and(users::may_be_migrated_login) {
         let message = format!(
             "the user {name:?} has rights only on single buckets, so it may be a migrated login: manage it with \
-             `influx user`, or remove it with DROP USER before you create the login"
+             `hyperbytedb influx user`, or remove it with DROP USER before you create the login"
         );
         return Err(ApiError::new(ErrorCode::Conflict, message));
     }

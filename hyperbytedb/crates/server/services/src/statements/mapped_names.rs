@@ -106,8 +106,8 @@ fn check_policy(database: &str, policy: &str, schema: &Schema) -> Result<(), Que
 /// It does not name the other bucket, on which the user may have no right.
 fn diverted_error(name: &str) -> QueryError {
     QueryError::Invalid(format!(
-        "a mapping leads {name:?} to another bucket, and DROP does not follow mappings: use `influx delete --bucket-id` \
-         or `influx bucket delete --id` with an id from `influx bucket list`, use that bucket's own name, or remove \
-         the mapping"
+        "a mapping leads {name:?} to another bucket, and DROP does not follow mappings: use `hyperbytedb influx delete \
+         --bucket-id` or `hyperbytedb influx bucket delete --id` with an id from `hyperbytedb influx bucket list`, use \
+         that bucket's own name, or remove the mapping"
     ))
 }

@@ -44,7 +44,8 @@ fn describe_role(user: &User, permissions: &[&Permission]) -> Option<String> {
         return None;
     }
     Some(format!(
-        "{} all buckets through a role in the organization (`influx org members remove --member {}` removes it)",
+        "{} all buckets through a role in the organization (`hyperbytedb influx org members remove --member {}` \
+         removes it)",
         actions.join(" and "),
         user.id()
     ))
@@ -76,7 +77,7 @@ fn describe_buckets(
     }
     let remedy = match user.login {
         Some(_) => format!(
-            "`influx v1 auth delete --id {}` removes them with the login",
+            "`hyperbytedb influx v1 auth delete --id {}` removes them with the login",
             user.id()
         ),
         None => format!(

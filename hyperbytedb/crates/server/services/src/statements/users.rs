@@ -152,7 +152,7 @@ pub fn namesake_warning(user: &str, engine: &Engine) -> Option<String> {
     })?;
     Some(format!(
         "a login for 1.x clients also has the name {user:?}, and keeps its own password and rights \
-         (`influx v1 auth delete --id {login_id}` removes it)"
+         (`hyperbytedb influx v1 auth delete --id {login_id}` removes it)"
     ))
 }
 

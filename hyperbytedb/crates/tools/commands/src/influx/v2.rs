@@ -53,7 +53,7 @@ struct RefusedCommand {
 const REFUSED_COMMANDS: &[RefusedCommand] = &[
     RefusedCommand {
         words: &[ORG, &["create", "update", "delete"]],
-        advice: "a node has one organization, which `influx setup` names",
+        advice: "a node has one organization, which `hyperbytedb influx setup` names",
     },
     RefusedCommand {
         words: &[&["user"], &["update"]],
@@ -72,7 +72,7 @@ const REFUSED_COMMANDS: &[RefusedCommand] = &[
     },
     RefusedCommand {
         words: &[&["server-config"]],
-        advice: "use `influxd config`",
+        advice: "use `hyperbytedb influxd config`",
     },
     RefusedCommand {
         words: &[&["bucket-schema", "completion", "scripts"]],
@@ -182,7 +182,7 @@ fn refuse(selection: &Selection, operands: &[String]) -> Option<ExitCode> {
     });
     let advice = match refused {
         Some(refused) => refused.advice,
-        None if selection.word_count > 0 => "`influx help` lists those that it has",
+        None if selection.word_count > 0 => "`hyperbytedb influx help` lists those that it has",
         None => return None,
     };
     if operands.iter().any(|word| word == "-h" || word == "--help") {

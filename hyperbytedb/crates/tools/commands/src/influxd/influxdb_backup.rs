@@ -23,8 +23,7 @@ pub(super) fn restore(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandE
     let source = match InfluxSource::find(request.directory, &FindOptions::default()) {
         Ok(source @ InfluxSource::Backup { .. }) => source,
         Ok(InfluxSource::V2Backup { .. }) => {
-            let advice =
-                "read it with `influx restore`, or `hyperbytedb migrate finish --from DIRECTORY`";
+            let advice = "read it with `hyperbytedb influx restore`, or `hyperbytedb migrate finish --from DIRECTORY`";
             return Err(format!("{directory} has a backup of InfluxDB 2.x: {advice}").into());
         }
         Ok(_) | Err(influxdb_files::Error::NotInfluxDb { .. }) => {

@@ -29,7 +29,9 @@ pub enum FluxError {
     OnlyInTasks,
     #[error("http.post: {0}")]
     Post(#[from] PostError),
-    #[error("secrets.get: there is no secret {0:?}; store it with `influx secret update`")]
+    #[error(
+        "secrets.get: there is no secret {0:?}; store it with `hyperbytedb influx secret update`"
+    )]
     SecretNotFound(String),
     #[error("secrets.get: {0} lacks the right read:secrets")]
     SecretsForbidden(String),

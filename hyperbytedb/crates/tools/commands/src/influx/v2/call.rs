@@ -157,8 +157,9 @@ fn login_from_cookie(cookie: &str) -> Result<Login> {
         .decode(cookie)
         .ok()
         .and_then(|bytes| String::from_utf8(bytes).ok());
-    let text = text
-        .ok_or("the cookie of the config is not Base64: set it again with `influx config set`")?;
+    let text = text.ok_or(
+        "the cookie of the config is not Base64: set it again with `hyperbytedb influx config set`",
+    )?;
     match text.split_once(':') {
         Some((user, password)) => Ok(Login::Password(user.to_string(), password.to_string())),
         None if io::stdin().is_terminal() => {
@@ -294,7 +295,8 @@ impl<'a> Call<'a> {
             Err(AmbiguousConfigs::NoneActive(_)) if self.has_host() => Ok(ClientConfig::default()),
             Err(_) if self.has_host() && has_token => Ok(ClientConfig::default()),
             Err(error) => Err(format!(
-                "{error}; choose one with `influx config NAME` or --active-config, or pass --host and --token"
+                "{error}; choose one with `hyperbytedb influx config NAME` or --active-config, or pass --host \
+                 and --token"
             )
             .into()),
         }

@@ -263,7 +263,9 @@ fn switch(call: &Call<'_>) -> Result {
     }
 
     let current = configs.current().unwrap_or_else(|error| {
-        warn(&format!("{error}; choose one with `influx config NAME`"));
+        warn(&format!(
+            "{error}; choose one with `hyperbytedb influx config NAME`"
+        ));
         configs.first_active()
     });
     let (name, config) = current.ok_or("no config is active")?;

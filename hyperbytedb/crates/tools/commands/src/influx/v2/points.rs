@@ -106,8 +106,8 @@ fn delete(call: &Call<'_>) -> Result {
     };
     if let Some(bucket) = buckets.first() {
         let id = storage::ResourceId::parse(&bucket.id).ok_or(
-            "with USER:PASSWORD as the token, pass the --bucket-id that `influx bucket list` shows, or sign in with \
-             `influx config create -p USER:PASSWORD`",
+            "with USER:PASSWORD as the token, pass the --bucket-id that `hyperbytedb influx bucket list` shows, or \
+             sign in with `hyperbytedb influx config create -p USER:PASSWORD`",
         )?;
         path = format!("{path}&bucketID={id}");
     }

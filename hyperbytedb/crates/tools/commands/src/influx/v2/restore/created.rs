@@ -76,8 +76,8 @@ impl CreatedBuckets {
                     "deleted the bucket {name}, which this restore had created"
                 )),
                 Err(error) => warn(&format!(
-                    "the bucket {name} may be incomplete, and could not be deleted ({error}): run `influx bucket delete \
-                     --id {id}` before you repeat the restore"
+                    "the bucket {name} may be incomplete, and could not be deleted ({error}): run `hyperbytedb \
+                     influx bucket delete --id {id}` before you repeat the restore"
                 )),
             }
         }

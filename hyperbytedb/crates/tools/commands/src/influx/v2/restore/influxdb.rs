@@ -16,7 +16,8 @@ use crate::influx::v2::call::{Call, with_query};
 use crate::influxd::{RestoreRequest, copy_once};
 use crate::restore::{check_name_available, label_bucket};
 
-const NO_BACKUP: &str = "it is no backup of HyperbyteDB or InfluxDB 2.x; `influxd restore -portable` reads those of 1.x";
+const NO_BACKUP: &str = "it is no backup of HyperbyteDB or InfluxDB 2.x; `hyperbytedb influxd restore -portable` \
+    reads those of 1.x";
 
 pub(super) fn restore(call: &Call<'_>, request: &RestoreRequest<'_>) -> Result {
     check_flags(call, request)?;
