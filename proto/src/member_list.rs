@@ -72,6 +72,12 @@ impl Founding {
     pub fn is_provisional(&self) -> bool {
         self.was_empty && !self.unseen.is_empty()
     }
+
+    /// Whether the cluster descends from the one with this id, through any number of rebuilds.
+    #[must_use]
+    pub fn has_replaced(&self, cluster_id: &[u8]) -> bool {
+        self.replaces == cluster_id || self.replaced_earlier.iter().any(|id| id == cluster_id)
+    }
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 //! The first of these rules that tells the two apart decides which one keeps serving:
 //!
 //! 1. The one whose node has not yielded already.
-//! 2. The one that has replaced the other with `--force-new-cluster`.
+//! 2. The one that has replaced the other with `--force-new-cluster`, in one step or several.
 //! 3. The one whose founding is not provisional.
 //! 4. The one with more responding nodes.
 //! 5. The one that has seen all its configured nodes, and then the one with the higher id. These two apply only if the
@@ -55,12 +55,12 @@ pub fn yields_to(view: &FenceInputs, contact: &Contact) -> bool {
         peers.count() + usize::from(id == our_id)
     };
     let our_rank = (
-        ours.replaces == their_id,
+        ours.has_replaced(their_id),
         !ours.is_provisional(),
         node_count(our_id),
     );
     let their_rank = (
-        theirs.replaces == *our_id,
+        theirs.has_replaced(our_id),
         !theirs.is_provisional(),
         node_count(their_id),
     );

@@ -8,6 +8,9 @@ use proto::v1::{Founding, StateResponse};
 use crate::heartbeat::introduction::{is_empty, sender_address};
 use crate::node::Node;
 
+/// Every heartbeat carries the ids of replaced clusters, so the oldest beyond this number are forgotten.
+const MAX_REPLACED_IDS: usize = 1024;
+
 /// The peers that are known to bring no other cluster and no data of their own.
 #[must_use]
 pub fn seen_peers(node: &Node) -> Vec<String> {
@@ -38,9 +41,47 @@ pub fn record(database: &StateResponse, now_ms: u64, unseen: Vec<String>) -> Fou
         };
     }
     let list = database.member_list.clone().unwrap_or_default();
-    Founding {
-        replaces: database.cluster_id.clone(),
-        unseen,
-        ..list.founding.unwrap_or_default()
+    let mut founding = list.founding.unwrap_or_default();
+    let previous = std::mem::replace(&mut founding.replaces, database.cluster_id.clone());
+    if !previous.is_empty() {
+        founding.replaced_earlier.push(previous);
+    }
+
+    let excess = founding
+        .replaced_earlier
+        .len()
+        .saturating_sub(MAX_REPLACED_IDS);
+    founding.replaced_earlier.drain(..excess);
+    Founding { unseen, ..founding }
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message;
+    use proto::v1::MemberList;
+
+    use super::*;
+
+    #[test]
+    fn rebuild_keeps_every_replaced_id_even_the_one_of_an_earlier_release() {
+        // Only the field `replaces`, with the id "a".
+        let mut founding = Founding::decode(&b"\x22\x01a"[..]).unwrap();
+        assert!(founding.has_replaced(b"a"));
+
+        for cluster_id in ["b", "c"] {
+            let database = StateResponse {
+                cluster_id: cluster_id.into(),
+                member_list: Some(MemberList {
+                    founding: Some(founding),
+                    ..MemberList::default()
+                }),
+                ..StateResponse::default()
+            };
+            founding = record(&database, 0, Vec::new());
+        }
+
+        assert_eq!(founding.replaces, "c");
+        let replaced = [b"a", b"b", b"c", b"d"].map(|id| founding.has_replaced(id));
+        assert_eq!(replaced, [true, true, true, false]);
     }
 }
