@@ -31,11 +31,12 @@ pub fn may_run_continuous_queries(local: &Introduction, peers: &[Introduction]) 
 && (local.database_release.is_empty() || undelivered(local, peers).is_empty())
 }
 
-/// Whether this node lacks entries while at least one peer is caught up.
+/// Whether this node lacks entries while at least one peer is caught up, and is among the `senders`.
 #[must_use]
-pub fn has_better_peer(local: &Introduction, peers: &[Introduction]) -> bool {
+pub fn has_better_peer(local: &Introduction, peers: &[Introduction], senders: &[String]) -> bool {
     let is_better = |other: &Introduction| {
-        is_caught_up(other, peers) && !local.behind.contains(&sender_address(other))
+        let address = sender_address(other);
+        is_caught_up(other, peers) && !local.behind.contains(&address) && senders.contains(&address)
     };
     !is_caught_up(local, peers) && peers.iter().any(is_better)
 }
@@ -59,6 +60,20 @@ mod tests {
         }
     }
 
+    fn has_better_sender(local: &Introduction, peers: &[Introduction]) -> bool {
+        let senders: Vec<String> = peers.iter().map(sender_address).collect();
+        has_better_peer(local, peers, &senders)
+    }
+
+    #[test]
+    fn peer_that_has_a_backlog_for_all_because_it_cannot_send_is_not_better() {
+        let local = node("a", true, &[]);
+        let peers = [node("b", true, &[]), node("c", true, &["a", "b"])];
+
+        assert!(has_better_sender(&local, &peers));
+        assert!(!has_better_peer(&local, &peers, &["b".to_string()]));
+    }
+
     #[test]
     fn lagging_node_may_not_run_continuous_queries() {
         let local = node("a", true, &[]);
@@ -71,11 +86,14 @@ mod tests {
             &local,
             &[idle.clone(), with_backlog.clone()]
         ));
-        assert!(has_better_peer(&local, &[idle, with_backlog.clone()]));
-        assert!(has_better_peer(&local, std::slice::from_ref(&with_backlog)));
+        assert!(has_better_sender(&local, &[idle, with_backlog.clone()]));
+        assert!(has_better_sender(
+            &local,
+            std::slice::from_ref(&with_backlog)
+        ));
         // Each node lacks entries that the other one has, so neither is better.
         let also_with_backlog = node("a", true, &["c"]);
-        assert!(!has_better_peer(
+        assert!(!has_better_sender(
             &also_with_backlog,
             std::slice::from_ref(&with_backlog)
         ));
@@ -104,8 +122,8 @@ mod tests {
     fn incomplete_node_runs_queries_if_no_peer_is_complete() {
         let local = node("a", false, &[]);
         assert!(may_run_continuous_queries(&local, &[node("b", false, &[])]));
-        assert!(!has_better_peer(&local, &[node("b", false, &[])]));
+        assert!(!has_better_sender(&local, &[node("b", false, &[])]));
         assert!(!may_run_continuous_queries(&local, &[node("b", true, &[])]));
-        assert!(has_better_peer(&local, &[node("b", true, &[])]));
+        assert!(has_better_sender(&local, &[node("b", true, &[])]));
     }
 }

@@ -56,6 +56,8 @@ struct PeerInfo {
     /// Raft has a connection of its own, so that other traffic cannot delay its heartbeats.
     raft_client: Option<(String, PeerRpcClient)>,
     last_heartbeat: Option<Heartbeat>,
+    /// When a heartbeat last arrived as a request of the peer, and not as its response to one of this node.
+    last_request_at: Option<Instant>,
     last_contact: Option<(Instant, Contact)>,
     /// Whether its replicator responded to the last attempt, or its database did without saying that it is empty.
     may_have_data: bool,
@@ -124,6 +126,7 @@ impl PeerDirectory {
             client: None,
             raft_client: None,
             last_heartbeat: None,
+            last_request_at: None,
             last_contact: None,
             may_have_data: false,
             clock_samples: ClockSamples::default(),
@@ -268,7 +271,7 @@ impl PeerDirectory {
         request
     }
 
-    /// Records a heartbeat from a peer.
+    /// Records a heartbeat from a peer. It has an `exchange` if it is a response.
     pub fn record_heartbeat(
         &self,
         introduction: Introduction,
@@ -285,8 +288,9 @@ impl PeerDirectory {
         if !introduction.replicator_addr.is_empty() {
             info.replicator_addr = Some(introduction.replicator_addr.clone());
         }
-        if let Some(exchange) = exchange {
-            info.clock_samples.add(exchange);
+        match exchange {
+            Some(exchange) => info.clock_samples.add(exchange),
+            None => info.last_request_at = Some(Instant::now()),
         }
         info.last_heartbeat = Some(Heartbeat {
             received_at: Instant::now(),
@@ -400,6 +404,20 @@ impl PeerDirectory {
             heartbeat.is_some_and(|heartbeat| heartbeat.received_at.elapsed() <= max_age)
         });
         heard.map(|(address, _)| address.clone()).collect()
+    }
+
+    /// The addresses of the peers that have themselves sent a heartbeat to this node within `max_age`.
+    #[must_use]
+    pub fn requested_within(&self, max_age: Duration) -> Vec<String> {
+        self.peers
+            .lock()
+            .iter()
+            .filter(|(_, info)| {
+                info.last_request_at
+                    .is_some_and(|at| at.elapsed() <= max_age)
+            })
+            .map(|(address, _)| address.clone())
+            .collect()
     }
 
     /// The offset of a peer's wall clock from this node's, in milliseconds.

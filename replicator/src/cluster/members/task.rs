@@ -18,6 +18,7 @@ use crate::cluster::formation::task::founding_id;
 use crate::database_monitor::refresh_state;
 use crate::heartbeat::caught_up;
 use crate::heartbeat::introduction::{has_started_raft, local_introduction};
+use crate::heartbeat::senders::sending_peers;
 use crate::node::Node;
 use crate::raft::RaftView;
 use crate::raft::types::{Raft, RaftNode};
@@ -120,8 +121,11 @@ fn handover_reason(node: &Node, database_downtime: Duration) -> Option<String> {
         return Some("the database of this node does not respond".to_string());
     }
     let has_database = node.database_status.state.borrow().is_some();
-    let has_better_peer =
-        caught_up::has_better_peer(&local_introduction(node), &node.live_cluster_peers());
+    let has_better_peer = caught_up::has_better_peer(
+        &local_introduction(node),
+        &node.live_cluster_peers(),
+        &sending_peers(node),
+    );
     (has_database && has_better_peer).then(|| {
         "this node lacks entries that its peers have, so continuous queries would miss points"
             .to_string()
@@ -416,6 +420,15 @@ async fn request_election(node: &Arc<Node>, attempt: usize) {
                 .then_some((heartbeat, member.cluster_addr.clone()))
         })
         .collect();
+
+    // Without a candidate that is known to send, any is worth a try.
+    let senders = sending_peers(node);
+    if candidates
+        .iter()
+        .any(|(_, address)| senders.contains(address))
+    {
+        candidates.retain(|(_, address)| senders.contains(address));
+    }
 
     let mut introductions = node.live_cluster_peers();
     introductions.push(local_introduction(node));
