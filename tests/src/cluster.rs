@@ -57,6 +57,20 @@ impl Cluster {
         cluster
     }
 
+    /// Configures nodes without starting them, each on a loopback address of its own. Their replicators have the default
+    /// port, at which a peer looks for them if it cannot ask their databases.
+    #[must_use]
+    pub fn on_own_addresses(count: usize) -> Self {
+        let addresses = (0..count).map(|_| {
+            let address = free_address();
+            let (_, port) = address.rsplit_once(':').expect("a port");
+            let [high, low] = port.parse::<u16>().expect("a port").to_be_bytes();
+            let ip = format!("127.2.{high}.{low}");
+            (format!("{ip}:{port}"), format!("{ip}:8087"))
+        });
+        Self::from_addresses(&addresses.collect::<Vec<_>>())
+    }
+
     /// Configures one node for each pair of database address and replicator address.
     fn from_addresses(addresses: &[(String, String)]) -> Self {
         let nodes = addresses.iter().map(|(address, replicator_address)| {

@@ -264,6 +264,12 @@ impl RouteBackends {
         }
     }
 
+    async fn migrate(&self, request: &mut HttpRequest) -> Result<HttpResponse, HttpError> {
+        let writes = self.write.unguarded();
+        let cluster = self.cluster.as_deref();
+        migration::handle(&self.migration, writes, &self.engine, cluster, request).await
+    }
+
     async fn query_flux(
         &self,
         request: &mut HttpRequest,
@@ -361,10 +367,7 @@ impl RouteBackends {
                 Box::pin(import::handle(self.write.clone(), request, engine)).await
             }
             RouteAction::Digest => Box::pin(backup::digest(&self.reads, engine, request)).await,
-            RouteAction::Migration => {
-                let writes = self.write.unguarded();
-                Box::pin(migration::handle(&self.migration, writes, engine, request)).await
-            }
+            RouteAction::Migration => Box::pin(self.migrate(request)).await,
             RouteAction::Console => console::page(&request.headers, self.console_enabled),
             RouteAction::Root => {
                 console::root(&request.headers, self.console_enabled, self.replaces_v2)

@@ -10,12 +10,12 @@ use process_tests::{Client, Cluster, Node, Reply, Sandbox, wait};
 const SWAP_DATABASES: &str =
     "ALTER DATABASE mine RENAME TO spare; ALTER DATABASE secret RENAME TO mine";
 
-fn post(node: &Node, user: &str, target: &str, body: &str) -> Reply {
+pub fn post(node: &Node, user: &str, target: &str, body: &str) -> Reply {
     let target = format!("{target}&u={user}&p=p");
     node.client().send("POST", &target, &[], body).unwrap()
 }
 
-fn run(node: &Node, statements: &str) -> String {
+pub fn run(node: &Node, statements: &str) -> String {
     let response = post(
         node,
         "root",
@@ -49,17 +49,22 @@ fn sandbox() -> Sandbox {
 }
 
 /// A request whose headers the node has accepted, and whose body is held back.
-struct PendingRequest {
+pub struct PendingRequest {
     stream: TcpStream,
     body: String,
 }
 
 impl PendingRequest {
-    fn begin(node: &Node, target: &str, body: &str) -> Self {
+    pub fn begin(node: &Node, target: &str, body: &str) -> Self {
+        Self::begin_with_headers(node, target, "", body)
+    }
+
+    /// Each line of `headers` ends with CRLF.
+    pub fn begin_with_headers(node: &Node, target: &str, headers: &str, body: &str) -> Self {
         let mut stream = TcpStream::connect(node.address()).unwrap();
         write!(
             stream,
-            "POST {target} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nExpect: 100-continue\r\n\
+            "POST {target} HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\nExpect: 100-continue\r\n{headers}\
              Content-Type: application/x-www-form-urlencoded\r\nContent-Length: {}\r\n\r\n",
             body.len()
         )
@@ -71,8 +76,13 @@ impl PendingRequest {
         Self { stream, body }
     }
 
-    fn finish(mut self) -> String {
-        self.stream.write_all(self.body.as_bytes()).unwrap();
+    pub fn send_body(&mut self) {
+        let body = std::mem::take(&mut self.body);
+        self.stream.write_all(body.as_bytes()).unwrap();
+    }
+
+    pub fn finish(mut self) -> String {
+        self.send_body();
         std::io::read_to_string(self.stream).unwrap()
     }
 }

@@ -8,6 +8,7 @@ mod authorization;
 mod first_admin;
 mod late_requests;
 mod private_files;
+mod replaced_credentials;
 mod secured_cluster;
 mod session;
 mod tls;

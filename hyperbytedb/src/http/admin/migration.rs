@@ -11,12 +11,14 @@ use migration_protocol::{
 };
 use points::columnar::{self, ColumnarOptions};
 use points::line_protocol::Precision;
+use replication::Cluster;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use services::write::{WriteError, WriteService};
 use storage::migration::{MigrationStep, VerifyScope};
 use storage::{Engine, StorageError};
 
+use super::current_admin;
 use crate::http::common::error::HttpError;
 use crate::http::common::request::HttpRequest;
 use crate::http::common::response::{HttpResponse, json};
@@ -28,9 +30,20 @@ pub async fn handle(
     service: &MigrationService,
     writes: &WriteService,
     engine: &Arc<Engine>,
+    cluster: Option<&Cluster>,
     request: &mut HttpRequest,
 ) -> Result<HttpResponse, HttpError> {
     let operation = route_table::id_segment(request.uri.path()).to_string();
+    let only_reads = matches!(
+        operation.as_str(),
+        "status" | "compare" | "digests" | "surplus"
+    );
+    if let Some(cluster) = cluster
+        && !only_reads
+    {
+        current_admin::confirm(cluster, request).await?;
+    }
+
     let scope = request
         .parameters
         .get("scope")

@@ -59,8 +59,12 @@ impl Management {
     /// When the request is invalid, a right is missing, or the cluster cannot agree on a change now.
     pub fn handle(&self, mut request: ApiRequest) -> Result<ApiResponse, ApiError> {
         if request.method != Method::GET && request.path != "setup" {
-            // A lagging node must not let a revoked token make a change for all nodes.
+            // A lagging node must not let a revoked token or a replaced password make a change for all nodes.
             self.changes.catch_up_for_change()?;
+            request
+                .identity
+                .check_password(&self.engine)
+                .map_err(|error| ApiError::new(ErrorCode::Unauthorized, error.to_string()))?;
             request.identity = self
                 .engine
                 .with_schema(|schema| request.identity.refreshed(schema));

@@ -18,6 +18,8 @@ pub enum Forbidden {
         "error authorizing query: an admin user was created after this request arrived; log in"
     )]
     AdminCreated,
+    #[error("authorization failed: the password of this request is no longer valid; log in again")]
+    PasswordRevoked,
     #[error(
         "error authorizing query: {user} not authorized to execute statement '{statement}', requires {privilege}"
     )]

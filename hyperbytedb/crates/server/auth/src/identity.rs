@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use query::context::DatabaseAccess;
 use storage::{
-    Action, Bucket, Permission, PermissionScope, Privilege, ResourceId, ResourceType, Schema,
-    TaskOwner, Token, User, Version,
+    Action, Bucket, Engine, Permission, PermissionScope, Privilege, ResourceId, ResourceType,
+    Schema, TaskOwner, Token, User, Version,
 };
 
 use super::rights::{Rights, privilege_allows};
+use super::{CheckedPassword, Forbidden};
 
 /// How a user was authenticated.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -36,6 +37,7 @@ pub struct AuthenticatedUser {
     /// Distinguishes the user from a later one with the same name.
     pub created: Version,
     pub login: Login,
+    pub password: CheckedPassword,
     pub rights: Rights,
 }
 
@@ -49,6 +51,7 @@ impl AuthenticatedUser {
             privileges: BTreeMap::new(),
             created: Version::ZERO,
             login: Login::Password,
+            password: CheckedPassword::default(),
             rights: Rights::default(),
         }
     }
@@ -60,6 +63,7 @@ impl AuthenticatedUser {
             privileges: user.privileges.clone(),
             created: user.created,
             login,
+            password: CheckedPassword::default(),
             rights: Rights::for_user(user, schema),
         };
         if let Login::SharedPassword { login_id } = authenticated.login
@@ -100,6 +104,7 @@ impl AuthenticatedUser {
                 id: token.id,
                 hash: token.hash.clone(),
             },
+            password: CheckedPassword::default(),
             rights,
         })
     }
@@ -151,12 +156,30 @@ impl Identity {
             }
             _ => return self.clone(),
         };
-        let current = previous.current(schema);
-        Identity::User(Arc::new(current.unwrap_or_else(|| AuthenticatedUser {
-            created: previous.created,
-            login: previous.login.clone(),
-            ..AuthenticatedUser::unprivileged(&previous.name)
-        })))
+        let mut current = previous
+            .current(schema)
+            .unwrap_or_else(|| AuthenticatedUser {
+                created: previous.created,
+                login: previous.login.clone(),
+                ..AuthenticatedUser::unprivileged(&previous.name)
+            });
+        current.password = previous.password.clone();
+        Identity::User(Arc::new(current))
+    }
+
+    /// Checks that the password or session of a request would still be accepted. Call it after catching up with the
+    /// cluster, and only before the request's first change, which may be of that very password. A user who was dropped
+    /// passes, and has no rights once [refreshed](Self::refreshed). May block.
+    ///
+    /// # Errors
+    /// When the password has been replaced, or its login deactivated.
+    pub fn check_password(&self, engine: &Engine) -> Result<(), Forbidden> {
+        match self {
+            Identity::User(user) if user.password.is_revoked(engine) => {
+                Err(Forbidden::PasswordRevoked)
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Returns true if both are the same user or the same token, and not merely users with the same name.

@@ -12,6 +12,7 @@
 //! databases deny such a token, so code that does not know policies lets nobody in.
 
 mod authorize;
+mod checked_password;
 mod credentials;
 mod equal_logins;
 mod error;
@@ -32,6 +33,7 @@ mod users;
 pub use authorize::{
     Forbidden, authorize, authorize_statement, may_read, may_see_query, may_use_policy, may_write,
 };
+pub use checked_password::CheckedPassword;
 pub use credentials::{Credentials, SESSION_COOKIE, header_token, session_key};
 pub use error::AuthError;
 pub use identity::{AuthenticatedUser, Identity, Login};

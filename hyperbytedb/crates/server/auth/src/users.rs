@@ -266,16 +266,17 @@ impl Authenticator {
         } else {
             other.created
         };
-        self.engine.with_schema(|schema| {
+        let shared = self.engine.with_schema(|schema| {
             let user = schema.user(name).ok();
-            let user = user.filter(|user| user.created == created);
+            let user = user.filter(|user| user.created == created)?;
             let login = Login::SharedPassword { login_id: login.id };
-            Ok(AuthenticatedUser::for_user(
-                user.ok_or(AuthError::Failed)?,
-                login,
-                schema,
-            ))
-        })
+            Some(AuthenticatedUser::for_user(user, login, schema))
+        });
+
+        let mut shared = shared.ok_or(AuthError::Failed)?;
+        shared.password = authenticated.password;
+        shared.password.add(second, password, &other_hash);
+        Ok(shared)
     }
 
     /// Returns the hash that the password matched, and the user.
@@ -293,9 +294,11 @@ impl Authenticator {
         if !is_valid {
             return Err(AuthError::Failed);
         }
-        let Some((hash, authenticated)) = account else {
+        let Some((hash, mut authenticated)) = account else {
             return Err(AuthError::Failed);
         };
+        authenticated.password.add(user, password, &hash);
+
         if self.passwords.try_begin_rehash(user, password, &hash) {
             let name = user.to_string();
             let password = password.to_string();
@@ -359,7 +362,9 @@ impl Authenticator {
                         .ok()
                         .filter(|user| schema.may_log_in(user));
                     let user = user.filter(|user| self.sessions.belongs_to(&session, user))?;
-                    Some(AuthenticatedUser::for_user(user, Login::Session, schema))
+                    let mut user = AuthenticatedUser::for_user(user, Login::Session, schema);
+                    user.password.add_session(session, self.sessions.clone());
+                    Some(user)
                 })
             });
         let identity = user.map(|user| Identity::User(Arc::new(user)));

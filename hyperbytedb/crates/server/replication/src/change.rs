@@ -25,9 +25,11 @@ const ELECTION_WAIT: Duration = Duration::from_secs(8);
 /// The error for schema changes on a cluster member that runs standalone. The other nodes would not learn of them, and
 /// the schemas would diverge permanently.
 const STANDALONE_MEMBER_ERROR: &str = "this node belongs to a cluster, so schema changes must reach all its nodes: \
-                          set cluster.enabled = true and start its replicator; to continue \
-                          without the other nodes, make it a single-node cluster (hyperbytedb-replicator \
-                          --force-new-cluster)";
+    set cluster.enabled = true, restart it, and start its replicator. To go on without the other nodes, then run \
+    `hyperbytedb cluster remove-node ID` with this node's id, unless they are gone for good. After that, stop the \
+    replicator, empty cluster.peers, run `hyperbytedb-replicator --force-new-cluster --config FILE`, and restart both \
+    processes. This node then gets no more of the others' writes. If `hyperbytedb cluster status` still lists one of \
+    them, run `hyperbytedb cluster remove-node ID ADDRESS` for it";
 
 /// Applies schema changes: on this node if it is standalone, otherwise on all nodes of its cluster in the same order.
 #[derive(Clone)]
@@ -198,7 +200,7 @@ impl Cluster {
     }
 
     /// Like [`Cluster::catch_up`], but waits for a leader election for as long as a schema change would.
-    async fn catch_up_for_change(&self) -> Result<(), ReplicationError> {
+    pub(super) async fn catch_up_for_change(&self) -> Result<(), ReplicationError> {
         let deadline = Instant::now() + ELECTION_WAIT;
         loop {
             match self.catch_up().await {

@@ -3,10 +3,10 @@
 use std::convert::Infallible;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use parking_lot::Mutex;
-use proto::v1::ReadIndexRequest;
+use proto::v1::{NodeState, PeerStatus, RaftRole, ReadIndexRequest};
 use tokio::sync::SetOnce;
 
 use super::cluster::Cluster;
@@ -54,6 +54,34 @@ impl Cluster {
     pub async fn catch_up(&self) -> Result<(), ReplicationError> {
         // Boxed, because otherwise the future of every write would have to reserve space for it.
         Box::pin(self.confirm(self.read_index())).await
+    }
+
+    /// Catches up, and waits for an election if needed. Without a leader, it is enough that every peer has reported since
+    /// the call, and none has a later schema. This is for repairs, which need all members but no leader.
+    ///
+    /// # Errors
+    /// When neither shows that this node's schema is current.
+    pub async fn catch_up_or_compare(&self) -> Result<(), ReplicationError> {
+        let called_at = SystemTime::now();
+        let Err(error) = self.catch_up_for_change().await else {
+            return Ok(());
+        };
+
+        let has_nothing_newer = |peer: &PeerStatus| {
+            UNIX_EPOCH + Duration::from_millis(peer.last_heartbeat_ms) > called_at
+                && peer.state() != NodeState::Disconnected
+                && peer.schema_index <= self.applied_index()
+        };
+        let is_current = self.status().await.is_ok_and(|status| {
+            // `cluster.peers` may list an address at which no member has ever been.
+            let knows_members = status.membership_index > 0;
+            status
+                .peers
+                .iter()
+                .filter(|peer| !knows_members || peer.raft_id != 0 || peer.raft() != RaftRole::None)
+                .all(has_nothing_newer)
+        });
+        if is_current { Ok(()) } else { Err(error) }
     }
 
     /// The index of the last change that this node has applied.

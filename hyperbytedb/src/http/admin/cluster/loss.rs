@@ -6,6 +6,7 @@ use replication::Cluster;
 
 use super::membership::parse_json_body;
 use crate::http::admin::backup::check_exists;
+use crate::http::admin::current_admin;
 use crate::http::common::error::HttpError;
 use crate::http::common::request::HttpRequest;
 
@@ -23,6 +24,7 @@ pub(super) async fn accept(
         database: text("db")?,
         measurement: text("measurement")?,
     };
+    current_admin::confirm(cluster, request).await?;
     check_exists(&cluster.engine, &name.database, None)?;
 
     let response = cluster.replicator.clone().accept_loss(name.clone()).await;

@@ -9,6 +9,7 @@ use replication::{Cluster, ReplicationError};
 use serde_json::Value;
 
 use super::non_empty;
+use crate::http::admin::current_admin;
 use crate::http::common::error::HttpError;
 use crate::http::common::request::HttpRequest;
 
@@ -56,6 +57,14 @@ pub async fn add_node(
     if addr.is_empty() {
         return Err(HttpError::Body("addr: expected host:port".to_string()));
     }
+
+    // A node that has moved cannot catch up until this very request has told the leader where it is.
+    if node_id == cluster.config.node_id && addr == cluster.config.cluster_addr {
+        current_admin::check(&cluster.engine, request)?;
+    } else {
+        current_admin::confirm(cluster, request).await?;
+    }
+
     let member = ListedMember {
         node_id,
         cluster_addr: addr.clone(),
@@ -84,6 +93,8 @@ pub async fn remove_node(
     let body = parse_json_body(request).await?;
     let node_id = parse_node_id(&body)?;
     let wants_progress = parse_flag(&body, "progress")?;
+    current_admin::confirm(cluster, request).await?;
+
     let request = ChangeMembersRequest {
         change: Some(Change::Remove(node_id)),
         remove_addr: body["addr"].as_str().unwrap_or_default().to_string(),

@@ -205,7 +205,7 @@ impl QueryService {
     }
 
     /// Catches up with the cluster if a user's statements include a change. A lagging node may authorize reads with
-    /// stale privileges, but it must not let a dropped user make cluster-wide changes.
+    /// stale privileges, but it must not let a dropped user or a replaced password make cluster-wide changes.
     pub(super) fn refresh_privileges(
         &self,
         identity: &Identity,
@@ -221,9 +221,10 @@ impl QueryService {
         if changes.all(|change| schema::creates_existing_database(change, &self.changes)) {
             // Without a majority these statements change nothing, so stale privileges do no harm.
             let _unavailable = self.changes.catch_up();
-            return Ok(());
+        } else {
+            self.changes.catch_up_for_change()?;
         }
-        Ok(self.changes.catch_up_for_change()?)
+        Ok(identity.check_password(&self.engine)?)
     }
 
     /// Authorizes a statement that is about to run.
