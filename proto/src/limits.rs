@@ -13,6 +13,8 @@ pub const MAX_CHUNK_BYTES: usize = 1 << 20;
 pub const MAX_CHANGE_BYTES: usize = 32 << 20;
 /// The maximum number of unprocessed bytes in a `Follow` stream.
 pub const FOLLOW_WINDOW_BYTES: u64 = 8 << 20;
+/// Milliseconds that an entry waits for a peer before it goes to the hint log, and heartbeats report it as a backlog.
+pub const HINT_DELAY_MS: u64 = 2000;
 /// The maximum number of entries in an `Apply` request.
 pub const MAX_APPLY_ENTRIES: usize = 1024;
 /// The maximum number of watermarks in one message. The same limit applies to gaps.

@@ -19,8 +19,6 @@ use crate::wal_reader::{follow, progress};
 
 /// The size in bytes of the in-memory buffer for this node's entries, which all pipelines share.
 const RING_BYTES: usize = 64 << 20;
-/// Milliseconds that an entry waits for a peer before it goes to the hint log.
-const HINT_DELAY_MS: u64 = 2000;
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Replicates the current WAL of the database, and the hints that remain from earlier ones.
@@ -151,7 +149,7 @@ fn replicate_wal(
     async move {
         let limits = QueueLimits {
             ring_bytes: RING_BYTES,
-            hint_delay_ms: HINT_DELAY_MS,
+            hint_delay_ms: proto::limits::HINT_DELAY_MS,
             hints_enabled: node.config.hinted_handoff.enabled,
         };
         let node_id = NodeId(node.config.cluster.node_id);

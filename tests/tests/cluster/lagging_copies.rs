@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 use std::{fs, thread};
 
 use process_tests::client::url_encode;
@@ -234,6 +235,61 @@ fn select_into_fails_even_in_csv_if_the_member_with_the_missing_writes_falls_sil
 
     assert_eq!(reply.status, 400);
     assert_mentions(&reply.text(), "the copy may be incomplete");
+}
+
+#[test]
+fn select_into_waits_for_the_backlog_of_a_live_peer_but_not_for_a_disconnected_member() {
+    let (mut cluster, link) = start_cluster(LONG_WAIT);
+    cluster.nodes[1].kill_replicator();
+    // A replicator that has never heard from a member need not wait to take it for disconnected.
+    let lagging = &mut cluster.nodes[LAGGING];
+    lagging.kill();
+    // Its wait then leaves a busy peer more time to report the backlog.
+    lagging
+        .sandbox
+        .set("cluster", "heartbeat_interval_secs", "2");
+    lagging.start();
+    cluster.create_database_via(LAGGING, "other");
+    let client = cluster.client(LAGGING);
+
+    let copy = &results(client, COPY)[0];
+    assert_eq!(copy["series"][0]["values"][0][1], 100, "{copy}");
+    assert_mentions(&copy["messages"].to_string(), &cluster.nodes[1].address);
+
+    write_late(&cluster, &link, &daily_points(1..4));
+    let error = results(client, COPY)[0]["error"].to_string();
+    assert_mentions(&error, "the copy may be incomplete");
+}
+
+#[test]
+fn consecutive_copies_share_one_wait_and_its_warning_until_another_statement() {
+    /// With heartbeats every second.
+    const WAIT: Duration = Duration::from_secs(4);
+    // A wait for each would outlast the client's patience.
+    const COPIES: usize = 20;
+    let (mut cluster, _link) = start_cluster(LONG_WAIT);
+    // A leader without its database would cause an election.
+    let leader = cluster.leader();
+    cluster.nodes[(leader + 1) % 3].kill_database();
+    let warnings = |statements: &[&str]| -> Vec<bool> {
+        let results = results(cluster.client(leader), &statements.join("; "));
+        (0..statements.len())
+            .map(|index| {
+                results[index]["messages"]
+                    .to_string()
+                    .contains("may lack points")
+            })
+            .collect()
+    };
+
+    assert_eq!(warnings(&[COPY; COPIES]), [true; COPIES]);
+
+    let started = Instant::now();
+    assert_eq!(warnings(&[COPY, COUNT, COPY]), [true, false, true]);
+    assert!(
+        started.elapsed() >= 2 * WAIT,
+        "the last copy has not waited"
+    );
 }
 
 #[test]

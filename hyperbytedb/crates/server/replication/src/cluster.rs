@@ -11,10 +11,10 @@ use hyper_util::rt::TokioIo;
 use parking_lot::Mutex;
 use proto::ClusterError;
 use proto::config::{self, REPLICATOR_SOCKET};
-use proto::limits::MAX_MESSAGE_BYTES;
+use proto::limits::{HINT_DELAY_MS, MAX_MESSAGE_BYTES};
 use proto::member::Duty;
 use proto::v1::replicator_client::ReplicatorClient;
-use proto::v1::{PeerProgress, StatusRequest, StatusResponse};
+use proto::v1::{NodeState, PeerProgress, PeerStatus, StatusRequest, StatusResponse};
 use storage::{Engine, Version};
 use tokio::net::{TcpStream, UnixStream};
 use tokio::sync::watch;
@@ -311,6 +311,19 @@ impl Cluster {
     /// Waits for the writes that any member has acknowledged before this call. Gives up after the time in which a silent
     /// member counts as disconnected, and then names the nodes that may still have some.
     pub async fn wait_for_earlier_writes(&self) -> Option<String> {
+        self.wait_for_writes(self.config.peer_timeout()).await
+    }
+
+    /// Like [`Cluster::wait_for_earlier_writes`], but while a member is disconnected, whose confirmation will not come,
+    /// waits only until the others would have reported a backlog.
+    pub async fn wait_for_writes_of_live_members(&self) -> Option<String> {
+        let heartbeat = Duration::from_secs(self.config.heartbeat_interval_secs);
+        let hint_delay = Duration::from_millis(HINT_DELAY_MS);
+        self.wait_for_writes(hint_delay.saturating_add(heartbeat.saturating_mul(2)))
+            .await
+    }
+
+    async fn wait_for_writes(&self, timeout_in_outage: Duration) -> Option<String> {
         let version = self.engine.next_version();
         let started = Instant::now();
         loop {
@@ -319,11 +332,26 @@ impl Cluster {
             let nodes = self
                 .undelivered_from(version)
                 .or_else(|| is_uninformed.then(|| "other nodes".to_string()))?;
-            if started.elapsed() >= self.config.peer_timeout() {
+
+            let waited = started.elapsed();
+            if waited >= self.config.peer_timeout()
+                || waited >= timeout_in_outage && self.has_disconnected_peer().await
+            {
                 return Some(nodes);
             }
             tokio::time::sleep(DELIVERY_POLL_INTERVAL).await;
         }
+    }
+
+    /// Returns true if either process of a peer is known to be down.
+    async fn has_disconnected_peer(&self) -> bool {
+        if self.progress.borrow().peers.iter().any(|peer| !peer.alive) {
+            return true;
+        }
+
+        let is_disconnected = |peer: &PeerStatus| peer.state() == NodeState::Disconnected;
+        let status = self.status().await;
+        status.is_ok_and(|status| status.peers.iter().any(is_disconnected))
     }
 
     /// Records that a name was dropped.

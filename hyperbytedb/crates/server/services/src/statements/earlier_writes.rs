@@ -2,6 +2,8 @@
 //!
 //! The original is often dropped next, and that drop also removes the points that had not reached this node. The wait
 //! takes seconds even in a healthy cluster, so statements with a time condition, which scripts send in loops, skip it.
+//! Consecutive copies in a request share one wait. Any other statement may take long, or tell the client of later
+//! writes, so the copy after it waits again.
 //!
 //! The statement copies whatever the outcome. Only an error stops a `DROP` that follows, so it fails if this node knows
 //! that it is stale. A member that is merely silent causes a warning, so that scripts keep working during an outage.
@@ -26,8 +28,11 @@ static PAUSED_STATEMENTS: Semaphore = Semaphore::const_new(MAX_PAUSED_STATEMENTS
 const ADVICE: &str = "keep the original, and repeat the statement when `hyperbytedb cluster status --wait-equal 60` succeeds";
 
 /// What a node knows about the writes that were acknowledged before a statement.
+#[derive(Clone, Default)]
 pub enum EarlierWrites {
-    /// They have arrived, or the statement does not wait for them.
+    /// The statement does not wait for them.
+    #[default]
+    NotAwaited,
     NoneMissing,
     Unconfirmed {
         nodes: String,
@@ -38,19 +43,23 @@ pub enum EarlierWrites {
 }
 
 impl EarlierWrites {
-    /// Blocks if the statement needs them, and releases `permit` meanwhile.
+    /// Blocks if the statement needs them and the `previous` one has not waited, and releases `permit` meanwhile.
     ///
     /// # Errors
     /// When the statement is killed or times out. The request may then be left without its slot.
     pub fn wait(
         statement: &Statement,
+        previous: &Self,
         cluster: Option<&Cluster>,
         permit: Option<&mut QueryPermit>,
         context: &QueryContext,
     ) -> Result<Self, QueryError> {
         let Some(cluster) = cluster.filter(|_| copies_all_times(statement)) else {
-            return Ok(Self::NoneMissing);
+            return Ok(Self::NotAwaited);
         };
+        if !matches!(previous, Self::NotAwaited) {
+            return Ok(previous.clone());
+        }
 
         Handle::current().block_on(async {
             tokio::select! {
@@ -66,7 +75,7 @@ impl EarlierWrites {
     async fn wait_for_delivery(cluster: &Cluster) -> Self {
         // The replicator forgets the backlog of a peer that falls silent during the wait.
         let had_backlog = !cluster.progress.borrow().backlog.is_zero();
-        let Some(nodes) = cluster.wait_for_earlier_writes().await else {
+        let Some(nodes) = cluster.wait_for_writes_of_live_members().await else {
             return Self::NoneMissing;
         };
 
@@ -84,7 +93,7 @@ impl EarlierWrites {
             Self::Unconfirmed { nodes } => Some(format!(
                 "the copy may lack points that were written to {nodes}: {ADVICE}"
             )),
-            Self::NoneMissing | Self::Missing { .. } => None,
+            Self::NotAwaited | Self::NoneMissing | Self::Missing { .. } => None,
         }
     }
 
@@ -97,7 +106,7 @@ impl EarlierWrites {
             Self::Missing { reason } => Err(QueryError::WriteRejected(format!(
                 "the copy may be incomplete (written={written}): {reason}; {ADVICE}"
             ))),
-            Self::NoneMissing | Self::Unconfirmed { .. } => Ok(()),
+            Self::NotAwaited | Self::NoneMissing | Self::Unconfirmed { .. } => Ok(()),
         }
     }
 }

@@ -91,6 +91,8 @@ struct RequestExecution<'a> {
     row_limit: RowLimit,
     /// An earlier statement has returned rows.
     has_rows: bool,
+    /// What the wait of the current statement has found.
+    earlier_writes: EarlierWrites,
     /// The error that fails the whole response.
     failure: Option<StatementError>,
 }
@@ -215,6 +217,7 @@ impl<'a> RequestExecution<'a> {
             inline_limits,
             row_limit: RowLimit::new(request.row_limit),
             has_rows: false,
+            earlier_writes: EarlierWrites::default(),
             failure: None,
         }
     }
@@ -362,8 +365,9 @@ impl<'a> RequestExecution<'a> {
 
         // Before planning, because these writes may bring new measurements and fields.
         let cluster = service.changes.cluster();
-        let earlier_writes =
-            EarlierWrites::wait(statement, cluster, self.stream.permit(), context)?;
+        let slot = self.stream.permit();
+        self.earlier_writes =
+            EarlierWrites::wait(statement, &self.earlier_writes, cluster, slot, context)?;
 
         let schema = service.schema_for(&self.permit);
         let scope = self.permit.scope.clone();
@@ -373,7 +377,7 @@ impl<'a> RequestExecution<'a> {
         let qualified = self.qualify_statement(statement, context)?;
         let statement = qualified.as_ref();
 
-        let messages = &self.messages(statement, &earlier_writes);
+        let messages = &self.messages(statement);
         let identity = &self.permit.identity;
         let output = match statement_kind(statement).executor {
             StatementExecutor::Change => {
@@ -392,7 +396,7 @@ impl<'a> RequestExecution<'a> {
             StatementExecutor::Query => match statement {
                 Statement::Select(select) if select.target.is_some() => {
                     let written = into::store(service, select, &self.permit, context)?;
-                    earlier_writes.check_copy(written)?;
+                    self.earlier_writes.check_copy(written)?;
                     into::written_count_output(written)
                 }
                 _ => {
@@ -519,12 +523,8 @@ impl<'a> RequestExecution<'a> {
     }
 
     /// The warnings about a statement that is about to run.
-    fn messages(
-        &self,
-        statement: &Statement,
-        earlier_writes: &EarlierWrites,
-    ) -> Vec<ResultMessage> {
-        let mut warnings = Vec::from_iter(earlier_writes.warning());
+    fn messages(&self, statement: &Statement) -> Vec<ResultMessage> {
+        let mut warnings = Vec::from_iter(self.earlier_writes.warning());
         // As in InfluxDB.
         if self.request.read_only && statement_kind(statement).effect == StatementEffect::Changes {
             warnings.push(format!(
