@@ -51,6 +51,8 @@ pub enum AppError {
     },
     #[error("{0}")]
     Disk(String),
+    #[error(transparent)]
+    Rebuild(#[from] formation::rebuild::RebuildError),
 }
 
 /// A running replicator. Dropping it stops it.
@@ -197,10 +199,10 @@ impl Drop for App {
     }
 }
 
-/// Bootstraps a new cluster with the schema of this node's database, see [`formation::standalone::bootstrap`].
+/// Bootstraps a new cluster with the schema of this node's database, see [`formation::rebuild`].
 ///
 /// # Errors
-/// When the database does not respond, or a directory cannot be written.
+/// When the other nodes speak against it, the database does not respond, or a directory cannot be written.
 pub fn force_new_cluster(
     config: Config,
     environment: Environment,
@@ -219,11 +221,10 @@ async fn bootstrap_standalone(config: Config, environment: Environment) -> Resul
         environment.clock,
     );
     let raft_log = LogStore::new(environment.raft, node.alarms.fatal.clone());
-    let result = formation::standalone::bootstrap(&node, &directory, &raft_log, Vec::new()).await;
-    result.map_err(|error| AppError::Disk(error.to_string()))?;
+    formation::rebuild::run(&node, &directory, &raft_log).await?;
     tracing::warn!(
-        "node {} is now the only member of a new cluster: start its replicator, and the other nodes with empty \
-         directories",
+        "node {} is now the only member of a new cluster: start its replicator. Its old members can only join with \
+         empty directories, which loses the writes that only they have (docs/damage.md)",
         node.config.cluster.node_id
     );
     Ok(())

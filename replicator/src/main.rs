@@ -30,7 +30,8 @@ struct Arguments {
     ///
     /// The new cluster has the schema and data of this node's database. Use this for the last remaining node. All
     /// other nodes must rejoin with empty directories. The database must be running, and the replicator must be
-    /// stopped.
+    /// stopped. It is refused while the other nodes have a leader with a majority, or have data and this node has never
+    /// joined them.
     #[arg(long)]
     force_new_cluster: bool,
 }

@@ -3,5 +3,6 @@
 pub mod founding;
 mod lost_majority;
 pub mod plan;
+pub mod rebuild;
 pub mod standalone;
 pub mod task;

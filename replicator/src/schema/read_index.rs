@@ -55,6 +55,7 @@ pub async fn peer_read_index(
 
     let message = PeerReadIndexRequest {
         sender: Some(node.sender()),
+        may_forward: false,
     };
     let response = client
         .read_index(node.directory.request(message, timeout))

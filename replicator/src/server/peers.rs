@@ -219,8 +219,14 @@ impl Peer for PeerService {
         &self,
         request: Request<PeerReadIndexRequest>,
     ) -> Result<Response<PeerReadIndexResponse>, Status> {
-        let raft = self.raft_if_leader(request.into_inner().sender.as_ref())?;
-        let index = read_index::local_read_index(&raft).await?;
+        let message = request.into_inner();
+        let index = if message.may_forward {
+            self.check_sender(message.sender.as_ref())?;
+            read_index::read_index(&self.node).await?
+        } else {
+            let raft = self.raft_if_leader(message.sender.as_ref())?;
+            read_index::local_read_index(&raft).await?
+        };
         Ok(Response::new(PeerReadIndexResponse { index }))
     }
 

@@ -227,10 +227,23 @@ impl ClusterNode {
     /// Makes this node the only member of a new cluster, and restarts its replicator.
     pub fn force_new_cluster(&mut self) {
         self.kill_replicator();
+        tools::run(&mut self.new_cluster_command());
+        self.start_replicator();
+    }
+
+    /// Runs a `--force-new-cluster` that must fail, and returns its message. The replicator must be stopped.
+    #[must_use]
+    pub fn refusal_of_new_cluster(&self) -> String {
+        let output = self.new_cluster_command().output().expect("the command");
+        assert!(!output.status.success(), "{output:?}");
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    }
+
+    fn new_cluster_command(&self) -> Command {
         let arguments = ["--force-new-cluster", "--config"];
         let mut command = self.sandbox.command_for(&binary::replicator(), &arguments);
-        tools::run(command.arg(self.sandbox.write_config()));
-        self.start_replicator();
+        command.arg(self.sandbox.write_config());
+        command
     }
 
     /// Exports databases and empties the node, as "Bring a node back" in `docs/membership.md` says. Returns the files.

@@ -264,7 +264,18 @@ fn check_cluster_setup(root: &Path) {
     let _output = machines.run(1, backup);
     machines.run_blocks(&page_blocks("docs/membership.md"));
     machines.run_blocks(&blocks[proxy_index..]);
-    machines.run_blocks(&page_blocks("docs/damage.md"));
+
+    let blocks = page_blocks("docs/damage.md");
+    let rebuild_index = blocks
+        .iter()
+        .position(|block| block.text.contains("--force-new-cluster"))
+        .unwrap();
+    machines.run_blocks(&blocks[..rebuild_index]);
+    // A rebuild is refused beside a healthy majority.
+    for machine in [2, 3] {
+        let _stopped = machines.run(machine, "systemctl stop hyperbytedb-replicator");
+    }
+    machines.run_blocks(&blocks[rebuild_index..]);
     // The last blocks formed a new cluster from the data of one node.
     let change = "until hyperbytedb query 'CREATE DATABASE anew'; do sleep 0.1; done; \
                   hyperbytedb cluster status --wait-equal 60";
