@@ -1,0 +1,123 @@
+//! `--force-new-cluster` beside the other nodes of the old cluster.
+
+use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
+use process_tests::{Cluster, wait};
+
+use crate::{COUNT, assert_mentions, points, start_with_points};
+
+fn start(count: usize) -> Cluster {
+    let mut cluster = Cluster::on_own_addresses(count);
+    cluster.set("cluster", "heartbeat_interval_secs", "1");
+    start_with_points(cluster)
+}
+
+#[track_caller]
+fn assert_serves(node: &ClusterNode, count: u64) {
+    node.wait_for_state("member");
+    assert_eq!(node.client().rows("d", COUNT)[0][1], count);
+}
+
+#[test]
+fn member_goes_on_alone_beside_a_healthy_majority_only_after_its_removal() {
+    let mut cluster = start(3);
+    // The others have no leader at first.
+    let leaver = cluster.leader();
+    let removal = format!("cluster remove-node {}", leaver + 1);
+    let node = &mut cluster.nodes[leaver];
+    node.kill();
+    node.run_standalone(|node| {
+        node.client().write("d", &points(100..150));
+        let reply = node.client().try_query("", "CREATE DATABASE e").unwrap();
+        assert_mentions(&reply.text(), "cluster remove-node");
+    });
+
+    node.sandbox.set("cluster", "peers", "\"\"");
+    node.start_database();
+    let refusal = node.refusal_of_new_cluster();
+    assert_mentions(&refusal, &removal);
+    assert_mentions(&refusal, "stop their replicators");
+
+    node.start_replicator();
+    cluster.wait_until_settled();
+    cluster.nodes[leaver].run(&removal);
+    cluster.nodes[leaver].force_new_cluster();
+    cluster.create_database_via(leaver, "alone");
+    cluster.create_database_via((leaver + 1) % 3, "together");
+    for node in &cluster.nodes {
+        assert_serves(node, 150);
+    }
+    wait::eventually(RECOVERY_TIMEOUT, || {
+        assert_eq!(cluster.nodes[leaver].problems(), [""; 0]);
+    });
+}
+
+#[test]
+fn member_with_another_secret_founds_no_cluster_beside_a_running_replicator() {
+    let mut cluster = Cluster::on_own_addresses(2);
+    cluster.set("cluster", "secret", "\"shared\"");
+    let mut cluster = cluster.start_all();
+    let node = &mut cluster.nodes[1];
+    node.kill();
+    node.sandbox.set("cluster", "secret", "\"mistyped\"");
+    node.start_database();
+
+    assert_mentions(&node.refusal_of_new_cluster(), "stop that replicator");
+
+    cluster.nodes[0].kill_replicator();
+    cluster.nodes[1].force_new_cluster();
+    cluster.create_database_via(1, "rebuilt");
+}
+
+#[test]
+fn emptied_node_founds_no_cluster_beside_the_peer_that_has_the_data() {
+    let mut cluster = start(2);
+    cluster.nodes[1].wipe();
+    cluster.nodes[1].start_database();
+
+    let refusal = cluster.nodes[1].refusal_of_new_cluster();
+    assert_mentions(&refusal, &cluster.nodes[0].address);
+    assert_mentions(
+        &refusal,
+        "run this command on the node with the newest data",
+    );
+
+    cluster.nodes[1].start_replicator();
+    cluster.nodes[0].force_new_cluster();
+    cluster.wait_for_count(COUNT, 100);
+}
+
+#[test]
+fn cluster_of_two_is_rebuilt_beside_its_leader_which_has_just_lost_its_majority() {
+    let mut cluster = start(2);
+    let leader = cluster.leader();
+
+    cluster.nodes[1 - leader].force_new_cluster();
+
+    cluster.nodes[leader].wait_for_state("excluded");
+    assert_serves(&cluster.nodes[1 - leader], 100);
+}
+
+#[test]
+fn cluster_that_was_rebuilt_twice_does_not_yield_to_its_first_members() {
+    let mut cluster = start(3);
+    cluster.nodes[1..]
+        .iter_mut()
+        .for_each(ClusterNode::kill_replicator);
+    for name in ["first", "second"] {
+        cluster.nodes[0].force_new_cluster();
+        cluster.create_database_via(0, name);
+    }
+    cluster.client(0).write("d", &points(100..150));
+
+    // The old members are two when they meet the rebuilt node.
+    cluster.nodes[0].kill_replicator();
+    cluster.nodes[1..]
+        .iter_mut()
+        .for_each(ClusterNode::start_replicator);
+    cluster.create_database_via(1, "old");
+    cluster.nodes[0].start_replicator();
+
+    cluster.nodes[1].wait_for_state("excluded");
+    cluster.nodes[2].wait_for_state("excluded");
+    assert_serves(&cluster.nodes[0], 150);
+}
