@@ -31,7 +31,7 @@ impl StoreError {
     /// Returns true if other files of the store would fail in the same way.
     #[must_use]
     pub fn is_unreachable(&self) -> bool {
-        matches!(self, Self::Bucket(BucketError::Unreachable { .. }))
+        matches!(self, Self::Bucket(error) if error.is_unreachable())
     }
 }
 

@@ -10,6 +10,10 @@ use certificates::CertificateProblem;
 /// The code that a service returns to a machine with a wrong clock.
 const CLOCK_SKEW_CODE: &str = "RequestTimeTooSkewed";
 
+const REQUEST_TIMEOUT: u16 = 408;
+const CONTENT_TOO_LARGE: u16 = 413;
+const TOO_MANY_REQUESTS: u16 = 429;
+
 /// The reason why an object cannot be written or read.
 #[derive(Debug, thiserror::Error)]
 pub enum BucketError {
@@ -17,11 +21,24 @@ pub enum BucketError {
     Rejected {
         action: &'static str,
         location: String,
+        status: u16,
         /// The service's own code, such as `NoSuchBucket`.
         code: String,
         message: String,
         advice: &'static str,
     },
+    /// The response lacks S3's error document, so it is probably from a proxy.
+    #[error("cannot {action} {location}: HTTP status {status}{}", status_advice(*.status))]
+    Status {
+        action: &'static str,
+        location: String,
+        status: u16,
+    },
+    #[error(
+        "cannot list {location}: the service has cut the listing short, and gives no continuation token; it must \
+         support ListObjectsV2"
+    )]
+    IncompleteListing { location: String },
     #[error("cannot {action} {location}: the service cannot be reached: {message}")]
     Unreachable {
         action: &'static str,
@@ -45,6 +62,24 @@ impl BucketError {
             if !advice.is_empty() && code != CLOCK_SKEW_CODE)
     }
 
+    /// Returns true if the service works but has refused this request, for example because of a quota or its size.
+    #[must_use]
+    pub fn refuses_this_request(&self) -> bool {
+        let (Self::Rejected { status, .. } | Self::Status { status, .. }) = self else {
+            return false;
+        };
+        // AWS reports a stalled upload with status 400.
+        let is_outage = matches!(*status, REQUEST_TIMEOUT | TOO_MANY_REQUESTS)
+            || self.has_code(&["RequestTimeout"]);
+        (400..500).contains(status) && !is_outage
+    }
+
+    /// Returns true if no response has come from the service itself.
+    #[must_use]
+    pub fn is_unreachable(&self) -> bool {
+        matches!(self, Self::Unreachable { .. } | Self::Status { .. })
+    }
+
     pub(crate) fn has_code(&self, codes: &[&str]) -> bool {
         matches!(self, Self::Rejected { code, .. } if codes.contains(&code.as_str()))
     }
@@ -66,19 +101,23 @@ fn advice(code: &str) -> &'static str {
     }
 }
 
-pub fn request_error<E, R>(
-    action: &'static str,
-    location: String,
-    error: SdkError<E, R>,
-) -> BucketError
+fn status_advice(status: u16) -> &'static str {
+    match status {
+        CONTENT_TOO_LARGE => ": a proxy in front of the service must accept larger request bodies",
+        _ => ": check storage.s3, and any proxy in front of the service",
+    }
+}
+
+pub fn request_error<E>(action: &'static str, location: String, error: SdkError<E>) -> BucketError
 where
     E: ProvideErrorMetadata + Error + 'static,
-    R: fmt::Debug + 'static,
 {
-    match error.code() {
-        Some(code) => BucketError::Rejected {
+    let status = error.raw_response().map(|response| response.status());
+    match (status, error.code()) {
+        (Some(status), Some(code)) => BucketError::Rejected {
             action,
             location,
+            status: status.as_u16(),
             code: code.to_string(),
             message: error
                 .message()
@@ -86,7 +125,12 @@ where
                 .unwrap_or_default(),
             advice: advice(code),
         },
-        None => BucketError::Unreachable {
+        (Some(status), None) if !status.is_success() => BucketError::Status {
+            action,
+            location,
+            status: status.as_u16(),
+        },
+        _ => BucketError::Unreachable {
             action,
             location,
             message: match CertificateProblem::find(&error) {

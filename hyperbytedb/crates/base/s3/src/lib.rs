@@ -336,8 +336,14 @@ impl Bucket {
             // Some services return an empty token at the end.
             let token = page.next_continuation_token();
             next_token = token.filter(|token| !token.is_empty()).map(str::to_string);
-            if next_token.is_none() {
-                return Ok(());
+            match (&next_token, page.is_truncated()) {
+                (Some(_), _) => {}
+                // Callers take an object that is not listed for lost.
+                (None, Some(true)) => {
+                    let location = self.location(prefix);
+                    return Err(BucketError::IncompleteListing { location });
+                }
+                (None, _) => return Ok(()),
             }
         }
     }
