@@ -112,12 +112,9 @@ impl ActiveBackups {
                 };
 
                 let file = parameters.get("file").unwrap_or_default();
-                let path = tokio::task::block_in_place(|| backup.fetch_file(file));
-                let path = path.map_err(storage_error)?.ok_or(HttpError::NotFound)?;
-                let file = File::open(&path).map_err(|error| {
-                    storage_error(StorageError::io("cannot open file", path, error))
-                })?;
-                Ok(file_response(file, backup))
+                let file = tokio::task::block_in_place(|| backup.fetch_file(file));
+                let file = file.map_err(storage_error)?.ok_or(HttpError::NotFound)?;
+                Ok(file_response(file))
             }
         }
     }
@@ -462,11 +459,9 @@ fn incomplete_marker(error: &str) -> String {
 }
 
 /// Sends a file of a backup from a blocking thread, at the pace at which the client reads.
-fn file_response(mut file: File, backup: Arc<Backup>) -> HttpResponse {
+fn file_response(mut file: File) -> HttpResponse {
     let (sender, chunks) = mpsc::channel(CHUNK_QUEUE_CAPACITY);
     tokio::task::spawn_blocking(move || {
-        // Holding the backup prevents its files from being deleted while the response is being sent.
-        let _backup = backup;
         loop {
             let mut chunk = Vec::with_capacity(CHUNK_BYTES);
             match file

@@ -257,6 +257,10 @@ impl Uploader {
         let lost_files = self.engine.lost_file_paths();
         due.retain(|path| !lost_files.contains(path));
         if !due.is_empty() {
+            let in_use = run_blocking(&self.engine, Engine::paths_in_use).await?;
+            due.retain(|path| !in_use.contains(path));
+        }
+        if !due.is_empty() {
             self.renew_claim().await?;
         }
 

@@ -77,6 +77,7 @@ pub fn engine_config(config: &Config) -> EngineConfig {
     engine.series_max = config.cardinality.max_series_per_database;
 
     engine.disk_free_bytes_min = config.storage.disk_min_free_mb << 20;
+    engine.download_bytes_max = config.storage.s3.cache_max_mb << 20;
     engine.ballast_bytes = BALLAST_BYTES;
     engine.footer_cache_bytes = config.query.footer_cache_mb << 20;
     engine.summary_cache_bytes = config.query.summary_cache_bytes();

@@ -12,6 +12,7 @@ pub use recover::{
 pub use restore::{ReplacedCatalog, has_more_than, restore, restore_from};
 
 use std::collections::HashMap;
+use std::fs::File;
 use std::path::{Component, Path, PathBuf};
 use std::sync::{Arc, OnceLock};
 
@@ -121,7 +122,7 @@ impl Manifest {
     }
 }
 
-/// A manifest with its files, which stay on disk as long as this value lives.
+/// A manifest with its files, which stay on the disk or in the bucket as long as this value lives.
 pub struct Backup {
     pub manifest: Manifest,
     data: Arc<DataFiles>,
@@ -163,12 +164,12 @@ impl Backup {
         self.data.verify(file)
     }
 
-    /// Returns the local path of `file`, or `None` if it is not in the manifest. A file that exists only in S3 is
-    /// fetched first. The file is verified.
+    /// Verifies and opens `file`; `None` if it is not in the manifest. A file that exists only in S3 is downloaded, and
+    /// takes disk space only until it is closed.
     ///
     /// # Errors
     /// When the file cannot be fetched or is corrupt.
-    pub fn fetch_file(&self, file: &str) -> Result<Option<PathBuf>> {
+    pub fn fetch_file(&self, file: &str) -> Result<Option<File>> {
         let indexes = self.file_indexes.get_or_init(|| {
             let paths = self.files.iter().map(|file| file.path.clone());
             paths.zip(0..).collect()
@@ -177,9 +178,17 @@ impl Backup {
             return Ok(None);
         };
 
-        self.data.ensure_local(file)?;
+        let _pin = self.data.pin(file);
+        self.data.recheck(file);
+        if self.data.is_evicted(file) {
+            return self.data.download_unnamed(file).map(Some);
+        }
+
         self.verify(file)?;
-        Ok(Some(self.data.local_path(file)))
+        let path = self.data.local_path(file);
+        File::open(&path)
+            .map(Some)
+            .map_err(|error| StorageError::io("cannot open file", path, error))
     }
 }
 

@@ -518,6 +518,16 @@ impl Catalog {
             paths.push(decode::<FileEntry>("a data file", value)?.path);
             Ok(())
         })?;
+        paths.extend(self.garbage_paths()?);
+        Ok(paths)
+    }
+
+    /// The paths of the files that have left the catalog, until their last reader is done and they are removed.
+    ///
+    /// # Errors
+    /// When a record cannot be read.
+    pub fn garbage_paths(&self) -> Result<Vec<String>> {
+        let mut paths = Vec::new();
         self.kv.scan_prefix(&[GARBAGE], |key, value| {
             paths.push(decode_garbage(key, value)?.path);
             Ok(())

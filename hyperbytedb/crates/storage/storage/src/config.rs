@@ -199,6 +199,8 @@ pub struct EngineConfig {
     /// Bytes that must be free on the disks of the WAL and of the data files; with less, writes are rejected. 0 = no
     /// limit.
     pub disk_free_bytes_min: u64,
+    /// The disk space for what readers have downloaded from the bucket, in bytes.
+    pub download_bytes_max: u64,
     /// The size of the file that reserves space for a start on a full disk, in bytes; 0 = no such file.
     pub ballast_bytes: u64,
     /// The most memory that one chunk of rows for another node takes, in bytes, unless it is a single row.
@@ -243,6 +245,7 @@ impl EngineConfig {
             string_bytes_max: 0,
             widen_integers: false,
             disk_free_bytes_min: 0,
+            download_bytes_max: u64::MAX,
             ballast_bytes: 0,
             repair_chunk_bytes: 16 << 20,
             footer_cache_bytes: 256 << 20,

@@ -59,7 +59,7 @@ use crate::disk::{DiskFull, DiskMonitor};
 use crate::engine::replicate::OriginLocks;
 use crate::error::{RepairSource, Result};
 use crate::faults::{FaultInjector, NoFaults};
-use crate::files::{LocalStore, PurgeMessage, PurgeQueue, RemoteStore};
+use crate::files::{DownloadLimits, LocalStore, PurgeMessage, PurgeQueue, RemoteStore};
 use crate::flush::flush_all;
 use crate::flush::merger::merge_loop;
 use crate::flush::schedule::flush_if_due;
@@ -421,7 +421,8 @@ fn build_state(
     let faults = environment.faults;
     let store = LocalStore::open(&config.data_dir, faults.clone())?;
     let data = DataFiles::new(store, config.footer_cache_bytes, config.page_cache_bytes);
-    let data = Arc::new(data.with_remote(environment.remote));
+    let limits = DownloadLimits::for_engine(&config);
+    let data = Arc::new(data.with_remote(environment.remote, limits));
     let summaries = SummaryStore::new(
         data.clone(),
         config.summary_percent_max,

@@ -7,7 +7,9 @@
 //! The transaction that takes a file out of the catalog records it as garbage. The purger removes it from disk once the
 //! last reader has dropped its handle. After a crash, the next startup removes it.
 
+mod cache;
 mod checksum;
+mod downloads;
 mod handle;
 mod local;
 mod name;
@@ -17,6 +19,7 @@ mod slot;
 mod summary_status;
 mod verified;
 
+pub use cache::{DownloadLimits, FileCache, FilePin};
 pub use checksum::{ChecksumWriter, MISMATCH, first_corrupt_offset, mismatch_message};
 pub use handle::{FileHandle, MatchedDeletes, PurgeMessage, PurgeQueue};
 pub use local::{
@@ -26,8 +29,7 @@ pub use name::{
     data_file_path, encode_name, is_data_file_name, is_day_name, parse_file_id, table_directory,
     table_directory_of, with_next_file_id,
 };
-pub use open_cache::OpenFileCache;
-pub use remote::{OBJECT_MISMATCH, PendingBytes, RemoteEntry, RemoteFile, RemoteStore};
+pub use remote::{OBJECT_MISMATCH, PendingBytes, RemoteStore};
 pub use slot::{FAN_OUT, TimeSlot};
 pub use summary_status::SummaryStatus;
 pub use verified::{ChecksumCache, VerifiedFile};

@@ -196,7 +196,7 @@ pub fn restore_from(
         // The files were just copied or renamed, and a power loss must not leave the catalog without them.
         store.sync_directories(paths.into_iter())?;
     }
-    let data = DataFiles::new(store, 0, 0).with_remote(remote);
+    let data = DataFiles::new(store, 0, 0).with_remote(remote, Default::default());
     data.set_evicted(data.store().evicted_files()?)?;
 
     let mut transaction = CatalogTransaction::default();

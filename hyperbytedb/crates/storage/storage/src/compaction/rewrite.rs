@@ -195,6 +195,12 @@ fn write_outputs(
     output_files: &mut Vec<FileEntry>,
     mut throttle: Throttle<'_>,
 ) -> std::result::Result<(), CompactionError> {
+    // The merge returns to each input many times, so a small cache would have it download them again and again.
+    let _pins: Vec<_> = inputs
+        .files
+        .iter()
+        .map(|file| state.data_files.pin(file))
+        .collect();
     for file in &inputs.files {
         // Corrupt data that can still be read would otherwise get new, valid checksums.
         state.data_files.verify(file)?;

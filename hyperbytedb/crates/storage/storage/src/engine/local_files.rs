@@ -1,5 +1,6 @@
 //! Evicts local copies of files that are mirrored in S3.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,8 +16,8 @@ const SUMMARY_TIME: Duration = Duration::from_secs(3);
 
 impl Engine {
     /// Removes local copies of files that are mirrored in S3, oldest points first, until the remaining copies take at
-    /// most `max_bytes` bytes. Files that are being read or are known to be corrupt are kept, and so are those for
-    /// whose summary there is no time. Returns the size of the remaining copies in bytes.
+    /// most `max_bytes` bytes. Files that are pinned or known to be corrupt are kept, and so are those for whose summary
+    /// there is no time. Downloads are cut to the same size. Returns the size of all that remains in bytes.
     ///
     /// `is_mirrored` may answer from memory. `is_in_bucket_now` is asked just before a copy goes, and must ask the
     /// bucket. If it returns false, the eviction ends.
@@ -34,13 +35,8 @@ impl Engine {
         data.store().await_sweep();
         let started = self.state.monotonic.now();
 
-        let mut local_files: Vec<(Arc<Table>, Arc<FileHandle>)> = Vec::new();
-        for table in self.state.tables() {
-            let files = table.read().files.clone().into_iter();
-            let evictable = files.filter(|file| !data.is_evicted(file) && is_mirrored(file));
-            local_files.extend(evictable.map(|file| (table.clone(), file)));
-        }
-        local_files.sort_by_key(|(_, file)| (file.max_time, file.id));
+        let local_files = self.evictable_files(is_mirrored);
+        let download_bytes = data.cache().trim_downloads(max_bytes);
         let mut bytes: u64 = local_files.iter().map(|(_, file)| file.bytes).sum();
 
         let mut failures = Vec::new();
@@ -48,9 +44,7 @@ impl Engine {
             if bytes <= max_bytes {
                 break;
             }
-            // One reference belongs to the table and one is `file`; any other holder may still open it by its name.
-            let is_unused = || Arc::strong_count(&file) == 2;
-            if !is_unused() {
+            if data.cache().is_pinned(&file.path) {
                 continue;
             }
 
@@ -79,13 +73,54 @@ impl Engine {
 
             data.store().write_eviction_markers(&[&file.path])?;
             let inner = table.write();
-            if is_unused() && inner.files.iter().any(|other| other.id == file.id) {
-                data.evict(&file)?;
+            let is_listed = inner.files.iter().any(|other| other.id == file.id);
+            if is_listed && data.cache().evict(&file.path)? {
                 bytes -= file.bytes;
             }
         }
 
         let _logged = report_failures(&self.state, failures);
-        Ok(bytes)
+        Ok(bytes + download_bytes)
+    }
+
+    /// The mirrored files that are whole on this disk, the oldest points first. A download that a reader may still need
+    /// is left out, since it has the oldest points and would be downloaded again at once.
+    fn evictable_files(
+        &self,
+        is_mirrored: &dyn Fn(&FileEntry) -> bool,
+    ) -> Vec<(Arc<Table>, Arc<FileHandle>)> {
+        let data = &self.state.data_files;
+        let mut evictable = Vec::new();
+        for table in self.state.tables() {
+            let files = table.files().into_iter();
+            for file in files.filter(|file| !data.is_evicted(file)) {
+                // One reference belongs to the table, and one is `file`.
+                if Arc::strong_count(&file) == 2 {
+                    data.cache().keep_download(&file.path);
+                }
+                if is_mirrored(&file) && !data.cache().is_download(&file.path) {
+                    evictable.push((table.clone(), file));
+                }
+            }
+        }
+
+        evictable.sort_by_key(|(_, file)| (file.max_time, file.id));
+        evictable
+    }
+
+    /// The paths of the files whose objects the mirror must not delete: those in the catalog, and those that have left
+    /// it while a read view or a backup still holds them.
+    ///
+    /// # Errors
+    /// When the catalog cannot be read.
+    pub fn paths_in_use(&self) -> Result<HashSet<String>> {
+        let mut paths = HashSet::new();
+        for table in self.state.tables() {
+            paths.extend(table.files().iter().map(|file| file.path.clone()));
+        }
+
+        // A file becomes garbage before it leaves its table, so this order misses none.
+        paths.extend(self.state.catalog.garbage_paths()?);
+        Ok(paths)
     }
 }

@@ -1,5 +1,5 @@
 //! Reads files that exist only in the S3 bucket, block by block. Each block is fetched once and kept in a local partial
-//! file. That file is removed when it is closed, unless all blocks have arrived.
+//! file. That file is removed when it is closed, unless it was given its final path.
 
 use std::collections::{HashMap, VecDeque};
 use std::fs::{self, File};
@@ -53,6 +53,9 @@ pub trait RemoteStore: Send + Sync {
 /// Waits for requested bytes; fails if they do not arrive in time.
 pub type PendingBytes = Box<dyn FnOnce() -> io::Result<Vec<u8>> + Send>;
 
+/// Fails unless this many more bytes may be written to the disk.
+pub type SpaceCheck = Box<dyn Fn(u64) -> io::Result<()> + Send + Sync>;
+
 /// The properties of a file in a bucket.
 #[derive(Debug, Clone)]
 pub struct RemoteEntry {
@@ -69,11 +72,11 @@ pub struct RemoteFile {
     entry: RemoteEntry,
     /// Unique among all files that are or were open.
     handle_id: u64,
-    /// The file is at `partial_path` while blocks are missing, and is renamed to `final_path` once it is complete.
+    /// The file is at `partial_path` until [`RemoteFile::publish`] renames it to `final_path`.
     final_path: PathBuf,
     partial_path: PathBuf,
     file: File,
-    on_complete: Box<dyn Fn() + Send + Sync>,
+    check_space: SpaceCheck,
     blocks: Mutex<BlockMap>,
     /// Wakes readers that wait for blocks fetched by others.
     block_arrived: Condvar,
@@ -89,12 +92,10 @@ enum BlockState {
 
 struct BlockMap {
     states: Vec<BlockState>,
-    /// All blocks are here, and the file has its final path.
-    is_complete: bool,
 }
 
 impl RemoteFile {
-    /// `final_path` is the path of the complete file; `on_complete` is called once it is there.
+    /// `final_path` is the path of the complete file.
     ///
     /// # Errors
     /// When there is no disk space for the blocks.
@@ -102,7 +103,7 @@ impl RemoteFile {
         remote: Arc<dyn RemoteStore>,
         entry: RemoteEntry,
         final_path: &Path,
-        on_complete: Box<dyn Fn() + Send + Sync>,
+        check_space: SpaceCheck,
     ) -> io::Result<Self> {
         // The path is unique per handle, because other readers of the same file keep their own blocks.
         let handle_id = NEXT_HANDLE_ID.fetch_add(1, Ordering::Relaxed);
@@ -119,21 +120,49 @@ impl RemoteFile {
             final_path: final_path.to_path_buf(),
             partial_path,
             file,
-            on_complete,
+            check_space,
             blocks: Mutex::new(BlockMap {
                 states: vec![BlockState::Missing; block_count],
-                is_complete: false,
             }),
             block_arrived: Condvar::new(),
         })
     }
 
-    /// Fetches all missing blocks, after which the file has its final path.
+    /// Fetches all missing blocks.
     ///
     /// # Errors
     /// When a block cannot be fetched or is corrupt.
     pub fn fetch_all(&self) -> io::Result<()> {
         self.fetch(0, self.entry.bytes)
+    }
+
+    /// The disk space that the fetched blocks take.
+    pub fn present_bytes(&self) -> u64 {
+        let blocks = self.blocks.lock();
+        (0..blocks.states.len())
+            .filter(|index| blocks.states[*index] == BlockState::Present)
+            .map(|index| self.byte_range(&(index..index + 1)).1)
+            .sum()
+    }
+
+    pub fn is_complete(&self) -> bool {
+        self.present_bytes() == self.entry.bytes
+    }
+
+    /// Gives a complete file its final path.
+    ///
+    /// # Errors
+    /// When the file cannot be renamed.
+    pub fn publish(&self) -> io::Result<()> {
+        fs::rename(&self.partial_path, &self.final_path)
+    }
+
+    /// Returns a complete file without a name, which takes disk space only until it is closed.
+    ///
+    /// # Errors
+    /// When the process has too many open files.
+    pub fn into_unnamed(self) -> io::Result<File> {
+        self.file.try_clone()
     }
 
     /// Makes sure that these bytes are on disk.
@@ -163,16 +192,6 @@ impl RemoteFile {
                     }
                 }
             }
-        }
-        if !blocks.is_complete
-            && blocks
-                .states
-                .iter()
-                .all(|state| *state == BlockState::Present)
-        {
-            fs::rename(&self.partial_path, &self.final_path)?;
-            blocks.is_complete = true;
-            (self.on_complete)();
         }
         Ok(())
     }
@@ -279,6 +298,8 @@ impl RemoteFile {
             );
             return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         }
+
+        (self.check_space)(length)?;
         self.file.write_all_at(&bytes, offset)
     }
 }
@@ -303,7 +324,7 @@ impl Drop for RemoteFile {
         PREFETCHES
             .lock()
             .retain(|prefetch| prefetch.handle_id != self.handle_id);
-        // A complete file has been renamed, so there is nothing to remove.
+        // A published file has been renamed, so there is nothing to remove.
         let _ignored = fs::remove_file(&self.partial_path);
     }
 }
@@ -346,7 +367,7 @@ mod tests {
             ..MockRemote::default()
         });
         let path = directory.join("1.parquet");
-        let file = RemoteFile::open(remote.clone(), entry, &path, Box::new(|| ())).unwrap();
+        let file = RemoteFile::open(remote.clone(), entry, &path, Box::new(|_| Ok(()))).unwrap();
         (remote, file)
     }
 
@@ -373,7 +394,10 @@ mod tests {
         );
         let final_path = directory.path().join("1.parquet");
         assert!(!final_path.exists());
+        assert_eq!(file.present_bytes(), 10 * MIB + 5);
         file.fetch_all().unwrap();
+        assert!(file.is_complete());
+        file.publish().unwrap();
         assert_eq!(fs::read(&final_path).unwrap(), remote.bytes);
         drop(file);
         assert_eq!(fs::read_dir(directory.path()).unwrap().count(), 1);

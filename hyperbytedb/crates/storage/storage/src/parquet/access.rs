@@ -1,10 +1,11 @@
 //! The data files with their parsed footers. All higher layers read and write files through this module.
 
 use std::collections::{BTreeMap, HashSet};
+use std::fs::File;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use parking_lot::{Mutex, RwLock};
+use parking_lot::Mutex;
 use points::TimeSpan;
 
 use super::corrupt_files::{CorruptFiles, file_state, find_corruption};
@@ -17,21 +18,17 @@ use crate::catalog::Catalog;
 use crate::catalog::file::FileEntry;
 use crate::error::{Result, StorageError};
 use crate::files::{
-    ChecksumCache, LocalStore, OBJECT_MISMATCH, OpenFileCache, ReadAt, RemoteEntry, RemoteFile,
+    ChecksumCache, DownloadLimits, FileCache, FilePin, LocalStore, OBJECT_MISMATCH, ReadAt,
     RemoteStore, VerifiedFile, first_corrupt_offset, mismatch_message,
 };
 use crate::rows::{ColumnId, Rows};
 
 /// The data files of the engine.
 pub struct DataFiles {
-    store: LocalStore,
+    store: Arc<LocalStore>,
+    cache: Arc<FileCache>,
     footers: FooterCache,
-    open_files: OpenFileCache,
     checksums: Arc<ChecksumCache>,
-    /// The remote storage that holds evicted files.
-    remote: Option<Arc<dyn RemoteStore>>,
-    /// The paths of the evicted files.
-    evicted: Arc<RwLock<HashSet<String>>>,
     corrupt: CorruptFiles,
     /// The evicted files that could not be read, which may be due to an outage. Each with whether wrong bytes arrived.
     suspects: Mutex<BTreeMap<String, bool>>,
@@ -40,13 +37,12 @@ pub struct DataFiles {
 impl DataFiles {
     #[must_use]
     pub fn new(store: LocalStore, max_footer_bytes: usize, max_page_bytes: usize) -> Self {
+        let store = Arc::new(store);
         Self {
+            cache: FileCache::new(store.clone(), None, DownloadLimits::default()),
             store,
             footers: FooterCache::new(max_footer_bytes, max_page_bytes),
-            open_files: OpenFileCache::default(),
             checksums: Arc::new(ChecksumCache::new(max_footer_bytes / 8)),
-            remote: None,
-            evicted: Arc::default(),
             corrupt: CorruptFiles::default(),
             suspects: Mutex::default(),
         }
@@ -54,8 +50,12 @@ impl DataFiles {
 
     /// Sets the remote storage from which evicted files are read. [`DataFiles::set_evicted`] says which those are.
     #[must_use]
-    pub fn with_remote(mut self, remote: Option<Arc<dyn RemoteStore>>) -> Self {
-        self.remote = remote;
+    pub fn with_remote(
+        mut self,
+        remote: Option<Arc<dyn RemoteStore>>,
+        limits: DownloadLimits,
+    ) -> Self {
+        self.cache = FileCache::new(self.store.clone(), remote, limits);
         self
     }
 
@@ -64,12 +64,12 @@ impl DataFiles {
     /// # Errors
     /// When there are evicted files but no remote storage.
     pub fn set_evicted(&self, evicted: HashSet<String>) -> Result<()> {
-        if self.remote.is_none() && !evicted.is_empty() {
+        if self.remote().is_none() && !evicted.is_empty() {
             return Err(StorageError::EvictedFiles {
                 files: evicted.len(),
             });
         }
-        *self.evicted.write() = evicted;
+        self.cache.set_evicted(evicted);
         Ok(())
     }
 
@@ -82,59 +82,29 @@ impl DataFiles {
     /// Returns true if a file has to be fetched before it is read.
     #[must_use]
     pub fn is_evicted(&self, file: &FileEntry) -> bool {
-        let evicted = self.evicted.read();
-        !evicted.is_empty() && evicted.contains(&file.path)
+        self.cache.is_evicted(&file.path)
     }
 
     #[must_use]
     pub fn has_evicted_files(&self) -> bool {
-        !self.evicted.read().is_empty()
+        self.cache.has_evicted_files()
     }
 
-    /// Removes the local copy of a file that is also in a bucket. Current readers are not affected.
-    ///
-    /// # Errors
-    /// When the local copy cannot be removed.
-    pub fn evict(&self, file: &FileEntry) -> Result<()> {
-        self.store.evict(&file.path)?;
-        self.evicted.write().insert(file.path.clone());
-        self.open_files.remove(&file.path);
-        Ok(())
+    #[must_use]
+    pub fn cache(&self) -> &FileCache {
+        &self.cache
     }
 
-    /// Opens a file, either here or in a bucket. Its reads are not verified.
-    fn open_unverified(&self, file: &FileEntry) -> Result<Arc<dyn ReadAt>> {
-        match self.store.open_file(&file.path) {
-            Err(_) if self.is_evicted(file) => Ok(Arc::new(self.open_remote(file)?)),
-            opened => opened,
-        }
-    }
-
-    fn open_remote(&self, file: &FileEntry) -> Result<RemoteFile> {
-        let remote = self.remote.clone();
-        let remote = remote.ok_or(StorageError::EvictedFiles { files: 1 })?;
-        let entry = RemoteEntry {
-            path: file.path.clone(),
-            bytes: file.bytes,
-            crc32c: file.crc32c.clone(),
-        };
-        let path = self.local_path(file);
-        let evicted = self.evicted.clone();
-        let name = file.path.clone();
-        let on_complete = Box::new(move || _ = evicted.write().remove(&name));
-        let opened = RemoteFile::open(remote, entry, &path, on_complete);
-        opened.map_err(|error| StorageError::io("cannot open file", path, error))
+    /// Keeps whatever the disk has of a file there, for work that reads the file many times or by its path.
+    #[must_use]
+    pub fn pin(&self, file: &FileEntry) -> Option<FilePin> {
+        self.cache.pin(&file.path)
     }
 
     /// Returns a file whose reads are verified, and opens it if necessary.
     fn get_or_open(&self, file: &FileEntry) -> Result<Arc<dyn ReadAt>> {
-        self.open_files.get(&file.path, || {
-            Ok(VerifiedFile::wrap(
-                self.open_unverified(file)?,
-                file,
-                &self.checksums,
-            ))
-        })
+        let verified = |opened| VerifiedFile::wrap(opened, file, &self.checksums);
+        self.cache.get_or_open(file, verified)
     }
 
     #[must_use]
@@ -234,7 +204,7 @@ impl DataFiles {
 
     fn compare_checksums(&self, file: &FileEntry) -> Result<()> {
         let path = self.local_path(file);
-        match first_corrupt_offset(self.open_unverified(file)?.as_ref(), &file.crc32c) {
+        match first_corrupt_offset(self.cache.open(file)?.as_ref(), &file.crc32c) {
             Ok(None) => Ok(()),
             Ok(Some(offset)) => Err(corruption_error(&path, mismatch_message(offset))),
             Err(error) => Err(StorageError::io("cannot read file", path, error)),
@@ -297,7 +267,7 @@ impl DataFiles {
     /// Drops the cached footer and handle, so that a replacement can take this path. Current readers keep the old file.
     fn close(&self, file: &FileEntry) {
         self.footers.forget(&file.path);
-        self.open_files.remove(&file.path);
+        self.cache.close(&file.path);
     }
 
     /// Records that a file could not be read.
@@ -326,7 +296,7 @@ impl DataFiles {
 
     #[must_use]
     pub fn remote(&self) -> Option<&dyn RemoteStore> {
-        self.remote.as_deref()
+        self.cache.remote()
     }
 
     /// Downloads the object of a file to the file's path, and verifies it meanwhile.
@@ -341,12 +311,12 @@ impl DataFiles {
         self.store
             .sync_directories(std::iter::once(file.path.as_str()))?;
 
-        self.open_remote(file)?.fetch_all().map_err(failed)
+        self.cache.download(file)
     }
 
     /// Forgets that a file which has left the catalog was evicted.
     pub fn forget_eviction(&self, file: &FileEntry) {
-        if self.evicted.write().remove(&file.path) {
+        if self.cache.forget_eviction(&file.path) {
             // Otherwise the next start removes the marker.
             let _ignored = self.store.remove(&file.path);
         }
@@ -443,17 +413,12 @@ impl DataFiles {
         self.store.path(&file.path)
     }
 
-    /// Makes sure that a file is complete on this disk, for readers that open it directly.
+    /// Downloads and verifies an evicted file, which stays evicted.
     ///
     /// # Errors
-    /// When the file does not exist or cannot be fetched; the message names it.
-    pub fn ensure_local(&self, file: &FileEntry) -> Result<()> {
-        let path = self.local_path(file);
-        let result = match std::fs::metadata(&path) {
-            Err(_) if self.is_evicted(file) => self.open_remote(file)?.fetch_all(),
-            metadata => metadata.map(|_| ()),
-        };
-        let result = result.map_err(|error| StorageError::io("cannot open file", path, error));
+    /// When the object is missing, corrupt or cannot be read; the message names the file.
+    pub fn download_unnamed(&self, file: &FileEntry) -> Result<File> {
+        let result = self.cache.download_unnamed(file);
         result.inspect_err(|error| self.record_failure(file, error))
     }
 

@@ -430,10 +430,10 @@ fn failed_remote_read_is_not_corruption() {
             file: std::fs::read(data.local_path(&entry)).unwrap(),
             requests_until_failure: AtomicUsize::new(failing_request),
         };
-        let data = data.with_remote(Some(Arc::new(remote)));
+        let data = data.with_remote(Some(Arc::new(remote)), Default::default());
         let evicted = data.store().evicted_files().unwrap();
         data.set_evicted(evicted).unwrap();
-        data.evict(&entry).unwrap();
+        assert!(data.cache().evict(&entry.path).unwrap());
         let result = data.footer(&entry).and_then(|footer| {
             let time = TimeSpan::ALL;
             let ranges = select_rows(&footer, time, &index, None);

@@ -44,7 +44,8 @@ fn copy_backup_files(backup: &storage::backup::Backup, directory: &Path) {
     for file in backup.manifest.files() {
         let target = directory.join("data").join(&file.path);
         fs::create_dir_all(target.parent().unwrap()).unwrap();
-        fs::copy(backup.fetch_file(&file.path).unwrap().unwrap(), target).unwrap();
+        let mut source = backup.fetch_file(&file.path).unwrap().unwrap();
+        std::io::copy(&mut source, &mut fs::File::create(target).unwrap()).unwrap();
         assert_eq!(verify_copy(&directory.join("data"), file).unwrap(), None);
     }
 }

@@ -76,7 +76,7 @@ fn evicted_files_are_read_from_bucket() {
     let first_day = TimeSpan::new(i64::MIN, DAY - 1);
     let view = engine.read_view(&table("m"), first_day).unwrap();
     engine.evict_local_files(0, &|_| true, &|_| true).unwrap();
-    assert_eq!(local_file_count(), 1, "one is being read");
+    assert_eq!(local_file_count(), 0, "a view keeps no file on the disk");
     drop(view);
     assert_eq!(
         engine.evict_local_files(0, &|_| true, &|_| true).unwrap(),
