@@ -1,15 +1,15 @@
 //! Restores a node from its bucket.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::time::{Duration, Instant};
 
 use s3::Bucket;
-use storage::backup::{Manifest, restore_from};
-use storage::{EngineConfig, FileEntry, StorageError};
+use storage::backup::{Manifest, restore_from_bucket};
+use storage::{EngineConfig, StorageError};
 use storage_settings::MirrorSettings;
 
 use super::owner::{Owner, Predecessors};
-use super::{BucketFiles, MirrorError, list_data_files, object_key, read_manifest};
+use super::{BucketFiles, MirrorError, list_data_files, read_manifest};
 
 /// How often a recovery looks for a beat of the owner.
 const WATCH_INTERVAL: Duration = Duration::from_millis(250);
@@ -28,9 +28,11 @@ pub enum OwnerEnd {
     Unknown,
 }
 
-/// A complete mirror whose owner is gone.
+/// A mirror whose owner is gone.
 pub struct Recovery {
     pub manifest: Manifest,
+    /// The paths of the manifest's files whose objects are missing or have another length.
+    pub missing: HashSet<String>,
     owner: Option<Owner>,
 }
 
@@ -109,10 +111,10 @@ impl MirroredNode {
         list_data_files(&self.bucket, "").await
     }
 
-    /// Makes all checks of a recovery, and changes nothing. Calls `on_wait` if it has to watch the owner for a while.
+    /// Checks the owner and lists the objects, and changes nothing. Calls `on_wait` if it has to watch the owner for a while.
     ///
     /// # Errors
-    /// When the owner is alive, a file is missing, or the bucket cannot be read.
+    /// When the owner is alive, or the bucket cannot be read.
     pub async fn prepare_recovery(
         self,
         on_wait: impl FnOnce(Duration),
@@ -123,17 +125,16 @@ impl MirroredNode {
         let manifest = require_manifest(&bucket).await?;
 
         let file_sizes = list_data_files(&bucket, "").await?;
-        let is_missing = |file: &&FileEntry| file_sizes.get(&file.path) != Some(&file.bytes);
-        if let Some(file) = manifest.files().find(is_missing) {
-            return Err(MirrorError::Corrupt {
-                location: bucket.location(&object_key(&file.path)),
-                message: format!(
-                    "the object is missing or does not have the expected {} bytes",
-                    file.bytes
-                ),
-            });
-        }
-        Ok(Recovery { manifest, owner })
+        let missing = manifest
+            .files()
+            .filter(|file| file_sizes.get(&file.path) != Some(&file.bytes))
+            .map(|file| file.path.clone())
+            .collect();
+        Ok(Recovery {
+            manifest,
+            missing,
+            owner,
+        })
     }
 }
 
@@ -151,26 +152,25 @@ impl Recovery {
         }
     }
 
-    /// Restores the catalog on an empty node. The data files stay in the bucket until they are read. The node takes
-    /// over the bucket at its next start, unless the owner has returned by then.
+    /// Writes a catalog, as [`restore_from_bucket`] does, and returns the paths of the skipped files. A node with that
+    /// catalog takes over the bucket at its next start, unless the owner has returned by then.
     ///
     /// # Errors
-    /// When a file cannot be read, or a directory cannot be written.
-    pub async fn restore(
+    /// When the bucket cannot be read, or a directory cannot be written.
+    pub async fn write_catalog(
         &self,
         config: &EngineConfig,
         settings: &MirrorSettings,
-    ) -> Result<(), MirrorError> {
+    ) -> Result<HashSet<String>, MirrorError> {
         let predecessors = Predecessors::exactly(self.owner.as_ref());
         let remote = BucketFiles::open(settings).await?;
         let config = config.clone();
         let manifest = self.manifest.clone();
-        let task = tokio::task::spawn_blocking(move || {
-            let directory = &config.data_dir;
-            std::fs::create_dir_all(directory)
-                .map_err(|error| StorageError::io("cannot create directory", directory, error))?;
-            restore_from(&config, &manifest, Some(remote))?;
-            predecessors.write(&config.meta_dir)
+        let missing = self.missing.clone();
+        let task = tokio::task::spawn_blocking(move || -> Result<_, StorageError> {
+            let skipped = restore_from_bucket(&config, &manifest, remote, missing)?;
+            predecessors.write(&config.meta_dir)?;
+            Ok(skipped)
         });
         let task_failed = |_| MirrorError::TaskFailed("creating the catalog failed");
         Ok(task.await.map_err(task_failed)??)

@@ -3,15 +3,17 @@
 mod encoding;
 mod recover;
 mod restore;
+mod restore_from_bucket;
 
 pub use crate::files::ChecksumWriter;
 pub use recover::{
     CatalogState, LiftedDuration, RecoveryReport, WalState, create_numbered_directory, recover,
     recover_without_files,
 };
-pub use restore::{ReplacedCatalog, has_more_than, restore, restore_from};
+pub use restore::{ReplacedCatalog, has_more_than, restore};
+pub use restore_from_bucket::{mark_evicted, restore_from_bucket};
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::fs::File;
 use std::path::{Component, Path, PathBuf};
 use std::sync::{Arc, OnceLock};
@@ -147,6 +149,17 @@ impl Backup {
     /// Reports that the bucket seems to lack an evicted file. The node checks that, and then treats it as corrupt.
     pub fn report_missing_object(&self, file: &FileEntry) {
         self.data.suspect(&file.path, false);
+    }
+
+    /// The paths of the files that must be uploaded again, even if the bucket has an object of their length.
+    #[must_use]
+    pub fn untrusted_objects(&self) -> HashSet<String> {
+        self.data.untrusted_objects()
+    }
+
+    /// Reports that the bucket has an intact object of a file.
+    pub fn report_upload(&self, file: &FileEntry) {
+        self.data.end_wait_for_upload(&file.path);
     }
 
     /// Verifies the local copy of a file of the manifest, so that damage is not copied. The node records a corrupt file

@@ -3,6 +3,7 @@
 mod copy;
 mod expiry;
 mod fetch;
+mod from_bucket;
 mod recover;
 mod refusals;
 mod replaced;

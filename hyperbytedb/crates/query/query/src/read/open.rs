@@ -76,6 +76,7 @@ pub fn open_view(
     let Some(mut view) = view else {
         return Ok(None);
     };
+    view.check_indexed(view.time)?;
     if view.has_evicted_files() {
         // Other requests must not wait for remote files, so an inline request fails here.
         budget.check(u64::MAX)?;

@@ -121,6 +121,11 @@ impl EngineSchema {
     }
 }
 
+/// A skipped file counts too, so that a query which needs it fails instead of finding nothing.
+fn has_series(engine: &Engine, table: &Table) -> bool {
+    table.series_count() > 0 || !engine.skipped_files(table).is_empty()
+}
+
 impl SchemaView for EngineSchema {
     fn await_deletes(&self) {
         self.engine.await_deletes();
@@ -156,7 +161,7 @@ impl SchemaView for EngineSchema {
         let names: BTreeSet<String> = self
             .tables(database, policy)
             .into_iter()
-            .filter(|table| table.series_count() > 0)
+            .filter(|table| has_series(&self.engine, table))
             .map(|table| table.name().measurement.clone())
             .collect();
         names.into_iter().collect()
@@ -164,7 +169,7 @@ impl SchemaView for EngineSchema {
 
     fn has_measurement(&self, database: &str, policy: Option<&str>, name: &str) -> bool {
         let tables = self.measurement_tables(database, policy, name);
-        tables.iter().any(|table| table.series_count() > 0)
+        tables.iter().any(|table| has_series(&self.engine, table))
     }
 
     fn table(&self, name: &TableName) -> Option<TableInfo> {
@@ -177,6 +182,9 @@ impl SchemaView for EngineSchema {
         let mut tag_keys = BTreeSet::new();
         for table in self.measurement_tables(&name.database, None, &name.measurement) {
             tag_keys.extend(table.tag_keys());
+            for file in self.engine.skipped_files(&table) {
+                tag_keys.extend(file.tag_keys.iter().cloned());
+            }
         }
         Some(TableInfo {
             fields,

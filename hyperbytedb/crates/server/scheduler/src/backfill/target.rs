@@ -49,9 +49,11 @@ pub fn ranges_without_results(
 
 fn has_points(tables: &[TableName], engine: &Engine, times: &Range<i64>) -> Result<bool> {
     for table in tables {
-        if let Some(view) = engine.read_view(table, TimeSpan::new(times.start, times.end - 1))?
-            && !view.series_with_points(&view.table.series())?.is_empty()
-        {
+        let Some(view) = engine.read_view(table, TimeSpan::new(times.start, times.end - 1))? else {
+            continue;
+        };
+        view.check_indexed(view.time)?;
+        if !view.series_with_points(&view.table.series())?.is_empty() {
             return Ok(true);
         }
     }

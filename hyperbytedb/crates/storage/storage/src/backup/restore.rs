@@ -15,7 +15,7 @@ use crate::clock::{SystemClock, WallClock};
 use crate::config::EngineConfig;
 use crate::error::{Result, StorageError};
 use crate::faults::NoFaults;
-use crate::files::{LocalStore, RemoteStore, encode_name, parse_file_id};
+use crate::files::{LocalStore, encode_name, parse_file_id};
 use crate::ids::{CatalogId, WalId};
 use crate::parquet::access::DataFiles;
 use crate::parquet::footer::Footer;
@@ -165,18 +165,21 @@ fn has_files_of_other_databases(data_dir: &Path, manifest: &Manifest) -> Result<
 /// # Errors
 /// When there is a catalog with databases, or a file is missing or corrupt.
 pub fn restore(config: &EngineConfig, manifest: &Manifest) -> Result<()> {
-    restore_from(config, manifest, None)
+    let catalog = create_catalog(config, manifest)?;
+
+    let store = LocalStore::open_read_only(&config.data_dir)?;
+    // The files were just copied or renamed, and a power loss must not leave the catalog without them.
+    store.sync_directories(manifest.files().map(|file| file.path.as_str()))?;
+    let data = DataFiles::new(store, 0, 0);
+    data.set_evicted(data.store().evicted_files()?)?;
+
+    write_series(&catalog, &data, &table_files(manifest), |_, error| {
+        Err(error)
+    })?;
+    write_records(&catalog, manifest)
 }
 
-/// Like [`restore`], for files that stay in S3 until they are read.
-///
-/// # Errors
-/// See [`restore`].
-pub fn restore_from(
-    config: &EngineConfig,
-    manifest: &Manifest,
-    remote: Option<Arc<dyn RemoteStore>>,
-) -> Result<()> {
+pub(super) fn create_catalog(config: &EngineConfig, manifest: &Manifest) -> Result<Catalog> {
     manifest.validate()?;
 
     let catalog = Catalog::open(&config.meta_dir, Arc::new(NoFaults))?;
@@ -187,18 +190,51 @@ pub fn restore_from(
     }
     catalog.upgrade(0)?;
     catalog.protect_row_versions(config.layout, manifest.files())?;
+    Ok(catalog)
+}
 
-    let store = LocalStore::open_read_only(&config.data_dir)?;
-    let paths: Vec<&str> = manifest.files().map(|file| file.path.as_str()).collect();
-    if remote.is_some() {
-        store.write_eviction_markers(&paths)?;
-    } else {
-        // The files were just copied or renamed, and a power loss must not leave the catalog without them.
-        store.sync_directories(paths.into_iter())?;
+pub(super) fn table_files(manifest: &Manifest) -> Vec<(&TableName, &FileEntry)> {
+    manifest
+        .tables
+        .iter()
+        .flat_map(|table| table.files.iter().map(|file| (&table.name, file)))
+        .collect()
+}
+
+/// Writes the series that the footers of some files list. `on_unreadable` decides whether to go on without a footer.
+pub(super) fn write_series(
+    catalog: &Catalog,
+    data: &DataFiles,
+    files: &[(&TableName, &FileEntry)],
+    mut on_unreadable: impl FnMut(&FileEntry, StorageError) -> Result<()>,
+) -> Result<()> {
+    let mut transaction = CatalogTransaction::default();
+    for files in files.chunks(CONCURRENT_FOOTER_READS) {
+        let footers = read_footers(data, files);
+        // Nothing reads these files again.
+        data.cache().trim_downloads(0);
+
+        for ((table, file), footer) in files.iter().zip(footers) {
+            let mut series = match footer.and_then(|footer| data.series_reader(file, &footer)) {
+                Ok(series) => series,
+                Err(error) => {
+                    on_unreadable(file, error)?;
+                    continue;
+                }
+            };
+            while let Some((key, _)) = series.current() {
+                transaction.put_series(table, key);
+                write_if_full(catalog, &mut transaction)?;
+                let advanced = series.advance();
+                advanced.ok_or_else(|| data.corrupt_series_error(file))?;
+            }
+        }
     }
-    let data = DataFiles::new(store, 0, 0).with_remote(remote, Default::default());
-    data.set_evicted(data.store().evicted_files()?)?;
+    catalog.commit_without_sync(transaction)
+}
 
+/// Writes all that a manifest holds, and makes the catalog durable.
+pub(super) fn write_records(catalog: &Catalog, manifest: &Manifest) -> Result<()> {
     let mut transaction = CatalogTransaction::default();
     for table in &manifest.tables {
         transaction.put_table(
@@ -208,23 +244,7 @@ pub fn restore_from(
             },
         );
         transaction.replace_files(&table.name, std::iter::empty(), table.files.iter());
-        write_if_full(&catalog, &mut transaction)?;
-    }
-
-    let tables = manifest.tables.iter();
-    let files = tables.flat_map(|table| table.files.iter().map(|file| (&table.name, file)));
-    let files: Vec<(&TableName, &FileEntry)> = files.collect();
-    for files in files.chunks(CONCURRENT_FOOTER_READS) {
-        for ((table, file), footer) in files.iter().zip(read_footers(&data, files)) {
-            let footer = footer?;
-            let mut series = data.series_reader(file, &footer)?;
-            while let Some((key, _)) = series.current() {
-                transaction.put_series(table, key);
-                write_if_full(&catalog, &mut transaction)?;
-                let advanced = series.advance();
-                advanced.ok_or_else(|| data.corrupt_series_error(file))?;
-            }
-        }
+        write_if_full(catalog, &mut transaction)?;
     }
 
     for (database, tombstone) in &manifest.tombstones {

@@ -7,6 +7,11 @@ use super::transaction::database_key;
 use super::{CORRUPTION, Catalog, CatalogTransaction, decode, split_name, truncated_key_error};
 use crate::error::Result;
 
+/// The reason for a file whose series are not in the catalog, because a recovery could not read it. It is stored, and
+/// must not change.
+const SKIPPED: &str =
+    "the recovery from S3 has skipped it, because its object was missing or corrupt";
+
 /// What is known about a data file that is corrupt or missing.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Corruption {
@@ -14,6 +19,22 @@ pub struct Corruption {
     pub reason: String,
     /// The state in which the file was found to be bad; `None` if it was missing.
     pub state: Option<FileState>,
+}
+
+impl Corruption {
+    /// The record of a file that a recovery has skipped.
+    #[must_use]
+    pub fn skipped() -> Self {
+        Self {
+            reason: SKIPPED.to_string(),
+            state: None,
+        }
+    }
+
+    #[must_use]
+    pub fn is_skipped(&self) -> bool {
+        self.reason == SKIPPED
+    }
 }
 
 /// Changes when a file is replaced or written to, even by a tool that keeps its inode and its modification time.

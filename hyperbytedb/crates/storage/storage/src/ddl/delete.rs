@@ -87,7 +87,9 @@ pub(crate) fn delete(
             let mut fresh = MatchedSeries::default();
             let matched = existing.map_or(&mut fresh, |(_, matched)| matched);
             matched.extend(tombstone.filter(), &inner.series);
+            // A skipped file may have any series.
             matched.has_live_series(&inner.series)
+                || state.data_files.check_all_indexed(&inner.files).is_err()
         };
         // If older writes may still arrive, the tombstone is needed even though it matches nothing now.
         if !state.expects_late_writes() && !tables.iter().any(&mut has_matching_series) {

@@ -126,7 +126,12 @@ fn find_empty_series(
 /// Removes a table and its columns if it has no series left, as InfluxDB does. No tombstone is needed, since all its
 /// points were already deleted.
 fn remove_table_if_empty(state: &EngineState, name: &TableName) -> Result<()> {
-    remove_table_if(state, name, |table| table.read().series.is_empty()).map(|_was_empty| ())
+    let is_empty = |table: &Arc<Table>| {
+        let inner = table.read();
+        // A skipped file has series that the index lacks.
+        inner.series.is_empty() && state.data_files.check_all_indexed(&inner.files).is_ok()
+    };
+    remove_table_if(state, name, is_empty).map(|_was_empty| ())
 }
 
 /// Removes a table with all its series. Keeps it and returns false if it was written to since the watch began.

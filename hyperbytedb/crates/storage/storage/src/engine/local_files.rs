@@ -63,7 +63,7 @@ impl Engine {
             }
 
             // The copy in the bucket may be corrupt too, if an earlier version has uploaded it.
-            if data.corruption(&file.path).is_some() {
+            if data.corruption(&file.path).is_some() || data.awaits_upload(&file.path) {
                 continue;
             }
 
@@ -95,7 +95,9 @@ impl Engine {
             let files = table.files().into_iter();
             for file in files.filter(|file| !data.is_evicted(file)) {
                 // One reference belongs to the table, and one is `file`.
-                if Arc::strong_count(&file) == 2 {
+                let has_readers = Arc::strong_count(&file) > 2;
+                // The copy of a file that the bucket has lost must stay until it is uploaded.
+                if !has_readers || !is_mirrored(&file) {
                     data.cache().keep_download(&file.path);
                 }
                 if is_mirrored(&file) && !data.cache().is_download(&file.path) {
@@ -106,6 +108,18 @@ impl Engine {
 
         evictable.sort_by_key(|(_, file)| (file.max_time, file.id));
         evictable
+    }
+
+    /// The files of a table that a recovery has skipped, and whose series the index therefore lacks.
+    #[must_use]
+    pub fn skipped_files(&self, table: &Table) -> Vec<Arc<FileHandle>> {
+        self.state.data_files.skipped_among(&table.read().files)
+    }
+
+    /// Returns true if readers have downloaded files that [`Engine::evict_local_files`] has yet to take over.
+    #[must_use]
+    pub fn has_downloads(&self) -> bool {
+        self.state.data_files.cache().has_downloads()
     }
 
     /// The paths of the files whose objects the mirror must not delete: those in the catalog, and those that have left

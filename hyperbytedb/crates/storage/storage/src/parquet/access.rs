@@ -1,5 +1,7 @@
 //! The data files with their parsed footers. All higher layers read and write files through this module.
 
+mod skipped;
+
 use std::collections::{BTreeMap, HashSet};
 use std::fs::File;
 use std::path::PathBuf;
@@ -32,6 +34,8 @@ pub struct DataFiles {
     corrupt: CorruptFiles,
     /// The evicted files that could not be read, which may be due to an outage. Each with whether wrong bytes arrived.
     suspects: Mutex<BTreeMap<String, bool>>,
+    /// The paths of the files whose local copies were put back, and must be uploaded in the place of their objects.
+    replaced_objects: Mutex<HashSet<String>>,
 }
 
 impl DataFiles {
@@ -45,6 +49,7 @@ impl DataFiles {
             checksums: Arc::new(ChecksumCache::new(max_footer_bytes / 8)),
             corrupt: CorruptFiles::default(),
             suspects: Mutex::default(),
+            replaced_objects: Mutex::default(),
         }
     }
 
@@ -103,6 +108,7 @@ impl DataFiles {
 
     /// Returns a file whose reads are verified, and opens it if necessary.
     fn get_or_open(&self, file: &FileEntry) -> Result<Arc<dyn ReadAt>> {
+        self.check_indexed(file)?;
         let verified = |opened| VerifiedFile::wrap(opened, file, &self.checksums);
         self.cache.get_or_open(file, verified)
     }
@@ -193,6 +199,7 @@ impl DataFiles {
     /// # Errors
     /// When the file is missing, unreadable or corrupt; the message names it.
     pub fn verify(&self, file: &FileEntry) -> Result<()> {
+        self.check_indexed(file)?;
         if file.crc32c.is_empty() {
             return Ok(());
         }
@@ -234,6 +241,7 @@ impl DataFiles {
     /// When the file cannot be removed.
     pub fn remove(&self, file: &FileEntry) -> Result<()> {
         self.release(file);
+        self.end_wait_for_upload(&file.path);
         self.store.remove(&file.path)
     }
 
@@ -375,8 +383,8 @@ impl DataFiles {
     /// Returns true if a file was found corrupt or missing, but may be intact now.
     #[must_use]
     pub fn needs_recheck(&self, file: &FileEntry) -> bool {
-        self.corrupt
-            .needs_check(&file.path, file_state(&self.local_path(file)))
+        let state = file_state(&self.local_path(file));
+        self.corrupt.needs_check(&file.path, state) && !self.is_skipped(&file.path)
     }
 
     /// Verifies a file that [needs it](Self::needs_recheck), and forgets its corruption if it is intact.
@@ -400,7 +408,7 @@ impl DataFiles {
                     file = file.path,
                     "a data file that was corrupt is intact again"
                 );
-                self.release(file);
+                self.accept_copy(file);
             }
             Err(Some(corruption)) => self.corrupt.confirm(&file.path, corruption),
             Err(None) => {}
@@ -418,6 +426,7 @@ impl DataFiles {
     /// # Errors
     /// When the object is missing, corrupt or cannot be read; the message names the file.
     pub fn download_unnamed(&self, file: &FileEntry) -> Result<File> {
+        self.check_indexed(file)?;
         let result = self.cache.download_unnamed(file);
         result.inspect_err(|error| self.record_failure(file, error))
     }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use parking_lot::Mutex;
@@ -16,6 +17,8 @@ use crate::files::{MISMATCH, is_absent};
 #[derive(Default)]
 pub struct CorruptFiles {
     files: Mutex<BTreeMap<String, Entry>>,
+    /// Only a recovery skips files, so reads need no lock on a node that has started without any.
+    had_skipped_files: AtomicBool,
     /// Weak, because a read view may outlive the engine and must not keep its catalog locked.
     catalog: OnceLock<Weak<Catalog>>,
 }
@@ -72,8 +75,13 @@ impl CorruptFiles {
     /// # Errors
     /// When a record cannot be read.
     pub fn load(&self, catalog: &Arc<Catalog>) -> Result<()> {
-        let records = catalog.corruptions()?.into_iter();
-        let entries = records.map(|(path, corruption)| (path, Entry::new(corruption)));
+        let records = catalog.corruptions()?;
+        let has_skipped = records.iter().any(|(_, record)| record.is_skipped());
+        self.had_skipped_files.store(has_skipped, Ordering::Relaxed);
+
+        let entries = records
+            .into_iter()
+            .map(|(path, corruption)| (path, Entry::new(corruption)));
         self.files.lock().extend(entries);
         self.catalog.get_or_init(|| Arc::downgrade(catalog));
         Ok(())
@@ -112,6 +120,19 @@ impl CorruptFiles {
         }
     }
 
+    /// Like [`CorruptFiles::forget`], but leaves the catalog's record.
+    pub fn forget_until_restart(&self, path: &str) {
+        self.files.lock().remove(path);
+    }
+
+    /// Removes the record that [`CorruptFiles::forget_until_restart`] has left, unless the file is corrupt again.
+    pub fn remove_stale_record(&self, path: &str) {
+        let files = self.files.lock();
+        if !files.contains_key(path) {
+            self.save(path, None);
+        }
+    }
+
     /// Forgets a file that has passed its checksums, unless it is corrupt in another way.
     pub fn forget_mismatch(&self, path: &str) {
         if self
@@ -144,6 +165,20 @@ impl CorruptFiles {
         files
             .get(path)
             .is_some_and(|entry| entry.is_unconfirmed || entry.corruption.state != state)
+    }
+
+    /// Returns the first of some paths whose file a recovery has skipped.
+    pub fn first_skipped<'a>(&self, paths: impl IntoIterator<Item = &'a str>) -> Option<&'a str> {
+        if !self.had_skipped_files.load(Ordering::Relaxed) {
+            return None;
+        }
+
+        let files = self.files.lock();
+        paths.into_iter().find(|path| {
+            files
+                .get(*path)
+                .is_some_and(|entry| entry.corruption.is_skipped())
+        })
     }
 
     /// The paths of all corrupt files, sorted.

@@ -507,6 +507,14 @@ impl ReadView {
             .any(|file| self.data_files.is_evicted(file))
     }
 
+    /// Checks that the index has all series of the view's files in a time range, so that a selection misses none.
+    ///
+    /// # Errors
+    /// Names a file that a recovery has skipped.
+    pub fn check_indexed(&self, time: TimeSpan) -> Result<()> {
+        self.data_files.check_all_indexed(self.files_within(time))
+    }
+
     /// The size of the cache for decoded pages, in bytes.
     #[must_use]
     pub fn page_cache_bytes(&self) -> u64 {

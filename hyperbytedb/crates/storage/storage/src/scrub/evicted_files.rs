@@ -3,7 +3,7 @@
 //! A wrong verdict would have a node quarantine everything that it has evicted. So it takes two listings, or two reads,
 //! that show the damage, from a bucket that still belongs to this node. Anything else is an outage and changes nothing.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::io;
 use std::sync::Arc;
 
@@ -65,11 +65,18 @@ fn check(
         );
     }
 
-    for file in files {
-        if reads_content.get(&file.path) == Some(&true)
-            && !lost.iter().any(|other| other.id == file.id)
-        {
-            check_content(state, &file);
+    let lost: HashSet<u64> = lost.iter().map(|file| file.id).collect();
+    files.retain(|file| reads_content.get(&file.path) == Some(&true) && !lost.contains(&file.id));
+    let mut returned_bytes = 0;
+    for file in files.iter().take_while(|_| !state.scrub.is_stopped()) {
+        // A whole bucket may have returned. The rest of it is suspected again once these files can be evicted.
+        let is_skipped = data.is_skipped(&file.path);
+        if is_skipped && returned_bytes > state.config.download_bytes_max {
+            continue;
+        }
+        check_content(state, file);
+        if is_skipped && !data.is_evicted(file) {
+            returned_bytes += file.bytes;
         }
     }
     Ok(())
@@ -77,6 +84,8 @@ fn check(
 
 fn check_content(state: &EngineState, file: &FileHandle) {
     match state.data_files.download(file) {
+        // It counts as corrupt until `returned_files` has indexed its series.
+        Ok(()) if state.data_files.is_skipped(&file.path) => {}
         Ok(()) => state.data_files.release(file),
         Err(error) if error.to_string().contains(OBJECT_MISMATCH) => {
             record(state, file, "it was only in S3, where it is corrupt");

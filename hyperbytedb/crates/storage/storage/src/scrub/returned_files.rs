@@ -1,6 +1,7 @@
 //! Takes a lost file into the catalog again once an operator has put an intact copy at its path, or S3 has one.
 //!
 //! A single node keeps a corrupt or missing file in its catalog, so there the copy from S3 only takes the file's place.
+//! If a recovery has skipped the file, its series are indexed too.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -13,6 +14,8 @@ use crate::catalog::missing::LostPoints;
 use crate::clock::Version;
 use crate::ddl::index_cleanup::remove_empty_series;
 use crate::error::{Result, StorageError};
+use crate::files::LocalStore;
+use crate::parquet::access::DataFiles;
 use crate::parquet::corrupt_files::file_state;
 use crate::state::EngineState;
 use crate::table::Table;
@@ -38,26 +41,84 @@ impl ReturnedFiles {
         self.downloads
             .retain(|_, time| time.elapsed() < DOWNLOAD_INTERVAL);
         self.replace_corrupt_files(state);
+        self.index_skipped_files(state)?;
         for (lost, file) in missing.lost_files() {
             if !state.data_files.local_path(file).exists() {
                 self.try_download(state, file);
             }
-            let copy = file_state(&state.data_files.local_path(file));
-            // A shorter file may still be being copied.
-            let Some(copy) = copy.filter(|copy| copy.bytes == file.bytes) else {
+            let Some(copy) = self.new_copy(state, file) else {
                 continue;
             };
-            if self.unusable.get(&file.path) == Some(&copy) {
-                continue;
-            }
             let table = state.get_or_create_table(&lost.table);
-            match read_series(state, &table, file) {
+            let data = &state.data_files;
+            match check_columns(data, &table, file).and_then(|()| read_series(data, file)) {
                 Ok(keys) => restore_file(state, &table, lost, file, &keys)?,
                 Err(error) => {
                     tracing::error!(%error, "the file that was put back is not usable");
                     state.data_files.release(file);
                     self.unusable.insert(file.path.clone(), copy);
                 }
+            }
+        }
+        Ok(())
+    }
+
+    /// The state of the copy at a file's path, if it is worth reading.
+    fn new_copy(&self, state: &EngineState, file: &FileEntry) -> Option<FileState> {
+        // A shorter file may still be being copied.
+        file_state(&state.data_files.local_path(file))
+            .filter(|copy| copy.bytes == file.bytes && self.unusable.get(&file.path) != Some(copy))
+    }
+
+    fn index_skipped_files(&mut self, state: &EngineState) -> Result<()> {
+        let data = &state.data_files;
+        if !data
+            .corrupt_paths()
+            .iter()
+            .any(|path| data.is_skipped(path))
+        {
+            return Ok(());
+        }
+
+        for table in state.tables() {
+            for file in table.files() {
+                if data.is_skipped(&file.path) && !state.scrub.is_stopped() {
+                    self.index_if_returned(state, &table, &file)?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn index_if_returned(
+        &mut self,
+        state: &EngineState,
+        table: &Table,
+        file: &FileEntry,
+    ) -> Result<()> {
+        let Some(copy) = self.new_copy(state, file) else {
+            let data = &state.data_files;
+            // Files that have returned cannot be evicted before their upload, so more must wait for that.
+            let is_due = !self.downloads.contains_key(&file.path) && !data.awaits_any_upload();
+            if is_due && data.is_evicted(file) {
+                // One listing then serves all skipped files, of which a half-copied bucket has thousands.
+                data.suspect(&file.path, true);
+                self.downloads.insert(file.path.clone(), Instant::now());
+            }
+            return Ok(());
+        };
+
+        // The engine's own files refuse to open a skipped one.
+        let data = DataFiles::new(LocalStore::open_read_only(&state.config.data_dir)?, 0, 0);
+        match read_series(&data, file) {
+            Ok(keys) => {
+                index_file(state, table, file, &keys)?;
+                // Others have probably returned too.
+                self.downloads.clear();
+            }
+            Err(error) => {
+                tracing::error!(%error, "the file that was put back is not usable");
+                self.unusable.insert(file.path.clone(), copy);
             }
         }
         Ok(())
@@ -101,9 +162,8 @@ impl ReturnedFiles {
     }
 }
 
-/// Verifies a file, and returns the keys of its series.
-fn read_series(state: &EngineState, table: &Table, file: &FileEntry) -> Result<Vec<Vec<u8>>> {
-    let data = &state.data_files;
+/// Checks that the table has not given the columns of a lost file to other fields.
+fn check_columns(data: &DataFiles, table: &Table, file: &FileEntry) -> Result<()> {
     let is_column_reused = table.read().columns.iter().any(|column| {
         let mut stored = file.columns.iter();
         stored.any(|stored| stored.physical == column.physical && stored != column)
@@ -114,6 +174,11 @@ fn read_series(state: &EngineState, table: &Table, file: &FileEntry) -> Result<V
             message: "one of its fields was dropped and has another type now".into(),
         });
     }
+    Ok(())
+}
+
+/// Verifies a file, and returns the keys of its series.
+fn read_series(data: &DataFiles, file: &FileEntry) -> Result<Vec<Vec<u8>>> {
     data.verify(file)?;
     let footer = data.footer_uncached(file)?;
     let mut series = data.series_reader(file, &footer)?;
@@ -124,6 +189,37 @@ fn read_series(state: &EngineState, table: &Table, file: &FileEntry) -> Result<V
         advanced.ok_or_else(|| data.corrupt_series_error(file))?;
     }
     Ok(keys)
+}
+
+/// Adds the series of a skipped file to the index, and lets readers open the file.
+fn index_file(
+    state: &EngineState,
+    table: &Table,
+    file: &FileEntry,
+    keys: &[Vec<u8>],
+) -> Result<()> {
+    let mut transaction = CatalogTransaction::default();
+    for key in keys {
+        transaction.put_series(&table.stored_name, key);
+    }
+
+    let positions = state.positions.lock();
+    let is_listed = table.read().files.iter().any(|other| other.id == file.id);
+    if !is_listed || table.is_dropped() {
+        return Ok(());
+    }
+    state.catalog.commit(transaction)?;
+
+    let mut inner = table.write();
+    let series = inner.register_series(keys).new_ids;
+    inner.lower_marks(file.min_version);
+    let watch = inner.watch(Version::ZERO);
+    drop((inner, positions));
+    state.data_files.accept_copy(file);
+    tracing::info!(file = file.path, "a skipped file is back");
+
+    // Some may have been deleted meanwhile.
+    remove_empty_series(state, table, &watch, series.into_iter().collect())
 }
 
 fn restore_file(

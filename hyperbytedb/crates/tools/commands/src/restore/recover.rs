@@ -1,21 +1,17 @@
 //! `hyperbytedb recover`: restores a node from its bucket, or its catalog from its data files.
 
 use std::process::ExitCode;
-use std::time::Duration;
 
 use clap::Args;
-use client::output::{CommandError, format_bytes, format_count, format_time, print, warn};
+use client::output::{CommandError, format_count, print, warn};
 use config::Config;
 use influxql::{format_duration, quote_ident};
-use mirror::OwnerEnd;
-use storage::backup::{self, CatalogState, RecoveryReport, ReplacedCatalog, WalState};
+use storage::backup::{self, CatalogState, RecoveryReport, WalState};
 use storage::{DirectoryLock, EngineConfig, RepairSource, StorageError, recover_command};
 use storage_settings::mirror_settings;
-use tempfile::TempDir;
 
-use super::refusals::NOT_EMPTY;
-use super::replaced::move_node_aside;
-use super::{lock_for_replacement, print_destinations, run_repair};
+use super::from_bucket::{RecoveryOptions, recover_from_bucket};
+use super::{print_destinations, run_repair};
 use crate::node_directories::{
     Contents, absolute_engine_config, describe_directories, examine, foreign_error,
 };
@@ -25,7 +21,7 @@ const CATALOG_CONTENTS: &str = "users and their privileges, tokens, bucket ids a
     continuous queries, subscriptions, replication streams, renames, changes of field types, the durations of retention \
     policies, and which policy is the default";
 
-const EXPORT_ADVICE: &str = "Parquet and Iceberg exports need a decision now, since they may have points that the node \
+pub(super) const EXPORT_ADVICE: &str = "Parquet and Iceberg exports need a decision now, since they may have points that the node \
     lacks: export to a new location, or pass --take-over once. See docs/recovery.md\n";
 
 /// Recover a node from its bucket, or rebuild its catalog from the data files.
@@ -47,64 +43,29 @@ pub struct RecoverCommand {
     /// With `s3`: replace the node, and move aside what the bucket lacks. With `files`: go on if all files are missing
     #[arg(long)]
     force: bool,
+    /// With `s3`: go on if objects are missing or corrupt. Queries that need them fail until they are put back
+    #[arg(long)]
+    skip_missing: bool,
 }
 
 /// Runs `hyperbytedb recover`.
 #[must_use]
 pub fn run_recover(recover: &RecoverCommand, config: &Config) -> ExitCode {
+    let options = RecoveryOptions {
+        force: recover.force,
+        skip_missing: recover.skip_missing,
+    };
+
     print(&format!("{}\n", describe_directories(config)));
     run_repair(config, || match recover.from.as_str() {
-        "s3" => recover_from_bucket(config, recover.force),
+        "s3" => recover_from_bucket(config, options),
+        _ if recover.skip_missing => Err("--skip-missing works only with --from s3".into()),
         _ => recover_from_files(
             &absolute_engine_config(config),
             mirror_settings(config).is_some(),
             recover.force,
         ),
     })
-}
-
-fn recover_from_bucket(config: &Config, force: bool) -> Result<(), CommandError> {
-    let settings = mirror_settings(config);
-    let settings = settings.ok_or("this configuration has no bucket: set storage.backend to s3")?;
-    let engine_config = absolute_engine_config(config);
-    let runtime = tokio::runtime::Runtime::new()?;
-    let remote = runtime.block_on(mirror::find_mirrored_node(&settings))?;
-    let _lock = lock_for_replacement(config, force, || Ok(NOT_EMPTY.to_string()))?;
-
-    // No local data is touched until the bucket is known to be complete, and its owner to be gone.
-    let on_wait = |silence: Duration| {
-        warn(&format!(
-            "the bucket's owner has not stopped cleanly: watching for {} s whether it is still running",
-            silence.as_secs()
-        ));
-    };
-    let mut recovery = runtime.block_on(remote.prepare_recovery(on_wait))?;
-    let senders = task_script::deactivate_senders(&mut recovery.manifest.organization);
-    let replaced =
-        ReplacedCatalog::read(&engine_config, TempDir::new()?.path(), &recovery.manifest);
-    move_node_aside(&engine_config, &recovery.manifest, "the bucket")?;
-    runtime.block_on(recovery.restore(&engine_config, &settings))?;
-    replaced.pass_on_lineage(&engine_config)?;
-
-    let owner = match recovery.owner_end() {
-        OwnerEnd::Stopped { time_ns } => format!("stopped at {}", format_time(time_ns)),
-        OwnerEnd::Silent { since_ns } => format!("has been silent since {}", format_time(since_ns)),
-        OwnerEnd::Unknown => "does not show whether it is running".to_string(),
-    };
-    warn(&format!(
-        "the bucket's owner {owner}. If it still exists, it loses the bucket when this node starts"
-    ));
-    let manifest = &recovery.manifest;
-    print(EXPORT_ADVICE);
-    print_destinations(manifest, &senders);
-    print(&format!(
-        "{} of {} in {}, as of {}; start the node\n",
-        format_bytes(manifest.files().map(|file| file.bytes).sum()),
-        format_count(manifest.databases.len() as u64, "database"),
-        format_count(manifest.files().count() as u64, "file"),
-        format_time(manifest.taken_ns),
-    ));
-    Ok(())
 }
 
 fn recover_from_files(

@@ -157,6 +157,7 @@ fn select_segments(
 ) -> Result<Vec<Segment>, QueryError> {
     let mut selected = Vec::new();
     for range in ranges {
+        view.check_indexed(range.time)?;
         let series = range
             .series
             .as_ref()
