@@ -6,6 +6,8 @@ use std::time::{Duration, Instant};
 use storage::backup::{Manifest, ManifestTable};
 use storage::{FileEntry, TableName, TimeSpan};
 
+use super::refused::RefusedUploads;
+
 /// The data files in a bucket, by path.
 #[derive(Debug, Default)]
 pub struct BucketContents {
@@ -17,6 +19,7 @@ pub struct BucketContents {
     time_ranges: HashMap<TableName, Vec<TimeSpan>>,
     /// Files that are no longer needed, and since when.
     obsolete: BTreeMap<String, Instant>,
+    pub refused: RefusedUploads,
 }
 
 /// Tells apart different files with the same path. Paths can collide after a restore from another node's backup.
@@ -118,6 +121,15 @@ impl BucketContents {
             .collect()
     }
 
+    /// Takes objects for incomplete, so that their files are uploaded again or left out of the manifest.
+    pub fn distrust(&mut self, paths: HashSet<String>) {
+        for path in paths {
+            if self.files.remove(&path).is_some() {
+                self.unconfirmed.insert(path);
+            }
+        }
+    }
+
     /// Records that the upload of a file has started.
     pub fn record_upload_started(&mut self, file: &FileEntry) {
         self.unconfirmed.insert(file.path.clone());
@@ -162,6 +174,8 @@ impl BucketContents {
     /// Records that a file was deleted.
     pub fn record_deleted(&mut self, deleted_path: &str) {
         self.obsolete.remove(deleted_path);
+        // There may be room now.
+        self.refused.clear();
     }
 }
 

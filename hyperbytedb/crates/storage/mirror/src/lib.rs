@@ -21,9 +21,11 @@ mod owner;
 mod pass;
 mod price;
 mod recover;
+mod refused;
 mod remote;
 mod status;
 mod succession;
+mod transfer;
 mod unreadable;
 mod uploads;
 mod worker;
@@ -43,11 +45,12 @@ use storage::{Engine, StorageError};
 pub use claim::ClusterProbe;
 pub use error::MirrorError;
 pub use owner::Predecessors;
-pub use pass::{BYTES_SENT, BYTES_WAITING, FILES_WAITING};
+pub use pass::{BYTES_WAITING, FILES_WAITING};
 pub use recover::{MirroredNode, OwnerEnd, Recovery, find_mirrored_node};
 pub use remote::{BYTES_READ, BucketFiles};
 pub use status::MirrorStatus;
 pub use succession::ClusterFacts;
+pub use transfer::BYTES_SENT;
 pub use worker::{FAILURES, Mirror};
 
 /// The key prefix of data files. The rest of a key is the file's path within the data directory.

@@ -5,24 +5,23 @@ use std::hash::{DefaultHasher, Hasher};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use metrics::{counter, gauge};
+use metrics::gauge;
 use s3::{Bucket, MAX_SINGLE_PUT_BYTES};
 use storage::backup::{Backup, Manifest};
-use storage::{Engine, FileEntry, StorageError};
+use storage::{Engine, FileEntry};
 use storage_settings::MirrorSettings;
 use tokio::task::JoinSet;
 
 use super::claim::BucketClaim;
 use super::contents::BucketContents;
 use super::price::DailyUploads;
+use super::transfer::transfer;
 use super::uploads::UploadJournal;
 use super::{
     CONCURRENT_UPLOADS, MANIFEST_KEY, MirrorError, MirrorStatus, encode_manifest, eviction,
     list_data_files, object_key, read_manifest, run_blocking, unreadable,
 };
 
-/// Bytes uploaded to the bucket.
-pub const BYTES_SENT: &str = "hyperbytedb_bucket_sent_bytes_total";
 /// Files waiting to be uploaded.
 pub const FILES_WAITING: &str = "hyperbytedb_bucket_waiting_files";
 /// Bytes waiting to be uploaded.
@@ -35,7 +34,7 @@ const LISTING_INTERVAL: Duration = Duration::from_secs(24 * 3600);
 const DELETE_TIME: Duration = Duration::from_secs(5);
 
 /// The errors of the files that could not be uploaded, by path.
-type LeftOut = BTreeMap<String, StorageError>;
+type LeftOut = BTreeMap<String, String>;
 
 /// When the bucket was listed.
 #[derive(Debug, Clone, Copy)]
@@ -113,6 +112,7 @@ impl Uploader {
 
     /// A pass that only uploads, since the rest can wait for the next start.
     pub async fn run_last_pass(&mut self) -> Result<(), MirrorError> {
+        self.contents.refused.clear();
         check_none_left_out(&self.upload().await?)
     }
 
@@ -191,6 +191,7 @@ impl Uploader {
         let started = Instant::now();
         let backup = Arc::new(self.list_local_files().await?);
         self.scan_duration = started.elapsed();
+        self.contents.distrust(backup.untrusted_objects());
         let cutoff = match self.upload_after {
             0 => i64::MAX,
             min_age => backup.manifest.taken_ns.saturating_sub(min_age),
@@ -203,6 +204,9 @@ impl Uploader {
         let uploaded_count = missing.len() - left_out.len();
         self.daily_uploads.record(uploaded_count, Instant::now());
 
+        self.contents
+            .refused
+            .retain(|path| left_out.contains_key(path));
         let paths = left_out.keys().map(String::as_str).collect();
         unreadable::leave_out(&mut manifest, &paths, self.manifest.as_ref());
         self.upload_manifest(&manifest).await?;
@@ -279,7 +283,7 @@ impl Uploader {
     async fn evict_local_files(&mut self) -> Result<(), MirrorError> {
         let files = self.manifest.iter().flat_map(Manifest::files);
         let max_bytes = self.cache_bytes_max;
-        if files.map(|file| file.bytes).sum::<u64>() <= max_bytes {
+        if files.map(|file| file.bytes).sum::<u64>() <= max_bytes && !self.engine.has_downloads() {
             return Ok(());
         }
 
@@ -305,7 +309,7 @@ fn check_none_left_out(left_out: &LeftOut) -> Result<(), MirrorError> {
     left_out.values().next().map_or(Ok(()), |error| {
         Err(MirrorError::FilesLeftOut {
             files: left_out.len(),
-            first_error: error.to_string(),
+            first_error: error.clone(),
         })
     })
 }
@@ -327,14 +331,19 @@ async fn upload_files(
     for files in missing.chunks(CONCURRENT_UPLOADS) {
         let mut transfers = JoinSet::new();
         for file in files {
+            if let Some(error) = contents.refused.postponed(&file.path, Instant::now()) {
+                left_out.insert(file.path.clone(), error.to_string());
+                continue;
+            }
             contents.record_upload_started(file);
-            transfers.spawn(upload_file(bucket.clone(), backup.clone(), file.clone()));
+            transfers.spawn(transfer(bucket.clone(), backup.clone(), file.clone()));
         }
         while let Some(result) = transfers.join_next().await {
             let task_failed = |_| MirrorError::TaskFailed("uploading a file failed");
-            let (file, verified) = result.map_err(task_failed)??;
-            if let Err(error) = verified {
-                left_out.insert(file.path, error);
+            let (file, uploaded) = result.map_err(task_failed)?;
+            if let Err(error) = uploaded {
+                let reason = reason_to_leave_out(&file, error, contents)?;
+                left_out.insert(file.path, reason);
                 continue;
             }
             contents.record_uploaded(&file);
@@ -343,6 +352,25 @@ async fn upload_files(
         }
     }
     Ok(left_out)
+}
+
+/// Describes an error that concerns one file alone. Any other, such as an outage, is passed on and ends the pass.
+fn reason_to_leave_out(
+    file: &FileEntry,
+    error: MirrorError,
+    contents: &mut BucketContents,
+) -> Result<String, MirrorError> {
+    match error {
+        MirrorError::Storage(error) => Ok(error.to_string()),
+        MirrorError::Bucket(error) if error.refuses_this_request() => {
+            let reason = error.to_string();
+            contents
+                .refused
+                .record(&file.path, reason.clone(), Instant::now());
+            Ok(reason)
+        }
+        error => Err(error),
+    }
 }
 
 /// Deletes the objects of files, all at once.
@@ -363,47 +391,6 @@ async fn delete_files(
         contents.record_deleted(&result.map_err(task_failed)??);
     }
     Ok(())
-}
-
-/// Uploads a file if it is intact. Returns it with the result of its verification.
-async fn upload_file(
-    bucket: Bucket,
-    backup: Arc<Backup>,
-    file: FileEntry,
-) -> Result<(FileEntry, Result<(), StorageError>), MirrorError> {
-    if backup.is_evicted(&file) {
-        backup.report_missing_object(&file);
-        let error = StorageError::CorruptFile {
-            path: backup.local_path(&file),
-            message: format!(
-                "it was only in S3, and {} is missing",
-                bucket.location(&object_key(&file.path))
-            ),
-        };
-        return Ok((file, Err(error)));
-    }
-
-    let mut verified = verify(&backup, &file).await?;
-    if verified.is_ok() {
-        let key = object_key(&file.path);
-        let local_path = backup.local_path(&file);
-        bucket.put_file(&key, &local_path, file.bytes).await?;
-        counter!(BYTES_SENT).increment(file.bytes);
-        // The upload reads the file itself, and may take minutes.
-        verified = verify(&backup, &file).await?;
-    }
-    Ok((file, verified))
-}
-
-async fn verify(
-    backup: &Arc<Backup>,
-    file: &FileEntry,
-) -> Result<Result<(), StorageError>, MirrorError> {
-    let backup = backup.clone();
-    let file = file.clone();
-    let verification = tokio::task::spawn_blocking(move || backup.verify(&file));
-    let task_failed = |_| MirrorError::TaskFailed("verifying a file failed");
-    verification.await.map_err(task_failed)
 }
 
 /// Hashes the parts of a manifest that matter for a restore. This excludes the time of the manifest and the last runs

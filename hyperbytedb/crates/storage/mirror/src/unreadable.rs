@@ -1,4 +1,5 @@
-//! Keeps files that could not be verified out of the manifest, without giving up what the bucket has of their points.
+//! Keeps files that could not be verified or were refused out of the manifest, without giving up what the bucket has of
+//! their points.
 
 use std::collections::HashSet;
 
