@@ -246,7 +246,8 @@ section! {
         /// local disk.
         pub upload_after: String = "0s".into(),
         /// Maximum MiB of uploaded files to keep on the local disk. Above this limit, the files with the oldest points
-        /// are removed from the local disk, and queries read them from the bucket.
+        /// are removed from the local disk, and queries read them from the bucket. Their downloads may take as much
+        /// again.
         pub cache_max_mb: u64 = 10_240,
     }
 }
