@@ -10,6 +10,7 @@ mod bucket_contract;
 mod bucket_faults;
 mod bucket_owner;
 mod bucket_rewind;
+mod bucket_troubles;
 mod changing_types;
 mod crash;
 mod durability;

@@ -1,5 +1,7 @@
 //! Files that were evicted from the local disk and are read from a bucket.
 
+mod downloads;
+
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -31,7 +33,13 @@ impl RemoteStore for FakeBucket {
 }
 
 fn open(directory: &Path, remote: Option<Arc<dyn RemoteStore>>) -> storage::Result<Engine> {
-    let mut config = EngineConfig::in_directory(directory);
+    open_with_config(EngineConfig::in_directory(directory), remote)
+}
+
+fn open_with_config(
+    mut config: EngineConfig,
+    remote: Option<Arc<dyn RemoteStore>>,
+) -> storage::Result<Engine> {
     config.compaction.enabled = false;
     // Without a cache, every read goes to the files.
     config.page_cache_bytes = 0;
