@@ -117,7 +117,7 @@ fn generate_rows(lengths: &[usize], shape: DataShape, index: &mut SeriesIndex) -
     let mut rng = SeededRng::new(shape.seed);
     let (mut series, mut times) = (Vec::new(), Vec::new());
     for (host, length) in lengths.iter().enumerate() {
-        let tags = TagSet(vec![("host".into(), format!("{host:03}"))]);
+        let tags = TagSet(vec![("host".into(), format!("{host:05}"))]);
         let (id, _) = index.insert(&encode_key(&tags));
         series.extend(std::iter::repeat_n(id, *length));
         let start = rng.below_u64(1_000) as i64;
@@ -276,7 +276,8 @@ fn data_files(directory: &Path) -> DataFiles {
     DataFiles::new(store, 1 << 20, 1 << 20)
 }
 
-fn check_round_trip(lengths: &[usize], shape: DataShape, effort: Effort) {
+/// Returns the number of rows in each row group.
+fn check_round_trip(lengths: &[usize], shape: DataShape, effort: Effort) -> Vec<i64> {
     let directory = tempfile::tempdir().unwrap();
     let data = data_files(directory.path());
     let mut index = SeriesIndex::default();
@@ -322,6 +323,29 @@ fn check_round_trip(lengths: &[usize], shape: DataShape, effort: Effort) {
     };
     write_legacy_file(&data.local_path(&legacy_entry), &path);
     check_native_reader(&data, &legacy_entry, &rows, &index, &mut rng);
+
+    let file = std::fs::File::open(path).unwrap();
+    let reader = ParquetRecordBatchReaderBuilder::try_new(file).unwrap();
+    let groups = reader.metadata().row_groups().iter();
+    groups.map(|group| group.num_rows()).collect()
+}
+
+#[test]
+fn row_group_of_many_series_ends_between_two_of_them() {
+    let shape = DataShape {
+        seed: 1,
+        nulls: 900,
+        keep_versions: false,
+    };
+
+    let few_series = check_round_trip(&[180; 100], shape, Effort::Quick);
+    let many_series = check_round_trip(&[2; 9_000], shape, Effort::Quick);
+
+    assert_eq!(few_series, [18_000]);
+    assert!(
+        matches!(many_series[..], [first, _] if first % 2 == 0),
+        "{many_series:?}"
+    );
 }
 
 proptest! {

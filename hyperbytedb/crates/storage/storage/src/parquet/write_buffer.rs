@@ -26,6 +26,10 @@ use crate::series::tag_pairs;
 const MIN_GROUP_ROWS: usize = 65_536;
 /// What a column of a batch takes besides its values, which is most of a sparse one.
 const COLUMN_OVERHEAD_BYTES: usize = 512;
+/// The memory that the series of a group may take, if the limit of its columns lies between these. The lower bound keeps
+/// the groups of a compaction with many outputs from becoming tiny.
+const MIN_SERIES_BYTES: usize = 1 << 20;
+const MAX_SERIES_BYTES: usize = 16 << 20;
 
 /// Consecutive rows of a file that are not written yet.
 #[derive(Default)]
@@ -35,6 +39,8 @@ pub struct RowGroupBuffer {
     pub rows: usize,
     /// The series with rows in the group; the last one may continue after it.
     pub ranges: Vec<SeriesRange>,
+    /// The size of the series that begin in the group, with the tags that [`GroupColumns`] will list for them.
+    series_bytes: usize,
     batches: Vec<BufferedBatch>,
     /// The size of the columns in memory.
     bytes: usize,
@@ -79,6 +85,19 @@ impl RowGroupBuffer {
             ranges: self.ranges.pop().into_iter().collect(),
             ..Self::default()
         }
+    }
+
+    /// Adds a series that begins in this group.
+    pub fn push_series(&mut self, range: SeriesRange) {
+        let tag_bytes = tag_pairs(&range.key).count() * size_of::<Tag<'_>>();
+        self.series_bytes +=
+            size_of::<SeriesRange>() + range.key.len() + size_of::<SeriesTags<'_>>() + tag_bytes;
+        self.ranges.push(range);
+    }
+
+    /// Returns true if another series may begin in the group, given its maximum bytes of memory. Series cannot be spilled.
+    pub fn has_room_for_series(&self, max_bytes: usize) -> bool {
+        self.series_bytes < max_bytes.clamp(MIN_SERIES_BYTES, MAX_SERIES_BYTES)
     }
 
     /// Adds rows.
@@ -182,12 +201,13 @@ fn own_versions(column: &Column) -> Option<ColumnValues> {
 pub struct GroupColumns<'a> {
     spec: &'a FileSpec,
     group: &'a RowGroupBuffer,
-    /// The tags of each series of the group, with the number of its rows in the group.
-    series: Vec<(Tags<'a>, usize)>,
+    series: Vec<SeriesTags<'a>>,
 }
 
-/// Keys and values, sorted by key.
-type Tags<'a> = Vec<(Cow<'a, str>, Cow<'a, str>)>;
+/// A key and its value.
+type Tag<'a> = (Cow<'a, str>, Cow<'a, str>);
+/// The tags of a series, sorted by key, and the number of its rows in the group.
+type SeriesTags<'a> = (Box<[Tag<'a>]>, usize);
 
 impl<'a> GroupColumns<'a> {
     #[must_use]

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fs::File;
 use std::io::BufWriter;
+use std::ops::Range;
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -45,7 +46,7 @@ pub struct FileSpec {
     pub keep_versions: bool,
     /// The number of rows in a row group.
     pub group_rows: usize,
-    /// The approximate memory that the columns of a row group may take, in bytes.
+    /// The approximate memory that the columns of a row group may take, in bytes. It also bounds that of its series.
     pub group_bytes: usize,
     pub effort: Effort,
     /// Deletes with sequence numbers up to this one were applied to the rows.
@@ -258,15 +259,21 @@ impl FileWriter {
     pub fn push(&mut self, rows: &Rows, series_key: &dyn Fn(SeriesId) -> Vec<u8>) -> Result<()> {
         let mut start = 0;
         while start < rows.len() {
-            let end = rows
+            let max_end = rows
                 .len()
                 .min(start + self.spec.group_rows - self.group.rows);
-            let batch = rows.take_ranges(std::slice::from_ref(&(start..end)), None)?;
-            self.buffer_rows(batch, series_key);
-            match self
-                .group
-                .fill_level(self.spec.group_rows, self.spec.group_bytes)
-            {
+            let end = self.record_fitting_series(rows, start..max_end, series_key);
+            if end > start {
+                self.buffer_rows(rows.take_ranges(std::slice::from_ref(&(start..end)), None)?);
+            }
+
+            let fill_level = if end < max_end {
+                FillLevel::Full
+            } else {
+                self.group
+                    .fill_level(self.spec.group_rows, self.spec.group_bytes)
+            };
+            match fill_level {
                 FillLevel::NotFull => {}
                 FillLevel::NeedsSpill => self.group.spill(&self.pending)?,
                 FillLevel::Full => self.write_group()?,
@@ -276,11 +283,29 @@ impl FileWriter {
         Ok(())
     }
 
-    fn buffer_rows(&mut self, rows: Rows, series_key: &dyn Fn(SeriesId) -> Vec<u8>) {
-        for (series, range) in rows.by_series() {
-            let times = &rows.times[range];
-            self.record_series(series_key(series), times);
+    /// Records the series of a range of rows, until the group has no room for the next one. Returns the row at which
+    /// that one begins, or the end of the range.
+    fn record_fitting_series(
+        &mut self,
+        rows: &Rows,
+        range: Range<usize>,
+        series_key: &dyn Fn(SeriesId) -> Vec<u8>,
+    ) -> usize {
+        let mut start = range.start;
+        for ids in rows.series[range].chunk_by(|a, b| a == b) {
+            let key = series_key(ids[0]);
+            let continues = || self.group.ranges.last().is_some_and(|last| last.key == key);
+            if !self.group.has_room_for_series(self.spec.group_bytes) && !continues() {
+                break;
+            }
+
+            self.record_series(key, &rows.times[start..start + ids.len()]);
+            start += ids.len();
         }
+        start
+    }
+
+    fn buffer_rows(&mut self, rows: Rows) {
         let summary = &mut self.summary;
         summary.rows += rows.len() as u64;
         if let Some(time) = rows.time_bounds() {
@@ -320,7 +345,7 @@ impl FileWriter {
                 };
                 self.summary.record_tags(&key, self.spec.tags.len());
                 self.summary.series += 1;
-                self.group.ranges.push(SeriesRange {
+                self.group.push_series(SeriesRange {
                     key,
                     first_row,
                     rows: times.len() as u64,
