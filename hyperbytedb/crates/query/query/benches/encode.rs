@@ -46,7 +46,7 @@ fn options(epoch: Epoch) -> EncodeOptions {
 
 fn measure(bencher: Bencher, new_encoder: impl Fn() -> Box<dyn Encode> + Sync) {
     let chunk = sample_chunk();
-    let bytes = encode_statement(new_encoder(), &chunk).len();
+    let bytes = encode_statement(new_encoder(), &chunk).concat().len();
     bencher
         .counter(ItemsCount::new(ROWS))
         .counter(BytesCount::new(bytes))
@@ -54,13 +54,16 @@ fn measure(bencher: Bencher, new_encoder: impl Fn() -> Box<dyn Encode> + Sync) {
 }
 
 /// Encodes a statement with one series.
-fn encode_statement(mut encoder: Box<dyn Encode>, chunk: &SeriesChunk) -> Vec<u8> {
+fn encode_statement(mut encoder: Box<dyn Encode>, chunk: &SeriesChunk) -> Vec<Vec<u8>> {
     let mut out = Vec::new();
     encoder.begin_statement(0, None, &[], &mut out);
     encoder.write_chunk(chunk, &mut out);
     encoder.end_statement(None, &mut out);
     encoder.finish(&mut out);
-    out
+
+    let mut pieces = encoder.take_pieces();
+    pieces.push(out);
+    pieces
 }
 
 /// Rows with an integer, two floats (one with nulls) and text.

@@ -10,7 +10,10 @@ use influxql::ast::DataType;
 use crate::error::QueryError;
 use crate::expression::column::Column;
 use crate::memory_budget::{MemoryBudget, Reservation};
+use crate::slices::{SliceLimit, Sliceable, Slices};
 
+/// The size of a block together with the columns that a step adds. Most blocks of a reader stay whole.
+const WIDENED_BLOCK_BYTES: usize = 4 << 20;
 /// In a block with fewer rows, the key and the headers of the columns take a large part of the memory.
 const SMALL_BLOCK_ROWS: usize = 256;
 /// The number of successive small blocks that a buffer joins.
@@ -109,6 +112,46 @@ impl Block {
                 .collect::<Result<_, _>>()?,
         })
     }
+}
+
+impl Sliceable for Block {
+    fn row_count(&self) -> usize {
+        self.len()
+    }
+
+    fn value_columns(&self) -> &[Column] {
+        &self.columns
+    }
+
+    fn slice_rows(&self, offset: usize, len: usize) -> Self {
+        self.slice(offset, len)
+    }
+}
+
+/// Cuts blocks for a step that adds `added_row_bytes` to each of their rows, so that its output stays small.
+pub fn slice_blocks<'a>(
+    mut blocks: BlockStream<'a>,
+    budget: &MemoryBudget,
+    mut added_row_bytes: impl FnMut(&Block) -> usize + Send + 'a,
+) -> BlockStream<'a> {
+    let budget = budget.clone();
+    let mut slices: Option<Slices<Block>> = None;
+    Box::new(std::iter::from_fn(move || {
+        if let Some(slice) = slices.as_mut().and_then(Iterator::next) {
+            // One block can have any number of slices, and its reader is not asked for them.
+            return Some(budget.check().map(|()| slice));
+        }
+
+        let block = match blocks.next()? {
+            Ok(block) => block,
+            Err(error) => return Some(Err(error)),
+        };
+        let limit = SliceLimit {
+            added_row_bytes: added_row_bytes(&block),
+            ..SliceLimit::bytes(WIDENED_BLOCK_BYTES)
+        };
+        slices.insert(block.into_slices(limit)).next().map(Ok)
+    }))
 }
 
 /// Concatenates blocks of one group under the key of the first.
@@ -407,24 +450,26 @@ impl GroupSeries {
         })
     }
 
-    #[must_use]
-    pub fn slice(&self, offset: usize, len: usize) -> GroupSeries {
-        let offset = offset.min(self.times.len());
-        let len = len.min(self.times.len() - offset);
-        GroupSeries {
-            times: self.times[offset..offset + len].to_vec(),
-            values: self.values.slice(offset, len),
-            aux: self.aux.iter().map(|c| c.slice(offset, len)).collect(),
+    /// At most `len` rows from `offset` on. They are copied, so that the other rows are freed.
+    pub fn page(self, offset: usize, len: usize) -> Result<GroupSeries, QueryError> {
+        let end = offset.saturating_add(len).min(self.times.len());
+        if offset == 0 && end == self.times.len() {
+            return Ok(self);
         }
+        self.take((offset as u64..end as u64).collect())
     }
 
     /// Sorts the rows by time. The sort is stable.
     pub fn sorted(self, ascending: bool) -> Result<GroupSeries, QueryError> {
-        let Some(order) = time_sort_order(&self.times, ascending) else {
-            return Ok(self);
-        };
-        let times = order.iter().map(|row| self.times[*row as usize]).collect();
-        let rows = UInt64Array::from(order);
+        match time_sort_order(&self.times, ascending) {
+            None => Ok(self),
+            Some(order) => self.take(order),
+        }
+    }
+
+    fn take(&self, rows: Vec<u64>) -> Result<GroupSeries, QueryError> {
+        let times = rows.iter().map(|row| self.times[*row as usize]).collect();
+        let rows = UInt64Array::from(rows);
         let aux = self.aux.iter().map(|column| column.take(&rows));
         Ok(GroupSeries {
             times,

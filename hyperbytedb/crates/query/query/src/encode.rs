@@ -1,12 +1,13 @@
 //! Encodes results as JSON, CSV and MessagePack, as InfluxDB writes them.
 //!
 //! An encoder receives statements and their chunks, and appends bytes to the caller's buffer. The caller may send and
-//! clear the buffer at any time.
+//! clear the buffer at any time, after the encoder's [pieces](Encode::take_pieces).
 
 pub mod csv;
 pub mod json;
 pub mod msgpack;
 mod number;
+mod pieces;
 mod time;
 
 use time_zones::Zone;
@@ -102,4 +103,16 @@ pub trait Encode: Send {
     }
     /// Ends the response after the last statement.
     fn finish(&mut self, out: &mut Vec<u8>);
+    /// Takes the output that was too large to be copied into the caller's buffer. It precedes all that is in the buffer.
+    fn take_pieces(&mut self) -> Vec<Vec<u8>> {
+        Vec::new()
+    }
+    /// The size of the output that is held back because its document is not complete, in bytes.
+    fn held_bytes(&self) -> usize {
+        0
+    }
+    /// How many of the last bytes that were written belong to a document that is not complete.
+    fn open_document_bytes(&self) -> usize {
+        0
+    }
 }

@@ -38,7 +38,7 @@ pub fn execute_statement<'a>(
             let lines = explain(select, *analyze, schema, reader, context)?;
             Ok(StatementOutput::Series(lines))
         }
-        other => show::execute(other, schema, context).map(StatementOutput::Series),
+        other => show::execute(other, schema, context),
     }
 }
 

@@ -24,6 +24,7 @@ pub mod scan_stats;
 pub mod schema;
 pub mod shard;
 pub mod show;
+pub mod slices;
 pub mod system_names;
 pub mod window;
 

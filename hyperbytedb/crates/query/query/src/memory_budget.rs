@@ -2,9 +2,12 @@
 //!
 //! Whatever holds data that grows with the input keeps a [`Reservation`] next to it. Dropping both together returns the
 //! memory, also after an error, so that a caller can try again in a way that needs less.
+//!
+//! A finished result is counted apart, and may bring the total to twice the limit. It is built while the scan still holds
+//! its input, and must not take the memory by which the next scan is sized.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use crate::context::QueryContext;
 use crate::error::QueryError;
@@ -29,6 +32,7 @@ pub struct Reservation {
     budget: Arc<ScanBudget>,
     limit_bytes: usize,
     bytes: usize,
+    is_result: bool,
 }
 
 impl Reservation {
@@ -39,7 +43,35 @@ impl Reservation {
             budget: Arc::clone(&context.scan_budget),
             limit_bytes: context.max_memory_bytes,
             bytes: 0,
+            is_result: false,
         }
+    }
+
+    /// Creates a reservation of no bytes for a finished result.
+    #[must_use]
+    pub fn for_result(context: &QueryContext) -> Reservation {
+        let mut reservation = Reservation::new(context);
+        reservation.is_result = true;
+        reservation
+    }
+
+    /// The sum of all reservations of this kind.
+    fn total(&self) -> &AtomicUsize {
+        if self.is_result {
+            &self.budget.result_bytes
+        } else {
+            &self.budget.reserved_bytes
+        }
+    }
+
+    fn max_total_bytes(&self) -> usize {
+        if !self.is_result {
+            return self.limit_bytes;
+        }
+        let reserved_bytes = self.budget.reserved_bytes.load(Ordering::Relaxed);
+        self.limit_bytes
+            .saturating_mul(2)
+            .saturating_sub(reserved_bytes)
     }
 
     #[must_use]
@@ -53,9 +85,9 @@ impl Reservation {
     /// [`QueryError::MemoryLimit`] if the statement would exceed its limit. Nothing is added then.
     pub fn grow(&mut self, bytes: usize) -> Result<(), QueryError> {
         let limit_bytes = self.limit_bytes;
-        let add = |total: usize| total.checked_add(bytes).filter(|sum| *sum <= limit_bytes);
-        let total = &self.budget.reserved_bytes;
-        total
+        let max_bytes = self.max_total_bytes();
+        let add = |total: usize| total.checked_add(bytes).filter(|sum| *sum <= max_bytes);
+        self.total()
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, add)
             .map_err(|_| QueryError::MemoryLimit { limit_bytes })?;
         self.bytes += bytes;
@@ -65,8 +97,7 @@ impl Reservation {
     /// Returns up to `bytes`.
     pub fn shrink(&mut self, bytes: usize) {
         let bytes = bytes.min(self.bytes);
-        let total = &self.budget.reserved_bytes;
-        total.fetch_sub(bytes, Ordering::Relaxed);
+        self.total().fetch_sub(bytes, Ordering::Relaxed);
         self.bytes -= bytes;
     }
 
@@ -132,6 +163,11 @@ impl MemoryBudget {
     pub fn reservation(&self) -> Reservation {
         Reservation::new(&self.context)
     }
+
+    /// Creates a reservation of no bytes for a finished result.
+    pub fn result_reservation(&self) -> Reservation {
+        Reservation::for_result(&self.context)
+    }
 }
 
 #[cfg(test)]
@@ -141,6 +177,29 @@ mod tests {
     use super::*;
 
     const LIMIT_BYTES: usize = 300_000;
+
+    #[test]
+    fn results_fill_twice_the_limit_and_take_nothing_from_scans() {
+        let context = QueryContext {
+            max_memory_bytes: 100,
+            ..crate::tests::context()
+        };
+        let mut scan = Reservation::new(&context);
+        let mut first = Reservation::for_result(&context);
+        let mut second = Reservation::for_result(&context);
+
+        scan.grow(60).unwrap();
+        first.grow(130).unwrap();
+
+        assert_eq!(available_bytes(&context), 40);
+        assert_eq!(
+            second.grow(11),
+            Err(QueryError::MemoryLimit { limit_bytes: 100 })
+        );
+        assert_eq!(second.grow(10), Ok(()));
+        drop(first);
+        assert_eq!(second.grow(130), Ok(()));
+    }
 
     proptest! {
         #[test]

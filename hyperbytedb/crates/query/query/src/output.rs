@@ -11,6 +11,7 @@ use time_zones::Zone;
 
 use crate::error::QueryError;
 use crate::expression::column::Column;
+use crate::slices::Sliceable;
 
 /// The name and tags of a result series.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -18,6 +19,15 @@ pub struct SeriesKey {
     pub name: String,
     /// Sorted by key.
     pub tags: Vec<(String, String)>,
+}
+
+impl SeriesKey {
+    /// The length of the name and the tags, in bytes.
+    #[must_use]
+    pub fn text_bytes(&self) -> usize {
+        let tag_bytes = self.tags.iter().map(|(key, value)| key.len() + value.len());
+        self.name.len() + tag_bytes.sum::<usize>()
+    }
 }
 
 /// Rows of one result series. Chunks of the same series are adjacent; two adjacent chunks belong together if their keys
@@ -54,11 +64,36 @@ impl SeriesChunk {
         }
     }
 
+    /// The key and the names of the columns. Unlike an empty slice, this does not keep the rows in memory.
+    #[must_use]
+    pub fn header(&self) -> SeriesChunk {
+        SeriesChunk {
+            key: Arc::clone(&self.key),
+            columns: Arc::clone(&self.columns),
+            times: None,
+            values: Vec::new(),
+        }
+    }
+
     /// Returns true if `other` continues this series.
     #[must_use]
     pub fn continues(&self, other: &SeriesChunk) -> bool {
         let same_key = Arc::ptr_eq(&self.key, &other.key) || self.key == other.key;
         same_key && (Arc::ptr_eq(&self.columns, &other.columns) || self.columns == other.columns)
+    }
+}
+
+impl Sliceable for SeriesChunk {
+    fn row_count(&self) -> usize {
+        self.rows()
+    }
+
+    fn value_columns(&self) -> &[Column] {
+        &self.values
+    }
+
+    fn slice_rows(&self, offset: usize, len: usize) -> Self {
+        self.slice(offset, len)
     }
 }
 
@@ -97,8 +132,10 @@ impl SelectOutput<'_> {
 /// The result of a statement.
 pub enum StatementOutput<'a> {
     Select(SelectOutput<'a>),
-    /// A complete result, such as that of a `SHOW` statement.
+    /// A complete result, such as that of most `SHOW` statements.
     Series(Vec<SeriesChunk>),
+    /// The result of a `SHOW` statement that may have a row for each series.
+    Listing(ChunkStream<'a>),
 }
 
 impl<'a> StatementOutput<'a> {
@@ -108,6 +145,7 @@ impl<'a> StatementOutput<'a> {
         match self {
             StatementOutput::Select(select) => select.chunks,
             StatementOutput::Series(chunks) => Box::new(chunks.into_iter().map(Ok)),
+            StatementOutput::Listing(chunks) => chunks,
         }
     }
 
@@ -116,7 +154,7 @@ impl<'a> StatementOutput<'a> {
     pub fn timezone(&self) -> Option<Zone> {
         match self {
             StatementOutput::Select(select) => select.timezone,
-            StatementOutput::Series(_) => None,
+            StatementOutput::Series(_) | StatementOutput::Listing(_) => None,
         }
     }
 }

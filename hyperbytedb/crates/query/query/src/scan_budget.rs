@@ -18,6 +18,8 @@ pub struct ScanBudget {
     summarized_rows: AtomicU64,
     /// The memory that the statement's scans and operators hold. Only `memory_budget` changes it.
     pub(crate) reserved_bytes: AtomicUsize,
+    /// The memory of the finished groups that are being returned. Only `memory_budget` changes it.
+    pub(crate) result_bytes: AtomicUsize,
     /// The maximum number of rows of one scan.
     max_rows: Option<u64>,
     /// When an inline attempt must give up. Rows do not bound the time: `fill()` makes many rows of few.

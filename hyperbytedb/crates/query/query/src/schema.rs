@@ -63,6 +63,9 @@ impl TableInfo {
 /// A tag's key and value. A series is a list of tags sorted by key.
 pub type TagPair<'a> = (Cow<'a, str>, Cow<'a, str>);
 
+/// Keys for [`storage::tag_pairs`], which are copied as they are needed. A series that is dropped meanwhile may be left out.
+pub type SeriesKeys = Box<dyn Iterator<Item = Vec<u8>> + Send>;
+
 /// Selects series of a measurement.
 #[derive(Debug, Clone, Copy)]
 pub struct SeriesSelection<'a> {
@@ -124,8 +127,7 @@ pub trait SchemaView: Send + Sync {
     fn type_period_starts(&self, _table: &TableName, _time: TimeSpan) -> Vec<i64> {
         Vec::new()
     }
-    /// Calls `visit` for the selected series in key order, until it returns false or `limit` series were visited. A
-    /// series that several policies share is visited once.
+    /// The keys of the first `limit` selected series, in order. A series that several policies share is listed once.
     ///
     /// # Errors
     /// When points cannot be read.
@@ -135,8 +137,7 @@ pub trait SchemaView: Send + Sync {
         measurement: &str,
         selection: SeriesSelection<'_>,
         limit: usize,
-        visit: &mut dyn FnMut(&[TagPair<'_>]) -> bool,
-    ) -> Result<(), QueryError>;
+    ) -> Result<SeriesKeys, QueryError>;
     /// The number of selected series. A series that several policies share counts once.
     ///
     /// # Errors

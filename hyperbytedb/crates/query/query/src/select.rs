@@ -1,5 +1,6 @@
 //! Executes a resolved `SELECT`: reads rows or evaluates functions, and returns result rows.
 
+mod assemble;
 mod batches;
 mod call;
 mod fill;
@@ -17,17 +18,16 @@ use std::sync::Arc;
 use influxql::ast::{DataType, Expr, Fill};
 use influxql::ensure_stack;
 
+use self::assemble::RowAssembler;
 use self::call::{CallNode, GroupStream, Grouping, evaluate_leaves};
-use self::fill::fill_nulls;
 use self::functions::{CallBuilder, is_selector, result_type};
 use self::source::{ColumnRequest, ScanContext};
 use crate::aggregate::{EndOfOutput, FillState};
-use crate::blocks::{Block, BlockStream, GroupKey, GroupSeries};
+use crate::blocks::{BlockStream, GroupKey};
 use crate::context::QueryContext;
 use crate::distinct::{DistinctList, Named};
 use crate::error::QueryError;
 use crate::expression::Expression;
-use crate::expression::column::Column;
 use crate::memory_budget::MemoryBudget;
 use crate::output::{ChunkStream, SeriesChunk, SeriesKey};
 use crate::plan::{SelectPlan, companion_args, is_series_call};
@@ -247,20 +247,6 @@ fn extract_calls(expr: &Expr, calls: &mut DistinctList<Expr>) -> Expr {
     }
 }
 
-/// Turns the values of a group's functions into result rows.
-struct RowAssembler {
-    nodes: Vec<CallNode>,
-    types: Vec<Option<DataType>>,
-    outputs: Vec<Expression>,
-    /// The number of trailing outputs that are written as tags.
-    written_tag_count: usize,
-    limit: u64,
-    offset: u64,
-    fill: Fill,
-    ascending: bool,
-    budget: MemoryBudget,
-}
-
 fn run_functions<'a>(
     select: &SelectPlan,
     scope: &SelectScope,
@@ -294,7 +280,7 @@ fn run_functions<'a>(
         .map(result_type)
         .chain(aux.iter().map(|column| Ok(column.data_type)))
         .collect::<Result<_, _>>()?;
-    let outputs = rewritten
+    let mut outputs: Vec<Expression> = rewritten
         .iter()
         .map(|expr| {
             Expression::compile_select(expr, &mut |name, cast| {
@@ -328,25 +314,14 @@ fn run_functions<'a>(
     let assembler = RowAssembler {
         nodes,
         types,
-        outputs,
-        written_tag_count: select.written_tags().len(),
+        written_tags: outputs.split_off(outputs.len() - select.written_tags().len()),
         limit: select.limit,
         offset: select.offset,
         fill: scope.fill,
         ascending: scope.ascending,
         budget: scan_context.budget.clone(),
     };
-    Ok(Box::new(groups.filter_map(move |group| {
-        let block = group.and_then(|group| {
-            let rows = assembler.assemble_rows(&group.leaves)?;
-            Ok(rows.map(|(times, columns)| Block {
-                key: group.key,
-                times: times.into(),
-                columns,
-            }))
-        });
-        block.transpose()
-    })))
+    Ok(assembler.into_blocks(groups, outputs))
 }
 
 /// Returns the initial state for detecting where the output ends. Only `percentile()` needs one, because no other
@@ -381,60 +356,6 @@ fn add_top_tags(calls: &[Expr], aux: &mut DistinctList<ColumnRequest>) {
             .flatten()
         {
             aux.insert(column);
-        }
-    }
-}
-
-impl RowAssembler {
-    /// The result rows of a group, or `None` if there are none.
-    #[allow(clippy::type_complexity)]
-    fn assemble_rows(
-        &self,
-        leaves: &[GroupSeries],
-    ) -> Result<Option<(Vec<i64>, Vec<Column>)>, QueryError> {
-        let (offset, limit) = self.offset_and_limit();
-        let mut series = Vec::with_capacity(self.nodes.len());
-        for node in &self.nodes {
-            let values = node.evaluate(leaves, offset.saturating_add(limit), &self.budget)?;
-            series.push(values.slice(offset, limit));
-        }
-        let (times, columns) = merge::join_by_time(series, self.ascending)?;
-        if times.is_empty() {
-            return Ok(None);
-        }
-        let filled = columns
-            .iter()
-            .zip(self.types.iter().copied().chain(std::iter::repeat(None)))
-            .map(|(column, data_type)| {
-                let column = match (column, data_type) {
-                    (Column::Null(len), Some(_)) => Column::nulls(data_type, *len),
-                    // InfluxDB does not fill in a number where the column's type is unknown.
-                    (Column::Null(_), None) => return Ok(column.clone()),
-                    _ => column.clone(),
-                };
-                fill_nulls(column, self.fill)
-            })
-            .collect::<Result<Vec<_>, _>>()?;
-        // `fill()` does not apply to tags that a point lacks.
-        let (fields, tags) = self
-            .outputs
-            .split_at(self.outputs.len() - self.written_tag_count);
-        let fields = fields
-            .iter()
-            .map(|output| output.evaluate(&filled, times.len()));
-        let tags = tags
-            .iter()
-            .map(|output| output.evaluate(&columns, times.len()));
-        let outputs = fields.chain(tags).collect();
-        Ok(Some((times, outputs)))
-    }
-
-    /// The number of rows to skip and the maximum number of rows to return, for each function.
-    fn offset_and_limit(&self) -> (usize, usize) {
-        let to_usize = |count: u64| usize::try_from(count).unwrap_or(usize::MAX);
-        match self.limit {
-            0 => (to_usize(self.offset), usize::MAX),
-            limit => (to_usize(self.offset), to_usize(limit)),
         }
     }
 }

@@ -2,8 +2,10 @@
 
 mod cardinality;
 mod casts;
+mod groups;
 mod predicate;
 mod series;
+mod series_keys;
 mod tags;
 
 use std::collections::BTreeSet;
@@ -14,12 +16,13 @@ use influxql::{TimeRange, split_condition};
 use points::duration::format_go_duration;
 use storage::IndexBudget;
 
+use self::series_keys::list_series;
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::expression::TextPattern;
 use crate::expression::column::{Column, ColumnBuilder};
 use crate::expression::value::Value;
-use crate::output::{SeriesChunk, SeriesKey};
+use crate::output::{SeriesChunk, SeriesKey, StatementOutput};
 use crate::plan::sources::resolve_policy;
 
 use crate::scan::TimeSpan;
@@ -54,11 +57,11 @@ fn shows_series(statement: &Statement) -> bool {
 ///
 /// # Errors
 /// [`QueryError`] with InfluxDB's message, or [`QueryError::ScanLimit`] if a request that runs inline takes too long.
-pub fn execute(
+pub fn execute<'a>(
     statement: &Statement,
-    schema: &dyn SchemaView,
-    context: &QueryContext,
-) -> Result<Vec<SeriesChunk>, QueryError> {
+    schema: &'a dyn SchemaView,
+    context: &'a QueryContext,
+) -> Result<StatementOutput<'a>, QueryError> {
     if shows_series(statement) {
         schema.await_deletes();
     }
@@ -68,21 +71,30 @@ pub fn execute(
         context,
         budget,
     };
+    if let Statement::ShowSeries(statement) = statement {
+        return list_series(show, statement).map(StatementOutput::Listing);
+    }
+
     let result = dispatch(&show, statement);
     // A search that has exhausted the budget returns an incomplete result, which must not leave this function.
     show.check_budget()?;
     result
 }
 
-fn dispatch(show: &ShowContext<'_>, statement: &Statement) -> Result<Vec<SeriesChunk>, QueryError> {
+fn dispatch(
+    show: &ShowContext<'_>,
+    statement: &Statement,
+) -> Result<StatementOutput<'static>, QueryError> {
+    let complete = StatementOutput::Series;
     Ok(match statement {
-        Statement::ShowDatabases => show.databases(),
-        Statement::ShowRetentionPolicies { database } => show.policies(database.as_deref())?,
-        Statement::ShowMeasurements(statement) => show.measurements(statement)?,
-        Statement::ShowSeries(statement) => show.series(statement)?,
-        Statement::ShowFieldKeys(statement) => show.field_keys(statement)?,
-        Statement::ShowTagKeys(statement) => show.tag_keys(statement)?,
-        Statement::ShowTagValues(statement) => show.tag_values(statement)?,
+        Statement::ShowDatabases => complete(show.databases()),
+        Statement::ShowRetentionPolicies { database } => {
+            complete(show.policies(database.as_deref())?)
+        }
+        Statement::ShowMeasurements(statement) => complete(show.measurements(statement)?),
+        Statement::ShowFieldKeys(statement) => complete(show.field_keys(statement)?),
+        Statement::ShowTagKeys(statement) => complete(show.tag_keys(statement)?),
+        Statement::ShowTagValues(statement) => complete(show.tag_values(statement)?),
         Statement::ShowSeriesCardinality(statement) => show.series_cardinality(statement)?,
         Statement::ShowMeasurementCardinality(statement) => {
             show.measurement_cardinality(statement)?

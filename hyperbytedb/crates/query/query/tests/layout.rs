@@ -21,7 +21,7 @@ const LEVELS: &[&[&str]] = &[
     &["memory_budget", "scan"],
     &["shard"],
     &["expression"],
-    &["schema"],
+    &["schema", "slices"],
     &["blocks", "output", "plan", "read"],
     &["aggregate", "encode", "show"],
     &["transform"],

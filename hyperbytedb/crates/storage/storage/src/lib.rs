@@ -138,7 +138,7 @@ pub use series::filter::{SeriesFilter, ValuePattern};
 pub use series::select::SeriesSource;
 pub use series::tag_index::SeriesSet;
 pub use series::witness::TagListing;
-pub use series::{SeriesId, SeriesIndex, tag_pairs};
+pub use series::{SeriesId, SeriesIndex, encode_key, tag_pairs};
 pub use state::{Arrival, DataIdentity, EnginePositions};
 pub use summary::Statistic;
 pub use table::Table;

@@ -26,9 +26,12 @@ pub struct JsonEncoder {
     has_rows: bool,
     /// True if the open series is cut short.
     is_partial: bool,
-    /// Chunked output only: rows held back until it is known whether more follow.
-    pending: Vec<SeriesChunk>,
-    pending_rows: usize,
+    /// Chunked output only: the rows of the open document. It is closed once it is known whether more follow.
+    document_rows: usize,
+    /// The bytes of the open document that were written so far.
+    document_bytes: usize,
+    /// Where the open document begins in the caller's buffer, if it has begun during the current call.
+    document_start: Option<usize>,
     /// True if all series of the statement are written to one document.
     single_document: bool,
     depth: usize,
@@ -46,8 +49,9 @@ impl JsonEncoder {
             open_series: None,
             has_rows: false,
             is_partial: false,
-            pending: Vec::new(),
-            pending_rows: 0,
+            document_rows: 0,
+            document_bytes: 0,
+            document_start: None,
             single_document: false,
             depth: 0,
         }
@@ -94,7 +98,14 @@ impl JsonEncoder {
         }
     }
 
+    /// Ends a call that has written to the open document. `len_before` was the length of the buffer at its start.
+    fn count_document_bytes(&mut self, len_before: usize, out: &[u8]) {
+        let start = self.document_start.take().unwrap_or(len_before);
+        self.document_bytes += out.len() - start;
+    }
+
     fn begin_document(&mut self, out: &mut Vec<u8>) {
+        self.document_start = Some(out.len());
         self.open_bracket(b'{', out);
         self.write_key("results", out);
         if self.statement_count == 0 {
@@ -108,6 +119,8 @@ impl JsonEncoder {
         self.close_bracket(b'}', out);
         out.push(b'\n');
         self.statement_count = 0;
+        self.document_rows = 0;
+        self.document_bytes = 0;
     }
 
     fn begin_result(&mut self, out: &mut Vec<u8>) {
@@ -263,59 +276,66 @@ impl JsonEncoder {
         self.close_bracket(b'}', out);
     }
 
-    /// Writes the buffered rows as a separate document.
-    fn write_document(
-        &mut self,
-        series_continues: bool,
-        more_follows: bool,
-        error: Option<&str>,
-        out: &mut Vec<u8>,
-    ) {
-        self.begin_document(out);
-        self.begin_result(out);
-        let pending = std::mem::take(&mut self.pending);
-        self.pending_rows = 0;
-        if let Some(first) = pending.first() {
-            self.write_comma(out);
-            self.write_key("series", out);
-            self.open_bracket(b'[', out);
-            self.begin_series(first, out);
-            for (index, chunk) in pending.iter().enumerate() {
-                if index > 0 && !chunk.continues(&pending[index - 1]) {
-                    self.end_series(false, out);
-                    self.write_comma(out);
-                    self.begin_series(chunk, out);
-                }
-                self.write_rows(chunk, out);
+    /// Appends rows to the open result.
+    fn write_series(&mut self, chunk: &SeriesChunk, out: &mut Vec<u8>) {
+        let same_series = self.open_series.as_ref().map(|open| chunk.continues(open));
+        match same_series {
+            Some(true) => {}
+            Some(false) => {
+                self.end_series(false, out);
+                self.write_comma(out);
+                self.begin_series(chunk, out);
             }
-            self.end_series(series_continues, out);
-            self.close_bracket(b']', out);
+            None => {
+                self.write_comma(out);
+                self.write_key("series", out);
+                self.open_bracket(b'[', out);
+                self.begin_series(chunk, out);
+            }
         }
-        self.end_result(more_follows, error, out);
-        self.end_document(out);
+        if same_series != Some(true) {
+            self.open_series = Some(chunk.header());
+        }
+        self.write_rows(chunk, out);
     }
 
-    fn buffer_chunk(&mut self, chunk: &SeriesChunk, max_rows: usize, out: &mut Vec<u8>) {
-        if self.single_document {
-            if chunk.rows() > 0 || is_empty_table(chunk) {
-                self.pending.push(chunk.clone());
-            }
-            return;
+    fn end_series_list(&mut self, is_partial: bool, out: &mut Vec<u8>) {
+        if self.open_series.take().is_some() {
+            self.end_series(is_partial, out);
+            self.close_bracket(b']', out);
         }
-        let same_series = self.pending.last().map(|last| chunk.continues(last));
-        if same_series == Some(false) {
-            self.write_document(false, true, None, out);
+    }
+
+    /// Appends rows so that each document has one series, and at most `max_rows` rows.
+    fn write_in_documents(&mut self, chunk: &SeriesChunk, max_rows: usize, out: &mut Vec<u8>) {
+        if self
+            .open_series
+            .as_ref()
+            .is_some_and(|open| !chunk.continues(open))
+        {
+            self.begin_next_document(false, out);
         }
+
         let mut offset = 0;
         while offset < chunk.rows() {
-            if self.pending_rows >= max_rows {
-                self.write_document(true, true, None, out);
+            if self.document_rows >= max_rows {
+                self.begin_next_document(true, out);
             }
-            let rows = (chunk.rows() - offset).min(max_rows - self.pending_rows);
-            self.pending.push(chunk.slice(offset, rows));
-            self.pending_rows += rows;
+            let rows = (chunk.rows() - offset).min(max_rows - self.document_rows);
+            self.write_series(&chunk.slice(offset, rows), out);
+            self.document_rows += rows;
             offset += rows;
         }
+    }
+
+    /// Ends the open document as partial, and continues its statement in a new one.
+    fn begin_next_document(&mut self, series_continues: bool, out: &mut Vec<u8>) {
+        self.end_series_list(series_continues, out);
+        self.end_result(true, None, out);
+        self.end_document(out);
+
+        self.begin_document(out);
+        self.begin_result(out);
     }
 }
 
@@ -335,9 +355,8 @@ impl Encode for JsonEncoder {
         self.timezone = timezone;
         self.messages = messages.to_vec();
         self.single_document = false;
-        if self.options.chunk_rows.is_some() {
-            return;
-        }
+
+        let len_before = out.len();
         if self.statement_count == 0 {
             self.begin_document(out);
         } else {
@@ -345,6 +364,7 @@ impl Encode for JsonEncoder {
             self.write_comma(out);
         }
         self.begin_result(out);
+        self.count_document_bytes(len_before, out);
     }
 
     fn disable_chunking(&mut self) {
@@ -352,31 +372,19 @@ impl Encode for JsonEncoder {
     }
 
     fn write_chunk(&mut self, chunk: &SeriesChunk, out: &mut Vec<u8>) {
-        if let Some(max_rows) = self.options.chunk_rows {
-            return self.buffer_chunk(chunk, max_rows.max(1), out);
-        }
-        if chunk.rows() == 0 && !is_empty_table(chunk) {
-            return;
-        }
-        let same_series = self.open_series.as_ref().map(|open| chunk.continues(open));
-        match same_series {
-            Some(true) => {}
-            Some(false) => {
-                self.end_series(false, out);
-                self.write_comma(out);
-                self.begin_series(chunk, out);
+        let len_before = out.len();
+        match self.options.chunk_rows {
+            Some(max_rows) if !self.single_document => {
+                self.write_in_documents(chunk, max_rows.max(1), out);
             }
-            None => {
-                self.write_comma(out);
-                self.write_key("series", out);
-                self.open_bracket(b'[', out);
-                self.begin_series(chunk, out);
-            }
+            _ if chunk.rows() == 0 && !is_empty_table(chunk) => {}
+            _ => self.write_series(chunk, out),
         }
-        if same_series != Some(true) {
-            self.open_series = Some(chunk.slice(0, 0));
-        }
-        self.write_rows(chunk, out);
+        self.count_document_bytes(len_before, out);
+    }
+
+    fn open_document_bytes(&self) -> usize {
+        self.document_bytes
     }
 
     fn mark_partial(&mut self) {
@@ -384,15 +392,12 @@ impl Encode for JsonEncoder {
     }
 
     fn end_statement(&mut self, error: Option<&str>, out: &mut Vec<u8>) {
-        if self.options.chunk_rows.is_some() {
-            return self.write_document(false, false, error, out);
-        }
         let is_partial = std::mem::take(&mut self.is_partial);
-        if self.open_series.take().is_some() {
-            self.end_series(is_partial, out);
-            self.close_bracket(b']', out);
-        }
+        self.end_series_list(is_partial, out);
         self.end_result(false, error, out);
+        if self.options.chunk_rows.is_some() {
+            self.end_document(out);
+        }
     }
 
     fn finish(&mut self, out: &mut Vec<u8>) {

@@ -1,9 +1,10 @@
-//! Encodes results as MessagePack. An array starts with its length, so a document is buffered until it is complete.
-//! Each length takes four bytes and is filled in at the end.
+//! Encodes results as MessagePack. An array starts with its length, so a document is buffered in pieces until it is
+//! complete. Each length takes four bytes and is filled in at the end.
 
 use arrow_array::Array;
 use time_zones::Zone;
 
+use super::pieces::PieceBuffer;
 use super::{Encode, EncodeOptions, Epoch, ResultMessage, time};
 use crate::expression::column::Column;
 use crate::expression::value::Value;
@@ -14,7 +15,9 @@ use crate::output::SeriesChunk;
 #[derive(Debug)]
 pub struct MsgpackEncoder {
     options: EncodeOptions,
-    document: Vec<u8>,
+    document: PieceBuffer,
+    /// The pieces of complete documents that the caller has not taken yet.
+    finished: Vec<Vec<u8>>,
     /// The offset of the length of the document's `results` array, and the number of results so far.
     results: Option<(usize, u32)>,
     statement: StatementState,
@@ -25,10 +28,10 @@ struct StatementState {
     id: usize,
     timezone: Option<Zone>,
     messages: Vec<ResultMessage>,
-    series: Vec<u8>,
+    series: PieceBuffer,
     series_count: u32,
-    /// The position of the open series' map.
-    map_offset: usize,
+    /// The position of the open series' map, and the number of its entries.
+    map: (usize, u8),
     /// True if all series of the statement are written to one document.
     single_document: bool,
     /// The position of the open series' row count, and the count.
@@ -41,7 +44,8 @@ impl MsgpackEncoder {
     pub fn new(options: EncodeOptions) -> MsgpackEncoder {
         MsgpackEncoder {
             options,
-            document: Vec::new(),
+            document: PieceBuffer::default(),
+            finished: Vec::new(),
             results: None,
             statement: StatementState::default(),
         }
@@ -50,14 +54,15 @@ impl MsgpackEncoder {
     fn close_series(&mut self, partial: bool) {
         let statement = &mut self.statement;
         if let Some((offset, rows)) = statement.rows.take() {
-            patch_length(&mut statement.series, offset, rows);
+            statement.series.overwrite(offset, &rows.to_be_bytes());
             if partial {
-                write_string("partial", &mut statement.series);
-                statement.series.push(0xc3);
+                write_string("partial", &mut statement.series.tail);
+                statement.series.tail.push(0xc3);
                 // The `partial` entry was not counted when the map was begun.
-                if let Some(map_header) = statement.series.get_mut(statement.map_offset) {
-                    *map_header += 1;
-                }
+                let (offset, entries) = statement.map;
+                statement
+                    .series
+                    .overwrite(offset, &[map_header(entries + 1)]);
             }
         }
         statement.open_series = None;
@@ -65,11 +70,13 @@ impl MsgpackEncoder {
 
     fn open_series(&mut self, chunk: &SeriesChunk) {
         let statement = &mut self.statement;
-        let out = &mut statement.series;
         let has_name = !chunk.key.name.is_empty();
         let has_tags = !chunk.key.tags.is_empty();
-        statement.map_offset = out.len();
-        begin_map(2 + u8::from(has_name) + u8::from(has_tags), out);
+        let entries = 2 + u8::from(has_name) + u8::from(has_tags);
+        statement.map = (statement.series.len(), entries);
+
+        let out = &mut statement.series.tail;
+        begin_map(entries, out);
         if has_name {
             write_string("name", out);
             write_string(&chunk.key.name, out);
@@ -89,15 +96,15 @@ impl MsgpackEncoder {
             write_string(column, out);
         }
         write_string("values", out);
-        statement.rows = Some((begin_array(0, out), 0));
+        statement.rows = Some((begin_open_array(&mut statement.series), 0));
         statement.series_count += 1;
-        statement.open_series = Some(chunk.slice(0, 0));
+        statement.open_series = Some(chunk.header());
     }
 
     fn write_rows(&mut self, chunk: &SeriesChunk) {
         let width = chunk.values.len() + usize::from(chunk.times.is_some());
         for row in 0..chunk.rows() {
-            let out = &mut self.statement.series;
+            let out = &mut self.statement.series.tail;
             begin_array(width, out);
             if let Some(times) = &chunk.times {
                 write_timestamp(times[row], self.options.epoch, self.statement.timezone, out);
@@ -105,6 +112,7 @@ impl MsgpackEncoder {
             for column in &chunk.values {
                 write_value(column, row, out);
             }
+            self.statement.series.cut_tail();
         }
         if let Some((_, count)) = &mut self.statement.rows {
             *count += u32::try_from(chunk.rows()).unwrap_or(u32::MAX);
@@ -112,14 +120,15 @@ impl MsgpackEncoder {
     }
 
     fn write_result(&mut self, partial: bool, error: Option<&str>) {
-        let document = &mut self.document;
         let (_, count) = self.results.get_or_insert_with(|| {
-            begin_map(1, document);
-            write_string("results", document);
-            (begin_array(0, document), 0)
+            begin_map(1, &mut self.document.tail);
+            write_string("results", &mut self.document.tail);
+            (begin_open_array(&mut self.document), 0)
         });
         *count += 1;
 
+        let series = std::mem::take(&mut self.statement.series);
+        let document = &mut self.document.tail;
         if let Some(error) = error {
             begin_map(1, document);
             write_string("error", document);
@@ -149,19 +158,20 @@ impl MsgpackEncoder {
 
         write_string("series", document);
         begin_array(self.statement.series_count as usize, document);
-        document.append(&mut self.statement.series);
+        self.document.append(series);
         self.statement.series_count = 0;
 
         if partial {
-            write_string("partial", document);
-            document.push(0xc3);
+            write_string("partial", &mut self.document.tail);
+            self.document.tail.push(0xc3);
         }
     }
 
     fn flush(&mut self, out: &mut Vec<u8>) {
         if let Some((offset, count)) = self.results.take() {
-            patch_length(&mut self.document, offset, count);
-            out.append(&mut self.document);
+            let mut document = std::mem::take(&mut self.document);
+            document.overwrite(offset, &count.to_be_bytes());
+            document.move_to(&mut self.finished, out);
         }
     }
 
@@ -245,6 +255,14 @@ impl Encode for MsgpackEncoder {
     fn finish(&mut self, out: &mut Vec<u8>) {
         self.flush(out);
     }
+
+    fn take_pieces(&mut self) -> Vec<Vec<u8>> {
+        std::mem::take(&mut self.finished)
+    }
+
+    fn held_bytes(&self) -> usize {
+        self.document.len() + self.statement.series.len()
+    }
 }
 
 /// Appends the document of a failed request.
@@ -258,21 +276,23 @@ fn write_length(len: usize, out: &mut Vec<u8>) {
     out.extend_from_slice(&u32::try_from(len).unwrap_or(u32::MAX).to_be_bytes());
 }
 
-/// Begins an array and returns the position of its length.
-fn begin_array(len: usize, out: &mut Vec<u8>) -> usize {
+fn begin_array(len: usize, out: &mut Vec<u8>) {
     out.push(0xdd);
     write_length(len, out);
-    out.len() - 4
 }
 
-fn patch_length(out: &mut [u8], offset: usize, len: u32) {
-    if let Some(bytes) = out.get_mut(offset..offset + 4) {
-        bytes.copy_from_slice(&len.to_be_bytes());
-    }
+/// Begins an array whose length is not known yet, and returns the position of that length.
+fn begin_open_array(buffer: &mut PieceBuffer) -> usize {
+    begin_array(0, &mut buffer.tail);
+    buffer.len() - size_of::<u32>()
+}
+
+fn map_header(len: u8) -> u8 {
+    0x80 | (len & 0x0f)
 }
 
 fn begin_map(len: u8, out: &mut Vec<u8>) {
-    out.push(0x80 | (len & 0x0f));
+    out.push(map_header(len));
 }
 
 fn write_string(text: &str, out: &mut Vec<u8>) {

@@ -1,5 +1,6 @@
 //! A typed column of values, backed by an Arrow array.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow_array::builder::{
@@ -335,14 +336,22 @@ impl Column {
             Column::Integer(a) => a.len() * 8,
             Column::Unsigned(a) => a.len() * 8,
             Column::Boolean(a) => a.len() / 8 + 1,
-            Column::String(a) => {
-                let offsets = a.value_offsets();
-                let text_bytes =
-                    offsets.last().copied().unwrap_or(0) - offsets.first().copied().unwrap_or(0);
-                a.len() * 4 + usize::try_from(text_bytes).unwrap_or(0)
-            }
+            Column::String(a) => a.len() * 4 + self.text_bytes(0..a.len()),
             Column::Mixed(values) => values.iter().map(Value::bytes).sum(),
             Column::Null(_) => 0,
+        }
+    }
+
+    /// The length of the texts in some rows, in bytes.
+    #[must_use]
+    pub fn text_bytes(&self, rows: Range<usize>) -> usize {
+        match self {
+            Column::String(a) => {
+                let offsets = a.value_offsets();
+                (offsets[rows.end] - offsets[rows.start]) as usize
+            }
+            Column::Mixed(values) => values[rows].iter().map(Value::heap_bytes).sum(),
+            _ => 0,
         }
     }
 }

@@ -4,14 +4,15 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use points::FieldType;
-use storage::{Engine, Policy, PolicyName, Schema, Table, TagListing, TimeSpan, tag_pairs};
+use storage::{Engine, Policy, PolicyName, Schema, Table, TagListing, TimeSpan};
 
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::scan::TableName;
 use crate::schema::table_series::{ROW_STEPS, TableSeries};
 use crate::schema::{
-    PolicyInfo, SchemaView, SeriesSelection, TableInfo, TagPair, TagValuesRequest, VisibleDatabases,
+    PolicyInfo, SchemaView, SeriesKeys, SeriesSelection, TableInfo, TagValuesRequest,
+    VisibleDatabases,
 };
 
 /// A [`SchemaView`] over the storage engine.
@@ -233,29 +234,14 @@ impl SchemaView for EngineSchema {
         measurement: &str,
         selection: SeriesSelection<'_>,
         limit: usize,
-        visit: &mut dyn FnMut(&[TagPair<'_>]) -> bool,
-    ) -> Result<(), QueryError> {
-        let mut selected = self.select_series(database, measurement, selection, None)?;
-        if selected.len() == 1
-            && let Some(only) = selected.pop()
-        {
-            only.visit(limit, visit);
-            return Ok(());
-        }
+    ) -> Result<SeriesKeys, QueryError> {
         // The first `limit` keys overall must be among the first `limit` keys of their own tables.
-        let mut keys: BTreeSet<Vec<u8>> = BTreeSet::new();
-        for table_series in selected {
-            let ids = table_series.first_ids(limit);
-            table_series.table.with_series(|series| {
-                keys.extend(ids.into_iter().map(|id| series.key(id).to_vec()));
-            });
-        }
-        for key in keys.into_iter().take(limit) {
-            if !visit(&tag_pairs(&key).collect::<Vec<_>>()) {
-                break;
-            }
-        }
-        Ok(())
+        let keys = self
+            .select_series(database, measurement, selection, None)?
+            .into_iter()
+            .map(|table_series| table_series.into_keys(limit))
+            .reduce(merge_keys);
+        Ok(Box::new(keys.into_iter().flatten().take(limit)))
     }
 
     fn series_count(
@@ -388,6 +374,21 @@ fn policy_info(name: &str, policy: &Policy, default: bool) -> PolicyInfo {
         replication: policy.replication,
         default,
     }
+}
+
+/// Merges sorted keys, and lists those of both sides once.
+fn merge_keys(left: SeriesKeys, right: SeriesKeys) -> SeriesKeys {
+    let mut left = left.peekable();
+    let mut right = right.peekable();
+    Box::new(std::iter::from_fn(move || {
+        let Some(left_key) = left.peek() else {
+            return right.next();
+        };
+        match right.next_if(|right_key| right_key <= left_key) {
+            Some(key) => left.next_if_eq(&key).or(Some(key)),
+            None => left.next(),
+        }
+    }))
 }
 
 /// The matching tag keys of all selected series.

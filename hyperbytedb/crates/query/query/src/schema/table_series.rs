@@ -4,11 +4,10 @@ use std::sync::Arc;
 
 use storage::{
     Engine, IndexBudget, SeriesFilter, SeriesId, SeriesSet, SeriesSource, Table, TagListing,
-    tag_pairs,
 };
 
 use crate::error::QueryError;
-use crate::schema::{SeriesSelection, TagPair};
+use crate::schema::{SeriesKeys, SeriesSelection};
 
 /// The steps of an [`IndexBudget`] that it takes to add one row to a result.
 pub const ROW_STEPS: u64 = 16;
@@ -16,6 +15,8 @@ pub const ROW_STEPS: u64 = 16;
 /// The least number of values that are copied when the lock is first taken, and the factor by which that grows.
 const FIRST_VALUES_PER_LOCK: usize = 16;
 const GROWTH_FACTOR: usize = 8;
+/// A key can have 64 KiB.
+const KEYS_PER_LOCK: usize = 64;
 
 /// A subset of a table's series, or all of them if `series` is `None`.
 pub struct TableSeries<'a> {
@@ -179,7 +180,7 @@ impl<'a> TableSeries<'a> {
     }
 
     /// The first `limit` series in key order.
-    pub fn first_ids(&self, limit: usize) -> Vec<SeriesId> {
+    fn first_ids(&self, limit: usize) -> Vec<SeriesId> {
         let mut ids = Vec::new();
         let count = limit.min(self.len()) as u64;
         if count > 0 && self.budget.spend(count * ROW_STEPS) {
@@ -194,10 +195,21 @@ impl<'a> TableSeries<'a> {
         ids
     }
 
-    /// Calls `visit` for the first `limit` series, until it returns false.
-    pub fn visit(&self, limit: usize, visit: &mut dyn FnMut(&[TagPair<'_>]) -> bool) {
-        self.table.visit_keys(self.first_ids(limit), |_, key| {
-            visit(&tag_pairs(key).collect::<Vec<_>>())
+    /// The keys of the first `limit` series, in order.
+    pub fn into_keys(self, limit: usize) -> SeriesKeys {
+        let ids = self.first_ids(limit);
+        let table = self.table;
+        let slices = (0..ids.len()).step_by(KEYS_PER_LOCK).map(move |start| {
+            table.with_series(|index| {
+                ids[start..]
+                    .iter()
+                    .take(KEYS_PER_LOCK)
+                    // The key of a dropped series may have been freed.
+                    .filter(|id| index.is_live(**id))
+                    .map(|id| index.key(*id).to_vec())
+                    .collect::<Vec<_>>()
+            })
         });
+        Box::new(slices.flatten())
     }
 }

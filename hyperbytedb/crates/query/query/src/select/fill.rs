@@ -73,10 +73,6 @@ pub fn fill(
 
     let mut plan = FillPlan::default();
     let mut memory = budget.reservation();
-    let repeated_text_bytes = match (fill, &series.values) {
-        (Fill::Previous, Column::String(_)) => series.values.bytes() / series.times.len(),
-        _ => 0,
-    };
     let mut next_row = 0;
     // No bucket follows the one at the latest possible time.
     let mut is_last_bucket = false;
@@ -104,8 +100,14 @@ pub fn fill(
         bucket = next_bucket;
         if plan.times.len().is_multiple_of(CHECK_INTERVAL_BUCKETS) {
             budget.check()?;
-            memory.grow(CHECK_INTERVAL_BUCKETS * (ROW_BYTES + repeated_text_bytes))?;
+            memory.grow(CHECK_INTERVAL_BUCKETS * ROW_BYTES)?;
         }
+    }
+
+    // The caller counts the finished column, but one long text could fill the machine before that.
+    let mut text_memory = budget.result_reservation();
+    if fill == Fill::Previous {
+        text_memory.grow(plan.repeated_text_bytes(&series.values))?;
     }
     plan.build(series, fill, buckets)
 }
@@ -130,6 +132,16 @@ impl FillPlan {
         self.times.push(time);
         self.rows.push(row);
         self.gaps.push(false);
+    }
+
+    /// The length of the texts that `fill(previous)` copies into the gaps.
+    fn repeated_text_bytes(&self, values: &Column) -> usize {
+        self.rows
+            .iter()
+            .zip(&self.gaps)
+            .filter(|(next_row, is_gap)| **is_gap && **next_row > 0)
+            .map(|(next_row, _)| values.text_bytes(next_row - 1..*next_row))
+            .sum()
     }
 
     fn build(
@@ -259,6 +271,24 @@ pub fn replace_nulls(column: &Column, value: &Value) -> Column {
         }
     }
     out.finish()
+}
+
+/// The length of the texts that [`fill_nulls`] copies into a column.
+pub fn filled_text_bytes(column: &Column, fill: Fill) -> usize {
+    if fill != Fill::Previous {
+        return 0;
+    }
+
+    let mut previous_bytes = 0;
+    let mut total = 0;
+    for row in 0..column.len() {
+        if column.is_null(row) {
+            total += previous_bytes;
+        } else {
+            previous_bytes = column.text_bytes(row..row + 1);
+        }
+    }
+    total
 }
 
 /// Fills the nulls in a result column. `fill(n)` replaces them with `n`, and `fill(previous)` with the value of the

@@ -7,12 +7,14 @@ use influxql::ast::{DataType, Expr, Fill};
 use super::fill::{fill_nulls, replace_nulls};
 use super::source::{self, RowRequest, ScanContext};
 use super::{SelectScope, references};
-use crate::blocks::{Block, BlockStream, GroupKey};
+use crate::blocks::{Block, BlockStream, GroupKey, slice_blocks};
 use crate::error::QueryError;
 use crate::expression::Expression;
 use crate::expression::column::Column;
 use crate::expression::value::Value;
+use crate::memory_budget::MemoryBudget;
 use crate::plan::{PlanSource, SelectPlan};
+use crate::slices::CELL_BYTES;
 
 pub(super) fn run_raw<'a>(
     select: &SelectPlan,
@@ -63,6 +65,7 @@ pub(super) fn run_raw<'a>(
         bounded_columns: Vec::new(),
     };
     let input = source::read_rows(select, &request, scans)?;
+    let input = slice_for_outputs(input, outputs.len(), scope.fill, &scans.budget);
 
     let mut limit = GroupLimit::new(select.limit, select.offset);
     let mut filler = NullFiller::new(scope.fill, types);
@@ -80,6 +83,34 @@ pub(super) fn run_raw<'a>(
         });
         block.transpose()
     })))
+}
+
+/// Cuts blocks whose nulls will be filled, and from which `output_count` columns will be computed.
+fn slice_for_outputs<'a>(
+    blocks: BlockStream<'a>,
+    output_count: usize,
+    fill: Fill,
+    budget: &MemoryBudget,
+) -> BlockStream<'a> {
+    // The length of each column's last text, which the next block may repeat.
+    let mut last_text_bytes: Vec<usize> = Vec::new();
+    slice_blocks(blocks, budget, move |block| {
+        let mut added_bytes = output_count * CELL_BYTES;
+        if fill != Fill::Previous {
+            return added_bytes;
+        }
+
+        last_text_bytes.resize(block.columns.len(), 0);
+        for (column, last) in block.columns.iter().zip(&mut last_text_bytes) {
+            let mut longest = *last;
+            for text in (0..block.len()).filter_map(|row| column.text(row)) {
+                *last = text.len();
+                longest = longest.max(text.len());
+            }
+            added_bytes += longest;
+        }
+        added_bytes
+    })
 }
 
 /// Applies `LIMIT` and `OFFSET` to each group.

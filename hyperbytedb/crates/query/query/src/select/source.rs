@@ -9,7 +9,7 @@ use storage::SeriesFilter;
 
 use super::batches::into_blocks;
 use super::subquery_rows;
-use crate::blocks::{Block, BlockMerger, BlockStream};
+use crate::blocks::{Block, BlockMerger, BlockStream, slice_blocks};
 use crate::context::QueryContext;
 use crate::distinct::{DistinctList, Named};
 use crate::error::QueryError;
@@ -24,6 +24,7 @@ use crate::scan::{
     Condition, EndRows, FieldRef, FieldType, Predicate, Scan, ScanOutput, ScanReader, TimeSpan,
     TopN,
 };
+use crate::slices::CELL_BYTES;
 
 /// The context that all steps of a statement share.
 #[derive(Clone)]
@@ -271,12 +272,23 @@ fn scan_table<'a>(
         },
     };
 
-    let blocks = run_scan(&scan, scans)?;
+    let blocks = slice_for_projection(run_scan(&scan, scans)?, origins.len(), &scans.budget);
     Ok(Some(Box::new(blocks.map(move |block| {
         let block = block?;
         let columns = project_columns(&block, &origins, &types)?;
         Ok(Block { columns, ..block })
     }))))
+}
+
+/// Cuts blocks that will become `column_count` columns, which may be nulls or repeat the tags of the group.
+pub(super) fn slice_for_projection<'a>(
+    blocks: BlockStream<'a>,
+    column_count: usize,
+    budget: &MemoryBudget,
+) -> BlockStream<'a> {
+    slice_blocks(blocks, budget, move |block| {
+        column_count * CELL_BYTES + block.key.values.iter().map(String::len).sum::<usize>()
+    })
 }
 
 /// The origin of each requested column.

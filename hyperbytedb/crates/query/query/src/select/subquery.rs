@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use influxql::ast::{DataType, Expr, Fill};
 
-use super::source::{ColumnRequest, RowRequest, ScanContext};
+use super::source::{ColumnRequest, RowRequest, ScanContext, slice_for_projection};
 use super::{SelectScope, intersect_time, run};
 use crate::blocks::{Block, BlockBuffer, BlockStream, GroupKey};
 use crate::error::QueryError;
@@ -85,6 +85,7 @@ pub(super) fn run_inner<'a>(
     };
     let blocks = remove_fill_numbers(run(inner, scope, scans)?);
     let blocks = filter_blocks(blocks, inner, condition, &dimensions)?;
+    let blocks = slice_for_projection(blocks, request.columns.len(), &scans.budget);
     let blocks = project_blocks(blocks, inner, request, &dimensions);
     if dimensions == request.dimensions {
         return Ok(blocks);

@@ -1,27 +1,31 @@
 //! `SHOW … CARDINALITY`. All counts are exact, even where InfluxDB estimates.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeSet;
 
 use influxql::ast::{Expr, ShowCardinality, ShowTagValuesCardinality};
 use influxql::{reduce_dimension, validate_cardinality_dimension};
-use storage::SeriesFilter;
+use storage::{SeriesFilter, tag_pairs};
 
+use super::groups::{Group, GroupCounts, count_chunk, list_counts};
 use super::predicate::TagPredicate;
 use super::series::table_name;
 use super::tags::KeyFilter;
-use super::{MeasurementFilter, ShowContext, result_chunk, source_measurements, time_bounds};
+use super::{MeasurementFilter, ShowContext, source_measurements, time_bounds};
 use crate::error::QueryError;
 use crate::expression::TextPattern;
-use crate::expression::column::Column;
-use crate::expression::value::Value;
-use crate::output::{SeriesChunk, SeriesKey};
+use crate::output::StatementOutput;
 use crate::scan::TimeSpan;
 use crate::schema::{SeriesSelection, TagPair};
 
-fn count_column(value: usize) -> Column {
-    let value = i64::try_from(value).unwrap_or(i64::MAX);
-    Column::repeated(&Value::Integer(value), 1)
+/// The series that are counted between two checks of the deadline.
+const SERIES_PER_CHECK: usize = 1_024;
+
+fn no_counts() -> StatementOutput<'static> {
+    StatementOutput::Series(Vec::new())
+}
+
+fn total_count(column: &str, count: usize) -> StatementOutput<'static> {
+    StatementOutput::Series(vec![count_chunk("", column, count)])
 }
 
 /// Returns true if a statement requests only the estimated total.
@@ -53,21 +57,6 @@ enum CountTarget<'t> {
     TagKeys,
     /// The values of matching tag keys.
     TagValues(&'t dyn Fn(&str) -> bool),
-}
-
-impl CountTarget<'_> {
-    /// Returns the items that one series contributes to the count.
-    fn items(&self, tags: &[TagPair<'_>]) -> Vec<String> {
-        match self {
-            CountTarget::Series => vec![points::series_key("", tags)],
-            CountTarget::TagKeys => tags.iter().map(|(key, _)| key.to_string()).collect(),
-            CountTarget::TagValues(is_counted) => tags
-                .iter()
-                .filter(|(key, _)| is_counted(key.as_ref()))
-                .map(|(_, value)| value.to_string())
-                .collect(),
-        }
-    }
 }
 
 impl ShowContext<'_> {
@@ -112,19 +101,20 @@ impl ShowContext<'_> {
         predicate: &TagPredicate,
         time: Option<TimeSpan>,
         target: &CountTarget<'_>,
-    ) -> Result<Vec<SeriesChunk>, QueryError> {
+    ) -> Result<StatementOutput<'static>, QueryError> {
         // As in a `SELECT`, the default policy applies if none is named.
         let (database, policy) = self.policy(statement.database.as_deref(), &statement.sources)?;
         let measurements = MeasurementFilter::new(source_measurements(&statement.sources))?;
         let keys = self.dimensions(&database, &measurements, statement)?;
         let column = count_column_name(target, statement);
 
-        let mut out = Vec::new();
         // A count is a single row, so any offset leaves nothing.
         if statement.offset > 0 {
-            return Ok(out);
+            return Ok(no_counts());
         }
 
+        let mut totals = Vec::new();
+        let mut grouped = Vec::new();
         for name in self.matching_measurements(&database, Some(&policy), &measurements) {
             self.check()?;
             let filter = predicate.series_filter(&name);
@@ -134,22 +124,20 @@ impl ShowContext<'_> {
                 ..SeriesSelection::new(&filter, &self.budget)
             };
 
-            let groups = if keys.is_empty() {
-                vec![(
-                    Vec::new(),
-                    self.count_all(&database, &name, selection, target)?,
-                )]
+            if keys.is_empty() {
+                let count = self.count_all(&database, &name, selection, target)?;
+                totals.extend((count > 0).then(|| count_chunk(&name, column, count)));
             } else {
-                self.count_groups(&database, &name, selection, &keys, target)?
-            };
-            for (group, item_count) in groups.into_iter().filter(|(_, item_count)| *item_count > 0)
-            {
-                let mut result = result_chunk(&name, &[column], vec![count_column(item_count)]);
-                result.key = group_key(&name, &keys, group);
-                out.push(result);
+                let counts = self.count_groups(&database, &name, selection, &keys, target)?;
+                grouped.push((name, counts));
             }
         }
-        Ok(out)
+
+        Ok(if keys.is_empty() {
+            StatementOutput::Series(totals)
+        } else {
+            list_counts(grouped, keys, column, self.context)
+        })
     }
 
     fn count_all(
@@ -175,24 +163,37 @@ impl ShowContext<'_> {
         selection: SeriesSelection<'_>,
         keys: &[String],
         target: &CountTarget<'_>,
-    ) -> Result<Vec<(Vec<String>, usize)>, QueryError> {
-        let mut groups: BTreeMap<Vec<String>, BTreeSet<String>> = BTreeMap::new();
-        self.schema
-            .series(database, name, selection, usize::MAX, &mut |tags| {
-                let group = group_values(tags, keys);
-                groups.entry(group).or_default().extend(target.items(tags));
-                true
-            })?;
-        let counts = groups
-            .into_iter()
-            .map(|(group, items)| (group, items.len()));
-        Ok(counts.collect())
+    ) -> Result<GroupCounts, QueryError> {
+        let mut counts = GroupCounts::new(self.context);
+        let series = self.schema.series(database, name, selection, usize::MAX)?;
+        for (index, key) in series.enumerate() {
+            if index.is_multiple_of(SERIES_PER_CHECK) {
+                self.check()?;
+            }
+
+            let tags: Vec<TagPair<'_>> = tag_pairs(&key).collect();
+            let group = group_values(&tags, keys);
+            match target {
+                CountTarget::Series => counts.add(group, 1)?,
+                CountTarget::TagKeys => {
+                    counts.add_distinct(group, tags.iter().map(|(key, _)| &**key))?;
+                }
+                CountTarget::TagValues(is_counted) => {
+                    let values = tags
+                        .iter()
+                        .filter(|(key, _)| is_counted(key))
+                        .map(|(_, value)| &**value);
+                    counts.add_distinct(group, values)?;
+                }
+            }
+        }
+        Ok(counts)
     }
 
     pub(super) fn series_cardinality(
         &self,
         statement: &ShowCardinality,
-    ) -> Result<Vec<SeriesChunk>, QueryError> {
+    ) -> Result<StatementOutput<'static>, QueryError> {
         if is_estimate(statement) {
             let database = self.database(statement.database.as_deref())?;
             let mut total = 0;
@@ -201,11 +202,7 @@ impl ShowContext<'_> {
                 let selection = SeriesSelection::new(&all, &self.budget);
                 total += self.schema.series_count(&database, &name, selection)?;
             }
-            return Ok(vec![result_chunk(
-                "",
-                &["cardinality estimation"],
-                vec![count_column(total)],
-            )]);
+            return Ok(total_count("cardinality estimation", total));
         }
         let condition = self.condition_without_time(
             statement.condition.as_ref(),
@@ -218,15 +215,11 @@ impl ShowContext<'_> {
     pub(super) fn measurement_cardinality(
         &self,
         statement: &ShowCardinality,
-    ) -> Result<Vec<SeriesChunk>, QueryError> {
+    ) -> Result<StatementOutput<'static>, QueryError> {
         if is_estimate(statement) {
             let database = self.database(statement.database.as_deref())?;
             let names = self.schema.measurements(&database, None);
-            return Ok(vec![result_chunk(
-                "",
-                &["cardinality estimation"],
-                vec![count_column(names.len())],
-            )]);
+            return Ok(total_count("cardinality estimation", names.len()));
         }
 
         let condition = self.condition_without_time(
@@ -238,14 +231,11 @@ impl ShowContext<'_> {
         let predicate = TagPredicate::for_count(condition.as_ref())?;
         let keys = self.dimensions(database, &measurements, statement)?;
 
+        if statement.offset > 0 {
+            return Ok(no_counts());
+        }
         if !keys.is_empty() {
-            let chunks =
-                self.measurements_by_group(database, policy, &measurements, &predicate, &keys)?;
-            return Ok(if statement.offset > 0 {
-                Vec::new()
-            } else {
-                chunks
-            });
+            return self.measurements_by_group(database, policy, &measurements, &predicate, keys);
         }
 
         let mut names = Vec::new();
@@ -255,14 +245,10 @@ impl ShowContext<'_> {
             }
         }
 
-        if names.is_empty() || statement.offset > 0 {
-            return Ok(Vec::new());
+        if names.is_empty() {
+            return Ok(no_counts());
         }
-        Ok(vec![result_chunk(
-            "",
-            &["count"],
-            vec![count_column(names.len())],
-        )])
+        Ok(total_count("count", names.len()))
     }
 
     /// The groups of a measurement's series.
@@ -272,17 +258,11 @@ impl ShowContext<'_> {
         name: &str,
         predicate: &TagPredicate,
         keys: &[String],
-    ) -> Result<BTreeSet<Vec<String>>, QueryError> {
+    ) -> Result<GroupCounts, QueryError> {
         self.check()?;
         let filter = predicate.series_filter(name);
         let selection = SeriesSelection::new(&filter, &self.budget);
-        let mut groups = BTreeSet::new();
-        self.schema
-            .series(database, name, selection, usize::MAX, &mut |tags| {
-                groups.insert(group_values(tags, keys));
-                true
-            })?;
-        Ok(groups)
+        self.count_groups(database, name, selection, keys, &CountTarget::Series)
     }
 
     /// Groups the series by `keys` and counts the measurements in each group.
@@ -292,26 +272,29 @@ impl ShowContext<'_> {
         policy: &str,
         measurements: &MeasurementFilter,
         predicate: &TagPredicate,
-        keys: &[String],
-    ) -> Result<Vec<SeriesChunk>, QueryError> {
-        let mut groups: BTreeMap<Vec<String>, usize> = BTreeMap::new();
+        keys: Vec<String>,
+    ) -> Result<StatementOutput<'static>, QueryError> {
+        let mut counts = GroupCounts::new(self.context);
         for name in self.matching_measurements(database, Some(policy), measurements) {
-            for group in self.series_groups(database, &name, predicate, keys)? {
-                *groups.entry(group).or_default() += 1;
+            for (group, _) in self
+                .series_groups(database, &name, predicate, &keys)?
+                .into_counts()
+            {
+                counts.add(group, 1)?;
             }
         }
-        let counts = groups.into_iter().map(|(group, measurement_count)| {
-            let mut result = result_chunk("", &["count"], vec![count_column(measurement_count)]);
-            result.key = group_key("", keys, group);
-            result
-        });
-        Ok(counts.collect())
+        Ok(list_counts(
+            vec![(String::new(), counts)],
+            keys,
+            "count",
+            self.context,
+        ))
     }
 
     pub(super) fn tag_key_cardinality(
         &self,
         statement: &ShowCardinality,
-    ) -> Result<Vec<SeriesChunk>, QueryError> {
+    ) -> Result<StatementOutput<'static>, QueryError> {
         let condition = self.condition_without_time(
             statement.condition.as_ref(),
             "SHOW TAG KEY EXACT CARDINALITY",
@@ -323,7 +306,7 @@ impl ShowContext<'_> {
     pub(super) fn tag_values_cardinality(
         &self,
         statement: &ShowTagValuesCardinality,
-    ) -> Result<Vec<SeriesChunk>, QueryError> {
+    ) -> Result<StatementOutput<'static>, QueryError> {
         let keys = KeyFilter::new(Some(&statement.key))?;
         let (condition, range) = self.split_time_range(statement.show.condition.as_ref())?;
         let predicate = TagPredicate::for_count(condition.as_ref())?.require_tags_present();
@@ -335,17 +318,19 @@ impl ShowContext<'_> {
     pub(super) fn field_key_cardinality(
         &self,
         statement: &ShowCardinality,
-    ) -> Result<Vec<SeriesChunk>, QueryError> {
+    ) -> Result<StatementOutput<'static>, QueryError> {
         let condition = self
             .condition_without_time(statement.condition.as_ref(), "SHOW FIELD KEY CARDINALITY")?;
         let predicate = TagPredicate::for_count(condition.as_ref())?;
         let (database, policy) = self.policy(statement.database.as_deref(), &statement.sources)?;
         let measurements = MeasurementFilter::new(source_measurements(&statement.sources))?;
-        let mut out = Vec::new();
         if statement.offset > 0 {
-            return Ok(out);
+            return Ok(no_counts());
         }
+
         let keys = self.dimensions(&database, &measurements, statement)?;
+        let mut totals = Vec::new();
+        let mut grouped = Vec::new();
         for name in self.matching_measurements(&database, Some(&policy), &measurements) {
             let mut fields = self
                 .schema
@@ -354,33 +339,27 @@ impl ShowContext<'_> {
             if fields.is_empty() {
                 continue;
             }
-            let count_chunk = || result_chunk(&name, &["count"], vec![count_column(fields.len())]);
+
             if !keys.is_empty() {
-                for group in self.series_groups(&database, &name, &predicate, &keys)? {
-                    let mut result = count_chunk();
-                    result.key = group_key(&name, &keys, group);
-                    out.push(result);
-                }
+                let mut counts = self.series_groups(&database, &name, &predicate, &keys)?;
+                counts.set_all(fields.len());
+                grouped.push((name, counts));
             } else if predicate.is_always_true() || self.has_series(&database, &name, &predicate)? {
-                out.push(count_chunk());
+                totals.push(count_chunk(&name, "count", fields.len()));
             }
         }
-        Ok(out)
+
+        Ok(if keys.is_empty() {
+            StatementOutput::Series(totals)
+        } else {
+            list_counts(grouped, keys, "count", self.context)
+        })
     }
 }
 
 /// The group of a series: its values of the grouping keys.
-fn group_values(tags: &[TagPair<'_>], keys: &[String]) -> Vec<String> {
-    keys.iter()
-        .map(|key| tag_value(tags, key).to_owned())
-        .collect()
-}
-
-fn group_key(name: &str, keys: &[String], group: Vec<String>) -> Arc<SeriesKey> {
-    Arc::new(SeriesKey {
-        name: name.to_owned(),
-        tags: keys.iter().cloned().zip(group).collect(),
-    })
+fn group_values(tags: &[TagPair<'_>], keys: &[String]) -> Group {
+    Group::new(keys.iter().map(|key| tag_value(tags, key)))
 }
 
 /// The value of a tag; empty if the series lacks it.

@@ -1,4 +1,4 @@
-//! `SHOW MEASUREMENTS`, `SHOW SERIES` and `SHOW FIELD KEYS`.
+//! `SHOW MEASUREMENTS` and `SHOW FIELD KEYS`.
 
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
@@ -8,8 +8,7 @@ use storage::SeriesFilter;
 
 use super::predicate::TagPredicate;
 use super::{
-    MeasurementFilter, ShowContext, page_end, paginate, result_chunk, source_measurements,
-    string_column, time_bounds,
+    MeasurementFilter, ShowContext, paginate, result_chunk, source_measurements, string_column,
 };
 use crate::error::QueryError;
 use crate::expression::column_type;
@@ -103,52 +102,10 @@ impl ShowContext<'_> {
         name: &str,
         predicate: &TagPredicate,
     ) -> Result<bool, QueryError> {
-        let mut has_any = false;
         let filter = predicate.series_filter(name);
         let selection = SeriesSelection::new(&filter, &self.budget);
-        self.schema.series(database, name, selection, 1, &mut |_| {
-            has_any = true;
-            false
-        })?;
-        Ok(has_any)
-    }
-
-    pub(super) fn series(&self, statement: &ShowStatement) -> Result<Vec<SeriesChunk>, QueryError> {
-        let (database, policy) = self.policy(statement.database.as_deref(), &statement.sources)?;
-        let measurements = MeasurementFilter::new(source_measurements(&statement.sources))?;
-        let (condition, range) = self.split_time_range(statement.condition.as_ref())?;
-        let predicate = TagPredicate::new(condition.as_ref())?;
-        let max_keys = page_end(statement.limit, statement.offset);
-        let time = time_bounds(range);
-        let named_policy = self.named_policy(&database, &statement.sources)?;
-        // If no policy is named, all policies are listed. With a condition on time, only the default policy is.
-        let listed_policy = named_policy.or_else(|| time.map(|_| policy));
-        let mut keys: Vec<String> = Vec::new();
-        for name in self.matching_measurements(&database, listed_policy.as_deref(), &measurements) {
-            if keys.len() >= max_keys {
-                break;
-            }
-            self.check()?;
-            let filter = self.listing_filter(&predicate, &database, &name);
-            let selection = SeriesSelection {
-                filter: &filter,
-                time,
-                policy: listed_policy.as_deref(),
-                budget: &self.budget,
-            };
-            let remaining = max_keys - keys.len();
-            self.schema
-                .series(&database, &name, selection, remaining, &mut |tags| {
-                    keys.push(points::series_key(&name, tags));
-                    true
-                })?;
-        }
-        let keys = paginate(keys, statement.limit, statement.offset);
-        if keys.is_empty() {
-            return Ok(Vec::new());
-        }
-        let column = string_column(keys.iter().map(String::as_str));
-        Ok(vec![result_chunk("", &["key"], vec![column])])
+        let mut keys = self.schema.series(database, name, selection, 1)?;
+        Ok(keys.next().is_some())
     }
 
     pub(super) fn field_keys(

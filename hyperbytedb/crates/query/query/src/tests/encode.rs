@@ -1,5 +1,6 @@
 //! Tests the encoders against the literal output of InfluxDB.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use arrow_array::{BooleanArray, Float64Array, Int64Array, StringArray};
@@ -260,4 +261,74 @@ fn json_encodes_all_rows_of_large_result() {
         None,
     );
     assert_eq!(text.matches("],[").count(), 999);
+}
+
+#[test]
+fn chunked_json_writes_rows_before_their_document_is_complete() {
+    let mut encoder = JsonEncoder::new(EncodeOptions {
+        chunk_rows: Some(1_000),
+        epoch: Epoch::Nanoseconds,
+        ..EncodeOptions::default()
+    });
+    let mut out = Vec::new();
+
+    encoder.begin_statement(0, None, &[], &mut out);
+    encoder.write_chunk(&chunk("", vec![1], vec![Some(2.0)]), &mut out);
+
+    assert!(out.ends_with(b"\"values\":[[1,2]"), "{out:?}");
+    assert_eq!(encoder.open_document_bytes(), out.len());
+
+    encoder.write_chunk(&chunk("a", vec![1], vec![None]), &mut out);
+
+    assert!(out[..out.len() - encoder.open_document_bytes()].ends_with(b"true}]}\n"));
+}
+
+/// A document as InfluxDB writes it, with the rows `times` of the series `cpu`.
+fn msgpack_document(times: Range<i64>, is_partial: bool) -> Vec<u8> {
+    let partial = u8::from(is_partial);
+    let mut bytes = b"\x81\xa7results\xdd\0\0\0\x01".to_vec();
+    bytes.push(0x82 + partial);
+    bytes.extend(b"\xacstatement_id\0\xa6series\xdd\0\0\0\x01");
+    bytes.push(0x83 + partial);
+    bytes.extend(b"\xa4name\xa3cpu\xa7columns\xdd\0\0\0\x02\xa4time\xa1v\xa6values\xdd");
+    bytes.extend(((times.end - times.start) as u32).to_be_bytes());
+
+    for time in times {
+        bytes.extend(b"\xdd\0\0\0\x02\xd2");
+        bytes.extend((time as i32).to_be_bytes());
+        bytes.push(0xc0);
+    }
+    bytes.extend(b"\xa7partial\xc3".repeat(2 * usize::from(is_partial)));
+    bytes
+}
+
+#[test]
+fn large_msgpack_documents_come_in_pieces_and_in_order() {
+    let times = 100_000..130_000;
+    let rows = chunk("", times.clone().collect(), vec![None; 30_000]);
+    let whole = msgpack_document(times, false);
+    let chunked = [
+        msgpack_document(100_000..114_000, true),
+        msgpack_document(114_000..128_000, true),
+        msgpack_document(128_000..130_000, false),
+    ];
+
+    for (chunk_rows, expected) in [(None, whole), (Some(14_000), chunked.concat())] {
+        let mut encoder = MsgpackEncoder::new(EncodeOptions {
+            chunk_rows,
+            epoch: Epoch::Nanoseconds,
+            ..EncodeOptions::default()
+        });
+        let mut out = Vec::new();
+
+        encoder.begin_statement(0, None, &[], &mut out);
+        encoder.write_chunk(&rows, &mut out);
+        encoder.end_statement(None, &mut out);
+        encoder.finish(&mut out);
+
+        let mut pieces = encoder.take_pieces();
+        pieces.push(out);
+        assert!(pieces.iter().all(|piece| piece.len() <= 64 << 10));
+        assert!(pieces.concat() == expected, "{chunk_rows:?}");
+    }
 }

@@ -2,7 +2,11 @@
 
 use std::sync::atomic::Ordering;
 
-use super::{SECOND, context, run_with, sample_database};
+use super::{SECOND, context, run_with, sample_database, statement};
+use crate::context::QueryContext;
+use crate::error::QueryError;
+use crate::execute::execute_statement;
+use crate::expression::value::Value;
 
 #[test]
 fn fill_without_a_time_range_is_stopped_by_the_memory_limit() {
@@ -146,4 +150,141 @@ fn killed_queries_stop() {
     context.cancelled.store(true, Ordering::Relaxed);
     let response = run_with(&db, "SELECT v FROM cpu", &context);
     assert_eq!(response, r#""error":"query interrupted""#);
+}
+
+/// Each of 20 columns has 10,000 buckets, and so 80 kB. All share their times.
+#[test]
+fn filled_columns_are_refused_together_beyond_twice_the_limit() {
+    let db = sample_database();
+    let calls: Vec<String> = (80..100)
+        .map(|percent| format!("percentile(v, {percent})"))
+        .collect();
+    let query = format!(
+        "SELECT {} FROM cpu WHERE time >= 0 AND time < 10000s GROUP BY time(1s) fill(0)",
+        calls.join(", ")
+    );
+    let run_within = |max_memory_bytes| {
+        run_with(
+            &db,
+            &query,
+            &QueryContext {
+                max_memory_bytes,
+                ..context()
+            },
+        )
+    };
+
+    assert!(run_within(900_000) == run_within(1 << 26));
+    assert!(run_within(900_000).ends_with(",0]]}]"));
+    assert!(run_within(800_000).contains("query stopped"));
+}
+
+#[test]
+fn late_page_and_absent_fields_of_a_filled_result_take_little_memory() {
+    let mut db = sample_database();
+    let fields: Vec<_> = (0..50)
+        .map(|number| (format!("f{number}"), Value::Float(1.0)))
+        .collect();
+    db.write("db", "autogen", "wide", &Vec::new(), &fields, 0);
+    let small = QueryContext {
+        max_memory_bytes: 200_000,
+        ..context()
+    };
+    let range = "time >= 0 AND time < 10000s GROUP BY time(1s) fill(7)";
+
+    for query in [
+        format!("SELECT max(*) FROM wide WHERE {range} LIMIT 2 OFFSET 9000"),
+        format!("SELECT max(*) FROM wide, mem WHERE _name = 'mem' AND {range}"),
+    ] {
+        let response = run_with(&db, &query, &small);
+
+        assert!(response.ends_with(",7,7]]}]"), "{query}");
+    }
+}
+
+#[test]
+fn text_that_few_buckets_repeat_counts_toward_the_memory_limit() {
+    let mut db = sample_database();
+    let fields = [
+        ("s".to_owned(), Value::String("x".repeat(10_000))),
+        ("v".to_owned(), Value::Float(1.0)),
+    ];
+    db.write("db", "autogen", "log", &Vec::new(), &fields, 0);
+    let context = QueryContext {
+        max_memory_bytes: 100_000,
+        ..context()
+    };
+
+    for list in ["last(s)", "max(v), s"] {
+        let fill_until = |end: &str| {
+            let query = format!(
+                "SELECT {list} FROM log WHERE time >= 0 AND time < {end} GROUP BY time(1s) fill(previous)"
+            );
+            run_with(&db, &query, &context)
+        };
+
+        assert_eq!(fill_until("15s").matches("x\"]").count(), 15, "{list}");
+        assert!(fill_until("25s").contains("query stopped"), "{list}");
+    }
+}
+
+#[test]
+fn groups_of_every_cardinality_count_toward_the_memory_limit() {
+    let db = sample_database();
+    let small = QueryContext {
+        max_memory_bytes: 100,
+        ..context()
+    };
+
+    for counted in ["SERIES", "MEASUREMENT", "TAG KEY", "FIELD KEY"] {
+        let query = format!("SHOW {counted} EXACT CARDINALITY GROUP BY *");
+
+        assert!(
+            run_with(&db, &query, &context()).contains("\"values\""),
+            "{query}"
+        );
+        assert!(
+            run_with(&db, &query, &small).contains("query stopped"),
+            "{query}"
+        );
+    }
+}
+
+#[test]
+fn results_of_many_slices_stop_when_they_are_killed() {
+    let mut db = sample_database();
+    for host in 0..20 {
+        let tags = vec![("host".to_owned(), host.to_string().repeat(10_000))];
+        db.write(
+            "db",
+            "autogen",
+            "long",
+            &tags,
+            &[("v".to_owned(), Value::Float(1.0))],
+            0,
+        );
+    }
+    let computed = format!(
+        "SELECT {} FROM mem WHERE time >= 0 AND time < 10000s GROUP BY time(1s)",
+        vec!["abs(max(v))"; 100].join(", ")
+    );
+
+    for query in [
+        "SHOW SERIES",
+        "SHOW SERIES CARDINALITY GROUP BY *",
+        &computed,
+    ] {
+        let context = context();
+        let output = execute_statement(&statement(query), &db, &db, &context).unwrap();
+        let mut chunks = output.into_chunks();
+        assert!(chunks.next().unwrap().is_ok(), "{query}");
+
+        context.cancelled.store(true, Ordering::Relaxed);
+
+        assert_eq!(
+            chunks.next().unwrap().err(),
+            Some(QueryError::Killed),
+            "{query}"
+        );
+    }
 }

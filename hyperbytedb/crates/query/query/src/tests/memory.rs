@@ -17,7 +17,7 @@ use crate::scan::{
     Scan, ScanOutput, ScanPlan, ScanReader, ScanWindow, TableName, TestInput, TimeSpan,
 };
 use crate::schema::{
-    PolicyInfo, SchemaView, SeriesSelection, TableInfo, TagPair, TagValuesRequest,
+    PolicyInfo, SchemaView, SeriesKeys, SeriesSelection, TableInfo, TagValuesRequest,
 };
 
 type Tags = Vec<(String, String)>;
@@ -240,15 +240,12 @@ impl SchemaView for MemoryDatabase {
         measurement: &str,
         selection: SeriesSelection<'_>,
         limit: usize,
-        visit: &mut dyn FnMut(&[TagPair<'_>]) -> bool,
-    ) -> Result<(), QueryError> {
-        let series = self.select_series(database, measurement, selection);
-        let borrowed = |(key, value): &(String, String)| (key.clone().into(), value.clone().into());
-        let pairs = series
-            .iter()
-            .map(|tags| tags.iter().map(borrowed).collect::<Vec<TagPair<'_>>>());
-        pairs.take(limit).all(|tags| visit(&tags));
-        Ok(())
+    ) -> Result<SeriesKeys, QueryError> {
+        let keys = self
+            .select_series(database, measurement, selection)
+            .into_iter()
+            .map(|tags| storage::encode_key(&points::TagSet(tags)));
+        Ok(Box::new(keys.take(limit)))
     }
 
     fn series_count(

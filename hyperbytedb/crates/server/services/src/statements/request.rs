@@ -24,6 +24,7 @@ use query::execute::execute_statement;
 use query::kind::{StatementEffect, StatementExecutor, statement_kind};
 use query::output::{SeriesChunk, StatementOutput};
 use query::scan_budget::ScanBudget;
+use query::slices::{SliceLimit, Sliceable};
 use storage::{Schema, long_work};
 
 use super::earlier_writes::EarlierWrites;
@@ -72,9 +73,12 @@ impl InlineBudget {
     };
 }
 
-/// The number of rows that are encoded between two checks for a full chunk. This keeps chunks at a similar size and
-/// avoids copies of a growing buffer.
-const SLICE_ROWS: usize = 256;
+/// The rows that are encoded between two checks for a full chunk. This keeps chunks at a similar size and avoids copies of
+/// a growing buffer.
+const ENCODED_SLICE: SliceLimit = SliceLimit {
+    max_rows: 256,
+    ..SliceLimit::bytes(1 << 20)
+};
 
 /// The state of one request during its execution.
 struct RequestExecution<'a> {
@@ -245,6 +249,7 @@ impl<'a> RequestExecution<'a> {
         statistics.query_duration_ns.add(nanos);
         statistics.queries_finished.add(1);
         self.encoder.finish(&mut self.stream.buffer);
+        self.stream.send_pieces(self.encoder.take_pieces());
         Ok(())
     }
 
@@ -438,10 +443,10 @@ impl<'a> RequestExecution<'a> {
                 Ok(chunk) => {
                     if let Some(chunk) = self.row_limit.admit(chunk) {
                         self.outcome.rows += chunk.rows() as u64;
-                        self.encode(&chunk);
+                        self.encode(chunk);
                     }
                     budget.add_wait(self.stream.take_wait_time());
-                    if self.stream.is_full() {
+                    if self.exceeds_inline_bytes() {
                         return budget.mark_exceeded();
                     }
                     if self.row_limit.is_exceeded() {
@@ -469,21 +474,37 @@ impl<'a> RequestExecution<'a> {
     }
 
     /// Encodes rows and sends them once there are enough.
-    fn encode(&mut self, chunk: &SeriesChunk) {
-        let chunked = self.request.chunked;
-        let max_rows = if chunked { usize::MAX } else { SLICE_ROWS };
-        let mut encode_slice = |slice: &SeriesChunk| {
-            self.encoder.write_chunk(slice, &mut self.stream.buffer);
-            let is_full = self.stream.buffer.len() > CHUNK_BYTES;
-            self.stream
-                .send_if(is_full || chunked && self.stream.is_due());
+    fn encode(&mut self, chunk: SeriesChunk) {
+        let limit = SliceLimit {
+            // CSV repeats the key in each row.
+            added_row_bytes: chunk.key.text_bytes(),
+            ..ENCODED_SLICE
         };
-        if chunk.rows() <= max_rows {
-            return encode_slice(chunk);
+
+        for slice in chunk.into_slices(limit) {
+            self.encoder.write_chunk(&slice, &mut self.stream.buffer);
+            self.stream.send_pieces(self.encoder.take_pieces());
+            self.send_buffer_if_due();
         }
-        for offset in (0..chunk.rows()).step_by(max_rows) {
-            encode_slice(&chunk.slice(offset, max_rows.min(chunk.rows() - offset)));
+    }
+
+    /// Some clients parse each part of a chunked response as it comes, so only a large document is sent in parts.
+    fn send_buffer_if_due(&mut self) {
+        let len = self.stream.buffer.len();
+        let is_full = len > CHUNK_BYTES;
+        let complete_bytes = len.saturating_sub(self.encoder.open_document_bytes());
+
+        if self.request.chunked && complete_bytes > 0 && (is_full || self.stream.is_due()) {
+            self.stream.send_front(complete_bytes);
+        } else {
+            self.stream.send_if(is_full);
         }
+    }
+
+    /// What the encoder holds back is measured by the larger budget, so that fewer attempts are wasted.
+    fn exceeds_inline_bytes(&self) -> bool {
+        let holds_too_much = self.encoder.held_bytes() > InlineBudget::BLOCKING.max_bytes;
+        self.stream.is_full() || self.inline_limits.is_some() && holds_too_much
     }
 
     fn begin_statement(
@@ -498,6 +519,7 @@ impl<'a> RequestExecution<'a> {
 
     fn end_statement(&mut self, error: Option<&str>) {
         self.encoder.end_statement(error, &mut self.stream.buffer);
+        self.stream.send_pieces(self.encoder.take_pieces());
         self.stream.send_if(self.request.chunked);
     }
 

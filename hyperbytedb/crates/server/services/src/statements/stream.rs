@@ -145,6 +145,31 @@ impl ResultStream {
         }
     }
 
+    /// Sends the first `len` bytes of the buffer.
+    pub fn send_front(&mut self, len: usize) {
+        if self.sender.is_some() {
+            let rest = self.buffer.split_off(len);
+            self.send_if(true);
+            self.buffer.extend_from_slice(&rest);
+        }
+    }
+
+    /// Sends bytes that precede those of the buffer, without copying them. A buffered response takes them in.
+    pub fn send_pieces(&mut self, mut pieces: Vec<Vec<u8>>) {
+        if pieces.is_empty() {
+            return;
+        }
+        if self.sender.is_none() {
+            pieces.push(std::mem::take(&mut self.buffer));
+            self.buffer = pieces.concat();
+            return;
+        }
+
+        for piece in pieces {
+            self.send_part(piece.into());
+        }
+    }
+
     /// Sends a chunk that is not in the buffer.
     pub fn send_part(&mut self, chunk: Bytes) {
         self.send(ResponseChunk::Part(chunk));
@@ -292,7 +317,9 @@ mod tests {
         assert!(!stream.is_full());
         stream.buffer.push(b'c');
         assert!(stream.is_full());
-        assert_eq!(stream.buffer, b"abc");
+        stream.send_front(1);
+        stream.send_pieces(vec![b"x".to_vec(), b"y".to_vec()]);
+        assert_eq!(stream.buffer, b"xyabc");
     }
 
     #[tokio::test]

@@ -34,7 +34,7 @@ pub struct IndexBudget {
     remaining: Cell<Option<u64>>,
     is_exhausted: Cell<bool>,
     /// Exhausts the budget by returning true.
-    must_stop: Option<Box<dyn Fn() -> bool>>,
+    must_stop: Option<Box<dyn Fn() -> bool + Send>>,
     /// The steps since `must_stop` was last asked.
     unchecked_steps: Cell<u64>,
 }
@@ -59,7 +59,7 @@ impl IndexBudget {
 
     /// Also ends searches once `must_stop` returns true. It is called every few microseconds, maybe under a table's lock.
     #[must_use]
-    pub fn with_stop(self, must_stop: impl Fn() -> bool + 'static) -> Self {
+    pub fn with_stop(self, must_stop: impl Fn() -> bool + Send + 'static) -> Self {
         Self {
             must_stop: Some(Box::new(must_stop)),
             ..self
