@@ -6,7 +6,9 @@ use process_tests::random::SeededRng;
 use process_tests::{Client, Sandbox};
 use serde_json::json;
 
-const WEEK_NS: u64 = 7 * 86_400_000_000_000;
+const DAY_NS: u64 = 86_400_000_000_000;
+const WEEK_NS: u64 = 7 * DAY_NS;
+const MONDAY_NS: u64 = 4 * DAY_NS;
 
 /// All points of a database as line protocol, which shows their types.
 fn export(client: &Client, database: &str) -> BTreeSet<String> {
@@ -73,6 +75,72 @@ fn database_copy_preserves_value_types() {
             assert_eq!(export(client, "copy"), points, "seed {seed}, {source}");
         }
     }
+}
+
+#[test]
+fn copy_of_a_lengthened_group_has_all_numbers_and_keeps_the_integers_that_it_can() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    let days = [0, 7, 8, 9, 14];
+    let lines = |values: [&str; 5]| {
+        let line = |(day, value)| format!("m v={value} {}", MONDAY_NS + day * DAY_NS);
+        days.into_iter()
+            .zip(values)
+            .map(line)
+            .collect::<BTreeSet<String>>()
+    };
+    let original = lines(["1i", "2i", "3.5", "4i", "5i"]);
+    client.run("CREATE DATABASE d WITH SHARD DURATION 1d NAME autogen");
+    client.write("d", &Vec::from_iter(original.iter().cloned()).join("\n"));
+    client.run("ALTER RETENTION POLICY autogen ON d SHARD DURATION 7d");
+
+    for (duration, expected) in [
+        ("7d", lines(["1i", "2", "3.5", "4", "5i"])),
+        ("1d", original),
+    ] {
+        client.run(&format!(
+            "DROP DATABASE copy; CREATE DATABASE copy WITH SHARD DURATION {duration} NAME autogen"
+        ));
+
+        client.run("SELECT * INTO copy.autogen.:MEASUREMENT FROM d.autogen./.*/ GROUP BY *");
+
+        assert_eq!(export(client, "copy"), expected, "{duration}");
+    }
+}
+
+#[test]
+fn widened_copy_has_the_same_types_in_one_batch_and_in_many() {
+    let sandbox =
+        Sandbox::new()
+            .with("write", "widen_integers", "true")
+            .with("query", "memory_max_mb", "8");
+    let node = sandbox.start();
+    let client = node.client();
+    let text = "x".repeat(200);
+    let integers = |name: &str, rows: u64| -> String {
+        (0..rows)
+            .map(|row| format!("{name} v=1i,text=\"{text}\" {row}\n"))
+            .collect()
+    };
+    client.run("CREATE DATABASE d; CREATE DATABASE copy");
+    client.write("d", &(integers("few", 2) + &integers("many", 12_000)));
+    client.write("d", &format!("few v=0.5 {WEEK_NS}\nmany v=0.5 {WEEK_NS}"));
+
+    client.run("SELECT * INTO copy..:MEASUREMENT FROM d../.*/ GROUP BY *");
+
+    for measurement in ["few", "many"] {
+        let fields = client.rows("copy", &format!("SHOW FIELD KEYS FROM {measurement}"));
+        assert_eq!(
+            json!(fields),
+            json!([["text", "string"], ["v", "float"], ["v", "integer"]]),
+            "{measurement}"
+        );
+    }
+    assert_eq!(
+        client.rows("copy", "SELECT count(v) FROM many")[0][1],
+        12_001
+    );
 }
 
 #[test]

@@ -72,6 +72,31 @@ fn backfill_of_a_lengthened_shard_group_uses_the_type_of_each_day() {
     assert_eq!(client.rows("d", "SELECT sum(count) FROM daily")[0][1], 28);
 }
 
+/// The integers fill several batches of the first step, and share a shard group of the target with the floats.
+#[test]
+fn backfill_of_many_integers_before_floats_stores_them_all() {
+    const HOSTS: i64 = 12_000;
+    let sandbox = sandbox().with("query", "memory_max_mb", "8");
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d WITH SHARD DURATION 1d; CREATE RETENTION POLICY weeks ON d DURATION INF REPLICATION 1");
+    let integers: String = (0..HOSTS)
+        .map(|host| format!("m,host={host} v=1i {START}\n"))
+        .collect();
+    client.write("d", &format!("{integers}m,host=0 v=0.5 {}", START + DAY));
+
+    client.run(&format!(
+        "CREATE CONTINUOUS QUERY daily ON d BACKFILL WHERE time < {} BEGIN SELECT max(v) INTO d.weeks.:MEASUREMENT FROM m GROUP BY time(1d), * END",
+        START + 2 * DAY
+    ));
+
+    wait_for_state(client, "daily", "finished");
+    assert_eq!(
+        client.rows("d", "SELECT count(max) FROM weeks.m")[0][1],
+        HOSTS + 1
+    );
+}
+
 #[test]
 fn backfill_keeps_complete_results_of_partly_expired_intervals() {
     let sandbox = sandbox().with("retention", "interval", "\"500ms\"");

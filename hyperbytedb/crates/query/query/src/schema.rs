@@ -123,8 +123,9 @@ pub trait SchemaView: Send + Sync {
         time: TimeSpan,
         context: &QueryContext,
     ) -> Result<Vec<(String, FieldType)>, QueryError>;
-    /// The times around `time` at which the types of [`SchemaView::fields_in`] may change, in ascending order.
-    fn type_period_starts(&self, _table: &TableName, _time: TimeSpan) -> Vec<i64> {
+    /// The periods around `time` that may have points, in ascending order. Within each, [`SchemaView::fields_in`] gives
+    /// the same types.
+    fn type_periods(&self, _table: &TableName, _time: TimeSpan) -> Vec<TimeSpan> {
         Vec::new()
     }
     /// The keys of the first `limit` selected series, in order. A series that several policies share is listed once.

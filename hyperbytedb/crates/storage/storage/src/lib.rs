@@ -145,5 +145,5 @@ pub use table::Table;
 pub use table::schema::Schema;
 pub use wal::{WalGap, WalPosition, WalWatermark, Watermark, WriteOrigin};
 pub use write::group_commit::WriteReport;
-pub use write::target::{MigratedWrite, OldNamePolicy};
+pub use write::target::{FloatFields, MigratedWrite, OldNamePolicy};
 pub use write::validate::RejectedPoints;

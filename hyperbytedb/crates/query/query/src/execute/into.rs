@@ -7,7 +7,8 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use influxql::ast::{self, Fill, Measurement, MeasurementName, SelectStatement};
+use influxql::ast::{self, DataType, Fill, Measurement, MeasurementName, SelectStatement};
+use storage::FloatFields;
 
 use super::run_plan;
 use crate::context::QueryContext;
@@ -16,7 +17,7 @@ use crate::output::SelectOutput;
 use crate::plan::{PlanSource, SelectPlan, plan, plan_within, sources};
 use crate::scan::{FieldType, ScanReader, TimeSpan};
 use crate::schema::SchemaView;
-use crate::shard::type_changes;
+use crate::shard::type_changes_for_copy;
 use crate::window::ALL_TIMES;
 
 /// A part of the result of `SELECT … INTO` in which all rows have the same columns.
@@ -26,38 +27,62 @@ pub struct SelectIntoPart<'a> {
     /// computed these aggregates as floats, so the existing targets of continuous queries hold floats and must keep
     /// accepting the results.
     pub widens_integers: bool,
+    /// The results that are floats at other times. Where integers are widened, these are widened from the start, wherever
+    /// a batch or a step of a backfill ends.
+    pub float_fields: FloatFields,
+    /// True if this continues the measurement of the previous part with other types. A batch with both would widen the
+    /// integers of the earlier part.
+    pub changes_types: bool,
 }
 
-/// Executes a `SELECT … INTO` and passes its rows to `visit`, which writes them.
+/// Executes a `SELECT … INTO` and passes its rows to `visit`, which writes them. `target_group_ns` is the shard duration
+/// of the target, if that exists.
 ///
 /// # Errors
 /// As [`execute_select`](super::execute_select), and the errors of `visit`.
 pub fn execute_into(
     statement: &SelectStatement,
+    target_group_ns: Option<i64>,
     schema: &dyn SchemaView,
     reader: &dyn ScanReader,
     context: &QueryContext,
     visit: &mut dyn FnMut(SelectIntoPart<'_>) -> Result<(), QueryError>,
 ) -> Result<(), QueryError> {
     let combined_plan = plan(statement, schema, context)?;
-    let target = statement.target.as_ref();
-    let keeps_names = target.is_some_and(|target| target.name == MeasurementName::BackReference);
+    let target_name = statement.target.as_ref().map(|target| &target.name);
+    let keeps_names = target_name == Some(&MeasurementName::BackReference);
     if !keeps_names || !has_conflicting_types(&combined_plan, &mut HashMap::new()) {
         return visit(SelectIntoPart {
             output: run_plan(&combined_plan, reader, context)?,
             widens_integers: false,
+            float_fields: match target_name {
+                Some(MeasurementName::Name(name)) => {
+                    float_fields(statement, &combined_plan, name, schema, context)
+                }
+                _ => FloatFields::new(),
+            },
+            changes_types: false,
         });
     }
 
     for (measurement, sources) in split_by_measurement(statement, schema, context)? {
         context.check()?;
         let single_statement = restrict_statement(statement, sources);
-        let periods = match plan(&single_statement, schema, context) {
-            Ok(single_plan) => type_periods(&single_plan, schema, context)?,
-            Err(_) => vec![ALL_TIMES],
+        let (periods, floats) = match plan(&single_statement, schema, context) {
+            Ok(single_plan) => (
+                type_periods(&single_plan, target_group_ns, schema, context)?,
+                float_fields(
+                    &single_statement,
+                    &single_plan,
+                    &measurement,
+                    schema,
+                    context,
+                ),
+            ),
+            Err(_) => (vec![ALL_TIMES], FloatFields::new()),
         };
 
-        for period in periods {
+        for (index, period) in periods.into_iter().enumerate() {
             let period_plan = plan_within(&single_statement, schema, context, period);
             let output =
                 match period_plan.and_then(|period_plan| run_plan(&period_plan, reader, context)) {
@@ -72,10 +97,41 @@ pub fn execute_into(
             visit(SelectIntoPart {
                 output,
                 widens_integers: !combined_plan.is_raw(),
+                float_fields: floats.clone(),
+                changes_types: index > 0,
             })?;
         }
     }
     Ok(())
+}
+
+/// The results of a statement that are floats at any time, for the target `measurement`. `select` is its plan. Empty if
+/// its types do not change, and for raw points, whose integers stay unless [`type_periods`] joins them to floats.
+fn float_fields(
+    statement: &SelectStatement,
+    select: &SelectPlan,
+    measurement: &str,
+    schema: &dyn SchemaView,
+    context: &QueryContext,
+) -> FloatFields {
+    if select.is_raw() || !has_conflicting_types(select, &mut HashMap::new()) {
+        return FloatFields::new();
+    }
+
+    let mut at_all_times = statement.clone();
+    at_all_times.condition = None;
+    // The statement may not suit the types of other times, or their files may be damaged. That must not fail this one.
+    let Ok(all_times_plan) = plan(&at_all_times, schema, context) else {
+        return FloatFields::new();
+    };
+
+    let names = all_times_plan
+        .columns
+        .into_iter()
+        .zip(all_times_plan.fields)
+        .filter(|(_, item)| item.data_type == Some(DataType::Float))
+        .map(|(name, _)| name);
+    FloatFields::from([(measurement.to_owned(), names.collect())])
 }
 
 /// Returns true if a field has more than one type in the tables of a statement.
@@ -161,6 +217,7 @@ fn restrict_plan(select: &SelectPlan, measurement: &str, period: TimeSpan) -> Se
 /// other are not split.
 fn type_periods(
     select: &SelectPlan,
+    target_group_ns: Option<i64>,
     schema: &dyn SchemaView,
     context: &QueryContext,
 ) -> Result<Vec<TimeSpan>, QueryError> {
@@ -171,12 +228,12 @@ fn type_periods(
         [PlanSource::Table(table)] if is_copy && !table.info.other_types.is_empty() => {
             let time = TimeSpan::new(select.time.min, select.time.max);
             let mut types = Vec::new();
-            for start in schema.type_period_starts(&table.name, time) {
+            for period in schema.type_periods(&table.name, time) {
                 context.check()?;
-                let fields = schema.fields_in(&table.name, TimeSpan::new(start, start), context)?;
-                types.push((start, fields));
+                let start = TimeSpan::new(period.first, period.first);
+                types.push((period, schema.fields_in(&table.name, start, context)?));
             }
-            type_changes(types)
+            type_changes_for_copy(types, target_group_ns.unwrap_or(table.shard_duration_ns))
         }
         _ => Vec::new(),
     };

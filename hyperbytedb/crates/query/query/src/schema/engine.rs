@@ -221,10 +221,14 @@ impl SchemaView for EngineSchema {
         Ok(self.engine.fields_in(&table, time)?)
     }
 
-    fn type_period_starts(&self, name: &TableName, time: TimeSpan) -> Vec<i64> {
-        self.find_table(name)
+    fn type_periods(&self, name: &TableName, time: TimeSpan) -> Vec<TimeSpan> {
+        let Some(table) = self.find_table(name) else {
+            return Vec::new();
+        };
+        self.engine
+            .type_period_starts(&table, time)
             .into_iter()
-            .flat_map(|table| self.engine.type_period_starts(&table, time))
+            .map(|start| self.engine.type_period(&table, start))
             .collect()
     }
 

@@ -1,26 +1,35 @@
 //! `SELECT … INTO`: writes the rows of a result as points.
 
-use std::collections::HashMap;
+mod pending;
+mod rows;
+
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
-use arrow_array::{Array, Int64Array};
+use arrow_array::Int64Array;
 use arrow_buffer::ScalarBuffer;
 use auth::{Identity, Permit};
-use influxql::ast::{Measurement, MeasurementName, SelectStatement};
-use points::{Batch, FieldColumn, Strings, Table, TagSet, Values};
+use influxql::ast::{Measurement, SelectStatement};
 use query::context::QueryContext;
 use query::error::QueryError;
-use query::execute::execute_into;
+use query::execute::{SelectIntoPart, execute_into};
 use query::expression::column::Column;
 use query::output::{SeriesChunk, SeriesKey, StatementOutput};
+use query::slices::{SliceLimit, Sliceable};
 use tokio::runtime::Handle;
 
+use self::pending::PendingPoints;
+use self::rows::ResultPoints;
 use super::service::QueryService;
 use crate::write::{WriteDestination, WriteError};
 
-/// The number of points per write, as in InfluxDB. Larger batches help because each write waits for the disk.
-const BATCH_POINTS: usize = 10_000;
+/// A batch takes this fraction of a query's memory, since a write copies it several times. Large batches help because each
+/// write waits for the disk.
+const LIMIT_DIVISOR: usize = 8;
+const MIN_BATCH_BYTES: usize = 1 << 20;
+const MAX_BATCH_BYTES: usize = 8 << 20;
+/// The rows that become points at once. A batch exceeds its size by about this much.
+const CONVERTED_SLICE: SliceLimit = SliceLimit::bytes(1 << 20);
 
 /// Executes a `SELECT … INTO` and returns the number of points written. Columns become fields of the same type. The
 /// tags of the result, and those named in `top()` and `bottom()`, become tags. Nulls are not written.
@@ -48,8 +57,7 @@ pub struct IntoWriter<'a> {
     permit: Option<&'a Permit>,
     /// Set by the first statement and pinned to its database, so that all points go to the same one.
     destination: Option<WriteDestination>,
-    pending: Batch,
-    pending_rows: usize,
+    pending: PendingPoints,
     written: usize,
     /// The first error that rejected points.
     rejection: Option<QueryError>,
@@ -63,8 +71,7 @@ impl<'a> IntoWriter<'a> {
             runtime,
             permit,
             destination: None,
-            pending: Batch::default(),
-            pending_rows: 0,
+            pending: PendingPoints::default(),
             written: 0,
             rejection: None,
         }
@@ -95,6 +102,13 @@ impl<'a> IntoWriter<'a> {
             let pin = service.engine.with_schema(|schema| schema.pin(database));
             WriteDestination::pinned(pin, target.retention_policy.clone())
         });
+        let target_group_ns = service.engine.with_schema(|schema| {
+            let policy = schema
+                .databases
+                .get(database)?
+                .policy(target.retention_policy.as_deref());
+            policy.ok().map(|policy| policy.shard_duration_ns)
+        });
 
         let schema = self.permit.map_or_else(
             || service.schema.clone(),
@@ -102,42 +116,65 @@ impl<'a> IntoWriter<'a> {
         );
         execute_into(
             select,
+            target_group_ns,
             schema.as_ref(),
             service.reader.as_ref(),
             context,
-            &mut |part| {
-                if let Some(destination) = &mut self.destination {
-                    destination.options.widen_integers |= part.widens_integers;
-                }
-
-                let output = part.output.with_row_counter(row_counter.clone());
-                for chunk in output.chunks {
-                    context.check()?;
-                    if let Some(permit) = self.permit {
-                        permit.verify(&service.engine)?;
-                    }
-                    let table = chunk_to_table(target, &chunk?, &output.written_tags);
-                    if !table.fields.is_empty() {
-                        self.push(table)?;
-                    }
-                }
-                Ok(())
-            },
+            &mut |part| self.add_part(part, target, context, row_counter),
         )
     }
 
-    fn push(&mut self, table: Table) -> Result<(), QueryError> {
-        self.pending_rows += table.rows();
-        self.pending.tables.push(table);
-        if self.pending_rows >= BATCH_POINTS {
+    fn add_part(
+        &mut self,
+        part: SelectIntoPart<'_>,
+        target: &Measurement,
+        context: &QueryContext,
+        row_counter: &Arc<AtomicU64>,
+    ) -> Result<(), QueryError> {
+        self.adopt_types(&part)?;
+
+        let batch_bytes =
+            (context.max_memory_bytes / LIMIT_DIVISOR).clamp(MIN_BATCH_BYTES, MAX_BATCH_BYTES);
+        let output = part.output.with_row_counter(row_counter.clone());
+        for chunk in output.chunks {
+            context.check()?;
+            if let Some(permit) = self.permit {
+                permit.verify(&self.service.engine)?;
+            }
+
+            for slice in chunk?.into_slices(CONVERTED_SLICE) {
+                self.pending
+                    .push(ResultPoints::new(target, &slice, &output.written_tags));
+                if self.pending.bytes() >= batch_bytes {
+                    self.write()?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies a part's rules for types from now on. Pending points that they must not affect are written first.
+    fn adopt_types(&mut self, part: &SelectIntoPart<'_>) -> Result<(), QueryError> {
+        let was_widening = self
+            .destination
+            .as_ref()
+            .is_some_and(|destination| destination.options.widen_integers);
+        if part.changes_types || part.widens_integers && !was_widening {
             self.write()?;
+        }
+
+        if let Some(destination) = &mut self.destination {
+            let options = &mut destination.options;
+            options.widen_integers |= part.widens_integers;
+            Arc::make_mut(options.expected_floats.get_or_insert_default())
+                .extend(part.float_fields.clone());
         }
         Ok(())
     }
 
     fn write(&mut self) -> Result<(), QueryError> {
-        let batch = std::mem::take(&mut self.pending);
-        let rows = std::mem::take(&mut self.pending_rows);
+        let batch = std::mem::take(&mut self.pending).into_batch();
+        let rows = batch.rows();
         if rows == 0 {
             return Ok(());
         }
@@ -195,105 +232,4 @@ pub fn written_count_output(written: usize) -> StatementOutput<'static> {
         values: vec![Column::Integer(Int64Array::from(vec![written as i64]))],
     };
     StatementOutput::Series(vec![count])
-}
-
-/// The rows of a chunk that have at least one value, as points of the target.
-fn chunk_to_table(target: &Measurement, chunk: &SeriesChunk, written_tags: &[String]) -> Table {
-    let measurement = match &target.name {
-        MeasurementName::Name(name) => name.clone(),
-        // The parser does not accept a regular expression here.
-        MeasurementName::Regex(_) | MeasurementName::BackReference => chunk.key.name.clone(),
-    };
-    let field_count = chunk.values.len().saturating_sub(written_tags.len());
-    let (values, tags) = chunk.values.split_at(field_count);
-    let values: Vec<Column> = values.iter().map(Column::without_fill_numbers).collect();
-    let row_indices: Vec<usize> = (0..chunk.rows())
-        .filter(|row| values.iter().any(|column| is_storable(column, *row)))
-        .collect();
-    let names = chunk.columns.iter().skip(1);
-    let fields = names
-        .zip(&values)
-        .filter_map(|(name, column)| build_field(name, column, &row_indices))
-        .collect();
-    let (series, series_indexes) = build_series(&chunk.key, written_tags, tags, &row_indices);
-    Table {
-        measurement,
-        series,
-        series_indexes,
-        times: match &chunk.times {
-            Some(times) => row_indices.iter().map(|row| times[*row]).collect(),
-            None => vec![0; row_indices.len()],
-        },
-        fields,
-    }
-}
-
-/// Returns the distinct tag sets of the rows, and for each row the index of its tag set. Tags come from the result's
-/// key and from tag columns.
-fn build_series(
-    key: &SeriesKey,
-    names: &[String],
-    columns: &[Column],
-    row_indices: &[usize],
-) -> (Vec<TagSet>, Vec<u32>) {
-    let columns: Vec<Column> = columns.iter().map(Column::without_fill_numbers).collect();
-    let mut series = Vec::new();
-    let mut series_ids: HashMap<Vec<(String, String)>, u32> = HashMap::new();
-    let series_indexes = row_indices.iter().map(|row| {
-        let row_tags = names.iter().zip(&columns).filter_map(|(name, column)| {
-            let value = column.text(*row)?;
-            Some((name.clone(), value.to_owned()))
-        });
-        let mut tags: Vec<(String, String)> = key.tags.iter().cloned().chain(row_tags).collect();
-        tags.retain(|(_, value)| !value.is_empty());
-        tags.sort();
-        *series_ids.entry(tags).or_insert_with_key(|tags| {
-            series.push(TagSet(tags.clone()));
-            (series.len() - 1) as u32
-        })
-    });
-    let series_indexes = series_indexes.collect();
-    (series, series_indexes)
-}
-
-/// Returns true if a row has a value that a field can hold. Like InfluxDB, this leaves out infinity and NaN.
-fn is_storable(column: &Column, row: usize) -> bool {
-    match column {
-        Column::Float(array) => !array.is_null(row) && array.value(row).is_finite(),
-        other => !other.is_null(row),
-    }
-}
-
-fn build_field(name: &str, column: &Column, row_indices: &[usize]) -> Option<FieldColumn> {
-    let present: Vec<bool> = row_indices
-        .iter()
-        .map(|row| is_storable(column, *row))
-        .collect();
-    if !present.contains(&true) {
-        return None;
-    }
-    let rows = row_indices.iter().copied();
-    let values = match column {
-        Column::Float(array) => Values::Float(rows.map(|row| array.value(row)).collect()),
-        Column::Integer(array) => Values::Integer(rows.map(|row| array.value(row)).collect()),
-        Column::Unsigned(array) => Values::Unsigned(rows.map(|row| array.value(row)).collect()),
-        Column::Boolean(array) => Values::Boolean(rows.map(|row| array.value(row)).collect()),
-        Column::String(array) => {
-            let mut strings = Strings::default();
-            for row in rows {
-                strings.push(if array.is_null(row) {
-                    b""
-                } else {
-                    array.value(row).as_bytes()
-                });
-            }
-            Values::String(strings)
-        }
-        Column::Mixed(_) | Column::Null(_) => return None,
-    };
-    Some(FieldColumn {
-        name: name.to_string(),
-        values,
-        present: present.contains(&false).then_some(present),
-    })
 }

@@ -1,5 +1,7 @@
 //! The engine's methods for writes.
 
+use std::sync::Arc;
+
 use points::Batch;
 use tokio::sync::oneshot;
 use tracing::Instrument;
@@ -12,7 +14,7 @@ use crate::wal::WriteOrigin;
 use crate::write::admit::{Admission, admit};
 use crate::write::backpressure::{Waiter, wait_for_capacity};
 use crate::write::group_commit::{CommitRequest, PendingEntry, WriteReport};
-use crate::write::target::{MigratedWrite, OldNamePolicy, WriteTarget};
+use crate::write::target::{FloatFields, MigratedWrite, OldNamePolicy, WriteTarget};
 use crate::write::validate::RejectedPoints;
 
 /// A request to write points.
@@ -39,6 +41,9 @@ pub struct WriteOptions {
     pub old_names: OldNamePolicy,
     /// Stores integers as floats in float fields, regardless of the configuration.
     pub widen_integers: bool,
+    /// The fields that may get floats in other batches of the same write. They count as float fields already, so that
+    /// whether an integer is widened does not depend on where a batch ends.
+    pub expected_floats: Option<Arc<FloatFields>>,
     /// Stores points outside the policy's `PAST LIMIT` and `FUTURE LIMIT`.
     pub ignores_write_window: bool,
     /// Gives the points a lower version than any client write or delete on this node.
@@ -117,6 +122,7 @@ impl Engine {
             return Err(StorageError::DatabaseReplaced(database));
         }
         target.widen_integers |= options.widen_integers;
+        target.expected_floats = options.expected_floats;
         if options.ignores_write_window {
             target.policy.past_limit_ns = 0;
             target.policy.future_limit_ns = 0;

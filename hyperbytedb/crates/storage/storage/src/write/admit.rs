@@ -258,6 +258,10 @@ fn resolve_type_conflicts(
         let rules = TypeRules {
             shard_duration_ns: target.policy.shard_duration_ns,
             widen_integers: target.widen_integers,
+            expected_floats: target
+                .expected_floats
+                .as_ref()
+                .and_then(|floats| floats.get(&part[0].measurement)),
         };
         let Some(groups) = groups_in_doubt(&table.read(), rules, part) else {
             continue;

@@ -1,5 +1,6 @@
 //! The database and policy that a write goes to, and the translation of its measurements' names.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use points::Batch;
@@ -15,6 +16,9 @@ use crate::table::Table;
 use crate::table::schema::Schema;
 use crate::wal::{WalEntry, WriteOrigin};
 use crate::write::validate::RejectedPoints;
+
+/// The names of float fields, by measurement.
+pub type FloatFields = BTreeMap<String, BTreeSet<String>>;
 
 /// How to handle points that use the old name of a renamed measurement.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -37,6 +41,8 @@ pub(crate) struct WriteTarget {
     measurements: MeasurementNames,
     /// Whether to store integers as floats if the field already has float values.
     pub widen_integers: bool,
+    /// The fields that get floats in other batches of the same write.
+    pub expected_floats: Option<Arc<FloatFields>>,
     /// The version of the rows, if a migration copies them.
     pub migrated: Option<Version>,
     /// The time of the write, which decides whether old names are still forwarded and which points have expired.
@@ -161,6 +167,7 @@ impl WriteTarget {
             policy,
             measurements: database.measurement_names.clone(),
             widen_integers: state.config.widen_integers,
+            expected_floats: None,
             migrated: None,
             now_ns,
         })

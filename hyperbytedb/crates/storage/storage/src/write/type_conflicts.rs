@@ -20,11 +20,13 @@ use crate::write::widen::widen;
 
 /// The rules for values whose type differs from the existing type of their field.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct TypeRules {
+pub(super) struct TypeRules<'a> {
     /// The length of a shard group, within which types can conflict.
     pub shard_duration_ns: i64,
     /// Whether to store integers as floats if the field already has float values.
     pub widen_integers: bool,
+    /// The fields that get floats in other batches of the same write.
+    pub expected_floats: Option<&'a BTreeSet<String>>,
 }
 
 fn is_widening(incoming: FieldType, existing: FieldType) -> bool {
@@ -36,17 +38,17 @@ fn is_widening(incoming: FieldType, existing: FieldType) -> bool {
 pub(super) fn drop_conflicts<'a>(
     inner: &'a TableInner,
     claims: TableClaims<'a>,
-    rules: TypeRules,
+    rules: TypeRules<'a>,
     tables: &mut [PointTable],
     rejected: &mut RejectedPoints,
 ) -> Option<TypeClaim> {
-    let ambiguous = ambiguous_fields(inner, tables);
+    let ambiguous = ambiguous_fields(inner, rules, tables);
     let floats = float_fields(inner, &ambiguous, tables);
     let fields = ambiguous
         .into_iter()
         .map(|name| CheckedField {
             declared: inner.declared_type(&name),
-            has_floats: floats.contains(&name),
+            has_floats: floats.contains(&name) || rules.expects_floats(&name),
             groups: BTreeMap::new(),
             name,
         })
@@ -68,10 +70,10 @@ pub(super) fn drop_conflicts<'a>(
 /// just the type of its new values, so that there can be no conflict.
 pub(super) fn groups_in_doubt(
     inner: &TableInner,
-    rules: TypeRules,
+    rules: TypeRules<'_>,
     tables: &[PointTable],
 ) -> Option<Vec<TimeSpan>> {
-    let mut ambiguous = ambiguous_fields(inner, tables);
+    let mut ambiguous = ambiguous_fields(inner, rules, tables);
     if ambiguous.is_empty() {
         return None;
     }
@@ -101,14 +103,24 @@ pub(super) fn groups_in_doubt(
 }
 
 /// The fields that have, or would get, more than one type overall.
-fn ambiguous_fields(inner: &TableInner, tables: &[PointTable]) -> BTreeSet<String> {
+fn ambiguous_fields(
+    inner: &TableInner,
+    rules: TypeRules<'_>,
+    tables: &[PointTable],
+) -> BTreeSet<String> {
     let fields = tables.iter().flat_map(|table| &table.fields);
     let is_ambiguous = |field: &&FieldColumn| match inner.field_columns(&field.name) {
         [id] => inner.read_type(&inner.columns[*id as usize]) != values_type(&field.values),
         _ => inner.declared_type(&field.name) != Some(values_type(&field.values)),
     };
-    let ambiguous = fields.filter(is_ambiguous);
-    ambiguous.map(|field| field.name.clone()).collect()
+    let gets_floats_too = |field: &FieldColumn| {
+        is_widening(values_type(&field.values), FieldType::Float)
+            && rules.expects_floats(&field.name)
+    };
+    fields
+        .filter(|field| is_ambiguous(field) || gets_floats_too(field))
+        .map(|field| field.name.clone())
+        .collect()
 }
 
 /// Those of `fields` that have float values, either stored or in this write.
@@ -130,7 +142,7 @@ fn float_fields(
 struct TypeCheck<'a> {
     inner: &'a TableInner,
     claims: TableClaims<'a>,
-    rules: TypeRules,
+    rules: TypeRules<'a>,
     /// Sorted by name.
     fields: Vec<CheckedField>,
 }
@@ -183,7 +195,12 @@ struct Conflict {
     existing: FieldType,
 }
 
-impl TypeRules {
+impl TypeRules<'_> {
+    fn expects_floats(self, field: &str) -> bool {
+        self.expected_floats
+            .is_some_and(|fields| fields.contains(field))
+    }
+
     /// The type in which a value is stored beside values of the `existing` types, which are sorted. The error is the
     /// type with which it conflicts.
     fn stored_type(
