@@ -179,7 +179,8 @@ listeners: ## random Graphite and collectd input to InfluxDB 1.x and to Hyperbyt
 	TEST_SEED=$${TEST_SEED:-$$(date +%s)} GRAPHITE_CASES=$${GRAPHITE_CASES:-200} COLLECTD_CASES=$${COLLECTD_CASES:-2000} \
 		cargo test --release --workspace --test services -- graphite:: collectd::
 
-memory: build ## ten minutes of writes and dashboards within 256 MB; needs root
+memory: build ## the peak of each kind of statement, and ten minutes of writes and dashboards within 256 MB; needs root
+	cargo test --release --workspace --test storage memory_limit::peaks:: -- --nocapture
 	MEMORY_SECONDS=600 cargo test --release --workspace --test storage memory_limit::node_survives -- --nocapture
 
 minio: build ## S3 uploads against a real MinIO; needs `minio` on the PATH

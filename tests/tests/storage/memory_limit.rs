@@ -2,6 +2,7 @@
 
 mod cgroup;
 mod load;
+mod peaks;
 mod queries;
 mod readers;
 mod reads;
