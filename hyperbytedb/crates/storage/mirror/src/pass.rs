@@ -51,6 +51,34 @@ impl Listing {
     }
 }
 
+/// The files that a pass has yet to upload, as the gauges show them.
+struct WaitingFiles {
+    files: usize,
+    bytes: u64,
+}
+
+impl WaitingFiles {
+    fn report(missing: &[FileEntry]) -> Self {
+        let waiting = Self {
+            files: missing.len(),
+            bytes: missing.iter().map(|file| file.bytes).sum(),
+        };
+        waiting.set_gauges();
+        waiting
+    }
+
+    fn remove(&mut self, uploaded: &FileEntry) {
+        self.files -= 1;
+        self.bytes -= uploaded.bytes;
+        self.set_gauges();
+    }
+
+    fn set_gauges(&self) {
+        gauge!(FILES_WAITING).set(self.files as f64);
+        gauge!(BYTES_WAITING).set(self.bytes as f64);
+    }
+}
+
 /// Makes passes, and remembers the bucket's state between them. A pass may be cancelled at any point.
 pub(super) struct Uploader {
     engine: Arc<Engine>,
@@ -180,13 +208,18 @@ impl Uploader {
         Ok(())
     }
 
-    /// Uploads the missing files, and then the manifest.
-    async fn upload(&mut self) -> Result<LeftOut, MirrorError> {
+    async fn list_bucket_if_due(&mut self) -> Result<(), MirrorError> {
         self.status.check_not_refused()?;
         let is_due = |listing: Listing| listing.is_due(self.claim.tenure(), Instant::now());
         if self.listing.is_none_or(is_due) {
             self.list_bucket().await?;
         }
+        Ok(())
+    }
+
+    /// Uploads the missing files, and then the manifest.
+    async fn upload(&mut self) -> Result<LeftOut, MirrorError> {
+        let listed = self.list_bucket_if_due().await;
 
         let started = Instant::now();
         let backup = Arc::new(self.list_local_files().await?);
@@ -198,9 +231,20 @@ impl Uploader {
         };
         let mut manifest = self.contents.select_for_upload(&backup.manifest, cutoff);
 
+        // The gauges matter most while the bucket is unreachable or refused, so they are set before that ends the pass.
         let missing = self.contents.missing(&manifest);
+        let mut waiting = WaitingFiles::report(&missing);
+        listed?;
+
         self.prepare_uploads(&missing).await?;
-        let left_out = upload_files(&self.bucket, &backup, &missing, &mut self.contents).await?;
+        let left_out = upload_files(
+            &self.bucket,
+            &backup,
+            &missing,
+            &mut self.contents,
+            &mut waiting,
+        )
+        .await?;
         let uploaded_count = missing.len() - left_out.len();
         self.daily_uploads.record(uploaded_count, Instant::now());
 
@@ -320,14 +364,9 @@ async fn upload_files(
     backup: &Arc<Backup>,
     missing: &[FileEntry],
     contents: &mut BucketContents,
+    waiting: &mut WaitingFiles,
 ) -> Result<LeftOut, MirrorError> {
     let mut left_out = BTreeMap::new();
-    let mut waiting = (missing.len(), missing.iter().map(|file| file.bytes).sum());
-    let set_gauges = |(files, bytes): (usize, u64)| {
-        gauge!(FILES_WAITING).set(files as f64);
-        gauge!(BYTES_WAITING).set(bytes as f64);
-    };
-    set_gauges(waiting);
     for files in missing.chunks(CONCURRENT_UPLOADS) {
         let mut transfers = JoinSet::new();
         for file in files {
@@ -347,8 +386,7 @@ async fn upload_files(
                 continue;
             }
             contents.record_uploaded(&file);
-            waiting = (waiting.0 - 1, waiting.1 - file.bytes);
-            set_gauges(waiting);
+            waiting.remove(&file);
         }
     }
     Ok(left_out)
