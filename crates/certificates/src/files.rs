@@ -2,13 +2,10 @@
 
 use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
 
 use rustls::RootCertStore;
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-
-use crate::expiry::expiry_time;
 
 /// The maximum number of bytes read from a file. A certificate chain takes a few kilobytes, and a system's bundle of
 /// trusted roots takes a few hundred kilobytes.
@@ -122,29 +119,6 @@ pub fn read_checked_authorities(path: &Path) -> Result<Vec<u8>, TlsError> {
     Ok(bytes)
 }
 
-/// The earliest expiry time of several certificates, in seconds since 1970; 0 if none can be read.
-pub(crate) fn earliest_expiry(chain: &[CertificateDer<'_>]) -> i64 {
-    let expiries = chain
-        .iter()
-        .filter_map(|certificate| expiry_time(certificate));
-    expiries.min().unwrap_or_default()
-}
-
-/// Returns a message if the expiry time `expires_at`, in seconds since 1970, is in the past.
-pub(crate) fn expired_message(path: &Path, expires_at: i64) -> Option<String> {
-    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    let now = i64::try_from(now.unwrap_or_default().as_secs()).unwrap_or(i64::MAX);
-    if expires_at == 0 || expires_at > now {
-        return None;
-    }
-    let expiry = chrono::DateTime::from_timestamp(expires_at, 0)?;
-    Some(format!(
-        "TLS: the certificate {} expired on {}: replace it",
-        path.display(),
-        expiry.format("%Y-%m-%d %H:%M UTC")
-    ))
-}
-
 fn read_file(path: &Path) -> Result<Vec<u8>, TlsError> {
     let read_error = |error| TlsError::Read {
         path: path.to_path_buf(),
@@ -199,17 +173,5 @@ mod tests {
         let (path, empty) = pem_contents("");
         let error = empty.private_key(&path).unwrap_err().to_string();
         assert!(error.contains("some.pem: no private key found"));
-    }
-
-    #[test]
-    fn expired_certificate_is_reported() {
-        let path = Path::new("own.pem");
-        let message = expired_message(path, 1_700_000_000).unwrap();
-        assert!(
-            message.contains("own.pem expired on 2023-11-14 22:13 UTC"),
-            "{message}"
-        );
-        assert_eq!(expired_message(path, 0), None);
-        assert_eq!(expired_message(path, 32_503_680_000), None);
     }
 }

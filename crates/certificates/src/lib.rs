@@ -5,7 +5,7 @@
 //! - `trust` decides which servers a client trusts.
 //! - `problem` explains why a certificate is refused.
 //! - `reload` reloads files that were replaced while a process runs.
-//! - `expiry` reads when a certificate expires.
+//! - `expiry` reads when a certificate expires, and words the warning of it.
 
 mod client;
 mod expiry;
@@ -16,6 +16,7 @@ mod server;
 mod trust;
 
 pub use client::{ClientIdentity, ClientTlsFiles};
+pub use expiry::{CertificateExpiry, ExpiryReminder};
 pub use files::{PemContents, TlsError, read_checked_authorities};
 pub use problem::{CertificateProblem, UnsupportedCertificate};
 pub use reload::{Reloadable, ignore_hangups};

@@ -25,7 +25,7 @@ struct FileStamp {
 }
 
 impl FileStamp {
-    /// Returns `None` if the file is missing, for example during a replacement. `reload` reports missing files.
+    /// Returns `None` if the file is missing, as behind a dangling link. That is a change like any other.
     fn from_path(path: &Path) -> Option<Self> {
         let metadata = std::fs::metadata(path).ok()?;
         Some(Self {
@@ -35,7 +35,7 @@ impl FileStamp {
         })
     }
 
-    fn from_paths(files: &[PathBuf]) -> Option<Vec<Self>> {
+    fn from_paths(files: &[PathBuf]) -> Vec<Option<Self>> {
         files.iter().map(|path| Self::from_path(path)).collect()
     }
 }
@@ -50,10 +50,10 @@ pub struct Reloadable<T> {
 struct ReloadState<T> {
     value: T,
     /// The stamps of the files that were last loaded or rejected.
-    last_attempted: Option<Vec<FileStamp>>,
+    last_attempted: Vec<Option<FileStamp>>,
     /// The stamps at the last poll. Files are read only once two polls agree, so that a half-written file is never
     /// used.
-    last_polled: Option<Vec<FileStamp>>,
+    last_polled: Option<Vec<Option<FileStamp>>>,
 }
 
 impl<T: Clone + Send + Sync + 'static> Reloadable<T> {
@@ -103,13 +103,11 @@ impl<T: Clone + Send + Sync + 'static> Reloadable<T> {
 
     /// Reloads the files if they have changed and then stayed the same between two checks.
     pub fn reload_if_changed(&self) {
-        let Some(stamps) = FileStamp::from_paths(&self.files) else {
-            return;
-        };
+        let stamps = FileStamp::from_paths(&self.files);
         let should_reload = {
             let mut state = self.state.write();
             let previous = state.last_polled.replace(stamps.clone());
-            previous.as_ref() == Some(&stamps) && state.last_attempted.as_ref() != Some(&stamps)
+            previous.as_ref() == Some(&stamps) && state.last_attempted != stamps
         };
         if should_reload {
             self.reload();

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use rustls::crypto::ring;
 use rustls::server::{ServerConfig, WebPkiClientVerifier};
 
-use crate::files::{PemContents, TlsError, earliest_expiry, expired_message};
+use crate::expiry::CertificateExpiry;
+use crate::files::{PemContents, TlsError};
 use crate::problem::explain_identity_error;
 
 /// The paths of the certificates.
@@ -72,19 +73,12 @@ impl ServerTlsFiles {
         Ok(Arc::new(config))
     }
 
-    /// The earliest expiry time of the server's certificates, in seconds since 1970; 0 if none can be read.
+    /// When the server's certificates expire.
     #[must_use]
-    pub fn earliest_expiry(&self, contents: &PemContents) -> i64 {
-        earliest_expiry(
-            &contents
-                .certificates(&self.certificates)
-                .unwrap_or_default(),
-        )
-    }
-
-    /// Returns a message if one of the server's certificates has expired.
-    #[must_use]
-    pub fn expired_message(&self, expires_at: i64) -> Option<String> {
-        expired_message(&self.certificates, expires_at)
+    pub fn expiry(&self, contents: &PemContents) -> CertificateExpiry {
+        let chain = contents
+            .certificates(&self.certificates)
+            .unwrap_or_default();
+        CertificateExpiry::new(&self.certificates, &chain)
     }
 }

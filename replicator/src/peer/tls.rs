@@ -3,7 +3,9 @@
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use certificates::{ClientTlsFiles, PemContents, Reloadable, ServerTlsFiles, TlsError};
+use certificates::{
+    CertificateExpiry, ClientTlsFiles, PemContents, Reloadable, ServerTlsFiles, TlsError,
+};
 use rustls::{ClientConfig, ServerConfig};
 
 use crate::config::Config;
@@ -16,15 +18,13 @@ pub struct PeerTls {
     pub http2: Arc<ClientConfig>,
     /// `None` when this node serves without TLS.
     pub server: Option<Arc<ServerConfig>>,
-    /// The expiry of this node's certificate, in seconds since 1970; 0 without one.
-    pub expires_at: i64,
-    files: TlsFiles,
+    /// The expiry of this node's certificate, if it has one.
+    pub expiry: CertificateExpiry,
 }
 
 /// A TLS configuration that is reloaded when one of its files changes.
 pub type SharedTls = Arc<Reloadable<PeerTls>>;
 
-#[derive(Clone)]
 struct TlsFiles {
     server: Option<ServerTlsFiles>,
     client: ClientTlsFiles,
@@ -49,12 +49,12 @@ pub fn load(config: &Config) -> Result<SharedTls, TlsError> {
     };
     let server_paths = files.server.iter().flat_map(ServerTlsFiles::paths);
     let paths = server_paths.chain(files.client.paths()).collect();
-    let reloadable = Reloadable::load(paths, move |content| files.clone().build_tls(content))?;
+    let reloadable = Reloadable::load(paths, move |content| files.build_tls(content))?;
     Ok(Arc::new(reloadable))
 }
 
 impl TlsFiles {
-    fn build_tls(self, content: &PemContents) -> Result<PeerTls, TlsError> {
+    fn build_tls(&self, content: &PemContents) -> Result<PeerTls, TlsError> {
         let server_files = self.server.as_ref();
         let client_identity = server_files
             .map(|files| files.client_identity(content))
@@ -71,8 +71,9 @@ impl TlsFiles {
             server: server_files
                 .map(|files| files.config(content))
                 .transpose()?,
-            expires_at: server_files.map_or(0, |files| files.earliest_expiry(content)),
-            files: self,
+            expiry: server_files
+                .map(|files| files.expiry(content))
+                .unwrap_or_default(),
         })
     }
 }
@@ -81,6 +82,6 @@ impl PeerTls {
     /// A warning if this node's certificate has expired.
     #[must_use]
     pub fn expiry_warning(&self) -> Option<String> {
-        self.files.server.as_ref()?.expired_message(self.expires_at)
+        self.expiry.expired_message()
     }
 }

@@ -318,7 +318,7 @@ fn metrics(node: &Node) -> String {
         ("degraded", status.degraded.len() as f64),
         (
             "tls_certificate_expires_timestamp_seconds",
-            node.directory.tls().get().expires_at as f64,
+            node.directory.tls().get().expiry.earliest() as f64,
         ),
         ("ring_bytes", ring_bytes as f64),
         ("taken", read_through as f64),

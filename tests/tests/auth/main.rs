@@ -5,6 +5,7 @@
 
 mod auth_states;
 mod authorization;
+mod certificate_warnings;
 mod first_admin;
 mod late_requests;
 mod private_files;

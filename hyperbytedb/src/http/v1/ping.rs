@@ -5,6 +5,7 @@ use std::time::Duration;
 use auth::NO_ADMIN_WARNING;
 use daemon::worker::PanickedWorkers;
 use http_server::layers::VERSION;
+use http_server::server::certificate_warning;
 use hyper::{Response, StatusCode};
 use mirror::MirrorStatus;
 use replication::{Cluster, MemberState};
@@ -140,6 +141,9 @@ fn ready_message(probe: &HealthProbe<'_>) -> String {
         message = format!("{message}; warning: {warning}");
     }
     if let Some(warning) = engine.orphan_warning() {
+        message = format!("{message}; warning: {warning}");
+    }
+    if let Some(warning) = certificate_warning() {
         message = format!("{message}; warning: {warning}");
     }
     if let Some(problem) = mirror.last_error() {

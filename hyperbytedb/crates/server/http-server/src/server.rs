@@ -25,4 +25,5 @@ pub use accept::{DrainingServer, Listeners, Server, ServerError, ServerSettings}
 pub use activity::ConnectionTimeouts;
 pub use metrics::{CERTIFICATE_EXPIRY, CONNECTIONS, CONNECTIONS_MAX, LAST_BACKUP_TIME};
 pub use open_files::raise_open_file_limit;
+pub use tls::certificate_warning;
 pub use unix::{SocketAccess, UnixSocket, resolve_group};

@@ -65,7 +65,7 @@ pub fn load_certificates(config: &Config) -> Result<Option<String>, String> {
     };
     let contents = PemContents::read(&files.paths()).map_err(|error| error.to_string())?;
     files.config(&contents).map_err(|error| error.to_string())?;
-    Ok(files.expired_message(files.earliest_expiry(&contents)))
+    Ok(files.expiry(&contents).expired_message())
 }
 
 /// Checks that this process may write to the configured directories. Directories that are mounted into a container

@@ -2,12 +2,15 @@
 
 use std::convert::Infallible;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use certificates::{Reloadable, ServerTlsFiles, TlsError, ignore_hangups};
+use certificates::{
+    CertificateExpiry, ExpiryReminder, Reloadable, ServerTlsFiles, TlsError, ignore_hangups,
+};
 use metrics::gauge;
+use parking_lot::Mutex;
 use rustls::ServerConfig;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
@@ -24,12 +27,21 @@ const TLS_HANDSHAKE: u8 = 0x16;
 /// The response to plain HTTP on a TLS port. It is not JSON, because agents drop a batch when they get a JSON error.
 const PLAIN_HTTP_RESPONSE: &[u8] = b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: 62\r\nConnection: close\r\n\r\nthis port speaks HTTPS; the request was plain HTTP: use https\n";
 
+/// All ports of a process present the same certificate, so they share its warning, as they share its gauge.
+static EXPIRY_WARNING: LazyLock<Mutex<ExpiryWarning>> = LazyLock::new(Mutex::default);
+
+#[derive(Default)]
+struct ExpiryWarning {
+    text: Option<String>,
+    reminder: ExpiryReminder,
+}
+
 /// The TLS configuration for new connections.
 #[derive(Clone)]
 pub struct TlsState {
     config: Arc<ServerConfig>,
-    /// The expiry time of the certificates, in seconds since 1970.
-    expires_at: i64,
+    /// Shared, because each connection copies this state.
+    expiry: Arc<CertificateExpiry>,
 }
 
 pub type SharedTls = Arc<Reloadable<TlsState>>;
@@ -40,21 +52,39 @@ pub fn load(files: ServerTlsFiles) -> Result<SharedTls, TlsError> {
     let tls = Reloadable::load(files.paths(), move |content| {
         Ok(TlsState {
             config: files.config(content)?,
-            expires_at: files.earliest_expiry(content),
+            expiry: Arc::new(files.expiry(content)),
         })
     });
     Ok(Arc::new(tls?))
 }
 
-/// Reloads the files when they are replaced, and reports their expiry as a metric. Never returns.
+/// Reloads the files when they are replaced, and reports their expiry. Never returns.
 pub async fn watch(tls: Option<SharedTls>) {
     match tls {
-        Some(tls) => {
-            tls.watch(|tls| gauge!(CERTIFICATE_EXPIRY).set(tls.expires_at as f64))
-                .await;
-        }
+        Some(tls) => tls.watch(|tls| report_expiry(&tls.expiry)).await,
         None => ignore_hangups().await,
     }
+}
+
+fn report_expiry(expiry: &CertificateExpiry) {
+    gauge!(CERTIFICATE_EXPIRY).set(expiry.earliest() as f64);
+
+    let text = expiry.warning();
+    let mut warning = EXPIRY_WARNING.lock();
+    warning.text.clone_from(&text);
+    let due_text = text.filter(|text| warning.reminder.is_due(text));
+    // `/health` must not wait for the log.
+    drop(warning);
+
+    if let Some(text) = due_text {
+        tracing::warn!("{text}");
+    }
+}
+
+/// A warning if the certificate that this process presents has expired, or is about to.
+#[must_use]
+pub fn certificate_warning() -> Option<String> {
+    EXPIRY_WARNING.lock().text.clone()
 }
 
 /// Wraps a connection service in [`Tls`].
