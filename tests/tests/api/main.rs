@@ -27,6 +27,7 @@ mod remote_write;
 mod request_heads;
 mod scans;
 mod select_into;
+mod shortened_retention;
 mod small_answers;
 mod statements;
 mod subqueries;

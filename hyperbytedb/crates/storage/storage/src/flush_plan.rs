@@ -18,6 +18,9 @@ const ACTIVE_WINDOW_NS: i64 = 24 * 3_600_000_000_000;
 /// The flush of a table seldom takes more inodes. If it does and fails for that, they are counted.
 const AMPLE_INODES_PER_TABLE: u64 = 16;
 
+/// The least free space that counts as enough, for nodes that set no limit of their own.
+const MIN_FREE_BYTES: u64 = 64 << 20;
+
 pub(crate) fn split_rules_for(state: &EngineState, table: &Table) -> SplitRules {
     let max_partition_ns = state.config.layout.partition_ns;
     let policy = state.policy_for(&table.stored_name);
@@ -54,6 +57,17 @@ pub(crate) fn full_disk(state: &EngineState) -> Option<DiskFull> {
 /// Returns true while writes are rejected because the disk of the data files lacks inodes. See [`full_disk`] for locks.
 pub(crate) fn lacks_inodes(state: &EngineState) -> bool {
     matches!(full_disk(state), Some(DiskFull::Inodes { directory, .. }) if directory == state.config.data_dir)
+}
+
+/// Returns true well before the node would refuse writes.
+pub(crate) fn is_short_of_space(state: &EngineState) -> bool {
+    let margin = state.config.disk_free_bytes_min.max(MIN_FREE_BYTES);
+    !state.disks.has_space_for(&state.config.data_dir, margin)
+}
+
+/// Returns true if a disk is too short of space or inodes to keep expired points. See [`full_disk`] for locks.
+pub(crate) fn lacks_room_for_holds(state: &EngineState) -> bool {
+    is_short_of_space(state) || state.disks.is_low_on_space() || lacks_inodes(state)
 }
 
 /// Returns true if the disks have room for a flush, which needs fewer inodes than further writes do.

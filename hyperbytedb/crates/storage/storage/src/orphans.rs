@@ -28,6 +28,7 @@ use self::name::{COPY_SUFFIX, KEPT_SUFFIX, is_finished_data_file, rename};
 use crate::catalog::file::FileEntry;
 use crate::error::{Result, StorageError, config_flag, recover_command};
 use crate::files::{DirectoryListing, EVICTED_SUFFIX, LocalStore};
+use crate::flush_plan::is_short_of_space;
 use crate::parquet::access::DataFiles;
 use crate::parquet::origin::FileOrigin;
 use crate::state::{EngineState, Orphans};
@@ -36,9 +37,6 @@ use crate::state::{EngineState, Orphans};
 const DISPOSABLE_SUFFIXES: [&str; 3] = [".parquet.tmp", ".part", ".parquet.away"];
 /// How long a copy stays.
 const COPY_RETENTION: Duration = Duration::from_secs(3 * 24 * 3600);
-
-/// The least free space that counts as enough, for nodes that set no limit of their own.
-const MIN_FREE_BYTES: u64 = 64 << 20;
 
 /// The paths of the files that the catalog lists at startup, as live files or as garbage.
 pub(crate) type CatalogedPaths = foldhash::HashSet<String>;
@@ -295,12 +293,6 @@ fn is_too_old(state: &EngineState, since: SystemTime) -> bool {
         .expiry_time_ns()
         .and_then(|now_ns| system_time(now_ns).duration_since(since).ok())
         .is_some_and(|age| age >= COPY_RETENTION)
-}
-
-/// Returns true well before the node would refuse writes.
-pub(crate) fn is_short_of_space(state: &EngineState) -> bool {
-    let margin = state.config.disk_free_bytes_min.max(MIN_FREE_BYTES);
-    !state.disks.has_space_for(&state.config.data_dir, margin)
 }
 
 /// Looks at the disk anew, since a file may have gone or returned since the start. A cluster node has moved the missing

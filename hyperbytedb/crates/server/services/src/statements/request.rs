@@ -555,6 +555,11 @@ impl<'a> RequestExecution<'a> {
         }
         let engine = &self.service.engine;
         warnings.extend(match statement {
+            Statement::AlterRetentionPolicy(alter) => {
+                alter.options.duration.and_then(|duration_ns| {
+                    engine.shortening_warning(&alter.database, &alter.name, duration_ns)
+                })
+            }
             Statement::DropUser { name } => users::drop_warning(name, engine),
             Statement::ShowGrants { user } => users::permissions_warning(user, engine),
             Statement::Revoke(revoke) if revoke.database.is_none() => {

@@ -4,6 +4,7 @@ use crate::catalog::CatalogTransaction;
 use crate::catalog::database::{Policy, PolicyChange};
 use crate::catalog::record::TableName;
 use crate::ddl::late_drops::record_newer_values;
+use crate::ddl::shortening::describe_shortening;
 use crate::ddl::{ChangeContext, discard_tables, mark_files_as_garbage, save_database};
 use crate::error::{Result, StorageError};
 use crate::state::EngineState;
@@ -47,19 +48,27 @@ pub(crate) fn alter_policy(
     name: &str,
     change: &PolicyChange,
 ) -> Result<()> {
-    let _positions = state.positions.lock();
+    let positions = state.positions.lock();
     let mut record = state.schema.read().database(database)?.clone();
     let now_ns = state.assign_version(context.version).time_ns();
     let old_policies = record.policies.clone();
     record.alter_policy(name, change, now_ns)?;
 
+    let mut shortened = None;
     for (old, new) in old_policies.iter().zip(&record.policies) {
         if new.cutoff(now_ns) > old.cutoff(now_ns) {
             state.expiry_holds.begin(new);
+            shortened = Some((old, new.duration_ns));
         }
     }
 
     save_database(state, context, record)?;
+    drop(positions);
+
+    // Before the removal begins, which may end a shortage of space.
+    if let Some((old, duration_ns)) = shortened {
+        tracing::warn!("{}", describe_shortening(state, database, old, duration_ns));
+    }
     state.retention.signal.notify();
     Ok(())
 }

@@ -2,17 +2,24 @@
 
 use crate::catalog::applied::{ChangeRejection, LastApplied};
 use crate::catalog::change::SchemaChange;
+use crate::catalog::database::Policy;
 use crate::catalog::organization::OrganizationChange;
 use crate::catalog::pin::DatabasePin;
-use crate::catalog::record::{LastRun, MeasurementScope, SeriesPredicate};
+use crate::catalog::record::{LastRun, MeasurementScope, SeriesPredicate, TableName};
 use crate::catalog::snapshot::SchemaSnapshot;
 use crate::clock::Version;
 use crate::ddl::apply::RaftEntry;
+use crate::ddl::shortening::describe_shortening;
 use crate::ddl::{self, ChangeContext};
 use crate::engine::Engine;
 use crate::error::Result;
 use crate::quarantine;
+use crate::series::budget::IndexBudget;
+use points::TimeSpan;
 use tokio::sync::watch;
+
+/// The steps of an [`IndexBudget`] that the search for points may take before a shortening. It opens some dozen files.
+const SHORTENING_SEARCH_STEPS: u64 = 100_000;
 
 impl Engine {
     /// If a change lengthens a retention policy, returns a delete of the points that this node no longer keeps under
@@ -63,6 +70,49 @@ impl Engine {
             min_time: i64::MIN,
             max_time: cutoff_ns.checked_sub(1)?,
         })
+    }
+
+    /// A warning if giving a policy this duration would hide stored points.
+    #[must_use]
+    pub fn shortening_warning(
+        &self,
+        database: &str,
+        policy: &str,
+        duration_ns: i64,
+    ) -> Option<String> {
+        let (old, tables) = self.with_schema(|schema| {
+            let old = schema.database(database).ok()?.policy(Some(policy)).ok()?;
+            Some((old.clone(), schema.tables(Some(database))))
+        })?;
+        let new = Policy {
+            duration_ns,
+            ..old.clone()
+        };
+
+        let now_ns = self.now_ns();
+        if new.cutoff(now_ns) <= old.cutoff(now_ns) {
+            return None;
+        }
+
+        let hidden = TimeSpan::new(old.cutoff(now_ns), new.cutoff(now_ns) - 1);
+        let budget = IndexBudget::new(Some(SHORTENING_SEARCH_STEPS));
+        let hides_points = tables
+            .iter()
+            .map(|table| table.name())
+            .filter(|name| name.policy == old.name)
+            .any(|name| self.may_have_points(&name, hidden, &budget));
+        hides_points.then(|| describe_shortening(&self.state, database, &old, duration_ns))
+    }
+
+    /// Also returns true if files overlap `time` that cannot be read, or not within the budget.
+    fn may_have_points(&self, table: &TableName, time: TimeSpan, budget: &IndexBudget) -> bool {
+        match self.read_view(table, time) {
+            Ok(None) => false,
+            Ok(Some(view)) => view
+                .series_with_points_within(&view.series(), budget)
+                .map_or(true, |series| !series.is_empty() || budget.is_exhausted()),
+            Err(_) => true,
+        }
     }
 
     /// The last runs of the continuous queries.

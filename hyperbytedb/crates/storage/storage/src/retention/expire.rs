@@ -10,8 +10,7 @@ use crate::ddl::delete::watch_tables;
 use crate::ddl::index_cleanup::remove_empty_series;
 use crate::error::Result;
 use crate::files::FileHandle;
-use crate::flush_plan::lacks_inodes;
-use crate::orphans::is_short_of_space;
+use crate::flush_plan::lacks_room_for_holds;
 use crate::rows::hidden::TombstoneFilter;
 use crate::state::{EngineState, PLANNING_GRACE_NS};
 use crate::table::Table;
@@ -66,8 +65,7 @@ pub(crate) fn expire(state: &EngineState, scope: RemovalScope) -> (ExpiryOutcome
 
 /// People also shorten a policy to get space, so a disk that is short cannot wait for the end of a hold.
 pub(super) fn must_waive_holds(state: &EngineState) -> bool {
-    state.expiry_holds.next_end().is_some()
-        && (is_short_of_space(state) || state.disks.is_low_on_space() || lacks_inodes(state))
+    state.expiry_holds.next_end().is_some() && lacks_room_for_holds(state)
 }
 
 type FileHandles = Vec<Arc<FileHandle>>;
