@@ -22,7 +22,7 @@ use self::auth_file::AuthFile;
 use self::datagram::ValueList;
 use self::types_db::TypesDb;
 use crate::builder::PointError;
-use crate::{BatchBuilder, ParseReport, Parser};
+use crate::{BatchBuilder, InputErrorKind, ParseReport, Parser};
 
 /// One name is repeated in every point that follows it, so this limit bounds the work for a datagram. It is the size of
 /// InfluxDB's largest datagram; collectd's own names are shorter than 128 bytes.
@@ -114,6 +114,15 @@ enum ListError {
     },
     #[error(transparent)]
     InvalidPoint(#[from] PointError),
+}
+
+impl ListError {
+    fn kind(&self) -> InputErrorKind {
+        match self {
+            Self::InvalidPoint(error) => InputErrorKind::from_variant(error),
+            other => InputErrorKind::from_variant(other),
+        }
+    }
 }
 
 impl FromStr for SecurityLevel {
@@ -241,12 +250,12 @@ impl Parser for CollectdParser {
             Ok(lists) => {
                 for list in &lists {
                     match self.add_list(list, now_ns, batch) {
-                        Ok(dropped_points) => report.dropped_points += dropped_points,
-                        Err(error) => report.reject(&error),
+                        Ok(dropped_points) => report.drop_unsupported_values(dropped_points),
+                        Err(error) => report.reject(error.kind(), &error),
                     }
                 }
             }
-            Err(error) => report.reject(&error),
+            Err(error) => report.reject(error.kind(), &error),
         }
         report
     }

@@ -23,7 +23,7 @@ use number::parse_float;
 use template::{ResolvedName, TemplateSet};
 
 use crate::builder::PointError;
-use crate::{BatchBuilder, ParseReport, Parser};
+use crate::{BatchBuilder, InputErrorKind, ParseReport, Parser};
 
 const NANOS_PER_SECOND: i64 = 1_000_000_000;
 
@@ -55,6 +55,15 @@ enum LineError {
     TimeOutOfRange,
     #[error(transparent)]
     Point(#[from] PointError),
+}
+
+impl LineError {
+    fn kind(self) -> InputErrorKind {
+        match self {
+            Self::Point(error) => InputErrorKind::from_variant(&error),
+            other => InputErrorKind::from_variant(&other),
+        }
+    }
 }
 
 /// What became of a valid line.
@@ -118,8 +127,13 @@ impl Parser for GraphiteParser {
             start = end + 1;
             match self.parse_line(line, now_ns.saturating_add(line_index), batch) {
                 Ok(LineOutcome::Added | LineOutcome::Blank) => {}
-                Ok(LineOutcome::NotANumber) => report.dropped_points += 1,
-                Err(error) => report.reject(&RejectedLine { line, error }),
+                Ok(LineOutcome::NotANumber) => report.drop_unsupported_values(1),
+                Err(error) => {
+                    report.reject(error.kind(), &RejectedLine { line, error });
+                    if error == LineError::Point(PointError::NotFinite) {
+                        report.unsupported_values += 1;
+                    }
+                }
             }
         }
         report

@@ -8,6 +8,9 @@ pub mod collectd;
 pub mod graphite;
 mod line_protocol;
 
+use std::any::TypeId;
+use std::hash::{DefaultHasher, Hash, Hasher};
+
 pub use builder::{BatchBuilder, PointError};
 pub use line_protocol::LineProtocolParser;
 
@@ -25,15 +28,56 @@ pub struct ParseReport {
     pub rejected: usize,
     /// The number of well-formed points that cannot be stored, such as those whose value is NaN.
     pub dropped_points: usize,
+    /// The number of those lines and points whose only fault is a value that is never stored, such as NaN or infinity.
+    /// Healthy senders produce them.
+    pub unsupported_values: usize,
     /// The number of lines with a string in which bytes that are not UTF-8 were replaced.
     pub repaired_lines: usize,
-    /// The reason for the first rejection.
-    pub first_error: Option<String>,
+    /// The first error of each kind.
+    pub errors: Vec<InputError>,
+}
+
+/// The reason why a part of an input did not become a point.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct InputError {
+    pub kind: InputErrorKind,
+    pub reason: String,
+}
+
+/// Equal for errors that differ only in their details, such as the line that they quote.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct InputErrorKind(u64);
+
+impl InputErrorKind {
+    /// The kind that stands for the variant of an enum.
+    fn from_variant<E: 'static>(error: &E) -> Self {
+        let mut hasher = DefaultHasher::new();
+        (TypeId::of::<E>(), std::mem::discriminant(error)).hash(&mut hasher);
+        Self(hasher.finish())
+    }
 }
 
 impl ParseReport {
-    pub fn reject(&mut self, reason: &dyn std::fmt::Display) {
+    /// The number of lines, value lists, datagrams and points that a sender would want to have stored.
+    #[must_use]
+    pub fn losses(&self) -> usize {
+        self.rejected + self.dropped_points - self.unsupported_values
+    }
+
+    fn reject(&mut self, kind: InputErrorKind, reason: &dyn std::fmt::Display) {
         self.rejected += 1;
-        self.first_error.get_or_insert_with(|| reason.to_string());
+        self.add_error(kind, reason);
+    }
+
+    fn add_error(&mut self, kind: InputErrorKind, reason: &dyn std::fmt::Display) {
+        if self.errors.iter().all(|error| error.kind != kind) {
+            let reason = reason.to_string();
+            self.errors.push(InputError { kind, reason });
+        }
+    }
+
+    fn drop_unsupported_values(&mut self, points: usize) {
+        self.dropped_points += points;
+        self.unsupported_values += points;
     }
 }

@@ -2,7 +2,7 @@
 
 use points::{DecodeOptions, Precision, decode};
 
-use crate::{BatchBuilder, ParseReport, Parser};
+use crate::{BatchBuilder, InputErrorKind, ParseReport, Parser, PointError};
 
 /// Parses line protocol, and skips invalid lines.
 #[derive(Debug, Clone, Copy)]
@@ -21,12 +21,21 @@ impl Parser for LineProtocolParser {
             allow_unsigned: self.allow_unsigned,
         };
         let decoded = decode(input, &options);
-        let report = ParseReport {
+
+        let mut report = ParseReport {
             rejected: decoded.failed_lines,
             dropped_points: decoded.dropped.points,
             repaired_lines: decoded.repaired_lines,
-            first_error: decoded.error_text(),
+            ..ParseReport::default()
         };
+        for error in &decoded.errors {
+            report.add_error(InputErrorKind::from_variant(&error.reason), error);
+        }
+        // This also covers a point whose only field is named `time`.
+        if let Some(reason) = &decoded.dropped.reason {
+            report.add_error(InputErrorKind::from_variant(&PointError::TimeTag), reason);
+        }
+
         batch.add(decoded.batch);
         report
     }

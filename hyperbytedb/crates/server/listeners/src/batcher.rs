@@ -9,8 +9,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use daemon::throttle::WarningThrottle;
-use listener_formats::{BatchBuilder, Parser};
+use daemon::throttle::{CauseThrottle, WarningThrottle};
+use listener_formats::{BatchBuilder, InputErrorKind, Parser};
 use points::Batch;
 use services::monitor::ListenerStatistics;
 use services::write::REPAIR_WARNING;
@@ -54,7 +54,7 @@ pub struct Batcher {
     /// Has a permit while the writer is idle, which bounds `jobs`.
     idle_writer: Arc<Semaphore>,
     statistics: Arc<ListenerStatistics>,
-    rejection_warnings: WarningThrottle,
+    rejection_warnings: CauseThrottle<InputErrorKind>,
     repair_warnings: WarningThrottle,
     overflow_warnings: WarningThrottle,
 }
@@ -79,7 +79,7 @@ impl Batcher {
             jobs,
             idle_writer: Arc::new(Semaphore::new(1)),
             statistics: statistics.clone(),
-            rejection_warnings: WarningThrottle::default(),
+            rejection_warnings: CauseThrottle::default(),
             repair_warnings: WarningThrottle::default(),
             overflow_warnings: WarningThrottle::default(),
         }
@@ -149,7 +149,7 @@ impl Batcher {
         let sent = permit.map(|permit| self.jobs.send(WriteJob { batch, permit }));
         if !matches!(sent, Ok(Ok(()))) {
             // Only a panic ends the writer early.
-            self.statistics.points_dropped.add(points);
+            self.statistics.lose_points(points);
         }
     }
 
@@ -161,7 +161,7 @@ impl Batcher {
     fn discard(&mut self, input: &[u8]) {
         let points = self.parse(input, &mut BatchBuilder::default());
         let listener = &self.statistics;
-        listener.points_dropped.add(points);
+        listener.lose_points(points);
         if points > 0 && self.overflow_warnings.is_due() {
             tracing::warn!(
                 %listener,
@@ -181,10 +181,11 @@ impl Batcher {
         listener.points_invalid.add(invalid_points);
         listener.points_dropped.add(invalid_points);
         listener.parse_failed.add(report.rejected as u64);
-        if let Some(reason) = report.first_error
-            && self.rejection_warnings.is_due()
-        {
-            tracing::warn!(%listener, reason, "input skipped; SHOW STATS counts it");
+        listener.losses.add(report.losses() as u64);
+        for error in &report.errors {
+            if self.rejection_warnings.is_due(error.kind) {
+                tracing::warn!(%listener, reason = error.reason, "input skipped; SHOW STATS counts it");
+            }
         }
 
         listener.lines_repaired.add(report.repaired_lines as u64);

@@ -4,6 +4,7 @@
 //! and at the limit a new connection replaces the one that has been silent the longest.
 
 mod connection;
+mod losses;
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,6 +16,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::task::{self, JoinError, JoinSet};
 
 use self::connection::{Connection, ConnectionHandle};
+use self::losses::LossLog;
 use crate::batcher::Batcher;
 
 /// The number of reads that may wait for the batcher, over all connections.
@@ -42,7 +44,9 @@ pub async fn receive(
         statistics: statistics.clone(),
         tasks: JoinSet::new(),
         handles: HashMap::new(),
-        warnings: WarningThrottle::default(),
+        losses: Arc::new(LossLog::new(statistics.clone(), limits.max_line_bytes)),
+        accept_warnings: WarningThrottle::default(),
+        eviction_warnings: WarningThrottle::default(),
     };
     let parse = async {
         loop {
@@ -67,7 +71,9 @@ struct ConnectionSet {
     tasks: JoinSet<()>,
     /// The connections that have not been told to close.
     handles: HashMap<task::Id, ConnectionHandle>,
-    warnings: WarningThrottle,
+    losses: Arc<LossLog>,
+    accept_warnings: WarningThrottle,
+    eviction_warnings: WarningThrottle,
 }
 
 impl ConnectionSet {
@@ -81,7 +87,7 @@ impl ConnectionSet {
                     Ok((stream, _)) => self.add(stream).await,
                     Err(error) => {
                         self.statistics.read_failed.add(1);
-                        if self.warnings.is_due() {
+                        if self.accept_warnings.is_due() {
                             tracing::warn!(listener = %self.statistics, %error, "cannot accept a connection");
                         }
                         tokio::time::sleep(SOCKET_ERROR_PAUSE).await;
@@ -124,8 +130,14 @@ impl ConnectionSet {
         }
         let statistics = self.statistics.clone();
         let lines = self.lines.clone();
-        let (connection, handle) =
-            Connection::new(stream, self.limits.max_line_bytes, lines, statistics);
+        let losses = self.losses.clone();
+        let (connection, handle) = Connection::new(
+            stream,
+            self.limits.max_line_bytes,
+            lines,
+            statistics,
+            losses,
+        );
         let task = self.tasks.spawn(connection.run());
         self.handles.insert(task.id(), handle);
     }
@@ -137,7 +149,7 @@ impl ConnectionSet {
         };
         self.handles.remove(&id);
         self.statistics.connections_evicted.add(1);
-        if self.warnings.is_due() {
+        if self.eviction_warnings.is_due() {
             tracing::warn!(
                 listener = %self.statistics,
                 "too many connections; closing the one that has been silent the longest (graphite.max_connections)"

@@ -1,15 +1,17 @@
 //! Stores the batches of a listener, and creates its database.
 
+use std::fmt::Display;
+use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
 use std::time::Duration;
 
 use auth::Identity;
-use daemon::throttle::WarningThrottle;
+use daemon::throttle::{CauseThrottle, WarningThrottle};
 use points::Batch;
 use replication::{ReplicationError, SchemaChanger};
 use services::monitor::ListenerStatistics;
 use services::write::{WriteDestination, WriteError, WriteService};
-use storage::{Engine, OldNamePolicy, PolicyChange, SchemaChange, StorageError};
+use storage::{Engine, OldNamePolicy, PolicyChange, RejectionKind, SchemaChange, StorageError};
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
 
 const RETRY_DELAY: Duration = Duration::from_millis(250);
@@ -79,12 +81,20 @@ impl Recovery {
     }
 }
 
+/// Tells apart the losses that the log reports independently of each other.
+#[derive(PartialEq)]
+enum LossKind {
+    Rejection(RejectionKind),
+    Storage(Discriminant<StorageError>),
+    Other(Discriminant<WriteError>),
+}
+
 pub struct BatchWriter {
     destination: Destination,
     backend: WriteBackend,
     statistics: Arc<ListenerStatistics>,
     retry_warnings: WarningThrottle,
-    loss_warnings: WarningThrottle,
+    loss_warnings: CauseThrottle<LossKind>,
 }
 
 impl BatchWriter {
@@ -98,7 +108,7 @@ impl BatchWriter {
             backend,
             statistics,
             retry_warnings: WarningThrottle::default(),
-            loss_warnings: WarningThrottle::default(),
+            loss_warnings: CauseThrottle::default(),
         }
     }
 
@@ -184,11 +194,28 @@ impl BatchWriter {
         };
         batches.add(1);
         listener.points_written.add(points - dropped);
-        listener.points_dropped.add(dropped);
-        if let Err(error) = result
-            && self.loss_warnings.is_due()
-        {
-            tracing::warn!(%listener, %error, dropped, "a batch was not stored completely");
+        listener.lose_points(dropped);
+
+        match result {
+            Ok(()) => {}
+            Err(WriteError::Partial { causes, .. }) => {
+                for cause in causes {
+                    let kind = LossKind::Rejection(cause.kind);
+                    self.warn_of_loss(kind, &cause.reason, cause.points as u64);
+                }
+            }
+            Err(WriteError::Storage(error)) => {
+                self.warn_of_loss(LossKind::Storage(discriminant(&error)), &error, dropped);
+            }
+            Err(error) => self.warn_of_loss(LossKind::Other(discriminant(&error)), &error, dropped),
+        }
+    }
+
+    fn warn_of_loss(&mut self, kind: LossKind, error: &dyn Display, dropped: u64) {
+        if self.loss_warnings.is_due(kind) {
+            // As a string, the log escapes the names that the sender has chosen.
+            let error = error.to_string();
+            tracing::warn!(listener = %self.statistics, error, dropped, "a batch was not stored completely");
         }
     }
 }

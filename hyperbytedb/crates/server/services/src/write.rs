@@ -8,7 +8,7 @@ mod service;
 mod v3;
 
 pub use destination::{WriteDestination, check_current_name};
-pub use error::{DropCause, PartialKind, WriteError};
+pub use error::{PartialKind, WriteError};
 pub use old_names::warn_if_forwarded;
 pub use repairs::REPAIR_WARNING;
 pub use service::{BodyFormat, Consistency, WriteRequest, WriteService};

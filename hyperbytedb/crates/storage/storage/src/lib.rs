@@ -146,4 +146,4 @@ pub use table::schema::Schema;
 pub use wal::{WalGap, WalPosition, WalWatermark, Watermark, WriteOrigin};
 pub use write::group_commit::WriteReport;
 pub use write::target::{FloatFields, MigratedWrite, OldNamePolicy};
-pub use write::validate::RejectedPoints;
+pub use write::validate::{DropCause, RejectedPoints, RejectionKind};

@@ -10,6 +10,7 @@ use thiserror::Error;
 use super::SecurityLevel;
 use super::auth_file::AuthFile;
 use super::security::{self, SecurityError};
+use crate::InputErrorKind;
 
 const HOST: u16 = 0;
 const TIME_SECONDS: u16 = 1;
@@ -42,6 +43,15 @@ pub(super) enum DatagramError {
     NestedTooDeeply,
     #[error(transparent)]
     Security(#[from] SecurityError),
+}
+
+impl DatagramError {
+    pub(super) fn kind(&self) -> InputErrorKind {
+        match self {
+            Self::Security(error) => InputErrorKind::from_variant(error),
+            other => InputErrorKind::from_variant(other),
+        }
+    }
 }
 
 /// The names of a value list as they were sent. Those that were not sent are empty.

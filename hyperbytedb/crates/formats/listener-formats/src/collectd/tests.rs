@@ -102,7 +102,7 @@ fn format_row(table: &points::Table, row: usize) -> String {
 #[track_caller]
 fn assert_rejected((lines, report): (Vec<String>, ParseReport), reason: &str) {
     assert_eq!((lines, report.rejected), (Vec::new(), 1), "{report:?}");
-    let error = report.first_error.unwrap();
+    let error = &report.errors[0].reason;
     assert!(error.contains(reason), "{error}");
 }
 

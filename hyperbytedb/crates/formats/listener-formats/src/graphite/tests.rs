@@ -227,7 +227,9 @@ fn invalid_line_is_counted_and_does_not_affect_others() {
     assert_eq!(lines, ["a value=1 1000000000", "h value=2 0"]);
     assert_eq!((report.rejected, report.dropped_points), (5, 1));
     let expected = format!("invalid line \"b\": {}", LineError::WordCount);
-    assert_eq!(report.first_error, Some(expected));
+    assert_eq!(report.errors[0].reason, expected);
+    assert_eq!(report.errors.len(), 3, "{:?}", report.errors);
+    assert_eq!(report.losses(), 3);
 }
 
 #[test]
@@ -243,7 +245,7 @@ fn names_that_cannot_be_stored_are_rejected_with_the_reason() {
     for (line, error) in cases {
         let (batch, report) = parse(&mut parser, line);
         assert_eq!(batch, Batch::default());
-        let message = report.first_error.unwrap();
+        let message = &report.errors[0].reason;
         assert!(message.ends_with(&error.to_string()), "{message}");
         assert!(message.len() < 2 * MAX_QUOTED_BYTES, "{message}");
     }
@@ -295,7 +297,9 @@ proptest! {
         let text = String::from_utf8_lossy(&input);
         let line_count = text.split('\n').filter(|line| !line.trim().is_empty()).count();
         prop_assert_eq!(batch.rows() + report.rejected + report.dropped_points, line_count);
-        prop_assert!(!report.first_error.unwrap_or_default().contains(char::is_control));
+        for error in &report.errors {
+            prop_assert!(!error.reason.contains(char::is_control));
+        }
         prop_assert_eq!(Batch::decode(&batch.encode()), Ok(batch));
     }
 }

@@ -9,6 +9,7 @@ use tokio::net::TcpStream;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
+use super::losses::{LossLog, StreamLoss};
 use crate::lines::LineSplitter;
 
 const READ_BYTES: usize = 64 << 10;
@@ -35,6 +36,7 @@ pub struct Connection {
     last_read: watch::Sender<Instant>,
     bytes_read: usize,
     statistics: Arc<ListenerStatistics>,
+    losses: Arc<LossLog>,
 }
 
 impl Connection {
@@ -43,6 +45,7 @@ impl Connection {
         max_line_bytes: usize,
         lines: mpsc::Sender<Vec<u8>>,
         statistics: Arc<ListenerStatistics>,
+        losses: Arc<LossLog>,
     ) -> (Self, ConnectionHandle) {
         let (last_read, handle) = watch::channel(Instant::now());
         let connection = Self {
@@ -52,6 +55,7 @@ impl Connection {
             last_read,
             bytes_read: 0,
             statistics,
+            losses,
         };
         (connection, ConnectionHandle(handle))
     }
@@ -69,6 +73,7 @@ impl Connection {
         // Unless the sender ended the stream, the last line may be cut off in the middle of a number.
         if !last_line.is_empty() && (!has_ended || self.lines.send(last_line).await.is_err()) {
             statistics.parse_failed.add(1);
+            self.losses.record(StreamLoss::LineCutOff, 1);
         }
         statistics.connections_open.decrement();
     }
@@ -115,6 +120,7 @@ impl Connection {
             Err(error) => return Err(error),
         }
         if self.bytes_read == 0 && input.starts_with(HTTP_POST) {
+            self.losses.record(StreamLoss::HttpRequest, 1);
             return Err(io::Error::other("the sender speaks HTTP"));
         }
         self.bytes_read = self.bytes_read.saturating_add(input.len());
@@ -122,6 +128,7 @@ impl Connection {
         self.statistics.bytes_received.add(input.len() as u64);
         let lines = self.splitter.push(&input);
         self.statistics.parse_failed.add(lines.too_long as u64);
+        self.losses.record(StreamLoss::LineTooLong, lines.too_long);
         if !lines.text.is_empty() {
             permit.send(lines.text);
         }

@@ -45,6 +45,8 @@ pub struct ListenerStatistics {
     pub lines_repaired: Counter,
     /// The dropped points that could never be stored, such as those whose value is NaN.
     pub points_invalid: Counter,
+    /// All that was rejected or dropped, except for values that are never stored, which healthy senders produce too.
+    pub losses: Counter,
     pub batches_written: Counter,
     pub batches_failed: Counter,
     pub batches_waiting: Counter,
@@ -66,6 +68,12 @@ impl ListenerStatistics {
             address: address.to_string(),
             ..Self::default()
         }
+    }
+
+    /// Counts points that could have been stored, but were not.
+    pub fn lose_points(&self, points: u64) {
+        self.points_dropped.add(points);
+        self.losses.add(points);
     }
 
     /// The number of points that were received, and are neither written nor dropped yet.

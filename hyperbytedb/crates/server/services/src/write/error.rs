@@ -4,32 +4,9 @@ use auth::Forbidden;
 use http_server::layers::ReceiveError;
 use points::line_protocol::InvalidPrecision;
 use replication::ReplicationError;
-use storage::{StorageError, WriteReport};
+use storage::{DropCause, StorageError};
 
 use super::v3::RejectedLines;
-
-/// A number of points that were dropped, and the reason for the first of them.
-#[derive(Debug)]
-pub struct DropCause {
-    pub reason: String,
-    pub points: usize,
-}
-
-impl DropCause {
-    /// Accounts for all points that the engine dropped. InfluxDB's report omits expired points if there are others.
-    pub(super) fn from_report(report: &WriteReport) -> Vec<Self> {
-        let mut unexpired = report.rejected.clone();
-        let mut expired = report.rejected.clone();
-        unexpired.expired = 0;
-        expired.points = 0;
-        let reports = [unexpired.client_report(), expired.client_report()];
-        let causes = reports.into_iter().flatten().map(|(reason, points)| Self {
-            reason: reason.to_string(),
-            points,
-        });
-        causes.collect()
-    }
-}
 
 /// Which kind of rejection the message of a partial write reports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -22,7 +22,7 @@ use tower::Service;
 use tracing::Instrument;
 
 use super::destination::WriteDestination;
-use super::error::{DropCause, PartialKind, WriteError};
+use super::error::{PartialKind, WriteError};
 use super::old_names::warn_if_forwarded;
 use super::repairs::RepairLog;
 use super::v3::{self, V3Options};
@@ -474,7 +474,7 @@ fn write_result(
             reason: decoded.dropped.reason.clone().unwrap_or_default(),
             dropped: decoded.dropped.points + dropped_by_engine,
             rejected,
-            causes: stored.map(DropCause::from_report).unwrap_or_default(),
+            causes: stored.map_or_else(Vec::new, |report| report.rejected.causes()),
         });
     }
     if let Some(report) = stored {
@@ -504,7 +504,7 @@ fn check_dropped(report: &WriteReport, undecoded: usize) -> Result<(), WriteErro
             reason: reason.to_string(),
             dropped,
             rejected: undecoded + report.rejected.total(),
-            causes: DropCause::from_report(report),
+            causes: report.rejected.causes(),
         }),
     }
 }

@@ -4,7 +4,7 @@ use points::Batch;
 use points::line_protocol::{DecodeResult, LineError};
 use storage::WriteReport;
 
-use super::error::{DropCause, WriteError};
+use super::error::WriteError;
 
 /// The options of a write through `/api/v3/write_lp`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -89,7 +89,7 @@ pub(super) fn write_result(
 ) -> Result<(), WriteError> {
     let mut lines = RejectedLines::new(decoded);
     if let Some(report) = stored {
-        let causes = DropCause::from_report(report).into_iter();
+        let causes = report.rejected.causes().into_iter();
         let reasons = causes.map(|cause| drop_reason(&cause.reason, cause.points));
         lines.drop_reasons.extend(reasons);
         lines.count += report.rejected.total();

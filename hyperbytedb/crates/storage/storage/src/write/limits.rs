@@ -13,7 +13,7 @@ use crate::table::schema::Schema;
 use crate::table::series_bounds::SeriesBounds;
 use crate::table::{Table, TableInner};
 use crate::write::target::WriteTarget;
-use crate::write::validate::{RejectedPoints, remove_unused_series, retain_rows};
+use crate::write::validate::{RejectedPoints, RejectionKind, remove_unused_series, retain_rows};
 
 /// The limits; 0 = no limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -49,6 +49,7 @@ pub(crate) fn reject_excess_tables(
             *count += 1;
         } else {
             rejected.add(
+                RejectionKind::MeasurementLimit,
                 || {
                     format!(
                         "max-measurements-per-database limit exceeded: database \"{database}\" has {count} measurements, measurement \"{}\" was not created",
@@ -83,6 +84,7 @@ pub(crate) fn reject_long_strings(limit: usize, batch: &mut Batch, rejected: &mu
                 if length > limit && keep[row] {
                     keep[row] = false;
                     rejected.add(
+                        RejectionKind::StringTooLong,
                         || {
                             format!(
                                 "input field \"{}\" on measurement \"{}\" is too long, {length} > {limit}",
@@ -167,7 +169,7 @@ fn enforce_cardinality_limits<'a>(
         }
 
         let inner = guard.as_deref().unwrap_or_else(|| &empty_table);
-        let rejections: Vec<Option<String>> = part
+        let rejections: Vec<Option<ExceededLimit>> = part
             .series
             .iter()
             .map(|tags| additions.check_series(inner, &part.measurement, tags))
@@ -178,6 +180,12 @@ fn enforce_cardinality_limits<'a>(
     }
 
     batch.tables.retain(|part| !part.series.is_empty());
+}
+
+/// The reason why a new series is rejected.
+struct ExceededLimit {
+    kind: RejectionKind,
+    reason: String,
 }
 
 /// The series and tag values that a batch adds.
@@ -197,7 +205,7 @@ impl BatchAdditions {
         inner: &TableInner,
         measurement: &str,
         tags: &TagSet,
-    ) -> Option<String> {
+    ) -> Option<ExceededLimit> {
         let key = encode_key(tags);
         if inner.series.find(&key).is_some() {
             return None;
@@ -207,14 +215,20 @@ impl BatchAdditions {
             return None;
         }
         if let Some(reason) = self.check_tag_values(inner, measurement, tags) {
-            return Some(reason);
+            return Some(ExceededLimit {
+                kind: RejectionKind::TagValueLimit,
+                reason,
+            });
         }
         if let Some(series_count) = &mut self.series_count {
             if *series_count >= self.limits.max_series {
-                return Some(format!(
-                    "max-series-per-database limit exceeded: ({})",
-                    self.limits.max_series
-                ));
+                return Some(ExceededLimit {
+                    kind: RejectionKind::SeriesLimit,
+                    reason: format!(
+                        "max-series-per-database limit exceeded: ({})",
+                        self.limits.max_series
+                    ),
+                });
             }
             *series_count += 1;
         }
@@ -261,17 +275,18 @@ impl BatchAdditions {
 /// Removes rejected series and their points.
 fn remove_rejected_series(
     part: &mut PointTable,
-    rejections: &[Option<String>],
+    rejections: &[Option<ExceededLimit>],
     rejected: &mut RejectedPoints,
 ) {
-    let keep: Vec<bool> = part
-        .series_indexes
-        .iter()
-        .map(|series| rejections[*series as usize].is_none())
-        .collect();
-    let points = keep.iter().filter(|keep| !**keep).count();
-    let reason = rejections.iter().flatten().next();
-    rejected.add(|| reason.cloned().unwrap_or_default(), points);
+    let mut keep = Vec::with_capacity(part.series_indexes.len());
+    for series in &part.series_indexes {
+        let rejection = &rejections[*series as usize];
+        if let Some(limit) = rejection {
+            rejected.add(limit.kind, || limit.reason.clone(), 1);
+        }
+        keep.push(rejection.is_none());
+    }
+
     retain_rows(part, &keep);
     remove_unused_series(part);
 }

@@ -15,7 +15,7 @@ use crate::state::EngineState;
 use crate::table::Table;
 use crate::table::schema::Schema;
 use crate::wal::{WalEntry, WriteOrigin};
-use crate::write::validate::RejectedPoints;
+use crate::write::validate::{RejectedPoints, RejectionKind};
 
 /// The names of float fields, by measurement.
 pub type FloatFields = BTreeMap<String, BTreeSet<String>>;
@@ -126,7 +126,7 @@ impl WriteTarget {
                     part.measurement
                 )
             };
-            rejected.add(reason, part.times.len());
+            rejected.add(RejectionKind::OldName, reason, part.times.len());
             false
         });
         rejected

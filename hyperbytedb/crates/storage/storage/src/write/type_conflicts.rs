@@ -15,7 +15,7 @@ use points::{FieldColumn, FieldType, Table as PointTable, TimeSpan};
 use crate::catalog::database::shard_group;
 use crate::state::{ClaimedTypes, TableClaims, TypeClaim};
 use crate::table::TableInner;
-use crate::write::validate::{RejectedPoints, retain_rows, values_type};
+use crate::write::validate::{RejectedPoints, RejectionKind, retain_rows, values_type};
 use crate::write::widen::widen;
 
 /// The rules for values whose type differs from the existing type of their field.
@@ -241,7 +241,8 @@ impl TypeCheck<'_> {
             if let Err(conflict) = outcome {
                 keep[row] = false;
                 self.take_back(&accepted, group);
-                rejected.add(|| self.describe(&conflict, &table.measurement), 1);
+                let reason = || self.describe(&conflict, &table.measurement);
+                rejected.add(RejectionKind::TypeConflict, reason, 1);
                 continue;
             }
             for value in accepted.iter().filter(|value| value.is_widened) {

@@ -5,6 +5,29 @@ use points::{Batch, FieldType, Strings, Table as PointTable, TimeSpan, Values};
 
 use crate::catalog::database::Policy;
 
+const EXPIRED_REASON: &str = "points beyond retention policy";
+
+/// The rule by which a point is rejected.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RejectionKind {
+    Expired,
+    OutsideWriteWindow,
+    OldName,
+    TypeConflict,
+    StringTooLong,
+    MeasurementLimit,
+    SeriesLimit,
+    TagValueLimit,
+}
+
+/// The points of a write that one rule has rejected, and the reason for the first of them.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DropCause {
+    pub kind: RejectionKind,
+    pub reason: String,
+    pub points: usize,
+}
+
 /// The reasons why some points of a write were not stored.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct RejectedPoints {
@@ -13,6 +36,8 @@ pub struct RejectedPoints {
     pub points: usize,
     /// Points older than the retention policy, counted separately from the others.
     pub expired: usize,
+    /// Divides `points` by their kind of rejection.
+    unexpired_causes: Vec<DropCause>,
 }
 
 impl RejectedPoints {
@@ -28,16 +53,51 @@ impl RejectedPoints {
     pub fn client_report(&self) -> Option<(&str, usize)> {
         match (self.points, self.expired) {
             (0, 0) => None,
-            (0, expired) => Some(("points beyond retention policy", expired)),
+            (0, expired) => Some((EXPIRED_REASON, expired)),
             (points, _) => Some((&self.reason, points)),
         }
     }
 
-    pub(crate) fn add(&mut self, reason: impl FnOnce() -> String, points: usize) {
-        if points > 0 && self.reason.is_empty() {
-            self.reason = reason();
+    /// Accounts for all points that were not stored, with one entry for each kind of rejection.
+    #[must_use]
+    pub fn causes(&self) -> Vec<DropCause> {
+        let mut causes = self.unexpired_causes.clone();
+        if self.expired > 0 {
+            causes.push(DropCause {
+                kind: RejectionKind::Expired,
+                reason: EXPIRED_REASON.to_string(),
+                points: self.expired,
+            });
         }
+        causes
+    }
+
+    pub(crate) fn add(
+        &mut self,
+        kind: RejectionKind,
+        reason: impl FnOnce() -> String,
+        points: usize,
+    ) {
+        if points == 0 {
+            return;
+        }
+
         self.points += points;
+        let causes = &mut self.unexpired_causes;
+        if let Some(cause) = causes.iter_mut().find(|cause| cause.kind == kind) {
+            cause.points += points;
+            return;
+        }
+
+        let reason = reason();
+        if causes.is_empty() {
+            self.reason.clone_from(&reason);
+        }
+        causes.push(DropCause {
+            kind,
+            reason,
+            points,
+        });
     }
 }
 
@@ -91,7 +151,7 @@ pub fn drop_outside_window(
             window.join(" to ")
         )
     };
-    rejected.add(reason, outside_count);
+    rejected.add(RejectionKind::OutsideWriteWindow, reason, outside_count);
 }
 
 /// Keeps the points whose time satisfies `predicate`. Returns the number of removed points.

@@ -104,7 +104,8 @@ fn any_datagram_yields_at_most_one_point_per_value() {
             let (lines, report) = fixture.parse(&datagram);
             prop_assert!(lines.len() + report.dropped_points <= datagram.len() / VALUE_BYTES);
             prop_assert!(report.rejected <= datagram.len());
-            prop_assert_eq!(report.first_error.is_some(), report.rejected > 0);
+            prop_assert_eq!(report.errors.is_empty(), report.rejected == 0);
+            prop_assert_eq!(report.losses(), report.rejected);
         }
     });
 }
