@@ -290,6 +290,7 @@ fn build_node(
         database: LocalDatabase::new(&config.cluster, &sockets),
         directory: Arc::new(directory),
         random,
+        started_ns: clock.monotonic_ns(),
         clock,
         database_status: DatabaseStatus::default(),
         raft: RaftState::default(),

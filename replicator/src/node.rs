@@ -45,6 +45,8 @@ pub struct Node {
     pub directory: SharedDirectory,
     pub random: Arc<dyn Random>,
     pub clock: Arc<dyn NodeClock>,
+    /// The monotonic clock's reading at the start.
+    pub started_ns: i64,
     /// The last known state of the database.
     pub database_status: DatabaseStatus,
     pub raft: RaftState,

@@ -14,6 +14,11 @@ use crate::status;
 pub const METRICS: &[(&str, &str, &str)] = &[
     ("hyperbytedb_replicator_up", "gauge", "Always 1."),
     (
+        "hyperbytedb_replicator_uptime_seconds",
+        "gauge",
+        "Seconds since the process started.",
+    ),
+    (
         "hyperbytedb_replicator_database_up",
         "gauge",
         "1 if this node's database responds.",
@@ -308,9 +313,11 @@ fn metrics(node: &Node) -> String {
         .borrow()
         .as_ref()
         .map_or(0, |state| state.gaps.len());
+    let uptime_ns = node.clock.monotonic_ns() - node.started_ns;
 
     let node_values = [
         ("up", 1.0),
+        ("uptime_seconds", uptime_ns as f64 / 1e9),
         (
             "database_up",
             flag(node.database_status.state.borrow().is_some()),

@@ -132,6 +132,31 @@ fn v2_status_and_counts_match_what_is_stored() {
 }
 
 #[test]
+fn v2_request_that_lacks_only_unsupported_values_is_not_counted_as_the_clients_fault() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE db");
+    client.write("db", "text value=\"s\" 1");
+
+    let unsupported = [sample(f64::NAN, 1), histogram(1.0), exemplar()].concat();
+    for other_series in [UP, WITH_TIME, TEXT] {
+        let body = v2_body(&[(UP, unsupported.clone()), (other_series, sample(1.0, 2))]);
+        assert_eq!(post(client, &V2_HEADERS, &body).status, 400);
+    }
+
+    let metrics = client.get("/metrics").text();
+    assert!(
+        metrics.contains("hyperbytedb_http_writes_total 4\n"),
+        "{metrics}"
+    );
+    for (cause, count) in [("unsupported_values", 1), ("client", 2), ("server", 0)] {
+        let line = format!("hyperbytedb_http_writes_failed_total{{cause=\"{cause}\"}} {count}\n");
+        assert!(metrics.contains(&line), "{line}: {metrics}");
+    }
+}
+
+#[test]
 fn v2_request_that_fails_as_a_whole_reports_zero_counts() {
     let sandbox = Sandbox::new().with("server", "max_body_size_bytes", "1000");
     let node = sandbox.start();

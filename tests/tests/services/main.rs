@@ -10,6 +10,7 @@ mod columnar;
 mod console;
 mod continuous_queries;
 mod graphite;
+mod listener_losses;
 mod listeners;
 mod metrics;
 mod observability;

@@ -1,4 +1,5 @@
-//! Warns in the log that writes are refused. An agent drops its batch after a 4xx, and its owner then looks there.
+//! Counts the writes of clients, and warns in the log of those that are refused. An agent drops its batch after a 4xx,
+//! and its owner then looks there.
 //!
 //! Anybody can cause such a warning, and a request may hold secrets in any place. So a warning has no text of the
 //! request or of the answer, and takes even the name of the database from the schema.
@@ -10,7 +11,9 @@ use daemon::throttle::CauseThrottle;
 use http_server::layers::{FinishFuture, FinishResponse};
 use hyper::body::Body;
 use hyper::{Method, Request, Uri};
+use metrics::{Counter, counter};
 use parking_lot::Mutex;
+use services::monitor::metrics::{CLIENT_WRITES, WriteRefusal};
 use storage::{Engine, Schema};
 use tower::{Layer, Service};
 
@@ -38,6 +41,7 @@ pub struct PendingRequest {
 
 struct RefusalLog {
     engine: Arc<Engine>,
+    writes: Counter,
     /// By the status, the kind and the database.
     throttle: Mutex<CauseThrottle<(u16, ErrorKind, Option<String>)>>,
 }
@@ -47,6 +51,7 @@ impl LogRefusedWritesLayer {
     pub fn new(engine: Arc<Engine>) -> Self {
         Self(Arc::new(RefusalLog {
             engine,
+            writes: counter!(CLIENT_WRITES),
             throttle: Mutex::default(),
         }))
     }
@@ -94,9 +99,7 @@ impl<E> FinishResponse<Result<HttpResponse, E>> for PendingRequest {
     type Output = Result<HttpResponse, E>;
 
     fn finish(self, result: Self::Output) -> Self::Output {
-        if let (Some(uri), Ok(response)) = (&self.uri, &result)
-            && !response.status().is_success()
-        {
+        if let (Some(uri), Ok(response)) = (&self.uri, &result) {
             self.log.record(uri, response);
         }
         result
@@ -113,6 +116,11 @@ impl RefusalLog {
             return;
         }
 
+        self.writes.increment(1);
+        if response.status().is_success() {
+            return;
+        }
+
         let parameters = RequestParameters::from_query_string(uri.query().unwrap_or_default());
         let database = self
             .engine
@@ -123,6 +131,14 @@ impl RefusalLog {
             .get()
             .copied()
             .unwrap_or(ErrorKind::OTHER);
+
+        if response.status().is_server_error() {
+            WriteRefusal::ServerError.count();
+        } else if kind == ErrorKind::UNSUPPORTED_VALUES {
+            WriteRefusal::UnsupportedValues.count();
+        } else {
+            WriteRefusal::ClientError.count();
+        }
 
         let is_due = self
             .throttle

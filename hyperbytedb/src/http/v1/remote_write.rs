@@ -85,6 +85,12 @@ fn v2_response(
     skipped: &SkippedData,
     result: Result<(), WriteError>,
 ) -> Result<HttpResponse, HttpError> {
+    let kind = if result.is_err() || skipped.has_invalid_samples() {
+        ErrorKind("rejected_points")
+    } else {
+        ErrorKind::UNSUPPORTED_VALUES
+    };
+
     let mut rejections = skipped.rejections();
     let stored = match result {
         Ok(()) => rows,
@@ -105,9 +111,7 @@ fn v2_response(
         let rejections = rejections.join("; ");
         let message = format!("partial write: stored {stored} sample(s) and rejected {rejections}");
         let mut refusal = HttpError::Body(message).to_response(ResponseFormat::default());
-        refusal
-            .extensions_mut()
-            .insert(ErrorKind("rejected_points"));
+        refusal.extensions_mut().insert(kind);
         refusal
     };
     let headers = response.headers_mut();

@@ -321,11 +321,19 @@ impl Job for QueryJob {
     fn step_down(&mut self) {
         self.missed_since = None;
         self.rewound_to = None;
+        // The next leader's runs may succeed before this node leads again.
+        self.error = None;
     }
 
     fn report(jobs: &JobTable<Self>, lag_ns: Option<u64>, statistics: &Statistics) {
         let running = jobs.entries.iter().filter(|entry| entry.run.is_some());
         statistics.continuous_running.set(running.count() as u64);
         statistics.continuous_lag_ns.set(lag_ns.unwrap_or(0));
+
+        let failing = jobs
+            .entries
+            .iter()
+            .filter(|entry| entry.job.error.is_some());
+        statistics.continuous_failing.set(failing.count() as u64);
     }
 }

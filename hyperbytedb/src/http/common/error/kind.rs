@@ -16,6 +16,8 @@ pub struct ErrorKind(pub &'static str);
 
 impl ErrorKind {
     pub const OTHER: Self = Self("other");
+    /// A remote write was stored, except for what is never stored, such as NaN.
+    pub const UNSUPPORTED_VALUES: Self = Self("unsupported_values");
 }
 
 impl HttpError {

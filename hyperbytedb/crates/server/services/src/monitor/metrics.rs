@@ -13,7 +13,7 @@ use std::sync::OnceLock;
 use std::time::Duration;
 
 use daemon::worker::Worker;
-use metrics::{Histogram, Unit, counter, gauge, histogram};
+use metrics::{Counter, Histogram, Unit, counter, gauge, histogram};
 use metrics_exporter_prometheus::{Matcher, PrometheusBuilder, PrometheusHandle};
 
 use self::table::{Metric, MetricKind, all_metrics};
@@ -25,6 +25,10 @@ pub use scrape::{MetricSources, QueryLoad, ScrapeHandler};
 const WRITE_SECONDS: &str = "hyperbytedb_write_duration_seconds";
 /// The size of a write's body in bytes, after decompression.
 const WRITE_BYTES: &str = "hyperbytedb_write_payload_bytes";
+/// The writes of clients that got a response. Unlike the counters of requests, it leaves out those of peers.
+pub const CLIENT_WRITES: &str = "hyperbytedb_http_writes_total";
+/// The writes of clients that got an error status.
+const WRITE_REFUSALS: &str = "hyperbytedb_http_writes_failed_total";
 
 /// Installs the recorder of the process and describes every metric. Metrics without labels start at zero. Later calls
 /// return the same recorder.
@@ -52,6 +56,10 @@ fn install_recorder() -> Result<PrometheusHandle, String> {
     all_metrics().for_each(register);
     for kind in storage::metrics::COMPACTION_KINDS {
         counter!(storage::metrics::COMPACTION_RUNS, "kind" => kind).increment(0);
+    }
+    // Prometheus does not see the step with which a series appears.
+    for refusal in WriteRefusal::ALL {
+        refusal.counter().increment(0);
     }
     Ok(handle)
 }
@@ -115,5 +123,38 @@ impl WriteMetrics {
     pub fn record(&self, body_bytes: usize, duration: Duration) {
         self.bytes.record(body_bytes as f64);
         self.seconds.record(duration);
+    }
+}
+
+/// Why a client's write got an error status.
+#[derive(Debug, Clone, Copy)]
+pub enum WriteRefusal {
+    /// A 4xx, after which an agent drops its batch.
+    ClientError,
+    /// A 5xx, after which an agent tries again.
+    ServerError,
+    /// The 400 that remote write 2.0 requires for values that are never stored.
+    UnsupportedValues,
+}
+
+impl WriteRefusal {
+    const ALL: [Self; 3] = [
+        Self::ClientError,
+        Self::ServerError,
+        Self::UnsupportedValues,
+    ];
+
+    /// Counts one write.
+    pub fn count(self) {
+        self.counter().increment(1);
+    }
+
+    fn counter(self) -> Counter {
+        let cause = match self {
+            Self::ClientError => "client",
+            Self::ServerError => "server",
+            Self::UnsupportedValues => "unsupported_values",
+        };
+        counter!(WRITE_REFUSALS, "cause" => cause)
     }
 }

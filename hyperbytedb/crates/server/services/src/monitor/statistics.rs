@@ -43,6 +43,8 @@ pub struct Statistics {
     pub continuous_succeeded: Counter,
     pub continuous_failed: Counter,
     pub continuous_running: Counter,
+    /// The continuous queries whose last run failed.
+    pub continuous_failing: Counter,
     /// The time since the end of the oldest interval that has not been computed yet, in nanoseconds.
     pub continuous_lag_ns: Counter,
     /// Intervals that were skipped because they were too old.

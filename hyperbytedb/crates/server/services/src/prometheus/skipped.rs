@@ -81,6 +81,13 @@ impl SkippedData {
         })
     }
 
+    /// Returns true if the sender is at fault for some of the data. Values that cannot be stored, such as NaN, native
+    /// histograms and exemplars, come from healthy senders too.
+    #[must_use]
+    pub fn has_invalid_samples(&self) -> bool {
+        self.out_of_range.count + self.invalid_labels.count + self.time_label.count > 0
+    }
+
     /// One text for each reason for rejection, with the number of elements and the remedy.
     #[must_use]
     pub fn rejections(&self) -> Vec<String> {

@@ -86,6 +86,7 @@ fn handle_error(state: &EngineState, table: &Table, failure: &CompactionError) -
         CompactionError::Cancelled => false,
         CompactionError::InputsChanged => true,
         CompactionError::CorruptInput { files, error } => {
+            state.background_counters.record_compaction_failure();
             for file in files {
                 tracing::error!(%error, file, measurement,
                     "cannot compact file; compactions skip it for a while");
@@ -96,6 +97,7 @@ fn handle_error(state: &EngineState, table: &Table, failure: &CompactionError) -
         CompactionError::Failed(error) => {
             tracing::error!(%error, measurement,
                 "compaction failed; no point is lost, will retry");
+            state.background_counters.record_compaction_failure();
             compaction.back_off(&table.stored_name, now);
             false
         }
@@ -153,7 +155,10 @@ fn compact_once(
         match next_job(state, table, is_forced).or_else(|| job_that_frees_inodes(state, table)) {
             Some(job) => job,
             None => match purge_deleted::next_action(state, table, is_forced)? {
-                None => return Ok(false),
+                None => {
+                    state.compaction.record_success(&table.stored_name);
+                    return Ok(false);
+                }
                 Some(PurgeAction::MarkClean(file, seq)) => {
                     return purge_deleted::mark_clean(state, table, &file, seq).map(|()| true);
                 }
@@ -161,21 +166,17 @@ fn compact_once(
             },
         };
     check_disk_space(state, table, &job)?;
+
     let started = state.monotonic.now();
-    let result = run_in_thread(state, table, &job);
-    match &result {
-        Ok(stats) => {
-            state.compaction.record_success(&table.stored_name);
-            state.background_counters.record_compaction(
-                job.kind.name(),
-                state.elapsed_since(started),
-                stats,
-            );
-        }
-        Err(CompactionError::Cancelled | CompactionError::InputsChanged) => {}
-        Err(_) => state.background_counters.record_compaction_failure(),
-    }
-    result.map(|_| true)
+    let stats = run_in_thread(state, table, &job)?;
+
+    state.compaction.record_success(&table.stored_name);
+    state.background_counters.record_compaction(
+        job.kind.name(),
+        state.elapsed_since(started),
+        &stats,
+    );
+    Ok(true)
 }
 
 /// Runs a compaction on a dedicated thread, so that a panic affects nothing else. The thread runs at low priority

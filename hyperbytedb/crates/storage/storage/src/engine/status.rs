@@ -66,6 +66,8 @@ pub struct ContentStats {
     pub max_series_per_database: u64,
     pub files: u64,
     pub file_bytes: u64,
+    /// Tables whose last compaction failed.
+    pub tables_failing_compaction: u64,
     pub summary_bytes: u64,
     /// Files that may still get a summary.
     pub summary_pending_files: u64,
@@ -167,6 +169,7 @@ impl Engine {
             ..ContentStats::default()
         };
         let mut series_by_database: HashMap<&str, u64> = HashMap::new();
+        let failing_tables = self.state.compaction.failing_tables();
         for table in &tables {
             let inner = table.try_read_until(deadline)?;
             let series = inner.series.len() as u64;
@@ -176,6 +179,8 @@ impl Engine {
                 .entry(&table.stored_name.database)
                 .or_default() += series;
 
+            contents.tables_failing_compaction +=
+                u64::from(failing_tables.contains(&table.stored_name));
             contents.files += inner.files.len() as u64;
             contents.file_bytes += inner.files.iter().map(|file| file.bytes).sum::<u64>();
             for file in inner

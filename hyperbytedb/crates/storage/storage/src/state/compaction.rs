@@ -128,7 +128,12 @@ impl CompactionState {
         backoffs.insert(table.clone(), (now, delay));
     }
 
-    /// Records that a compaction of a table succeeded.
+    /// The tables whose last compaction failed. They may have been dropped since.
+    pub fn failing_tables(&self) -> HashSet<TableName> {
+        self.backoffs.lock().keys().cloned().collect()
+    }
+
+    /// Records that a compaction of a table succeeded, or that it needs none.
     pub fn record_success(&self, table: &TableName) {
         self.backoffs.lock().remove(table);
     }

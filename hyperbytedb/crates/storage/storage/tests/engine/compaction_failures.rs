@@ -175,6 +175,34 @@ fn panic_fails_only_one_compaction() {
 }
 
 #[test]
+fn table_counts_as_failing_until_it_is_compacted_or_dropped_however_long_that_takes() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = open(directory.path(), |_| {});
+    let failing_tables = || {
+        // The status leaves the contents out while a lock is busy.
+        let mut attempts = std::iter::repeat_with(|| node.engine.status().content_stats);
+        let contents = attempts.find_map(|contents| contents).unwrap();
+        contents.tables_failing_compaction
+    };
+    let fail_compaction = || {
+        node.write_days("m");
+        *node.faults.0.lock() = Some(CompactionFault::NoSpace);
+        while node.engine.run_due_compactions() {}
+    };
+
+    fail_compaction();
+    node.monotonic.advance(Duration::from_secs(86_400));
+    assert_eq!(failing_tables(), 1);
+    while node.engine.run_due_compactions() {}
+    assert_eq!(failing_tables(), 0);
+
+    fail_compaction();
+    assert_eq!(failing_tables(), 1);
+    node.engine.drop_database("db").unwrap();
+    assert_eq!(failing_tables(), 0);
+}
+
+#[test]
 fn full_disk_delays_compaction_of_measurement() {
     let directory = tempfile::tempdir().unwrap();
     let node = open(directory.path(), |_| {});

@@ -38,6 +38,7 @@ pub(super) mod names {
     pub const MEMTABLE_BYTES_MAX: &str = "hyperbytedb_memtable_limit_bytes";
     pub const FLUSHING: &str = "hyperbytedb_flush_running";
     pub const COMPACTIONS_RUNNING: &str = "hyperbytedb_compaction_running";
+    pub const COMPACTIONS_FAILING: &str = "hyperbytedb_compaction_failing_tables";
     pub const FILES_CORRUPT: &str = "hyperbytedb_files_damaged";
     pub const MEMBER_STATE: &str = "hyperbytedb_member_state";
     pub const CLUSTER_UNCONFIRMED: &str = "hyperbytedb_cluster_unconfirmed";
@@ -82,6 +83,7 @@ pub(super) mod names {
     pub const CQ_ERRORS: &str = "hyperbytedb_cq_errors_total";
     pub const CQ_SKIPPED: &str = "hyperbytedb_cq_skipped_windows_total";
     pub const CQ_RUNNING: &str = "hyperbytedb_cq_running";
+    pub const CQ_FAILING: &str = "hyperbytedb_cq_failing";
     pub const CQ_LAG: &str = "hyperbytedb_cq_lag_seconds";
     pub const TASK_RUNS: &str = "hyperbytedb_task_runs_total";
     pub const TASK_ERRORS: &str = "hyperbytedb_task_errors_total";
@@ -101,6 +103,7 @@ pub(super) mod names {
     pub const LISTENER_POINTS: &str = "hyperbytedb_listener_points_total";
     pub const LISTENER_WRITTEN: &str = "hyperbytedb_listener_points_written_total";
     pub const LISTENER_DROPPED: &str = "hyperbytedb_listener_points_dropped_total";
+    pub const LISTENER_LOSSES: &str = "hyperbytedb_listener_losses_total";
     pub const LISTENER_WAITING: &str = "hyperbytedb_listener_batches_waiting";
     pub const LISTENER_CONNECTIONS: &str = "hyperbytedb_listener_connections";
     pub const LISTENER_EVICTED: &str = "hyperbytedb_listener_connections_evicted_total";
@@ -227,6 +230,7 @@ fn update_counters(stats: &Statistics) {
     let runs = stats.continuous_succeeded.get() + stats.continuous_failed.get();
     counter!(names::CQ_RUNS).absolute(runs);
     set_gauge(names::CQ_RUNNING, stats.continuous_running.get());
+    set_gauge(names::CQ_FAILING, stats.continuous_failing.get());
     gauge!(names::CQ_LAG).set(stats.continuous_lag_ns.get() as f64 / 1e9);
     set_gauge(names::TASKS_FAILING, stats.tasks.failing.get());
     gauge!(names::STREAM_LAG).set(stats.streams.lag_ns.get() as f64 / 1e9);
@@ -253,6 +257,7 @@ fn update_listener_metrics(listeners: &[Arc<ListenerStatistics>]) {
             (names::LISTENER_POINTS, &listener.points_received),
             (names::LISTENER_WRITTEN, &listener.points_written),
             (names::LISTENER_DROPPED, &listener.points_dropped),
+            (names::LISTENER_LOSSES, &listener.losses),
             (names::LISTENER_EVICTED, &listener.connections_evicted),
         ] {
             counter!(name, &labels).absolute(value.get());
@@ -337,6 +342,10 @@ fn update_data_metrics(contents: &ContentStats) {
     );
     set_gauge(names::FILES, contents.files);
     set_gauge(names::FILE_BYTES, contents.file_bytes);
+    set_gauge(
+        names::COMPACTIONS_FAILING,
+        contents.tables_failing_compaction,
+    );
     set_gauge(names::SUMMARY_BYTES, contents.summary_bytes);
     set_gauge(names::SUMMARY_PENDING_FILES, contents.summary_pending_files);
     set_gauge(names::TOMBSTONES, contents.tombstones);

@@ -7,7 +7,7 @@ use http_server::server;
 use storage::metrics as engine;
 
 use super::scrape::names;
-use super::{WRITE_BYTES, WRITE_SECONDS, iceberg};
+use super::{CLIENT_WRITES, WRITE_BYTES, WRITE_REFUSALS, WRITE_SECONDS, iceberg};
 use crate::statement_summary::metrics as summary;
 
 /// The type of a metric. `Histogram` holds the upper bounds of its buckets.
@@ -159,6 +159,17 @@ const METRICS: &[Metric] = &[
         "Requests to /write and /api/v2/write.",
     ),
     counter(names::WRITE_ERRORS, "Writes that failed completely."),
+    counter(
+        CLIENT_WRITES,
+        "Writes of clients that got a response, except imports.",
+    ),
+    metric(
+        WRITE_REFUSALS,
+        MetricKind::Counter,
+        &["cause"],
+        "Writes of clients that got an error status. The `cause` label is `server` for 5xx and `client` for 4xx, or \
+         `unsupported_values` if remote write 2.0 lacks only what is never stored, such as NaN.",
+    ),
     counter(names::POINTS, "Points stored."),
     counter(
         names::POINTS_DROPPED,
@@ -304,6 +315,10 @@ const METRICS: &[Metric] = &[
     ),
     gauge(names::COMPACTIONS_RUNNING, "Compactions in progress."),
     gauge(
+        names::COMPACTIONS_FAILING,
+        "Tables whose last compaction failed, other than for an unreadable file.",
+    ),
+    gauge(
         names::FILES_CORRUPT,
         "Data files that are corrupt or missing, or that compaction skips as unreadable. Their paths are logged.",
     ),
@@ -375,7 +390,7 @@ const METRICS: &[Metric] = &[
     ),
     gauge(
         mirror::FILES_WAITING,
-        "Files waiting to be uploaded to the S3 bucket.",
+        "Files waiting to be uploaded to the S3 bucket. All files count until a start has listed the bucket.",
     ),
     gauge(
         mirror::BYTES_WAITING,
@@ -530,6 +545,10 @@ const METRICS: &[Metric] = &[
     ),
     gauge(names::CQ_RUNNING, "Continuous queries in progress."),
     gauge(
+        names::CQ_FAILING,
+        "Continuous queries whose last run failed. 0 on a node that runs none.",
+    ),
+    gauge(
         names::CQ_LAG,
         "How far continuous queries are behind: the seconds since the end of the oldest uncomputed interval. 0 on a \
          node that runs no continuous queries.",
@@ -612,6 +631,12 @@ const METRICS: &[Metric] = &[
         MetricKind::Counter,
         LISTENER_LABELS,
         "Points that a listener has parsed but not stored.",
+    ),
+    metric(
+        names::LISTENER_LOSSES,
+        MetricKind::Counter,
+        LISTENER_LABELS,
+        "Input that a listener has rejected or dropped, except values that are never stored, such as NaN.",
     ),
     metric(
         names::LISTENER_WAITING,
