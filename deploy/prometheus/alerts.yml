@@ -1,5 +1,9 @@
 # When somebody has to look. Each alert has a case on both sides of its threshold in
 # alerts.test.yml, and a section in docs/runbook.md.
+#
+# One Prometheus may watch several installations whose instances have the same names. A rule about one process
+# therefore keeps all labels of its target. A rule about a cluster groups by (namespace, service, cluster): with any
+# label of a node, each follower would count as a cluster without a leader.
 groups:
   - name: hyperbytedb
     rules:
@@ -27,14 +31,33 @@ groups:
           summary: "A node cannot write files"
           description: "{{ $labels.instance }} has failed to write memory into files, and goes on trying."
           runbook_url: docs/runbook.md#nodeunhealthy
+      # The last term is for nodes that lack the counters of clients' writes. Its share includes the requests of peers.
       - alert: WritesRefused
-        expr: "rate(hyperbytedb_writes_refused_total[5m]) > 0"
+        expr: >-
+          rate(hyperbytedb_writes_refused_total[5m]) > 0
+          or sum without (cause) (rate(hyperbytedb_http_writes_failed_total{cause='server'}[3m]))
+          > 0.1 * rate(hyperbytedb_http_writes_total[3m])
+          or (sum without (route, method, status) (rate(hyperbytedb_http_requests_total{route=~'/write|/api/v2/write|/api/v3/write_lp|/api/v1/prom/write', status='5xx'}[3m]))
+          > 0.1 * sum without (route, method, status) (rate(hyperbytedb_http_requests_total{route=~'/write|/api/v2/write|/api/v3/write_lp|/api/v1/prom/write'}[3m]))
+          unless hyperbytedb_http_writes_total)
         for: 5m
         labels: {severity: page}
         annotations:
           summary: "Writes are refused"
-          description: "{{ $labels.instance }} refuses {{ $value | humanize }} writes a second, since memory is full."
+          description: "{{ $labels.instance }} refuses {{ $value | humanize }} writes a second. Its log says why."
           runbook_url: docs/runbook.md#writesrefused
+      # The delay exceeds the range, so that a single mistake raises nothing.
+      - alert: PointsRejected
+        expr: >-
+          rate(hyperbytedb_ingestion_points_dropped_total[15m]) > 0
+          or sum without (cause) (rate(hyperbytedb_http_writes_failed_total{cause='client'}[15m])) > 0
+          or sum without (protocol, address) (rate(hyperbytedb_listener_losses_total[15m])) > 0
+        for: 20m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Points are rejected or dropped"
+          description: "{{ $labels.instance }} keeps rejecting points that their senders will not send again. Its log says why."
+          runbook_url: docs/runbook.md#pointsrejected
       - alert: LogFailing
         expr: "rate(hyperbytedb_wal_errors_total[5m]) > 0"
         for: 1m
@@ -68,12 +91,12 @@ groups:
           description: "{{ $value }} queries have waited on {{ $labels.instance }} at each look for ten minutes."
           runbook_url: docs/runbook.md#querieswait
       - alert: CompactionFailing
-        expr: "increase(hyperbytedb_compaction_errors_total[1h]) > 3"
-        for: 0m
+        expr: "hyperbytedb_compaction_failing_tables > 0 or increase(hyperbytedb_compaction_errors_total[1h]) > 3"
+        for: 10m
         labels: {severity: ticket}
         annotations:
           summary: "Files cannot be merged"
-          description: "{{ $labels.instance }} has failed {{ $value | humanize }} times within an hour."
+          description: "{{ $labels.instance }} keeps failing to compact at least one table."
           runbook_url: docs/runbook.md#compactionfailing
       - alert: FileDamaged
         expr: "increase(hyperbytedb_files_put_aside_total[1d]) > 0 or increase(hyperbytedb_files_damaged_total[1d]) > 0 or hyperbytedb_files_damaged > 0"
@@ -100,12 +123,12 @@ groups:
           description: "{{ $labels.instance }} does not believe its clock, and lets nothing expire."
           runbook_url: docs/runbook.md#clockdoubted
       - alert: ContinuousQueriesFail
-        expr: "increase(hyperbytedb_cq_errors_total[30m]) > 5"
-        for: 0m
+        expr: "hyperbytedb_cq_failing > 0 or increase(hyperbytedb_cq_errors_total[30m]) > 5"
+        for: 10m
         labels: {severity: ticket}
         annotations:
           summary: "Continuous queries fail"
-          description: "{{ $value | humanize }} runs have failed on {{ $labels.instance }} within half an hour."
+          description: "At least one continuous query keeps failing on {{ $labels.instance }}."
           runbook_url: docs/runbook.md#continuousqueriesfail
       - alert: TasksFail
         expr: "hyperbytedb_tasks_failing > 0"
@@ -117,7 +140,7 @@ groups:
           runbook_url: docs/runbook.md#tasksfail
       - alert: NotificationsUndelivered
         # After an outage, stale requests are counted before the first scrape, so the counter is not seen to rise.
-        expr: "increase(hyperbytedb_notifications_total{result!='delivered'}[1h]) > 0 or (hyperbytedb_notifications_total{result!='delivered'} > 0 and on (job, instance) hyperbytedb_uptime_seconds < 3600)"
+        expr: "increase(hyperbytedb_notifications_total{result!='delivered'}[1h]) > 0 or (hyperbytedb_notifications_total{result!='delivered'} > 0 and ignoring (result) hyperbytedb_uptime_seconds < 3600)"
         for: 0m
         labels: {severity: page}
         annotations:
@@ -149,7 +172,7 @@ groups:
           description: "{{ $value | humanize }} points of {{ $labels.instance }} expired unsent within an hour."
           runbook_url: docs/runbook.md#streampointsexpired
       - alert: NoLeader
-        expr: "sum(hyperbytedb_replicator_raft_is_leader) == 0"
+        expr: "sum by (namespace, service, cluster) (hyperbytedb_replicator_raft_is_leader) == 0"
         for: 1m
         labels: {severity: page}
         annotations:
@@ -236,7 +259,7 @@ groups:
           description: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} from that of the others."
           runbook_url: docs/runbook.md#clockwrong
       - alert: DiskFull
-        expr: "hyperbytedb_disk_free_bytes < on (job, instance) group_left () 2 * hyperbytedb_disk_free_limit_bytes"
+        expr: "hyperbytedb_disk_free_bytes < ignoring (disk) group_left () 2 * hyperbytedb_disk_free_limit_bytes"
         for: 5m
         labels: {severity: page}
         annotations:
@@ -244,12 +267,12 @@ groups:
           description: "The disk of {{ $labels.disk }} on {{ $labels.instance }} has {{ $value | humanize1024 }}B left. At half of that writes are refused."
           runbook_url: docs/runbook.md#diskfull
       - alert: RestartLoop
-        expr: "resets(hyperbytedb_uptime_seconds[1h]) > 2"
+        expr: "resets(hyperbytedb_uptime_seconds[1h]) > 2 or resets(hyperbytedb_replicator_uptime_seconds[1h]) > 2"
         for: 0m
         labels: {severity: page}
         annotations:
-          summary: "A database starts again and again"
-          description: "{{ $labels.instance }} has started {{ $value }} times within an hour."
+          summary: "A process starts again and again"
+          description: "The {{ $labels.job }} process of {{ $labels.instance }} has started {{ $value }} times within an hour."
           runbook_url: docs/runbook.md#restartloop
       - alert: CertificateExpires
         expr: "hyperbytedb_tls_certificate_expires_timestamp_seconds > 0 and hyperbytedb_tls_certificate_expires_timestamp_seconds - time() < 14 * 86400"
@@ -260,15 +283,15 @@ groups:
           description: "The certificate of {{ $labels.instance }} expires within two weeks."
           runbook_url: docs/runbook.md#certificateexpires
       - alert: BucketUnreachable
-        expr: "increase(hyperbytedb_bucket_failures_total[10m]) > 0 and hyperbytedb_bucket_waiting_files > 0"
+        expr: "increase(hyperbytedb_bucket_failures_total[10m]) > 0"
         for: 30m
         labels: {severity: ticket}
         annotations:
           summary: "Files do not get into the bucket"
-          description: "{{ $labels.instance }} has failed for half an hour to bring files to its bucket."
+          description: "{{ $labels.instance }} has failed for half an hour to update its bucket."
           runbook_url: docs/runbook.md#bucketunreachable
       - alert: SlowQueries
-        expr: "histogram_quantile(0.99, sum by (job, instance, le) (rate(hyperbytedb_query_duration_seconds_bucket[5m]))) > 10"
+        expr: "histogram_quantile(0.99, sum without (statement) (rate(hyperbytedb_query_duration_seconds_bucket[5m]))) > 10"
         for: 15m
         labels: {severity: ticket}
         annotations:
@@ -334,7 +357,7 @@ groups:
           description: "{{ $labels.instance }} has failed to export at least one table for half an hour."
           runbook_url: docs/runbook.md#icebergexportfails
       - alert: IcebergNoExporter
-        expr: "sum(hyperbytedb_iceberg_exporter) == 0 and max(hyperbytedb_iceberg_interval_seconds) > 0"
+        expr: "sum by (namespace, service, cluster) (hyperbytedb_iceberg_exporter) == 0 and max by (namespace, service, cluster) (hyperbytedb_iceberg_interval_seconds) > 0"
         for: 10m
         labels: {severity: ticket}
         annotations:

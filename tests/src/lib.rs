@@ -30,6 +30,7 @@ pub mod raw;
 pub mod s3_service;
 pub mod snapshot;
 pub mod tools;
+pub mod troubles;
 pub mod wait;
 pub mod writers;
 

@@ -12,8 +12,31 @@ use crate::tools::{self, ChildGuard};
 use crate::{Client, Cluster, wait};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// The longest delay of an alert that counts as prompt.
-const PROMPT_MINUTES: u64 = 5;
+/// The longest delay of an alert, and the longest range that it looks back, once they are shortened.
+const MAX_DELAY_SECONDS: u64 = 5;
+const MAX_RANGE_SECONDS: u64 = 20;
+
+/// The addresses of one installation's processes.
+#[derive(Debug)]
+pub struct Targets {
+    pub databases: Vec<String>,
+    pub replicators: Vec<String>,
+}
+
+impl Targets {
+    #[must_use]
+    pub fn from_cluster(cluster: &Cluster) -> Self {
+        let (databases, replicators) = cluster
+            .nodes
+            .iter()
+            .map(|node| (node.address.clone(), node.replicator_address.clone()))
+            .unzip();
+        Self {
+            databases,
+            replicators,
+        }
+    }
+}
 
 /// A running Prometheus. It is killed on drop.
 #[derive(Debug)]
@@ -27,18 +50,23 @@ impl Prometheus {
     /// Starts with the addresses of each job, and the text of a rule file.
     #[must_use]
     pub fn start(jobs: &[(&str, Vec<&str>)], rules: &str) -> Self {
+        let jobs: Vec<Value> = jobs
+            .iter()
+            .map(|(name, targets)| json!({"job_name": name, "static_configs": [{"targets": targets}]}))
+            .collect();
+        Self::start_with_jobs(&jobs, rules)
+    }
+
+    fn start_with_jobs(jobs: &[Value], rules: &str) -> Self {
         let program = tools::find_program("prometheus", "prometheus");
         let (directory, address) = (
             tempfile::tempdir().expect("a directory"),
             tools::free_address(),
         );
-        let jobs = jobs.iter().map(
-            |(name, targets)| json!({"job_name": name, "static_configs": [{"targets": targets}]}),
-        );
         let config = json!({
             "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
             "rule_files": ["rules.yml"],
-            "scrape_configs": jobs.collect::<Vec<_>>(),
+            "scrape_configs": jobs,
         });
         for (name, text) in [
             ("prometheus.yml", &*config.to_string()),
@@ -57,25 +85,38 @@ impl Prometheus {
         }
     }
 
-    /// Watches a cluster with the alerts of `deploy/prometheus`. Those that wait for a few minutes wait for as many
-    /// seconds instead, and the others keep their delays.
+    /// Watches a cluster with the alerts of `deploy/prometheus`, whose delays and ranges are cut to seconds.
     #[must_use]
     pub fn with_alerts(cluster: &Cluster) -> Self {
+        Self::with_alerts_for(&[("only", Targets::from_cluster(cluster))])
+    }
+
+    /// Like [`Prometheus::with_alerts`], for installations in several namespaces. Their instances have the same names,
+    /// as those of Helm releases with one name do.
+    #[must_use]
+    pub fn with_alerts_for(installations: &[(&str, Targets)]) -> Self {
+        let job = |name: &str, addresses: fn(&Targets) -> &[String]| {
+            let mut groups = Vec::new();
+            for (namespace, targets) in installations {
+                for (index, address) in addresses(targets).iter().enumerate() {
+                    let labels = json!({"namespace": namespace, "instance": format!("db-{index}")});
+                    groups.push(json!({"targets": [address], "labels": labels}));
+                }
+            }
+            json!({"job_name": name, "static_configs": groups})
+        };
+        let jobs = [
+            job("hyperbytedb", |targets| &targets.databases),
+            job("replicator", |targets| &targets.replicators),
+        ];
+
         let rules = fs::read_to_string(crate::tests_path("../deploy/prometheus/alerts.yml"));
-        let rules = (1..=PROMPT_MINUTES).fold(rules.expect("the alerts"), |rules, count| {
-            rules.replace(&format!("for: {count}m\n"), &format!("for: {count}s\n"))
-        });
-        let nodes = cluster.nodes.iter();
-        let addresses = nodes.map(|node| (&*node.address, &*node.replicator_address));
-        let (databases, replicators) = addresses.unzip();
-        Self::start(
-            &[("hyperbytedb", databases), ("replicator", replicators)],
-            &rules,
-        )
+        Self::start_with_jobs(&jobs, &shorten_durations(&rules.expect("the alerts")))
     }
 
     /// The first sample of a query; `None` if it has none, or Prometheus is still starting.
-    fn sample(&self, query: &str) -> Option<Value> {
+    #[must_use]
+    pub fn sample(&self, query: &str) -> Option<Value> {
         let target = format!("/api/v1/query?query={}", url_encode(query));
         let reply = self.client.send("GET", &target, &[], ()).ok();
         let body = reply.filter(|reply| reply.status == 200)?.json();
@@ -97,4 +138,23 @@ impl Prometheus {
     pub fn wait_for_no_page(&self) {
         self.wait_for("min(up) == 1 and on() absent(ALERTS{severity='page'})");
     }
+}
+
+/// Turns the minutes of each delay and range into seconds, up to a limit.
+fn shorten_durations(rules: &str) -> String {
+    let mut shortened = rules.to_string();
+    for (unit, unit_minutes) in [('m', 1), ('h', 60), ('d', 1440)] {
+        for count in 1..=60 {
+            let minutes: u64 = count * unit_minutes;
+            let delay = minutes.min(MAX_DELAY_SECONDS);
+            let range = minutes.min(MAX_RANGE_SECONDS);
+            shortened = shortened
+                .replace(
+                    &format!("for: {count}{unit}\n"),
+                    &format!("for: {delay}s\n"),
+                )
+                .replace(&format!("[{count}{unit}]"), &format!("[{range}s]"));
+        }
+    }
+    shortened
 }

@@ -17,3 +17,4 @@ mod observability;
 mod subscriptions;
 mod tasks;
 mod tracing;
+mod troubles;

@@ -114,6 +114,22 @@ fn every_alert_has_test_and_runbook_section() {
     }
 }
 
+#[test]
+fn every_case_of_an_alert_has_a_quiet_twin_in_another_namespace() {
+    let cases = read_text("../deploy/prometheus/alerts.test.yml");
+    let (_, cases) = split_items(&cases, "\n  - interval: ");
+    assert!(cases.len() > 10);
+    for case in cases {
+        for part in [
+            "namespace='trouble-1'",
+            "namespace='quiet-1'",
+            "count by (namespace)",
+        ] {
+            assert!(case.contains(part), "{part} is not in {case}");
+        }
+    }
+}
+
 /// The title and query of each panel, with variables substituted. `language` is the JSON key that holds the query:
 /// `expr` for PromQL, or `query` for InfluxQL.
 fn panel_queries(language: &str) -> Vec<(String, String)> {
@@ -261,7 +277,10 @@ fn generate_activity(node: &ClusterNode) {
 #[test]
 fn every_panel_has_data_in_active_cluster() {
     let program = tools::find_program("prometheus", "prometheus");
-    let cluster = Cluster::start(3);
+    let mut cluster = Cluster::new(3);
+    cluster.set("udp", "enabled", "true");
+    cluster.set("udp", "bind_address", "'127.0.0.1:0'");
+    let cluster = cluster.start_all();
     cluster.create_database("demo");
     let url = &cluster.urls()[0];
     let demo = ["demo", "--seconds", "1", "--url", url];
