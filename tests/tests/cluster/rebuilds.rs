@@ -95,6 +95,15 @@ fn cluster_of_two_is_rebuilt_beside_its_leader_which_has_just_lost_its_majority(
 
     cluster.nodes[leader].wait_for_state("excluded");
     assert_serves(&cluster.nodes[1 - leader], 100);
+
+    // The manual's last step, for a node that will not return.
+    cluster.nodes[leader].kill();
+    let survivor = &cluster.nodes[1 - leader];
+    let address = &cluster.nodes[leader].address;
+    survivor.run(&format!("cluster remove-node {} {address}", leader + 1));
+    wait::eventually(RECOVERY_TIMEOUT, || {
+        assert_eq!(survivor.problems(), [""; 0]);
+    });
 }
 
 #[test]
