@@ -225,7 +225,8 @@ fn restore_names_paused_streams_and_active_subscriptions_without_their_secrets()
     let (is_restored, output) =
         sandbox.run_with_config(&["restore", "--from", "backups", "--force"]);
     assert!(is_restored && !output.contains("hunter2"), "{output}");
-    assert!(output.contains(r#"paused: stream "sensors""#), "{output}");
+    let paused = r#"paused: stream "sensors", until `hyperbytedb influx replication update"#;
+    assert!(output.contains(paused), "{output}");
     assert!(
         output.contains("active: subscription feed on d.autogen"),
         "{output}"
