@@ -199,7 +199,7 @@ section! {
         /// Lower by default on [small machines](sizing.md#memory-limits).
         pub cache_max_memory_mb: usize = 512,
         /// Minimum free space in MiB on the disks that hold the WAL and the data files. If less space is free, writes
-        /// get 503 and `/health` reports the problem, but queries still work. 0 = no limit.
+        /// get 503 and `/health` reports the problem, but queries of local files still work. 0 = no limit.
         pub disk_min_free_mb: u64 = 256,
         /// Maximum size of a data file's [summary](long-ranges.md), in percent of the file's size. More space
         /// allows shorter blocks, which serve more queries. 0 = no summaries.
