@@ -72,7 +72,7 @@ fn missing_object_is_skipped_only_on_request_and_returns_without_its_deleted_poi
     ] {
         assert!(client.query_error("d", query).contains(&path));
     }
-    // SQL knows only the tags of the index.
+    // The index now has a series, but not the one that the query selects.
     client.write("d", "a,h=x v=5 2");
     let sql = url_encode("SELECT count(*) FROM a WHERE h = 'y'");
     let response = client.get(&format!("/api/v1/sql?db=d&q={sql}")).text();
@@ -92,6 +92,35 @@ fn missing_object_is_skipped_only_on_request_and_returns_without_its_deleted_poi
 
     let node = fixture.sandbox.start();
     assert_eq!(node.client().rows("d", "SHOW SERIES FROM a"), [["a,h=y"]]);
+}
+
+#[test]
+fn measurement_with_only_a_skipped_file_keeps_its_name_its_tags_and_its_fields() {
+    let fixture = Fixture::new();
+    lose_disk(&fixture, fixture.start_with(LINES));
+    let (path, object) = fixture.file_and_object("a");
+    let content = fs::read(&object).unwrap();
+    fs::remove_file(&object).unwrap();
+    let (is_recovered, output) = recover(&fixture, &["--skip-missing"]);
+    assert!(is_recovered, "{output}");
+
+    let node = fixture.sandbox.start();
+    let client = node.client();
+    // Taken for an absent tag, the field would select every series.
+    let error = client.query_error("d", "DELETE FROM a WHERE v != 'ok'");
+    assert!(error.contains("fields not supported"), "{error}");
+    let error = client.query_error("d", "ALTER MEASUREMENT b RENAME TO a");
+    assert!(error.contains("already exists"), "{error}");
+    let sql = url_encode("SELECT count(*) FROM a WHERE h = 'y'");
+    let response = client.get(&format!("/api/v1/sql?db=d&q={sql}")).text();
+    assert!(response.contains(&path), "{response}");
+    let _renamed = client.query("d", "ALTER MEASUREMENT a RENAME TO renamed");
+    node.stop();
+
+    fs::write(object, content).unwrap();
+    let node = fixture.sandbox.start();
+    wait_until_healthy(&node);
+    assert_eq!(sum(&node, "renamed"), 3.0);
 }
 
 #[test]

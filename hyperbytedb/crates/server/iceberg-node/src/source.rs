@@ -92,12 +92,12 @@ impl NodeSource {
         let fingerprint = || self.fingerprints(name, time).remove(&day);
         for _ in 0..VIEW_ATTEMPTS {
             let fingerprint_before = fingerprint();
-            let columns_before = table_columns(table);
+            let columns_before = table_columns(&self.engine, table);
             let view = self.engine.read_view(name, time).map_err(node_error)?;
             let Some(view) = view.filter(|view| Arc::ptr_eq(&view.table, table)) else {
                 break;
             };
-            let columns = table_columns(table);
+            let columns = table_columns(&self.engine, table);
             if columns_before.iter().all(|column| columns.contains(column)) {
                 let is_covered = view.runs.is_empty() && fingerprint() == fingerprint_before;
                 return Ok(DayView {
@@ -157,7 +157,7 @@ impl Source for NodeSource {
         let measurement = before.map(|(table, identity)| MeasurementInfo {
             identity,
             days: self.fingerprints(&name, TimeSpan::ALL),
-            columns: export_columns(&table_columns(&table)),
+            columns: export_columns(&table_columns(&self.engine, &table)),
         });
         let (after, databases) = self.engine.with_schema(|schema| {
             let databases = schema.databases.values().filter(|database| {

@@ -85,7 +85,7 @@ impl<'a> ScanSource<'a> {
             .read_view(&name, TimeSpan::ALL)
             .map_err(QueryError::from)?;
         // A field that has changed its type since the engine was told of it would be read as nulls.
-        let current: HashSet<TableColumn> = table_columns(&visible.table)
+        let current: HashSet<TableColumn> = table_columns(self.storage, &visible.table)
             .into_iter()
             .map(|column| column.source)
             .collect();

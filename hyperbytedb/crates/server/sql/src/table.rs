@@ -5,7 +5,7 @@ use points::FieldType;
 use query::read::TableColumn;
 use query::scan::FieldRef;
 use sql_protocol::ColumnType;
-use storage::Table;
+use storage::{Engine, Table};
 
 /// A column of a measurement, and its name in SQL.
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
@@ -33,8 +33,12 @@ impl SqlColumn {
 
 /// The current columns of a table.
 #[must_use]
-pub fn table_columns(table: &Table) -> Vec<SqlColumn> {
-    list_columns(&table.tag_keys(), &table.fields(), table.other_types())
+pub fn table_columns(storage: &Engine, table: &Table) -> Vec<SqlColumn> {
+    list_columns(
+        &storage.tag_keys(table),
+        &table.fields(),
+        table.other_types(),
+    )
 }
 
 /// Lists the time, the tags and the fields, named as in a Parquet export.

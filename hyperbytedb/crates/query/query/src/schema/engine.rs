@@ -122,11 +122,6 @@ impl EngineSchema {
     }
 }
 
-/// A skipped file counts too, so that a query which needs it fails instead of finding nothing.
-fn has_series(engine: &Engine, table: &Table) -> bool {
-    table.series_count() > 0 || !engine.skipped_files(table).is_empty()
-}
-
 impl SchemaView for EngineSchema {
     fn await_deletes(&self) {
         self.engine.await_deletes();
@@ -162,7 +157,7 @@ impl SchemaView for EngineSchema {
         let names: BTreeSet<String> = self
             .tables(database, policy)
             .into_iter()
-            .filter(|table| has_series(&self.engine, table))
+            .filter(|table| self.engine.has_series(table))
             .map(|table| table.name().measurement.clone())
             .collect();
         names.into_iter().collect()
@@ -170,7 +165,7 @@ impl SchemaView for EngineSchema {
 
     fn has_measurement(&self, database: &str, policy: Option<&str>, name: &str) -> bool {
         let tables = self.measurement_tables(database, policy, name);
-        tables.iter().any(|table| has_series(&self.engine, table))
+        tables.iter().any(|table| self.engine.has_series(table))
     }
 
     fn table(&self, name: &TableName) -> Option<TableInfo> {
@@ -182,10 +177,7 @@ impl SchemaView for EngineSchema {
         // InfluxDB's index holds the tags of a measurement across all its policies.
         let mut tag_keys = BTreeSet::new();
         for table in self.measurement_tables(&name.database, None, &name.measurement) {
-            tag_keys.extend(table.tag_keys());
-            for file in self.engine.skipped_files(&table) {
-                tag_keys.extend(file.tag_keys.iter().cloned());
-            }
+            tag_keys.extend(self.engine.tag_keys(&table));
         }
         Some(TableInfo {
             fields,

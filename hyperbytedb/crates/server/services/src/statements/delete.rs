@@ -142,7 +142,7 @@ fn split_by_condition(
         (name_condition.as_ref()).is_some_and(|condition| condition.bind(measurement).is_none())
     };
     let mut tables = tables_in_scopes(&scopes, engine, database)?;
-    tables.retain(|table| table.series_count() > 0 && !is_excluded(table));
+    tables.retain(|table| engine.has_series(table) && !is_excluded(table));
     if tables.iter().any(|table| refers_to_field(condition, table)) {
         return Err(QueryError::Invalid(FIELDS_UNSUPPORTED.to_string()));
     }

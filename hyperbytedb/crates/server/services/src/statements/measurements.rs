@@ -49,7 +49,7 @@ pub fn alter(
             drop_fields(database, &alter.name, fields, changes)?
         }
         MeasurementChange::Rename(to) => {
-            rename_measurement(database, &alter.name, to, forward_ns, changes)?;
+            rename_measurement(database, &alter.name, to, forward_ns, engine, changes)?;
         }
     }
     Ok(Vec::new())

@@ -4,7 +4,9 @@ use influxql::ast::{CreateContinuousQuery, MeasurementName, SelectStatement, Sta
 use influxql::{parse_statement, quote_ident};
 use query::error::{ConflictKind, QueryError};
 use replication::SchemaChanger;
-use storage::{BackfillState, MeasurementRename, NameChange, QueryEdit, Schema, SchemaChange};
+use storage::{
+    BackfillState, Engine, MeasurementRename, NameChange, QueryEdit, Schema, SchemaChange,
+};
 
 use super::names::{check_measurement_name, check_name, measurement_not_found, visit_measurements};
 
@@ -54,6 +56,7 @@ pub fn rename_measurement(
     from: &str,
     to: &str,
     forward_ns: i64,
+    engine: &Engine,
     changes: &SchemaChanger,
 ) -> Result<(), QueryError> {
     check_measurement_name(to)?;
@@ -62,9 +65,9 @@ pub fn rename_measurement(
     changes.catch_up()?;
     let rename = changes.resolve(|schema| {
         let renames = &schema.database(database)?.measurement_names;
-        check_measurement_exists(schema, database, from)?;
-        if check_measurement_exists(schema, database, to).is_ok() {
-            return Err(name_taken_error(schema, database, from, to));
+        check_measurement_exists(engine, schema, database, from)?;
+        if check_measurement_exists(engine, schema, database, to).is_ok() {
+            return Err(name_taken_error(engine, schema, database, from, to));
         }
         let queries = edit_queries(schema, |query| {
             check_back_reference(&mut query.select, database, from)?;
@@ -94,7 +97,13 @@ pub fn rename_measurement(
 }
 
 /// A rename covers all policies and keeps the tags, so the advised merge must too.
-fn name_taken_error(schema: &Schema, database: &str, from: &str, to: &str) -> QueryError {
+fn name_taken_error(
+    engine: &Engine,
+    schema: &Schema,
+    database: &str,
+    from: &str,
+    to: &str,
+) -> QueryError {
     let copy_in = |policy: &str| {
         let place = format!("{}.{}", quote_ident(database), quote_ident(policy));
         format!(
@@ -106,7 +115,7 @@ fn name_taken_error(schema: &Schema, database: &str, from: &str, to: &str) -> Qu
     let statements: Vec<String> = schema
         .measurement_tables(database, from)
         .iter()
-        .filter(|table| table.series_count() > 0)
+        .filter(|table| engine.has_series(table))
         .map(|table| copy_in(&table.name().policy))
         .collect();
 
@@ -121,9 +130,14 @@ fn name_taken_error(schema: &Schema, database: &str, from: &str, to: &str) -> Qu
 }
 
 /// Checks that a measurement has a series in at least one policy.
-fn check_measurement_exists(schema: &Schema, database: &str, name: &str) -> Result<(), QueryError> {
+fn check_measurement_exists(
+    engine: &Engine,
+    schema: &Schema,
+    database: &str,
+    name: &str,
+) -> Result<(), QueryError> {
     let tables = schema.measurement_tables(database, name);
-    if tables.iter().any(|table| table.series_count() > 0) {
+    if tables.iter().any(|table| engine.has_series(table)) {
         Ok(())
     } else {
         Err(measurement_not_found(database, name))

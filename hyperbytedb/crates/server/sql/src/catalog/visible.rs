@@ -75,8 +75,8 @@ impl VisibleCatalog {
         // Tables are inspected after the schema lock is released, because one may stay locked for a long time.
         for (name, table) in tables {
             let is_named = catalog.scope.names.contains(&name.1);
-            if table.series_count() > 0 || is_named && !table.fields().is_empty() {
-                let columns = table_columns(&table);
+            if storage.has_series(&table) || is_named && !table.fields().is_empty() {
+                let columns = table_columns(storage, &table);
                 catalog.tables.insert(name, VisibleTable { table, columns });
             }
         }

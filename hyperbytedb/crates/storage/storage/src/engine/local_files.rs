@@ -110,9 +110,30 @@ impl Engine {
         evictable
     }
 
-    /// The files of a table that a recovery has skipped, and whose series the index therefore lacks.
+    /// Returns true if a table has a series, in its index or in a file that a recovery has skipped.
     #[must_use]
-    pub fn skipped_files(&self, table: &Table) -> Vec<Arc<FileHandle>> {
+    pub fn has_series(&self, table: &Table) -> bool {
+        // A file that returns is indexed before it stops counting as skipped, so this order misses none.
+        !self.skipped_files(table).is_empty() || table.series_count() > 0
+    }
+
+    /// Like [`Table::tag_keys`], but includes the keys in the files that a recovery has skipped.
+    #[must_use]
+    pub fn tag_keys(&self, table: &Table) -> Vec<String> {
+        let skipped = self.skipped_files(table);
+        let mut keys = table.tag_keys();
+        keys.extend(
+            skipped
+                .iter()
+                .flat_map(|file| file.tag_keys.iter().cloned()),
+        );
+        keys.sort();
+        keys.dedup();
+        keys
+    }
+
+    /// The files of a table that a recovery has skipped, and whose series the index therefore lacks.
+    fn skipped_files(&self, table: &Table) -> Vec<Arc<FileHandle>> {
         self.state.data_files.skipped_among(&table.read().files)
     }
 
