@@ -144,6 +144,69 @@ fn widened_copy_has_the_same_types_in_one_batch_and_in_many() {
 }
 
 #[test]
+fn aggregate_of_integers_keeps_its_digits_if_other_times_have_floats() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    let line = format!("m v=9007199254740993i {WEEK_NS}");
+    client.run("CREATE DATABASE d; CREATE DATABASE copy");
+    client.write("d", &format!("m v=0.5 0\n{line}\nm v=0.5 {}", 2 * WEEK_NS));
+
+    client.run(&format!(
+        "SELECT last(v) AS v INTO copy..:MEASUREMENT FROM d..m WHERE time = {WEEK_NS}"
+    ));
+
+    assert_eq!(export(client, "copy"), BTreeSet::from([line]));
+}
+
+#[test]
+fn columns_with_one_alias_become_one_field_with_the_last_value_of_each_row() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d; CREATE DATABASE copy");
+    client.write(
+        "d",
+        "m,host=a f=1,s=\"s\" 1\nm,host=b g=2,t=\"t\" 1\nm,host=c f=3,g=4,s=\"u\",t=\"v\" 1\nm,host=c f=5 2",
+    );
+
+    client.run("SELECT f AS x, s AS y, g AS x, t AS y INTO copy..m FROM d..m GROUP BY *");
+
+    assert_eq!(
+        Vec::from_iter(export(client, "copy")),
+        [
+            "m,host=a x=1 1",
+            "m,host=a y=\"s\" 1",
+            "m,host=b x=2 1",
+            "m,host=b y=\"t\" 1",
+            "m,host=c x=4 1",
+            "m,host=c x=5 2",
+            "m,host=c y=\"v\" 1",
+        ]
+    );
+}
+
+#[test]
+fn copy_reports_the_rejected_points_of_all_its_batches() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d WITH SHARD DURATION 1d NAME autogen; CREATE DATABASE copy");
+    client.write(
+        "d",
+        &format!("m v=1i 0\nm v=\"text\" {DAY_NS}\nm v=true {}", 2 * DAY_NS),
+    );
+
+    let answer = client
+        .try_query("d", "SELECT * INTO copy..:MEASUREMENT FROM m GROUP BY *")
+        .unwrap()
+        .text();
+
+    assert!(answer.contains("dropped=2"), "{answer}");
+    assert_eq!(Vec::from_iter(export(client, "copy")), ["m v=1i 0"]);
+}
+
+#[test]
 fn select_into_can_aggregate_a_field_whose_type_differs_by_measurement() {
     let sandbox = Sandbox::new();
     let node = sandbox.start();

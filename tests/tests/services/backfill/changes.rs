@@ -76,7 +76,10 @@ fn backfill_of_a_lengthened_shard_group_uses_the_type_of_each_day() {
 #[test]
 fn backfill_of_many_integers_before_floats_stores_them_all() {
     const HOSTS: i64 = 12_000;
-    let sandbox = sandbox().with("query", "memory_max_mb", "8");
+    let sandbox =
+        sandbox()
+            .with("query", "memory_max_mb", "8")
+            .with("query", "max_select_buckets", "10");
     let node = sandbox.start();
     let client = node.client();
     client.run("CREATE DATABASE d WITH SHARD DURATION 1d; CREATE RETENTION POLICY weeks ON d DURATION INF REPLICATION 1");
@@ -95,6 +98,27 @@ fn backfill_of_many_integers_before_floats_stores_them_all() {
         client.rows("d", "SELECT count(max) FROM weeks.m")[0][1],
         HOSTS + 1
     );
+}
+
+#[test]
+fn backfill_of_integers_keeps_their_digits_if_only_earlier_times_have_floats() {
+    const LARGE: i64 = (1 << 53) + 1;
+    let sandbox = sandbox();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d; CREATE RETENTION POLICY days ON d DURATION INF REPLICATION 1");
+    client.write(
+        "d",
+        &format!("m v=0.5 {}\nm v={LARGE}i {START}", START - DAY),
+    );
+
+    client.run(&format!(
+        "CREATE CONTINUOUS QUERY daily ON d BACKFILL WHERE time >= {START} AND time < {} BEGIN SELECT max(v) INTO d.days.:MEASUREMENT FROM m GROUP BY time(1d) END",
+        START + DAY
+    ));
+
+    wait_for_state(client, "daily", "finished");
+    assert_eq!(client.rows("d", "SELECT max FROM days.m")[0][1], LARGE);
 }
 
 #[test]

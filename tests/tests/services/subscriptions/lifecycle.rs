@@ -24,6 +24,30 @@ fn wait_for_lost(client: &Client, count: u64) {
     });
 }
 
+/// A write that is larger than the subscriptions' buffer would be lost as a whole.
+#[test]
+fn select_into_of_many_narrow_rows_reaches_a_subscription_in_small_requests() {
+    const POINTS: u64 = 25_000;
+    let receiver = Receiver::start(204);
+    let sandbox = Sandbox::new();
+    let node = start_with_database(&sandbox);
+    let client = node.client();
+    let host = "x".repeat(60);
+    let lines: String = (1..=POINTS)
+        .map(|time| format!("m,host={host} v=1 {time}\n"))
+        .collect();
+    client.write("d", &lines);
+    subscribe(client, "s", "ALL", &[&receiver.url]);
+
+    client.run("SELECT * INTO d..copy FROM d..m GROUP BY *");
+
+    receiver.wait_for(POINTS);
+    assert!(receiver.times().into_iter().eq(1..=POINTS));
+    for request in receiver.accepted() {
+        assert!(request.times.len() < 20_000, "{}", request.times.len());
+    }
+}
+
 #[test]
 fn recreated_subscription_splits_points_between_old_and_new_destination() {
     let (old, new, sandbox) = (Receiver::start(204), Receiver::start(204), Sandbox::new());

@@ -27,8 +27,8 @@ pub struct SelectIntoPart<'a> {
     /// computed these aggregates as floats, so the existing targets of continuous queries hold floats and must keep
     /// accepting the results.
     pub widens_integers: bool,
-    /// The results that are floats at other times. Where integers are widened, these are widened from the start, wherever
-    /// a batch or a step of a backfill ends.
+    /// The results that are floats now or at later times. Where integers are widened, these are widened from the start,
+    /// wherever a batch or a step of a backfill ends.
     pub float_fields: FloatFields,
     /// True if this continues the measurement of the previous part with other types. A batch with both would widen the
     /// integers of the earlier part.
@@ -105,8 +105,9 @@ pub fn execute_into(
     Ok(())
 }
 
-/// The results of a statement that are floats at any time, for the target `measurement`. `select` is its plan. Empty if
-/// its types do not change, and for raw points, whose integers stay unless [`type_periods`] joins them to floats.
+/// The results of a statement that are floats in its time range or later, for the target `measurement`. `select` is its
+/// plan. Earlier floats count only if the target has them. Empty if the types do not change, and for raw points, whose
+/// integers stay unless [`type_periods`] joins them to floats.
 fn float_fields(
     statement: &SelectStatement,
     select: &SelectPlan,
@@ -118,17 +119,23 @@ fn float_fields(
         return FloatFields::new();
     }
 
-    let mut at_all_times = statement.clone();
-    at_all_times.condition = None;
+    let mut unbounded = statement.clone();
+    unbounded.condition = None;
+    let from_start = TimeSpan::new(select.time.min, ALL_TIMES.last);
+    // No buckets are computed.
+    let context = QueryContext {
+        max_buckets: 0,
+        ..context.clone()
+    };
     // The statement may not suit the types of other times, or their files may be damaged. That must not fail this one.
-    let Ok(all_times_plan) = plan(&at_all_times, schema, context) else {
+    let Ok(later_plan) = plan_within(&unbounded, schema, &context, from_start) else {
         return FloatFields::new();
     };
 
-    let names = all_times_plan
+    let names = later_plan
         .columns
         .into_iter()
-        .zip(all_times_plan.fields)
+        .zip(later_plan.fields)
         .filter(|(_, item)| item.data_type == Some(DataType::Float))
         .map(|(name, _)| name);
     FloatFields::from([(measurement.to_owned(), names.collect())])

@@ -1,5 +1,6 @@
 //! `SELECT … INTO`: writes the rows of a result as points.
 
+mod namesakes;
 mod pending;
 mod rows;
 
@@ -28,8 +29,14 @@ use crate::write::{WriteDestination, WriteError};
 const LIMIT_DIVISOR: usize = 8;
 const MIN_BATCH_BYTES: usize = 1 << 20;
 const MAX_BATCH_BYTES: usize = 8 << 20;
+/// A batch also ends at this many points, as in InfluxDB. Narrow rows are far larger as line protocol, which repeats their
+/// series, and subscriptions lose a write that exceeds their buffer.
+const BATCH_POINTS: usize = 10_000;
 /// The rows that become points at once. A batch exceeds its size by about this much.
-const CONVERTED_SLICE: SliceLimit = SliceLimit::bytes(1 << 20);
+const CONVERTED_SLICE: SliceLimit = SliceLimit {
+    max_rows: BATCH_POINTS,
+    ..SliceLimit::bytes(1 << 20)
+};
 
 /// Executes a `SELECT … INTO` and returns the number of points written. Columns become fields of the same type. The
 /// tags of the result, and those named in `top()` and `bottom()`, become tags. Nulls are not written.
@@ -59,8 +66,8 @@ pub struct IntoWriter<'a> {
     destination: Option<WriteDestination>,
     pending: PendingPoints,
     written: usize,
-    /// The first error that rejected points.
-    rejection: Option<QueryError>,
+    /// The first error that rejected points. It also counts the points that later batches have lost in the same way.
+    rejection: Option<WriteError>,
 }
 
 impl<'a> IntoWriter<'a> {
@@ -145,7 +152,7 @@ impl<'a> IntoWriter<'a> {
             for slice in chunk?.into_slices(CONVERTED_SLICE) {
                 self.pending
                     .push(ResultPoints::new(target, &slice, &output.written_tags));
-                if self.pending.bytes() >= batch_bytes {
+                if self.pending.bytes() >= batch_bytes || self.pending.rows() >= BATCH_POINTS {
                     self.write()?;
                 }
             }
@@ -166,8 +173,11 @@ impl<'a> IntoWriter<'a> {
         if let Some(destination) = &mut self.destination {
             let options = &mut destination.options;
             options.widen_integers |= part.widens_integers;
-            Arc::make_mut(options.expected_floats.get_or_insert_default())
-                .extend(part.float_fields.clone());
+            // A client's statement has no later steps, so it stores the types that it has computed.
+            if self.permit.is_none() {
+                Arc::make_mut(options.expected_floats.get_or_insert_default())
+                    .extend(part.float_fields.clone());
+            }
         }
         Ok(())
     }
@@ -186,14 +196,27 @@ impl<'a> IntoWriter<'a> {
             .service
             .write
             .store(Identity::Server, destination, batch);
-        match self.runtime.block_on(write).map_err(query_error) {
-            Err(rejection @ QueryError::WriteRejected(_)) => {
-                self.rejection.get_or_insert(rejection);
-            }
-            result => result?,
+        match self.runtime.block_on(write) {
+            Err(rejection @ WriteError::Partial { .. }) => self.add_rejection(rejection),
+            result => result.map_err(query_error)?,
         }
         self.written += rows;
         Ok(())
+    }
+
+    fn add_rejection(&mut self, rejection: WriteError) {
+        match (&mut self.rejection, rejection) {
+            (None, first) => self.rejection = Some(first),
+            (
+                Some(WriteError::Partial {
+                    kind: first_kind,
+                    dropped: total,
+                    ..
+                }),
+                WriteError::Partial { kind, dropped, .. },
+            ) if *first_kind == kind => *total += dropped,
+            _ => {}
+        }
     }
 
     /// Writes the pending points and returns the number of points written.
@@ -203,7 +226,7 @@ impl<'a> IntoWriter<'a> {
     pub fn finish(mut self) -> Result<usize, QueryError> {
         self.write()?;
         match self.rejection {
-            Some(rejection) => Err(rejection),
+            Some(rejection) => Err(query_error(rejection)),
             None => Ok(self.written),
         }
     }

@@ -5,6 +5,7 @@
 
 use points::{Batch, FieldColumn, Table, Values};
 
+use super::namesakes::join_namesakes;
 use super::rows::{ResultPoints, SeriesList};
 
 /// What a column takes during a write, besides its values.
@@ -24,12 +25,17 @@ pub struct PendingPoints {
     /// The series of `open`, which has none itself.
     open_series: SeriesList,
     bytes: usize,
+    rows: usize,
 }
 
 impl PendingPoints {
     /// The approximate memory of the points.
     pub fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    pub fn rows(&self) -> usize {
+        self.rows
     }
 
     pub fn push(&mut self, mut points: ResultPoints) {
@@ -47,6 +53,7 @@ impl PendingPoints {
             self.complete_table();
         }
         self.bytes += point_bytes(&points) + gap_bytes.unwrap_or(column_bytes);
+        self.rows += points.times.len();
 
         let indexes: Vec<u32> = std::mem::take(&mut points.series)
             .into_iter()
@@ -83,7 +90,7 @@ impl PendingPoints {
             series: std::mem::take(&mut self.open_series).into_vec(),
             series_indexes: open.series_indexes,
             times: open.times,
-            fields,
+            fields: join_namesakes(fields),
         });
     }
 }
