@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::process::Command;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -126,6 +126,12 @@ impl Prometheus {
     /// Waits until a query has a sample, and returns it.
     pub fn wait_for(&self, query: &str) -> Value {
         wait::until(query, TIMEOUT, || self.sample(query))
+    }
+
+    /// Waits for a scrape of each target, successful or not, that begins after this call.
+    pub fn wait_for_new_scrapes(&self) {
+        let now = SystemTime::UNIX_EPOCH.elapsed().expect("a time after 1970");
+        self.wait_for(&format!("min(timestamp(up)) > {}", now.as_secs_f64()));
     }
 
     pub fn wait_for_alert(&self, name: &str) {

@@ -9,8 +9,6 @@ use crate::prometheus::Targets;
 use crate::{Prometheus, wait};
 
 const TIMEOUT: Duration = Duration::from_secs(120);
-/// The interval at which clients work, which is that of the scrapes.
-const WORK_INTERVAL: Duration = Duration::from_secs(1);
 /// The namespace of the installation that stays healthy.
 const TWIN: &str = "twin";
 
@@ -92,7 +90,7 @@ fn fires(namespace: &str, rule: &str) -> String {
     )
 }
 
-/// Keeps the installations working until each query has had a sample.
+/// Lets the installations work once for each round of scrapes, until each query has had a sample.
 fn work_until<I: Installation>(
     prometheus: &Prometheus,
     installations: &mut [I],
@@ -100,7 +98,7 @@ fn work_until<I: Installation>(
 ) {
     let outcome = wait::within(TIMEOUT, || {
         installations.iter_mut().for_each(I::work);
-        std::thread::sleep(WORK_INTERVAL);
+        prometheus.wait_for_new_scrapes();
 
         queries.retain(|query| prometheus.sample(query).is_none());
         queries.is_empty().then_some(())
