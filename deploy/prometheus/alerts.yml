@@ -56,7 +56,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "Points are rejected or dropped"
-          description: "{{ $labels.instance }} keeps rejecting points that their senders will not send again. Its log says why."
+          description: "{{ $labels.instance }} keeps rejecting points that their senders will not send again. Its log or theirs says why."
           runbook_url: docs/runbook.md#pointsrejected
       - alert: LogFailing
         expr: "rate(hyperbytedb_wal_errors_total[5m]) > 0"
