@@ -47,7 +47,9 @@ pub async fn change_members(
 ) -> Result<ChangeMembersResponse, ClusterError> {
     let mut response = match request.change.clone() {
         Some(Change::Add(member)) => addition::add(node, member).await?,
-        Some(Change::Remove(node_id)) => removal::step(node, node_id, &request).await?,
+        Some(Change::Remove(node_id) | Change::ConfirmRemoval(node_id)) => {
+            removal::step(node, node_id, &request).await?
+        }
         None => return Err(refusal("the request names no node to add or remove")),
     };
     let view = node.raft.view.borrow().clone();

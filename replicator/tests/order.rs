@@ -335,6 +335,22 @@ async fn change_members(node: &Arc<Node>, request: ChangeMembersRequest) {
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn confirmation_of_a_removal_is_refused_for_a_member() {
+    let cluster = TestCluster::start(1).await;
+    cluster.wait_for_leader().await;
+    let request = ChangeMembersRequest {
+        change: Some(change_members_request::Change::ConfirmRemoval(1)),
+        ..ChangeMembersRequest::default()
+    };
+
+    let outcome = replicator::lifecycle::change_members(&node(&cluster, 0), request).await;
+
+    let error = outcome.unwrap_err();
+    assert_eq!(error.code, ErrorCode::MembersRefused);
+    assert!(error.message.ends_with("has not been removed"), "{error}");
+}
+
 /// Also covers a two-node cluster, in which neither node can make progress alone.
 #[tokio::test(flavor = "multi_thread")]
 async fn node_keeps_its_raft_id_when_it_is_added_again_at_a_new_address() {

@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use proto::v1::change::Kind;
+use proto::v1::change_members_request::Change;
 use proto::v1::{
     ChangeMembersRequest, ChangeMembersResponse, FenceKind, Introduction, LeaveRequest, NodeState,
     RemovedMember, Sender, SetMembers,
@@ -68,6 +69,8 @@ pub async fn step(
     };
     let state = if node.member_list().has_removed_address(address) {
         RemovalState::Committed
+    } else if matches!(request.change, Some(Change::ConfirmRemoval(_))) {
+        return Err(refusal(format!("{address} has not been removed")));
     } else {
         advance(node, &target).await?
     };

@@ -5,6 +5,7 @@ use std::fs;
 use process_tests::client::url_encode;
 use process_tests::cluster::{ClusterNode, RECOVERY_TIMEOUT};
 use process_tests::{Cluster, Node, Sandbox, tools, wait};
+use proto::error::NOT_CHANGED;
 
 use crate::late_requests::{PendingRequest, post, run};
 
@@ -187,6 +188,29 @@ fn removed_node_checks_an_administrator_against_its_own_users() {
     // The node no longer learns of changes.
     insist(database(&cluster, 0), "CREATE DATABASE later");
     assert_eq!(remove().status, 200);
+}
+
+#[test]
+fn administrator_repeats_a_finished_removal_without_a_majority_but_begins_no_other() {
+    let mut cluster = start_cluster(3);
+    let remove = |cluster: &Cluster, node_id: u32| {
+        let target = "/cluster/membership/remove-node?";
+        let body = format!(r#"{{"node_id":{node_id}}}"#);
+        post(database(cluster, 0), "root", target, &body)
+    };
+    wait::eventually(RECOVERY_TIMEOUT, || {
+        let reply = remove(&cluster, 3);
+        assert_eq!(reply.status, 200, "{}", reply.text());
+    });
+
+    cluster.nodes[1..].iter_mut().for_each(ClusterNode::kill);
+
+    let repeated = remove(&cluster, 3);
+    assert_eq!(repeated.status, 200, "{}", repeated.text());
+
+    let other = remove(&cluster, 2);
+    assert_eq!(other.status, 503, "{}", other.text());
+    assert!(other.text().contains(NOT_CHANGED), "{}", other.text());
 }
 
 #[test]

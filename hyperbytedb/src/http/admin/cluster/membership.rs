@@ -93,13 +93,27 @@ pub async fn remove_node(
     let body = parse_json_body(request).await?;
     let node_id = parse_node_id(&body)?;
     let wants_progress = parse_flag(&body, "progress")?;
-    current_admin::confirm(cluster, request).await?;
+
+    let (change, catch_up_error) = match current_admin::confirm(cluster, request).await {
+        Ok(()) => (Change::Remove(node_id), None),
+        // Repeating a finished removal changes nothing, so this node's own users are enough for that.
+        Err(HttpError::Replication(error)) => {
+            current_admin::check(&cluster.engine, request)?;
+            (Change::ConfirmRemoval(node_id), Some(error))
+        }
+        Err(error) => return Err(error),
+    };
 
     let request = ChangeMembersRequest {
-        change: Some(Change::Remove(node_id)),
+        change: Some(change),
         remove_addr: body["addr"].as_str().unwrap_or_default().to_string(),
     };
-    let mut response = change_members(cluster, request.clone()).await?;
+    let outcome = change_members(cluster, request.clone()).await;
+    let mut response = match (outcome, catch_up_error) {
+        (Err(ReplicationError::Rejected(_)), Some(error)) => return Err(error.into()),
+        (outcome, _) => outcome?,
+    };
+
     let was_member = response.was_member;
     while !response.progress.is_empty() {
         if wants_progress {
