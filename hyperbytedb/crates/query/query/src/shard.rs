@@ -100,8 +100,11 @@ mod tests {
 
     use super::*;
 
-    /// The days after a Monday at which a copy is cut. Each period is its first day, its length in days and its fields.
-    fn copy_cuts(periods: &[(i64, i64, &[(&str, FieldType)])], group_days: i64) -> Vec<i64> {
+    /// Its first day, its length in days and its fields.
+    type Period<'a> = (i64, i64, &'a [(&'a str, FieldType)]);
+
+    /// The days after a Monday at which a copy is cut.
+    fn copy_cuts(periods: &[Period<'_>], group_days: i64) -> Vec<i64> {
         const MONDAY: i64 = 4;
         let periods = periods.iter().map(|(day, days, fields)| {
             let first = (MONDAY + day) * DAY_NS;
@@ -120,7 +123,7 @@ mod tests {
     #[test]
     fn copy_is_not_cut_between_integers_and_floats_of_one_target_group() {
         use FieldType::{Float, Integer};
-        let periods: [(i64, i64, &[_]); 4] = [
+        let periods: [Period<'_>; 4] = [
             (0, 7, &[("a", Integer)]),
             (7, 1, &[("a", Integer)]),
             (8, 1, &[("a", Float)]),
@@ -134,7 +137,7 @@ mod tests {
     #[test]
     fn copy_is_cut_for_a_late_field_at_the_start_of_the_target_group() {
         use FieldType::{Boolean, Float, Integer, String};
-        let periods: [(i64, i64, &[_]); 4] = [
+        let periods: [Period<'_>; 4] = [
             (0, 1, &[("b", String)]),
             (7, 1, &[("a", Integer)]),
             (8, 1, &[("b", Boolean)]),

@@ -42,6 +42,10 @@ fn lock(directory: &Path) -> Result<File> {
         Ok(()) => {
             // A repair by root gives the service only the files that it has changed, and one that was killed may have
             // created this one. Only the file's owner may set the time, and only root needs to.
+            #[allow(
+                clippy::disallowed_methods,
+                reason = "the time of a file, not of a point"
+            )]
             let _ignored = file.set_modified(SystemTime::now());
             Ok(file)
         }
