@@ -22,7 +22,16 @@ use crate::shell::shell_quote;
 const ROOT: u32 = 0;
 
 /// The directories of a repair, as they were before it.
-pub struct DirectoryOwners(Vec<OwnedDirectory>);
+#[derive(Default)]
+pub struct DirectoryOwners {
+    owned: Vec<OwnedDirectory>,
+    /// Root's directories among the service's, such as a new disk's mount point. Each has the service's account.
+    roots: Vec<(PathBuf, Owner)>,
+}
+
+/// The directories that were root's before the repair, unlike the others. The message has a `chown` for each.
+#[derive(Debug)]
+pub struct RootsDirectoryError(Vec<(PathBuf, Owner)>);
 
 /// The directories that root's files remain in. The message has a `chown` for each.
 #[derive(Debug)]
@@ -64,11 +73,11 @@ type Visitor<'a> = &'a mut dyn FnMut(&File, &Metadata) -> io::Result<()>;
 
 impl DirectoryOwners {
     /// Call it before the repair. A directory that is missing counts as owned like the others, or else like its nearest
-    /// ancestor. Root's own directories are left out, and so are all unless this process is root.
+    /// ancestor. Nothing is recorded unless this process is root.
     #[must_use]
     pub fn record(directories: &[&Path]) -> Self {
         if !geteuid().is_root() {
-            return Self(Vec::new());
+            return Self::default();
         }
 
         // The repair itself reports a directory that cannot be opened.
@@ -81,14 +90,31 @@ impl DirectoryOwners {
             .find(|place| place.missing_entry.is_none() && place.base_owner.user != ROOT)
             .map(|place| place.base_owner);
 
-        let owned = places.into_iter().filter_map(|place| {
+        let mut owners = Self::default();
+        for place in places {
             let owner = match service {
                 Some(service) if place.missing_entry.is_some() => service,
                 _ => place.base_owner,
             };
-            (owner.user != ROOT).then(|| OwnedDirectory::record(place, owner))
-        });
-        Self(owned.collect())
+            if owner.user != ROOT {
+                owners.owned.push(OwnedDirectory::record(place, owner));
+            } else if let Some(service) = service {
+                owners.roots.push((place.path, service));
+            }
+        }
+        owners
+    }
+
+    /// Call it only after a repair that has succeeded: a refused directory may be another program's.
+    ///
+    /// # Errors
+    /// When only some of the directories are root's. They stay so, since the repair has not created them.
+    pub fn check_none_is_roots(&self) -> Result<(), RootsDirectoryError> {
+        if self.roots.is_empty() {
+            Ok(())
+        } else {
+            Err(RootsDirectoryError(self.roots.clone()))
+        }
     }
 
     /// Call it after the repair, even if that has failed.
@@ -97,7 +123,7 @@ impl DirectoryOwners {
     /// When an entry cannot be given to its directory's owner. All others are.
     pub fn hand_back(self) -> Result<(), HandBackError> {
         let mut failures = Vec::new();
-        for directory in self.0 {
+        for directory in self.owned {
             if let Err(error) = directory.hand_back() {
                 failures.push((directory.place.path, directory.owner, error));
             }
@@ -234,16 +260,24 @@ impl EntryState {
     }
 }
 
+impl Owner {
+    fn chown_command(self, directory: &Path) -> String {
+        // With the slash, the command enters a directory that is configured by a link.
+        let directory = shell_quote(&directory.join("").to_string_lossy());
+        format!("`chown -hR {}:{} {directory}`", self.user, self.group)
+    }
+}
+
 impl fmt::Display for HandBackError {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("the service cannot open all new files yet")?;
-        for (path, Owner { user, group }, error) in &self.0 {
-            // With the slash, the command enters a directory that is configured by a link.
-            let directory = shell_quote(&path.join("").to_string_lossy());
+        for (path, owner, error) in &self.0 {
             write!(
                 formatter,
-                "\ncannot give {} to user {user}: {error}. Before the start, run `chown -hR {user}:{group} {directory}`",
-                path.display()
+                "\ncannot give {} to user {}: {error}. Before the start, run {}",
+                path.display(),
+                owner.user,
+                owner.chown_command(path)
             )?;
         }
         Ok(())
@@ -251,3 +285,22 @@ impl fmt::Display for HandBackError {
 }
 
 impl std::error::Error for HandBackError {}
+
+impl fmt::Display for RootsDirectoryError {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(
+            "the repair is complete, but the node's directories have different owners",
+        )?;
+        for (path, owner) in &self.0 {
+            write!(
+                formatter,
+                "\n{} belongs to root. Unless the service runs as root, run {} before the start",
+                path.display(),
+                owner.chown_command(path)
+            )?;
+        }
+        Ok(())
+    }
+}
+
+impl std::error::Error for RootsDirectoryError {}

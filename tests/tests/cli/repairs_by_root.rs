@@ -142,6 +142,26 @@ fn restore_that_links_roots_backup_leaves_it_to_root_and_prints_the_chown_as_roo
 }
 
 #[test]
+fn repair_in_a_directory_of_roots_prints_the_chown_unless_it_is_refused_as_root() {
+    let sandbox = service_with_backup(Sandbox::new());
+    let meta_dir = sandbox.path().join("meta");
+
+    for repair in [&["recover", "--from", "files"][..], &RESTORE] {
+        // As the mount point of a new disk.
+        wipe(sandbox.path(), &["meta"]);
+        fs::create_dir(&meta_dir).unwrap();
+        let refusal = failure_text(&mut as_root(&sandbox, &["restore", "--from", "backups"]));
+        assert!(!refusal.contains("chown"), "{refusal}");
+
+        let failure = failure_text(&mut as_root(&sandbox, repair));
+        assert_eq!(owner(&meta_dir), 0);
+
+        advice::follow(&failure, "chown");
+        assert_eq!(point_count(&sandbox), 1);
+    }
+}
+
+#[test]
 fn new_cluster_leaves_a_replicator_that_its_service_can_start_as_root() {
     let mut cluster = Cluster::new(1);
     run_as_service(&mut cluster.nodes[0].sandbox);

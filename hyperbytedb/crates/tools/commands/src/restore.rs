@@ -113,7 +113,8 @@ fn run_repair(config: &Config, repair: impl FnOnce() -> Result<(), CommandError>
     let directories = [&storage.data_dir, &storage.wal_dir, &storage.meta_dir].map(Path::new);
     let owners = DirectoryOwners::record(&directories);
 
-    let status = report_outcome(repair());
+    let outcome = repair().and_then(|()| owners.check_none_is_roots().map_err(CommandError::from));
+    let status = report_outcome(outcome);
     match owners.hand_back() {
         Ok(()) => status,
         Err(error) => fail(&error),
