@@ -1,5 +1,6 @@
 //! Verifies every file, to find corruption before a query does.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use parquet::arrow::arrow_reader::{ArrowReaderOptions, ParquetRecordBatchReaderBuilder};
@@ -7,7 +8,7 @@ use serde::Serialize;
 
 use super::{CatalogRecords, Inspector};
 use crate::catalog::file::FileEntry;
-use crate::error::Result;
+use crate::error::{Result, StorageError};
 use crate::files::{ReadAt, first_corrupt_offset, mismatch_message};
 use crate::parquet::chunk_reader::FileChunkReader;
 
@@ -92,9 +93,10 @@ impl Inspector {
         };
         let corrupt = |message: String| FileVerdict::Corrupt { message };
         if file.crc32c.is_empty() {
-            return Ok(Some(match read_all(reader) {
+            return Ok(Some(match read_all(&self.store.path(&file.path), reader) {
                 Ok(()) => FileVerdict::Readable,
-                Err(message) => corrupt(message),
+                Err(StorageError::CorruptFile { message, .. }) => corrupt(message),
+                Err(error) => unreadable(error.to_string()),
             }));
         }
         Ok(Some(
@@ -108,15 +110,18 @@ impl Inspector {
 }
 
 /// Decodes all rows.
-fn read_all(file: Arc<dyn ReadAt>) -> std::result::Result<(), String> {
-    let chunks = FileChunkReader::new(file).map_err(|error| error.to_string())?;
+fn read_all(path: &Path, file: Arc<dyn ReadAt>) -> Result<()> {
+    let chunks = FileChunkReader::new(file)
+        .map_err(|error| StorageError::io("cannot read file", path, error))?;
+    let read_error = chunks.read_error().clone();
+
     // The library panics on a corrupt Arrow schema.
     let options = ArrowReaderOptions::new().with_skip_arrow_metadata(true);
     let reader = ParquetRecordBatchReaderBuilder::try_new_with_options(chunks, options)
         .and_then(|builder| builder.build())
-        .map_err(|error| error.to_string())?;
+        .map_err(|error| read_error.to_storage_error(path, error))?;
     for batch in reader {
-        batch.map_err(|error| error.to_string())?;
+        batch.map_err(|error| read_error.to_storage_error(path, error))?;
     }
     Ok(())
 }

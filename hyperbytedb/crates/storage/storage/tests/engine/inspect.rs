@@ -130,6 +130,26 @@ fn file_not_in_the_catalog_is_reported_as_an_orphan_unless_it_is_recent() {
 }
 
 #[test]
+fn read_error_in_a_file_without_checksums_is_no_corruption() {
+    let directory = copy_fixture("format-1");
+    drop(Engine::open(EngineConfig::in_directory(directory.path())).unwrap());
+    let (inspector, _scratch) = open_inspector(directory.path());
+    let file = verify_files(&inspector).remove(0);
+    assert_eq!(file.verdict, FileVerdict::Readable);
+
+    // A directory can be opened, and then fails every read. Its entry gives it a length on any file system.
+    let path = directory.path().join("data").join(&file.path);
+    fs::remove_file(&path).unwrap();
+    fs::create_dir_all(path.join("longer than a footer")).unwrap();
+
+    let verdict = verify_files(&inspector).remove(0).verdict;
+    assert!(
+        matches!(verdict, FileVerdict::Unreadable { .. }),
+        "{verdict:?}"
+    );
+}
+
+#[test]
 fn files_without_checksums_are_verified_by_reading() {
     let directory = copy_fixture("format-1");
     let config = EngineConfig::in_directory(directory.path());
