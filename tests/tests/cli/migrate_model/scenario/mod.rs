@@ -79,6 +79,10 @@ pub fn run(seed: u64) {
     scenario.populate_old();
     scenario.populate_new();
     scenario.open_migration();
+    // It includes complete runs, which the other seeds may go without.
+    if seed.is_multiple_of(2) {
+        scenario.recreate_copied_database();
+    }
     for _ in 0..STEPS {
         scenario.step();
     }

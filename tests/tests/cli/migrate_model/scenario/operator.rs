@@ -9,12 +9,15 @@ use process_tests::node::kill_and_reap;
 use process_tests::wait;
 
 use super::live::{current_second, wait_for_next_second};
-use super::{OLD_ADMIN, Scenario};
-use crate::migrate_model::change::{Change, PolicyChange};
+use super::{OLD_ADMIN, Scenario, create_database};
+use crate::migrate_model::change::{AUTOGEN, Change, PolicyChange};
 use crate::migrate_model::generate::DATABASES;
 use crate::migrate_model::ledger::Ledger;
 use crate::migrate_model::session::CommandOutcome;
 use crate::migrate_model::state::Values;
+
+/// A database that the random changes do not touch, so that it is certain when a run must be refused.
+const AGENT_DATABASE: &str = "agent";
 
 /// Ways to leave something out of the last run.
 const NARROW_OPTIONS: [&[&str]; 4] = [
@@ -122,6 +125,38 @@ impl Scenario {
         if skips_users || outcome.status != Some(3) {
             outcome.assert_success();
         }
+    }
+
+    /// An agent creates a copied database again. A run must be refused and keep the copy, until it names the database.
+    pub fn recreate_copied_database(&mut self) {
+        let url = self.old().client.url().to_string();
+        let options = ["--skip", "users"];
+        let databases = [AGENT_DATABASE.to_string()];
+        self.start_agent();
+        self.run_and_replace_copies(&url, &options).assert_success();
+        let copy = self.values_in(&databases);
+        assert!(!copy.is_empty());
+
+        self.apply_old(Change::DropDatabase(AGENT_DATABASE.to_string()));
+        self.start_agent();
+        let (mut run, _) = self.run_command(&url, &options);
+        let outcome = self.execute(&mut run);
+        assert_eq!(
+            self.recreated_databases(&outcome),
+            [AGENT_DATABASE],
+            "{}",
+            outcome.text
+        );
+        assert_eq!(self.values_in(&databases), copy);
+
+        self.last_source_second = current_second();
+        self.run_and_replace_copies(&url, &options).assert_success();
+    }
+
+    fn start_agent(&mut self) {
+        self.apply_old(create_database(AGENT_DATABASE));
+        let write = self.generator.write(AGENT_DATABASE, AUTOGEN, 6);
+        self.apply_old(write);
     }
 
     pub fn run_from_outdated_backup(&mut self) {
@@ -250,6 +285,7 @@ impl Scenario {
         };
         let names: Vec<&str> = DATABASES
             .into_iter()
+            .chain([AGENT_DATABASE])
             .filter(|name| refusal.contains(&format!("{name:?}")))
             .collect();
 
