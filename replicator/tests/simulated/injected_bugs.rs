@@ -55,7 +55,7 @@ impl InjectedBug {
     /// A seed that has detected the bug. A change to the replicator may alter its run, which only costs a search.
     pub fn known_seed(self) -> u64 {
         match self {
-            Self::Deletes => 7,
+            Self::Deletes => 15,
             Self::Purges => 28,
             Self::Ties => 29,
             Self::Clocks => 2,
