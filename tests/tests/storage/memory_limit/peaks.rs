@@ -8,7 +8,7 @@ use std::fs;
 
 use process_tests::client::url_encode;
 use process_tests::random::{self, SeededRng};
-use process_tests::{Client, Node, Sandbox, setting};
+use process_tests::{Client, Node, Sandbox, setting, wait};
 
 use self::cases::{Case, Format, Outcome, SHAPES, Shape};
 use super::load::DATABASE;
@@ -93,7 +93,9 @@ fn check_compaction(sandbox: &Sandbox, shape: Shape) -> Option<String> {
     let compact = || client.send("POST", "/api/v1/compact", &[], r#"{"wait_secs": 50}"#);
     let (reply, growth_mib) = measure(&node, compact);
     assert_eq!(reply.unwrap().status, 200);
-    assert_eq!(sandbox.data_files(".parquet").len(), 1);
+    wait::until("the merged files are removed", QUERY_TIMEOUT, || {
+        (sandbox.data_files(".parquet").len() == 1).then_some(())
+    });
     node.kill();
 
     let report = format!("{growth_mib} MiB: compaction of {shape:?}");
