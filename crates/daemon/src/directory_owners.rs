@@ -44,14 +44,14 @@ struct Owner {
 }
 
 struct OwnedDirectory {
-    place: Place,
+    location: DirectoryLocation,
     owner: Owner,
     /// The entries that others than the owner had before the repair.
     foreign: HashSet<EntryState>,
 }
 
 /// Where a directory is, or will be created.
-struct Place {
+struct DirectoryLocation {
     /// The directory, or else its nearest ancestor that exists.
     base: File,
     base_owner: Owner,
@@ -81,25 +81,25 @@ impl DirectoryOwners {
         }
 
         // The repair itself reports a directory that cannot be opened.
-        let places: Vec<Place> = directories
+        let locations: Vec<DirectoryLocation> = directories
             .iter()
-            .filter_map(|directory| Place::find(directory).ok())
+            .filter_map(|directory| DirectoryLocation::find(directory).ok())
             .collect();
-        let service = places
+        let service = locations
             .iter()
-            .find(|place| place.missing_entry.is_none() && place.base_owner.user != ROOT)
-            .map(|place| place.base_owner);
+            .find(|location| location.missing_entry.is_none() && location.base_owner.user != ROOT)
+            .map(|location| location.base_owner);
 
         let mut owners = Self::default();
-        for place in places {
+        for location in locations {
             let owner = match service {
-                Some(service) if place.missing_entry.is_some() => service,
-                _ => place.base_owner,
+                Some(service) if location.missing_entry.is_some() => service,
+                _ => location.base_owner,
             };
             if owner.user != ROOT {
-                owners.owned.push(OwnedDirectory::record(place, owner));
+                owners.owned.push(OwnedDirectory::record(location, owner));
             } else if let Some(service) = service {
-                owners.roots.push((place.path, service));
+                owners.roots.push((location.path, service));
             }
         }
         owners
@@ -125,7 +125,7 @@ impl DirectoryOwners {
         let mut failures = Vec::new();
         for directory in self.owned {
             if let Err(error) = directory.hand_back() {
-                failures.push((directory.place.path, directory.owner, error));
+                failures.push((directory.location.path, directory.owner, error));
             }
         }
 
@@ -140,10 +140,10 @@ impl DirectoryOwners {
 }
 
 impl OwnedDirectory {
-    fn record(place: Place, owner: Owner) -> Self {
+    fn record(location: DirectoryLocation, owner: Owner) -> Self {
         let mut foreign = HashSet::new();
         // A damaged disk must not prevent its repair. An error that lasts is reported afterwards.
-        let _ignored = place.walk(&mut |_, metadata| {
+        let _ignored = location.walk(&mut |_, metadata| {
             if metadata.uid() != owner.user {
                 foreign.insert(EntryState::new(metadata));
             }
@@ -151,7 +151,7 @@ impl OwnedDirectory {
         });
 
         Self {
-            place,
+            location,
             owner,
             foreign,
         }
@@ -161,7 +161,7 @@ impl OwnedDirectory {
         let user = Some(Uid::from_raw(self.owner.user));
         let group = Some(Gid::from_raw(self.owner.group));
 
-        self.place.walk(&mut |entry, metadata| {
+        self.location.walk(&mut |entry, metadata| {
             if metadata.uid() == self.owner.user
                 || self.foreign.contains(&EntryState::new(metadata))
             {
@@ -181,7 +181,7 @@ impl OwnedDirectory {
     }
 }
 
-impl Place {
+impl DirectoryLocation {
     /// Follows the links in the configured path itself, as the service does.
     fn find(directory: &Path) -> io::Result<Self> {
         let directory = path::absolute(directory)?;
