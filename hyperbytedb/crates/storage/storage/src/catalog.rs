@@ -14,6 +14,7 @@ use crate::catalog::applied::{AppliedResult, LastApplied};
 use crate::catalog::commits::CommitCounter;
 use crate::catalog::database::Database;
 use crate::catalog::file::FileEntry;
+use crate::catalog::kind::RecordKind;
 use crate::catalog::marks::RecentMarks;
 use crate::catalog::record::{ColumnDef, LastRun, TableName, Tombstone, User};
 use crate::clock::Version;
@@ -34,6 +35,7 @@ pub mod corruption;
 pub mod database;
 pub mod digests;
 pub mod file;
+mod kind;
 mod marks;
 pub mod membership;
 pub mod migration;
@@ -56,50 +58,6 @@ mod upgrade;
 
 pub use transaction::CatalogTransaction;
 use transaction::{database_key, encode, table_key, with_number};
-
-const POSITION: u8 = b'p';
-const DATABASE: u8 = b'd';
-const TABLE: u8 = b't';
-const SERIES: u8 = b's';
-const FILE: u8 = b'f';
-const TOMBSTONE: u8 = b'x';
-const USER: u8 = b'u';
-const GARBAGE: u8 = b'g';
-const LAST_RUN: u8 = b'c';
-const BACKFILL: u8 = b'b';
-const FORMAT: u8 = b'v';
-const IDENTITY: u8 = b'i';
-const APPLIED: u8 = b'a';
-const RESULT: u8 = b'q';
-const WATERMARKS: u8 = b'w';
-const SYNCING: u8 = b'y';
-const NEW: u8 = b'n';
-const DIGESTS: u8 = b'h';
-const COMMITS: u8 = b'm';
-const CLOCK: u8 = b'k';
-const RENAME: u8 = b'r';
-const MIGRATION: u8 = b'o';
-const VERIFIED: u8 = b'e';
-const CORRUPTION: u8 = b'j';
-const FENCE: u8 = b'z';
-const RUNS_SETTLED: u8 = b'l';
-const VERSION_CEILING: u8 = b'C';
-const ORGANIZATION: u8 = b'O';
-const TOKEN: u8 = b'T';
-const MAPPING: u8 = b'M';
-const TASK: u8 = b'K';
-const STREAMS: u8 = b'S';
-const SECRETS: u8 = b'X';
-const LOST_FILE: u8 = b'L';
-const UNDELIVERED: u8 = b'U';
-const UNTRUSTED: u8 = b'R';
-const LOSS_WARNING: u8 = b'W';
-const FIRST_WRITE: u8 = b'F';
-const NEWEST_MARKS: u8 = b'N';
-const EXPORT_MARK: u8 = b'E';
-const MIRROR_MARK: u8 = b'B';
-const PEER_RUNS: u8 = b'P';
-const LINEAGE: u8 = b'G';
 
 /// The base format of the records. Version 1 kept tombstones below tables, and did not record its format.
 const FORMAT_BASE: u64 = 2;
@@ -327,8 +285,17 @@ impl Catalog {
         }
     }
 
+    /// Visits the key and the value of each record of a kind, in the order of the keys.
+    fn scan_kind(
+        &self,
+        kind: RecordKind,
+        visit: impl FnMut(&[u8], &[u8]) -> Result<()>,
+    ) -> Result<()> {
+        self.kv.scan_prefix(&kind.key(), visit)
+    }
+
     fn format(&self) -> Result<u64> {
-        match self.kv.get(&[FORMAT])? {
+        match self.kv.get(&RecordKind::Format.key())? {
             Some(value) => decode("the catalog's format", &value),
             None => Ok(1),
         }
@@ -365,12 +332,15 @@ impl Catalog {
         let mut commits = self.commits.lock();
         let format = transaction.format;
         if format > FORMAT_BASE && format > self.format()? {
-            transaction.put([FORMAT], &format);
+            transaction.put(RecordKind::Format.key(), &format);
         }
         let identity = transaction.identity;
         let mut batch = transaction.into_batch()?;
 
-        batch.put([COMMITS], encode(&commits.next_number(identity))?);
+        batch.put(
+            RecordKind::Commits.key(),
+            encode(&commits.next_number(identity))?,
+        );
         let mut marks = self.marks.lock();
         let next_marks = marks.add_to(&mut batch)?;
         self.kv.write(batch, true)?;
@@ -391,7 +361,7 @@ impl Catalog {
     /// # Errors
     /// When the record cannot be read.
     pub fn flush_position(&self) -> Result<FlushPosition> {
-        match self.kv.get(&[POSITION])? {
+        match self.kv.get(&RecordKind::Position.key())? {
             None => Ok(FlushPosition::default()),
             Some(value) => decode("the flushed position", &value),
         }
@@ -402,7 +372,7 @@ impl Catalog {
     /// # Errors
     /// When the record cannot be read.
     pub fn identity(&self) -> Result<Option<CatalogIdentity>> {
-        let record = self.kv.get(&[IDENTITY])?;
+        let record = self.kv.get(&RecordKind::Identity.key())?;
         record
             .map(|value| decode("the identity", &value))
             .transpose()
@@ -413,7 +383,7 @@ impl Catalog {
     /// # Errors
     /// When the record cannot be read.
     pub fn watermarks(&self) -> Result<Watermarks> {
-        let Some(value) = self.kv.get(&[WATERMARKS])? else {
+        let Some(value) = self.kv.get(&RecordKind::Watermarks.key())? else {
             return Ok(Watermarks::default());
         };
         let list: Vec<WalWatermark> = decode("the watermarks", &value)?;
@@ -425,7 +395,7 @@ impl Catalog {
     /// # Errors
     /// When the record cannot be read.
     pub fn is_new(&self) -> Result<bool> {
-        Ok(self.kv.get(&[NEW])?.is_some())
+        Ok(self.kv.get(&RecordKind::New.key())?.is_some())
     }
 
     /// The last applied change of the Raft log, and the results of the most recent changes.
@@ -433,12 +403,12 @@ impl Catalog {
     /// # Errors
     /// When a record cannot be read.
     pub fn applied(&self) -> Result<(LastApplied, Vec<AppliedResult>)> {
-        let applied = match self.kv.get(&[APPLIED])? {
+        let applied = match self.kv.get(&RecordKind::Applied.key())? {
             Some(value) => decode("the applied change", &value)?,
             None => LastApplied::default(),
         };
         let mut results = Vec::new();
-        self.kv.scan_prefix(&[RESULT], |_, value| {
+        self.scan_kind(RecordKind::Result, |_, value| {
             results.push(decode("a result", value)?);
             Ok(())
         })?;
@@ -449,12 +419,12 @@ impl Catalog {
     /// When a record cannot be read.
     pub fn databases(&self) -> Result<Vec<Database>> {
         let mut databases = Vec::new();
-        self.kv.scan_prefix(&[DATABASE], |_, value| {
+        self.scan_kind(RecordKind::Database, |_, value| {
             databases.push(decode::<Database>("a database", value)?);
             Ok(())
         })?;
         for database in &mut databases {
-            let prefix = database_key(RENAME, database.stored_name());
+            let prefix = database_key(RecordKind::Rename, database.stored_name());
             self.kv.scan_prefix(&prefix, |_, value| {
                 database.measurement_names.push(decode("a rename", value)?);
                 Ok(())
@@ -469,7 +439,7 @@ impl Catalog {
     /// # Errors
     /// When the record cannot be read.
     pub fn clock(&self) -> Result<Option<ClockRecord>> {
-        let record = self.kv.get(&[CLOCK])?;
+        let record = self.kv.get(&RecordKind::Clock.key())?;
         record.map(|value| decode("the clock", &value)).transpose()
     }
 
@@ -479,7 +449,7 @@ impl Catalog {
     /// When a record cannot be read.
     pub fn users(&self) -> Result<Vec<User>> {
         let mut users: Vec<User> = Vec::new();
-        self.kv.scan_prefix(&[USER], |_, value| {
+        self.scan_kind(RecordKind::User, |_, value| {
             users.push(decode("a user", value)?);
             Ok(())
         })?;
@@ -494,7 +464,7 @@ impl Catalog {
     pub fn last_runs(&self) -> Result<Vec<LastRun>> {
         let description = "a continuous query's last run";
         let mut runs = Vec::new();
-        self.kv.scan_prefix(&[LAST_RUN], |key, value| {
+        self.scan_kind(RecordKind::LastRun, |key, value| {
             let names = split_name(&key[1..]);
             let names = names.and_then(|(database, rest)| Some((database, split_name(rest)?.0)));
             let (database, name) = names.ok_or_else(|| truncated_key_error(description))?;
@@ -514,7 +484,7 @@ impl Catalog {
     /// When a record cannot be read.
     pub fn file_paths(&self) -> Result<Vec<String>> {
         let mut paths = Vec::new();
-        self.kv.scan_prefix(&[FILE], |_, value| {
+        self.scan_kind(RecordKind::File, |_, value| {
             paths.push(decode::<FileEntry>("a data file", value)?.path);
             Ok(())
         })?;
@@ -528,7 +498,7 @@ impl Catalog {
     /// When a record cannot be read.
     pub fn garbage_paths(&self) -> Result<Vec<String>> {
         let mut paths = Vec::new();
-        self.kv.scan_prefix(&[GARBAGE], |key, value| {
+        self.scan_kind(RecordKind::Garbage, |key, value| {
             paths.push(decode_garbage(key, value)?.path);
             Ok(())
         })?;
@@ -544,23 +514,23 @@ impl Catalog {
             let (table, _) = split_table_key(key).ok_or_else(|| truncated_key_error("a table"))?;
             Ok::<TableName, StorageError>(table)
         };
-        self.kv.scan_prefix(&[TABLE], |key, value| {
+        self.scan_kind(RecordKind::Table, |key, value| {
             let table = table_name(key)?;
             let record = decode(&table.measurement, value)?;
             visitor.visit_table(table, record)
         })?;
         self.visit_series(visitor)?;
-        self.kv.scan_prefix(&[FILE], |key, value| {
+        self.scan_kind(RecordKind::File, |key, value| {
             let table = table_name(key)?;
             let file = decode(&table.measurement, value)?;
             visitor.visit_file(table, file)
         })?;
-        self.kv.scan_prefix(&[TOMBSTONE], |key, value| {
+        self.scan_kind(RecordKind::Tombstone, |key, value| {
             let (database, _) =
                 split_name(&key[1..]).ok_or_else(|| truncated_key_error("a delete"))?;
             visitor.visit_tombstone(database, decode("a delete", value)?)
         })?;
-        self.kv.scan_prefix(&[GARBAGE], |key, value| {
+        self.scan_kind(RecordKind::Garbage, |key, value| {
             visitor.visit_garbage(decode_garbage(key, value)?)
         })
     }

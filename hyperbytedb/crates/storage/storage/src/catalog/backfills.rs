@@ -8,23 +8,25 @@
 use std::collections::{HashMap, HashSet};
 
 use super::database::Database;
+use super::kind::RecordKind;
 use super::record::Backfill;
 use super::transaction::{database_key, query_key};
-use super::{BACKFILL, Catalog, CatalogTransaction, decode};
+use super::{Catalog, CatalogTransaction, decode};
 use crate::error::Result;
 
 impl CatalogTransaction {
     pub fn put_backfill(&mut self, database: &str, backfill: &Backfill) {
-        let key = query_key(BACKFILL, database, &backfill.query);
+        let key = query_key(RecordKind::Backfill, database, &backfill.query);
         self.put(key, backfill);
     }
 
     pub fn remove_backfill(&mut self, database: &str, query: &str) {
-        self.batch.delete(query_key(BACKFILL, database, query));
+        self.batch
+            .delete(query_key(RecordKind::Backfill, database, query));
     }
 
     pub fn remove_backfills(&mut self, database: &str) {
-        self.remove_prefix(&database_key(BACKFILL, database));
+        self.remove_prefix(&database_key(RecordKind::Backfill, database));
     }
 }
 
@@ -37,15 +39,15 @@ impl Catalog {
         let mut latest: HashMap<_, _> = inline
             .map(|backfill| (backfill.query.clone(), backfill))
             .collect();
-        self.kv
-            .scan_prefix(&database_key(BACKFILL, &database.name), |_, value| {
-                let backfill: Backfill = decode("a backfill", value)?;
-                // Ignore the records of dropped queries, which older releases leave behind.
-                if queries.contains(&backfill.query) {
-                    latest.insert(backfill.query.clone(), backfill);
-                }
-                Ok(())
-            })?;
+        let prefix = database_key(RecordKind::Backfill, &database.name);
+        self.kv.scan_prefix(&prefix, |_, value| {
+            let backfill: Backfill = decode("a backfill", value)?;
+            // Ignore the records of dropped queries, which older releases leave behind.
+            if queries.contains(&backfill.query) {
+                latest.insert(backfill.query.clone(), backfill);
+            }
+            Ok(())
+        })?;
         database.backfills.extend(latest.into_values());
         database.backfills.sort_by_key(|backfill| backfill.created);
         Ok(())

@@ -4,7 +4,8 @@
 use std::path::Path;
 use std::sync::Arc;
 
-use super::{COMMITS, Catalog, CatalogIdentity, IDENTITY, decode};
+use super::kind::RecordKind;
+use super::{Catalog, CatalogIdentity, decode};
 use crate::error::{RepairSource, Result, StorageError};
 use crate::ids::CatalogId;
 use crate::kv::{KvPurpose, KvStore};
@@ -28,11 +29,11 @@ impl CommitCounter {
     /// # Errors
     /// When a record cannot be read.
     pub fn load(kv: &KvStore) -> Result<Self> {
-        let identity = kv.get(&[IDENTITY])?;
+        let identity = kv.get(&RecordKind::Identity.key())?;
         let identity: Option<CatalogIdentity> = identity
             .map(|value| decode("the identity", &value))
             .transpose()?;
-        let count = match kv.get(&[COMMITS])? {
+        let count = match kv.get(&RecordKind::Commits.key())? {
             Some(value) => decode("the count of transactions", &value)?,
             // Earlier versions did not count.
             None => 0,

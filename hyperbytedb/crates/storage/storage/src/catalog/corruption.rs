@@ -3,8 +3,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::kind::RecordKind;
 use super::transaction::database_key;
-use super::{CORRUPTION, Catalog, CatalogTransaction, decode, split_name, truncated_key_error};
+use super::{Catalog, CatalogTransaction, decode, split_name, truncated_key_error};
 use crate::error::Result;
 
 /// The reason for a file whose series are not in the catalog, because a recovery could not read it. It is stored, and
@@ -49,7 +50,7 @@ pub struct FileState {
 impl CatalogTransaction {
     /// Records the corruption of the file at a path, or removes the record.
     pub fn set_corruption(&mut self, path: &str, corruption: Option<&Corruption>) {
-        let key = database_key(CORRUPTION, path);
+        let key = database_key(RecordKind::Corruption, path);
         match corruption {
             Some(corruption) => self.put(key, corruption),
             None => self.batch.delete(key),
@@ -65,7 +66,7 @@ impl Catalog {
     pub fn corruptions(&self) -> Result<Vec<(String, Corruption)>> {
         let description = "a corrupt file";
         let mut corruptions = Vec::new();
-        self.kv.scan_prefix(&[CORRUPTION], |key, value| {
+        self.scan_kind(RecordKind::Corruption, |key, value| {
             let (path, _) =
                 split_name(&key[1..]).ok_or_else(|| truncated_key_error(description))?;
             corruptions.push((path.to_string(), decode(description, value)?));

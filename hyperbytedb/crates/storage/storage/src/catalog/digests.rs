@@ -2,7 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Catalog, CatalogTransaction, DIGESTS, decode, table_key, with_number};
+use super::kind::RecordKind;
+use super::{Catalog, CatalogTransaction, decode, table_key, with_number};
 use crate::catalog::record::TableName;
 use crate::error::Result;
 
@@ -40,7 +41,7 @@ pub struct FileDigests {
 
 impl CatalogTransaction {
     pub fn put_digests(&mut self, table: &TableName, file_id: u64, sums: &FileDigests) {
-        let key = with_number(table_key(DIGESTS, table), file_id);
+        let key = with_number(table_key(RecordKind::Digests, table), file_id);
         self.put(key, sums);
     }
 }
@@ -53,7 +54,7 @@ impl Catalog {
     pub fn file_digests(&self, table: &TableName, file_id: u64) -> Result<Option<FileDigests>> {
         let record = self
             .kv
-            .get(&with_number(table_key(DIGESTS, table), file_id))?;
+            .get(&with_number(table_key(RecordKind::Digests, table), file_id))?;
         let decoded = record.map(|value| decode("the digests of a file", &value));
         decoded.transpose()
     }

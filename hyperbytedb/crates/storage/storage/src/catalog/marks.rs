@@ -11,10 +11,9 @@ use std::time::SystemTime;
 use ownership::Mark;
 use rocksdb::WriteBatch;
 
+use super::kind::RecordKind;
 use super::transaction::{encode, with_number};
-use super::{
-    Catalog, CatalogTransaction, EXPORT_MARK, LINEAGE, MIRROR_MARK, NEWEST_MARKS, PEER_RUNS, decode,
-};
+use super::{Catalog, CatalogTransaction, decode};
 use crate::error::Result;
 use crate::ids::CatalogId;
 use crate::kv::KvStore;
@@ -38,7 +37,7 @@ pub(super) struct RecentMarks {
 impl RecentMarks {
     pub fn load(kv: &KvStore) -> Result<Self> {
         // It is unknown whether the previous process has handed them out.
-        let handed_out: Vec<Mark> = match kv.get(&[NEWEST_MARKS])? {
+        let handed_out: Vec<Mark> = match kv.get(&RecordKind::NewestMarks.key())? {
             Some(value) => decode("the newest marks", &value)?,
             None => Vec::new(),
         };
@@ -52,13 +51,13 @@ impl RecentMarks {
     /// Adds a new mark to a commit, and returns the state that applies once it has succeeded.
     pub fn add_to(&self, batch: &mut WriteBatch) -> Result<Self> {
         for mark in &self.handed_out {
-            batch.put(mark_key(EXPORT_MARK, *mark), []);
+            batch.put(mark_key(RecordKind::ExportMark, *mark), []);
         }
 
         // A commit that fails may still reach the disk, while the previous mark continues to be handed out.
         let mark = random_mark();
         let newest: Vec<Mark> = [mark].into_iter().chain(self.newest).collect();
-        batch.put([NEWEST_MARKS], encode(&newest)?);
+        batch.put(RecordKind::NewestMarks.key(), encode(&newest)?);
         Ok(Self {
             newest: Some(mark),
             handed_out: Vec::new(),
@@ -81,8 +80,8 @@ fn random_mark() -> Mark {
     Mark(getrandom::u64().unwrap_or_default() ^ now.as_nanos() as u64)
 }
 
-fn mark_key(kind: u8, mark: Mark) -> Vec<u8> {
-    with_number(vec![kind], mark.0)
+fn mark_key(kind: RecordKind, mark: Mark) -> Vec<u8> {
+    with_number(kind.key(), mark.0)
 }
 
 impl Catalog {
@@ -106,9 +105,12 @@ impl Catalog {
     pub fn knows_mark(&self, mark: Mark) -> Result<bool> {
         // A commit moves marks from the memory to the disk, so they are looked up in this order.
         let is_recent = self.marks.lock().handed_out.contains(&mark);
-        Ok(is_recent
-            || self.kv.get(&mark_key(EXPORT_MARK, mark))?.is_some()
-            || self.kv.get(&mark_key(MIRROR_MARK, mark))?.is_some())
+        let is_stored = |kind| {
+            self.kv
+                .get(&mark_key(kind, mark))
+                .map(|record| record.is_some())
+        };
+        Ok(is_recent || is_stored(RecordKind::ExportMark)? || is_stored(RecordKind::MirrorMark)?)
     }
 
     /// Commits a new mark for the mirror. Records `peer_runs` unless it is empty.
@@ -118,9 +120,9 @@ impl Catalog {
     pub fn commit_mirror_mark(&self, now_ms: u64, peer_runs: &[u64]) -> Result<Mark> {
         let mark = random_mark();
         let mut transaction = CatalogTransaction::default();
-        transaction.put(mark_key(MIRROR_MARK, mark), &now_ms);
+        transaction.put(mark_key(RecordKind::MirrorMark, mark), &now_ms);
         if !peer_runs.is_empty() {
-            transaction.put([PEER_RUNS], &peer_runs);
+            transaction.put(RecordKind::PeerRuns.key(), &peer_runs);
         }
         self.commit(transaction)?;
         Ok(mark)
@@ -138,9 +140,9 @@ impl Catalog {
             return Ok(());
         }
 
-        let needed_key = in_bucket.map(|mark| mark_key(MIRROR_MARK, mark));
+        let needed_key = in_bucket.map(|mark| mark_key(RecordKind::MirrorMark, mark));
         let mut transaction = CatalogTransaction::default();
-        self.kv.scan_prefix(&[MIRROR_MARK], |key, value| {
+        self.scan_kind(RecordKind::MirrorMark, |key, value| {
             let time_ms: u64 = decode("a mark of the mirror", value)?;
             let is_expired = now_ms.saturating_sub(time_ms) > MIRROR_MARK_LIFETIME_MS;
             if time_ms < MIN_MARK_TIME_MS {
@@ -160,7 +162,7 @@ impl Catalog {
     /// # Errors
     /// When the record cannot be read.
     pub fn peer_runs(&self) -> Result<Vec<u64>> {
-        let record = self.kv.get(&[PEER_RUNS])?;
+        let record = self.kv.get(&RecordKind::PeerRuns.key())?;
         record.map_or(Ok(Vec::new()), |value| decode("the peers' runs", &value))
     }
 
@@ -169,7 +171,7 @@ impl Catalog {
     /// # Errors
     /// When a record cannot be read.
     pub fn lineage(&self) -> Result<Option<CatalogId>> {
-        match self.kv.get(&[LINEAGE])? {
+        match self.kv.get(&RecordKind::Lineage.key())? {
             Some(value) => decode("the lineage", &value).map(Some),
             None => Ok(self.identity()?.map(|identity| identity.catalog_id)),
         }
@@ -179,7 +181,7 @@ impl Catalog {
 impl CatalogTransaction {
     pub fn put_lineage(&mut self, lineage: Option<CatalogId>) {
         if let Some(lineage) = lineage {
-            self.put([LINEAGE], &lineage);
+            self.put(RecordKind::Lineage.key(), &lineage);
         }
     }
 }
@@ -203,13 +205,13 @@ mod tests {
         catalog.commit(CatalogTransaction::default()).unwrap();
     }
 
-    fn count_records(catalog: &Catalog, kind: u8) -> usize {
+    fn count_records(catalog: &Catalog, kind: RecordKind) -> usize {
         let mut count = 0;
         let visit = |_: &[u8], _: &[u8]| {
             count += 1;
             Ok(())
         };
-        catalog.kv.scan_prefix(&[kind], visit).unwrap();
+        catalog.scan_kind(kind, visit).unwrap();
         count
     }
 
@@ -241,7 +243,7 @@ mod tests {
 
         (0..10).for_each(|_| commit(&catalog));
         assert_ne!(catalog.hand_out_mark().unwrap(), first);
-        assert_eq!(count_records(&catalog, EXPORT_MARK), 1);
+        assert_eq!(count_records(&catalog, RecordKind::ExportMark), 1);
     }
 
     #[test]
@@ -274,7 +276,7 @@ mod tests {
         let catalog = open(directory.path());
         let mut earlier = CatalogTransaction::default();
         for number in 0..MARKS {
-            earlier.put(mark_key(MIRROR_MARK, Mark(number)), &number);
+            earlier.put(mark_key(RecordKind::MirrorMark, Mark(number)), &number);
         }
         catalog.commit(earlier).unwrap();
 
@@ -283,7 +285,7 @@ mod tests {
                 .expire_mirror_marks(NOW_MS + day * DAY_MS, None)
                 .unwrap();
             assert_eq!(
-                count_records(&catalog, MIRROR_MARK) as u64,
+                count_records(&catalog, RecordKind::MirrorMark) as u64,
                 expected,
                 "day {day}"
             );

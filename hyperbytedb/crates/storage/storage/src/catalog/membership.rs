@@ -1,9 +1,8 @@
 //! The records about this node's place in its cluster. Unlike the schema, they differ between nodes. Earlier releases
 //! ignore those that they do not know, so the catalog's format stays the same.
 
-use super::{
-    Catalog, CatalogTransaction, FENCE, FIRST_WRITE, RUNS_SETTLED, VERSION_CEILING, decode,
-};
+use super::kind::RecordKind;
+use super::{Catalog, CatalogTransaction, decode};
 use crate::clock::Version;
 use crate::error::Result;
 
@@ -13,7 +12,7 @@ impl Catalog {
     /// # Errors
     /// When the record cannot be read.
     pub fn fence(&self) -> Result<Option<String>> {
-        let record = self.kv.get(&[FENCE])?;
+        let record = self.kv.get(&RecordKind::Fence.key())?;
         record.map(|value| decode("the fence", &value)).transpose()
     }
 
@@ -22,7 +21,7 @@ impl Catalog {
     /// # Errors
     /// When the record cannot be read.
     pub fn first_write(&self) -> Result<Option<Version>> {
-        let record = self.kv.get(&[FIRST_WRITE])?;
+        let record = self.kv.get(&RecordKind::FirstWrite.key())?;
         record
             .map(|value| decode("the first write", &value))
             .transpose()
@@ -33,7 +32,7 @@ impl Catalog {
     /// # Errors
     /// When the record cannot be read.
     pub fn runs_settled_ns(&self) -> Result<i64> {
-        let record = self.kv.get(&[RUNS_SETTLED])?;
+        let record = self.kv.get(&RecordKind::RunsSettled.key())?;
         record.map_or(Ok(0), |value| decode("the settled runs", &value))
     }
 
@@ -42,7 +41,7 @@ impl Catalog {
     /// # Errors
     /// When the record cannot be read.
     pub fn version_ceiling(&self) -> Result<Version> {
-        let record = self.kv.get(&[VERSION_CEILING])?;
+        let record = self.kv.get(&RecordKind::VersionCeiling.key())?;
         record.map_or(Ok(Version::ZERO), |value| {
             decode("the version ceiling", &value)
         })
@@ -52,23 +51,23 @@ impl Catalog {
 impl CatalogTransaction {
     pub fn put_fence(&mut self, fence: Option<&str>) {
         match fence {
-            Some(fence) => self.put([FENCE], &fence),
-            None => self.batch.delete([FENCE]),
+            Some(fence) => self.put(RecordKind::Fence.key(), &fence),
+            None => self.batch.delete(RecordKind::Fence.key()),
         }
     }
 
     pub fn put_first_write(&mut self, version: Option<Version>) {
         match version {
-            Some(version) => self.put([FIRST_WRITE], &version),
-            None => self.batch.delete([FIRST_WRITE]),
+            Some(version) => self.put(RecordKind::FirstWrite.key(), &version),
+            None => self.batch.delete(RecordKind::FirstWrite.key()),
         }
     }
 
     pub fn put_version_ceiling(&mut self, ceiling: Version) {
-        self.put([VERSION_CEILING], &ceiling);
+        self.put(RecordKind::VersionCeiling.key(), &ceiling);
     }
 
     pub fn put_runs_settled(&mut self, time_ns: i64) {
-        self.put([RUNS_SETTLED], &time_ns);
+        self.put(RecordKind::RunsSettled.key(), &time_ns);
     }
 }

@@ -18,9 +18,10 @@ use serde::{Deserialize, Serialize};
 
 use super::change::SchemaChange;
 use super::database::PolicyChange;
+use super::kind::RecordKind;
 use super::permission::ResourceId;
 use super::record::Privilege;
-use super::{Catalog, CatalogTransaction, FORMAT_MIGRATION, MIGRATION, VERIFIED, decode};
+use super::{Catalog, CatalogTransaction, FORMAT_MIGRATION, decode};
 use crate::clock::Version;
 use crate::clock::migrated::MigrationVersions;
 use crate::error::{MigrationError, Result};
@@ -272,15 +273,15 @@ impl Migration {
 impl CatalogTransaction {
     pub fn put_migration(&mut self, migration: Option<&Migration>) {
         let Some(migration) = migration else {
-            return self.batch.delete([MIGRATION]);
+            return self.batch.delete(RecordKind::Migration.key());
         };
-        self.put([MIGRATION], migration);
+        self.put(RecordKind::Migration.key(), migration);
         self.format = self.format.max(FORMAT_MIGRATION);
     }
 
     /// Removes what earlier builds recorded about the time ranges that they had verified.
     pub fn remove_verified_ranges(&mut self) {
-        self.remove_prefix(&[VERIFIED]);
+        self.remove_prefix(&RecordKind::Verified.key());
     }
 }
 
@@ -288,7 +289,7 @@ impl Catalog {
     /// # Errors
     /// When the record cannot be read.
     pub fn migration(&self) -> Result<Option<Migration>> {
-        let record = self.kv.get(&[MIGRATION])?;
+        let record = self.kv.get(&RecordKind::Migration.key())?;
         record
             .map(|value| decode("the migration", &value))
             .transpose()

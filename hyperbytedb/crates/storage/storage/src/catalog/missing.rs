@@ -1,6 +1,6 @@
 //! The record of what a cluster node may lack. Any source may add to it. Only a repair or an operator takes from it.
 //!
-//! Earlier releases know only the key `SYNCING`, which is kept up to date for them, and ignore the other keys.
+//! Earlier releases know only the kind `Syncing`, which is kept up to date for them, and ignore the other keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -9,10 +9,9 @@ use points::TimeSpan;
 use serde::{Deserialize, Serialize};
 
 use super::file::FileEntry;
+use super::kind::RecordKind;
 use super::record::TableName;
-use super::{
-    Catalog, CatalogTransaction, LOSS_WARNING, LOST_FILE, SYNCING, UNDELIVERED, UNTRUSTED, decode,
-};
+use super::{Catalog, CatalogTransaction, decode};
 use crate::clock::Version;
 use crate::error::Result;
 use crate::ids::WalId;
@@ -88,26 +87,26 @@ impl Catalog {
     pub fn missing_points(&self) -> Result<(MissingPoints, BTreeSet<TableName>)> {
         let description = "the missing points";
         let mut missing = MissingPoints::default();
-        self.kv.scan_prefix(&[LOST_FILE], |key, value| {
+        self.scan_kind(RecordKind::LostFile, |key, value| {
             let file: Option<FileEntry> = decode(description, value)?;
             let lost = Arc::new(decode(description, &key[1..])?);
             missing.lost.insert(lost, file.map(Arc::new));
             Ok(())
         })?;
-        self.kv.scan_prefix(&[LOSS_WARNING], |key, value| {
+        self.scan_kind(RecordKind::LossWarning, |key, value| {
             let lost = decode(description, &key[1..])?;
             missing.warnings.insert(lost, decode(description, value)?);
             Ok(())
         })?;
-        if let Some(value) = self.kv.get(&[UNDELIVERED])? {
+        if let Some(value) = self.kv.get(&RecordKind::Undelivered.key())? {
             let positions: Vec<((u64, WalId), u64)> = decode(description, &value)?;
             missing.undelivered.extend(positions);
         }
-        if let Some(value) = self.kv.get(&[UNTRUSTED])? {
+        if let Some(value) = self.kv.get(&RecordKind::Untrusted.key())? {
             missing.untrusted_below = decode(description, &value)?;
         }
         let mut tables = BTreeSet::new();
-        match self.kv.get(&[SYNCING])? {
+        match self.kv.get(&RecordKind::Syncing.key())? {
             None => {}
             Some(value) if value.is_empty() => missing.anywhere = true,
             Some(value) => tables = decode(description, &value)?,
@@ -123,46 +122,46 @@ impl CatalogTransaction {
     /// Replaces the record `old` by `new`.
     pub fn put_missing_points(&mut self, old: &MissingPoints, new: &MissingPoints) {
         for lost in old.lost.keys().filter(|lost| !new.lost.contains_key(*lost)) {
-            self.remove_lost(LOST_FILE, lost);
+            self.remove_lost(RecordKind::LostFile, lost);
         }
         for (lost, file) in &new.lost {
             if old.lost.get(lost) != Some(file) {
-                self.put_lost(LOST_FILE, lost, &file.as_deref());
+                self.put_lost(RecordKind::LostFile, lost, &file.as_deref());
             }
         }
         if old.warnings != new.warnings {
             for lost in old.warnings.keys() {
-                self.remove_lost(LOSS_WARNING, lost);
+                self.remove_lost(RecordKind::LossWarning, lost);
             }
             for (lost, path) in &new.warnings {
-                self.put_lost(LOSS_WARNING, lost, path);
+                self.put_lost(RecordKind::LossWarning, lost, path);
             }
         }
         if old.undelivered != new.undelivered {
             let positions: Vec<_> = new.undelivered.iter().collect();
-            self.put([UNDELIVERED], &positions);
+            self.put(RecordKind::Undelivered.key(), &positions);
         }
         if old.untrusted_below != new.untrusted_below {
-            self.put([UNTRUSTED], &new.untrusted_below);
+            self.put(RecordKind::Untrusted.key(), &new.untrusted_below);
         }
         if new.anywhere {
-            self.batch.put([SYNCING], []);
+            self.batch.put(RecordKind::Syncing.key(), []);
         } else if new.lost.is_empty() {
-            self.batch.delete([SYNCING]);
+            self.batch.delete(RecordKind::Syncing.key());
         } else {
-            self.put([SYNCING], &new.tables());
+            self.put(RecordKind::Syncing.key(), &new.tables());
         }
     }
 
-    fn put_lost(&mut self, kind: u8, lost: &LostPoints, value: &impl Serialize) {
+    fn put_lost(&mut self, kind: RecordKind, lost: &LostPoints, value: &impl Serialize) {
         if let Some(name) = self.encode(lost) {
-            self.put([vec![kind], name].concat(), value);
+            self.put([kind.key().to_vec(), name].concat(), value);
         }
     }
 
-    fn remove_lost(&mut self, kind: u8, lost: &LostPoints) {
+    fn remove_lost(&mut self, kind: RecordKind, lost: &LostPoints) {
         if let Some(name) = self.encode(lost) {
-            self.batch.delete([vec![kind], name].concat());
+            self.batch.delete([kind.key().to_vec(), name].concat());
         }
     }
 }

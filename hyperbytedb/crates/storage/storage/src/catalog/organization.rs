@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::bucket::{BucketLabel, NewBucket};
+use super::kind::RecordKind;
 use super::permission::{Permission, ResourceId};
 use super::record::V1Login;
 use super::secret::Secrets;
@@ -16,8 +17,7 @@ use super::stream::Streams;
 use super::task::Task;
 use super::transaction::with_number;
 use super::{
-    Catalog, CatalogTransaction, FORMAT_ORGANIZATION, FORMAT_SECRETS, FORMAT_STREAMS, MAPPING,
-    ORGANIZATION, SECRETS, STREAMS, TASK, TOKEN, decode,
+    Catalog, CatalogTransaction, FORMAT_ORGANIZATION, FORMAT_SECRETS, FORMAT_STREAMS, decode,
 };
 use crate::error::Result;
 
@@ -189,26 +189,30 @@ impl Catalog {
     /// When a record cannot be read.
     pub fn organization(&self) -> Result<Organization> {
         let mut organization = Organization {
-            profile: self.records(ORGANIZATION, "the organization")?.pop(),
-            streams: self.records(STREAMS, "the replication streams")?.pop(),
-            secrets: self.records(SECRETS, "the secrets")?.pop(),
+            profile: self
+                .records(RecordKind::Organization, "the organization")?
+                .pop(),
+            streams: self
+                .records(RecordKind::Streams, "the replication streams")?
+                .pop(),
+            secrets: self.records(RecordKind::Secrets, "the secrets")?.pop(),
             ..Organization::default()
         };
-        for token in self.records::<Token>(TOKEN, "a token")? {
+        for token in self.records::<Token>(RecordKind::Token, "a token")? {
             organization.tokens.insert(token.hash.clone(), token);
         }
-        for mapping in self.records(MAPPING, "a mapping")? {
+        for mapping in self.records(RecordKind::Mapping, "a mapping")? {
             organization.insert_mapping(mapping);
         }
-        for task in self.records::<Task>(TASK, "a task")? {
+        for task in self.records::<Task>(RecordKind::Task, "a task")? {
             organization.tasks.insert(task.id, task);
         }
         Ok(organization)
     }
 
-    fn records<T: DeserializeOwned>(&self, kind: u8, description: &str) -> Result<Vec<T>> {
+    fn records<T: DeserializeOwned>(&self, kind: RecordKind, description: &str) -> Result<Vec<T>> {
         let mut records = Vec::new();
-        self.kv.scan_prefix(&[kind], |_, value| {
+        self.scan_kind(kind, |_, value| {
             records.push(decode(description, value)?);
             Ok(())
         })?;
@@ -219,8 +223,15 @@ impl Catalog {
 impl CatalogTransaction {
     /// Replaces all records of the organization.
     pub fn put_organization(&mut self, organization: &Organization) {
-        for kind in [ORGANIZATION, TOKEN, MAPPING, TASK, STREAMS, SECRETS] {
-            self.remove_prefix(&[kind]);
+        for kind in [
+            RecordKind::Organization,
+            RecordKind::Token,
+            RecordKind::Mapping,
+            RecordKind::Task,
+            RecordKind::Streams,
+            RecordKind::Secrets,
+        ] {
+            self.remove_prefix(&kind.key());
         }
         if let Some(profile) = &organization.profile {
             self.put_profile(profile);
@@ -243,41 +254,46 @@ impl CatalogTransaction {
     }
 
     pub fn put_secrets(&mut self, secrets: &Secrets) {
-        self.put([SECRETS], secrets);
+        self.put(RecordKind::Secrets.key(), secrets);
         self.format = self.format.max(FORMAT_SECRETS);
     }
 
     pub fn put_streams(&mut self, streams: &Streams) {
-        self.put([STREAMS], streams);
+        self.put(RecordKind::Streams.key(), streams);
         self.format = self.format.max(FORMAT_STREAMS);
     }
 
     pub fn put_profile(&mut self, profile: &OrganizationProfile) {
-        self.put([ORGANIZATION], profile);
+        self.put(RecordKind::Organization.key(), profile);
         self.format = self.format.max(FORMAT_ORGANIZATION);
     }
 
     pub fn put_token(&mut self, token: &Token) {
-        self.put(with_number(vec![TOKEN], token.id.0), token);
+        self.put(with_number(RecordKind::Token.key(), token.id.0), token);
     }
 
     pub fn remove_token(&mut self, id: ResourceId) {
-        self.batch.delete(with_number(vec![TOKEN], id.0));
+        self.batch
+            .delete(with_number(RecordKind::Token.key(), id.0));
     }
 
     pub fn put_mapping(&mut self, mapping: &Mapping) {
-        self.put(with_number(vec![MAPPING], mapping.id.0), mapping);
+        self.put(
+            with_number(RecordKind::Mapping.key(), mapping.id.0),
+            mapping,
+        );
     }
 
     pub fn remove_mapping(&mut self, id: ResourceId) {
-        self.batch.delete(with_number(vec![MAPPING], id.0));
+        self.batch
+            .delete(with_number(RecordKind::Mapping.key(), id.0));
     }
 
     pub fn put_task(&mut self, task: &Task) {
-        self.put(with_number(vec![TASK], task.id), task);
+        self.put(with_number(RecordKind::Task.key(), task.id), task);
     }
 
     pub fn remove_task(&mut self, id: u64) {
-        self.batch.delete(with_number(vec![TASK], id));
+        self.batch.delete(with_number(RecordKind::Task.key(), id));
     }
 }

@@ -5,8 +5,9 @@ use std::panic::resume_unwind;
 
 use crossbeam_channel::Sender;
 
+use super::kind::RecordKind;
 use super::record::TableName;
-use super::{Catalog, CatalogVisitor, SERIES, split_table_key, truncated_key_error};
+use super::{Catalog, CatalogVisitor, split_table_key, truncated_key_error};
 use crate::error::{Result, StorageError};
 use crate::series::load::KeyBatch;
 
@@ -51,7 +52,7 @@ impl Catalog {
 
     fn send_series(&self, sender: &Sender<(TableName, KeyBatch)>) -> Result<()> {
         let mut current: Option<CurrentTable> = None;
-        self.kv.scan_prefix(&[SERIES], |record, _| {
+        self.scan_kind(RecordKind::Series, |record, _| {
             if let Some(mut ended) = current.take_if(|table| !record.starts_with(&table.prefix)) {
                 ended.send_batch(sender);
             }

@@ -8,12 +8,12 @@ use serde::Serialize;
 use super::applied::{AppliedResult, LastApplied, MAX_RETAINED_RESULTS};
 use super::database::Database;
 use super::file::FileEntry;
+use super::kind::RecordKind;
 use super::names::MeasurementNames;
 use super::record::{LastRun, TableName, Tombstone, User};
 use super::{
-    APPLIED, CLOCK, CatalogIdentity, DATABASE, DIGESTS, FILE, FORMAT_ALTERED, FORMAT_FIELD_DELETES,
-    FORMAT_RENAME_RECORDS, FlushPosition, GARBAGE, GarbageRecord, IDENTITY, LAST_RUN, NEW,
-    POSITION, RENAME, RESULT, SERIES, TABLE, TOMBSTONE, TableRecord, USER, WATERMARKS,
+    CatalogIdentity, FORMAT_ALTERED, FORMAT_FIELD_DELETES, FORMAT_RENAME_RECORDS, FlushPosition,
+    GarbageRecord, TableRecord,
 };
 use crate::clock::trust::ClockRecord;
 use crate::error::{Result, StorageError};
@@ -37,26 +37,27 @@ fn push_name(key: &mut Vec<u8>, name: &str) {
 }
 
 /// The key of a record with a single name: a database, a user, or a file to be removed.
-pub(super) fn database_key(kind: u8, database: &str) -> Vec<u8> {
-    let mut key = vec![kind];
+pub(super) fn database_key(kind: RecordKind, database: &str) -> Vec<u8> {
+    let mut key = kind.key().to_vec();
     push_name(&mut key, database);
     key
 }
 
-pub(super) fn query_key(kind: u8, database: &str, query: &str) -> Vec<u8> {
+pub(super) fn query_key(kind: RecordKind, database: &str, query: &str) -> Vec<u8> {
     let mut key = database_key(kind, database);
     push_name(&mut key, query);
     key
 }
 
-pub(super) fn table_key(kind: u8, table: &TableName) -> Vec<u8> {
+pub(super) fn table_key(kind: RecordKind, table: &TableName) -> Vec<u8> {
     let mut key = database_key(kind, &table.database);
     push_name(&mut key, &table.policy);
     push_name(&mut key, &table.measurement);
     key
 }
 
-pub(super) fn with_number(mut key: Vec<u8>, number: u64) -> Vec<u8> {
+pub(super) fn with_number(prefix: impl Into<Vec<u8>>, number: u64) -> Vec<u8> {
+    let mut key = prefix.into();
     key.extend_from_slice(&number.to_be_bytes());
     key
 }
@@ -96,45 +97,48 @@ impl CatalogTransaction {
     }
 
     pub fn put_flush_position(&mut self, position: &FlushPosition) {
-        self.put([POSITION], position);
+        self.put(RecordKind::Position.key(), position);
     }
 
     pub fn put_identity(&mut self, identity: &CatalogIdentity) {
-        self.put([IDENTITY], identity);
+        self.put(RecordKind::Identity.key(), identity);
         self.identity = Some(*identity);
     }
 
     pub fn put_watermarks(&mut self, watermarks: &Watermarks) {
-        self.put([WATERMARKS], &watermarks.list());
+        self.put(RecordKind::Watermarks.key(), &watermarks.list());
     }
 
     /// Records whether anything was ever created here.
     pub fn set_new(&mut self, is_new: bool) {
         if is_new {
-            self.batch.put([NEW], []);
+            self.batch.put(RecordKind::New.key(), []);
         } else {
-            self.batch.delete([NEW]);
+            self.batch.delete(RecordKind::New.key());
         }
     }
 
     pub fn put_last_applied(&mut self, applied: &LastApplied) {
-        self.put([APPLIED], applied);
+        self.put(RecordKind::Applied.key(), applied);
     }
 
     /// Adds a result, which replaces the oldest one.
     pub fn put_applied_result(&mut self, result: &AppliedResult) {
-        let key = with_number(vec![RESULT], result.index % MAX_RETAINED_RESULTS);
+        let key = with_number(
+            RecordKind::Result.key(),
+            result.index % MAX_RETAINED_RESULTS,
+        );
         self.put(key, result);
     }
 
     pub fn put_clock(&mut self, record: &ClockRecord) {
-        self.put([CLOCK], record);
+        self.put(RecordKind::Clock.key(), record);
     }
 
     /// Writes a database with all renames of its measurements.
     pub fn put_database(&mut self, database: &Database) {
         self.update_database(database);
-        self.remove_prefix(&database_key(RENAME, database.stored_name()));
+        self.remove_prefix(&database_key(RecordKind::Rename, database.stored_name()));
         for index in 0..database.measurement_names.len() {
             self.put_rename(database, index);
         }
@@ -146,7 +150,7 @@ impl CatalogTransaction {
             measurement_names: MeasurementNames::default(),
             ..database.clone()
         };
-        self.put(database_key(DATABASE, &database.name), &record);
+        self.put(database_key(RecordKind::Database, &database.name), &record);
         if database.is_altered() {
             self.format = self.format.max(FORMAT_ALTERED);
         }
@@ -155,55 +159,65 @@ impl CatalogTransaction {
     /// Writes the record of the database's measurement rename at `index`.
     pub fn put_rename(&mut self, database: &Database, index: usize) {
         if let Some(rename) = database.measurement_names.renames_from(index).next() {
-            let key = with_number(database_key(RENAME, database.stored_name()), index as u64);
+            let key = with_number(
+                database_key(RecordKind::Rename, database.stored_name()),
+                index as u64,
+            );
             self.put(key, rename);
             self.format = self.format.max(FORMAT_RENAME_RECORDS);
         }
     }
 
     pub fn put_user(&mut self, user: &User) {
-        self.put(database_key(USER, &user.name), user);
+        self.put(database_key(RecordKind::User, &user.name), user);
     }
 
     pub fn remove_user(&mut self, name: &str) {
-        self.batch.delete(database_key(USER, name));
+        self.batch.delete(database_key(RecordKind::User, name));
     }
 
     /// Removes a database with all its records. Its files become garbage.
     pub fn remove_database(&mut self, database: &Database) {
         self.remove_database_name(&database.name);
-        for kind in [TABLE, SERIES, FILE, DIGESTS, TOMBSTONE, RENAME] {
+        for kind in [
+            RecordKind::Table,
+            RecordKind::Series,
+            RecordKind::File,
+            RecordKind::Digests,
+            RecordKind::Tombstone,
+            RecordKind::Rename,
+        ] {
             self.remove_prefix(&database_key(kind, database.stored_name()));
         }
     }
 
     /// Removes the records that are keyed by the database's current name.
     pub fn remove_database_name(&mut self, name: &str) {
-        self.batch.delete(database_key(DATABASE, name));
-        self.remove_prefix(&database_key(LAST_RUN, name));
+        self.batch.delete(database_key(RecordKind::Database, name));
+        self.remove_prefix(&database_key(RecordKind::LastRun, name));
         self.remove_backfills(name);
     }
 
     pub fn put_table(&mut self, table: &TableName, record: &TableRecord) {
-        self.put(table_key(TABLE, table), record);
+        self.put(table_key(RecordKind::Table, table), record);
     }
 
     /// Removes a table with its series and files. The files become garbage.
     pub fn remove_table(&mut self, table: &TableName) {
-        self.batch.delete(table_key(TABLE, table));
-        for kind in [SERIES, FILE, DIGESTS] {
+        self.batch.delete(table_key(RecordKind::Table, table));
+        for kind in [RecordKind::Series, RecordKind::File, RecordKind::Digests] {
             self.remove_prefix(&table_key(kind, table));
         }
     }
 
     pub fn put_series(&mut self, table: &TableName, key: &[u8]) {
-        let mut series_key = table_key(SERIES, table);
+        let mut series_key = table_key(RecordKind::Series, table);
         series_key.extend_from_slice(key);
         self.batch.put(series_key, []);
     }
 
     pub fn remove_series(&mut self, table: &TableName, key: &[u8]) {
-        let mut series_key = table_key(SERIES, table);
+        let mut series_key = table_key(RecordKind::Series, table);
         series_key.extend_from_slice(key);
         self.batch.delete(series_key);
     }
@@ -220,13 +234,16 @@ impl CatalogTransaction {
             self.mark_garbage(file);
         }
         for file in added {
-            self.put(with_number(table_key(FILE, table), file.id), file);
+            self.put(
+                with_number(table_key(RecordKind::File, table), file.id),
+                file,
+            );
         }
     }
 
     /// Removes a file from the catalog but leaves it on disk.
     pub fn remove_file_entry(&mut self, table: &TableName, file: &FileEntry) {
-        for kind in [FILE, DIGESTS] {
+        for kind in [RecordKind::File, RecordKind::Digests] {
             self.batch
                 .delete(with_number(table_key(kind, table), file.id));
         }
@@ -235,24 +252,29 @@ impl CatalogTransaction {
     /// Marks a file for removal from disk.
     pub fn mark_garbage(&mut self, file: &FileEntry) {
         let garbage = GarbageRecord { id: file.id };
-        self.put(database_key(GARBAGE, &file.path), &garbage);
+        self.put(database_key(RecordKind::Garbage, &file.path), &garbage);
     }
 
     /// Removes the record of a file that was removed from disk.
     pub fn remove_garbage(&mut self, file: &FileEntry) {
-        self.batch.delete(database_key(GARBAGE, &file.path));
+        self.batch
+            .delete(database_key(RecordKind::Garbage, &file.path));
     }
 
     pub fn put_last_run(&mut self, run: &LastRun) {
-        self.put(query_key(LAST_RUN, &run.database, &run.name), &run.at_ns);
+        self.put(
+            query_key(RecordKind::LastRun, &run.database, &run.name),
+            &run.at_ns,
+        );
     }
 
     pub fn remove_last_run(&mut self, database: &str, query: &str) {
-        self.batch.delete(query_key(LAST_RUN, database, query));
+        self.batch
+            .delete(query_key(RecordKind::LastRun, database, query));
     }
 
     pub fn put_tombstone(&mut self, database: &str, tombstone: &Tombstone) {
-        let key = with_number(database_key(TOMBSTONE, database), tombstone.seq);
+        let key = with_number(database_key(RecordKind::Tombstone, database), tombstone.seq);
         self.put(key, tombstone);
         if tombstone.measurements.fields().is_some() {
             self.format = self.format.max(FORMAT_FIELD_DELETES);
@@ -260,8 +282,10 @@ impl CatalogTransaction {
     }
 
     pub fn remove_tombstone(&mut self, database: &str, seq: u64) {
-        self.batch
-            .delete(with_number(database_key(TOMBSTONE, database), seq));
+        self.batch.delete(with_number(
+            database_key(RecordKind::Tombstone, database),
+            seq,
+        ));
     }
 
     pub(super) fn remove_prefix(&mut self, prefix: &[u8]) {
@@ -294,7 +318,7 @@ mod tests {
             let mut transaction = CatalogTransaction::default();
             transaction.set_new(true);
             // The keys of a JSON object cannot be lists.
-            transaction.put([CLOCK], &BTreeMap::from([([1, 2], 3)]));
+            transaction.put(RecordKind::Clock.key(), &BTreeMap::from([([1, 2], 3)]));
 
             let error = write(&catalog, transaction).unwrap_err();
             assert!(

@@ -5,10 +5,11 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 
 use super::file::FileEntry;
+use super::kind::RecordKind;
 use super::record::{MeasurementScope, SeriesPredicate, Tombstone};
 use super::{
-    Catalog, CatalogTransaction, FORMAT, FORMAT_ALTERED, FORMAT_BASE, FORMAT_LATEST,
-    FORMAT_ROW_VERSIONS, TOMBSTONE, decode, split_table_key, truncated_key_error,
+    Catalog, CatalogTransaction, FORMAT_ALTERED, FORMAT_BASE, FORMAT_LATEST, FORMAT_ROW_VERSIONS,
+    decode, split_table_key, truncated_key_error,
 };
 use crate::clock::Version;
 use crate::config::FileLayout;
@@ -43,7 +44,7 @@ impl Catalog {
         }
         let mut tombstones = Vec::new();
         let mut transaction = CatalogTransaction::default();
-        self.kv.scan_prefix(&[TOMBSTONE], |key, value| {
+        self.scan_kind(RecordKind::Tombstone, |key, value| {
             let (table, _) = split_table_key(key).ok_or_else(|| truncated_key_error("a delete"))?;
             let old: TombstoneV1 = decode(&table.measurement, value)?;
             tombstones.push((table, old));
@@ -66,7 +67,7 @@ impl Catalog {
             };
             transaction.put_tombstone(&table.database, &tombstone);
         }
-        transaction.put([FORMAT], &FORMAT_BASE);
+        transaction.put(RecordKind::Format.key(), &FORMAT_BASE);
         self.commit(transaction)
     }
 
@@ -89,7 +90,7 @@ impl Catalog {
         }
 
         let mut transaction = CatalogTransaction::default();
-        transaction.put([FORMAT], &FORMAT_ROW_VERSIONS);
+        transaction.put(RecordKind::Format.key(), &FORMAT_ROW_VERSIONS);
         self.commit(transaction)
     }
 
