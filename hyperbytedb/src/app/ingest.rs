@@ -127,7 +127,7 @@ fn settings(
             creates_policy: protocol == ListenerProtocol::Graphite,
         },
         batch_points: keys.batch_size,
-        batch_timeout: keys.batch_timeout().unwrap_or_default(),
+        batch_timeout: keys.batch_timeout.get(),
         max_pending_batches: keys.batch_pending,
     }
 }

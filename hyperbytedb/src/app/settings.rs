@@ -56,13 +56,12 @@ pub fn peer_auth(config: &Config) -> PeerAuth {
 #[must_use]
 pub fn subscriptions(config: &Config) -> Option<subscriber::DeliverySettings> {
     let section = &config.subscriptions;
-    let duration = |text: &str| config::parse_positive_duration(text).unwrap_or_default();
     let StreamSettings {
         timeout, ca_file, ..
     } = streams(config);
     section.enabled.then(|| subscriber::DeliverySettings {
         max_buffer_bytes: section.buffer_max_mb << 20,
-        max_buffer_age: duration(&section.buffer_max_age),
+        max_buffer_age: section.buffer_max_age.get(),
         timeout,
         ca_file,
     })
@@ -72,7 +71,7 @@ pub fn subscriptions(config: &Config) -> Option<subscriber::DeliverySettings> {
 pub fn streams(config: &Config) -> StreamSettings {
     let section = &config.subscriptions;
     StreamSettings {
-        timeout: config::parse_positive_duration(&section.timeout).unwrap_or_default(),
+        timeout: section.timeout.get(),
         ca_file: (!section.ca_path.is_empty()).then(|| section.ca_path.clone().into()),
         memory_bytes_max: config.memory().stream_bytes_max(),
     }
@@ -82,12 +81,11 @@ pub fn streams(config: &Config) -> StreamSettings {
 #[must_use]
 pub fn scheduler(config: &Config) -> Option<scheduler::SchedulerSettings> {
     let section = &config.continuous_queries;
-    let duration = |text: &str| config::parse_positive_duration(text).unwrap_or_default();
     section.enabled.then(|| scheduler::SchedulerSettings {
-        run_interval: duration(&section.run_interval),
+        run_interval: section.run_interval.get(),
         max_concurrent: section.max_concurrent,
-        timeout: config::parse_positive_duration(&section.timeout),
-        catch_up_max: duration(&section.catch_up_max),
+        timeout: section.timeout.positive(),
+        catch_up_max: section.catch_up_max.get(),
     })
 }
 
@@ -100,9 +98,8 @@ pub fn notifications(config: &Config) -> services::statements::NotificationSetti
         allowed_origins: origins
             .filter_map(|text| config::notifications::parse_origin(text))
             .collect(),
-        max_delay: config::parse_positive_duration(&section.max_delay).unwrap_or_default(),
-        start_delay: config::notifications::parse_start_delay(&section.start_delay)
-            .unwrap_or_default(),
+        max_delay: section.max_delay.get(),
+        start_delay: section.start_delay.get(),
         ca_file: streams(config).ca_file,
     }
 }

@@ -264,7 +264,7 @@ impl TemporaryNode {
         config.server.port = 0;
         config.continuous_queries.enabled = runs_queries;
         // `migrate finish` waits for backfills, which start at the next check.
-        config.continuous_queries.run_interval = "200ms".to_string();
+        config.continuous_queries.run_interval = "200ms".into();
         let config_path = scratch.join("node.toml");
         let log_path = scratch.join("node.log");
         let toml = config.changed_to_toml().map_err(io::Error::other)?;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use proto::section;
 use serde::{Deserialize, Serialize};
 
+use super::duration::DurationSetting;
 use super::keys::Config;
 
 section! {
@@ -17,9 +18,9 @@ section! {
         /// outside `/var/lib/hyperbytedb` needs `ReadWritePaths`. Empty = off.
         pub location: String = String::new(),
         /// Time between the starts of two exports. `0s` = export only on request, and serve the catalog.
-        pub interval: String = "1h".into(),
+        pub interval: DurationSetting = "1h".into(),
         /// How long replaced files and snapshots stay, for the sake of queries that are still reading them.
-        pub keep: String = "1d".into(),
+        pub keep: DurationSetting = "1d".into(),
         /// The databases to export. Empty = all except `_internal`. In the environment variable, separate entries
         /// with commas.
         pub databases: Vec<String> = Vec::new(),
@@ -32,13 +33,7 @@ impl Iceberg {
     /// The time between two exports, unless they run only on request.
     #[must_use]
     pub fn export_interval(&self) -> Option<Duration> {
-        parse_duration(&self.interval).filter(|interval| !interval.is_zero())
-    }
-
-    /// How long replaced files stay.
-    #[must_use]
-    pub fn keep_duration(&self) -> Duration {
-        parse_duration(&self.keep).unwrap_or_default()
+        self.interval.positive()
     }
 
     /// The bucket and the prefix, unless the location is a directory.
@@ -48,20 +43,13 @@ impl Iceberg {
     }
 }
 
-/// Parses a duration that may be zero.
-fn parse_duration(text: &str) -> Option<Duration> {
-    if text == "0" {
-        return Some(Duration::ZERO);
-    }
-    let nanoseconds = influxql::parse_duration(text).ok()?;
-    u64::try_from(nanoseconds).ok().map(Duration::from_nanos)
-}
-
 /// Checks the section. The syntax of the location is checked by the code that opens it.
 pub fn check_iceberg(config: &Config, check: &mut impl FnMut(bool, String)) {
     let section = &config.iceberg;
     check(
-        parse_duration(&section.interval)
+        section
+            .interval
+            .non_negative()
             .is_some_and(|interval| interval.is_zero() || interval >= MIN_INTERVAL),
         format!(
             "iceberg.interval: {:?} is neither 0s nor a duration of at least 100ms, such as 1h",
@@ -69,7 +57,7 @@ pub fn check_iceberg(config: &Config, check: &mut impl FnMut(bool, String)) {
         ),
     );
     check(
-        parse_duration(&section.keep).is_some(),
+        section.keep.non_negative().is_some(),
         format!(
             "iceberg.keep: {:?} is not a duration such as 1d",
             section.keep

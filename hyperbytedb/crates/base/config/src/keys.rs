@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use proto::config::{Cluster, HintedHandoff};
 
+use super::duration::DurationSetting;
 use super::iceberg::Iceberg;
 use super::influxdb2::V2Server;
 use super::listeners::{Collectd, Graphite, Udp};
@@ -241,10 +242,10 @@ section! {
         /// certificates.
         pub ca_path: String = String::new(),
         /// How long a file stays in the bucket after it has been replaced, for example by a compaction.
-        pub delete_after: String = "1h".into(),
+        pub delete_after: DurationSetting = "1h".into(),
         /// Upload a file once its newest point is this old. For example, `7d` keeps the last week of data only on the
         /// local disk.
-        pub upload_after: String = "0s".into(),
+        pub upload_after: DurationSetting = "0s".into(),
         /// Maximum MiB of uploaded files to keep on the local disk. Above this limit, the files with the oldest points
         /// are removed from the local disk, and queries read them from the bucket. Their downloads may take as much
         /// again.
@@ -299,13 +300,13 @@ section! {
         /// Run continuous queries and Flux tasks.
         pub enabled: bool = true,
         /// Interval between checks for queries that are due. InfluxDB checks every second.
-        pub run_interval: String = "10s".into(),
+        pub run_interval: DurationSetting = "10s".into(),
         /// Maximum number of continuous queries that run concurrently (1 to 64). As many tasks may run beside them.
         pub max_concurrent: usize = 2,
         /// Maximum run time of a continuous query or a task. `0s` = no limit.
-        pub timeout: String = "0s".into(),
+        pub timeout: DurationSetting = "0s".into(),
         /// How far back to compute missed intervals and missed runs of tasks, for example after the node was down.
-        pub catch_up_max: String = "1d".into(),
+        pub catch_up_max: DurationSetting = "1d".into(),
     }
 }
 
@@ -317,7 +318,7 @@ section! {
         pub enabled: bool = true,
         /// Maximum interval between checks for expired data. After a start or a shortening of its policy, expired data
         /// stays for this long, at most 30 minutes.
-        pub interval: String = "30m".into(),
+        pub interval: DurationSetting = "30m".into(),
     }
 }
 
@@ -376,9 +377,9 @@ section! {
         /// Lower by default on [small machines](sizing.md#memory-limits).
         pub buffer_max_mb: usize = 64,
         /// How long to buffer points for an unreachable destination.
-        pub buffer_max_age: String = "10m".into(),
+        pub buffer_max_age: DurationSetting = "10m".into(),
         /// How long a subscription or a [replication stream](streams.md) waits for its destination's response.
-        pub timeout: String = "30s".into(),
+        pub timeout: DurationSetting = "30s".into(),
         /// PEM file with the CA certificates for the `https` destinations of subscriptions, replication streams and
         /// notifications. Empty = the system's CA certificates.
         pub ca_path: String = String::new(),
@@ -394,10 +395,10 @@ section! {
         /// environment variable, separate entries with commas.
         pub allowed_origins: Vec<String> = Vec::new(),
         /// A run that is later than this sends nothing, if a newer one is due.
-        pub max_delay: String = "1h".into(),
+        pub max_delay: DurationSetting = "1h".into(),
         /// After a start, checks and senders that have missed runs wait this long, so that agents can deliver the points
         /// that they have kept. `0s` = no wait.
-        pub start_delay: String = "15s".into(),
+        pub start_delay: DurationSetting = "15s".into(),
     }
 }
 

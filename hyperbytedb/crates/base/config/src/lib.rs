@@ -5,6 +5,7 @@ pub mod bootstrap;
 pub mod client_configs;
 pub mod convert;
 mod deserialize;
+mod duration;
 mod http;
 mod iceberg;
 mod ignored_keys;
@@ -34,6 +35,7 @@ use proto::config::KeySpellings;
 use self::influxdb::InfluxDbSettings;
 use self::sources::Settings;
 
+pub use duration::DurationSetting;
 pub use iceberg::Iceberg;
 pub use keys::{
     Auth, Cardinality, Chdb, Config, Console, ContinuousQueries, Flush, Query, RateLimit, S3,
@@ -44,7 +46,6 @@ pub use memory::{DerivedLimits, MachineMemory, MemorySource};
 pub use monitoring::{Logging, Metrics, StatementSummary};
 pub use proto::config::{Cluster, HintedHandoff};
 pub use sql::Sql;
-pub use validate::parse_positive_duration;
 
 /// The errors in a configuration, one per line, each with its key.
 #[derive(Debug, thiserror::Error)]

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 use listener_formats::collectd::{CollectdOptions, MultiValueMode, SecurityLevel};
 use listener_formats::graphite::{GraphiteParser, TemplateError};
@@ -11,8 +10,8 @@ use proto::section;
 use serde::{Deserialize, Serialize};
 
 use super::Config;
+use super::duration::DurationSetting;
 use super::repeated::instance_path;
-use super::validate::parse_positive_duration;
 
 /// Far above any useful value, and low enough that the queue can be created.
 const BATCH_PENDING_MAX: usize = 1_000_000;
@@ -37,7 +36,7 @@ section! {
         /// how many.
         pub batch_pending: usize = 10,
         /// Maximum time that a point waits for its batch to fill.
-        pub batch_timeout: String = "1s".into(),
+        pub batch_timeout: DurationSetting = "1s".into(),
         /// Size of the socket's receive buffer in bytes. 0 = the system's default.
         pub read_buffer: usize = 0,
     }
@@ -70,7 +69,7 @@ section! {
         /// dropped.
         pub batch_pending: usize = 10,
         /// Maximum time that a point waits for its batch to fill.
-        pub batch_timeout: String = "1s".into(),
+        pub batch_timeout: DurationSetting = "1s".into(),
         /// Size of the socket's receive buffer in bytes. 0 = the system's default.
         pub read_buffer: usize = 0,
         /// Maximum number of TCP connections. At the limit, a new connection replaces the one that has been silent the
@@ -107,7 +106,7 @@ section! {
         /// how many.
         pub batch_pending: usize = 10,
         /// Maximum time that a point waits for its batch to fill.
-        pub batch_timeout: String = "10s".into(),
+        pub batch_timeout: DurationSetting = "10s".into(),
         /// Size of the socket's receive buffer in bytes. 0 = the system's default.
         pub read_buffer: usize = 0,
     }
@@ -123,7 +122,7 @@ pub struct ListenerKeys<'a> {
     pub retention_policy: &'a str,
     pub batch_size: usize,
     pub batch_pending: usize,
-    pub batch_timeout: &'a str,
+    pub batch_timeout: &'a DurationSetting,
     pub read_buffer: usize,
 }
 
@@ -181,12 +180,6 @@ impl Config {
 }
 
 impl ListenerKeys<'_> {
-    /// `None` if the key is invalid, which loading the configuration rules out.
-    #[must_use]
-    pub fn batch_timeout(&self) -> Option<Duration> {
-        parse_positive_duration(self.batch_timeout)
-    }
-
     fn errors(&self) -> Vec<String> {
         let address = self.bind_address;
         let timeout = self.batch_timeout;
@@ -200,7 +193,7 @@ impl ListenerKeys<'_> {
                 "database: must name a database".into(),
             ),
             (
-                self.batch_timeout().is_some(),
+                timeout.positive().is_some(),
                 format!("batch_timeout: {timeout:?} is not a duration such as 1s"),
             ),
             (self.batch_size > 0, "batch_size: must be above 0".into()),

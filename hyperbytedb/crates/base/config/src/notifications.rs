@@ -1,12 +1,10 @@
 //! The origins that tasks may send to.
 
 use std::net::IpAddr;
-use std::time::Duration;
 
 use url::{Host, Origin, Url};
 
 use super::keys::Config;
-use super::validate::parse_positive_duration;
 
 /// Parses an entry of `notifications.allowed_origins`. A path is refused, since it would not limit anything.
 #[must_use]
@@ -16,13 +14,6 @@ pub fn parse_origin(text: &str) -> Option<Origin> {
     let is_bare = url.as_str() == format!("{}/", origin.ascii_serialization());
     let is_http = matches!(url.scheme(), "http" | "https");
     (is_bare && is_http && !url.as_str().contains('*')).then_some(origin)
-}
-
-/// Parses `notifications.start_delay`, which may be zero.
-#[must_use]
-pub fn parse_start_delay(text: &str) -> Option<Duration> {
-    let nanoseconds = influxql::parse_duration(text).ok()?;
-    u64::try_from(nanoseconds).ok().map(Duration::from_nanos)
 }
 
 /// Returns true if an origin is this node, as far as that shows without resolving a name.
@@ -69,14 +60,14 @@ pub(super) fn check_notifications(config: &Config, check: &mut impl FnMut(bool, 
     }
 
     check(
-        parse_positive_duration(&section.max_delay).is_some(),
+        section.max_delay.positive().is_some(),
         format!(
             "notifications.max_delay: {:?} is not a duration such as 1h",
             section.max_delay
         ),
     );
     check(
-        parse_start_delay(&section.start_delay).is_some(),
+        section.start_delay.is_valid_with_unit(),
         format!(
             "notifications.start_delay: {:?} is not a duration such as 15s",
             section.start_delay

@@ -12,13 +12,6 @@ use proto::config::SecuritySettings;
 /// The maximum number of statement summary entries, each of which takes at most a few KiB.
 const MAX_SUMMARY_ENTRIES: usize = 100_000;
 
-/// Parses a positive duration in InfluxQL notation.
-pub fn parse_positive_duration(text: &str) -> Option<Duration> {
-    let nanoseconds = influxql::parse_duration(text).ok()?;
-    let nanoseconds = u64::try_from(nanoseconds).ok().filter(|n| *n > 0)?;
-    Some(Duration::from_nanos(nanoseconds))
-}
-
 impl Config {
     /// Settings of other sections that a cluster depends on.
     #[must_use]
@@ -54,14 +47,14 @@ fn check_subscriptions(section: &Subscriptions, check: &mut impl FnMut(bool, Str
         ("timeout", &section.timeout),
     ] {
         check(
-            parse_positive_duration(value).is_some(),
+            value.positive().is_some(),
             format!("subscriptions.{key}: {value:?} is not a duration such as 30s"),
         );
     }
 }
 
 fn check_continuous_queries(section: &ContinuousQueries, check: &mut impl FnMut(bool, String)) {
-    let run_interval = parse_positive_duration(&section.run_interval);
+    let run_interval = section.run_interval.positive();
     check(
         run_interval.is_some_and(|interval| interval >= Duration::from_millis(100)),
         format!(
@@ -70,7 +63,7 @@ fn check_continuous_queries(section: &ContinuousQueries, check: &mut impl FnMut(
         ),
     );
     check(
-        influxql::parse_duration(&section.timeout).is_ok_and(|timeout| timeout >= 0),
+        section.timeout.is_valid_with_unit(),
         format!(
             "continuous_queries.timeout: {:?} is not a duration such as 10m (0s = no limit)",
             section.timeout
@@ -78,7 +71,9 @@ fn check_continuous_queries(section: &ContinuousQueries, check: &mut impl FnMut(
     );
     let min_catch_up = run_interval.unwrap_or_default().saturating_mul(2);
     check(
-        parse_positive_duration(&section.catch_up_max)
+        section
+            .catch_up_max
+            .positive()
             .is_some_and(|catch_up| catch_up >= min_catch_up),
         format!(
             "continuous_queries.catch_up_max: {:?} is not a duration of at least twice \
@@ -149,13 +144,13 @@ fn check_s3(section: &S3, check: &mut impl FnMut(bool, String)) {
         "storage.s3.kms_key_id: needs storage.s3.sse = \"aws:kms\"".into(),
     );
 
-    for (name, text) in [
+    for (name, delay) in [
         ("delete_after", &section.delete_after),
         ("upload_after", &section.upload_after),
     ] {
         check(
-            influxql::parse_duration(text).is_ok_and(|delay| delay >= 0),
-            format!("storage.s3.{name}: {text:?} is not a duration"),
+            delay.is_valid_with_unit(),
+            format!("storage.s3.{name}: {delay:?} is not a duration"),
         );
     }
 }
@@ -233,7 +228,7 @@ fn check_storage(config: &Config, check: &mut impl FnMut(bool, String)) {
     );
 
     check(
-        parse_positive_duration(&config.retention.interval).is_some(),
+        config.retention.interval.positive().is_some(),
         format!(
             "retention.interval: {:?} is not a duration such as 30m",
             config.retention.interval

@@ -6,7 +6,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use config::{Config, core_count, parse_positive_duration};
+use config::{Config, core_count};
 use s3::{AddressingStyle, BucketSettings};
 use storage::{
     CompactionConfig, EngineConfig, FileLayout, ReplicationConfig, RetentionConfig, SyncPolicy,
@@ -120,8 +120,7 @@ pub fn engine_config(config: &Config) -> EngineConfig {
         bytes_per_second_max: compaction.max_mb_per_sec << 20,
     };
 
-    let interval = parse_positive_duration(&config.retention.interval)
-        .unwrap_or(RetentionConfig::default().interval);
+    let interval = config.retention.interval.get();
     engine.retention = RetentionConfig {
         enabled: config.retention.enabled,
         interval,
@@ -143,8 +142,8 @@ pub fn mirror_settings(config: &Config) -> Option<MirrorSettings> {
     };
     (config.storage.backend == "s3").then(|| MirrorSettings {
         bucket: bucket_settings(config, &section.bucket, &prefix),
-        delete_after: parse_positive_duration(&section.delete_after).unwrap_or_default(),
-        upload_after: parse_positive_duration(&section.upload_after).unwrap_or_default(),
+        delete_after: section.delete_after.get(),
+        upload_after: section.upload_after.get(),
         cache_bytes_max: section.cache_max_mb << 20,
         meta_dir: config.storage.meta_dir.clone().into(),
         must_be_usable: true,

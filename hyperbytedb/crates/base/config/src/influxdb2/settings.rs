@@ -9,7 +9,7 @@ use yaml_rust2::{Yaml, YamlLoader};
 
 use self::Effect::{Needless, Read, Unread};
 use crate::convert::display_value;
-use crate::parse_positive_duration;
+use crate::duration::DurationSetting;
 
 pub(super) const BOLT_PATH: &str = "bolt-path";
 pub(super) const ENGINE_PATH: &str = "engine-path";
@@ -119,7 +119,7 @@ pub fn is_unmet(setting: &str, value: &str) -> bool {
 
 fn is_same_value(value: &str, default: &str) -> bool {
     // `influx server-config` prints some durations in nanoseconds.
-    let nanoseconds = |text: &str| match parse_positive_duration(text) {
+    let nanoseconds = |text: &str| match DurationSetting::from(text).positive() {
         Some(duration) => Some(duration.as_nanos()),
         None if text == "0s" => Some(0),
         None => text.parse().ok(),

@@ -137,7 +137,7 @@ impl ExportJobs {
         SchemaChanger::new(engine.clone(), self.status.cluster.clone()).catch_up()?;
         let options = ExportOptions {
             databases: settings.databases.clone(),
-            keep: settings.keep_duration(),
+            keep: settings.keep.get(),
             take_over: matches!(trigger, Trigger::Request { take_over: true }),
             ..ExportOptions::default()
         };

@@ -20,7 +20,7 @@ pub(crate) struct LastSuccess {
     /// `iceberg.databases` at that time.
     pub databases: Vec<String>,
     /// `iceberg.keep` at that time.
-    pub keep: String,
+    pub keep: config::DurationSetting,
 }
 
 impl LastSuccess {
