@@ -21,7 +21,7 @@ use tempfile::TempDir;
 use super::recover::EXPORT_ADVICE;
 use super::refusals::NOT_EMPTY;
 use super::replaced::move_node_aside;
-use super::{lock_for_replacement, print_destinations};
+use super::stopped_node::{lock_for_replacement, print_destinations};
 use crate::node_directories::{STAGING_DIR, absolute_engine_config, move_contents};
 
 /// The number of tables that a refusal names.

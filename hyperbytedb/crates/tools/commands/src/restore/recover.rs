@@ -11,7 +11,7 @@ use storage::{DirectoryLock, EngineConfig, RepairSource, StorageError, recover_c
 use storage_settings::mirror_settings;
 
 use super::from_bucket::{RecoveryOptions, recover_from_bucket};
-use super::{print_destinations, run_repair};
+use super::stopped_node::{print_destinations, run_repair};
 use crate::node_directories::{
     Contents, absolute_engine_config, describe_directories, examine, foreign_error,
 };

@@ -1,0 +1,291 @@
+//! Restores a database or a retention policy to a running node, through its HTTP API.
+
+use std::fs;
+
+use api_types::{BucketBody, BucketList};
+use bytes::Bytes;
+use client::connection::{Connection, HttpSession};
+use client::output::{CommandError, PartialFailure, format_count, warn};
+use config::Config;
+use export_formats::create_statements;
+use hyper::{Method, StatusCode};
+use influxql::quote_ident;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use storage::backup::{self, Manifest};
+use storage::{Database, DeclaredType, Engine, EngineConfig, PolicyName, Privilege};
+use tempfile::TempDir;
+
+use super::copy::copy_points;
+use super::expiry::BackupRetention;
+use super::fetch::link_files;
+use super::{RestoreCommand, select_backup};
+use crate::backup::StoredBackup;
+use crate::store::{FileStore, open_store_with_config};
+
+/// Restores one database to a running node.
+pub(super) fn restore_database(
+    command: &RestoreCommand,
+    database: &str,
+    config: &Config,
+) -> Result<(), CommandError> {
+    let store = open_store_with_config(&command.from, config)?;
+    let has_database = |manifest: &Manifest| {
+        manifest
+            .databases
+            .iter()
+            .any(|entry| entry.name == database)
+    };
+    let stored = select_backup(command, &store, has_database)?;
+    let connection = &command.connection;
+    let new_name = command.name.as_deref();
+    check_name_available(
+        &mut connection.session()?,
+        new_name.unwrap_or(database),
+        "--as",
+    )?;
+    write_database(&store, stored, database, new_name, connection)
+}
+
+/// Writes one database of a backup to a node that does not have it. The points are sent as writes, so
+/// that they also reach the other nodes of a cluster.
+pub(crate) fn write_database(
+    store: &FileStore,
+    mut stored: StoredBackup,
+    database: &str,
+    new_name: Option<&str>,
+    connection: &Connection,
+) -> Result<(), CommandError> {
+    let name = new_name.unwrap_or(database);
+    let grants = grant_statements(&stored.manifest, database, name);
+    retain_database(&mut stored.manifest, database, name);
+    let Some(source_database) = stored.manifest.databases.first().cloned() else {
+        return Err(format!("the backup has no database {database}").into());
+    };
+
+    let retention = BackupRetention::take_from(&mut stored.manifest);
+    let (_scratch, engine) = open_backup(store, &stored)?;
+    let mut session = connection.session()?;
+    for statement in create_statements(&source_database) {
+        import::execute(&mut session, &statement)?;
+    }
+    if let Err(error) = label_buckets(&source_database, connection) {
+        warn(&format!(
+            "not restored: the names and descriptions of the buckets: {error}"
+        ));
+    }
+
+    let rejected_count = copy_points(&engine, &retention, name, None, connection)?;
+
+    for query in &source_database.continuous_queries {
+        match new_name {
+            None => import::execute(&mut session, &query.text)?,
+            // The text of the query contains the old database name.
+            Some(_) => warn(&format!("not restored: {}", query.text)),
+        }
+    }
+
+    for subscription in &source_database.subscriptions {
+        warn_of_subscription(&subscription.name, database, &subscription.policy);
+    }
+    for (stored_name, types) in &source_database.declared_types {
+        let measurement = source_database.measurement_names.current(stored_name);
+        for (field, DeclaredType(declared)) in types {
+            warn(&format!(
+                "field {field:?} of {measurement:?} was restored with its values converted to {declared}, as queries \
+                 return them; the original values were not restored"
+            ));
+        }
+    }
+    for grant in grants {
+        warn(&format!("not restored: {grant}"));
+    }
+
+    check_rejected(rejected_count)
+}
+
+/// Writes the points of one policy of a backup to a policy that the node has.
+pub(crate) fn write_policy(
+    store: &FileStore,
+    mut stored: StoredBackup,
+    source: PolicyName<'_>,
+    target: PolicyName<'_>,
+    connection: &Connection,
+) -> Result<(), CommandError> {
+    retain_database(&mut stored.manifest, source.database, target.database);
+    stored
+        .manifest
+        .tables
+        .retain(|table| table.name.policy == source.policy);
+
+    let retention = BackupRetention::take_from(&mut stored.manifest);
+    let (_scratch, engine) = open_backup(store, &stored)?;
+    check_rejected(copy_points(
+        &engine,
+        &retention,
+        target.database,
+        Some(target.policy),
+        connection,
+    )?)
+}
+
+/// Opens a backup as an engine in a temporary directory.
+fn open_backup(
+    store: &FileStore,
+    stored: &StoredBackup,
+) -> Result<(TempDir, Engine), CommandError> {
+    // On the same file system as the backup, files can be linked instead of copied. But it may be read-only.
+    let scratch = match store {
+        FileStore::Directory(root) => TempDir::new_in(root).or_else(|_| TempDir::new())?,
+        FileStore::Bucket(_) => TempDir::new()?,
+    };
+    let engine_config = EngineConfig::in_directory(scratch.path());
+    fs::create_dir_all(&engine_config.data_dir)?;
+    link_files(store, stored, &engine_config.data_dir)?;
+    backup::restore(&engine_config, &stored.manifest)?;
+    Ok((scratch, Engine::open(engine_config)?))
+}
+
+fn check_rejected(count: u64) -> Result<(), CommandError> {
+    match count {
+        0 => Ok(()),
+        count => Err(PartialFailure(format!(
+            "{} could not be written",
+            format_count(count, "point")
+        ))
+        .into()),
+    }
+}
+
+/// Gives a policy the name and the description that it had as a bucket. `api` must get the answers of InfluxDB 2.x.
+pub(crate) fn label_bucket(
+    api: &Connection,
+    place: PolicyName<'_>,
+    has_plain_name: bool,
+    description: &str,
+) -> Result<(), CommandError> {
+    let time_limit = import::STATEMENT_TIMEOUT;
+    let name = format!("{}/{}", place.database, place.policy);
+    let path = format!(
+        "/api/v2/buckets?name={}",
+        utf8_percent_encode(&name, NON_ALPHANUMERIC)
+    );
+    let list = api.request_json(Method::GET, &path, None, time_limit)?;
+    let list: BucketList = serde_json::from_value(list)?;
+    let bucket = list.buckets.first();
+    let id = &bucket.ok_or(format!("bucket {name:?} not found"))?.id;
+    let body = serde_json::to_value(BucketBody {
+        name: has_plain_name.then(|| place.database.to_string()),
+        description: Some(description.to_string()),
+        ..BucketBody::default()
+    })?;
+    api.request_json(
+        Method::PATCH,
+        &format!("/api/v2/buckets/{id}"),
+        Some(&body),
+        time_limit,
+    )?;
+    Ok(())
+}
+
+fn label_buckets(database: &Database, connection: &Connection) -> Result<(), CommandError> {
+    let mut labelled: Vec<_> = database.buckets().collect();
+    labelled.retain(|bucket| bucket.has_plain_name() || !bucket.description().is_empty());
+    if labelled.is_empty() {
+        return Ok(());
+    }
+    let api = connection.to_v2_client(import::STATEMENT_TIMEOUT)?;
+    labelled.iter().try_for_each(|bucket| {
+        label_bucket(
+            &api,
+            bucket.policy_name(),
+            bucket.has_plain_name(),
+            bucket.description(),
+        )
+    })
+}
+
+/// Subscriptions are not restored, because a restored copy would forward its writes to the original's destinations.
+/// Those are not printed, since they may contain passwords.
+pub(crate) fn warn_of_subscription(name: &str, database: &str, policy: &str) {
+    let [name, database, policy] = [name, database, policy].map(quote_ident);
+    warn(&format!(
+        "not restored: subscription {name} on {database}.{policy}"
+    ));
+}
+
+/// Checks that a name is neither a database on the node nor the old name of a renamed one. The error recommends
+/// `rename_option`.
+pub(crate) fn check_name_available(
+    session: &mut HttpSession,
+    name: &str,
+    rename_option: &str,
+) -> Result<(), CommandError> {
+    let response = session.query(
+        "q=SHOW%20DATABASES&chunked=false".into(),
+        import::STATEMENT_TIMEOUT,
+    )?;
+    let response: serde_json::Value = serde_json::from_slice(&response)?;
+    let values = response["results"][0]["series"][0]["values"].as_array();
+    if values.is_some_and(|values| values.iter().any(|row| row[0] == name)) {
+        return Err(format!(
+            "the node already has a database {name}; use {rename_option} to restore it under another name"
+        )
+        .into());
+    }
+    let path = format!("/write?db={}", utf8_percent_encode(name, NON_ALPHANUMERIC));
+    let probe = session.send(
+        Method::POST,
+        &path,
+        "text/plain",
+        Bytes::new(),
+        import::STATEMENT_TIMEOUT,
+    )?;
+    let status = probe.status;
+    session.read_to_end(probe.body)?;
+    if status == StatusCode::NO_CONTENT {
+        return Err(format!(
+            "{name} is the old name of a renamed database, which still receives writes to that name; use {rename_option}, \
+             or free the name with DROP DATABASE {}",
+            quote_ident(name)
+        ).into());
+    }
+    Ok(())
+}
+
+/// The privileges of users on a database, as statements for its new name.
+fn grant_statements(manifest: &Manifest, database: &str, name: &str) -> Vec<String> {
+    let users = manifest.users.iter();
+    let privileges = users.filter_map(|user| Some((&user.name, user.privileges.get(database)?)));
+    let grants = privileges.filter_map(|(user, privilege)| {
+        let privilege = match privilege {
+            Privilege::None => return None,
+            Privilege::Read => "READ",
+            Privilege::Write => "WRITE",
+            Privilege::All => "ALL",
+        };
+        Some(format!(
+            "GRANT {privilege} ON {} TO {}",
+            quote_ident(name),
+            quote_ident(user)
+        ))
+    });
+    grants.collect()
+}
+
+/// Reduces a manifest to one database and renames it.
+fn retain_database(manifest: &mut Manifest, database: &str, name: &str) {
+    manifest.users.clear();
+    manifest.organization = storage::Organization::default();
+    manifest.last_runs.clear();
+    manifest.databases.retain(|entry| entry.name == database);
+    for retained in &mut manifest.databases {
+        retained.set_name(name);
+        let stored_name = retained.stored_name();
+        manifest
+            .tables
+            .retain(|table| table.name.database == stored_name);
+        manifest
+            .tombstones
+            .retain(|(tombstone_database, _)| tombstone_database == stored_name);
+    }
+}
