@@ -43,7 +43,7 @@ pub struct SelectedField {
     pub field: FieldRef,
     /// The field's name, which all of its series share.
     pub name: Arc<str>,
-    pub field_type: flux::FieldType,
+    pub field_type: FieldType,
     /// What is left to test besides [`TableSelection::tags`]: only tags and this field's value.
     pub predicate: Predicate,
 }
@@ -118,7 +118,7 @@ impl BucketReader<'_> {
         let mut fields = Vec::new();
         let mut memory = Reservation::new(self.context);
         for (name, field_type) in all_fields {
-            let predicate = predicate.for_field(&name, flux_type(field_type));
+            let predicate = predicate.for_field(&name, field_type);
             if predicate.size() > 1 {
                 self.context.check()?;
                 memory.grow(predicate.size() * TEST_BYTES)?;
@@ -126,7 +126,7 @@ impl BucketReader<'_> {
             fields.extend(
                 (predicate != Predicate::Constant(false)).then(|| SelectedField {
                     name: name.as_str().into(),
-                    field_type: flux_type(field_type),
+                    field_type,
                     field: FieldRef { name, field_type },
                     predicate,
                 }),
@@ -177,15 +177,5 @@ fn named_measurements(predicate: &Predicate) -> Option<BTreeSet<&str>> {
                 Some(all)
             }),
         _ => None,
-    }
-}
-
-fn flux_type(field_type: FieldType) -> flux::FieldType {
-    match field_type {
-        FieldType::Float => flux::FieldType::Float,
-        FieldType::Integer => flux::FieldType::Int,
-        FieldType::Unsigned => flux::FieldType::UInt,
-        FieldType::Boolean => flux::FieldType::Bool,
-        FieldType::String => flux::FieldType::String,
     }
 }

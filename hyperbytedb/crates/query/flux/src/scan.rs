@@ -7,12 +7,14 @@
 mod index;
 mod tag_test;
 
+use points::FieldType;
+
 use crate::error::{Error, Result};
 use crate::functions::reducers::{PARTIAL_MEAN, WEIGHT};
 
 use crate::storage::{
-    Aggregate, AggregateFunction, FIELD, FieldType, FieldValue, MEASUREMENT, Predicate, Read,
-    Series, SeriesStream,
+    Aggregate, AggregateFunction, FIELD, FieldValue, MEASUREMENT, Predicate, Read, Series,
+    SeriesStream,
 };
 use crate::stream::{Bounds, Input, KeyShape, Merger, Operation, RunContext, Tables};
 use crate::table::{Column, START, STOP, TIME, Table, VALUE, concat, is_bound, is_time_or_value};
@@ -230,9 +232,9 @@ impl Scan {
 fn column_type(field_type: FieldType) -> Type {
     match field_type {
         FieldType::Float => Type::Float,
-        FieldType::Int => Type::Int,
-        FieldType::UInt => Type::UInt,
-        FieldType::Bool => Type::Bool,
+        FieldType::Integer => Type::Int,
+        FieldType::Unsigned => Type::UInt,
+        FieldType::Boolean => Type::Bool,
         FieldType::String => Type::String,
     }
 }

@@ -11,11 +11,12 @@ use std::fmt;
 use std::sync::Arc;
 
 use arrow_array::{ArrayRef, Int64Array};
+use points::FieldType;
 
 use crate::error::{Error, Result};
 use crate::table::{is_bound, is_time_or_value};
 
-pub use predicate::{Comparison, FieldType, FieldValue, Predicate, TextTest};
+pub use predicate::{Comparison, FieldValue, Predicate, TextTest};
 
 /// The pseudo tag that holds the measurement.
 pub const MEASUREMENT: &str = "_measurement";

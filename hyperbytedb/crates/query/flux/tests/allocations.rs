@@ -9,10 +9,11 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use arrow_array::{Float64Array, Int64Array};
 use flux::{
-    Access, Aggregate, Bucket, BucketRef, Budget, Error, FieldType, MemoryLimit, Options, Points,
-    Predicate, Read, Result, Series, SeriesStream, Snapshot, Storage,
+    Access, Aggregate, Bucket, BucketRef, Budget, Error, MemoryLimit, Options, Points, Predicate,
+    Read, Result, Series, SeriesStream, Snapshot, Storage,
 };
 use peak_alloc::PeakAlloc;
+use points::FieldType;
 use test_support::random::{SeededRng, seed_or};
 
 #[global_allocator]

@@ -8,6 +8,8 @@ use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use points::FieldType;
+
 use super::{FIELD, MEASUREMENT};
 use crate::pattern::Pattern;
 
@@ -63,16 +65,6 @@ pub enum FieldValue {
     Int(i64),
     UInt(u64),
     Bool(bool),
-}
-
-/// The type of a stored field.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FieldType {
-    Float,
-    Int,
-    UInt,
-    Bool,
-    String,
 }
 
 impl TextTest {
@@ -276,17 +268,17 @@ impl Predicate {
         let outside = |order| Self::Constant(comparison.accepts(Some(order)));
         let test = |literal| Self::Value(comparison, literal);
         match (field_type, literal) {
-            (FieldType::Bool, FieldValue::Bool(_)) => test(literal),
-            (FieldType::Bool | FieldType::String, _) | (_, FieldValue::Bool(_)) => {
+            (FieldType::Boolean, FieldValue::Bool(_)) => test(literal),
+            (FieldType::Boolean | FieldType::String, _) | (_, FieldValue::Bool(_)) => {
                 Self::Constant(false)
             }
             (FieldType::Float, FieldValue::Int(number)) => test(FieldValue::Float(number as f64)),
             (FieldType::Float, FieldValue::UInt(number)) => test(FieldValue::Float(number as f64)),
-            (FieldType::Int, FieldValue::UInt(number)) => i64::try_from(number)
+            (FieldType::Integer, FieldValue::UInt(number)) => i64::try_from(number)
                 .map_or(outside(Ordering::Less), |number| {
                     test(FieldValue::Int(number))
                 }),
-            (FieldType::UInt, FieldValue::Int(number)) => u64::try_from(number)
+            (FieldType::Unsigned, FieldValue::Int(number)) => u64::try_from(number)
                 .map_or(outside(Ordering::Greater), |number| {
                     test(FieldValue::UInt(number))
                 }),

@@ -12,9 +12,9 @@ use arrow_array::{
 };
 use flux::{
     Access, Aggregate, AggregateFunction, Annotation, Bucket, BucketRef, Budget, Dialect, Error,
-    FieldType, FieldValue, Options, Points, Predicate, Read, Result, Series, SeriesStream, Storage,
-    Tags,
+    FieldValue, Options, Points, Predicate, Read, Result, Series, SeriesStream, Storage, Tags,
 };
+use points::FieldType;
 
 use crate::corpus::answer::{self, Answer};
 
@@ -64,9 +64,9 @@ impl StoredValue {
     fn field_type(&self) -> FieldType {
         match self {
             Self::Float(_) => FieldType::Float,
-            Self::Int(_) => FieldType::Int,
-            Self::UInt(_) => FieldType::UInt,
-            Self::Bool(_) => FieldType::Bool,
+            Self::Int(_) => FieldType::Integer,
+            Self::UInt(_) => FieldType::Unsigned,
+            Self::Bool(_) => FieldType::Boolean,
             Self::Text(_) => FieldType::String,
         }
     }
