@@ -1,8 +1,6 @@
 //! Assembles a running replicator from its configuration.
 
-#[cfg(feature = "rocks")]
-use std::path::Path;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -62,7 +60,6 @@ pub struct App {
     socket: Option<PathBuf>,
 }
 
-#[cfg(feature = "rocks")]
 impl Environment {
     /// Opens the directories that the configuration names.
     ///

@@ -1,7 +1,6 @@
 //! The hint log, which keeps entries for unreachable peers on this node's disk (hinted handoff).
 
 mod memory;
-#[cfg(feature = "rocks")]
 mod rocks;
 mod task;
 
@@ -11,7 +10,6 @@ use proto::frame::Frame;
 use crate::replication::state::HintRange;
 
 pub use memory::MemoryHintStore;
-#[cfg(feature = "rocks")]
 pub use rocks::RocksHintStore;
 pub use task::{HintLogState, HintTask};
 

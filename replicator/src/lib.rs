@@ -23,7 +23,6 @@ pub mod peer;
 pub mod raft;
 pub mod random;
 pub mod replication;
-#[cfg(feature = "rocks")]
 mod rocks;
 pub mod schema;
 pub mod server;

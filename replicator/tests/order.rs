@@ -1,6 +1,5 @@
 //! Tests the order of schema changes, cluster formation, and membership changes.
 
-#![cfg(feature = "rocks")]
 #![allow(clippy::unwrap_used)]
 
 mod common;

@@ -1,6 +1,5 @@
 //! A node whose database is of an earlier release than its replicator.
 
-#![cfg(feature = "rocks")]
 #![allow(clippy::unwrap_used)]
 
 mod common;

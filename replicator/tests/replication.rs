@@ -1,6 +1,5 @@
 //! Tests the replication of entries between nodes.
 
-#![cfg(feature = "rocks")]
 #![allow(clippy::unwrap_used)]
 
 mod common;

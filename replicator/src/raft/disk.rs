@@ -74,10 +74,8 @@ impl RaftDisk for MemoryDisk {
     }
 }
 
-#[cfg(feature = "rocks")]
 pub use rocks::RocksDisk;
 
-#[cfg(feature = "rocks")]
 mod rocks {
     use std::io;
     use std::path::Path;

@@ -110,7 +110,6 @@ fn openraft_suite_passes_in_memory() {
     Suite::test_all(MemoryStoreBuilder).unwrap();
 }
 
-#[cfg(feature = "rocks")]
 mod rocks {
     use super::*;
     use crate::raft::disk::RocksDisk;
