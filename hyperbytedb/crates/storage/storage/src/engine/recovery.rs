@@ -116,7 +116,7 @@ pub(crate) fn recover(
         truncate(state)?;
     }
 
-    // The previous release has stored such files without raising the format.
+    // Earlier builds stored files with row versions without raising the format.
     let entries = files.iter().map(|file| &***file);
     state
         .catalog

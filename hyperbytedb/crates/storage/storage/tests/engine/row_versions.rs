@@ -57,7 +57,7 @@ fn row_versions_of_a_standalone_node_raise_the_format_in_a_compaction_a_start_an
     restore(&EngineConfig::in_directory(restored.path()), &manifest).unwrap();
     assert_eq!(format(restored.path()), "9");
 
-    // The previous release leaves such a catalog.
+    // Earlier builds left such a catalog.
     open_catalog(directory.path()).put(FORMAT_KEY, "2").unwrap();
     drop(open_node(directory.path(), false));
     assert_eq!(format(directory.path()), "9");
