@@ -79,7 +79,7 @@ pub fn sync_write_options() -> WriteOptions {
 mod tests {
     use std::cell::Cell;
 
-    use process_tests::random::seeds;
+    use process_tests::random::seeds_from_env;
     use rand::rngs::StdRng;
     use rand::{RngExt, SeedableRng};
 
@@ -174,7 +174,7 @@ mod tests {
     #[test]
     fn damaged_database_keeps_all_records_or_none() {
         let crashed_dir = crashed_directory();
-        for seed in seeds("DAMAGE_SEEDS", 40) {
+        for seed in seeds_from_env("DAMAGE_SEEDS", 40) {
             let directory = tempfile::tempdir().unwrap();
             copy(crashed_dir.path(), directory.path());
             let description = flip_random_bit(directory.path(), &mut StdRng::seed_from_u64(seed));

@@ -13,7 +13,7 @@ use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use process_tests::random::{seed_or, seeds};
+use process_tests::random::{seed_or, seeds_from_env};
 use process_tests::setting;
 use simulated::determinism::run_seeded;
 use simulated::operator::Operator;
@@ -176,35 +176,38 @@ fn single_operator_run() {
 
 #[test]
 fn cluster_converges_under_random_faults() {
-    run_seeds("single_run", seeds("SIM_SEEDS", setting::size(4, 8)));
+    run_seeds(
+        "single_run",
+        seeds_from_env("SIM_SEEDS", setting::size(4, 8)),
+    );
 }
 
 #[test]
 fn operator_neither_loses_nor_revives_points() {
     run_seeds(
         "single_operator_run",
-        seeds("SIM_SEEDS", setting::size(3, 5)),
+        seeds_from_env("SIM_SEEDS", setting::size(3, 5)),
     );
 }
 
 #[test]
 fn node_reset_to_an_earlier_state_neither_revives_nor_loses_points() {
-    run_seeds("single_reset_run", seeds("SIM_SEEDS", 2));
+    run_seeds("single_reset_run", seeds_from_env("SIM_SEEDS", 2));
 }
 
 #[test]
 fn leader_that_is_reset_and_cut_off_does_not_reuse_the_indexes_of_forgotten_changes() {
-    run_seeds("single_leader_reset_run", seeds("SIM_SEEDS", 1));
+    run_seeds("single_leader_reset_run", seeds_from_env("SIM_SEEDS", 1));
 }
 
 #[test]
 fn lost_file_stops_no_intact_node_and_is_repaired_or_causes_a_warning() {
-    run_seeds("single_lost_file_run", seeds("SIM_SEEDS", 3));
+    run_seeds("single_lost_file_run", seeds_from_env("SIM_SEEDS", 3));
 }
 
 #[test]
 fn changes_without_a_majority_are_refused_and_never_applied() {
-    run_seeds("single_lost_majority_run", seeds("SIM_SEEDS", 2));
+    run_seeds("single_lost_majority_run", seeds_from_env("SIM_SEEDS", 2));
 }
 
 fn run_seeds(test: &str, Range { start: first, end }: Range<u64>) {
@@ -229,7 +232,7 @@ fn run_seeds(test: &str, Range { start: first, end }: Range<u64>) {
 /// Makes sure that a failing seed can be debugged.
 #[test]
 fn same_seed_reproduces_same_run() {
-    for seed in seeds("SIM_SEEDS", 1).take(3).map(|seed| seed + 1) {
+    for seed in seeds_from_env("SIM_SEEDS", 1).take(3).map(|seed| seed + 1) {
         let first = simulate_in_subprocess(seed, InjectedBug::None).unwrap();
         for _ in 0..setting::size(1, 2) {
             assert_eq!(

@@ -80,13 +80,23 @@ pub fn seed() -> u64 {
     seed_or(setting::env_number("DEFAULT_TEST_SEED", new_seed))
 }
 
-/// The seeds to run. If `TEST_SEED` is set, only that seed. Otherwise as many as the environment variable
-/// `count_variable` says, from [`first_seed`] on.
+/// The seeds to run, from [`first_seed`] on: `usual_count`, or ten times as many with `FULL_SIZE=1`. If `TEST_SEED` is
+/// set, only that seed.
 #[must_use]
-pub fn seeds(count_variable: &str, default_count: u64) -> Range<u64> {
+pub fn seeds(usual_count: u64) -> Range<u64> {
+    seed_range(usual_count * setting::size(1, 10))
+}
+
+/// Like [`seeds`], for a test whose number of seeds a long suite sets in the environment variable `count_variable`.
+#[must_use]
+pub fn seeds_from_env(count_variable: &str, default_count: u64) -> Range<u64> {
+    seed_range(setting::env_number(count_variable, default_count))
+}
+
+fn seed_range(count: u64) -> Range<u64> {
     match env_seed() {
         Some(seed) => seed..seed + 1,
-        None => first_seed()..first_seed() + setting::env_number(count_variable, default_count),
+        None => first_seed()..first_seed() + count,
     }
 }
 

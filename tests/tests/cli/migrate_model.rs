@@ -20,7 +20,7 @@ mod target;
 use std::sync::Mutex;
 use std::{panic, thread};
 
-use process_tests::random::seeds;
+use process_tests::random::seeds_from_env;
 use process_tests::setting;
 
 /// A scenario spends most of its time waiting, so several run at once.
@@ -32,7 +32,7 @@ fn for_each_seed(count_variable: &str, default_count: u64, run: fn(u64)) {
         eprintln!("TEST_SEED={seed}");
         panic::catch_unwind(|| run(*seed)).is_err()
     };
-    let pending = Mutex::new(seeds(count_variable, default_count));
+    let pending = Mutex::new(seeds_from_env(count_variable, default_count));
     let work = || -> Vec<u64> {
         std::iter::from_fn(|| pending.lock().unwrap().next())
             .filter(fails)

@@ -13,7 +13,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use process_tests::network::Network;
-use process_tests::random::{SeededRng, seeds};
+use process_tests::random::{SeededRng, seeds_from_env};
 use process_tests::{Client, Cluster};
 
 use self::ledger::{Ledger, SCHEMA};
@@ -43,7 +43,7 @@ struct Operator {
 
 #[test]
 fn operator_neither_loses_nor_revives_points_as_root() {
-    for seed in seeds("OPERATOR_SEEDS", 1) {
+    for seed in seeds_from_env("OPERATOR_SEEDS", 1) {
         eprintln!("TEST_SEED={seed}: {}", Operator::new(seed).run(seed));
     }
 }

@@ -11,7 +11,7 @@
 mod copies;
 mod history;
 
-use process_tests::random::{SeededRng, seeds};
+use process_tests::random::{SeededRng, seeds_from_env};
 
 use self::copies::CopyKind;
 use self::history::{History, Step};
@@ -60,7 +60,7 @@ fn reset_behind(copy: CopyKind, before_reset: &[Step]) -> Vec<Step> {
 
 #[test]
 fn copies_lose_only_what_was_deleted_or_taken_over() {
-    for seed in seeds("OWNERSHIP_SEEDS", 2) {
+    for seed in seeds_from_env("OWNERSHIP_SEEDS", 2) {
         eprintln!("TEST_SEED={seed}");
         let mut rng = SeededRng::new(seed);
         let reset = reset_behind(CopyKind::ALL[seed as usize % 3], &[]);

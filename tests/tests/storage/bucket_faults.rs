@@ -8,7 +8,7 @@ use std::fs;
 use std::time::Duration;
 
 use process_tests::http_faults::HttpFaultProxy;
-use process_tests::random::{SeededRng, seeds};
+use process_tests::random::{SeededRng, seeds_from_env};
 use process_tests::{Client, Node, S3Service, Sandbox, wait};
 use serde_json::Value;
 
@@ -155,7 +155,7 @@ fn run_seed(seed: u64) {
 
 #[test]
 fn s3_faults_cause_no_loss_or_wrong_results() {
-    for seed in seeds("BUCKET_SEEDS", 2) {
+    for seed in seeds_from_env("BUCKET_SEEDS", 2) {
         eprintln!("TEST_SEED={seed}");
         run_seed(seed);
     }

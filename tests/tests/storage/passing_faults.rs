@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 
 use process_tests::disk::SmallDisk;
 use process_tests::node::{find_files, quote_path};
-use process_tests::random::{SeededRng, seeds};
+use process_tests::random::{SeededRng, seeds_from_env};
 use process_tests::{Client, Node, Sandbox, wait};
 
 const TIMEOUT: Duration = Duration::from_secs(90);
@@ -244,7 +244,7 @@ fn run_seed(seed: u64) {
 
 #[test]
 fn node_under_load_recovers_from_random_faults_as_root() {
-    seeds("FAULTS_SEEDS", 2).for_each(run_seed);
+    seeds_from_env("FAULTS_SEEDS", 2).for_each(run_seed);
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use process_tests::random::{SeededRng, seeds};
+use process_tests::random::{SeededRng, seeds_from_env};
 use process_tests::{Client, Sandbox};
 use serde_json::{Value, json};
 
@@ -265,7 +265,7 @@ fn encode_tags(series: &Value) -> String {
 
 #[test]
 fn selectors_over_series_of_many_pages_match_statements_that_read_everything() {
-    for seed in seeds("READ_SEEDS", 1) {
+    for seed in seeds_from_env("READ_SEEDS", 1) {
         let rng = &mut SeededRng::new(seed);
         let sandbox = Sandbox::new();
         let node = sandbox.start();
@@ -303,7 +303,7 @@ fn selectors_limits_and_pages_match_statements_that_read_everything() {
         ("deletes", delete_points),
     ];
 
-    for seed in seeds("READ_SEEDS", 2) {
+    for seed in seeds_from_env("READ_SEEDS", 2) {
         let rng = &mut SeededRng::new(seed);
         // Without a cache, a search takes larger steps.
         let page_cache_mb = if seed % 2 == 0 { "0" } else { "64" };

@@ -1,7 +1,7 @@
 //! Makes random changes between exports. Each table must then have the rows that the node's SQL returns, plus those
 //! that SQL returned for the table's name just before they expired.
 //!
-//! `TEST_SEED` is the first seed, and `ICEBERG_SEEDS` the number of seeds.
+//! `TEST_SEED` is the first seed.
 
 use std::collections::BTreeMap;
 
@@ -172,7 +172,7 @@ fn cells(rows: &[Row], name_of: fn(&str) -> String) -> Vec<String> {
 #[test]
 fn tables_match_the_node_and_its_expired_points_after_random_changes() {
     let first = seed_or(1);
-    for seed in first..first + setting::env_number("ICEBERG_SEEDS", setting::size(1, 2)) {
+    for seed in first..first + setting::size(1, 2) {
         eprintln!("TEST_SEED={seed}");
         let mut model = TableModel::new(seed);
         for reader in IcebergReader::ALL.into_iter().cycle().take(ROUNDS) {

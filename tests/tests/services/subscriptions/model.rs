@@ -2,7 +2,7 @@
 //!
 //! Each write owes its points to the subscriptions that its policy has at that moment: once to each destination of mode
 //! `ALL`, once to the destinations of mode `ANY` together. Every owed point must arrive once and in order, or be counted
-//! as lost, and nothing else may arrive. `SUBSCRIPTION_SEEDS` sets the number of runs.
+//! as lost, and nothing else may arrive.
 
 use std::collections::BTreeSet;
 
@@ -197,7 +197,7 @@ impl Model {
 
 #[test]
 fn every_owed_point_is_delivered_once_or_counted_as_lost() {
-    for seed in seeds("SUBSCRIPTION_SEEDS", 2) {
+    for seed in seeds(2) {
         eprintln!("TEST_SEED={seed}");
         let mut model = Model {
             rng: SeededRng::new(seed),

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use storage::backup::recover;
 use storage::{Engine, EngineConfig, StorageError, TimeSpan};
-use test_support::random::{SeededRng, seeds};
+use test_support::random::{SeededRng, seeds_from_env};
 
 use crate::common::{
     ManualClocks, VisibleValues, batch, copy_tree, delete, float, host_predicate,
@@ -142,7 +142,7 @@ fn corrupt_catalog_loses_no_points() {
         node.points.len(),
         2 * DAYS as usize + (DAYS - DAYS / 2 - 1) as usize
     );
-    for seed in seeds("DAMAGE_SEEDS", 40) {
+    for seed in seeds_from_env("DAMAGE_SEEDS", 40) {
         let directory = tempfile::tempdir().unwrap();
         copy_tree(node.directory.path(), directory.path());
         let description = corrupt_catalog(

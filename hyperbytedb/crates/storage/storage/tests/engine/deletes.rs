@@ -81,7 +81,7 @@ fn deleted_points_are_purged_within_an_hour_despite_repeated_deletes() {
 /// The series are long and the deletes short, so that merges copy the rows between them in one piece.
 #[test]
 fn many_random_deletes_hide_exactly_their_points() {
-    for seed in seeds("DELETE_SEEDS", 2) {
+    for seed in seeds(2) {
         let mut rng = SeededRng::new(seed);
         let directory = tempfile::tempdir().unwrap();
         let engine = open(directory.path(), |config| {

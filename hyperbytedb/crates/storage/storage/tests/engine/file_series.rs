@@ -43,7 +43,7 @@ fn assert_matches(engine: &Engine, model: &Points) {
 
 #[test]
 fn index_keeps_exactly_the_series_with_points_across_deletes_returns_and_merges() {
-    for seed in seeds("FILE_SERIES_SEEDS", 2) {
+    for seed in seeds(2) {
         eprintln!("TEST_SEED={seed}");
         let mut rng = SeededRng::new(seed);
         let directory = tempfile::tempdir().unwrap();

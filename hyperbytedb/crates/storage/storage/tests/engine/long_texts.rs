@@ -52,7 +52,7 @@ fn assert_row_groups_are_bounded(engine: &Engine, directory: &Path) {
 
 #[test]
 fn texts_beyond_the_bound_are_merged_flushed_and_compacted_in_pieces() {
-    for seed in seeds("TEXT_SEEDS", 3) {
+    for seed in seeds(3) {
         eprintln!("TEST_SEED={seed}");
         let mut rng = SeededRng::new(seed);
         let days = [1, 2, 40][seed as usize % 3];

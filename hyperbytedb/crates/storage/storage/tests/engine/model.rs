@@ -6,7 +6,7 @@
 //! - clocks that advance and jump;
 //! - restarts, and crashes before any effect (a disk operation, such as a file sync or a RocksDB write).
 //!
-//! `MODEL_SEEDS` sets the number of histories, `TEST_SEED` the first seed, and `MODEL_STEPS` the steps per history.
+//! `TEST_SEED` sets the first seed, and `MODEL_STEPS` the steps per history.
 //! Further tests break each compaction invariant on purpose, and check that some history detects it.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -768,7 +768,7 @@ fn run_history_with(
 #[test]
 fn random_histories_match_model() {
     let (first, steps) = (seed_or(1), env_number("MODEL_STEPS", 120));
-    for seed in first..first + env_number("MODEL_SEEDS", setting::size(6, 12)) {
+    for seed in first..first + setting::size(6, 12) {
         if let Err(error) = run_history(seed, steps, None) {
             panic!("{error}");
         }
@@ -778,7 +778,7 @@ fn random_histories_match_model() {
 #[test]
 fn random_histories_with_postponed_flushes_match_model() {
     let first = seed_or(1);
-    for seed in first..first + env_number("MODEL_SEEDS", 6) {
+    for seed in first..first + setting::size(6, 12) {
         run_history_with(
             Flushes::Postponed,
             seed,

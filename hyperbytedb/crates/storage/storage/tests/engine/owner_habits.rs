@@ -18,7 +18,7 @@ use storage::{
     TimeSpan, WallClock,
 };
 use tempfile::TempDir;
-use test_support::random::{SeededRng, seeds};
+use test_support::random::{SeededRng, seeds_from_env};
 
 use self::absences::ABSENT_DIRECTORIES;
 use self::archives::Archive;
@@ -377,7 +377,7 @@ impl Owner {
 #[test]
 fn habits_of_an_owner_cost_no_file_and_no_point_that_a_copy_has() {
     let mut outcomes: BTreeMap<Outcome, usize> = BTreeMap::new();
-    let all_seeds = seeds("HABIT_SEEDS", 3);
+    let all_seeds = seeds_from_env("HABIT_SEEDS", 3);
     for seed in all_seeds.clone() {
         eprintln!("TEST_SEED={seed}");
         let mut owner = Owner::new(seed);

@@ -12,7 +12,7 @@ use storage::{
     WriteRequest,
 };
 use tempfile::TempDir;
-use test_support::random::{SeededRng, seeds};
+use test_support::random::{SeededRng, seeds_from_env};
 use test_support::setting;
 
 use crate::change_helpers::ApplyChanges;
@@ -375,7 +375,7 @@ fn table_digests(engine: &Engine) -> BTreeSet<(TableName, u128)> {
 
 #[test]
 fn single_node_matches_model_at_every_step() {
-    for seed in seeds("DAMAGE_SEEDS", setting::size(20, 40)) {
+    for seed in seeds_from_env("DAMAGE_SEEDS", setting::size(20, 40)) {
         let mut simulation = Simulation::new(seed, 1);
         for number in 0..STEPS {
             simulation.step(number);
@@ -386,7 +386,7 @@ fn single_node_matches_model_at_every_step() {
 
 #[test]
 fn nodes_converge_despite_delayed_schema_changes() {
-    for seed in seeds("DAMAGE_SEEDS", setting::size(20, 40)) {
+    for seed in seeds_from_env("DAMAGE_SEEDS", setting::size(20, 40)) {
         let mut simulation = Simulation::new(seed, 3);
         (0..STEPS).for_each(|number| simulation.step(number));
         // Repairs this node before it has seen the latest renames.

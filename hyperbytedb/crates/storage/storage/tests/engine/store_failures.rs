@@ -80,7 +80,7 @@ fn file_count(directory: &Path) -> usize {
 #[test]
 fn passing_fault_at_a_random_step_loses_nothing_and_leaves_no_file() {
     let mut store_failures = 0;
-    let all_seeds = seeds("PASSING_FAULT_SEEDS", 16);
+    let all_seeds = seeds(16);
     for seed in all_seeds.clone() {
         let directory = tempfile::tempdir().unwrap();
         let (engine, fault) = open(directory.path());

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use storage::backup::{CatalogState, WalState, recover};
 use storage::{Engine, EngineConfig, ReplicationConfig};
-use test_support::random::{SeededRng, seeds};
+use test_support::random::{SeededRng, seeds_from_env};
 
 use crate::catalog_corruption::rocksdb_files;
 use crate::common::{batch, copy_tree, float, list_files_recursively, open, visible_values, write};
@@ -110,7 +110,7 @@ fn wal_corruption_never_loses_points_silently() {
     let directory = tempfile::tempdir().unwrap();
     let node_dir = directory.path().join("node");
     create_killed_node(&node_dir);
-    for seed in seeds("DAMAGE_SEEDS", 40) {
+    for seed in seeds_from_env("DAMAGE_SEEDS", 40) {
         let sandbox = tempfile::tempdir().unwrap();
         copy_tree(&node_dir, sandbox.path());
         let description = corrupt_randomly(&mut SeededRng::new(seed), sandbox.path());

@@ -6,7 +6,7 @@ mod model;
 mod questions;
 mod reductions;
 
-use test_support::random::{SeededRng, seeds};
+use test_support::random::{SeededRng, seeds_from_env};
 
 use self::live_table::{LiveTable, Shape};
 use self::model::{END, Host, host_name, signal_field};
@@ -37,7 +37,7 @@ fn merges_in_pieces(table: &LiveTable, units: &ScanUnits) -> bool {
 /// Changes a table at random, and compares the answers to random scans with a model after each change.
 fn run_model(shape: Shape, default_seeds: u64, changes: usize) -> Coverage {
     let mut coverage = Coverage::default();
-    for seed in seeds(shape.seeds_variable(), default_seeds) {
+    for seed in seeds_from_env(shape.seeds_variable(), default_seeds) {
         let rng = &mut SeededRng::new(seed);
         let mut table = LiveTable::new(shape, rng);
         for _ in 0..changes {
@@ -108,7 +108,7 @@ fn scans_of_many_sparse_fields_match_a_model_after_late_points_deletes_and_casts
 fn contest_of_a_sparse_field_is_won_by_the_series_with_the_selected_point() {
     use AggregateFunction::{First, Last, Max, Min};
 
-    for seed in seeds("READ_SEEDS", 1) {
+    for seed in seeds_from_env("READ_SEEDS", 1) {
         let rng = &mut SeededRng::new(seed);
         let mut table = LiveTable::new(Shape::Vehicles, rng);
         table.write(

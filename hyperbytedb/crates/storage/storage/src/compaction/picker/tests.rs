@@ -392,7 +392,7 @@ fn compact_during_a_day(mut rows: impl FnMut(i64) -> i64) -> (usize, usize, u64)
 
 #[test]
 fn tiny_files_of_any_sizes_are_compacted_twelve_at_a_time_and_are_no_excess() {
-    for seed in seeds("PICKER_SEEDS", 3) {
+    for seed in seeds(3) {
         let mut rng = SeededRng::new(seed);
         let outcome = compact_during_a_day(|_| rng.between(1, 40) as i64);
         assert_eq!(outcome, (13, 11, 0), "seed {seed}");
@@ -503,7 +503,7 @@ fn random_backlogs_keep_few_files_and_rewrite_little() {
     let end = DAYS * limits.partition_ns;
 
     // With a backlog every minute, no slot is ever idle. With one every 70 minutes, all slots are in between.
-    for (seed, pause_minutes) in seeds("PICKER_SEEDS", 1).flat_map(|seed| [(seed, 1), (seed, 70)]) {
+    for (seed, pause_minutes) in seeds(1).flat_map(|seed| [(seed, 1), (seed, 70)]) {
         let mut rng = SeededRng::new(seed);
         let mut model = TableModel::default();
         let mut now_ms = 30_000_000 * MINUTE_MS;
