@@ -6,6 +6,10 @@ use std::path::Path;
 use crate::error::WithPath;
 use crate::{FileStore, Result, StoreError};
 
+const PROBE_PREFIX: &str = ".case-probe-";
+/// The unit tests must know the probe's whole name, to give it a second spelling.
+const PROBE_RANDOM_BYTES: usize = if cfg!(test) { 0 } else { 6 };
+
 /// Returns true if the disk of a directory, which need not exist, ignores the case of names.
 ///
 /// # Errors
@@ -18,7 +22,8 @@ pub fn ignores_case(directory: &Path) -> Result<bool> {
 
     // If a crash leaves an empty directory behind, nothing takes it for another program's data.
     let probe = tempfile::Builder::new()
-        .prefix(".case-probe-")
+        .prefix(PROBE_PREFIX)
+        .rand_bytes(PROBE_RANDOM_BYTES)
         .tempdir_in(existing)
         .with_path(existing)?;
     let name = probe.path().file_name().unwrap_or_default();
@@ -115,6 +120,38 @@ fn directories(key: &str) -> impl Iterator<Item = &str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Few kernels can mount a disk that ignores case. As on such a disk, the probe's name in capitals leads to the
+    /// probe, and only while that exists.
+    fn directory_that_ignores_case() -> tempfile::TempDir {
+        let root = tempfile::tempdir().unwrap();
+        std::os::unix::fs::symlink(PROBE_PREFIX, root.path().join(".CASE-PROBE-")).unwrap();
+        root
+    }
+
+    #[test]
+    fn case_is_ignored_only_if_the_name_in_capitals_leads_to_the_probe() {
+        let ordinary = tempfile::tempdir().unwrap();
+        let ignoring = directory_that_ignores_case();
+
+        for (root, expected) in [(ordinary.path(), false), (ignoring.path(), true)] {
+            assert_eq!(ignores_case(root).unwrap(), expected);
+            assert_eq!(ignores_case(&root.join("not/yet")).unwrap(), expected);
+            assert!(!root.join(PROBE_PREFIX).exists());
+        }
+    }
+
+    #[test]
+    fn keys_that_differ_in_case_conflict_only_where_case_is_ignored() {
+        let ordinary = tempfile::tempdir().unwrap();
+        let ignoring = directory_that_ignores_case();
+
+        for (root, is_refused) in [(ordinary.path(), false), (ignoring.path(), true)] {
+            let store = FileStore::Directory(root.into());
+            let conflicts = CaseConflicts::find(&store, ["kWh/1", "kwh/2"]).unwrap();
+            assert_eq!(conflicts.check("kWh/1").is_err(), is_refused);
+        }
+    }
 
     #[test]
     fn key_conflicts_if_a_new_or_stored_directory_differs_only_in_case() {
