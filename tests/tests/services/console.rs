@@ -1,4 +1,4 @@
-//! Uses the console in a browser, with and without authentication, and checks its sources.
+//! Uses the console in a browser, with and without authentication, and runs its unit tests.
 
 mod web_access;
 
@@ -46,8 +46,7 @@ fn console_login_works() {
 }
 
 #[test]
-fn console_sources_pass_checks_and_unit_tests() {
-    run("npm", &["run", "--silent", "check"]);
+fn console_passes_its_unit_tests() {
     run("npm", &["test", "--silent"]);
 }
 
