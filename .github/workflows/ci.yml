@@ -11,6 +11,10 @@ on:
         description: Run the costly tests at their full size
         type: boolean
         default: false
+      first-seed:
+        description: Where the seeds of the random tests begin, if they are not to be the usual ones
+        type: string
+        default: ''
 
 permissions:
   contents: read
@@ -26,6 +30,8 @@ jobs:
     env:
       CI_HOME: /tmp/ci-home
       FULL_SIZE: ${{ inputs.full-size && '1' || '0' }}
+      FIRST_SEED: ${{ inputs.first-seed || '0' }}
+      DEFAULT_TEST_SEED: ${{ inputs.first-seed || '1' }}
     steps:
       - uses: actions/checkout@11bd71901bbe5b1630ceea73d27597364c9af683 # v4.2.2
       - uses: actions/cache@5a3ec84eff668545956fd18022155c47e93e2684 # v4.2.3
@@ -42,7 +48,9 @@ jobs:
           mkdir -p "$CI_HOME"
           chmod a+x "$HOME"
           sudo chown -R root:root . "$CI_HOME"
-      - run: sudo env -i "HOME=$CI_HOME" PATH=/usr/local/bin:/usr/sbin:/usr/bin LANG=C.UTF-8 PACKAGING=1 CHECKS=check "FULL_SIZE=$FULL_SIZE" .ci/run
+      - run: >-
+          sudo env -i "HOME=$CI_HOME" PATH=/usr/local/bin:/usr/sbin:/usr/bin LANG=C.UTF-8 PACKAGING=1 CHECKS=check
+          "FULL_SIZE=$FULL_SIZE" "FIRST_SEED=$FIRST_SEED" "DEFAULT_TEST_SEED=$DEFAULT_TEST_SEED" .ci/run
       - run: sudo env -i "HOME=$CI_HOME" PATH=/usr/local/bin:/usr/sbin:/usr/bin LANG=C.UTF-8 make audit
       # The cache is saved as the runner's user.
       - if: always()

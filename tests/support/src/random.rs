@@ -63,24 +63,29 @@ fn env_seed() -> Option<u64> {
         .find_map(setting::optional_env_number)
 }
 
-/// The seed in `TEST_SEED`, or the default. It is always printed, so that a failure can be reproduced.
-#[must_use]
-pub fn seed_or(default: u64) -> u64 {
+/// Lets `TEST_SEED` override a seed. The result is always printed, so that a failure can be reproduced.
+fn choose_seed(default: u64) -> u64 {
     let seed = env_seed().unwrap_or(default);
     eprintln!("TEST_SEED={seed}");
     seed
 }
 
-/// Like [`seed_or`], with the default in `DEFAULT_TEST_SEED`. `scripts/test` sets that, so that one commit has one
+/// The seed in `TEST_SEED`, or else `default`, counted from `FIRST_SEED`.
+#[must_use]
+pub fn seed_or(default: u64) -> u64 {
+    choose_seed(first_seed() + default)
+}
+
+/// The seed in `TEST_SEED`, or else in `DEFAULT_TEST_SEED`. `scripts/test` sets that, so that one commit has one
 /// result. The long suites do not, and get a new seed from the clock.
 #[must_use]
 pub fn seed() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH);
     let new_seed = now.map_or(1, |elapsed| elapsed.as_nanos() as u64);
-    seed_or(setting::env_number("DEFAULT_TEST_SEED", new_seed))
+    choose_seed(setting::env_number("DEFAULT_TEST_SEED", new_seed))
 }
 
-/// The seeds to run, from [`first_seed`] on: `usual_count`, or ten times as many with `FULL_SIZE=1`. If `TEST_SEED` is
+/// The seeds to run, from `FIRST_SEED` on: `usual_count`, or ten times as many with `FULL_SIZE=1`. If `TEST_SEED` is
 /// set, only that seed.
 #[must_use]
 pub fn seeds(usual_count: u64) -> Range<u64> {
@@ -101,7 +106,6 @@ fn seed_range(count: u64) -> Range<u64> {
 }
 
 /// Where a range of seeds begins: at `FIRST_SEED`, or at 0. The weekly workflow sets it, to try new seeds each time.
-#[must_use]
-pub fn first_seed() -> u64 {
+fn first_seed() -> u64 {
     setting::env_number("FIRST_SEED", 0)
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use process_tests::random::SeededRng;
+use process_tests::random::{SeededRng, seed_or};
 use process_tests::{Client, Cluster, Node, Sandbox, wait};
 use serde_json::{Value, json};
 
@@ -152,7 +152,7 @@ fn last_line_wins_across_old_and_new_names() {
     let node = start(&sandbox);
     let client = node.client();
     client.run("ALTER MEASUREMENT m ON d RENAME TO n; ALTER MEASUREMENT n ON d RENAME TO o");
-    let mut rng = SeededRng::new(43);
+    let mut rng = SeededRng::new(seed_or(43));
     let mut expected = BTreeMap::from([(("", 5), 9)]);
     for round in 0..10 {
         let mut lines = String::new();

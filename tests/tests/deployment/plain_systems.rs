@@ -346,6 +346,15 @@ fn tests_of_packages_are_left_out_of_a_users_run_which_says_so() {
 }
 
 #[test]
+fn run_prints_the_seeds_that_it_was_given() {
+    let seeds = "FIRST_SEED=7000 DEFAULT_TEST_SEED=7001";
+    let test = System::complete().run(&format!("{seeds} scripts/test quick"));
+
+    assert!(test.succeeded, "{test:#?}");
+    assert!(test.output.contains(seeds), "{test:#?}");
+}
+
+#[test]
 fn run_ends_with_its_totals_and_shows_the_examples_only_if_they_fail() {
     let system = System::complete();
     let cargo = r#"[ "$1" = test ] || exec echo cargo 1.999.0

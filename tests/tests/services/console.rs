@@ -4,6 +4,7 @@ mod web_access;
 
 use std::process::Command;
 
+use process_tests::random::seed_or;
 use process_tests::{Sandbox, tests_path, tools};
 
 /// Runs a program in the console's folder.
@@ -12,6 +13,7 @@ fn run(program: &str, arguments: &[&str]) {
     let mut command = Command::new(path);
     command
         .current_dir(tests_path("../console"))
+        .env("TEST_SEED", seed_or(1).to_string())
         .args(arguments);
     let output = command.output().expect("it runs");
     let output_text =

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use process_tests::client::url_encode;
 use process_tests::http_faults::HttpFaultProxy;
-use process_tests::random::SeededRng;
+use process_tests::random::{SeededRng, seed_or};
 use process_tests::{Node, Sandbox, tools, wait};
 use serde_json::{Value, json};
 
@@ -118,7 +118,7 @@ fn destination_ends_with_the_latest_values_despite_overwrites_compactions_outage
     let ((mut node, mut source), far) = (set_up(&sandbox), Destination::start());
     write(&source, "m,host=0 before=1i 0");
     let path = create_stream(&source, &far.proxy.url(), json!({}));
-    let (mut rng, mut model) = (SeededRng::new(3), BTreeMap::new());
+    let (mut rng, mut model) = (SeededRng::new(seed_or(3)), BTreeMap::new());
     for step in 0..40 {
         let mut lines = Vec::new();
         for value in step * 20..(step + 1) * 20 {

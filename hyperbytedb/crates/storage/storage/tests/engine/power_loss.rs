@@ -14,7 +14,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use storage::faults::{FaultInjector, SyncTarget};
 use storage::{Engine, EngineConfig, Environment, Result};
-use test_support::random::{SeededRng, first_seed, seed_or};
+use test_support::random::{SeededRng, seed_or};
 use test_support::setting::env_number;
 
 use crate::change_helpers::ApplyChanges;
@@ -152,7 +152,7 @@ fn open(directory: &Path, effects: i64) -> (Result<Engine>, Arc<SimulatedDisk>) 
 
 #[test]
 fn power_loss_at_any_step_loses_no_acknowledged_write() {
-    let first = seed_or(first_seed() + 1);
+    let first = seed_or(1);
     for seed in first..first + env_number("POWER_LOSSES", 1) {
         let mut effect_count = 0;
         while !run_with_power_loss(effect_count, seed) {

@@ -1,6 +1,6 @@
 # Dependencies get old by themselves: once a week, what is known of them now, and whether a program can still be made of
 # what registries have. The long suites also run, since the tests of a commit always take the same seeds.
-name: Audit
+name: Audit and long suites
 
 on:
   schedule:
@@ -29,6 +29,7 @@ jobs:
     uses: ./.github/workflows/ci.yml
     with:
       full-size: true
+      first-seed: ${{ github.run_number }}000
 
   seeds:
     strategy:
