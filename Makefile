@@ -68,7 +68,7 @@ test-root: ## the tests that need root or containers
 test-all: ## all tests, also those of packages; needs root
 	@scripts/test all
 
-test-quick: build ## unit and API tests
+test-quick: build ## unit and API tests, and the libraries' short integration tests
 	@scripts/test quick
 
 check: check-code ## formatting, lints, documentation and licences
