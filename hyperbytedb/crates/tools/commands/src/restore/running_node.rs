@@ -6,6 +6,7 @@ use api_types::{BucketBody, BucketList};
 use bytes::Bytes;
 use client::connection::{Connection, HttpSession};
 use client::output::{CommandError, PartialFailure, format_count, warn};
+use client::rows::query_rows;
 use config::Config;
 use export_formats::create_statements;
 use hyper::{Method, StatusCode};
@@ -220,13 +221,8 @@ pub(crate) fn check_name_available(
     name: &str,
     rename_option: &str,
 ) -> Result<(), CommandError> {
-    let response = session.query(
-        "q=SHOW%20DATABASES&chunked=false".into(),
-        import::STATEMENT_TIMEOUT,
-    )?;
-    let response: serde_json::Value = serde_json::from_slice(&response)?;
-    let values = response["results"][0]["series"][0]["values"].as_array();
-    if values.is_some_and(|values| values.iter().any(|row| row[0] == name)) {
+    let databases = query_rows(session, "SHOW DATABASES")?;
+    if databases.iter().any(|row| row.text("name") == name) {
         return Err(format!(
             "the node already has a database {name}; use {rename_option} to restore it under another name"
         )
