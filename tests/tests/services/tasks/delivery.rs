@@ -1,5 +1,6 @@
 //! An alert is delivered, or somebody learns that it was not. Tasks send only to receivers that the tests start.
 
+mod earlier_scripts;
 mod inbox;
 mod manual;
 mod model;
@@ -89,6 +90,13 @@ fn cluster_allowing(inbox: &Inbox) -> Cluster {
     cluster.set("continuous_queries", "run_interval", "\"200ms\"");
     cluster.set("notifications", "allowed_origins", &inbox.origins());
     cluster
+}
+
+/// Stores a URL as the secret `webhook`, on a node without authentication.
+fn store_webhook(api: Api<'_>, url: &str) {
+    let organization = text(&api.get("/api/v2/orgs")["orgs"][0]["id"]);
+    let secrets = format!("/api/v2/orgs/{organization}/secrets");
+    api.expect(204, "PATCH", &secrets, &json!({"webhook": url}));
 }
 
 fn log(run: &Value) -> Vec<String> {
