@@ -1,5 +1,6 @@
 //! An alert is delivered, or somebody learns that it was not. Tasks send only to receivers that the tests start.
 
+mod alerts;
 mod earlier_scripts;
 mod inbox;
 mod manual;
@@ -18,10 +19,11 @@ use serde_json::{Value, json};
 use self::inbox::{Answer, Inbox, Received};
 use super::{Api, RARELY, TASKS, TIMEOUT, sandbox, text, wait_for_metric};
 
-const PACKAGES: [&str; 9] = [
+const PACKAGES: [&str; 10] = [
     "array",
     "date",
     "http",
+    "hyperbytedb/alert",
     "pagerduty",
     "slack",
     "contrib/sranka/telegram",
@@ -245,7 +247,7 @@ fn row_that_fails_costs_no_other_row_and_the_run_fails_at_its_end() {
         log[1],
         "Requests: 1 delivered, 0 refused, 1 unanswered, 1 not sent"
     );
-    assert!(log[3].starts_with("line 11, column "), "{log:?}");
+    assert!(log[3].starts_with("line 12, column "), "{log:?}");
     assert!(
         log[3].ends_with("no text; 2 of 3 requests failed"),
         "{log:?}"

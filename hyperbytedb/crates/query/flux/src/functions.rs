@@ -5,6 +5,7 @@
 
 pub(crate) mod aggregate_window;
 mod aggregates;
+pub(crate) mod alert;
 mod arguments;
 mod arrays;
 mod bitwise;
@@ -62,6 +63,7 @@ pub(crate) use library::Definition;
 /// All lists of native functions and constants. A new list has no effect until it is added here.
 const PACKAGES: &[&[Function]] = &[
     aggregates::FUNCTIONS,
+    alert::FUNCTIONS,
     arrays::FUNCTIONS,
     arrays::HIGHER_ORDER_FUNCTIONS,
     bitwise::FUNCTIONS,
@@ -109,11 +111,11 @@ const PACKAGES: &[&[Function]] = &[
 /// The path of the package that needs no import.
 pub(crate) const UNIVERSE: &str = "universe";
 
-/// The first parts of the paths in InfluxDB's library. A script may import any of its packages; it only fails if it uses
-/// a member that is missing here.
-const STANDARD_PACKAGES: &str = "array bitwise contrib csv date dict experimental generate http influxdata internal \
-    interpolate join json kafka math pagerduty planner profiler pushbullet regexp runtime sampledata slack socket sql \
-    strings system testing timezone types universe";
+/// The first parts of the paths in InfluxDB's library, and our own. A script may import any of their packages; it only
+/// fails if it uses a member that is missing here.
+const STANDARD_PACKAGES: &str = "array bitwise contrib csv date dict experimental generate http hyperbytedb influxdata \
+    internal interpolate join json kafka math pagerduty planner profiler pushbullet regexp runtime sampledata slack \
+    socket sql strings system testing timezone types universe";
 
 fn natives() -> impl Iterator<Item = &'static Function> {
     PACKAGES.iter().copied().flatten()

@@ -81,6 +81,8 @@ pub(crate) struct Machine<'a> {
     /// Whether `http.post` and `secrets.get` return made-up results if there is no `run`.
     pub allows_placeholders: bool,
     pub has_used_placeholder: Cell<bool>,
+    /// A second alert would take the state of the first for its own.
+    pub has_alert: Cell<bool>,
 }
 
 impl<'a> Machine<'a> {
@@ -98,6 +100,7 @@ impl<'a> Machine<'a> {
             effects: RefCell::new(Vec::new()),
             allows_placeholders: false,
             has_used_placeholder: Cell::new(false),
+            has_alert: Cell::new(false),
         }
     }
 

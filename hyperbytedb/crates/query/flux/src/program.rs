@@ -37,6 +37,8 @@ pub struct TaskFeatures {
     pub reads_secrets: bool,
     /// `monitor.check` or `monitor.deadman`.
     pub checks: bool,
+    /// `alert.when` or `alert.silent`, with or without a receiver.
+    pub alerts: bool,
 }
 
 impl TaskFeatures {
@@ -57,7 +59,7 @@ impl TaskFeatures {
     /// Returns true if the script mentions something that only the run of a task may do.
     #[must_use]
     pub fn any(self) -> bool {
-        self.sends || self.reads_secrets
+        self.sends || self.reads_secrets || self.alerts
     }
 }
 

@@ -221,6 +221,14 @@ pub struct Post<'a> {
     pub data: &'a [u8],
 }
 
+/// The task whose run executes a script.
+#[derive(Debug, Clone, Default)]
+pub struct RunningTask {
+    /// As the API shows it.
+    pub id: String,
+    pub name: String,
+}
+
 /// The node, as one client sees it.
 ///
 /// Every method fails if the bucket is missing or the client lacks the right. Several streams may be open at once.
@@ -277,6 +285,11 @@ pub trait Storage {
     /// The value of a secret.
     fn secret(&self, _name: &str) -> Result<String> {
         Err(Error::script("this storage has no secrets"))
+    }
+
+    /// Fails unless a task runs the script.
+    fn task(&self) -> Result<RunningTask> {
+        Err(Error::script("this storage runs no tasks"))
     }
 }
 

@@ -75,7 +75,7 @@ fn rule_tells_a_change_that_only_the_repeat_of_its_check_has_found() {
 }
 
 #[test]
-fn missed_runs_of_checks_and_senders_wait_for_the_agents_after_a_start() {
+fn missed_runs_of_checks_senders_and_alerts_wait_for_the_agents_after_a_start() {
     let inbox = Inbox::accepting();
     let mut sandbox = allowing(&inbox).with("notifications", "start_delay", "\"20m\"");
     let clock = FakeClock::install(&mut sandbox);
@@ -86,7 +86,7 @@ fn missed_runs_of_checks_and_senders_wait_for_the_agents_after_a_start() {
     let node = sandbox.start();
     let api = Api(node.client(), "");
     node.client()
-        .run("CREATE DATABASE d; CREATE DATABASE _monitoring");
+        .run("CREATE DATABASE d; CREATE DATABASE _monitoring; CREATE DATABASE alerts");
     node.client().write("d", &point(1));
 
     let silence = format!("{LAST_VALUE} |> monitor.deadman(t: date.sub(from: now(), d: 12m))");
@@ -98,6 +98,10 @@ fn missed_runs_of_checks_and_senders_wait_for_the_agents_after_a_start() {
         script(
             "every: 10m",
             &format!("{alarm} |> {}", post(&inbox.url, "\"silent\"")),
+        ),
+        script(
+            "every: 10m",
+            r#"alert.silent(bucket: "d", measurement: "oven", field: "v", atLeast: 12m)"#,
         ),
     ]
     .map(|script| api.create(&script));

@@ -31,6 +31,7 @@ const SOURCES: &[(&str, &str)] = sources! {
     "experimental/prometheus"
     "experimental/query"
     "http"
+    "hyperbytedb/alert"
     "influxdata/influxdb"
     "influxdata/influxdb/monitor"
     "influxdata/influxdb/sample"

@@ -221,6 +221,7 @@ impl Resolver<'_> {
                 self.may_write |= function.writes();
                 self.task_features.sends |= function.name == POST;
                 self.task_features.reads_secrets |= function.name == GET_SECRET;
+                self.task_features.alerts |= function.name == functions::alert::TASK;
                 return Ok(Kind::Constant(Value::Function(Callable::Builtin(function))));
             }
         };

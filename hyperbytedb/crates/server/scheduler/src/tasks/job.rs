@@ -3,7 +3,7 @@
 //! A task has three sources of runs: its schedule, the requests of clients, and repeats for late points. Only runs of
 //! the schedule advance the stored `latest_completed_ns`. Repeats precede them, so that the result of a later run is
 //! written last. Requested runs alternate with the other two, so that neither side starves. A task
-//! that sends notifications has no repeats.
+//! that sends notifications or is an alert has no repeats.
 //!
 //! Dependencies are known only by bucket, and many tasks read and write the same one, so cycles are normal. A run
 //! therefore waits only for the runs of its writers that were due strictly earlier, which cannot deadlock. It does not
@@ -20,7 +20,7 @@ use storage::{Engine, RequestedRun, ResourceId, Schema, Task, TaskDefinition};
 use task_script::{CatchUp, RunTimes, ScriptBuckets, TaskFeatures};
 
 use super::record;
-use super::runner::{self, Execution, PlannedRun, RunCause};
+use super::runner::{self, Execution, PlannedRun, RunCause, TaskToRun};
 use super::senders::SenderPermit;
 use super::service::CANCELED;
 use super::waits::{self, Lateness};
@@ -146,9 +146,14 @@ impl TaskJob {
         scheduled_for_ns.saturating_add(self.offset_ns)
     }
 
+    /// A request cannot be taken back, and an alert's run does nothing once a later one has stored its state.
+    fn repeats_for_late_points(&self) -> bool {
+        !self.features.sends && !self.features.alerts
+    }
+
     /// The scheduled time of the first run that was due after `after_ns`, and is recent enough to be repeated.
     fn first_repeatable_ns(&self, after_ns: i64, round: &PlanningRound<'_>) -> Option<i64> {
-        if self.features.sends {
+        if !self.repeats_for_late_points() {
             return None;
         }
 
@@ -184,7 +189,7 @@ impl TaskJob {
     /// The latest due time for which the schedule's next run may start; `None` while it waits for agents after a start.
     fn ready_ns(&self, round: &PlanningRound<'_>) -> Option<i64> {
         let settings = &round.context.notifications;
-        let may_alarm = self.features.sends || self.features.checks;
+        let may_alarm = self.features.sends || self.features.checks || self.features.alerts;
         let was_missed = self.due_ns(self.progress?.next_ns?) <= round.started_ns;
         let start_wait = waits::start_wait(round.first_round_ns, settings.start_delay);
         if may_alarm && was_missed && start_wait.contains(&round.now_ns) {
@@ -445,11 +450,16 @@ impl Job for TaskJob {
         let unsaved = self
             .unsaved_sender
             .take_if(|unsaved| unsaved.run.is_same(&run));
+        let task = TaskToRun {
+            id: ResourceId(self.id),
+            definition: revision.definition,
+            is_alert: self.features.alerts,
+        };
         Some(async move {
             if let Some(outcome) = unsaved {
                 return outcome;
             }
-            let execution = runner::run(&revision.definition, &run, lateness, &context).await;
+            let execution = runner::run(&task, &run, lateness, &context).await;
             TaskOutcome {
                 run,
                 started_ns: now_ns,
@@ -516,7 +526,7 @@ impl Job for TaskJob {
     }
 
     fn missed_since(&self, arrivals: &Arrivals, _engine: &Engine) -> Option<i64> {
-        if self.features.sends {
+        if !self.repeats_for_late_points() {
             return None;
         }
 

@@ -3,21 +3,30 @@
 //! A script can do anything with its results, so a run is not repeated blindly for late points. A *trial* first
 //! executes it without storing points, to find its *footprint*: the tables and time ranges that it reads and writes.
 //!
-//! A request cannot be taken back, so a run that has sent one is not retried.
+//! A request cannot be taken back, so a run that has sent one is not retried. Nor is the run of an alert whose request
+//! has failed: its next run sends the message, and a retry would hold that up.
 
 use std::sync::Arc;
 
 use auth::Identity;
+use flux::RunningTask;
 use parking_lot::Mutex;
 use query::error::QueryError;
 use services::statements::{
     Deliveries, FluxError, FluxScript, Footprint, Notifier, PostError, RunKind, TaskRun,
 };
-use storage::{RequestedRun, TaskDefinition, TaskOwner};
+use storage::{RequestedRun, ResourceId, TaskDefinition, TaskOwner};
 
 use super::waits::Lateness;
 use crate::job::JobContext;
 use crate::late_points::Arrivals;
+
+/// The task that a run belongs to.
+pub struct TaskToRun {
+    pub id: ResourceId,
+    pub definition: Arc<TaskDefinition>,
+    pub is_alert: bool,
+}
 
 /// Why a run is made.
 pub enum RunCause {
@@ -73,7 +82,7 @@ impl Execution {
 /// Executes a run. Returns `None` if it is a repeat for late points that its trial shows to be needless, harmful or
 /// bound to fail.
 pub async fn run(
-    task: &TaskDefinition,
+    task: &TaskToRun,
     run: &PlannedRun,
     lateness: Lateness,
     context: &JobContext,
@@ -121,7 +130,7 @@ fn is_worth_repeating(
 }
 
 async fn execute(
-    task: &TaskDefinition,
+    task: &TaskToRun,
     run: &PlannedRun,
     is_trial: bool,
     lateness: Lateness,
@@ -142,11 +151,15 @@ async fn execute(
     let result = async {
         let advice = "its owner; take the task over with an empty PATCH";
         let request = TaskRun {
-            owner: find_identity(&task.owner, advice, context)?,
+            task: RunningTask {
+                id: task.id.to_string(),
+                name: task.definition.name.clone(),
+            },
+            owner: find_identity(&task.definition.owner, advice, context)?,
             requester: requester
                 .map(|requester| find_identity(requester, "its requester", context))
                 .transpose()?,
-            script: FluxScript::parse(&task.flux, None)?,
+            script: FluxScript::parse(&task.definition.flux, None)?,
             now_ns: run.scheduled_for_ns,
             timeout: context.settings.timeout,
             is_trial,
@@ -159,6 +172,7 @@ async fn execute(
                 error,
                 &notifier.deliveries(),
                 lateness,
+                task.is_alert,
             )),
         }
     };
@@ -194,9 +208,15 @@ fn find_identity(
 
 impl RunFailure {
     /// A retry would send the same requests again. Only a loss of leadership is worth that, as a crash is.
-    fn after_requests(error: FluxError, deliveries: &Deliveries, lateness: Lateness) -> Self {
-        let is_final =
-            deliveries.counts.sent() > 0 && !matches!(error, FluxError::Post(PostError::NotLeader));
+    fn after_requests(
+        error: FluxError,
+        deliveries: &Deliveries,
+        lateness: Lateness,
+        is_alert: bool,
+    ) -> Self {
+        let is_left_to_next_run = is_alert && deliveries.failed > 0;
+        let is_final = (deliveries.counts.sent() > 0 || is_left_to_next_run)
+            && !matches!(error, FluxError::Post(PostError::NotLeader));
         // An origin stays forbidden until somebody acts, so it holds up the later runs only while its alert is of use.
         let awaits_origin = deliveries.has_forbidden_origin && lateness == Lateness::InTime;
 

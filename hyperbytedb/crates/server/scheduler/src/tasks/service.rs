@@ -42,7 +42,7 @@ pub enum TaskError {
     )]
     UnknownBuckets,
     #[error(
-        "the script sends requests or reads secrets, so only its owner or an administrator may activate it, or change its name or schedule"
+        "the script sends requests, reads secrets or is an alert, so only its owner or an administrator may activate it, or change its name or schedule"
     )]
     OnlyOwner,
     #[error(

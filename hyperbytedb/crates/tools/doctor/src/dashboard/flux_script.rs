@@ -23,6 +23,9 @@ pub fn review_flux(name: &str, script: &str, scope: &VariableScope) -> SkippedIn
             if features.reads_secrets {
                 names.insert("secrets.get outside tasks".to_string());
             }
+            if features.alerts {
+                names.insert("alerts outside tasks".to_string());
+            }
 
             if names.is_empty() {
                 "it is Flux, whose results are not compared; HyperbyteDB has all the functions that it uses".to_string()

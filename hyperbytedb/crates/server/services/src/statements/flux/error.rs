@@ -25,7 +25,9 @@ pub enum FluxError {
     Write(#[from] WriteError),
     #[error("{0}")]
     Query(#[from] QueryError),
-    #[error("only the run of a task may send requests or read secrets; see docs/alerts.md")]
+    #[error(
+        "only the run of a task may send requests, read secrets or evaluate an alert; see docs/alerts.md"
+    )]
     OnlyInTasks,
     #[error("http.post: {0}")]
     Post(#[from] PostError),

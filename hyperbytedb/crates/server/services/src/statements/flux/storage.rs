@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use auth::{Identity, may_write};
 use flux::{
-    Access, Aggregate, BucketRef, Budget, MemoryLimit, Points, Post, Read, SeriesStream, Storage,
+    Access, Aggregate, BucketRef, Budget, MemoryLimit, Points, Post, Read, RunningTask,
+    SeriesStream, Storage,
 };
 use flux_reader::BucketReader;
 use parking_lot::Mutex;
@@ -338,6 +339,11 @@ impl Storage for NodeStorage<'_> {
             .engine
             .with_schema(|schema| self.secrets.read(name, readers, schema))
             .map_err(to_flux)
+    }
+
+    fn task(&self) -> flux::Result<RunningTask> {
+        let run = self.task.ok_or_else(|| to_flux(FluxError::OnlyInTasks))?;
+        Ok(run.task.clone())
     }
 }
 

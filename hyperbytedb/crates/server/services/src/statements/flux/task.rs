@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use auth::{Forbidden, Identity};
 use bytes::Bytes;
-use flux::{Access, BucketRef};
+use flux::{Access, BucketRef, RunningTask};
 use parking_lot::Mutex;
 use query::context::QueryContext;
 use query::scan_budget::ScanBudget;
@@ -21,6 +21,7 @@ use crate::statements::stack::{Read, ReadOrigin, RunningRead, SlotPools, Summary
 
 /// A script that runs for what it writes. Points that it has written before a failure stay.
 pub struct TaskRun {
+    pub task: RunningTask,
     pub owner: Identity,
     /// Whoever has requested the run. Every read and write needs the rights of both.
     pub requester: Option<Identity>,
