@@ -40,6 +40,17 @@ fn combined_output(output: &Output) -> String {
     )
 }
 
+/// Compiles a C file into a library for `LD_PRELOAD`, in the given directory.
+#[must_use]
+pub fn compile_library(source: &Path, directory: &Path) -> PathBuf {
+    let name = source.file_name().expect("the name of a C file");
+    let library = directory.join(name).with_extension("so");
+    let mut compiler = Command::new("cc");
+    compiler.args(["-shared", "-fPIC", "-o"]).arg(&library);
+    run(compiler.arg(source).arg("-ldl"));
+    library
+}
+
 /// The `influx` command-line client of InfluxDB 1.x.
 #[must_use]
 pub fn influx() -> PathBuf {

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::process::{Child, Command};
+use std::process::Child;
 use std::time::Duration;
 
 use process_tests::node::{find_files, kill_and_reap};
@@ -22,13 +22,9 @@ struct FailingRead {
 
 impl FailingRead {
     fn new(sandbox: &Sandbox) -> Self {
-        let library = sandbox.path().join("failing_read.so");
         let source = tests_path("tests/storage/read_errors/failing_read.c");
-        let mut compiler = Command::new("cc");
-        compiler.args(["-shared", "-fPIC", "-o"]).arg(&library);
-        tools::run(compiler.arg(source).arg("-ldl"));
         Self {
-            library,
+            library: tools::compile_library(&source, sandbox.path()),
             token: sandbox.path().join("failure-token"),
             launcher: sandbox.launcher.clone(),
         }

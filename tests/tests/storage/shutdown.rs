@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use process_tests::client::url_encode;
 use process_tests::raw::RawConnection;
-use process_tests::{Sandbox, wait};
+use process_tests::{Sandbox, tests_path, tools, wait};
 use serde_json::json;
 
 /// The time limit for the node to react.
@@ -74,6 +74,34 @@ fn shutdown_is_clean_during_long_queries() {
         node.client().rows("db", "SELECT count(v) FROM m")[0][1],
         ROWS
     );
+    node.stop();
+}
+
+#[test]
+fn shutdown_is_clean_if_an_abandoned_query_ends_during_the_exit() {
+    let mut sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE db");
+    node.client().write("db", "m v=1 1\nm v=2 2");
+    node.stop();
+
+    let source = tests_path("tests/storage/shutdown/stalled_query.c");
+    let library = tools::compile_library(&source, sandbox.path());
+    let stalled = sandbox.path().join("stalled");
+    sandbox.launcher.extend([
+        "env".to_string(),
+        format!("LD_PRELOAD={}", library.display()),
+        format!("STALLED_FILE={}", stalled.display()),
+    ]);
+    let node = sandbox.start();
+    let query = url_encode("SELECT v INTO copy FROM m");
+    let target = format!("/query?db=db&async=true&q={query}");
+    let reply = node.client().send("POST", &target, &[], b"").unwrap();
+    assert_eq!(reply.status, 204);
+    wait::until("the query stalls", REACTION_TIMEOUT, || {
+        stalled.exists().then_some(())
+    });
+
     node.stop();
 }
 
