@@ -132,7 +132,7 @@ rolling: build ## upgrade a cluster from the programs in EARLIER_BUILD=DIR, roll
 
 # Replicators in simulated time, under faults that a seed decides: TEST_SEED=7 repeats one.
 sim: setup ## a thousand clusters in simulated time, each with different faults
-	SIM_SEEDS=$${SIM_SEEDS:-1000} cargo test --release --workspace $(WITHOUT_ENGINE) --test simulation -- --nocapture
+	SIM_SEEDS=$${SIM_SEEDS:-1000} cargo test --release --workspace $(WITHOUT_ENGINE) --test simulation -- --nocapture --test-threads 1
 
 # Properties on many new cases: PROPTEST_RNG_SEED=7 repeats a run. The SQL engine's process tests need privileges.
 laws: PROPTEST_RNG_SEED ?= $(shell date +%s)

@@ -86,6 +86,8 @@ fn simulate(seed: u64, bug: InjectedBug) -> String {
 fn run_in_subprocess(test: &str, seed: u64, bug: InjectedBug) -> Result<String, String> {
     let mut command = Command::new(std::env::current_exe().unwrap());
     command.args([test, "--exact", "--ignored", "--nocapture"]);
+    // With more threads the harness waits for a deadline, and on the simulated clock that wait is a busy loop.
+    command.args(["--test-threads", "1"]);
     command.env("TEST_SEED", seed.to_string());
     let output = command.env("SIM_BUG", format!("{bug:?}")).output().unwrap();
     let output_text = [output.stdout, output.stderr].concat();
