@@ -32,3 +32,4 @@ mod repairs_by_root;
 mod round_trip;
 mod sql;
 mod unreadable_files;
+mod wrong_server;

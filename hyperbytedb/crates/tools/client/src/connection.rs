@@ -14,8 +14,8 @@ use http_body_util::{BodyExt, Full};
 use http_common::client::{self as http_client, HttpClientError};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::SendRequest;
-use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, RETRY_AFTER, SET_COOKIE};
-use hyper::{HeaderMap, Method, Request, Response};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, RETRY_AFTER, SET_COOKIE};
+use hyper::{HeaderMap, Method, Request, Response, StatusCode};
 use observability::secrets::redact_url;
 use percent_encoding::percent_decode_str;
 use serde_json::Value;
@@ -26,12 +26,14 @@ use url::Url;
 
 pub use self::streaming::{StreamingError, StreamingRequest};
 use super::failure::{CODE_HEADER, FailureCode};
+use super::rows::QueryResponse;
 use super::server_url::parse_database_url;
 
 pub const FORM_CONTENT_TYPE: &str = "application/x-www-form-urlencoded";
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
 /// The maximum wait for the next chunk of a response.
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
+const URL_ADVICE: &str = "check the address, and any proxy in front of the server";
 /// Part of the refusal of a server that has no admin. The words are InfluxDB's, so they do not change.
 const NO_ADMIN_MESSAGE: &str = "create admin user first";
 const FIRST_ADMIN_ADVICE: &str = "create one with `hyperbytedb query \"CREATE USER admin WITH PASSWORD '…' WITH ALL PRIVILEGES\"`";
@@ -108,6 +110,9 @@ pub fn is_access_denied(status: u16) -> bool {
 pub enum ConnectionError {
     #[error("{url} does not respond: {message}")]
     Unreachable { url: String, message: String },
+    /// Something else has answered, such as a proxy with its maintenance page.
+    #[error("{url} does not respond as expected: {message}")]
+    WrongServer { url: String, message: String },
     /// The server's certificate was refused.
     #[error("{0}")]
     Untrusted(String),
@@ -151,6 +156,11 @@ impl HttpSession {
         self.connection.unreachable_error(message)
     }
 
+    #[must_use]
+    pub fn connection(&self) -> &Connection {
+        &self.connection
+    }
+
     /// The error for a response with a failure status; see [`Connection::rejection_error`].
     #[must_use]
     pub fn rejection_error(&self, status: u16, message: &str) -> ConnectionError {
@@ -160,7 +170,7 @@ impl HttpSession {
     /// Sends a request and waits for the response headers.
     ///
     /// # Errors
-    /// When the response does not arrive in time.
+    /// When the response does not arrive in time, or is a web page.
     pub fn send(
         &mut self,
         method: Method,
@@ -189,7 +199,7 @@ impl HttpSession {
     /// Sends a request with custom headers and waits for the response headers.
     ///
     /// # Errors
-    /// When the response does not arrive in time.
+    /// When the response does not arrive in time, or is a web page.
     pub fn send_with_headers(
         &mut self,
         method: Method,
@@ -219,11 +229,12 @@ impl HttpSession {
         let (response, sender) = response.map_err(|_| {
             self.unreachable_error(format!("no response within {} s", time_limit.as_secs()))
         })??;
+        self.connection.refuse_web_page(&response)?;
         self.sender = Some(sender);
         Ok(response)
     }
 
-    /// Posts a URL-encoded form to `/query` and returns the response body, which may contain errors. Waits up to
+    /// Posts a URL-encoded form to `/query` and returns the response, which may contain errors. Waits up to
     /// `time_limit` for the response headers.
     ///
     /// # Errors
@@ -232,10 +243,23 @@ impl HttpSession {
         &mut self,
         form: String,
         time_limit: Duration,
-    ) -> Result<Vec<u8>, ConnectionError> {
+    ) -> Result<QueryResponse, ConnectionError> {
         let response = self.send_query(form, time_limit)?;
+        self.read_query_response(response)
+    }
+
+    /// Reads the response to [`HttpSession::send_query`].
+    ///
+    /// # Errors
+    /// When it has a failure status, or is not the JSON of `/query`.
+    pub fn read_query_response(
+        &mut self,
+        response: HttpResponse,
+    ) -> Result<QueryResponse, ConnectionError> {
         let body = self.check_status(response)?;
-        self.read_to_end(body)
+        let body = self.read_to_end(body)?;
+        QueryResponse::decode(body)
+            .ok_or_else(|| self.connection.unexpected_response_error("a query result"))
     }
 
     /// As [`HttpSession::query`], but only waits for the response headers.
@@ -303,6 +327,15 @@ impl HttpSession {
         let body = self.read_to_end(response.body)?;
         Err(self.rejection_error(response.status, &error_message(&body)))
     }
+}
+
+/// The header `Content-Type`, in lower case and without spaces. Empty if there is none.
+#[must_use]
+pub fn content_type(headers: &HeaderMap) -> String {
+    let value = headers.get(CONTENT_TYPE).map(HeaderValue::as_bytes);
+    String::from_utf8_lossy(value.unwrap_or_default())
+        .to_ascii_lowercase()
+        .replace(' ', "")
 }
 
 /// The message in the body of a failure response, in the form of InfluxDB 1.x or 2.x.
@@ -510,10 +543,11 @@ impl Connection {
             .map_err(|error| self.unreachable_error(error))
     }
 
-    /// Sends a request, with a JSON body if there is one, and returns the JSON response. Waits for up to `time_limit`.
+    /// Sends a request, with a JSON body if there is one, and returns the JSON response, which is null if it is empty.
+    /// Waits for up to `time_limit`.
     ///
     /// # Errors
-    /// When the node does not respond in time, or rejects the request.
+    /// When the node does not respond in time, rejects the request, or sends something else than JSON.
     pub fn request_json(
         &self,
         method: Method,
@@ -526,7 +560,35 @@ impl Connection {
         let response = session.send(method, path, "application/json", body.into(), time_limit)?;
         let body = session.check_status(response)?;
         let response_body = session.read_to_end(body)?;
-        Ok(serde_json::from_slice(&response_body).unwrap_or(Value::Null))
+        if response_body.is_empty() {
+            return Ok(Value::Null);
+        }
+
+        serde_json::from_slice(&response_body).map_err(|_| self.unexpected_response_error("JSON"))
+    }
+
+    /// No route that commands use returns HTML, but a proxy's maintenance or login page often has the status 200. The
+    /// header with the version is no test for a node, because a proxy may hide it.
+    fn refuse_web_page(&self, response: &Response<Incoming>) -> Result<(), ConnectionError> {
+        let is_page = response.status() == StatusCode::OK
+            && content_type(response.headers()).starts_with("text/html");
+        if is_page && !matches!(self.server, ServerKind::Other) {
+            return Err(self.wrong_server_error(format!("it has sent a web page; {URL_ADVICE}")));
+        }
+        Ok(())
+    }
+
+    /// The error for a successful response that is not `expected`, such as "an export".
+    #[must_use]
+    pub fn unexpected_response_error(&self, expected: &str) -> ConnectionError {
+        self.wrong_server_error(format!("the response is not {expected}; {URL_ADVICE}"))
+    }
+
+    fn wrong_server_error(&self, message: String) -> ConnectionError {
+        ConnectionError::WrongServer {
+            url: self.redacted_url(),
+            message,
+        }
     }
 
     /// The error for a server that does not respond.

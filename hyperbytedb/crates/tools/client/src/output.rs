@@ -165,9 +165,11 @@ pub fn report_outcome(outcome: Result<(), impl Into<CommandError>>) -> ExitCode 
         return ExitCode::from(EXIT_MISCONFIGURED);
     }
     match error.downcast_ref() {
-        Some(ConnectionError::Unreachable { .. } | ConnectionError::Untrusted(_)) => {
-            ExitCode::from(EXIT_UNREACHABLE)
-        }
+        Some(
+            ConnectionError::Unreachable { .. }
+            | ConnectionError::WrongServer { .. }
+            | ConnectionError::Untrusted(_),
+        ) => ExitCode::from(EXIT_UNREACHABLE),
         Some(ConnectionError::DataMismatch(_)) => ExitCode::from(EXIT_DATA_MISMATCH),
         Some(ConnectionError::NotCompared(_)) => ExitCode::from(EXIT_PARTIAL),
         _ => failure_code,

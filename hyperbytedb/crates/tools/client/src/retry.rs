@@ -75,7 +75,9 @@ pub fn write_with_retry(
                     rejected_lines: classified.counted_lines,
                 });
             }
-            Err(error @ ConnectionError::Untrusted(_)) => return Err(error),
+            Err(error @ (ConnectionError::Untrusted(_) | ConnectionError::WrongServer { .. })) => {
+                return Err(error);
+            }
             Err(_) if attempts < MAX_ATTEMPTS => sleep(Duration::from_secs(1)),
             Err(error) => return Err(error),
         }

@@ -1,13 +1,75 @@
-//! The rows that a statement returns, for commands that query a server's schema.
+//! Decodes the responses of `/query`, and gives their rows to commands that query a server's schema.
 
 use std::collections::HashMap;
 use std::time::Duration;
 
-use serde_json::Value;
+use serde_json::{Deserializer, Value, json};
 
 use super::connection::{ConnectionError, HttpSession, encode_parameter};
 
 const QUERY_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// A response of `/query`, in which statements may have failed.
+#[derive(Debug)]
+pub struct QueryResponse {
+    /// As the server has sent it.
+    pub body: Vec<u8>,
+    /// An object with the `results` of all chunks. An error of the whole request counts as a result.
+    pub document: Value,
+}
+
+impl QueryResponse {
+    /// Returns `None` unless the body consists of one or more JSON objects, each with results or an error.
+    pub(crate) fn decode(body: Vec<u8>) -> Option<Self> {
+        if body.trim_ascii().is_empty() {
+            return None;
+        }
+
+        let mut results = Vec::new();
+        for chunk in Deserializer::from_slice(&body).into_iter::<Value>() {
+            let mut chunk = chunk.ok()?;
+            let has_error = chunk["error"].is_string();
+            match chunk.get_mut("results") {
+                Some(Value::Array(chunk_results)) => results.append(chunk_results),
+                _ if has_error => {}
+                _ => return None,
+            }
+            if has_error {
+                results.push(json!({ "error": chunk["error"] }));
+            }
+        }
+
+        let document = Value::from_iter([("results", results)]);
+        Some(Self { body, document })
+    }
+
+    pub fn results(&self) -> impl Iterator<Item = &Value> {
+        self.document["results"].as_array().into_iter().flatten()
+    }
+
+    /// The message of the first failure.
+    #[must_use]
+    pub fn error(&self) -> Option<&str> {
+        self.results().find_map(|result| result["error"].as_str())
+    }
+
+    /// The rows of all series.
+    ///
+    /// # Errors
+    /// When the response reports an error, which is then prefixed with `statement`.
+    pub fn rows(&self, statement: &str) -> Result<Vec<ResultRow>, ConnectionError> {
+        if let Some(error) = self.error() {
+            return Err(ConnectionError::Rejected(format!("{statement}: {error}")));
+        }
+
+        Ok(self
+            .results()
+            .filter_map(|result| result["series"].as_array())
+            .flatten()
+            .flat_map(series_rows)
+            .collect())
+    }
+}
 
 /// A row with its values by column.
 #[derive(Debug, Default)]
@@ -50,27 +112,7 @@ pub fn query_rows(
     statement: &str,
 ) -> Result<Vec<ResultRow>, ConnectionError> {
     let response = session.query(format!("q={}", encode_parameter(statement)), QUERY_TIMEOUT)?;
-    parse_rows(statement, &response)
-}
-
-/// The rows in the body of a response.
-///
-/// # Errors
-/// When the body reports an error, which is then prefixed with `statement`.
-pub fn parse_rows(statement: &str, response: &[u8]) -> Result<Vec<ResultRow>, ConnectionError> {
-    let response: Value = serde_json::from_slice(response).unwrap_or_default();
-    let results = response["results"].as_array().into_iter().flatten();
-    let mut rows = Vec::new();
-    for result in results.chain([&response]) {
-        if let Some(error) = result["error"].as_str() {
-            let message = format!("{statement}: {error}");
-            return Err(ConnectionError::Rejected(message));
-        }
-        for series in result["series"].as_array().into_iter().flatten() {
-            rows.extend(series_rows(series));
-        }
-    }
-    Ok(rows)
+    response.rows(statement)
 }
 
 /// The rows of one series in a response.
@@ -87,4 +129,36 @@ pub fn series_rows(series: &Value) -> impl Iterator<Item = ResultRow> {
             cells: columns.zip(cells).collect(),
         }
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn body_without_results_or_an_error_is_no_query_response() {
+        for body in [
+            "",
+            "\n",
+            "OK",
+            "{}",
+            "[]",
+            r#"{"results":1}"#,
+            r#"{"results":[]}{"res"#,
+        ] {
+            assert!(QueryResponse::decode(body.into()).is_none(), "{body}");
+        }
+    }
+
+    #[test]
+    fn chunks_are_joined_and_an_error_of_the_request_is_kept() {
+        let chunk = r#"{"results":[{"series":[{"columns":["name"],"values":[["a"]]}]}]}"#;
+        let decode = |body: String| QueryResponse::decode(body.into()).unwrap();
+
+        let whole = decode(format!("{chunk}\n{chunk}\n"));
+        assert_eq!(whole.rows("q").unwrap().len(), 2);
+
+        let failed = decode(format!(r#"{chunk}{{"error":"killed"}}"#));
+        assert_eq!(failed.rows("q").unwrap_err().to_string(), "q: killed");
+    }
 }

@@ -4,13 +4,15 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Args;
-use client::connection::Connection;
+use client::connection::{Connection, ConnectionError};
 use client::output::{format_count, print, print_json, report_outcome};
 use hyper::Method;
 use serde_json::{Value, json};
 
 /// The number of seconds that a single request waits for the end of the compaction.
 const WAIT_SECS: u64 = 20;
+/// The pause between two requests, in case the node answers without waiting.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Longer than the response can take, even on a busy node.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -42,30 +44,36 @@ pub struct CompactCommand {
 
 #[must_use]
 pub fn run(command: &CompactCommand) -> ExitCode {
+    report_outcome(compact(command))
+}
+
+fn compact(command: &CompactCommand) -> Result<(), ConnectionError> {
+    let connection = &command.connection;
     let wait_secs = if command.wait { WAIT_SECS } else { 0 };
     let body = json!({ "db": command.db, "rp": command.policy, "wait_secs": wait_secs });
-    loop {
-        let connection = &command.connection;
-        let response = match connection.request_json(
+
+    let (response, is_done) = loop {
+        let response = connection.request_json(
             Method::POST,
             "/api/v1/compact",
             Some(&body),
             REQUEST_TIMEOUT,
-        ) {
-            Ok(response) => response,
-            Err(error) => return report_outcome(Err::<(), _>(error)),
-        };
-        let is_done = response["done"] == true;
-        if command.wait && !is_done {
-            continue;
+        )?;
+        let is_done = response["done"]
+            .as_bool()
+            .ok_or_else(|| connection.unexpected_response_error("the state of a compaction"))?;
+        if is_done || !command.wait {
+            break (response, is_done);
         }
-        if command.json {
-            print_json(&response);
-        } else {
-            print(&format_summary(&response, is_done));
-        }
-        return ExitCode::SUCCESS;
+        std::thread::sleep(POLL_INTERVAL);
+    };
+
+    if command.json {
+        print_json(&response);
+    } else {
+        print(&format_summary(&response, is_done));
     }
+    Ok(())
 }
 
 fn format_summary(response: &Value, is_done: bool) -> String {

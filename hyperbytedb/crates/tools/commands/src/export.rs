@@ -12,7 +12,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use clap::{ArgGroup, Args};
-use client::connection::{Connection, ConnectionError, HttpSession, encode_parameter};
+use client::connection::{
+    Connection, ConnectionError, HttpSession, content_type, encode_parameter,
+};
 use client::output::{CommandError, PartialFailure, format_bytes, format_count, report_outcome};
 use client::progress::ProgressDisplay;
 use export_formats::{INCOMPLETE_MARKER, SKIPPED_MARKER};
@@ -25,6 +27,8 @@ use crate::node_directories::warn_if_inside;
 
 /// The timeout for starting an export. It is long because the node first flushes its memtables.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(600);
+/// The [`content_type`] that nodes give line protocol.
+const LINES_CONTENT_TYPE: &str = "text/plain;charset=utf-8";
 
 /// Export points as line protocol, Parquet files or Iceberg tables.
 ///
@@ -174,7 +178,15 @@ fn download_lines(
     }
     let mut session = command.connection.session()?;
     let response = session.send(Method::GET, &path, "", Bytes::new(), EXPORT_TIMEOUT)?;
+    let is_export = content_type(&response.headers) == LINES_CONTENT_TYPE;
     let body = session.check_status(response)?;
+    if !is_export {
+        return Err(command
+            .connection
+            .unexpected_response_error("an export")
+            .into());
+    }
+
     let mut progress = ProgressDisplay::new(None);
     let mut is_pipe_closed = false;
     let read_result = read_export(&mut session, body, &mut |bytes| {

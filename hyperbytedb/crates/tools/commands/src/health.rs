@@ -10,6 +10,7 @@ use client::output::{print, report_outcome};
 use client::server_url::parse_database_url;
 use config::Config;
 use hyper::Method;
+use serde_json::Value;
 use url::Url;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(4);
@@ -64,7 +65,8 @@ fn check_health(command: &HealthCommand, config: &Config) -> Result<String, Conn
     let status = response.status;
     let body = String::from_utf8_lossy(&session.read_to_end(response.body)?).into_owned();
     match status {
-        200 => Ok(body),
+        200 if serde_json::from_str::<Value>(&body).is_ok() => Ok(body),
+        200 => Err(connection.unexpected_response_error("JSON")),
         _ => Err(ConnectionError::Rejected(body)),
     }
 }

@@ -207,7 +207,8 @@ fn run_shell(mut shell: Shell, script: Option<&str>) -> Result<(), CommandError>
 /// Scripts that wait for a server look for the words of InfluxDB's client.
 fn connect_error(error: ConnectionError) -> ConnectionError {
     match error {
-        ConnectionError::Unreachable { url, message } => ConnectionError::Rejected(format!(
+        ConnectionError::Unreachable { url, message }
+        | ConnectionError::WrongServer { url, message } => ConnectionError::Rejected(format!(
             "Failed to connect to {}: {message}\n\
              Please check your connection settings and ensure 'influxd' is running.",
             url.trim_end_matches('/')

@@ -171,19 +171,18 @@ fn execute(command: &QueryCommand) -> Result<Option<String>, ConnectionError> {
 
     let response = command.connection.session()?.query(form, QUERY_TIMEOUT);
     let response = response.map_err(|error| with_language_hint(error, &text))?;
-    let document: Value = serde_json::from_slice(&response).unwrap_or_default();
+    let document = &response.document;
 
     let output = output_format(command);
     match output {
-        OutputFormat::Json => print(&String::from_utf8_lossy(&response)),
-        OutputFormat::Chart => print_chart(&chart_lines(&document)),
-        OutputFormat::Table => print(&fit_to_terminal(format_results(&document, output))),
-        OutputFormat::Csv | OutputFormat::Spreadsheet => print(&format_results(&document, output)),
+        OutputFormat::Json => print(&String::from_utf8_lossy(&response.body)),
+        OutputFormat::Chart => print_chart(&chart_lines(document)),
+        OutputFormat::Table => print(&fit_to_terminal(format_results(document, output))),
+        OutputFormat::Csv | OutputFormat::Spreadsheet => print(&format_results(document, output)),
     }
 
-    let results = document["results"].as_array().into_iter().flatten();
-    let messages = results
-        .clone()
+    let messages = response
+        .results()
         .filter_map(|result| result["messages"].as_array());
     for text in messages
         .flatten()
@@ -192,8 +191,7 @@ fn execute(command: &QueryCommand) -> Result<Option<String>, ConnectionError> {
         client::output::warn(text);
     }
 
-    let error = results.filter_map(|result| result["error"].as_str()).next();
-    Ok(error.map(str::to_string))
+    Ok(response.error().map(str::to_string))
 }
 
 /// Adds the command that runs `text`, if it was rejected because it is not InfluxQL.

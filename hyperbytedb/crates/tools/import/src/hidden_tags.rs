@@ -11,7 +11,7 @@ use client::connection::{ConnectionError, HttpSession, encode_parameter, is_acce
 use client::failure::is_missing_or_denied;
 use client::output::{CommandError, warn};
 use client::retry::write_with_retry;
-use client::rows::{ResultRow, parse_rows};
+use client::rows::ResultRow;
 use file_formats::{CsvError, CsvPlan};
 use influxql::quote_ident;
 
@@ -147,8 +147,10 @@ fn query_if_allowed(
         return Ok(None);
     }
 
-    let body = session.check_status(response)?;
-    match parse_rows("listing the keys", &session.read_to_end(body)?) {
+    match session
+        .read_query_response(response)?
+        .rows("listing the keys")
+    {
         Err(error) if is_missing_or_denied(&error.to_string()) => Ok(None),
         rows => rows.map(Some),
     }

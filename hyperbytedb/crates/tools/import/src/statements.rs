@@ -4,7 +4,6 @@ use client::connection::{ConnectionError, HttpSession, encode_parameter};
 use client::failure::FailureCode;
 use influxql::ast::{CreateDatabase, Statement};
 use influxql::{format_duration, parse_statement, quote_ident};
-use serde_json::Value;
 
 use super::STATEMENT_TIMEOUT;
 
@@ -48,13 +47,8 @@ fn execute_for_error(
     let form = format!("q={}", encode_parameter(statement));
     let response = session.send_query(form, STATEMENT_TIMEOUT)?;
     let sent_code = response.code;
-    let body = session.check_status(response)?;
-    let response: Value = serde_json::from_slice(&session.read_to_end(body)?).unwrap_or_default();
-    let results = response["results"].as_array().into_iter().flatten();
-    let mut errors = results
-        .chain([&response])
-        .filter_map(|result| result["error"].as_str());
-    Ok(errors.next().map(|message| StatementFailure {
+    let response = session.read_query_response(response)?;
+    Ok(response.error().map(|message| StatementFailure {
         code: FailureCode::for_statement(sent_code, message),
         message: message.to_string(),
     }))

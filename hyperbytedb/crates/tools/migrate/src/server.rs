@@ -6,13 +6,12 @@ use std::time::Duration;
 use chrono::DateTime;
 use client::connection::{Connection, ConnectionError, HttpSession, encode_parameter};
 use client::output::CommandError;
-use client::rows::{ResultRow, series_rows};
+use client::rows::ResultRow;
 use influxdb_files::{
     ContinuousQuery, Database, Privilege, RetentionPolicy, Schema, Subscription, User,
 };
 use influxql::{TIME_MAX, TIME_MIN, parse_duration, quote_ident};
 use points::Table;
-use serde_json::Value;
 
 use super::chunks::read_chunks;
 use super::losses::DataLoss;
@@ -141,28 +140,13 @@ fn query_chunked(
         format!("chunked=true&q={}", encode_parameter(statement)),
         QUERY_TIMEOUT,
     )?;
-    let to_error = |error: &dyn std::fmt::Display| {
-        ConnectionError::Rejected(format!("InfluxDB: {statement}: {error}"))
-    };
-    let mut rows = Vec::new();
-    let mut is_complete = false;
-    for chunk in serde_json::Deserializer::from_slice(&response).into_iter::<Value>() {
-        let chunk = chunk.map_err(|error| to_error(&error))?;
-        let result = &chunk["results"][0];
-        if let Some(error) = chunk["error"].as_str().or(result["error"].as_str()) {
-            return Err(to_error(&error));
-        }
-        rows.extend(
-            result["series"]
-                .as_array()
-                .into_iter()
-                .flatten()
-                .flat_map(series_rows),
-        );
-        is_complete = result["partial"] != true;
-    }
-    if !is_complete {
-        return Err(to_error(&"the response is incomplete"));
+    let context = format!("InfluxDB: {statement}");
+    let rows = response.rows(&context)?;
+
+    let last_result = response.results().last();
+    if last_result.is_some_and(|result| result["partial"] == true) {
+        let message = format!("{context}: the response is incomplete");
+        return Err(ConnectionError::Rejected(message));
     }
     Ok(rows)
 }

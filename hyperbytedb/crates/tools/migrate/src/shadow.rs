@@ -347,7 +347,7 @@ fn show_status(args: &MigrationArgs) -> Result<(), CommandError> {
         .selection
         .resolve(source.schema(), &MigrationStatus::default())?;
     let statistics = influxdb.query("q=SHOW+STATS".to_string(), PROBE_TIMEOUT)?;
-    let (forwarded, dropped) = count_forwarded(&serde_json::from_slice(&statistics)?);
+    let (forwarded, dropped) = count_forwarded(&statistics.document);
     print(&format!(
         "{} copied, {} dropped\n",
         format_count(forwarded, "point"),

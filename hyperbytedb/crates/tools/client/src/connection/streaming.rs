@@ -106,6 +106,8 @@ async fn post(
     let response = sender.send_request(request).await;
     let response: Response<Incoming> =
         response.map_err(|error| connection.unreachable_error(error))?;
+    connection.refuse_web_page(&response)?;
+
     let status = response.status();
     if status.is_success() {
         return Ok(response.into_body());

@@ -89,9 +89,10 @@ impl Server for HttpServer {
         match self.send_request(request) {
             Ok(response) => response.ok_or(RequestFailure::ResponseTooLarge),
             // The caller adds the URL to the message.
-            Err(ConnectionError::Unreachable { message, .. }) => {
-                Err(RequestFailure::NoResponse(message))
-            }
+            Err(
+                ConnectionError::Unreachable { message, .. }
+                | ConnectionError::WrongServer { message, .. },
+            ) => Err(RequestFailure::NoResponse(message)),
             Err(error) => Err(RequestFailure::NoResponse(error.to_string())),
         }
     }

@@ -153,7 +153,9 @@ fn name_parameters(name: &TableName) -> String {
 
 fn node_error(error: ConnectionError) -> IcebergError {
     match error {
-        ConnectionError::Unreachable { .. } => IcebergError::NodeUnavailable(error.into()),
+        ConnectionError::Unreachable { .. } | ConnectionError::WrongServer { .. } => {
+            IcebergError::NodeUnavailable(error.into())
+        }
         _ => IcebergError::Node(error.into()),
     }
 }

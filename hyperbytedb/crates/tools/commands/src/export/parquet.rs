@@ -517,7 +517,7 @@ impl<'a> ExportRun<'a> {
 fn ends_run(error: &CommandError) -> bool {
     let is_unreachable = matches!(
         error.downcast_ref(),
-        Some(ConnectionError::Unreachable { .. })
+        Some(ConnectionError::Unreachable { .. } | ConnectionError::WrongServer { .. })
     );
     is_unreachable || error.is::<Refused>() || error.is::<NodeChanged>()
 }

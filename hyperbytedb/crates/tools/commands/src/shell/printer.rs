@@ -41,7 +41,7 @@ impl ResultPrinter {
     /// Returns the text that can be printed now.
     pub(super) fn push(&mut self, response: QueryResponse) -> String {
         let mut out = String::new();
-        for result in response.results {
+        for result in response.results.into_iter().flatten() {
             match self.format {
                 ShellFormat::Json => out.push_str(&self.json.push_result(&result)),
                 ShellFormat::Csv => self.write_csv(&result, &mut out),

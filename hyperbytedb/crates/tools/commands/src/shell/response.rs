@@ -10,7 +10,7 @@ use serde::Deserialize;
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(super) struct QueryResponse {
-    pub(super) results: Vec<StatementResult>,
+    pub(super) results: Option<Vec<StatementResult>>,
     pub(super) error: String,
 }
 
@@ -69,9 +69,12 @@ impl Display for ResultCell {
 
 impl QueryResponse {
     pub(super) fn parse(json: &[u8]) -> io::Result<Self> {
-        serde_json::from_slice(&wrap_numbers(json)).map_err(|_| {
-            io::Error::other("the response is not a query result; check the host and the port")
-        })
+        let response = serde_json::from_slice::<Self>(&wrap_numbers(json)).ok();
+        response
+            .filter(|response| response.results.is_some() || !response.error.is_empty())
+            .ok_or_else(|| {
+                io::Error::other("the response is not a query result; check the host and the port")
+            })
     }
 }
 
