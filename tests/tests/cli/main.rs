@@ -9,6 +9,7 @@ mod backup;
 mod backup_expiry;
 mod backup_history;
 mod backup_repair;
+mod broken_export;
 mod certificates;
 mod commands;
 mod convert;

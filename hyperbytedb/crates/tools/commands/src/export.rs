@@ -1,34 +1,29 @@
 //! `hyperbytedb export`: exports points as line protocol, Parquet files or Iceberg tables.
 
 mod iceberg;
+mod lines;
 mod output;
 mod parquet;
+mod replacement;
 mod session;
 
-use std::io::{self, ErrorKind};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 
-use bytes::Bytes;
 use clap::{ArgGroup, Args};
-use client::connection::{
-    Connection, ConnectionError, HttpSession, content_type, encode_parameter,
-};
-use client::output::{CommandError, PartialFailure, format_bytes, format_count, report_outcome};
-use client::progress::ProgressDisplay;
-use export_formats::{INCOMPLETE_MARKER, SKIPPED_MARKER};
-use hyper::Method;
+use client::connection::{Connection, ConnectionError, HttpSession, encode_parameter};
+use client::output::{format_bytes, format_count, report_outcome};
+use export_formats::INCOMPLETE_MARKER;
 use hyper::body::Incoming;
 use ownership::Mark;
 
-use self::output::ExportOutput;
+use self::lines::write_line_protocol;
 use crate::node_directories::warn_if_inside;
 
 /// The timeout for starting an export. It is long because the node first flushes its memtables.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(600);
-/// The [`content_type`] that nodes give line protocol.
-const LINES_CONTENT_TYPE: &str = "text/plain;charset=utf-8";
 
 /// Export points as line protocol, Parquet files or Iceberg tables.
 ///
@@ -153,62 +148,6 @@ impl ExportCommand {
             }
         }
         path
-    }
-}
-
-fn write_line_protocol(command: &ExportCommand) -> Result<(), CommandError> {
-    let mut out = ExportOutput::new(&command.out, command.compress);
-    let omission_notice = download_lines(command, &mut out)?;
-    out.finish()?;
-
-    match omission_notice {
-        Some(message) => Err(PartialFailure(message).into()),
-        None => Ok(()),
-    }
-}
-
-/// Writes lines as they arrive. Returns the node's message about points that it left out.
-fn download_lines(
-    command: &ExportCommand,
-    out: &mut ExportOutput<'_>,
-) -> Result<Option<String>, CommandError> {
-    let mut path = command.request_path();
-    if command.lponly {
-        path.push_str("&lponly=true");
-    }
-    let mut session = command.connection.session()?;
-    let response = session.send(Method::GET, &path, "", Bytes::new(), EXPORT_TIMEOUT)?;
-    let is_export = content_type(&response.headers) == LINES_CONTENT_TYPE;
-    let body = session.check_status(response)?;
-    if !is_export {
-        return Err(command
-            .connection
-            .unexpected_response_error("an export")
-            .into());
-    }
-
-    let mut progress = ProgressDisplay::new(None);
-    let mut is_pipe_closed = false;
-    let read_result = read_export(&mut session, body, &mut |bytes| {
-        progress.add(bytes.len() as u64);
-        let write_result = out.write_all(bytes);
-        // Ends the export without an error when the reader is gone, for instance `head`.
-        is_pipe_closed = write_result
-            .as_ref()
-            .is_err_and(|error| error.kind() == ErrorKind::BrokenPipe);
-        write_result
-    });
-    if is_pipe_closed {
-        return Ok(None);
-    }
-    let tail = read_result?;
-    let find_notice = |prefix: &str| {
-        let line = tail.lines().find(|line| line.starts_with(prefix))?;
-        Some(line.to_string())
-    };
-    match find_notice(INCOMPLETE_MARKER) {
-        Some(message) => Err(message.into()),
-        None => Ok(find_notice(SKIPPED_MARKER)),
     }
 }
 

@@ -84,7 +84,8 @@ pub struct LineRecords<'a> {
     is_ddl: bool,
     /// True until `# DML`, if statements need no `# DDL` before them.
     may_have_statements: bool,
-    max_point_bytes: usize,
+    /// An export of HyperbyteDB has only whole lines, so it is known when it is truncated.
+    is_own_export: bool,
 }
 
 impl<'a> LineRecords<'a> {
@@ -97,11 +98,15 @@ impl<'a> LineRecords<'a> {
             position: FilePosition::default(),
             is_ddl: false,
             may_have_statements: false,
-            max_point_bytes: if is_own_export {
-                MAX_EXPORTED_POINT_BYTES
-            } else {
-                MAX_POINT_BYTES
-            },
+            is_own_export,
+        }
+    }
+
+    fn max_point_bytes(&self) -> usize {
+        if self.is_own_export {
+            MAX_EXPORTED_POINT_BYTES
+        } else {
+            MAX_POINT_BYTES
         }
     }
 
@@ -154,6 +159,10 @@ impl<'a> LineRecords<'a> {
         }
 
         self.read_line(text)?;
+        if self.is_own_export && is_cut(&text[start..]) {
+            return Err(cut_export_error());
+        }
+
         let length = text.len() - start;
         self.position.offset += length as u64;
         self.position.line += u64::from(length > 0);
@@ -182,13 +191,16 @@ impl<'a> LineRecords<'a> {
         start: usize,
         mut string: OpenString,
     ) -> io::Result<bool> {
-        while string.last_line_end < self.max_point_bytes {
+        while string.last_line_end < self.max_point_bytes() {
             if let Err(error) = self.read_line(text) {
                 self.suspend_string(string);
                 return Err(error);
             }
             let point = &text[start..];
             let line = &point[string.last_line_end..];
+            if line.is_empty() && self.is_own_export {
+                return Err(cut_export_error());
+            }
             if line.is_empty() {
                 break;
             }
@@ -266,6 +278,15 @@ fn incomplete_export_error(line: &[u8]) -> Option<io::Error> {
         String::from_utf8_lossy(reason).trim()
     );
     Some(io::Error::new(io::ErrorKind::UnexpectedEof, message))
+}
+
+fn is_cut(line: &[u8]) -> bool {
+    !line.ends_with(b"\n") && !line.trim_ascii().is_empty()
+}
+
+fn cut_export_error() -> io::Error {
+    let message = "the last line of the export is cut, and is left out; export again";
+    io::Error::new(io::ErrorKind::UnexpectedEof, message)
 }
 
 fn has_unescaped_quote(line: &[u8]) -> bool {

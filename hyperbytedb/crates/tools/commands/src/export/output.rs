@@ -1,17 +1,13 @@
-//! Where an export of line protocol goes. An earlier export in the same file outlives one that fails.
+//! Where an export of line protocol goes. A file gets its name, or replaces an earlier export, only when it is whole.
 
 use std::fs::File;
-use std::io::{self, BufWriter, ErrorKind, Seek, Write};
-use std::os::unix::fs::{MetadataExt, fchown};
-use std::path::{Path, PathBuf};
+use std::io::{self, BufWriter, IsTerminal, Write};
+use std::path::Path;
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use rustix::fs::fgetxattr;
-use tempfile::NamedTempFile;
 
-/// These lead to files that some process holds open. It would not see a file that replaces them.
-const DESCRIPTOR_PATHS: [&str; 4] = ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"];
+use super::replacement::Replacement;
 
 /// Touches nothing before the first byte.
 pub(super) struct ExportOutput<'a> {
@@ -55,6 +51,23 @@ impl<'a> ExportOutput<'a> {
         self.replacement.map_or(Ok(()), Replacement::commit)
     }
 
+    /// Ends an export that has failed. Output that cannot be taken back gets `last_line`.
+    pub fn break_off(mut self, last_line: &str) {
+        // Even an empty standard output would pass for an export, because the shell has created its file.
+        let is_visible =
+            self.encoder.is_some() || self.is_standard_output() && !io::stdout().is_terminal();
+        if is_visible && self.replacement.is_none() {
+            // The output itself may be what has failed, and the first error is the one to report.
+            let _ignored = self
+                .write_all(last_line.as_bytes())
+                .and_then(|()| self.finish());
+        }
+    }
+
+    fn is_standard_output(&self) -> bool {
+        self.path == Path::new("-")
+    }
+
     fn take_or_open(&mut self) -> io::Result<Encoder> {
         if let Some(encoder) = self.encoder.take() {
             return Ok(encoder);
@@ -71,97 +84,25 @@ impl<'a> ExportOutput<'a> {
     }
 
     fn open(&mut self) -> io::Result<Box<dyn Write>> {
-        if self.path == Path::new("-") {
+        if self.is_standard_output() {
             return Ok(Box::new(io::stdout().lock()));
         }
 
         self.replacement = Replacement::begin(self.path)?;
         let file = match &self.replacement {
-            Some(replacement) => replacement.new.as_file().try_clone()?,
+            Some(replacement) => replacement.file().try_clone()?,
             None => File::create(self.path)?,
         };
         Ok(Box::new(BufWriter::new(file)))
     }
 }
 
-/// A temporary file beside the one that it is to replace. Dropping it leaves the old file as it was.
-struct Replacement {
-    /// Without symbolic links, so that those stay.
-    path: PathBuf,
-    old: File,
-    new: NamedTempFile,
-}
-
-impl Replacement {
-    /// Returns `None` if there is no file to protect, or its directory takes no other.
-    fn begin(path: &Path) -> io::Result<Option<Self>> {
-        if !path.is_file() || DESCRIPTOR_PATHS.iter().any(|start| path.starts_with(start)) {
-            return Ok(None);
-        }
-
-        // This fails for a write-protected file, which a rename would replace all the same.
-        let old = File::options().write(true).open(path)?;
-        let path = path.canonicalize()?;
-        let new = tempfile::Builder::new()
-            .prefix("hyperbytedb-export-")
-            .suffix(".part")
-            .tempfile_in(path.with_file_name(""));
-
-        match new {
-            Ok(new) => Ok(Some(Self { path, old, new })),
-            Err(error) => match error.kind() {
-                ErrorKind::PermissionDenied | ErrorKind::ReadOnlyFilesystem => Ok(None),
-                _ => Err(error),
-            },
-        }
-    }
-
-    fn commit(self) -> io::Result<()> {
-        let Self { path, old, new } = self;
-        new.as_file().sync_all()?;
-        if !make_alike(&old, new.as_file())? {
-            return overwrite(old, new);
-        }
-
-        match new.persist(path) {
-            Ok(_) => Ok(()),
-            // A file that is mounted into a container cannot be renamed over.
-            Err(refusal) => overwrite(old, refusal.file),
-        }
-    }
-}
-
-/// Gives `new` the owner and the mode of `old`. Returns false if a rename would lose them, a hard link or an ACL.
-fn make_alike(old: &File, new: &File) -> io::Result<bool> {
-    let metadata = old.metadata()?;
-    let has_acl = fgetxattr(old, "system.posix_acl_access", &mut [0_u8; 0]).is_ok();
-    if metadata.nlink() > 1 || has_acl {
-        return Ok(false);
-    }
-
-    let result = fchown(new, Some(metadata.uid()), Some(metadata.gid()))
-        .and_then(|()| new.set_permissions(metadata.permissions()));
-    Ok(result.is_ok())
-}
-
-/// Copies the finished export into the old file. If that fails, the temporary file is the only whole one, and stays.
-fn overwrite(mut old: File, mut new: NamedTempFile) -> io::Result<()> {
-    new.rewind()?;
-    old.set_len(0)?;
-
-    if let Err(error) = io::copy(new.as_file_mut(), &mut old).and_then(|_| old.sync_all()) {
-        let (_, path) = new.keep()?;
-        let message = format!("{error}; the whole export is in {}", path.display());
-        return Err(io::Error::new(error.kind(), message));
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     use std::fs::{self, Permissions};
     use std::os::fd::AsRawFd;
-    use std::os::unix::fs::{PermissionsExt, symlink};
+    use std::os::unix::fs::{MetadataExt, PermissionsExt, symlink};
+    use std::path::PathBuf;
 
     use tempfile::TempDir;
 
@@ -191,6 +132,48 @@ mod tests {
             assert_eq!(fs::read(&path).unwrap(), b"yesterday");
             assert_eq!(fs::read_dir(&directory).unwrap().count(), 1);
         }
+    }
+
+    #[test]
+    fn new_file_appears_only_when_it_is_whole_and_has_the_mode_of_the_umask() {
+        let (directory, earlier) = earlier_export();
+        let path = directory.path().join("monday");
+        let link = directory.path().join("link");
+        symlink("monday", &link).unwrap();
+
+        let mut output = ExportOutput::new(&link, false);
+        output.write_all(b"tod").unwrap();
+        assert!(!path.exists());
+        output.break_off("broken");
+        assert_eq!(fs::read_dir(&directory).unwrap().count(), 2);
+
+        export(&link, "today");
+        assert_eq!(fs::read(&path).unwrap(), b"today");
+        assert_eq!(
+            path.metadata().unwrap().mode(),
+            earlier.metadata().unwrap().mode()
+        );
+    }
+
+    #[test]
+    fn temporary_file_of_a_killed_export_is_replaced_but_that_of_a_running_one_is_not() {
+        let (directory, path) = earlier_export();
+        fs::write(
+            directory.path().join("nightly.part"),
+            "left by a killed export",
+        )
+        .unwrap();
+
+        let mut first = ExportOutput::new(&path, false);
+        first.write_all(b"first").unwrap();
+        let error = ExportOutput::new(&path, false)
+            .write_all(b"second")
+            .unwrap_err();
+        assert!(error.to_string().contains("another export"), "{error}");
+
+        first.finish().unwrap();
+        assert_eq!(fs::read(&path).unwrap(), b"first");
+        assert_eq!(fs::read_dir(&directory).unwrap().count(), 1);
     }
 
     #[test]
