@@ -53,3 +53,57 @@ fn timestamp_that_lands_in_1970_gets_one_warning_with_the_likely_precision() {
         }
     }
 }
+
+#[test]
+fn csv_times_in_1970_or_decades_ahead_get_a_warning() {
+    const TWO_UNITS: &str = "1735689600000000,1\n1735689598000,2";
+    let fixture = ImportFixture::new();
+    for (rows, options, warning) in [
+        (
+            TWO_UNITS,
+            "--time-format=us",
+            Some("(line 3) is read as a time in 1970"),
+        ),
+        (TWO_UNITS, "--precision=us", Some("use --precision 'ms'")),
+        ("7,1", "--time-format=us", None),
+        (
+            "73000.25,1",
+            "--csv",
+            Some("a spreadsheet's date, which lies in 2099"),
+        ),
+        ("73000.25,1", "--time-format=days", None),
+        ("45292.25,1", "--csv", None),
+    ] {
+        let path = fixture.write_file("m.csv", format!("time,v\n{rows}\n"));
+        let output = fixture.import(&path, &[options]);
+
+        assert_eq!(output.status, Some(0), "{output:?}");
+        assert_eq!(
+            output.stderr.contains("is read as"),
+            warning.is_some(),
+            "{output:?}"
+        );
+        assert!(
+            warning.is_none_or(|text| output.stderr.contains(text)),
+            "{output:?}"
+        );
+    }
+
+    let path = fixture.write_file("m.csv", format!("time,v\n{TWO_UNITS}\n"));
+    let output = fixture.import(&path, &[]);
+    assert!(output.stderr.contains("split the file"), "{output:?}");
+}
+
+#[test]
+fn dry_run_reports_invalid_lines_anywhere_in_the_file_and_prints_only_points() {
+    let fixture = ImportFixture::new();
+    let point = "m v=1 1\n";
+    let text = format!("{point}2024 03 09 1.5\n{}m v=1 later\n", point.repeat(20));
+
+    let output = fixture.import(&fixture.write_file("lines", text), &["--dry-run"]);
+
+    assert_eq!(output.stdout, point.repeat(10));
+    for warning in ["line 2: ", "line 23: ", "2 lines would be rejected"] {
+        assert!(output.stderr.contains(warning), "{output:?}");
+    }
+}

@@ -13,7 +13,7 @@ use super::advice::without_import_options;
 use super::clock::PrecisionCheck;
 use super::input::InputFile;
 use super::joined::InputPart;
-use super::lines::{Record, RecordSource};
+use super::lines::{Record, RecordSource, parse_point};
 use super::progress::{Checkpoint, FilePosition};
 use super::read::ReadFailures;
 use super::{DetectedInput, DirectiveMode, ImportCommand, ImportOutcome};
@@ -152,11 +152,8 @@ impl CheckedRecords<'_> {
         if line.trim_ascii_end().len() > self.max_line_bytes {
             return Record::Invalid("the line is longer than --max-line-length".to_string());
         }
-        let Some(options) = &self.decode_options else {
-            return Record::Point;
-        };
-        match points::decode(line, options).errors.first() {
-            Some(error) => Record::Invalid(error.reason.to_string()),
+        match &self.decode_options {
+            Some(options) => parse_point(line, options),
             None => Record::Point,
         }
     }

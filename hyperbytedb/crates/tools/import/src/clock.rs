@@ -72,7 +72,7 @@ pub struct PrecisionCheck {
 
 impl PrecisionCheck {
     pub fn new(input: &DetectedInput<'_>, command: &ImportCommand) -> Self {
-        // The precision of these files is known.
+        // The precision of an export is known, and the plan of a CSV file has its own warning.
         let is_known = input.is_own_export || input.plan.is_some();
         let precision = if is_known {
             None

@@ -10,6 +10,7 @@ mod joined;
 mod lines;
 mod ordering;
 mod pipe;
+mod preview;
 mod progress;
 mod read;
 mod redirect;
@@ -40,12 +41,12 @@ use file_formats::{CsvOptions, CsvPlan, FileFormat, find_encoding};
 use points::line_protocol::EXPORT_MEDIA_TYPE;
 
 use bucket::BucketOptions;
-use clock::PrecisionCheck;
 use csv::{CsvArguments, CsvRecords};
 use input::{InputFile, InputText};
-use lines::{LineRecords, Record, RecordSource, starts_with_statement};
+use lines::{LineRecords, RecordSource, starts_with_statement};
 use ordering::CompletionTracker;
 use pipe::WaitNotice;
+use preview::preview;
 use progress::{Checkpoint, ProgressFile};
 use read::{ReadFailures, read_all};
 use rejected::RejectedLines;
@@ -102,7 +103,7 @@ pub struct ImportCommand {
     /// Character encoding of files without a byte order mark, such as `cp1252` or `utf-16le` (default: UTF-8)
     #[arg(long, value_parser = parse_encoding)]
     encoding: Option<&'static Encoding>,
-    /// Print the first points as line protocol without writing anything
+    /// Print the first points as line protocol and report invalid lines, without writing anything
     #[arg(long)]
     dry_run: bool,
     #[arg(skip)]
@@ -579,36 +580,4 @@ impl ImportOutcome {
             Err(PartialFailure(failures.join("; ")).into())
         }
     }
-}
-
-/// Prints the first points.
-fn preview(input: &mut DetectedInput<'_>, command: &ImportCommand) -> Result<(), CommandError> {
-    let mut precision_check = PrecisionCheck::new(input, command);
-    let records = &mut *input.records;
-    let mut points = Vec::new();
-    let mut point_count = 0;
-    while point_count < PREVIEW_POINTS {
-        let start = points.len();
-        match records.next(&mut points)? {
-            None => break,
-            Some((line, Record::Point)) => {
-                precision_check.observe(line, &points[start..]);
-                point_count += 1;
-            }
-            Some((line, record)) => {
-                points.truncate(start);
-                if let Record::Invalid(reason) = record {
-                    warn(&format!("line {line}: {reason}"));
-                }
-            }
-        }
-    }
-    print(&String::from_utf8_lossy(&points));
-    records
-        .finish_csv()?
-        .iter()
-        .flat_map(summary::dry_run_warnings)
-        .for_each(|warning| warn(&warning));
-    warn("dry run: nothing was written");
-    Ok(())
 }

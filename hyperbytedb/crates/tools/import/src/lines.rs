@@ -6,6 +6,7 @@ use client::output::warn;
 use export_protocol::INCOMPLETE_MARKER;
 use file_formats::csv::{CsvCounts, CsvError};
 use file_formats::pause::is_pause;
+use points::DecodeOptions;
 use points::line_protocol::{LineErrorKind, is_complete_line};
 
 use super::joined::is_pipe_start;
@@ -25,6 +26,14 @@ pub enum Record {
     Pause,
     /// The next input is a pipe. No pauses are reported until its first lines have arrived.
     PipeStart,
+}
+
+/// Parses the line of a point as a node would. Returns [`Record::Point`] or [`Record::Invalid`].
+pub fn parse_point(line: &[u8], options: &DecodeOptions) -> Record {
+    match points::decode(line, options).errors.first() {
+        Some(error) => Record::Invalid(error.reason.to_string()),
+        None => Record::Point,
+    }
 }
 
 /// A source of points.

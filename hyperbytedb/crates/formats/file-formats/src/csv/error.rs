@@ -140,7 +140,8 @@ pub enum CsvError {
         choices: String,
     },
     #[error(
-        "column {column:?}: {cell} does not have the same format as the other times; use --time-format to choose one"
+        "column {column:?}: {cell} does not have the same format as the other times; all rows are read in one format, so \
+         split the file. If one format fits them all, name it with --time-format"
     )]
     MixedTimes { column: String, cell: ExampleCell },
     #[error("column {column:?}: cannot read {cell} as a time; use --time-format to describe it")]

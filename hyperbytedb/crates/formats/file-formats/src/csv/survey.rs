@@ -93,6 +93,7 @@ impl FileSurvey {
             .into_iter()
             .filter(|_| skips_units)
             .chain(zone_note)
+            .chain(timeline.note.clone())
             .for_each(|note| notes.add(note));
 
         Ok(Self {

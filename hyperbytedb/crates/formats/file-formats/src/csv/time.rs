@@ -3,6 +3,7 @@
 mod abbreviation;
 mod date;
 mod detection;
+mod improbable;
 mod pattern;
 mod period;
 mod qualifiers;

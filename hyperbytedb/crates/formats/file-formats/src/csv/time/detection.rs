@@ -6,6 +6,7 @@
 use chrono::{NaiveTime, Utc};
 
 use super::date::DateOrder;
+use super::improbable::ImprobableTime;
 use super::period::PeriodDetector;
 use super::year_first::YearFirstCheck;
 use super::zone::{ParsedTime, TimeError, TimeZoneSpec};
@@ -45,9 +46,11 @@ impl TimeParser {
     }
 
     pub fn parse(&self, row: &RowBuffer<'_>) -> Result<ParsedTime, TimeError> {
-        self.declared_format(&row.table)
-            .unwrap_or(&self.format)
-            .parse(row.time(), row.zone)
+        self.format_for(&row.table).parse(row.time(), row.zone)
+    }
+
+    fn format_for<'a>(&'a self, table: &'a CsvTable) -> &'a TimeFormat {
+        self.declared_format(table).unwrap_or(&self.format)
     }
 }
 
@@ -57,6 +60,8 @@ pub struct Timeline {
     pub duplicate_filter: DuplicateFilter,
     pub repeated_hours: RepeatedHours,
     pub has_time_of_day: bool,
+    /// A warning about the first time that can hardly be meant.
+    pub note: Option<String>,
     /// The first time whose zone abbreviation does not match the time zone.
     bad_abbreviation: Option<ExampleCell>,
     /// A hash of all times. Formats with the same digest interpret the file identically.
@@ -94,11 +99,28 @@ struct FormatCandidate {
     implausible: Option<ExampleCell>,
 }
 
+impl FormatCandidate {
+    /// Warns of the current row's time if it is improbable, unless an earlier one was.
+    fn check_probability(&mut self, row: &RowBuffer<'_>, now_ns: i64, unit_option: &str) {
+        let (Ok(time), None) = (self.parsed, &self.timeline.note) else {
+            return;
+        };
+
+        let format = self.parser.format_for(&row.table);
+        let is_detected = !self.parser.is_from_options;
+        self.timeline.note =
+            ImprobableTime::find(format, is_detected, row.time(), time.earliest(), now_ns).map(
+                |reason| reason.describe(&row.table.time_name(), &time_cell(row), unit_option),
+            );
+    }
+}
+
 pub struct TimeDetector {
     candidates: Vec<FormatCandidate>,
     /// All formats that were candidates at the start.
     formats: Vec<TimeFormat>,
     has_precision: bool,
+    now_ns: i64,
     /// True if times are checked for periods such as `06:00-06:15`. That is unnecessary if a pattern or
     /// `--period-start` already determines how to read the part after the dash.
     checks_periods: bool,
@@ -164,6 +186,7 @@ impl TimeDetector {
             candidates: formats.iter().map(candidate).collect(),
             formats,
             has_precision: unit.is_some(),
+            now_ns: Utc::now().timestamp().saturating_mul(SECOND),
             checks_periods: !options.period_start
                 && !matches!(explicit_format, Some(TimeFormat::Pattern(_))),
             supporting_rows: 0,
@@ -215,8 +238,14 @@ impl TimeDetector {
         }
 
         self.eliminate(row);
+        let unit_option = if self.has_precision {
+            "--precision"
+        } else {
+            "--time-format"
+        };
         for candidate in &mut self.candidates {
             candidate.timeline.record(row, candidate.parsed);
+            candidate.check_probability(row, self.now_ns, unit_option);
             if candidate.parser.assumes_day_first()
                 && let Ok(time) = candidate.parsed
             {
@@ -326,11 +355,10 @@ impl TimeDetector {
             return Err(CsvError::MixedTimes { column, cell });
         }
 
-        let now_ns = Utc::now().timestamp().saturating_mul(SECOND);
         if parser.assumes_day_first()
             && self
                 .year_first
-                .is_ambiguous(timeline.has_time_of_day, now_ns)
+                .is_ambiguous(timeline.has_time_of_day, self.now_ns)
             && let Some(cell) = self.first_time
         {
             let choices = "--time-format 'ymd' or --time-format 'dmy'".to_string();
