@@ -338,7 +338,7 @@ impl RouteBackends {
             RouteAction::PrometheusRead => {
                 Box::pin(remote_read::handle(&self.reads, request, engine)).await
             }
-            RouteAction::Ping => Ok(ping::ping(parameters)),
+            RouteAction::Ping => Ok(ping::ping(parameters, &request.headers)),
             RouteAction::Status => Ok(no_content()),
             RouteAction::Health => Ok(self.probe().health()),
             RouteAction::Ready => Box::pin(self.probe().ready(parameters, &self.diagnostics)).await,

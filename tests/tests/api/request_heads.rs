@@ -351,3 +351,42 @@ fn stalled_body_of_rejected_request_closes_connection() {
     });
     node.stop();
 }
+
+#[test]
+fn ping_reports_a_version_of_2x_only_to_a_token_or_a_session() {
+    const TOKEN: (&str, &str) = ("Authorization", "Token any");
+    const COOKIE: (&str, &str) = ("Cookie", "influxdb-oss-session=any");
+    const BASIC: (&str, &str) = ("Authorization", "Basic YTpi");
+    let sandbox = Sandbox::new().with("auth", "enabled", "true");
+    let node = sandbox.start();
+    node.client()
+        .run("CREATE USER a WITH PASSWORD 'b' WITH ALL PRIVILEGES");
+
+    for (target, headers, prefix) in [
+        ("/ping", &[TOKEN][..], "v2."),
+        ("/ping", &[COOKIE], "v2."),
+        ("/ping", &[], "1."),
+        ("/ping", &[("Authorization", "Token a:b")], "1."),
+        ("/ping", &[("Authorization", "Bearer any")], "1."),
+        ("/ping", &[BASIC, COOKIE], "1."),
+        ("/ping?u=a&p=b", &[TOKEN], "1."),
+        ("/health", &[TOKEN], "1."),
+        ("/api/v2/buckets", &[TOKEN], "1."),
+    ] {
+        let reply = node.client().send("GET", target, headers, ()).unwrap();
+        let version = reply.header("x-influxdb-version");
+        assert!(
+            version.starts_with(prefix),
+            "{target} {headers:?}: {version}"
+        );
+    }
+
+    let verbose = node
+        .client()
+        .send("GET", "/ping?verbose=true", &[TOKEN], ())
+        .unwrap();
+    assert_eq!(
+        verbose.json()["version"],
+        verbose.header("x-influxdb-version")
+    );
+}

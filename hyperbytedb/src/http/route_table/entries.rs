@@ -78,7 +78,8 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
     Route {
         counter: Some(|statistics| &statistics.ping_requests),
         description: "Returns 204. With `verbose=true`, it returns the version in the body instead. The version is \
-        always in the `X-Influxdb-Version` header.",
+        always in the `X-Influxdb-Version` header. It is [that of 2.x](tokens.md#what-a-token-changes) for a token or a \
+        session.",
         example: r#"curl --fail --head "$HYPERBYTEDB_URL/ping""#,
         ..Route::probe("/ping", "GET, HEAD", RouteAction::Ping)
     },

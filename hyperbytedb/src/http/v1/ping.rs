@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use auth::NO_ADMIN_WARNING;
+use auth::{Credentials, NO_ADMIN_WARNING, session_key};
 use daemon::worker::PanickedWorkers;
-use http_server::layers::VERSION;
+use http_server::layers::{V2_VERSION, VERSION, X_VERSION};
 use http_server::server::certificate_warning;
-use hyper::{Response, StatusCode};
+use hyper::header::HeaderValue;
+use hyper::{HeaderMap, Response, StatusCode};
 use mirror::MirrorStatus;
 use replication::{Cluster, MemberState};
 use services::monitor::Diagnostics;
@@ -21,12 +22,38 @@ const NO_KNOWN_ADMIN_WARNING: &str = "no admin exists on this node yet. Unless i
     one, anybody can become one: create the first with CREATE USER … WITH ALL PRIVILEGES";
 
 /// `/ping`: 204, or the version if `verbose` is set.
-pub fn ping(parameters: &RequestParameters) -> HttpResponse {
-    match parameters.get("verbose") {
+pub fn ping(parameters: &RequestParameters, headers: &HeaderMap) -> HttpResponse {
+    let version = if is_v2_client(parameters, headers) {
+        V2_VERSION
+    } else {
+        VERSION
+    };
+
+    let mut response = match parameters.get("verbose") {
         Some(verbose) if verbose != "0" && verbose != "false" => {
-            json(StatusCode::OK, &serde_json::json!({ "version": VERSION }))
+            json(StatusCode::OK, &serde_json::json!({ "version": version }))
         }
         _ => no_content(),
+    };
+    response
+        .headers_mut()
+        .insert(X_VERSION, HeaderValue::from_static(version));
+    response
+}
+
+/// Decides from the form of the credentials alone, so that this public route does not tell whether they are valid. Clients
+/// of 1.x may send a token too, as a password or with `Bearer`.
+fn is_v2_client(parameters: &RequestParameters, headers: &HeaderMap) -> bool {
+    if parameters
+        .get("p")
+        .is_some_and(|password| !password.is_empty())
+    {
+        return false;
+    }
+
+    match Credentials::from_headers(headers) {
+        Some(credentials) => matches!(credentials, Credentials::Token(_)),
+        None => session_key(headers).is_some(),
     }
 }
 

@@ -32,7 +32,7 @@ pub use drain::{BusyGuard, Drain, DrainLayer, DrainingBody};
 pub use finish::{FinishFuture, FinishResponse};
 pub use guarded_body::{AttachGuard, GuardedBody};
 pub use head::{HeadError, LongQuery, query_string};
-pub use identify::{Identify, IdentifyLayer, VERSION};
+pub use identify::{Identify, IdentifyLayer, V2_VERSION, VERSION, X_VERSION};
 pub use in_flight::{InFlightLayer, InFlightRequests, InFlightService, RunningRequest};
 pub use loop_guard::{
     CLUSTER_SECRET, ForgedReplicationHeader, LoopGuard, LoopGuardLayer, REPLICATED, Replicated,

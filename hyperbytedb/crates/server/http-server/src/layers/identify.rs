@@ -12,12 +12,15 @@ use super::{FinishFuture, FinishResponse, RequestId};
 
 /// The version reported to clients. They choose a protocol by testing it for the prefix `1.`.
 pub const VERSION: &str = concat!("1.12.4-hyperbytedb.", env!("CARGO_PKG_VERSION"));
+/// The version that `/ping` reports to clients of InfluxDB 2.x, some of which test it for the prefix `v2.`.
+pub const V2_VERSION: &str = concat!("v2.7.12-hyperbytedb.", env!("CARGO_PKG_VERSION"));
 /// The longest id that is accepted from a client.
 const MAX_ID_BYTES: usize = 128;
 
 const REQUEST_ID: HeaderName = HeaderName::from_static("request-id");
 const X_REQUEST_ID: HeaderName = HeaderName::from_static("x-request-id");
-const X_VERSION: HeaderName = HeaderName::from_static("x-influxdb-version");
+/// The header with the version. A route may set it itself.
+pub const X_VERSION: HeaderName = HeaderName::from_static("x-influxdb-version");
 const X_BUILD: HeaderName = HeaderName::from_static("x-influxdb-build");
 
 /// The number of headers added to every response.
@@ -95,7 +98,9 @@ fn add_headers(headers: &mut HeaderMap, id: Arc<str>) {
         headers.insert(REQUEST_ID, id.clone());
         headers.insert(X_REQUEST_ID, id);
     }
-    headers.insert(X_VERSION, HeaderValue::from_static(VERSION));
+    headers
+        .entry(X_VERSION)
+        .or_insert(HeaderValue::from_static(VERSION));
     headers.insert(X_BUILD, HeaderValue::from_static("OSS"));
 }
 
