@@ -100,3 +100,14 @@ fn text_or_foreign_json_with_status_200_is_no_answer() {
     let commands = ["query SHOW", "import nightly", "compact --wait"];
     assert_all_fail(json, &commands, "the response is not");
 }
+
+#[test]
+fn https_to_a_port_without_tls_is_refused_with_the_advice_to_use_http() {
+    // The node would wait longer for the end of a request than the command does for a handshake.
+    let sandbox = Sandbox::new().with("server", "header_timeout_secs", "600");
+    let node = sandbox.start();
+    let url = format!("https://{}", node.address());
+
+    let mut query = sandbox.command(&["query", "--url", &url, "SHOW DATABASES"]);
+    assert_failure(&mut query, 4, "use http://");
+}

@@ -23,7 +23,7 @@ use super::metrics::CERTIFICATE_EXPIRY;
 use crate::layers::PeerCertificate;
 
 /// The first byte of a TLS connection.
-const TLS_HANDSHAKE: u8 = 0x16;
+pub(super) const TLS_HANDSHAKE: u8 = 0x16;
 /// The response to plain HTTP on a TLS port. It is not JSON, because agents drop a batch when they get a JSON error.
 const PLAIN_HTTP_RESPONSE: &[u8] = b"HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nContent-Length: 62\r\nConnection: close\r\n\r\nthis port speaks HTTPS; the request was plain HTTP: use https\n";
 

@@ -1,5 +1,6 @@
 //! The TLS configuration of a connection, and the messages for certificates that it refuses.
 
+use std::io;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -8,7 +9,7 @@ use certificates::{
     accept_any_certificate,
 };
 use http_common::client::HttpClientError;
-use rustls::ClientConfig;
+use rustls::{ClientConfig, InvalidMessage};
 
 use super::{Connection, ConnectionError, ServerKind};
 
@@ -39,12 +40,16 @@ impl Connection {
         Ok(Arc::new(config))
     }
 
-    /// The error for a failure to connect, with advice if the cause is the server's certificate.
+    /// The error for a failure to connect, with advice if the cause is the scheme or the server's certificate.
     pub(super) fn connect_error(&self, error: &HttpClientError) -> ConnectionError {
         let HttpClientError::Io(cause) = error else {
             return self.unreachable_error(error);
         };
         let url = self.redacted_url();
+        if is_plain_text(cause) {
+            return self.wrong_server_error("the port has no TLS; use http:// in place of https://, or turn TLS on at the server".to_string());
+        }
+
         let problem = match CertificateProblem::find(cause) {
             None => return self.unreachable_error(error),
             // This one may pass, so writes are tried again.
@@ -71,4 +76,14 @@ impl Connection {
             "the certificate of {url} is not trusted: {problem}; {advice}"
         ))
     }
+}
+
+/// Returns true if the answer to a handshake was no TLS at all.
+fn is_plain_text(error: &io::Error) -> bool {
+    matches!(
+        error.get_ref().and_then(|cause| cause.downcast_ref()),
+        Some(rustls::Error::InvalidMessage(
+            InvalidMessage::InvalidContentType
+        ))
+    )
 }

@@ -6,6 +6,7 @@ use super::chunked_body::ChunkScanner;
 use super::parse::{self, BodyFraming, ParsedHead};
 use super::target::{self, RequestTarget};
 use crate::layers::HeadError;
+use crate::server::tls::TLS_HANDSHAKE;
 
 /// The connection preface of HTTP/2.
 const PREFACE: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n";
@@ -185,6 +186,13 @@ impl FramingTracker {
     fn scan_head(&mut self, rest: &[u8], searched_bytes: usize) -> Result<usize, StopReason> {
         if self.is_closing {
             return Err(StopReason::Skipped(rest.len()));
+        }
+
+        // A handshake has no empty line, so its client would wait for the timeout.
+        if rest.first() == Some(&TLS_HANDSHAKE) {
+            return Err(StopReason::Rejected(HeadError::Malformed(
+                "this port speaks plain HTTP; the request was HTTPS",
+            )));
         }
 
         let line_ends = rest.iter().take_while(|byte| matches!(byte, b'\r' | b'\n'));
