@@ -3,12 +3,15 @@
 /** One cell, with the comma or line end behind it. */
 const CELL = /("[^"]*(?:""[^"]*)*"|[^",\n]*?)(,|\r?\n)/y
 const FORMULA = /^"?\s*[=+\-@]/
+/** Much of Europe splits cells at semicolons, and some imports at tabs. Our quotation marks then protect nothing. */
+const BEFORE_INNER_FORMULA = /[;\t\r\n](?=[" ]*[=+\-@])/g
 const NUMBER = /^"?[+-]?(?:(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?|inf|nan)"?$/i
 
 /** An apostrophe makes a spreadsheet take the cell for text. */
 function protectCell(cell: string): string {
-  if (!FORMULA.test(cell) || NUMBER.test(cell)) return cell
-  return cell.startsWith('"') ? `"'${cell.slice(1)}` : `'${cell}`
+  const text = cell.replace(BEFORE_INNER_FORMULA, "$&'")
+  if (!FORMULA.test(cell) || NUMBER.test(cell)) return text
+  return text.startsWith('"') ? `"'${text.slice(1)}` : `'${text}`
 }
 
 export class FormulaGuard {

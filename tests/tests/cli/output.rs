@@ -64,3 +64,23 @@ fn command_does_its_work_and_then_fails_on_a_full_disk_but_not_on_a_closed_pipe(
     drop(reader);
     assert_eq!(run(&query, writer.into()), (Some(0), String::new()));
 }
+
+#[test]
+fn spreadsheet_output_has_no_formula_after_a_semicolon_or_a_tab() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", "m,host=a;@b s=\"done;=1\t+2\" 1");
+
+    for query in [
+        ["--db=d", "SELECT s FROM m GROUP BY *"],
+        ["--flux", r#"from(bucket: "d") |> range(start: 0)"#],
+    ] {
+        let mut command = sandbox.command(&["query", "--output=spreadsheet", "--url", node.url()]);
+        let text = process_tests::tools::run(command.args(query));
+        assert!(
+            text.contains("done;'=1\t'+2") && text.contains("a;'@b"),
+            "{text}"
+        );
+    }
+}

@@ -12,6 +12,7 @@ pub mod doctor;
 pub mod export;
 pub mod files;
 mod flux;
+mod formulas;
 mod go_flags;
 pub mod health;
 pub mod influx;

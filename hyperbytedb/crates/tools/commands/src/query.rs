@@ -18,14 +18,12 @@ use serde_json::Value;
 
 use super::chart::{ChartLine, MAX_CHART_LINES, draw};
 use super::flux::{FluxClient, FluxFormat};
+use super::formulas::{protect_cell, protect_line};
 use super::shell::{Shell, ShellFormat, ShellSettings, TimePrecision, run_prompt};
 use super::wrong_language::language_hint;
 
 /// The timeout is long because the node sends nothing until the query has produced its first result.
 pub(crate) const QUERY_TIMEOUT: Duration = Duration::from_secs(3600);
-
-/// The characters that make a spreadsheet treat a text as a formula.
-pub(crate) const FORMULA_PREFIXES: [char; 6] = ['=', '+', '-', '@', '\t', '\r'];
 
 /// Run InfluxQL statements or a Flux script, and print their results
 #[derive(Debug, Clone, Args)]
@@ -269,10 +267,8 @@ fn format_results(document: &Value, output: OutputFormat) -> String {
     let results = document["results"].as_array().into_iter().flatten();
     for series in results.flat_map(|result| result["series"].as_array().into_iter().flatten()) {
         let cell = |value: &Value| match (output, value) {
-            (OutputFormat::Spreadsheet, Value::String(text))
-                if text.starts_with(FORMULA_PREFIXES) =>
-            {
-                points::csv::quote(&format!("'{text}"), ',').into_owned()
+            (OutputFormat::Spreadsheet, Value::String(_) | Value::Array(_)) => {
+                points::csv::quote(&protect_cell(&format_value(value)), ',').into_owned()
             }
             (OutputFormat::Csv | OutputFormat::Spreadsheet, Value::Null) => String::new(),
             // Quotes distinguish these strings from null. An import reads a bare `-` as null too, because earlier
@@ -310,10 +306,12 @@ fn format_results(document: &Value, output: OutputFormat) -> String {
                 text.push('\n');
             }
             _ => {
-                text.push_str(&format!(
-                    "# {}\n",
-                    format_series(&format_value(&series["name"]), &tags)
-                ));
+                let mut title =
+                    format!("# {}", format_series(&format_value(&series["name"]), &tags));
+                if output == OutputFormat::Spreadsheet {
+                    title = protect_line(&title);
+                }
+                text.push_str(&format!("{title}\n"));
                 for row in rows {
                     text.push_str(&format!("{}\n", row.join(",")));
                 }

@@ -7,7 +7,8 @@ use client::output::{escape_line, format_table};
 
 use super::reader::{Column, Page};
 use crate::chart::{ChartLine, MAX_CHART_LINES};
-use crate::query::{FORMULA_PREFIXES, fit_to_terminal};
+use crate::formulas::protect_cell;
+use crate::query::fit_to_terminal;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum FluxFormat {
@@ -197,11 +198,8 @@ fn csv(page: &Page, escapes_formulas: bool) -> String {
     let mut text = String::new();
     for record in head.iter().chain(&page.rows) {
         let cells = record.iter().map(|cell| {
-            let is_formula = escapes_formulas
-                && cell.starts_with(FORMULA_PREFIXES)
-                && cell.parse::<f64>().is_err();
-            if is_formula {
-                points::csv::quote(&format!("'{cell}"), ',')
+            if escapes_formulas && cell.parse::<f64>().is_err() {
+                points::csv::quote(&protect_cell(cell), ',')
                     .into_owned()
                     .into()
             } else {
