@@ -225,6 +225,29 @@ fn restore_of_influxdb_accepts_an_emptied_shard_and_a_missing_one_only_on_reques
 }
 
 #[test]
+fn restore_of_influxdb_takes_a_colon_as_part_of_the_name() {
+    let influxdb = InfluxDb::start();
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let source = influxdb.client();
+    source.run(r#"CREATE DATABASE a; CREATE DATABASE "a:b""#);
+    source.write("a", "m v=1 1");
+    source.write("a:b", "m v=2 2");
+    influxdb.back_up(&sandbox.path().join("b"), None);
+
+    for flags in ["-db a:b -newdb c", "-db a:b"] {
+        tools::run(&mut influxd(
+            &sandbox,
+            &node,
+            &format!("restore -portable {flags} b"),
+        ));
+    }
+
+    assert_eq!(databases(&node), ["a:b", "c"]);
+    assert_eq!(values(&node, "c"), json!([[2, 2]]));
+}
+
+#[test]
 fn restore_reads_the_backups_of_influxdb() {
     let influxdb = InfluxDb::start();
     let sandbox = Sandbox::new();

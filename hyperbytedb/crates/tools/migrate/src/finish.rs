@@ -56,7 +56,7 @@ pub struct FinishCommand {
 #[derive(Debug, Clone, Args)]
 pub struct CancelCommand {
     #[command(flatten)]
-    target: TargetOptions,
+    pub target: TargetOptions,
 }
 
 impl CancelCommand {

@@ -22,6 +22,7 @@ mod ranges;
 mod reading;
 mod recreated;
 mod report;
+mod restore;
 mod run;
 mod schema;
 mod selection;
@@ -46,6 +47,7 @@ use migration_protocol::MigrationStatus;
 use url::Url;
 
 use node_api::NodeApi;
+pub use restore::{BackupRestore, RestoreSelection};
 use selection::MigrationSelection;
 pub use shadow::ShadowCommand;
 use source::SourceOptions;

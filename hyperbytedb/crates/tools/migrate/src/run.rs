@@ -52,7 +52,7 @@ pub struct RunCommand {
     #[arg(long)]
     force: bool,
     /// Do not advise `migrate finish`, because the calling command ends the migration
-    #[arg(long, hide = true)]
+    #[arg(skip)]
     no_finish_hint: bool,
 }
 
@@ -66,6 +66,20 @@ pub struct VerifyCommand {
 }
 
 impl RunCommand {
+    pub fn for_restore(migration: MigrationArgs, file: StateFileArgs) -> Self {
+        Self {
+            options: RunOptions {
+                migration,
+                file,
+                workers: None,
+                dry_run: false,
+            },
+            // The node has none of the databases, so this only allows restoring one that was restored and dropped before.
+            force: true,
+            no_finish_hint: true,
+        }
+    }
+
     /// # Errors
     /// When a part of the source is missing afterwards.
     pub fn run(&self) -> Result<(), CommandError> {

@@ -69,6 +69,23 @@ pub fn has_database(schema: &Schema, name: &str) -> bool {
 }
 
 impl MigrationSelection {
+    /// Selects exactly these databases or buckets, by source and target name. A name may contain a colon.
+    pub fn for_restore(names: BTreeMap<String, String>, policy: Option<String>) -> Self {
+        // These give each bucket a database of its own. An id has no colon, so they are not ambiguous.
+        let bucket_renames = names
+            .iter()
+            .filter(|(source, target)| source != target && ResourceId::parse(source).is_some())
+            .map(|(id, target)| format!("{id}:{target}"))
+            .collect();
+
+        Self {
+            databases: bucket_renames,
+            policy,
+            exact_names: Some(names),
+            ..Self::default()
+        }
+    }
+
     /// The name of a database on the target node; `None` if it is not selected.
     pub fn target_name<'a>(&'a self, database: &'a str) -> Option<&'a str> {
         if let Some(names) = &self.exact_names {

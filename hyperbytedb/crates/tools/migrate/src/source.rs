@@ -42,7 +42,7 @@ pub struct SourceOptions {
 }
 
 /// How the source is read.
-#[derive(Debug, Clone, Args)]
+#[derive(Debug, Clone, Default, Args)]
 pub struct ReadOptions {
     #[command(flatten)]
     login: InfluxLogin,
@@ -64,7 +64,7 @@ pub struct ReadOptions {
     missing_shards_are_empty: bool,
     /// Choose among several backups as `influxd restore` does, and take only the selected buckets of InfluxDB 2.x, without
     /// their ids and what else belongs to the organization
-    #[arg(long, hide = true)]
+    #[arg(skip)]
     for_restore: bool,
 }
 
@@ -125,6 +125,17 @@ impl ReadOptions {
 }
 
 impl SourceOptions {
+    pub fn for_restore(directory: &Path, missing_shards_are_empty: bool) -> Self {
+        Self {
+            from: format!("{BACKUP_PREFIX}{}", directory.display()),
+            reading: ReadOptions {
+                missing_shards_are_empty,
+                for_restore: true,
+                ..ReadOptions::default()
+            },
+        }
+    }
+
     /// The options that select the same source in any working directory. They contain no credentials.
     pub fn arguments(&self) -> Vec<String> {
         let from = match self.connection() {

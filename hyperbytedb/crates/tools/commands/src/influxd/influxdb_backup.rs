@@ -2,11 +2,10 @@
 
 use std::process::ExitCode;
 
-use clap::{Args, FromArgMatches};
 use client::output::{CommandError, EXIT_PARTIAL, PartialFailure, print, warn};
 use hyper::Method;
 use influxdb_files::{Database, Dataset, FindOptions, InfluxSource, UnreadReason};
-use migrate::MigrateCommand;
+use migrate::{BackupRestore, RestoreSelection};
 use migration_protocol::{CloseRequest, MigrationStatus, StatusRequest};
 use tempfile::TempDir;
 
@@ -37,10 +36,18 @@ pub(super) fn restore(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandE
     let names: Vec<&str> = databases.iter().map(|database| &*database.name).collect();
     request.check_databases(&names)?;
 
-    let selection = names.iter().map(|name| match request.new_name {
-        Some(new_name) => format!("--db={name}:{new_name}"),
-        None => format!("--db={name}"),
-    });
+    let selection = RestoreSelection {
+        databases: names
+            .iter()
+            .map(|name| {
+                (
+                    name.to_string(),
+                    request.new_name.unwrap_or(name).to_string(),
+                )
+            })
+            .collect(),
+        policy: None,
+    };
     let status = copy_once(request, selection)?;
     let is_finished = status == ExitCode::SUCCESS;
     if !is_finished && status != ExitCode::from(EXIT_PARTIAL) {
@@ -73,37 +80,27 @@ pub(super) fn restore(request: &RestoreRequest<'_>) -> Result<ExitCode, CommandE
     Ok(status)
 }
 
-/// Copies what the options in `selection` select, and returns the status of `hyperbytedb migrate run`.
+/// Copies the selection, and returns the status of `hyperbytedb migrate run`.
 pub(crate) fn copy_once(
     request: &RestoreRequest<'_>,
-    selection: impl Iterator<Item = String>,
+    selection: RestoreSelection,
 ) -> Result<ExitCode, CommandError> {
     check_no_open_migration(&request.node)?;
 
     print("restoring a backup of InfluxDB; the table compares the node with the backup\n");
     let scratch = TempDir::new()?;
-    let state = format!("--state={}", scratch.path().join("report").display());
-    // The node has none of the databases, so `--force` only allows restoring one that was restored and dropped before.
-    let mut arguments = [
-        "run",
-        "--force",
-        "--for-restore",
-        "--no-finish-hint",
-        "--skip=users,cqs,subscriptions",
-        &state,
-    ]
-    .map(str::to_string)
-    .to_vec();
-    arguments.push(format!("--from=backup:{}", request.directory.display()));
-    arguments.extend(selection);
-    if request.missing_shards_are_empty {
-        arguments.push("--missing-shards-are-empty".to_string());
-    }
-    let status = run_migrate(&request.node, arguments)?;
+    let restore = BackupRestore {
+        node: request.node.connection()?,
+        directory: request.directory,
+        selection,
+        missing_shards_are_empty: request.missing_shards_are_empty,
+        state_file: scratch.path().join("report"),
+    };
+    let status = restore.run();
     if status != ExitCode::SUCCESS && status != ExitCode::from(EXIT_PARTIAL) {
-        run_migrate(&request.node, vec!["cancel".to_string()])?;
         return Ok(status);
     }
+
     // `migrate finish` has nothing else to do here, and its messages are about a live InfluxDB.
     let is_finished = status == ExitCode::SUCCESS;
     request.node.connection()?.request_json(
@@ -176,11 +173,4 @@ fn check_no_open_migration(node: &NodeTarget) -> Result<(), CommandError> {
         );
     }
     Ok(())
-}
-
-/// Runs a subcommand of `hyperbytedb migrate` in this process.
-fn run_migrate(node: &NodeTarget, arguments: Vec<String>) -> Result<ExitCode, CommandError> {
-    let parser = MigrateCommand::augment_args(clap::Command::new("migrate").no_binary_name(true));
-    let matches = parser.try_get_matches_from([arguments, node.connection_options()].concat())?;
-    Ok(migrate::run(&MigrateCommand::from_arg_matches(&matches)?))
 }

@@ -110,17 +110,6 @@ impl NodeTarget {
             .with_credentials(user, password)
             .with_login_advice(self.login_advice))
     }
-
-    /// The options that make a subcommand use [`NodeTarget::connection`]. They contain the password, so they must stay
-    /// within this process.
-    pub(super) fn connection_options(&self) -> Vec<String> {
-        let mut options = vec![format!("--url={}", self.url)];
-        options.extend(self.certificate.iter().map(|path| format!("--ca={path}")));
-        if let Some((user, password)) = &self.login {
-            options.extend([format!("--user={user}"), format!("--password={password}")]);
-        }
-        options
-    }
 }
 
 /// The URL that `-host` stands for; `None` if it names the node of the configuration.

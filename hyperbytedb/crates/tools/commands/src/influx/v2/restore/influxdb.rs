@@ -6,6 +6,7 @@ use std::process::ExitCode;
 use api_types::BucketList;
 use client::output::{CommandError, EXIT_PARTIAL, print};
 use influxdb_files::{Dataset, FindOptions, InfluxSource, v2};
+use migrate::RestoreSelection;
 use storage::{DEFAULT_POLICY, PolicyName};
 
 use super::created::CreatedBuckets;
@@ -62,7 +63,7 @@ pub(super) fn restore(call: &Call<'_>, request: &RestoreRequest<'_>) -> Result {
     check_databases(call, &names)?;
 
     // Nothing is deleted after such an error, since it may mean that the buckets belong to another open migration.
-    let status = copy_once(request, migration_options(&buckets, &names).into_iter())
+    let status = copy_once(request, restore_selection(&buckets, &names))
         .map_err(|error| leftover_error(&error, &names))?;
     if status == ExitCode::from(EXIT_PARTIAL) {
         return Err(incomplete_error("see above", &names));
@@ -172,9 +173,9 @@ fn verify(dataset: &Dataset, buckets: &[&v2::Bucket]) -> Result {
     Ok(())
 }
 
-/// The options of `hyperbytedb migrate` that select the buckets and give them their names.
-fn migration_options(buckets: &[&v2::Bucket], names: &[&str]) -> BTreeSet<String> {
-    let mut options = BTreeSet::new();
+/// Selects the buckets and gives them their names.
+fn restore_selection(buckets: &[&v2::Bucket], names: &[&str]) -> RestoreSelection {
+    let mut selection = RestoreSelection::default();
     for (bucket, name) in buckets.iter().zip(names) {
         let PolicyName { database, policy } = place(name);
         // Only an id tells apart the buckets of different organizations, but it gives the bucket a database of its own.
@@ -182,13 +183,17 @@ fn migration_options(buckets: &[&v2::Bucket], names: &[&str]) -> BTreeSet<String
             .iter()
             .all(|other| place(other).database != database || *other == database)
         {
-            options.insert(format!("--db={}:{name}", bucket.id));
+            selection
+                .databases
+                .insert(bucket.id.to_string(), name.to_string());
         } else {
-            options.insert(format!("--db={database}"));
-            options.extend((names.len() == 1).then(|| format!("--rp={policy}")));
+            selection
+                .databases
+                .insert(database.to_string(), database.to_string());
+            selection.policy = (names.len() == 1).then(|| policy.to_string());
         }
     }
-    options
+    selection
 }
 
 fn label_buckets(call: &Call<'_>, buckets: &[&v2::Bucket], names: &[&str]) -> Result {
