@@ -20,9 +20,9 @@ use commands::influxd::RunMode;
 use commands::inspect::InspectCommand;
 use commands::{
     backup, check, cluster, compact, convert, demo, doctor, export, files, health, influx, influxd,
-    inspect, manual, password, query, restore,
+    inspect, login, manual, password, query, restore,
 };
-use config::ConfigError;
+use config::{Config, ConfigError};
 use daemon::private_files::set_private_umask;
 use http_server::layers::VERSION;
 use observability::secrets::redact_url;
@@ -64,6 +64,9 @@ enum Command {
     Restore(restore::RestoreCommand),
     Recover(restore::RecoverCommand),
     ResetPassword(password::ResetPasswordCommand),
+    Login(login::LoginCommand),
+    /// Remove what `login` has stored
+    Logout,
     Token(commands::token::TokenCommand),
     Health(health::HealthCommand),
     Query(query::QueryCommand),
@@ -183,6 +186,8 @@ fn redact_secrets(mut error: clap::Error) -> clap::Error {
 /// Runs the command given on the command line.
 #[must_use]
 pub fn run() -> ExitCode {
+    client::login::enable();
+
     let command_line: Vec<_> = std::env::args_os().collect();
     let status = match InfluxProgram::detect(&command_line) {
         Some((InfluxProgram::Client, arguments)) => influx::run(arguments, VERSION),
@@ -223,6 +228,8 @@ fn run_subcommand() -> ExitCode {
         Some(Command::Config {
             subcommand: ConfigCommand::Convert { file, out },
         }) => return convert::run(file, out.as_deref()),
+        Some(Command::Login(command)) => return login::run(command, config),
+        Some(Command::Logout) => return login::run_logout(),
         Some(Command::Token(token)) => return commands::token::run(token),
         Some(Command::Compact(compact)) => return compact::run(compact),
         Some(Command::Backup(command)) => return backup::run(command, config),
@@ -255,33 +262,13 @@ fn run_subcommand() -> ExitCode {
     let config = &loaded.config;
 
     match arguments.command {
-        Some(Command::Config { subcommand }) => {
-            match subcommand {
-                ConfigCommand::Check { offline } => {
-                    let mut warnings = loaded.warnings.clone();
-                    if !offline {
-                        warnings.extend(config.loopback_warnings());
-                    }
-                    for warning in warnings {
-                        print(&format!("note: {warning}\n"));
-                    }
-                    let mut problems = check::find_problems(config, offline);
-                    problems.extend(preflight::find_problems(config));
-                    if !problems.is_empty() {
-                        let _failed = fail(&problems.join("\n"));
-                        return ExitCode::from(EXIT_MISCONFIGURED);
-                    }
-                    print("the configuration is valid\n");
-                }
-                ConfigCommand::Show { changed: true } => {
-                    return print_toml(config.changed_to_toml());
-                }
-                _ => return print_toml(config.to_toml()),
-            }
-            ExitCode::SUCCESS
-        }
+        Some(Command::Config { subcommand }) => match subcommand {
+            ConfigCommand::Check { offline } => check_config(config, &loaded.warnings, offline),
+            ConfigCommand::Show { changed: true } => print_toml(config.changed_to_toml()),
+            _ => print_toml(config.to_toml()),
+        },
         Some(Command::MigrateVolume(command)) => command.run(config),
-        Some(Command::Health(health)) => health::run(&health, config),
+        Some(Command::Health(health)) => health::run(&health, config, arguments.config.as_deref()),
         Some(Command::Inspect(inspect)) => inspect::run(&inspect, config),
         Some(Command::Restore(restore)) => restore::run(&restore, config),
         Some(Command::Recover(recover)) => restore::run_recover(&recover, config),
@@ -290,6 +277,26 @@ fn run_subcommand() -> ExitCode {
         }
         _ => serve(loaded, arguments.config.as_deref(), RunMode::Serve),
     }
+}
+
+fn check_config(config: &Config, warnings: &[String], is_offline: bool) -> ExitCode {
+    let mut warnings = warnings.to_vec();
+    if !is_offline {
+        warnings.extend(config.loopback_warnings());
+    }
+    for warning in warnings {
+        print(&format!("note: {warning}\n"));
+    }
+
+    let mut problems = check::find_problems(config, is_offline);
+    problems.extend(preflight::find_problems(config));
+    if !problems.is_empty() {
+        let _failed = fail(&problems.join("\n"));
+        return ExitCode::from(EXIT_MISCONFIGURED);
+    }
+
+    print("the configuration is valid\n");
+    ExitCode::SUCCESS
 }
 
 /// Makes the commands that messages advise work on the same node, from any directory.

@@ -29,6 +29,7 @@ pub fn follow(message: &str, start: &str) {
         Command::new("sh")
             .args(["-ec", &script])
             .arg(binary::hyperbytedb())
+            .env("XDG_CONFIG_HOME", elsewhere.path())
             .current_dir(elsewhere.path()),
     );
 }

@@ -126,7 +126,15 @@ impl CertificateAuthority {
         )
     }
 
-    fn sign(&self, directory: &Path, name: &str, kind: &[&str], extension: &str) -> CertifiedKey {
+    /// Creates a certificate with an extension in openssl's notation.
+    #[must_use]
+    pub fn sign(
+        &self,
+        directory: &Path,
+        name: &str,
+        kind: &[&str],
+        extension: &str,
+    ) -> CertifiedKey {
         let path_for = |suffix: &str| directory.join(format!("{name}.{suffix}"));
         let pair = CertifiedKey {
             certificate: path_for("pem"),

@@ -154,6 +154,7 @@ impl IsolatedShell {
             .arg(format!("exec 2>&1; ip link set lo up; {script}"))
             .current_dir(self.path())
             .env("PATH", format!("{programs}:{path}:/usr/sbin:/sbin"))
+            .env("XDG_CONFIG_HOME", self.programs.path().join("config"))
             .env("no_proxy", "*");
         for (name, _) in std::env::vars_os() {
             let text = name.to_string_lossy();

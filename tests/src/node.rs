@@ -304,6 +304,8 @@ impl Sandbox {
         command
             .args(arguments)
             .current_dir(self.path())
+            // Keeps the developer's login out of reach.
+            .env("XDG_CONFIG_HOME", self.path().join("config"))
             .stdin(Stdio::null());
         command
     }

@@ -1,12 +1,14 @@
-//! Completes the connection options of a command from the file of `--config` and from the terminal. The values become
-//! the defaults of a second parse, so that no command has to know where they come from.
+//! Completes the connection options of a command from the file of `--config`, the stored login and the terminal. The
+//! values become the defaults of a second parse, so that no command has to know where they come from.
 
 use std::io::{self, IsTerminal};
 use std::path::Path;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
+use client::login;
 use client::output::warn;
+use client::server_url::DEFAULT_URL;
 use commands::health::local_endpoint;
 use commands::password::ask_for_password;
 use config::ConfigError;
@@ -36,6 +38,14 @@ pub(super) fn find(
     config: Option<&Path>,
 ) -> Result<Vec<OptionDefault>, ConfigError> {
     let mut defaults = Vec::new();
+    // It asks its own questions.
+    if matches.subcommand_name() == Some("login") {
+        return Ok(defaults);
+    }
+
+    if config.is_none() {
+        defaults.extend(stored_address(matches).map(|url| ("url", url)));
+    }
     if let (Some(url_source), Some(path)) = (source(matches, "url"), config) {
         let endpoint = config::load(Some(path)).map(|config| local_endpoint(&config));
         if url_source == ValueSource::DefaultValue {
@@ -70,6 +80,23 @@ pub(super) fn find(
         }
     }
     Ok(defaults)
+}
+
+/// The address that the stored login gives to a command which has none.
+fn stored_address(matches: &ArgMatches) -> Option<String> {
+    if source(matches, "url") != Some(ValueSource::DefaultValue)
+        || source(matches, "unix_socket").is_some()
+    {
+        return None;
+    }
+
+    match matches.subcommand_name() {
+        // A login elsewhere must not redirect a nightly job.
+        Some("backup" | "restore") => {
+            Some(login::local_address(DEFAULT_URL.to_string())).filter(|url| url != DEFAULT_URL)
+        }
+        _ => login::take_address(),
+    }
 }
 
 /// The URL in `HYPERBYTEDB_URL`, if it decides which node the command acts on.

@@ -255,7 +255,7 @@ fn tables_fit_terminal_width() {
     );
     let on_terminal = |columns: usize| {
         let shell = format!("stty cols {columns} rows 24; {query}");
-        let mut script = Command::new("script");
+        let mut script = sandbox.command_for("script".as_ref(), &[]);
         let printed = tools::run(script.args(["--quiet", "--command", &shell, "/dev/null"]));
         printed.replace('\r', "")
     };
@@ -272,7 +272,7 @@ fn tables_fit_terminal_width() {
         "", ""
     );
     assert_eq!(on_terminal(200), wide);
-    let piped = tools::run(Command::new("sh").args(["-c", &query]));
+    let piped = tools::run(&mut sandbox.command_for("sh".as_ref(), &["-c", &query]));
     assert_eq!(piped, format!("# m,\ntime,s,v\n{time},{long_value},1.5\n"));
 }
 
@@ -329,7 +329,10 @@ fn url_variable_beats_the_configuration_and_only_a_terminal_is_told() {
         sandbox.write_config().display()
     );
     let on_terminal = |shell: &str| {
-        tools::run(Command::new("script").args(["--quiet", "--command", shell, "/dev/null"]))
+        tools::run(&mut sandbox.command_for(
+            "script".as_ref(),
+            &["--quiet", "--command", shell, "/dev/null"],
+        ))
     };
 
     let printed = on_terminal(&query);
@@ -340,7 +343,7 @@ fn url_variable_beats_the_configuration_and_only_a_terminal_is_told() {
     let with_option = on_terminal(&format!("{query} --url {}", node.url()));
     assert!(!with_option.contains("note"), "{with_option}");
 
-    let piped = tools::run(Command::new("sh").args(["-c", &query]));
+    let piped = tools::run(&mut sandbox.command_for("sh".as_ref(), &["-c", &query]));
     assert!(!piped.contains("note"), "{piped}");
 }
 

@@ -26,6 +26,7 @@ fn script(sandbox: &Sandbox, node: &Node, text: &str) -> std::process::Command {
     command.args(["-ec", text]).current_dir(sandbox.path());
     command.env("PATH", path).env("URL", node.url());
     command.env("INFLUX_CONFIGS_PATH", sandbox.path().join("configs"));
+    command.env("XDG_CONFIG_HOME", sandbox.path().join("config"));
     command
 }
 

@@ -32,5 +32,6 @@ mod repairs;
 mod repairs_by_root;
 mod round_trip;
 mod sql;
+mod stored_login;
 mod unreadable_files;
 mod wrong_server;

@@ -72,6 +72,7 @@ impl DocumentedNode {
                 .arg(format!("hyperbytedb() {{ \"$0\" \"$@\"; }}\n{commands}"))
                 .arg(binary::hyperbytedb())
                 .env("HYPERBYTEDB_URL", fixture.node.url())
+                .env("XDG_CONFIG_HOME", "/nonexistent")
                 .env("no_proxy", "*"),
         );
         fixture

@@ -1,5 +1,6 @@
 //! The HTTP connection through which commands talk to a running node.
 
+mod credentials;
 mod streaming;
 mod tls;
 
@@ -17,38 +18,37 @@ use hyper::client::conn::http1::SendRequest;
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, RETRY_AFTER, SET_COOKIE};
 use hyper::{HeaderMap, Method, Request, Response, StatusCode};
 use observability::secrets::redact_url;
-use percent_encoding::percent_decode_str;
 use serde_json::Value;
 use tokio::net::UnixStream;
 use tokio::runtime::Runtime;
 use tokio::time::timeout;
 use url::Url;
 
+pub use self::credentials::FIRST_ADMIN_ADVICE;
 pub use self::streaming::{StreamingError, StreamingRequest};
 use super::failure::{CODE_HEADER, FailureCode};
 use super::rows::QueryResponse;
-use super::server_url::parse_database_url;
+use super::server_url::{DEFAULT_URL, parse_database_url};
 
 pub const FORM_CONTENT_TYPE: &str = "application/x-www-form-urlencoded";
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
 /// The maximum wait for the next chunk of a response.
 const READ_TIMEOUT: Duration = Duration::from_secs(120);
 const URL_ADVICE: &str = "check the address, and any proxy in front of the server";
-/// Part of the refusal of a server that has no admin. The words are InfluxDB's, so they do not change.
-const NO_ADMIN_MESSAGE: &str = "create admin user first";
-const FIRST_ADMIN_ADVICE: &str = "create one with `hyperbytedb query \"CREATE USER admin WITH PASSWORD '…' WITH ALL PRIVILEGES\"`";
+/// The token of a client of 2.x that has none. Without authentication, any token gets the answers of 2.x.
+pub const PLACEHOLDER_TOKEN: &str = "none";
 
 /// The node that a command connects to, and the credentials.
 #[derive(Debug, Clone, Args)]
 pub struct Connection {
-    /// URL of the node, or its HOST:PORT
+    /// URL of the node, or its HOST:PORT. `hyperbytedb login` stores another default
     #[arg(
         long,
         global = true,
         env = "HYPERBYTEDB_URL",
         hide_env_values = true,
-        default_value = "http://127.0.0.1:8086",
-value_parser = parse_database_url
+        default_value = DEFAULT_URL,
+        value_parser = parse_database_url
     )]
     url: Url,
     /// User name, if the node requires authentication. On a terminal, a missing password is asked for
@@ -85,6 +85,8 @@ value_parser = parse_database_url
     server: ServerKind,
     #[arg(skip)]
     accepts_any_certificate: bool,
+    #[arg(skip)]
+    ignores_stored_login: bool,
 }
 
 /// The kind of server at the other end. It determines which login options an error message names.
@@ -369,6 +371,7 @@ impl Connection {
             credential_header: None,
             server: ServerKind::Node,
             accepts_any_certificate: false,
+            ignores_stored_login: false,
         })
     }
 
@@ -434,7 +437,7 @@ impl Connection {
     pub fn to_v2_client(&self, time_limit: Duration) -> Result<Self, ConnectionError> {
         let state = self.request_json(Method::GET, "/api/v1/session", None, time_limit)?;
         if state["authentication"] == false {
-            return Ok(self.clone().with_token("none"));
+            return Ok(self.clone().with_token(PLACEHOLDER_TOKEN));
         }
         let mut session = self.session()?;
         let response = session.send_with_headers(
@@ -496,7 +499,9 @@ impl Connection {
         let paths = paths
             .into_iter()
             .filter_map(|(name, path)| Some(format!("--{name}={}", path.as_ref()?.display())));
-        let user = self.user().map(|user| format!("--user={user}"));
+        let user = self
+            .given_credentials()
+            .map(|(user, _)| format!("--user={user}"));
         user.into_iter().chain(paths).collect()
     }
 
@@ -600,73 +605,6 @@ impl Connection {
         }
     }
 
-    /// The error for a response with a failure status. If access was denied, it names the server and the options that
-    /// supply its credentials, because a command may talk to two servers.
-    #[must_use]
-    pub fn rejection_error(&self, status: u16, message: &str) -> ConnectionError {
-        if !is_access_denied(status) {
-            return ConnectionError::Rejected(format!("{status}: {message}"));
-        }
-
-        let server = match self.server {
-            ServerKind::InfluxDb => "InfluxDB",
-            _ => "the node",
-        };
-        ConnectionError::Rejected(format!(
-            "{server} at {} rejected the request ({status}: {message}); {}",
-            self.redacted_url(),
-            self.access_advice(status, message)
-        ))
-    }
-
-    /// What to do after a server has denied access.
-    fn access_advice(&self, status: u16, message: &str) -> String {
-        let (prefix, variable) = match self.server {
-            ServerKind::Node if message.contains(NO_ADMIN_MESSAGE) => {
-                return FIRST_ADMIN_ADVICE.to_string();
-            }
-            ServerKind::Node | ServerKind::Other => ("--", "HYPERBYTEDB_PASSWORD"),
-            ServerKind::InfluxDb => ("--from-", "INFLUX_PASSWORD"),
-            ServerKind::NodeWithAdvice(advice) => return advice.to_string(),
-        };
-
-        let sources = format!("in {variable} or with {prefix}password-file");
-        let user = match status {
-            401 if self.lacks_password() => {
-                return format!("the password is missing: pass it {sources}");
-            }
-            401 if self.credential_header.is_none() && self.credentials().is_some() => {
-                return format!("check the user's name and password; pass the password {sources}");
-            }
-            401 => "a user",
-            _ => "a user who has that privilege",
-        };
-        format!("specify {user} with {prefix}user, and pass the password {sources}")
-    }
-
-    /// Returns true if requests name a user, but have no password.
-    fn lacks_password(&self) -> bool {
-        self.credential_header.is_none()
-            && self.password_file.is_none()
-            && self
-                .credentials()
-                .is_some_and(|(_, password)| password.is_empty())
-    }
-
-    /// The credentials from the options, otherwise those from the URL.
-    fn credentials(&self) -> Option<(String, String)> {
-        let decoded = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
-        let password = self.password.clone();
-        match (&self.user, self.url.username()) {
-            (Some(user), _) => Some((user.clone(), password.unwrap_or_default())),
-            (None, "") => None,
-            (None, user) => {
-                let password = password.or_else(|| self.url.password().map(decoded));
-                Some((decoded(user), password.unwrap_or_default()))
-            }
-        }
-    }
-
     fn build_request(
         &self,
         method: Method,
@@ -701,7 +639,7 @@ impl Connection {
             let tls = self.uses_tls().then(|| self.tls_config());
             let tls = tls
                 .transpose()
-                .map_err(|error| self.unreachable_error(error))?;
+                .map_err(|error| self.tls_config_error(&error))?;
             let sender = http_client::connect(&self.url, tls).await;
             return sender.map_err(|error| self.connect_error(&error));
         };

@@ -3,8 +3,10 @@
 pub mod connection;
 pub mod failure;
 pub mod influx_login;
+pub mod login;
 pub mod output;
 pub mod progress;
 pub mod retry;
 pub mod rows;
 pub mod server_url;
+pub mod user_directories;

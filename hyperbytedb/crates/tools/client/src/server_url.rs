@@ -4,6 +4,8 @@ use std::net::Ipv6Addr;
 
 use url::{ParseError, Url};
 
+/// The node on this machine, with the default configuration.
+pub const DEFAULT_URL: &str = "http://127.0.0.1:8086";
 /// The default port of a node, and of an InfluxDB.
 const DATABASE_PORT: u16 = 8086;
 const GRAFANA_PORT: u16 = 3000;

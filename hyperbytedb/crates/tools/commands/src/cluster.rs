@@ -190,6 +190,8 @@ fn accept_loss(
     database: &str,
     measurement: &str,
 ) -> Result<(Value, String), ConnectionError> {
+    connection.announce_node();
+
     let body = json!({ "db": database, "measurement": measurement });
     let response =
         post::<AcceptedLosses>(connection, "/cluster/accept-loss", &body, ACCEPT_TIMEOUT)?;

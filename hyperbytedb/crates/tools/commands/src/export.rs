@@ -96,6 +96,10 @@ pub struct ExportCommand {
 
 #[must_use]
 pub fn run(command: &ExportCommand, config: Option<&Path>) -> ExitCode {
+    if command.take_over {
+        command.connection.announce_node();
+    }
+
     let result = match &command.to {
         Some(location) if command.iceberg => iceberg::write(command, location, config),
         Some(location) => parquet::write(command, location, config),

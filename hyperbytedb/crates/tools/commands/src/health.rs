@@ -1,11 +1,13 @@
 //! `hyperbytedb health`: checks the node of this configuration, for containers and scripts.
 
+use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
 use bytes::Bytes;
 use clap::Args;
 use client::connection::{Connection, ConnectionError};
+use client::login::local_address;
 use client::output::{print, report_outcome};
 use client::server_url::parse_database_url;
 use config::Config;
@@ -29,9 +31,10 @@ pub struct HealthCommand {
     ca: Option<String>,
 }
 
+/// `file` is that of `--config`.
 #[must_use]
-pub fn run(command: &HealthCommand, config: &Config) -> ExitCode {
-    report_outcome(check_health(command, config).map(|text| print(&format!("{text}\n"))))
+pub fn run(command: &HealthCommand, config: &Config, file: Option<&Path>) -> ExitCode {
+    report_outcome(check_health(command, config, file).map(|text| print(&format!("{text}\n"))))
 }
 
 /// Returns the URL of the configured node and the path of its certificate, which a client on this machine can trust.
@@ -52,12 +55,17 @@ pub fn local_endpoint(config: &Config) -> (String, Option<String>) {
     (format!("{scheme}://{host}:{}", server.port), certificate)
 }
 
-fn check_health(command: &HealthCommand, config: &Config) -> Result<String, ConnectionError> {
+fn check_health(
+    command: &HealthCommand,
+    config: &Config,
+    file: Option<&Path>,
+) -> Result<String, ConnectionError> {
     let (local_url, certificate) = local_endpoint(config);
     let connection = match &command.url {
         Some(url) => Connection::from_url(url.as_str(), command.ca.clone())?
             .with_configured_certificate(certificate),
-        None => Connection::from_url(&local_url, certificate)?,
+        None if file.is_some() => Connection::from_url(&local_url, certificate)?,
+        None => Connection::from_url(&local_address(local_url), certificate)?,
     };
     let mut session = connection.session()?;
     let path = if command.ready { "/ready" } else { "/health" };

@@ -9,6 +9,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use client::connection::{Connection, ConnectionError};
+use client::login;
 use client::output::{CommandError, print, warn};
 use import::InfluxImport;
 
@@ -54,8 +55,11 @@ const INFLUXQL_FLAGS: [&str; 6] = [
     "import",
 ];
 
+/// The flags that say where the node is, besides `-socket`.
+const ADDRESS_FLAGS: [&str; 4] = ["host", "port", "ssl", "path-prefix"];
+
 const USAGE: &str = "Usage of influx, as provided by HyperbyteDB:
-  -host NAME, -port NUMBER    the node to connect to (default: localhost, 8086)
+  -host NAME, -port NUMBER    the node to connect to (default: that of `hyperbytedb login`, or localhost, 8086)
   -path-prefix PATH           the path under which a proxy serves the node
   -socket PATH                connect through this Unix socket
   -ssl                        use HTTPS; SSL_CERT_FILE may name the certificates to trust
@@ -217,6 +221,15 @@ fn connect_error(error: ConnectionError) -> ConnectionError {
     }
 }
 
+/// Returns true if a flag keeps the stored login from choosing the node. An empty one counts, because an unset shell
+/// variable means localhost.
+fn names_address(flags: &GoFlags) -> bool {
+    ADDRESS_FLAGS
+        .iter()
+        .chain(&["socket"])
+        .any(|flag| flags.is_set(flag) || flags.is_blank(flag))
+}
+
 fn connection_from_flags(flags: &GoFlags) -> Result<Connection, FlagError> {
     let invalid_host = FlagError::InvalidValue("host", "a name or an address, without a port");
     let host = flags.get("host").unwrap_or("localhost");
@@ -242,7 +255,14 @@ fn connection_from_flags(flags: &GoFlags) -> Result<Connection, FlagError> {
         // Go programs read this variable.
         environment_variable("SSL_CERT_FILE")
     };
-    let connection = Connection::from_url(&format!("{scheme}://{host}:{port}/{prefix}"), trusted)
+    let stored_url = if names_address(flags) {
+        None
+    } else {
+        login::take_address()
+    };
+    let url = stored_url.unwrap_or_else(|| format!("{scheme}://{host}:{port}/{prefix}"));
+
+    let connection = Connection::from_url(&url, trusted)
         .map_err(|_| FlagError::InvalidValue("path-prefix", "the path of a URL"))?;
     Ok(connection
         .with_unix_socket(flags.get("socket").map(PathBuf::from))

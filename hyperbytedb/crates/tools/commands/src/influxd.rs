@@ -98,7 +98,7 @@ const USAGE: &str = "Usage of influxd, as provided by HyperbyteDB:
   influxd version
 
 With authentication, backup and restore log in with INFLUX_USERNAME and INFLUX_PASSWORD, or else with
-INFLUXDB_ADMIN_USER and INFLUXDB_ADMIN_PASSWORD.
+INFLUXDB_ADMIN_USER and INFLUXDB_ADMIN_PASSWORD, or else with what `hyperbytedb login` has stored for their node.
 ";
 
 const CONFIG_HEADER: &str = "\
@@ -303,7 +303,7 @@ fn load_node_config(flags: &GoFlags) -> Result<Config, CommandError> {
 }
 
 fn back_up(flags: &GoFlags) -> Result<(), CommandError> {
-    let node = NodeTarget::find(flags.get("host"), &load_node_config(flags)?)?;
+    let node = NodeTarget::find(flags, &load_node_config(flags)?)?;
     set_private_umask();
     let directory = &flags.operands[0];
     let command = BackupCommand::new(node.connection()?, flags.get("db").map(str::to_string));
@@ -321,7 +321,7 @@ fn back_up(flags: &GoFlags) -> Result<(), CommandError> {
 }
 
 fn restore(flags: &GoFlags) -> Result<ExitCode, CommandError> {
-    let node = NodeTarget::find(flags.get("host"), &load_node_config(flags)?)?;
+    let node = NodeTarget::find(flags, &load_node_config(flags)?)?;
     set_private_umask();
     let request = RestoreRequest {
         node,

@@ -19,6 +19,7 @@ pub mod influx;
 pub mod influxd;
 pub mod inspect;
 mod line_editor;
+pub mod login;
 pub mod manual;
 pub mod node_directories;
 pub mod password;

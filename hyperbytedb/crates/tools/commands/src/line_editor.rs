@@ -1,11 +1,10 @@
 //! Line editing and history for interactive prompts.
 
-use std::env::var_os;
-use std::ffi::OsString;
 use std::fs;
 use std::path::{Path, PathBuf};
 
 use client::output::warn;
+use client::user_directories::state_directory;
 use rustyline::error::ReadlineError;
 use rustyline::{Config, DefaultEditor};
 
@@ -29,7 +28,7 @@ impl LineEditor {
     /// Loads the history from the file `history_name` in the user's state directory.
     pub(crate) fn open(history_name: &str) -> Result<Self, ReadlineError> {
         let config = Config::builder().max_history_size(MAX_HISTORY_ENTRIES)?;
-        let directory = state_directory(var_os("XDG_STATE_HOME"), var_os("HOME"));
+        let directory = state_directory();
         let mut editor = Self {
             editor: DefaultEditor::with_config(config.build())?,
             history_path: directory.map(|directory| directory.join(history_name)),
@@ -80,27 +79,5 @@ impl LineEditor {
             warn(&format!("the history will not be saved: {path}: {error}"));
             self.history_path = None;
         }
-    }
-}
-
-/// Follows the XDG Base Directory Specification, which says to ignore relative paths.
-fn state_directory(state_home: Option<OsString>, home: Option<OsString>) -> Option<PathBuf> {
-    let absolute =
-        |value: Option<OsString>| value.map(PathBuf::from).filter(|path| path.is_absolute());
-    let default = absolute(home).map(|home| home.join(".local/state"));
-    Some(absolute(state_home).or(default)?.join("hyperbytedb"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn history_is_in_the_state_directory_or_else_below_home() {
-        let path =
-            |state_home: &str| state_directory(Some(state_home.into()), Some("/home/a".into()));
-        assert_eq!(path("/s"), Some("/s/hyperbytedb".into()));
-        assert_eq!(path(""), Some("/home/a/.local/state/hyperbytedb".into()));
-        assert_eq!(state_directory(None, None), None);
     }
 }

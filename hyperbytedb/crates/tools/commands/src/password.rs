@@ -67,6 +67,12 @@ pub(crate) fn read_password() -> io::Result<String> {
     ask_for_password("password: ")
 }
 
+/// The password or token in a file, without the line end that an editor adds.
+pub(crate) fn read_secret_file(path: &Path) -> io::Result<String> {
+    let text = fs::read_to_string(path)?;
+    Ok(text.trim_end_matches(['\r', '\n']).to_string())
+}
+
 fn no_terminal_error() -> io::Error {
     io::Error::other("unable to prompt for a password with no TTY")
 }
@@ -129,11 +135,10 @@ fn check_catalog(meta_dir: &Path) -> Result<(), ResetError> {
 
 fn new_password(file: Option<&Path>) -> Result<String, ResetError> {
     let password = if let Some(path) = file {
-        let text = fs::read_to_string(path).map_err(|error| ResetError::PasswordFile {
+        read_secret_file(path).map_err(|error| ResetError::PasswordFile {
             path: path.into(),
             error,
-        })?;
-        text.trim_end_matches(['\r', '\n']).to_string()
+        })?
     } else {
         let ask = |prompt| ask_for_password(prompt).map_err(ResetError::NoTerminal);
         let password = ask("new password: ")?;

@@ -167,6 +167,7 @@ fn execute(command: &QueryCommand) -> Result<Option<String>, ConnectionError> {
         }
     }
 
+    command.connection.announce_node_for(&text);
     let response = command.connection.session()?.query(form, QUERY_TIMEOUT);
     let response = response.map_err(|error| with_language_hint(error, &text))?;
     let document = &response.document;

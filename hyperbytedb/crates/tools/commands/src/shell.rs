@@ -184,13 +184,16 @@ impl Shell {
         let mut reader = ResponseReader::default();
         let mut print = |response: QueryResponse| write_stdout(&printer.push(response));
         let form = self.settings.query_form(text);
+        self.connection.announce_node_for(text);
         let outcome = self.post("/query", form, &mut |chunk| reader.push(chunk, &mut print));
         let outcome = match outcome {
             Ok(()) => reader.finish(&mut print).map_err(ShellError::from),
-            Err(StreamingError::Rejected { body, error }) => match QueryResponse::parse(&body) {
-                Ok(response) if !response.error.is_empty() => Ok(print(response)?),
-                _ => return Err(error.into()),
-            },
+            Err(StreamingError::Rejected { body, error, .. }) => {
+                match QueryResponse::parse(&body) {
+                    Ok(response) if !response.error.is_empty() => Ok(print(response)?),
+                    _ => return Err(error.into()),
+                }
+            }
             Err(error) => Err(error.into()),
         };
         let (rest, first_error) = printer.finish(outcome.is_ok());
@@ -241,7 +244,15 @@ impl Shell {
             time_limit: QUERY_TIMEOUT,
             is_cancellable: self.is_interactive,
         };
-        self.connection.session()?.stream(request, on_chunk)
+        let outcome = self.connection.session()?.stream(request, on_chunk);
+
+        // The error itself is printed in the words of InfluxDB's client.
+        if let Err(StreamingError::Rejected { status, .. }) = &outcome
+            && let Some(advice) = self.connection.login_advice(*status)
+        {
+            warn(&advice);
+        }
+        outcome
     }
 
     fn use_database(&mut self, database: String, policy: Option<String>) -> Result<(), ShellError> {

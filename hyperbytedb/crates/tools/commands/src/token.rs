@@ -139,6 +139,7 @@ fn execute(command: &TokenCommand) -> Result<(), ConnectionError> {
             (list, text)
         }
         TokenAction::Revoke { id } => {
+            command.connection.announce_node();
             request(Method::DELETE, &format!("{PATH}/{id}"), None)?;
             (json!({ "id": id }), format!("revoked token {id}\n"))
         }

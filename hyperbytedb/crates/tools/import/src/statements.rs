@@ -44,6 +44,8 @@ fn execute_for_error(
     session: &mut HttpSession,
     statement: &str,
 ) -> Result<Option<StatementFailure>, ConnectionError> {
+    session.connection().announce_node_for(statement);
+
     let form = format!("q={}", encode_parameter(statement));
     let response = session.send_query(form, STATEMENT_TIMEOUT)?;
     let sent_code = response.code;

@@ -61,6 +61,7 @@ pub struct CancelCommand {
 
 impl CancelCommand {
     pub fn run(&self) -> Result<(), CommandError> {
+        self.target.connection().announce_node();
         let mut api = NodeApi::new(&self.target.connection())?;
         api.status(None)?;
         api.call::<()>("close", &CloseRequest { is_finished: false })?;
@@ -93,6 +94,7 @@ impl FinishCommand {
             target.to = Some(endpoints.to.parse()?);
         }
 
+        target.connection().announce_node();
         let mut api = NodeApi::new(&target.connection())?;
         let status = api.status(None)?;
         if self.from.is_none() && !status.is_open() {

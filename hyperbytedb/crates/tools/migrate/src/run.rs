@@ -91,6 +91,8 @@ impl RunCommand {
             }
             .show();
         }
+
+        args.target.connection().announce_node();
         let mut source = args.source.open()?;
         let mut api = NodeApi::new(&args.target.connection())?;
         let status = api.status(None)?;

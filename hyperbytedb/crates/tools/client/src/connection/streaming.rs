@@ -33,7 +33,11 @@ pub enum StreamingError {
     Connection(#[from] ConnectionError),
     /// The response has a failure status.
     #[error("{error}")]
-    Rejected { error: ConnectionError, body: Bytes },
+    Rejected {
+        status: u16,
+        error: ConnectionError,
+        body: Bytes,
+    },
     #[error("the result is incomplete: {0}; the node's log may give the cause")]
     Incomplete(String),
     #[error("cannot write the result: {0}")]
@@ -118,5 +122,9 @@ async fn post(
         .map_err(|error| connection.unreachable_error(error))?
         .to_bytes();
     let error = connection.rejection_error(status.as_u16(), &error_message(&body));
-    Err(StreamingError::Rejected { error, body })
+    Err(StreamingError::Rejected {
+        status: status.as_u16(),
+        error,
+        body,
+    })
 }

@@ -18,6 +18,8 @@ pub fn remove_node(
     node_id: u32,
     addr: Option<&str>,
 ) -> Result<(Value, String), ConnectionError> {
+    connection.announce_node();
+
     let body = json!({ "node_id": node_id, "addr": addr, "progress": true });
     let path = "/cluster/membership/remove-node";
     let mut shown = String::new();

@@ -10,11 +10,12 @@ use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use client::connection::{Connection, ConnectionError};
+use client::login::local_address;
 use client::output::CommandError;
 use client::server_url::{has_port, parse_database_url};
 use config::Config;
 
-use crate::go_flags::environment_variable;
+use crate::go_flags::{GoFlags, environment_variable};
 use crate::health::local_endpoint;
 
 /// InfluxDB's port for backups, which stands for the node's HTTP port.
@@ -76,10 +77,17 @@ pub(crate) struct NodeTarget {
 }
 
 impl NodeTarget {
-    /// `host` is the value of `-host`. `config` supplies the scheme and the port, even for another host.
-    pub(super) fn find(host: Option<&str>, config: &Config) -> Result<Self, CommandError> {
-        let (local_url, certificate) = local_endpoint(config);
-        let url = match host {
+    /// `config` supplies the scheme and the port, even for another `-host`.
+    pub(super) fn find(flags: &GoFlags, config: &Config) -> Result<Self, CommandError> {
+        let (mut local_url, certificate) = local_endpoint(config);
+        if !flags
+            .get("config")
+            .is_some_and(|path| Path::new(path).is_file())
+        {
+            local_url = local_address(local_url);
+        }
+
+        let url = match flags.get("host") {
             Some(host) => remote_url(host, config)?,
             None => None,
         };

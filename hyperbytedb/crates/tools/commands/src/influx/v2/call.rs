@@ -9,8 +9,10 @@ use std::time::Duration;
 use api_types::{List, OrganizationList, V2_BUCKETS_HEADER};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use client::connection::Connection;
+use client::connection::{Connection, PLACEHOLDER_TOKEN};
+use client::login::{self, TOKEN_USER};
 use client::output::{CommandError, print};
+use client::server_url::DEFAULT_URL;
 use config::client_configs::{AmbiguousConfigs, ClientConfig, ClientConfigs};
 use config::influxdb2::INIT_PREFIX;
 use hyper::Method;
@@ -25,7 +27,7 @@ use super::buckets::BUCKET_WORD;
 use super::command::Command;
 use crate::go_flags::{FlagError, GoFlags, environment_variable};
 use crate::health::local_endpoint;
-use crate::influx::connection_from_flags;
+use crate::influx::{ADDRESS_FLAGS, connection_from_flags, names_address};
 use crate::influxd::NodeTarget;
 use crate::password::ask_for_password;
 
@@ -33,6 +35,18 @@ const PING_TIMEOUT: Duration = Duration::from_secs(10);
 /// Longer than a cluster takes to apply a change or a delete, or to refuse it.
 pub(super) const REQUEST_TIMEOUT: Duration = import::STATEMENT_TIMEOUT;
 const LOGIN_ADVICE: &str = "pass a token that has this right with --token, or in INFLUX_TOKEN";
+/// The commands that a login elsewhere must not redirect, because health checks and nightly jobs run them.
+const LOCAL_COMMANDS: [&str; 3] = ["ping", "backup", "restore"];
+/// The last words of the commands that may destroy something. An update can shorten a bucket's retention.
+const DESTRUCTIVE_WORDS: [&str; 7] = [
+    "delete",
+    "remove",
+    "update",
+    "password",
+    "set-password",
+    "inactive",
+    "set-inactive",
+];
 
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[Command] = &[
@@ -74,6 +88,9 @@ pub(super) struct Address {
 enum Login {
     Token(String),
     Password(String, String),
+    /// The connection supplies the credentials of `hyperbytedb login`.
+    Stored,
+    Missing,
 }
 
 fn ping(call: &Call<'_>) -> Result {
@@ -303,8 +320,7 @@ impl<'a> Call<'a> {
     }
 
     fn has_outer_host(&self) -> bool {
-        let flags = ["host", "port", "ssl", "path-prefix"];
-        flags.iter().any(|flag| self.outer.is_set(flag))
+        ADDRESS_FLAGS.iter().any(|flag| self.outer.is_set(flag))
     }
 
     /// Returns true if a flag or a variable names the node.
@@ -319,10 +335,16 @@ impl<'a> Call<'a> {
             self.setting("host")
                 .or(Some(config.url.clone()).filter(|url| !url.is_empty()))
         };
-        let is_local = url.is_none();
-        let (url, certificate) = match url {
-            Some(url) => (url, None),
-            None => local_endpoint(&config::load(None).unwrap_or_default()),
+        let (url, certificate, is_local) = match url {
+            Some(url) => (url, None, false),
+            None => {
+                let (local_url, certificate) =
+                    local_endpoint(&config::load(None).unwrap_or_default());
+                match self.stored_address(config, &local_url) {
+                    Some(url) => (url, None, false),
+                    None => (login::local_address(local_url), certificate, true),
+                }
+            }
         };
         let certificate = if self.skips_verification() {
             None
@@ -334,6 +356,22 @@ impl<'a> Call<'a> {
             certificate,
             is_local,
         })
+    }
+
+    /// The address of `hyperbytedb login`, unless something points to the node on this machine: the variables that have
+    /// given it `local_url`, a flag, or a config that has credentials but no URL.
+    fn stored_address(&self, config: &ClientConfig, local_url: &str) -> Option<String> {
+        let stays_local = LOCAL_COMMANDS.contains(&self.command.name().as_str())
+            || local_url != DEFAULT_URL
+            || names_address(self.outer)
+            || self.flags.is_blank("host")
+            || !config.token.is_empty()
+            || !config.cookie.is_empty();
+        if stays_local {
+            None
+        } else {
+            login::take_address()
+        }
     }
 
     pub fn skips_verification(&self) -> bool {
@@ -350,7 +388,7 @@ impl<'a> Call<'a> {
         list.split_terminator(',').map(str::to_string).collect()
     }
 
-    /// A connection without credentials.
+    /// A connection without credentials, other than those that `hyperbytedb login` has stored for the address.
     pub fn connect(&self, address: &Address) -> Result<Connection> {
         let mut connection = Connection::from_url(&address.url, address.certificate.clone())?
             .with_unix_socket(self.outer.get("socket").map(PathBuf::from))
@@ -395,8 +433,9 @@ impl<'a> Call<'a> {
         Ok(
             match (init("ADMIN_TOKEN"), init("USERNAME").zip(init("PASSWORD"))) {
                 (None, Some((user, password))) => Login::Password(user, password),
-                // Without authentication, any token gets the answers of 2.x.
-                (token, _) => Login::Token(token.unwrap_or_else(|| "none".to_string())),
+                (Some(token), _) => Login::Token(token),
+                (None, None) if self.connect(address)?.has_stored_credentials() => Login::Stored,
+                (None, None) => Login::Missing,
             },
         )
     }
@@ -405,7 +444,17 @@ impl<'a> Call<'a> {
     pub fn connection(&self) -> Result<Connection> {
         let (address, login) = self.target()?;
         let connection = self.connect(address)?;
+        let last_word = self.command.words.last().copied().unwrap_or_default();
+        if DESTRUCTIVE_WORDS
+            .iter()
+            .any(|word| last_word.contains(word))
+        {
+            connection.announce_node();
+        }
+
         Ok(match login {
+            Login::Stored => connection,
+            Login::Missing => connection.with_token(PLACEHOLDER_TOKEN),
             Login::Token(token) => connection.with_token(token),
             Login::Password(user, password) => {
                 connection.with_login(user.clone(), password.clone())
@@ -425,7 +474,7 @@ impl<'a> Call<'a> {
         if self.command.words.first() == Some(&BUCKET_WORD) {
             connection = connection.with_header(V2_BUCKETS_HEADER, "1");
         }
-        if matches!(self.target()?.1, Login::Password(..)) {
+        if matches!(self.target()?.1, Login::Password(..) | Login::Stored) {
             connection = connection.to_v2_client(REQUEST_TIMEOUT)?;
         }
         Ok(self.api.get_or_init(|| connection))
@@ -435,13 +484,14 @@ impl<'a> Call<'a> {
     pub fn node(&self) -> Result<NodeTarget> {
         let (address, login) = self.target()?;
         let login = match login {
-            Login::Token(token) => ("token".to_string(), token.clone()),
-            Login::Password(user, password) => (user.clone(), password.clone()),
+            Login::Token(token) => Some((TOKEN_USER.to_string(), token.clone())),
+            Login::Password(user, password) => Some((user.clone(), password.clone())),
+            Login::Stored | Login::Missing => None,
         };
         Ok(NodeTarget {
             url: address.url.clone(),
             certificate: address.certificate.clone(),
-            login: Some(login),
+            login,
             login_advice: LOGIN_ADVICE,
         })
     }

@@ -1,0 +1,333 @@
+//! `hyperbytedb login`, and the commands that use what it stores.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::process::Command;
+use std::sync::mpsc;
+
+use process_tests::http_faults::HttpFaultProxy;
+use process_tests::https::{CertificateAuthority, FASTEST_KEY_KIND};
+use process_tests::manual::IsolatedShell;
+use process_tests::{Node, Sandbox, tools};
+
+use crate::influx::assert_failure;
+use crate::prompt::Terminal;
+
+const CREATE_ADMIN: &str = "CREATE USER admin WITH PASSWORD 'secret' WITH ALL PRIVILEGES";
+
+const SECURED_NODE: &str = "
+    [server]
+    bind_address = '0.0.0.0'
+    tls_enabled = true
+    tls_cert_path = 'node.pem'
+    tls_key_path = 'node.key'
+    [auth]
+    enabled = true";
+
+/// Starts that node on the default port, and an InfluxDB to migrate from.
+const START_SERVERS: &str = r#"
+    unset HYPERBYTEDB_URL
+    export INFLUX_CONFIGS_PATH=$PWD/configs
+    hyperbytedb serve --config node.toml >node.log 2>&1 &
+    INFLUXDB_META_DIR=old/meta INFLUXDB_DATA_DIR=old/data INFLUXDB_DATA_WAL_DIR=old/wal \
+        INFLUXDB_HTTP_BIND_ADDRESS=127.0.0.1:9086 INFLUXDB_MONITOR_STORE_ENABLED=false \
+        INFLUXDB_SUBSCRIBER_INSECURE_SKIP_VERIFY=true influxd -config /dev/null >old.log 2>&1 &
+    until hyperbytedb health --ready --config node.toml >/dev/null 2>&1; do sleep 0.05; done
+    until hyperbytedb query --url 127.0.0.1:9086 'CREATE DATABASE old' 2>/dev/null; do sleep 0.05; done
+    echo 'm v=1 1' >points
+    set -x"#;
+
+/// Each subcommand that connects, with the rest of a command line that succeeds only if the node has accepted it.
+#[rustfmt::skip]
+const SUBCOMMANDS: [(&str, &str); 29] = [
+    ("login", "--url https://localhost:8086 --ca ca.pem --user admin --password-file <(echo secret)"),
+    ("health", ""),
+    ("query", "'CREATE DATABASE d'"),
+    ("write", "--db d points"),
+    ("import", "--db d points"),
+    ("sql", "--db d 'SELECT v FROM m'"),
+    ("export", "--db d"),
+    ("compact", "--db d"),
+    ("files", "--db d --measurement m --format json"),
+    ("backup", "--to backups --db d"),
+    ("restore", "--from backups --db d --as copy"),
+    ("demo", "--seconds 0 --hosts 1"),
+    ("token create", "--operator >token"),
+    ("token list", ">tokens"),
+    ("token revoke", "$(tail -n 1 tokens | cut -d ' ' -f 1)"),
+    ("cluster status", "2>&1 | grep 'not part of a cluster'"),
+    ("cluster drain", "2>&1 | grep 'not part of a cluster'"),
+    ("cluster add-node", "2 127.0.0.1:1 2>&1 | grep 'not part of a cluster'"),
+    ("cluster remove-node", "2 2>&1 | grep 'not part of a cluster'"),
+    ("cluster accept-loss", "--db d --measurement m 2>&1 | grep 'not part of a cluster'"),
+    ("migrate plan", "--from 127.0.0.1:9086 --skip users"),
+    ("shadow subscribe", "--from 127.0.0.1:9086"),
+    ("shadow status", "--from 127.0.0.1:9086 | grep copied"),
+    ("shadow unsubscribe", "--from 127.0.0.1:9086"),
+    ("migrate run", "--from 127.0.0.1:9086 --skip users"),
+    ("migrate verify", "--from 127.0.0.1:9086 --skip users"),
+    ("migrate cancel", ""),
+    ("migrate finish", "--from 127.0.0.1:9086 --skip users --force"),
+    ("doctor", "--db d --rate 1000"),
+];
+
+/// These have `--url` only because they share the options of a group.
+const WITHOUT_CONNECTION: [&str; 4] = ["token", "cluster", "backup list", "backup verify"];
+
+/// The commands that have the options of InfluxDB's programs.
+const INFLUX_COMMANDS: &str = "
+    hyperbytedb influx -execute 'SHOW USERS' | grep admin
+    hyperbytedb influx -type flux -execute 'buckets()'
+    hyperbytedb influx ping
+    hyperbytedb influx bucket list --name d | grep -v d/autogen | grep -w d
+    hyperbytedb influx write --bucket d --file points
+    hyperbytedb influx backup --bucket d v2
+    hyperbytedb influx restore --bucket d --new-bucket v2_$round v2
+    hyperbytedb influxd backup -portable -db d v1
+    hyperbytedb influxd restore -portable -db d -newdb v1_$round v1";
+
+/// The names of the manual pages that describe `--url`. They are generated from the definition of the command line.
+fn subcommands_with_url() -> BTreeSet<String> {
+    let sandbox = Sandbox::new();
+    tools::run(&mut sandbox.command(&["man", "."]));
+
+    fs::read_dir(sandbox.path())
+        .unwrap()
+        .map(|entry| entry.unwrap().path())
+        .filter(|path| fs::read_to_string(path).unwrap().contains(r"\fB\-\-url\fR"))
+        .map(|path| path.file_stem().unwrap().to_string_lossy().into_owned())
+        .collect()
+}
+
+#[test]
+fn one_login_serves_every_subcommand_with_tls_and_authentication_in_namespace() {
+    let covered: BTreeSet<String> = SUBCOMMANDS
+        .iter()
+        .map(|(name, _)| *name)
+        .chain(WITHOUT_CONNECTION)
+        .map(|name| format!("hyperbytedb-{}", name.replace(' ', "-")))
+        .collect();
+    assert_eq!(covered, subcommands_with_url());
+
+    let shell = IsolatedShell::create();
+    let _pair = CertificateAuthority::new(shell.path(), "ca").sign(
+        shell.path(),
+        "node",
+        FASTEST_KEY_KIND,
+        "subjectAltName=DNS:localhost,IP:127.0.0.1,IP:127.0.0.2",
+    );
+    fs::write(shell.path().join("node.toml"), SECURED_NODE).unwrap();
+    let subcommands = SUBCOMMANDS.map(|(name, rest)| format!("hyperbytedb {name} {rest}"));
+
+    let output = shell.run(&format!(
+        "{START_SERVERS}
+        hyperbytedb query --config node.toml \"{CREATE_ADMIN}\"
+        {}
+        round=1 {INFLUX_COMMANDS}
+        # Another address of the same node, with a token.
+        hyperbytedb token create --operator | hyperbytedb login --url https://127.0.0.2:8086 --ca ca.pem --token-file /dev/stdin
+        mkdir elsewhere; cp points elsewhere; cd elsewhere
+        hyperbytedb health
+        hyperbytedb backup --to backups
+        round=2 {INFLUX_COMMANDS}",
+        subcommands.join("\n")
+    ));
+    assert!(
+        output.contains("logged in to https://127.0.0.2:8086/ with a token"),
+        "{output}"
+    );
+}
+
+#[test]
+fn login_elsewhere_redirects_no_health_check_backup_or_restore_in_namespace() {
+    let output = IsolatedShell::create().run(
+        "unset HYPERBYTEDB_URL
+        export INFLUX_CONFIGS_PATH=$PWD/configs
+        hyperbytedb serve >node.log 2>&1 &
+        until hyperbytedb health --ready 2>/dev/null; do sleep 0.05; done
+        hyperbytedb query 'CREATE DATABASE d'
+        mkdir other
+        (cd other; HYPERBYTEDB__SERVER__BIND_ADDRESS=127.0.0.2 exec hyperbytedb serve >log 2>&1) &
+        until hyperbytedb health --ready --url 127.0.0.2 2>/dev/null; do sleep 0.05; done
+        hyperbytedb login --url 127.0.0.2
+        kill -9 $!; wait $! || true
+        set -x
+        hyperbytedb query 'SHOW DATABASES' 2>&1 | grep 127.0.0.2
+        hyperbytedb health
+        hyperbytedb influx ping
+        hyperbytedb backup --to b
+        hyperbytedb restore --from b --db d --as e
+        hyperbytedb influxd backup -portable v1
+        hyperbytedb influxd restore -portable -db d -newdb f v1
+        hyperbytedb influx backup v2
+        hyperbytedb influx restore --bucket d --new-bucket g v2
+
+        # Every other source of an address comes first, too.
+        HYPERBYTEDB_URL=127.0.0.1 hyperbytedb query 'SHOW DATABASES'
+        touch node.toml
+        hyperbytedb query --config node.toml 'SHOW DATABASES'
+        hyperbytedb influx -port 8086 -execute 'SHOW DATABASES'
+        INFLUX_HOST=127.0.0.1 hyperbytedb influx bucket list
+        hyperbytedb influx config create -n local -u http://127.0.0.1:8086 -t any --active
+        hyperbytedb influx bucket list
+
+        echo damaged >$XDG_CONFIG_HOME/hyperbytedb/login.json
+        hyperbytedb query 'SHOW DATABASES'",
+    );
+    assert!(
+        output.contains("which requires no authentication"),
+        "{output}"
+    );
+}
+
+fn start_secured_node() -> (Sandbox, Node) {
+    let sandbox = Sandbox::new().with("auth", "enabled", "true");
+    let node = sandbox.start();
+    node.client().run(CREATE_ADMIN);
+    (sandbox, node)
+}
+
+/// A command to which only its arguments and the login give an address.
+fn command(sandbox: &Sandbox, arguments: &[&str]) -> Command {
+    let mut command = sandbox.command(arguments);
+    command
+        .env_remove("HYPERBYTEDB_URL")
+        .env_remove("INFLUX_HOST")
+        .env("INFLUX_CONFIGS_PATH", "configs");
+    command
+}
+
+fn login(sandbox: &Sandbox, node: &Node, password: &str) -> Command {
+    let mut command = command(sandbox, &["login", "--url", node.url(), "--user", "admin"]);
+    command.env("HYPERBYTEDB_PASSWORD", password);
+    command
+}
+
+#[test]
+fn login_asks_on_a_terminal_and_stores_only_what_the_node_accepts() {
+    let (sandbox, node) = start_secured_node();
+    let file = sandbox.path().join("config/hyperbytedb/login.json");
+    let query = || command(&sandbox, &["query", "--url", node.url(), "SHOW USERS"]);
+
+    let advice = format!("log in once with `hyperbytedb login --url {}/`", node.url());
+    assert_failure(&mut query(), 1, &advice);
+    for arguments in [
+        &["-execute", "SHOW USERS"],
+        &["bucket", "list"],
+        &["backup", "b"],
+    ] {
+        let mut influx = command(
+            &sandbox,
+            &["influx", "-host", "127.0.0.1", "-port", node.port()],
+        );
+        assert_failure(influx.args(arguments), 1, &advice);
+    }
+
+    assert_failure(
+        &mut command(&sandbox, &["login", "--url", node.url()]),
+        1,
+        "--token-file",
+    );
+    assert_failure(
+        &mut login(&sandbox, &node, "wrong"),
+        1,
+        "nothing was stored",
+    );
+    assert_failure(
+        login(&sandbox, &node, "secret").arg("--ca=ca.pem"),
+        1,
+        "https://",
+    );
+    assert!(!file.exists());
+
+    let mut terminal = Terminal::open(&sandbox, &["login"]);
+    terminal.expect(&["address ["]);
+    terminal.press(&format!("{}\r", node.address()), &["user ("]);
+    terminal.press("admin\r", &[]);
+    terminal.enter_password("secret", &["as admin"]);
+    assert_eq!(terminal.exit_code(), Some(0));
+    assert_eq!(file.metadata().unwrap().permissions().mode() & 0o777, 0o600);
+
+    tools::run(&mut query());
+    assert_failure(
+        query().env("HYPERBYTEDB_PASSWORD", "other"),
+        1,
+        "leave out the password",
+    );
+    assert_failure(
+        query().args(["--user", "other"]),
+        1,
+        "the password is missing",
+    );
+    tools::run(&mut command(
+        &sandbox,
+        &["query", "SET PASSWORD FOR admin = 'new'"],
+    ));
+    assert_failure(&mut query(), 1, "replace the stored login");
+
+    for expected in ["logged out\n", "not logged in\n"] {
+        assert_eq!(tools::run(&mut command(&sandbox, &["logout"])), expected);
+    }
+}
+
+#[test]
+fn stored_credentials_go_to_no_other_server() {
+    let (sandbox, node) = start_secured_node();
+    tools::run(&mut login(&sandbox, &node, "secret"));
+    let (sender, heads) = mpsc::channel();
+    let record = move |head: &str, _: &[u8]| {
+        sender.send(head.to_ascii_lowercase()).unwrap();
+        Some(("401 Unauthorized", ""))
+    };
+    let other = HttpFaultProxy::with_interceptor(node.address(), 0, Box::new(record));
+
+    for arguments in [
+        &["query", "SHOW USERS", "--url"][..],
+        &["migrate", "cancel", "--to"],
+        &["migrate", "plan", "--from"],
+        &["doctor", "--grafana"],
+        &["influx", "bucket", "list", "--host"],
+        &["login", "--url"],
+    ] {
+        let output = command(&sandbox, arguments)
+            .arg(other.url())
+            .output()
+            .unwrap();
+
+        let heads: String = heads.try_iter().collect();
+        assert!(
+            !heads.is_empty() && !heads.contains("basic"),
+            "{arguments:?}: {heads}{output:?}"
+        );
+    }
+
+    // Not even the node's own address gets them when it stands for InfluxDB.
+    let mut plan = command(&sandbox, &["migrate", "plan", "--from", node.url()]);
+    assert_failure(&mut plan, 1, "--from-user");
+}
+
+#[test]
+fn command_that_destroys_something_names_the_node_of_the_login() {
+    let (sandbox, node) = start_secured_node();
+    tools::run(&mut login(&sandbox, &node, "secret"));
+    let announcement = format!("note: using the node {}/", node.url());
+
+    for (arguments, is_announced) in [
+        (&["query", "CREATE DATABASE d"][..], false),
+        (&["influx", "bucket", "list"], false),
+        (&["influx", "bucket", "delete", "--name", "d"], true),
+        (&["query", "SHOW DATABASES; DROP DATABASE d"], true),
+        (&["query", "DROP DATABASE d", "--url", node.url()], false),
+        (&["influx", "-execute", "DROP DATABASE d"], true),
+        (&["token", "revoke", "0000000000000001"], true),
+    ] {
+        let stderr = command(&sandbox, arguments).output().unwrap().stderr;
+        let stderr = String::from_utf8(stderr).unwrap();
+        assert_eq!(
+            stderr.starts_with(&announcement),
+            is_announced,
+            "{arguments:?}: {stderr}"
+        );
+    }
+}
