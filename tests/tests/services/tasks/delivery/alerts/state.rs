@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use super::super::{TASKS, TIMEOUT, cluster_allowing, sandbox, wait_for_end};
 use super::{
-    Api, HOT, Inbox, NO_MESSAGES, START_S, Site, at_minute, call, counts, create_buckets, point, script,
-    sending, store_webhook, text,
+    Api, HOT, Inbox, NO_MESSAGES, START_S, Site, at_minute, call, counts, create_buckets, point,
+    script, sending, store_webhook, text,
 };
 
 #[test]
