@@ -5,6 +5,7 @@
 //! Aggregates are read from summaries where the filter concerns only tags.
 
 mod predicate;
+mod selector;
 
 use std::borrow::Cow;
 use std::fmt;
@@ -18,6 +19,7 @@ use crate::error::QueryError;
 pub use self::predicate::{
     Comparison, Condition, FieldComparison, Number, Predicate, RowTest, TestInput,
 };
+pub(crate) use self::selector::SelectorRule;
 pub use crate::window::{BucketInterval, ScanWindow};
 /// The type of a field.
 pub use points::FieldType;
@@ -141,8 +143,7 @@ impl Named for AggregateCall {
 /// - `Count` and `CountDistinct` return an Int64. `Mean`, `Stddev` and `Median` return a Float64. All others return the
 ///   field's type.
 /// - Integer sums wrap on overflow. Means do not.
-/// - If several values have the same time, `First` and `Last` pick the largest. If several points have the same value,
-///   `Min` and `Max` pick the earliest.
+/// - `SelectorRule` breaks the ties of `Min`, `Max`, `First` and `Last`.
 /// - `Stddev`, `Median`, `Percentile`, `CountDistinct` and `Mode` accept only numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 pub enum AggregateFunction {

@@ -8,12 +8,13 @@ use influxql::ast::DataType;
 
 use super::collect::{CollectReducer, DistinctReducer, Statistic, TimeOrder};
 use super::reduce::{CountReducer, MeanReducer, SpreadReducer, SumReducer};
-use super::selector::{SelectorReducer, SelectorRule};
+use super::selector::SelectorReducer;
 use super::top::{SampleReducer, TopReducer};
 use super::{ReduceFunction, Reducer};
 use crate::expression::column::Column;
 use crate::expression::value::Value;
 use crate::memory_budget::MemoryBudget;
+use crate::scan::SelectorRule;
 
 /// The value type of a column.
 pub(super) trait Element: Send + 'static {

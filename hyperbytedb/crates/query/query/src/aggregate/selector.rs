@@ -1,38 +1,12 @@
 //! Selectors that return one row: `min`, `max`, `first`, `last`.
 
-use std::cmp::Ordering;
 use std::ops::Range;
 
 use super::element::Element;
 use super::{Reducer, ReducerInput, SeriesBuilder, aux_values};
 use crate::error::QueryError;
 use crate::expression::value::Value;
-
-/// Determines which row is selected.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum SelectorRule {
-    /// The smallest value; the earliest of equal values.
-    Min,
-    /// The largest value; the earliest of equal values.
-    Max,
-    /// The earliest row. Ties go to the largest value, except that `false` wins for booleans.
-    First,
-    /// The latest row. Ties go to the largest value.
-    Last,
-}
-
-impl SelectorRule {
-    /// Returns true if a row beats another, given how its time and value compare to the other's.
-    fn wins(self, time: Ordering, value: Ordering, is_boolean: bool) -> bool {
-        match self {
-            SelectorRule::Min => value == Ordering::Less || (value.is_eq() && time.is_lt()),
-            SelectorRule::Max => value == Ordering::Greater || (value.is_eq() && time.is_lt()),
-            SelectorRule::First if is_boolean => time.is_lt() || (time.is_eq() && value.is_lt()),
-            SelectorRule::First => time.is_lt() || (time.is_eq() && value.is_gt()),
-            SelectorRule::Last => time.is_gt() || (time.is_eq() && value.is_gt()),
-        }
-    }
-}
+use crate::scan::SelectorRule;
 
 /// Holds the best row so far.
 pub(super) struct SelectorReducer<E: Element> {

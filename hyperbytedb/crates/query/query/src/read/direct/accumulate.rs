@@ -1,6 +1,7 @@
 //! Accumulators for aggregate functions. An accumulator holds the state of one aggregate for every slot, where a slot
 //! is one time bucket of one group. Each update adds a slice of rows that belong to one slot.
 
+use std::cmp::Ordering;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -14,7 +15,7 @@ use storage::{BlockValues, SeriesId};
 
 use super::entries::Entries;
 use super::{statistics, sums};
-use crate::scan::{AggregateCall, AggregateFunction};
+use crate::scan::{AggregateCall, AggregateFunction, SelectorRule};
 
 /// Accumulates one aggregate.
 pub trait Accumulator: Send {
@@ -71,10 +72,10 @@ pub fn new_accumulator(call: &AggregateCall) -> Box<dyn Accumulator> {
         (Mean, field_type) => sums::new_mean(field_type),
         (function, field_type) => {
             let selector = match function {
-                Min => SelectorKind::Min,
-                Max => SelectorKind::Max,
-                First => SelectorKind::First,
-                _ => SelectorKind::Last,
+                Min => SelectorRule::Min,
+                Max => SelectorRule::Max,
+                First => SelectorRule::First,
+                _ => SelectorRule::Last,
             };
             match field_type {
                 FieldType::Float => Box::new(
@@ -150,19 +151,9 @@ impl Accumulator for CountAccumulator {
     }
 }
 
-/// The selector function.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum SelectorKind {
-    Min,
-    Max,
-    First,
-    Last,
-}
-
 /// Value types that selectors support.
 trait SelectorType: Send + 'static {
-    /// True if `first` breaks a tie in favour of the smaller value, as InfluxDB does for booleans.
-    const FIRST_PREFERS_SMALLER: bool = false;
+    const IS_BOOLEAN: bool = false;
 
     type Array: Array + 'static;
     type Value: PartialOrd + Clone + Send + 'static;
@@ -176,7 +167,7 @@ trait SelectorType: Send + 'static {
     fn find_extreme(
         _array: &Self::Array,
         _range: Range<usize>,
-        _selector: SelectorKind,
+        _selector: SelectorRule,
     ) -> Option<usize> {
         None
     }
@@ -199,14 +190,14 @@ where
     fn find_extreme(
         array: &PrimitiveArray<T>,
         range: Range<usize>,
-        selector: SelectorKind,
+        selector: SelectorRule,
     ) -> Option<usize> {
         if array.null_count() > 0 {
             return None;
         }
         let values = &array.values()[range.clone()];
         let offset = match selector {
-            SelectorKind::Min => position_of_extreme(values, |a, b| a < b),
+            SelectorRule::Min => position_of_extreme(values, |a, b| a < b),
             _ => position_of_extreme(values, |a, b| a > b),
         };
         Some(range.start + offset?)
@@ -216,7 +207,7 @@ where
 struct BooleanSelector;
 
 impl SelectorType for BooleanSelector {
-    const FIRST_PREFERS_SMALLER: bool = true;
+    const IS_BOOLEAN: bool = true;
 
     type Array = BooleanArray;
     type Value = bool;
@@ -246,13 +237,13 @@ impl SelectorType for StringSelector {
 
 /// Accumulates `min`, `max`, `first` and `last`. Stores the selected point for each slot.
 struct SelectorAccumulator<P: SelectorType> {
-    selector: SelectorKind,
+    selector: SelectorRule,
     points: Vec<Option<(i64, P::Value)>>,
     heap_bytes: usize,
 }
 
 impl<P: SelectorType> SelectorAccumulator<P> {
-    fn new(selector: SelectorKind) -> Self {
+    fn new(selector: SelectorRule) -> Self {
         Self {
             selector,
             points: Vec::new(),
@@ -260,34 +251,13 @@ impl<P: SelectorType> SelectorAccumulator<P> {
         }
     }
 
-    /// Returns true if `new` should replace `current`. On a tie, `min` and `max` prefer the earlier point, and `first`
-    /// and `last` usually prefer the larger value.
-    fn prefers(&self, new: (i64, &P::Value), current: (i64, &P::Value)) -> bool {
-        let (time, value) = new;
-        let (current_time, current_value) = current;
-        match self.selector {
-            SelectorKind::Min => {
-                value < current_value || (value == current_value && time < current_time)
-            }
-            SelectorKind::Max => {
-                value > current_value || (value == current_value && time < current_time)
-            }
-            SelectorKind::First if P::FIRST_PREFERS_SMALLER => {
-                time < current_time || (time == current_time && value < current_value)
-            }
-            SelectorKind::First => {
-                time < current_time || (time == current_time && value > current_value)
-            }
-            SelectorKind::Last => {
-                time > current_time || (time == current_time && value > current_value)
-            }
-        }
-    }
-
     fn offer(&mut self, slot: usize, time: i64, value: P::Value) {
         let is_better = match self.points.get(slot) {
             Some(Some((current_time, current))) => {
-                self.prefers((time, &value), (*current_time, current))
+                // No field holds NaN.
+                let by_value = value.partial_cmp(current).unwrap_or(Ordering::Equal);
+                self.selector
+                    .wins(time.cmp(current_time), by_value, P::IS_BOOLEAN)
             }
             _ => true,
         };
@@ -310,18 +280,18 @@ impl<P: SelectorType> SelectorAccumulator<P> {
         range: Range<usize>,
     ) -> Option<usize> {
         match self.selector {
-            SelectorKind::First => entries.first(range),
-            SelectorKind::Last => entries.last(range),
+            SelectorRule::First => entries.first(range),
+            SelectorRule::Last => entries.last(range),
             _ if let Some(entry) = P::find_extreme(array, range.clone(), self.selector) => {
                 Some(entry)
             }
-            SelectorKind::Min | SelectorKind::Max => {
+            SelectorRule::Min | SelectorRule::Max => {
                 let mut best = entries.first(range.clone())?;
                 let mut value = P::value(array, best);
                 entries.visit(best + 1..range.end, |entry| {
                     let other = P::value(array, entry);
                     let is_better = match self.selector {
-                        SelectorKind::Min => other < value,
+                        SelectorRule::Min => other < value,
                         _ => other > value,
                     };
                     if is_better {
