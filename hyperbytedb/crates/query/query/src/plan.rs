@@ -270,16 +270,6 @@ pub fn companion_args(expr: &Expr) -> &[Expr] {
     }
 }
 
-fn tag_name(expr: &Expr) -> Option<String> {
-    match expr {
-        Expr::VarRef {
-            name,
-            cast: Some(DataType::Tag),
-        } => Some(name.clone()),
-        _ => None,
-    }
-}
-
 impl SelectPlan {
     /// Returns a copy of the plan with different sources.
     #[must_use]
@@ -316,13 +306,32 @@ impl SelectPlan {
         let mut tags = Vec::new();
         for item in self.fields.iter().filter(|_| self.has_target) {
             item.expr.walk(&mut |expr| {
-                let companion_tags = companion_args(expr).iter().filter_map(tag_name);
+                let companion_tags = companion_args(expr)
+                    .iter()
+                    .filter_map(|argument| self.tag_name(argument));
                 tags.extend(companion_tags.filter(|name| !self.dimensions.contains(name)));
             });
         }
         tags.sort();
         tags.dedup();
         tags
+    }
+
+    /// The tag that an argument of `top()` or `bottom()` names, even if the argument resolves to a field.
+    pub(crate) fn tag_name(&self, argument: &Expr) -> Option<String> {
+        let Expr::VarRef { name, cast } = argument else {
+            return None;
+        };
+        (*cast == Some(DataType::Tag) || self.has_tag(name)).then(|| name.clone())
+    }
+
+    /// Returns true if a table of the statement or of its subqueries has a tag.
+    #[must_use]
+    pub fn has_tag(&self, key: &str) -> bool {
+        self.sources.iter().any(|source| match source {
+            PlanSource::Table(table) => table.info.has_tag(key),
+            PlanSource::Subquery(inner) => inner.has_tag(key),
+        })
     }
 }
 

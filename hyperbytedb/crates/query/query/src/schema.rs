@@ -52,6 +52,11 @@ impl TableInfo {
         Some(self.fields[index.ok()?].1)
     }
 
+    #[must_use]
+    pub fn has_tag(&self, key: &str) -> bool {
+        self.tag_keys.iter().any(|other| other == key)
+    }
+
     /// Returns true if a field also has this type, in addition to its resolved type.
     #[must_use]
     pub fn has_other_type(&self, name: &str, data_type: DataType) -> bool {

@@ -7,6 +7,7 @@ mod fill;
 mod first_buckets;
 mod functions;
 mod merge;
+mod partitions;
 mod raw;
 mod slimit;
 mod source;
@@ -21,6 +22,7 @@ use influxql::ensure_stack;
 use self::assemble::RowAssembler;
 use self::call::{CallNode, GroupStream, Grouping, evaluate_leaves};
 use self::functions::{CallBuilder, is_selector, result_type};
+use self::partitions::partition_columns;
 use self::source::{ColumnRequest, ScanContext};
 use crate::aggregate::{EndOfOutput, FillState};
 use crate::blocks::{BlockStream, GroupKey};
@@ -147,8 +149,7 @@ pub fn run<'a>(
     slimit::limit_groups(select, scope, blocks, &scan_context.budget)
 }
 
-/// Returns the select list, plus the extra columns of `top()` and `bottom()`. With `INTO`, the extra columns are
-/// written as tags and come last.
+/// Returns the select list, plus the extra columns of `top()` and `bottom()`. `INTO` does not write those as fields.
 fn output_expressions(select: &SelectPlan) -> Vec<Expr> {
     let mut out = Vec::new();
     for item in &select.fields {
@@ -158,10 +159,6 @@ fn output_expressions(select: &SelectPlan) -> Vec<Expr> {
         }
         out.extend(companion_args(&item.expr).iter().cloned());
     }
-    out.extend(select.written_tags().into_iter().map(|name| Expr::VarRef {
-        name,
-        cast: Some(DataType::Tag),
-    }));
     out
 }
 
@@ -259,11 +256,14 @@ fn run_functions<'a>(
         .map(|expr| extract_calls(expr, &mut calls))
         .collect();
     let mut aux = references(&expressions, true);
-    add_top_tags(&calls, &mut aux);
+    let partition_indices = partition_columns(select)
+        .into_iter()
+        .map(|column| aux.insert(column))
+        .collect();
 
     let mut builder = CallBuilder {
         leaves: DistinctList::default(),
-        aux: aux.to_vec(),
+        partition_indices,
         is_lone_selector: calls.len() == 1 && is_selector(&calls[0]),
         fill: scope.fill,
         timezone: select.timezone,
@@ -280,7 +280,7 @@ fn run_functions<'a>(
         .map(result_type)
         .chain(aux.iter().map(|column| Ok(column.data_type)))
         .collect::<Result<_, _>>()?;
-    let mut outputs: Vec<Expression> = rewritten
+    let outputs: Vec<Expression> = rewritten
         .iter()
         .map(|expr| {
             Expression::compile_select(expr, &mut |name, cast| {
@@ -314,7 +314,7 @@ fn run_functions<'a>(
     let assembler = RowAssembler {
         nodes,
         types,
-        written_tags: outputs.split_off(outputs.len() - select.written_tags().len()),
+        written_tags: written_tag_indices(select, &builder.partition_indices, &aux),
         limit: select.limit,
         offset: select.offset,
         fill: scope.fill,
@@ -322,6 +322,22 @@ fn run_functions<'a>(
         budget: scan_context.budget.clone(),
     };
     Ok(assembler.into_blocks(groups, outputs))
+}
+
+/// For each tag that `INTO` writes, the index of its auxiliary column.
+fn written_tag_indices(
+    select: &SelectPlan,
+    partition_indices: &[usize],
+    aux: &[ColumnRequest],
+) -> Vec<usize> {
+    let find_column = |name: &String| {
+        partition_indices
+            .iter()
+            .copied()
+            .find(|index| aux[*index].name == *name)
+            .expect("every written tag partitions the values")
+    };
+    select.written_tags().iter().map(find_column).collect()
 }
 
 /// Returns the initial state for detecting where the output ends. Only `percentile()` needs one, because no other
@@ -338,25 +354,6 @@ fn initial_end_state(calls: &[Expr], scope: &SelectScope) -> EndOfOutput {
             }
         }
         _ => EndOfOutput::Never,
-    }
-}
-
-/// Adds the tag arguments of `top(field, tag, n)` to `aux`, because the function needs them even if the result does
-/// not show them. As in InfluxDB, a tag that a subquery does not return still partitions the values, but is shown as
-/// null.
-fn add_top_tags(calls: &[Expr], aux: &mut DistinctList<ColumnRequest>) {
-    for column in calls
-        .iter()
-        .flat_map(|call| references(companion_args(call), false).into_vec())
-    {
-        let hidden = ColumnRequest::hidden(&column.name);
-        let is_unknown = column.data_type.is_none();
-        for column in [Some(column), is_unknown.then_some(hidden)]
-            .into_iter()
-            .flatten()
-        {
-            aux.insert(column);
-        }
     }
 }
 

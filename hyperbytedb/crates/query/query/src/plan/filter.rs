@@ -106,9 +106,7 @@ fn resolve(name: &str, cast: Option<DataType>, table: &SourceTable) -> TypedExpr
     let stored_type = info.field_type(name).map(column_type);
     TypedExpr::leaf(match (cast, stored_type) {
         _ if name == MEASUREMENT_KEY => Expr::String(table.name.measurement.clone()),
-        (Some(DataType::Tag) | None, _) if info.tag_keys.iter().any(|key| key == name) => {
-            reference(Some(DataType::Tag))
-        }
+        (Some(DataType::Tag) | None, _) if info.has_tag(name) => reference(Some(DataType::Tag)),
         (Some(DataType::Tag) | None, _) => Expr::String(String::new()),
         (Some(requested), Some(stored)) if requested == stored => reference(cast),
         // Readers convert to floats themselves. The other numbers are read as for the select list, and then cast.

@@ -17,8 +17,8 @@ pub(super) struct RowAssembler {
     pub nodes: Vec<CallNode>,
     /// The types of the functions, followed by those of the auxiliary columns.
     pub types: Vec<Option<DataType>>,
-    /// The trailing outputs, which are written as tags.
-    pub written_tags: Vec<Expression>,
+    /// The indices of the auxiliary columns that are written as tags.
+    pub written_tags: Vec<usize>,
     pub limit: u64,
     pub offset: u64,
     pub fill: Fill,
@@ -96,14 +96,14 @@ impl RowAssembler {
             return Ok(None);
         }
         memory.grow(aux.iter().map(Column::bytes).sum())?;
-        columns.extend(aux);
 
         // `fill()` does not apply to tags that a point lacks.
         let tags: Vec<Column> = self
             .written_tags
             .iter()
-            .map(|tag| tag.evaluate(&columns, times.len()))
+            .map(|index| aux[*index].clone())
             .collect();
+        columns.extend(aux);
         self.fill_columns(&mut columns, &types, memory)?;
         columns.extend(tags);
 

@@ -16,8 +16,8 @@ use crate::window::TimeBuckets;
 /// Builds the evaluation steps for the calls of one statement.
 pub struct CallBuilder {
     pub leaves: DistinctList<LeafCall>,
-    /// The auxiliary columns, which include the tag arguments of `top(f, tag, n)`.
-    pub aux: Vec<ColumnRequest>,
+    /// The auxiliary columns that partition the values of `top(f, tag, n)`.
+    pub partition_indices: Vec<usize>,
     /// True if the only call is a selector, which returns the time of its point.
     pub is_lone_selector: bool,
     pub fill: Fill,
@@ -159,22 +159,10 @@ impl CallBuilder {
     }
 
     fn top_function(&self, bottom: bool, args: &[Expr]) -> ReduceFunction {
-        // As in InfluxDB, only tag arguments partition the values; field arguments do not.
-        let tags = args.iter().skip(1).filter_map(|arg| match arg {
-            Expr::VarRef {
-                name,
-                cast: Some(DataType::Tag),
-            } => self.aux.iter().position(|column| column.name == *name),
-            Expr::VarRef { name, cast: None } => {
-                let hidden = ColumnRequest::hidden(name);
-                self.aux.iter().position(|column| *column == hidden)
-            }
-            _ => None,
-        });
         ReduceFunction::Top {
             n: count_arg(args, args.len() - 1),
             bottom,
-            by_columns: (args.len() > 2).then(|| tags.collect()),
+            by_columns: (args.len() > 2).then(|| self.partition_indices.clone()),
         }
     }
 

@@ -42,7 +42,7 @@ pub struct ColumnRequest {
     pub name: String,
     /// `None` if no source has the column.
     pub data_type: Option<DataType>,
-    /// True for a tag that subqueries must group by but do not return.
+    /// True for a tag that only partitions values. Subqueries must group by it, and no column of theirs stands for it.
     pub hidden: bool,
 }
 
@@ -53,7 +53,7 @@ impl Named for ColumnRequest {
 }
 
 impl ColumnRequest {
-    /// A tag that only groups the rows of subqueries.
+    /// A tag that the result does not show.
     pub fn hidden(name: &str) -> Self {
         Self {
             name: name.to_owned(),
@@ -223,7 +223,7 @@ fn scan_table<'a>(
     let mut tags = DistinctList::default();
     for column in &request.columns {
         match column.data_type {
-            Some(DataType::Tag) if !column.hidden => {
+            Some(DataType::Tag) if !column.hidden || table.info.has_tag(&column.name) => {
                 tags.insert(column.name.clone());
             }
             Some(DataType::Tag) | None => {}

@@ -1,0 +1,68 @@
+//! Finds the columns by which `top(field, tag, …, n)` and `bottom(field, tag, …, n)` partition their values.
+//!
+//! As in InfluxDB, an argument partitions by the tag of its name, whatever the result shows for it. That may be a field of
+//! the same name, or null if a subquery does not return the tag. An argument that is only a field partitions nothing.
+
+use influxql::ast::{DataType, Expr};
+
+use super::source::ColumnRequest;
+use crate::plan::{PlanSource, SelectPlan, companion_args};
+
+/// The tag columns that partition the values of a statement, in the order of the arguments. A statement has at most one
+/// call of these functions.
+pub(super) fn partition_columns(select: &SelectPlan) -> Vec<ColumnRequest> {
+    let mut columns = Vec::new();
+    for item in &select.fields {
+        item.expr.walk(&mut |expr| {
+            let tags = companion_args(expr)
+                .iter()
+                .filter_map(|argument| partition_column(select, argument));
+            columns.extend(tags);
+        });
+    }
+    columns
+}
+
+fn partition_column(select: &SelectPlan, argument: &Expr) -> Option<ColumnRequest> {
+    let Expr::VarRef { name, cast } = argument else {
+        return None;
+    };
+
+    match cast {
+        Some(DataType::Tag) if !is_shadowed_in_subquery(select, name) => Some(ColumnRequest {
+            name: name.clone(),
+            data_type: *cast,
+            hidden: false,
+        }),
+        None => Some(ColumnRequest::hidden(name)),
+        Some(_) => select
+            .tag_name(argument)
+            .map(|tag| ColumnRequest::hidden(&tag)),
+    }
+}
+
+/// Returns true if a subquery returns a field under the name of one of its tags. Even `name::tag` then reads that field.
+fn is_shadowed_in_subquery(select: &SelectPlan, name: &str) -> bool {
+    select.sources.iter().any(|source| {
+        let PlanSource::Subquery(inner) = source else {
+            return false;
+        };
+
+        inner.has_tag(name)
+            && column_types(inner)
+                .any(|(column, data_type)| column == name && data_type != Some(DataType::Tag))
+    })
+}
+
+/// The names and types of a subquery's columns, including the extra ones of `top()` and `bottom()`.
+fn column_types(inner: &SelectPlan) -> impl Iterator<Item = (&str, Option<DataType>)> {
+    inner.fields.iter().flat_map(|item| {
+        let companions = companion_args(&item.expr)
+            .iter()
+            .filter_map(|argument| match argument {
+                Expr::VarRef { name, cast } => Some((name.as_str(), *cast)),
+                _ => None,
+            });
+        std::iter::once((item.name.as_str(), item.data_type)).chain(companions)
+    })
+}
