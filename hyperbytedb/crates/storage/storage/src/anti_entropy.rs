@@ -39,7 +39,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use points::TimeSpan;
 use points::calendar::HOUR_NS;
 
-use crate::catalog::record::ColumnDef;
 use crate::error::Result;
 use crate::files::FileHandle;
 use crate::quarantine;
@@ -48,6 +47,7 @@ use crate::read::series_merge::{KeyFilter, SeriesMergeSpec, SeriesMerger};
 use crate::rows::retyped::MultiTypeFields;
 use crate::state::EngineState;
 use crate::table::Table;
+use crate::table::column_list::ColumnList;
 use crate::table::tombstone::DatabaseTombstone;
 
 /// The limits of one read: the approximate number of rows, and their memory in bytes.
@@ -64,7 +64,7 @@ pub(crate) struct TableSnapshot<'a> {
     state: &'a EngineState,
     table: &'a Table,
     files: Vec<Arc<FileHandle>>,
-    columns: Vec<ColumnDef>,
+    columns: ColumnList,
     /// Used only by exports; nodes compare and exchange values as they were written.
     multi_type_fields: MultiTypeFields,
     tombstones: Vec<Arc<DatabaseTombstone>>,

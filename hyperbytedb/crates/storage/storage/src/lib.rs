@@ -142,6 +142,7 @@ pub use series::{SeriesId, SeriesIndex, encode_key, tag_pairs};
 pub use state::{Arrival, DataIdentity, EnginePositions};
 pub use summary::Statistic;
 pub use table::Table;
+pub use table::column_list::ColumnList;
 pub use table::schema::Schema;
 pub use wal::{WalGap, WalPosition, WalWatermark, Watermark, WriteOrigin};
 pub use write::group_commit::WriteReport;

@@ -9,7 +9,7 @@ use parking_lot::{RwLock, RwLockReadGuard, RwLockWriteGuard};
 use points::TimeSpan;
 
 use crate::catalog::database::Database;
-use crate::catalog::record::{ColumnDef, DeclaredType, TableName};
+use crate::catalog::record::{DeclaredType, TableName};
 use crate::clock::Version;
 use crate::files::FileHandle;
 use crate::memtable::Memtable;
@@ -17,11 +17,13 @@ use crate::memtable::run::SortedRun;
 use crate::rows::ColumnId;
 use crate::series::tag_index::SeriesSet;
 use crate::series::{SeriesId, SeriesIndex};
+use crate::table::column_list::ColumnList;
 use crate::table::overlaps::OverlapCache;
 use crate::table::tombstone::{DatabaseTombstone, MatchedSeries, Tombstones};
 use crate::table::watch::WriteWatch;
 
 mod accessors;
+pub mod column_list;
 mod columns;
 pub mod overlaps;
 pub mod read_types;
@@ -47,7 +49,7 @@ pub struct Table {
 /// The data behind the lock of a table.
 #[derive(Default)]
 pub(crate) struct TableInner {
-    pub columns: Vec<ColumnDef>,
+    pub columns: ColumnList,
     columns_by_field: HashMap<String, Vec<ColumnId>>,
     /// Columns of dropped fields that have not been written since. They are not in `columns_by_field`.
     pub dropped_columns: BTreeSet<ColumnId>,

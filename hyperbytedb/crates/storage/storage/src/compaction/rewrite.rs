@@ -26,6 +26,7 @@ use crate::rows::{ColumnId, Rows};
 use crate::series::SeriesId;
 use crate::state::EngineState;
 use crate::table::Table;
+use crate::table::column_list::ColumnList;
 use crate::table::tombstone::{DatabaseTombstone, ResolvedTombstone};
 
 /// The maximum number of rows that are read at once.
@@ -57,7 +58,7 @@ impl From<StorageError> for CompactionError {
 /// The inputs of a compaction.
 struct CompactionInputs {
     files: Vec<Arc<FileHandle>>,
-    columns: Vec<ColumnDef>,
+    columns: ColumnList,
     multi_type_fields: MultiTypeFields,
     tombstones: Vec<Arc<DatabaseTombstone>>,
     /// The sequence number of the table's newest tombstone.
@@ -372,7 +373,7 @@ impl<'a> OutputWriters<'a> {
             })
         };
 
-        let columns = (0..).zip(&self.inputs.columns);
+        let columns = (0..).zip(self.inputs.columns.iter());
         let fields = columns.filter(|(_, definition)| is_in_inputs(definition));
         let keys: BTreeSet<String> = files
             .iter()

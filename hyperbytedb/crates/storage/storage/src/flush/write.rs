@@ -6,7 +6,6 @@ use std::ops::RangeInclusive;
 use points::TimeSpan;
 
 use crate::catalog::file::FileEntry;
-use crate::catalog::record::ColumnDef;
 use crate::clock::Version;
 use crate::disk::INODES_FOR_START;
 use crate::error::Result;
@@ -28,6 +27,7 @@ use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
 use crate::state::EngineState;
 use crate::table::Table;
+use crate::table::column_list::ColumnList;
 use crate::table::tombstone::Tombstones;
 
 /// The approximate memory that the columns of a row group may take, in bytes.
@@ -39,7 +39,7 @@ struct TableFlush<'a> {
     table: &'a Table,
     runs: &'a [SortedRun],
     origin: &'a FileOrigin,
-    columns: Vec<ColumnDef>,
+    columns: ColumnList,
     multi_type_fields: MultiTypeFields,
     series: SeriesSet,
     /// The position of each series in the sort order of data files, indexed by series id.

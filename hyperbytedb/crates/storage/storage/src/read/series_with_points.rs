@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use points::TimeSpan;
 
-use crate::catalog::record::ColumnDef;
 use crate::error::Result;
 use crate::files::FileHandle;
 use crate::memtable::run::SortedRun;
@@ -20,6 +19,7 @@ use crate::series::SeriesId;
 use crate::series::budget::{IndexBudget, set_steps};
 use crate::series::tag_index::{SeriesSet, collect_series};
 use crate::table::Table;
+use crate::table::column_list::ColumnList;
 use crate::table::tombstone::{DatabaseTombstone, Tombstones};
 
 /// The number of rows, and their approximate size in bytes, that are read at once from files with dropped fields.
@@ -208,7 +208,7 @@ impl PointSources<'_> {
         candidates: &SeriesSet,
         result: &mut SeriesSet,
     ) -> Result<()> {
-        let (columns, tombstones): (Vec<ColumnDef>, Vec<Arc<DatabaseTombstone>>) = {
+        let (columns, tombstones): (ColumnList, Vec<Arc<DatabaseTombstone>>) = {
             let inner = self.table.read();
             let tombstones = self
                 .tombstones

@@ -3,12 +3,11 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 
 use points::{FieldType, TimeSpan};
 
 use crate::catalog::file::FileEntry;
-use crate::catalog::record::ColumnDef;
 use crate::error::Result;
 use crate::files::FileHandle;
 use crate::memtable::run::SortedRun;
@@ -25,6 +24,7 @@ use crate::series::SeriesId;
 use crate::series::tag_index::SeriesSet;
 use crate::summary::SummaryStore;
 use crate::table::Table;
+use crate::table::column_list::ColumnList;
 use crate::table::tombstone::Tombstones;
 
 /// The approximate number of rows that one merge of a window reads at once.
@@ -35,9 +35,7 @@ const MERGE_ROWS: u64 = 500_000;
 pub struct ReadView {
     pub table: Arc<Table>,
     /// All columns of the measurement, indexed by id.
-    pub columns: Vec<ColumnDef>,
-    /// The column ids, sorted by name and type when first needed.
-    columns_by_name: Arc<OnceLock<Vec<ColumnId>>>,
+    pub columns: ColumnList,
     dropped_columns: BTreeSet<ColumnId>,
     pub(crate) multi_type_fields: MultiTypeFields,
     /// The inclusive time range of the view. No point outside it may be returned.
@@ -83,7 +81,6 @@ impl ReadView {
         let mut view = Self {
             columns,
             multi_type_fields,
-            columns_by_name: Arc::default(),
             dropped_columns: inner.dropped_columns.clone(),
             tombstones: inner.tombstones.clone(),
             selection: None,
@@ -112,20 +109,9 @@ impl ReadView {
     /// declared type.
     #[must_use]
     pub fn find_column(&self, field: &str, field_type: FieldType) -> Option<ColumnId> {
-        let key = |id: &ColumnId| {
-            let column = &self.columns[*id as usize];
-            (column.name.as_str(), column.field_type)
-        };
-        let sorted = self.columns_by_name.get_or_init(|| {
-            let mut ids: Vec<ColumnId> = (0..).take(self.columns.len()).collect();
-            ids.sort_by_key(key);
-            ids
-        });
-        let first = sorted.partition_point(|id| key(id) < (field, field_type));
-        let mut matching = sorted[first..]
+        self.columns
+            .find_all(field, field_type)
             .iter()
-            .take_while(|id| key(id) == (field, field_type));
-        matching
             .find(|id| !self.dropped_columns.contains(id) && !self.multi_type_fields.is_cast(**id))
             .copied()
     }
@@ -347,7 +333,6 @@ impl ReadView {
         let mut view = Self {
             table: self.table.clone(),
             columns: self.columns.clone(),
-            columns_by_name: self.columns_by_name.clone(),
             dropped_columns: self.dropped_columns.clone(),
             multi_type_fields: self.multi_type_fields.clone(),
             time,

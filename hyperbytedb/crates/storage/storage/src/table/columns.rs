@@ -15,6 +15,7 @@ use crate::files::FileHandle;
 use crate::rows::ColumnId;
 use crate::rows::retyped::{MixedField, MultiTypeFields, RetypedField};
 use crate::table::TableInner;
+use crate::table::column_list::ColumnList;
 use crate::table::tombstone::DatabaseTombstone;
 
 impl TableInner {
@@ -67,8 +68,7 @@ impl TableInner {
             .or_default()
             .push(id);
         self.tombstones.add_column(id, &column);
-        self.columns.push(column);
-        id
+        self.columns.push(column)
     }
 
     /// Drops the columns of the fields that a tombstone deletes, except columns that may hold a value newer than the
@@ -146,7 +146,7 @@ impl TableInner {
             columns.any(|column| column.physical == physical)
                 || runs.any(|run| run.rows.column(id).is_some())
         };
-        let columns = (0..).zip(&self.columns).filter(|(id, column)| {
+        let columns = (0..).zip(self.columns.iter()).filter(|(id, column)| {
             !self.dropped_columns.contains(id) || is_stored(*id, &column.physical)
         });
         columns.map(|(_, column)| column.clone()).collect()
@@ -202,7 +202,7 @@ impl TableInner {
     /// Returns the columns that a reader sees, and the fields that have more than one column. If a field was never
     /// written in its declared type, an extra column of that type is appended after the stored ones.
     #[must_use]
-    pub fn read_columns(&self) -> (Vec<ColumnDef>, MultiTypeFields) {
+    pub fn read_columns(&self) -> (ColumnList, MultiTypeFields) {
         let mut columns = self.columns.clone();
         let mut multi_type = MultiTypeFields::default();
         for (field, &DeclaredType(field_type)) in &self.declared_types {
@@ -217,8 +217,7 @@ impl TableInner {
                     name: field.clone(),
                     field_type,
                     physical: self.unused_physical_name(field, field_type),
-                });
-                columns.len() as ColumnId - 1
+                })
             });
             multi_type.declared.push(RetypedField {
                 field_type,
@@ -330,7 +329,7 @@ impl TableInner {
     /// The columns that may have a value in a time range (both ends included).
     #[must_use]
     pub fn columns_within(&self, time_range: TimeSpan) -> Vec<&ColumnDef> {
-        let live = (0..).zip(&self.columns);
+        let live = (0..).zip(self.columns.iter());
         let live = live.filter(|(id, _)| !self.dropped_columns.contains(id));
         let names = live.clone().map(|(_, column)| column.physical.as_str());
         let mut not_in_files: HashSet<&str> = names.collect();
