@@ -195,3 +195,16 @@ fn page_of_groups_includes_series_that_end_in_the_bucket_before_the_range() {
     let rows = client.rows("db", "SELECT difference(max(v)) FROM m WHERE time >= 1h AND time < 2h GROUP BY time(1h), site SLIMIT 1");
     assert_eq!(rows[0][1], 4);
 }
+
+#[test]
+fn page_of_groups_counts_those_of_a_policy_that_lacks_the_field() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE db; CREATE DATABASE other");
+    client.write("other", "m,host=a w=1 1");
+    client.write("db", "m,host=b v=2 1\nm,host=c v=3 1");
+
+    let statement = "SELECT v FROM db..m, other..m GROUP BY host SLIMIT 1 SOFFSET 1";
+    assert_eq!(client.rows("db", statement)[0][1], 2);
+}

@@ -13,7 +13,7 @@ use query::scan::TimeSpan;
 use query::schema::{SeriesSelection, TagValuesRequest};
 use query::shard::{WEEK_NS, shard_range};
 use query::window::ALL_TIMES;
-use storage::SeriesFilter;
+use storage::{FieldSelection, SeriesFilter};
 
 use crate::BucketReader;
 use crate::condition::scan_filter;
@@ -99,9 +99,12 @@ impl BucketReader<'_> {
         match listing {
             Listing::TagKeys => names = self.schema.tag_keys(database, measurement, selection)?,
             Listing::Fields => {
-                let fields = self
-                    .schema
-                    .fields_in(&table.name, table.time, self.context)?;
+                let fields = self.schema.fields_in(
+                    &table.name,
+                    table.time,
+                    FieldSelection::All,
+                    self.context,
+                )?;
                 names.extend(fields.into_iter().map(|(name, _)| name));
             }
             Listing::TagValues(key) if !table.tag_keys.iter().any(|tag| tag == key) => {}

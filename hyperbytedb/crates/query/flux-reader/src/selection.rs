@@ -6,12 +6,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use flux::{MEASUREMENT, Predicate, Read, TextTest};
+use flux::{FIELD, MEASUREMENT, Predicate, Read, TextTest};
 use query::error::QueryError;
 use query::memory_budget::Reservation;
 use query::scan::{FieldRef, FieldType, TableName, TimeSpan};
 use query::window::ALL_TIMES;
-use storage::SeriesFilter;
+use storage::{FieldSelection, SeriesFilter};
 
 use crate::BucketReader;
 use crate::condition::series_filter;
@@ -73,7 +73,7 @@ impl BucketReader<'_> {
             return Ok(Vec::new());
         }
         // Listing all measurements would make a panel slower with each one that it does not read.
-        let measurements = match named_measurements(predicate) {
+        let measurements = match named_values(predicate, MEASUREMENT) {
             Some(names) => names.into_iter().map(str::to_owned).collect(),
             None => self.schema.measurements(&self.database, Some(&self.policy)),
         };
@@ -103,7 +103,11 @@ impl BucketReader<'_> {
             measurement,
         };
         self.schema.check_complete(&name)?;
-        let Some(info) = self.schema.table(&name) else {
+        let names = named_values(&predicate, FIELD);
+        let selection = names
+            .as_ref()
+            .map_or(FieldSelection::All, FieldSelection::Named);
+        let Some(info) = self.schema.table(&name, selection) else {
             return Ok(None);
         };
 
@@ -111,7 +115,8 @@ impl BucketReader<'_> {
         let all_fields = if info.other_types.is_empty() {
             info.fields
         } else {
-            self.schema.fields_in(&name, time, self.context)?
+            self.schema
+                .fields_in(&name, time, selection, self.context)?
         };
 
         let (tags, predicate) = predicate.split_by_fields();
@@ -158,22 +163,24 @@ impl BucketReader<'_> {
     }
 }
 
-/// The only measurements that can match; `None` if the predicate does not name them.
-fn named_measurements(predicate: &Predicate) -> Option<BTreeSet<&str>> {
+/// The only measurements or fields that can match, as `column` says; `None` if the predicate does not name them.
+fn named_values<'a>(predicate: &'a Predicate, column: &str) -> Option<BTreeSet<&'a str>> {
     match predicate {
         Predicate::Tag {
             key,
             test: TextTest::Equal(name),
-        } if &**key == MEASUREMENT => Some(BTreeSet::from([&**name])),
+        } if &**key == column => Some(BTreeSet::from([&**name])),
         Predicate::Tag {
             key,
             test: TextTest::OneOf(names),
-        } if &**key == MEASUREMENT => Some(names.iter().map(|name| &**name).collect()),
-        Predicate::And(operands) => operands.iter().find_map(named_measurements),
+        } if &**key == column => Some(names.iter().map(|name| &**name).collect()),
+        Predicate::And(operands) => operands
+            .iter()
+            .find_map(|operand| named_values(operand, column)),
         Predicate::Or(operands) => operands
             .iter()
             .try_fold(BTreeSet::new(), |mut all, operand| {
-                all.extend(named_measurements(operand)?);
+                all.extend(named_values(operand, column)?);
                 Some(all)
             }),
         _ => None,

@@ -8,8 +8,9 @@ mod size;
 pub(super) mod sources;
 pub(super) mod types;
 
-use influxql::ast::{DataType, Expr, Fill, SelectStatement};
+use influxql::ast::{DataType, Expr, Fill, MeasurementName, SelectStatement, Source};
 use influxql::{Interval, TimeRange, column_names, ensure_stack, reduce_field, split_condition};
+use storage::FieldSelection;
 use time_zones::Zone;
 
 use self::size::PlanBudget;
@@ -64,7 +65,8 @@ pub enum PlanSource {
     Subquery(Box<SelectPlan>),
 }
 
-/// A measurement in one retention policy, with the columns that exist in the time range.
+/// A measurement in one retention policy, with its tags and the fields that exist in the time range. Fields that the
+/// statement does not name may be missing.
 #[derive(Debug, Clone)]
 pub struct SourceTable {
     pub name: TableName,
@@ -102,6 +104,7 @@ pub fn plan_within(
         schema,
         context,
         time: period,
+        needs_all_fields: copies_several_tables(select),
         budget: PlanBudget::new(context),
     };
     let range = planner.split_time_range(select)?.1;
@@ -121,7 +124,18 @@ struct Planner<'a> {
     context: &'a QueryContext,
     /// The time range of the outermost statement. Wildcards expand to the columns that exist in it.
     time: TimeSpan,
+    needs_all_fields: bool,
     budget: PlanBudget<'a>,
+}
+
+/// Returns true for an `INTO` that may read several tables. The types that it writes depend on whether these differ in the
+/// type of any field, named or not.
+fn copies_several_tables(select: &SelectStatement) -> bool {
+    let reads_one_table = matches!(
+        select.sources.as_slice(),
+        [Source::Measurement(measurement)] if matches!(measurement.name, MeasurementName::Name(_))
+    );
+    select.target.is_some() && !reads_one_table
 }
 
 impl Planner<'_> {
@@ -157,7 +171,14 @@ impl Planner<'_> {
             .map(influxql::reduce_dimension)
             .collect();
 
-        let sources = self.resolve_sources(&select.sources)?;
+        // A subquery looks up its own names. This statement sees only its result.
+        let field_names = fields::referenced_names(&statement, condition.as_ref());
+        let selection = match &field_names {
+            Some(names) if !self.needs_all_fields => FieldSelection::Named(names),
+            _ => FieldSelection::All,
+        };
+        let sources = self.resolve_sources(&select.sources, selection)?;
+
         let source_columns = types::SourceColumns::from_sources(&sources);
         for field in &mut statement.fields {
             source_columns.check_system_names(&field.expr, false)?;

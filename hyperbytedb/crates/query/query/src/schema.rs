@@ -7,7 +7,7 @@ mod visible;
 use std::borrow::Cow;
 
 use influxql::ast::DataType;
-use storage::{IndexBudget, SeriesFilter};
+use storage::{FieldSelection, IndexBudget, SeriesFilter};
 
 use crate::context::QueryContext;
 use crate::error::QueryError;
@@ -34,9 +34,9 @@ pub struct PolicyInfo {
 /// The fields and tags of a measurement in one retention policy.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct TableInfo {
-    /// Sorted by name, with the type that InfluxDB resolves.
+    /// Those that were selected, sorted by name, with the type that InfluxDB resolves.
     pub fields: Vec<(String, FieldType)>,
-    /// The additional types of fields whose type differs between shard groups.
+    /// The additional types of all fields whose type differs between shard groups, selected or not.
     pub other_types: Vec<(String, FieldType)>,
     /// Sorted.
     pub tag_keys: Vec<String>,
@@ -107,7 +107,7 @@ pub trait SchemaView: Send + Sync {
     fn measurements(&self, database: &str, policy: Option<&str>) -> Vec<String>;
     /// Returns true if [`SchemaView::measurements`] contains a measurement.
     fn has_measurement(&self, database: &str, policy: Option<&str>, name: &str) -> bool;
-    fn table(&self, table: &TableName) -> Option<TableInfo>;
+    fn table(&self, table: &TableName, fields: FieldSelection<'_>) -> Option<TableInfo>;
     /// # Errors
     /// When the table is known to lack points, so that even an empty result could be wrong.
     fn check_complete(&self, _table: &TableName) -> Result<(), QueryError> {
@@ -115,9 +115,10 @@ pub trait SchemaView: Send + Sync {
     }
     /// All fields with every type in which they still have values, sorted.
     fn field_types(&self, table: &TableName) -> Vec<(String, FieldType)> {
-        self.table(table).map_or(Vec::new(), |info| info.fields)
+        self.table(table, FieldSelection::All)
+            .map_or(Vec::new(), |info| info.fields)
     }
-    /// The fields with values in a shard group that overlaps `time`. InfluxDB expands wildcards only to these fields.
+    /// The selected fields with values in a shard group that overlaps `time`. InfluxDB expands wildcards only to these.
     /// Each has the type in which the statement of `context` reads it.
     ///
     /// # Errors
@@ -126,6 +127,7 @@ pub trait SchemaView: Send + Sync {
         &self,
         table: &TableName,
         time: TimeSpan,
+        fields: FieldSelection<'_>,
         context: &QueryContext,
     ) -> Result<Vec<(String, FieldType)>, QueryError>;
     /// The periods around `time` that may have points, in ascending order. Within each, [`SchemaView::fields_in`] gives

@@ -143,6 +143,7 @@ pub use state::{Arrival, DataIdentity, EnginePositions};
 pub use summary::Statistic;
 pub use table::Table;
 pub use table::column_list::ColumnList;
+pub use table::columns::FieldSelection;
 pub use table::schema::Schema;
 pub use wal::{WalGap, WalPosition, WalWatermark, Watermark, WriteOrigin};
 pub use write::group_commit::WriteReport;

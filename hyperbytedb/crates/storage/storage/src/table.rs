@@ -24,7 +24,7 @@ use crate::table::watch::WriteWatch;
 
 mod accessors;
 pub mod column_list;
-mod columns;
+pub mod columns;
 pub mod overlaps;
 pub mod read_types;
 pub mod schema;

@@ -8,7 +8,7 @@
 use std::collections::{BTreeMap, HashMap};
 
 use influxql::ast::{self, DataType, Fill, Measurement, MeasurementName, SelectStatement};
-use storage::FloatFields;
+use storage::{FieldSelection, FloatFields};
 
 use super::run_plan;
 use crate::context::QueryContext;
@@ -141,7 +141,7 @@ fn float_fields(
     FloatFields::from([(measurement.to_owned(), names.collect())])
 }
 
-/// Returns true if a field has more than one type in the tables of a statement.
+/// Returns true if a field has more than one type in the tables of a statement, even one that it does not name.
 fn has_conflicting_types<'a>(
     select: &'a SelectPlan,
     seen: &mut HashMap<&'a str, FieldType>,
@@ -238,7 +238,8 @@ fn type_periods(
             for period in schema.type_periods(&table.name, time) {
                 context.check()?;
                 let start = TimeSpan::new(period.first, period.first);
-                types.push((period, schema.fields_in(&table.name, start, context)?));
+                let fields = schema.fields_in(&table.name, start, FieldSelection::All, context)?;
+                types.push((period, fields));
             }
             type_changes_for_copy(types, target_group_ns.unwrap_or(table.shard_duration_ns))
         }

@@ -10,6 +10,43 @@ use super::types::SourceColumns;
 use crate::error::QueryError;
 use crate::expression::TextPattern;
 
+fn is_wildcard(expr: &Expr) -> bool {
+    matches!(expr, Expr::Wildcard(_) | Expr::Regex(_))
+}
+
+fn has_wildcard_column(select: &SelectStatement) -> bool {
+    select
+        .fields
+        .iter()
+        .any(|field| field.expr.any(is_wildcard))
+}
+
+/// The names in the select list and in `condition`. Any of them may be a field, even if a tag has it too. `None` if a
+/// wildcard or a pattern needs all fields.
+pub(super) fn referenced_names<'a>(
+    select: &'a SelectStatement,
+    condition: Option<&'a Expr>,
+) -> Option<BTreeSet<&'a str>> {
+    if has_wildcard_column(select) {
+        return None;
+    }
+
+    let mut names = BTreeSet::new();
+    for expr in select
+        .fields
+        .iter()
+        .map(|field| &field.expr)
+        .chain(condition)
+    {
+        expr.walk(&mut |part| {
+            if let Expr::VarRef { name, .. } = part {
+                names.insert(name.as_str());
+            }
+        });
+    }
+    Some(names)
+}
+
 /// Replaces wildcards and patterns by columns.
 ///
 /// # Errors
@@ -20,13 +57,8 @@ pub(super) fn expand_wildcards(
     schema: &SourceColumns,
     budget: &mut PlanBudget<'_>,
 ) -> Result<(), QueryError> {
-    let is_wildcard = |expr: &Expr| matches!(expr, Expr::Wildcard(_) | Expr::Regex(_));
     let has_wildcard_dimension = select.dimensions.iter().any(is_wildcard);
-    if select
-        .fields
-        .iter()
-        .any(|field| field.expr.any(is_wildcard))
-    {
+    if has_wildcard_column(select) {
         let columns = wildcard_columns(select, schema, has_wildcard_dimension);
         let mut fields = Vec::new();
         for field in &select.fields {

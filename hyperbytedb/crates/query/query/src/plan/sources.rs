@@ -1,6 +1,7 @@
 //! Resolves the sources in a `FROM` clause to tables.
 
 use influxql::ast::{Measurement, MeasurementName, Source as AstSource};
+use storage::FieldSelection;
 
 use super::{PlanSource, Planner, SourceTable};
 use crate::context::QueryContext;
@@ -14,6 +15,7 @@ impl Planner<'_> {
     pub(super) fn resolve_sources(
         &mut self,
         sources: &[AstSource],
+        selection: FieldSelection<'_>,
     ) -> Result<Vec<PlanSource>, QueryError> {
         let mut out = Vec::new();
         for source in sources {
@@ -29,7 +31,7 @@ impl Planner<'_> {
                 AstSource::Measurement(measurement) => {
                     for name in resolve_tables(measurement, self.schema, self.context)? {
                         self.schema.check_complete(&name)?;
-                        if let Some(table) = self.resolve_table(name)? {
+                        if let Some(table) = self.resolve_table(name, selection)? {
                             self.budget.add_table(&table)?;
                             out.push(PlanSource::Table(table));
                         }
@@ -41,12 +43,18 @@ impl Planner<'_> {
     }
 
     /// `None` if the measurement does not exist.
-    fn resolve_table(&self, name: TableName) -> Result<Option<SourceTable>, QueryError> {
-        let Some(info) = self.schema.table(&name) else {
+    fn resolve_table(
+        &self,
+        name: TableName,
+        selection: FieldSelection<'_>,
+    ) -> Result<Option<SourceTable>, QueryError> {
+        let Some(info) = self.schema.table(&name, selection) else {
             return Ok(None);
         };
 
-        let fields = self.schema.fields_in(&name, self.time, self.context)?;
+        let fields = self
+            .schema
+            .fields_in(&name, self.time, selection, self.context)?;
         let policies = self.schema.policies(&name.database).unwrap_or_default();
         let policy = policies.iter().find(|policy| policy.name == name.policy);
         Ok(Some(SourceTable {

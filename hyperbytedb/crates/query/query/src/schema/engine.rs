@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use points::FieldType;
-use storage::{Engine, Policy, PolicyName, Schema, Table, TagListing, TimeSpan};
+use storage::{Engine, FieldSelection, Policy, PolicyName, Schema, Table, TagListing, TimeSpan};
 
 use crate::context::QueryContext;
 use crate::error::QueryError;
@@ -168,10 +168,9 @@ impl SchemaView for EngineSchema {
         tables.iter().any(|table| self.engine.has_series(table))
     }
 
-    fn table(&self, name: &TableName) -> Option<TableInfo> {
+    fn table(&self, name: &TableName, fields: FieldSelection<'_>) -> Option<TableInfo> {
         let table = self.find_table(name)?;
-        let fields = table.fields();
-        if table.series_count() == 0 && fields.is_empty() {
+        if table.series_count() == 0 && !table.has_fields() {
             return None;
         }
         // InfluxDB's index holds the tags of a measurement across all its policies.
@@ -180,7 +179,7 @@ impl SchemaView for EngineSchema {
             tag_keys.extend(self.engine.tag_keys(&table));
         }
         Some(TableInfo {
-            fields,
+            fields: table.selected_fields(fields),
             other_types: table.other_types(),
             tag_keys: tag_keys.into_iter().collect(),
         })
@@ -202,15 +201,16 @@ impl SchemaView for EngineSchema {
         &self,
         name: &TableName,
         time: TimeSpan,
+        fields: FieldSelection<'_>,
         context: &QueryContext,
     ) -> Result<Vec<(String, FieldType)>, QueryError> {
         let Some(table) = self.find_table(name) else {
             return Ok(Vec::new());
         };
         if context.scan_budget.reads_expired() {
-            return Ok(self.engine.fields_with_expired(&table, time)?);
+            return Ok(self.engine.fields_with_expired(&table, time, fields)?);
         }
-        Ok(self.engine.fields_in(&table, time)?)
+        Ok(self.engine.fields_in(&table, time, fields)?)
     }
 
     fn type_periods(&self, name: &TableName, time: TimeSpan) -> Vec<TimeSpan> {

@@ -144,7 +144,7 @@ fn visit_table_groups(
         TableFilter::Where(expr) => tag_condition(&expr).map(predicate::translate).transpose()?,
     };
     let time = shard_range(scope.time, table.shard_duration_ns);
-    if time.is_empty() || table.info.fields.is_empty() {
+    if time.is_empty() {
         return Ok(());
     }
 

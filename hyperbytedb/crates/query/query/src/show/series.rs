@@ -4,7 +4,7 @@ use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use influxql::ast::{ShowClauses as ShowStatement, ShowMeasurements};
-use storage::SeriesFilter;
+use storage::{FieldSelection, SeriesFilter};
 
 use super::predicate::TagPredicate;
 use super::{
@@ -162,7 +162,10 @@ impl ShowContext<'_> {
         measurement: &str,
     ) -> Vec<(String, crate::scan::FieldType)> {
         self.schema
-            .table(&table_name(database, policy, measurement))
+            .table(
+                &table_name(database, policy, measurement),
+                FieldSelection::All,
+            )
             .map(|info| info.fields)
             .unwrap_or_default()
     }

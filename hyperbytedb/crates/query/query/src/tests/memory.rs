@@ -6,6 +6,7 @@ use std::sync::Arc;
 use arrow_array::{ArrayRef, Int64Array, RecordBatch, StringArray};
 use arrow_schema::{Field, Schema};
 use influxql::ast::DataType;
+use storage::FieldSelection;
 
 use crate::context::QueryContext;
 use crate::error::QueryError;
@@ -157,6 +158,13 @@ fn shard_start(time: i64, duration: i64) -> i64 {
     i64::try_from(i128::from(time) - offset).unwrap_or(i64::MIN)
 }
 
+fn is_selected(name: &str, fields: FieldSelection<'_>) -> bool {
+    match fields {
+        FieldSelection::All => true,
+        FieldSelection::Named(names) => names.contains(name),
+    }
+}
+
 impl SchemaView for MemoryDatabase {
     fn databases(&self) -> Vec<String> {
         self.databases.keys().cloned().collect()
@@ -189,7 +197,7 @@ impl SchemaView for MemoryDatabase {
             .any(|measurement| measurement == name)
     }
 
-    fn table(&self, table: &TableName) -> Option<TableInfo> {
+    fn table(&self, table: &TableName, fields: FieldSelection<'_>) -> Option<TableInfo> {
         let data = MemoryDatabase::table(self, table)?;
         let mut tag_keys: Vec<String> = data
             .rows
@@ -199,7 +207,12 @@ impl SchemaView for MemoryDatabase {
         tag_keys.sort();
         tag_keys.dedup();
         Some(TableInfo {
-            fields: data.types.iter().map(|(n, t)| (n.clone(), *t)).collect(),
+            fields: data
+                .types
+                .iter()
+                .filter(|(name, _)| is_selected(name, fields))
+                .map(|(n, t)| (n.clone(), *t))
+                .collect(),
             other_types: Vec::new(),
             tag_keys,
         })
@@ -209,6 +222,7 @@ impl SchemaView for MemoryDatabase {
         &self,
         table: &TableName,
         time: TimeSpan,
+        fields: FieldSelection<'_>,
         _context: &QueryContext,
     ) -> Result<Vec<(String, FieldType)>, QueryError> {
         let duration = self
@@ -229,7 +243,7 @@ impl SchemaView for MemoryDatabase {
         Ok(data
             .types
             .iter()
-            .filter(|(name, _)| has_field(name))
+            .filter(|(name, _)| is_selected(name, fields) && has_field(name))
             .map(|(name, field_type)| (name.clone(), *field_type))
             .collect())
     }

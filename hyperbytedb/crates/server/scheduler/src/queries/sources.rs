@@ -173,7 +173,8 @@ impl SourceTables {
         let mut types: HashMap<SourceField, FieldType> = HashMap::new();
         let time = TimeSpan::new(times.start, times.end - 1);
         for (index, table) in self.0.iter().enumerate() {
-            for (name, field_type) in engine.fields_with_expired(table, time)? {
+            let fields = engine.fields_with_expired(table, time, storage::FieldSelection::All)?;
+            for (name, field_type) in fields {
                 let common_type = types.entry((None, name.clone())).or_insert(field_type);
                 *common_type = field_type.min(*common_type);
                 types.insert((Some(index), name), field_type);

@@ -9,16 +9,24 @@ use crate::engine::Engine;
 use crate::error::Result;
 use crate::file_records::read_with_exact_spans;
 use crate::table::Table;
+use crate::table::columns::FieldSelection;
 use crate::table::read_types::TypeScope;
 
 impl Engine {
-    /// The fields that may have a value in the shard groups that an inclusive time range touches, sorted. Each is listed
-    /// with the type in which a query over that range reads it.
+    /// The selected fields that may have a value in the shard groups that an inclusive time range touches, sorted. Each
+    /// is listed with the type in which a query over that range reads it.
     ///
     /// # Errors
     /// When only a file can tell a type, and cannot be read.
-    pub fn fields_in(&self, table: &Table, time: TimeSpan) -> Result<Vec<(String, FieldType)>> {
-        self.fields_from(table, time, |policy| policy.cutoff(self.now_ns()))
+    pub fn fields_in(
+        &self,
+        table: &Table,
+        time: TimeSpan,
+        selection: FieldSelection<'_>,
+    ) -> Result<Vec<(String, FieldType)>> {
+        self.fields_from(table, time, selection, |policy| {
+            policy.cutoff(self.now_ns())
+        })
     }
 
     /// Like [`Engine::fields_in`], for a reader of [`Engine::read_view_with_expired`].
@@ -29,8 +37,9 @@ impl Engine {
         &self,
         table: &Table,
         time: TimeSpan,
+        selection: FieldSelection<'_>,
     ) -> Result<Vec<(String, FieldType)>> {
-        self.fields_from(table, time, |policy| {
+        self.fields_from(table, time, selection, |policy| {
             self.state.retained_since(policy, self.now_ns())
         })
     }
@@ -39,6 +48,7 @@ impl Engine {
         &self,
         table: &Table,
         time: TimeSpan,
+        selection: FieldSelection<'_>,
         earliest_time: impl FnOnce(&Policy) -> i64,
     ) -> Result<Vec<(String, FieldType)>> {
         let Some(policy) = self.state.policy_for(&table.stored_name) else {
@@ -54,11 +64,12 @@ impl Engine {
 
         let inner = table.read();
         if !inner.has_changing_types() {
-            return Ok(inner.fields_in(scope.groups));
+            return Ok(inner.fields_in(scope.groups, selection));
         }
 
         drop(inner);
-        Ok(read_with_exact_spans(&self.state, table, &scope.ranges())?.fields_for_read(&scope))
+        let inner = read_with_exact_spans(&self.state, table, &scope.ranges())?;
+        Ok(inner.fields_for_read(&scope, selection))
     }
 
     /// The period around a time within which all reads get the same types. It is the shard group, or only the partition

@@ -14,6 +14,7 @@ use crate::series::tag_index::SeriesSet;
 use crate::series::witness::{TagListing, WitnessSearch, max_search_steps};
 use crate::series::{SeriesId, SeriesIndex};
 use crate::table::Table;
+use crate::table::columns::FieldSelection;
 
 /// The maximum number of shard groups listed for one contiguous time span of a file; most files cover about a day.
 const MAX_GROUPS_PER_SPAN: usize = 10_000;
@@ -103,7 +104,18 @@ impl Table {
     /// All fields, sorted. A field with several types is listed with the type in which it is read.
     #[must_use]
     pub fn fields(&self) -> Vec<(String, FieldType)> {
-        self.read().resolved_fields()
+        self.selected_fields(FieldSelection::All)
+    }
+
+    /// As [`Table::fields`], for some of them.
+    #[must_use]
+    pub fn selected_fields(&self, selection: FieldSelection<'_>) -> Vec<(String, FieldType)> {
+        self.read().resolved_fields(selection)
+    }
+
+    #[must_use]
+    pub fn has_fields(&self) -> bool {
+        self.read().has_fields()
     }
 
     /// The fields that may have a value in an inclusive time range, with all their types there, sorted.
@@ -111,7 +123,7 @@ impl Table {
     pub fn field_types(&self, time_range: TimeSpan) -> Vec<(String, FieldType)> {
         let inner = self.read();
         let mut types: Vec<_> = inner
-            .columns_within(time_range)
+            .columns_within(time_range, FieldSelection::All)
             .into_iter()
             .map(|column| (column.name.clone(), inner.read_type(column)))
             .collect();
@@ -130,7 +142,7 @@ impl Table {
     /// [`Engine::fields_in`](crate::Engine::fields_in), whose types are exact.
     #[must_use]
     pub fn fields_in(&self, time_range: TimeSpan) -> Vec<(String, FieldType)> {
-        self.read().fields_in(time_range)
+        self.read().fields_in(time_range, FieldSelection::All)
     }
 
     /// The starts of all shard groups of the given duration that may contain points, in nanoseconds.

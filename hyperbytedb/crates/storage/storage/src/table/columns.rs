@@ -3,7 +3,7 @@
 //! The column of a dropped field remains, since files and the memtable may still hold its hidden values. Until it is
 //! written again, it is not listed and its type is ignored.
 
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 
 use points::{FieldType, TimeSpan};
@@ -18,7 +18,49 @@ use crate::table::TableInner;
 use crate::table::column_list::ColumnList;
 use crate::table::tombstone::DatabaseTombstone;
 
+/// Up to this many columns are sought in a file one by one. That is quicker than to hash the names of all of its columns.
+const MAX_SOUGHT_COLUMNS: usize = 8;
+
+/// The fields of a table that a listing is about.
+#[derive(Debug, Clone, Copy)]
+pub enum FieldSelection<'a> {
+    All,
+    /// Those of these names that are fields.
+    Named(&'a BTreeSet<&'a str>),
+}
+
 impl TableInner {
+    /// The selected fields with their columns, in any order.
+    fn selected_fields(&self, selection: FieldSelection<'_>) -> Vec<(&String, &Vec<ColumnId>)> {
+        match selection {
+            FieldSelection::All => self.columns_by_field.iter().collect(),
+            FieldSelection::Named(names) => names
+                .iter()
+                .filter_map(|name| self.columns_by_field.get_key_value(*name))
+                .collect(),
+        }
+    }
+
+    /// The columns of the selected fields.
+    fn selected_columns(&self, selection: FieldSelection<'_>) -> Vec<ColumnId> {
+        match selection {
+            FieldSelection::All => (0..)
+                .take(self.columns.len())
+                .filter(|id| !self.dropped_columns.contains(id))
+                .collect(),
+            FieldSelection::Named(names) => names
+                .iter()
+                .flat_map(|name| self.field_columns(name))
+                .copied()
+                .collect(),
+        }
+    }
+
+    #[must_use]
+    pub fn has_fields(&self) -> bool {
+        !self.columns_by_field.is_empty()
+    }
+
     /// The columns of a field, one for each type in which it was written.
     #[must_use]
     pub fn field_columns(&self, field: &str) -> &[ColumnId] {
@@ -234,13 +276,13 @@ impl TableInner {
         (columns, multi_type)
     }
 
-    /// All fields, each with the type in which it is read. If a field has several types, the precedence is float,
-    /// integer, unsigned, string, boolean. InfluxDB resolves types across shards in the same way.
+    /// The selected fields, each with the type in which it is read. If a field has several types, the precedence is
+    /// float, integer, unsigned, string, boolean. InfluxDB resolves types across shards in the same way.
     #[must_use]
-    pub fn resolved_fields(&self) -> Vec<(String, FieldType)> {
+    pub fn resolved_fields(&self, selection: FieldSelection<'_>) -> Vec<(String, FieldType)> {
         let mut fields: Vec<(String, FieldType)> = self
-            .columns_by_field
-            .iter()
+            .selected_fields(selection)
+            .into_iter()
             .filter_map(|(name, ids)| {
                 let types = ids
                     .iter()
@@ -265,6 +307,10 @@ impl TableInner {
     /// The additional types of multi-type fields: all but the type in which each is read.
     #[must_use]
     pub fn other_types(&self) -> Vec<(String, FieldType)> {
+        if !self.has_changing_types() {
+            return Vec::new();
+        }
+
         let multi_type_fields = self
             .columns_by_field
             .iter()
@@ -316,9 +362,13 @@ impl TableInner {
 
     /// The fields that may have a value in a time range (both ends included), sorted, with the types in which they are read.
     #[must_use]
-    pub fn fields_in(&self, time_range: TimeSpan) -> Vec<(String, FieldType)> {
+    pub fn fields_in(
+        &self,
+        time_range: TimeSpan,
+        selection: FieldSelection<'_>,
+    ) -> Vec<(String, FieldType)> {
         let mut fields: BTreeMap<String, FieldType> = BTreeMap::new();
-        for column in self.columns_within(time_range) {
+        for column in self.columns_within(time_range, selection) {
             let read_type = self.read_type(column);
             let resolved = fields.entry(column.name.clone()).or_insert(read_type);
             *resolved = (*resolved).min(read_type);
@@ -326,39 +376,68 @@ impl TableInner {
         fields.into_iter().collect()
     }
 
-    /// The columns that may have a value in a time range (both ends included).
+    /// The columns of the selected fields that may have a value in a time range (both ends included).
     #[must_use]
-    pub fn columns_within(&self, time_range: TimeSpan) -> Vec<&ColumnDef> {
-        let live = (0..).zip(self.columns.iter());
-        let live = live.filter(|(id, _)| !self.dropped_columns.contains(id));
-        let names = live.clone().map(|(_, column)| column.physical.as_str());
-        let mut not_in_files: HashSet<&str> = names.collect();
+    pub fn columns_within(
+        &self,
+        time_range: TimeSpan,
+        selection: FieldSelection<'_>,
+    ) -> Vec<&ColumnDef> {
+        let ids = self.selected_columns(selection);
+        let definition = |id: &ColumnId| &self.columns[*id as usize];
+
+        let mut not_in_files: HashSet<&str> = ids
+            .iter()
+            .map(|id| definition(id).physical.as_str())
+            .collect();
         for file in &self.files {
             // The first of a year's files usually has all columns.
             let has_found_all = self.tombstones.any_visible_part(file, time_range, |part| {
-                if !file.has_rows(part) {
-                    return false;
-                }
-
-                for column in &file.columns {
-                    if file.column_spans_overlap(&column.physical, part)
-                        && !self
-                            .tombstones
-                            .is_field_dropped(&column.name, file.versions())
-                    {
-                        not_in_files.remove(column.physical.as_str());
-                    }
-                }
+                self.remove_columns_with_values(&mut not_in_files, file, part);
                 not_in_files.is_empty()
             });
             if has_found_all {
                 break;
             }
         }
-        let overlapping = live.filter(|(id, column)| {
-            !not_in_files.contains(column.physical.as_str())
-                || self.has_values_in_memory(*id, time_range)
-        });
-        overlapping.map(|(_, column)| column).collect()
+
+        ids.iter()
+            .filter(|id| {
+                !not_in_files.contains(definition(id).physical.as_str())
+                    || self.has_values_in_memory(**id, time_range)
+            })
+            .map(definition)
+            .collect()
+    }
+
+    /// Removes the physical names of the columns in which a file may have a value within `time`.
+    fn remove_columns_with_values(
+        &self,
+        names: &mut HashSet<&str>,
+        file: &FileHandle,
+        time: TimeSpan,
+    ) {
+        if !file.has_rows(time) {
+            return;
+        }
+
+        let has_values = |column: &ColumnDef| {
+            file.column_spans_overlap(&column.physical, time)
+                && !self
+                    .tombstones
+                    .is_field_dropped(&column.name, file.versions())
+        };
+        if names.len() <= MAX_SOUGHT_COLUMNS {
+            names.retain(|name| {
+                !file
+                    .columns
+                    .iter()
+                    .any(|column| column.physical == *name && has_values(column))
+            });
+        } else {
+            for column in file.columns.iter().filter(|column| has_values(column)) {
+                names.remove(column.physical.as_str());
+            }
+        }
     }
 }

@@ -11,6 +11,7 @@ use points::{FieldType, TimeSpan};
 
 use crate::catalog::database::shard_group;
 use crate::table::TableInner;
+use crate::table::columns::FieldSelection;
 
 /// The time ranges whose values decide the fields and types of a read.
 #[derive(Debug, Clone, Copy)]
@@ -57,9 +58,13 @@ impl TypeScope {
 impl TableInner {
     /// The fields that may have a value in a time range, each with all its types there.
     #[must_use]
-    pub fn types_in(&self, time: TimeSpan) -> BTreeMap<&str, BTreeSet<FieldType>> {
+    pub fn types_in(
+        &self,
+        time: TimeSpan,
+        selection: FieldSelection<'_>,
+    ) -> BTreeMap<&str, BTreeSet<FieldType>> {
         let mut fields: BTreeMap<&str, BTreeSet<FieldType>> = BTreeMap::new();
-        for column in self.columns_within(time) {
+        for column in self.columns_within(time, selection) {
             fields
                 .entry(&column.name)
                 .or_default()
@@ -71,15 +76,27 @@ impl TableInner {
     /// Returns true if a field may have values of several types in a time range.
     #[must_use]
     pub fn has_several_types_in(&self, time: TimeSpan) -> bool {
-        self.has_changing_types() && self.types_in(time).values().any(|types| types.len() > 1)
+        self.has_changing_types()
+            && self
+                .types_in(time, FieldSelection::All)
+                .values()
+                .any(|types| types.len() > 1)
     }
 
     /// The fields of a read, sorted, each with the type in which it is read.
     #[must_use]
-    pub fn fields_for_read(&self, scope: &TypeScope) -> Vec<(String, FieldType)> {
+    pub fn fields_for_read(
+        &self,
+        scope: &TypeScope,
+        selection: FieldSelection<'_>,
+    ) -> Vec<(String, FieldType)> {
         // Most reads find one type for each field, and need neither of these.
-        let own = LazyCell::new(|| self.types_in(scope.partitions));
-        let outer = LazyCell::new(|| scope.outer_groups.map(|group| self.types_in(group)));
+        let own = LazyCell::new(|| self.types_in(scope.partitions, selection));
+        let outer = LazyCell::new(|| {
+            scope
+                .outer_groups
+                .map(|group| self.types_in(group, selection))
+        });
 
         let unexpired_type = |name: &str| {
             let in_outer_groups = outer.iter().filter_map(|group| group.get(name));
@@ -93,7 +110,7 @@ impl TableInner {
                 .copied()
         };
 
-        self.types_in(scope.groups)
+        self.types_in(scope.groups, selection)
             .into_iter()
             .filter_map(|(name, types)| {
                 let first = *types.first()?;

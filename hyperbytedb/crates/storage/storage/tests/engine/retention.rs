@@ -416,8 +416,14 @@ fn expired_values_give_their_type_only_to_readers_that_still_see_them() {
     let table = engine
         .with_schema(|schema| schema.table(&name).cloned())
         .unwrap();
-    let query_type = || engine.fields_in(&table, TimeSpan::ALL).unwrap()[0].1;
-    let roll_up_type = || engine.fields_with_expired(&table, TimeSpan::ALL).unwrap()[0].1;
+    let all = storage::FieldSelection::All;
+    let query_type = || engine.fields_in(&table, TimeSpan::ALL, all).unwrap()[0].1;
+    let roll_up_type = || {
+        engine
+            .fields_with_expired(&table, TimeSpan::ALL, all)
+            .unwrap()[0]
+            .1
+    };
     assert_eq!(query_type(), FieldType::Float);
 
     node.advance(2 * HOUR);

@@ -3,6 +3,7 @@
 mod costs;
 mod live_table;
 mod model;
+mod named_fields;
 mod questions;
 mod reductions;
 
