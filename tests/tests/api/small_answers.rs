@@ -12,7 +12,11 @@ fn node_with_meters() -> (Sandbox, Node) {
     let sandbox = Sandbox::new();
     let node = sandbox.start();
     node.client().run("CREATE DATABASE db");
+    write_meters(node.client());
+    (sandbox, node)
+}
 
+fn write_meters(client: &Client) {
     let line = |row: u64| {
         let meter = row % METERS;
         let site = meter / 4;
@@ -25,9 +29,7 @@ fn node_with_meters() -> (Sandbox, Node) {
         let time = row * 3_000_000_000;
         format!("power,meter=m{meter},site=s{site} watts={row}.5,state=\"{state}\"{early} {time}\n")
     };
-    node.client()
-        .write("db", &(0..ROWS).map(line).collect::<String>());
-    (sandbox, node)
+    client.write("db", &(0..ROWS).map(line).collect::<String>());
 }
 
 fn rows_read(client: &Client, statement: &str) -> u64 {
@@ -71,6 +73,47 @@ fn newest_and_oldest_matching_rows_are_found_from_their_end() {
             let rows = rows_read(client, statement);
             assert!(
                 (1..=max_rows).contains(&rows),
+                "{statement}: {rows} rows from {source}"
+            );
+        }
+        client.flush();
+    }
+}
+
+#[test]
+fn ends_of_series_that_were_sent_twice_are_found_without_merging_the_rest() {
+    let sandbox = Sandbox::new().with("compaction", "enabled", "false");
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE db");
+    write_meters(client);
+    client.flush();
+
+    let cases = [
+        ("SELECT last(watts) FROM power GROUP BY meter", 1_000),
+        ("SELECT first(watts), state FROM power", 1_000),
+        ("SELECT * FROM power ORDER BY time DESC LIMIT 10", 1_000),
+        ("SELECT * FROM power WHERE meter = 'm1' LIMIT 10", 1_000),
+        ("SELECT last(watts) FROM power WHERE state = 'alarm'", 1_000),
+        (
+            "SELECT watts FROM power ORDER BY time DESC LIMIT 1500",
+            4_000,
+        ),
+        ("SELECT last(watts) FROM power WHERE state = 'off'", ROWS),
+    ];
+    let answers = cases.map(|(statement, _)| client.query("db", statement));
+    write_meters(client);
+
+    for source in ["memory", "files"] {
+        for ((statement, max_rows), answer) in cases.iter().zip(&answers) {
+            assert_eq!(
+                client.query("db", statement),
+                *answer,
+                "{statement} from {source}"
+            );
+            let rows = rows_read(client, statement);
+            assert!(
+                (1..=*max_rows).contains(&rows),
                 "{statement}: {rows} rows from {source}"
             );
         }

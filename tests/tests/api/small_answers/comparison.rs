@@ -295,12 +295,13 @@ fn selectors_over_series_of_many_pages_match_statements_that_read_everything() {
 #[test]
 fn selectors_limits_and_pages_match_statements_that_read_everything() {
     type Change = fn(&Client, &mut SeededRng);
-    let changes: [(&str, Change); 5] = [
+    let changes: [(&str, Change); 6] = [
         ("the first write", write_history),
         ("the first flush", |client, _| client.flush()),
         ("late points", write_late_points),
         ("the second flush", |client, _| client.flush()),
         ("deletes", delete_points),
+        ("a repeated import", write_history),
     ];
 
     for seed in seeds_from_env("READ_SEEDS", 2) {

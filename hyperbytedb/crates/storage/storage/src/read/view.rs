@@ -173,14 +173,7 @@ impl ReadView {
             }
             low = low.min(shared.first);
             high = high.max(shared.last);
-            let length = |span: TimeSpan| span.last.abs_diff(span.first) as f64;
-            // A source whose rows all have the same time has no length.
-            let fraction = if shared == source {
-                1.0
-            } else {
-                length(shared) / length(source)
-            };
-            rows += (count as f64 * fraction.clamp(0.0, 1.0)) as u64 + 1;
+            rows += rows_within(count, source, shared) + 1;
         }
         ((low <= high).then_some(TimeSpan::new(low, high)), rows)
     }
@@ -443,6 +436,26 @@ impl ReadView {
         file_rows.sum::<u64>() + self.estimate_memory_rows(slice)
     }
 
+    /// The number of the selected series' rows within a slice, if each source has its rows spread evenly over its time
+    /// and its series. [`ReadView::estimate_slice_rows`] counts whole files instead.
+    #[must_use]
+    pub fn prorate_slice_rows(&self, slice: TimeSpan) -> u64 {
+        let in_files = self.files_within(slice).map(|file| {
+            let source = file.time_span();
+            rows_within(
+                self.estimate_file_rows(file),
+                source,
+                source.intersect(slice),
+            )
+        });
+        let in_runs = self.runs_within(slice).map(|run| {
+            let series = run.max_series_count().max(1);
+            let selected = self.selection().map_or(series, SeriesSet::len).min(series);
+            prorated_rows(run, slice) * selected / series
+        });
+        in_files.chain(in_runs).sum()
+    }
+
     /// The approximate number of the selected series' rows in a file, at any time.
     #[must_use]
     pub fn estimate_file_rows(&self, file: &FileEntry) -> u64 {
@@ -511,6 +524,17 @@ impl ReadView {
     pub fn local_path(&self, file: &FileEntry) -> std::path::PathBuf {
         self.data_files.local_path(file)
     }
+}
+
+/// How many of a source's `rows` lie in `part` of its time range, assuming that they are spread evenly.
+fn rows_within(rows: u64, source: TimeSpan, part: TimeSpan) -> u64 {
+    // A source whose rows all have the same time has no length.
+    if part == source {
+        return rows;
+    }
+
+    let length = |span: TimeSpan| span.last.abs_diff(span.first) as f64;
+    (rows as f64 * (length(part) / length(source)).clamp(0.0, 1.0)) as u64
 }
 
 /// The approximate number of rows of a run within a slice of time, assuming that they are spread evenly over its spans.

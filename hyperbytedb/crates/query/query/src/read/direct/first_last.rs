@@ -3,6 +3,7 @@
 
 mod found;
 mod search;
+mod slices;
 
 use std::borrow::Cow;
 use std::ops::Range;
@@ -13,6 +14,7 @@ use storage::{ColumnValues, FileHandle, ReadView, Rows, SortedRun, TimeSpan};
 
 use self::found::{FoundValues, SettledValues};
 use self::search::ValueSearch;
+use self::slices::growing_slices;
 use super::units::{ScanUnit, ScanUnits, map_units};
 use crate::context::QueryContext;
 use crate::error::QueryError;
@@ -188,7 +190,7 @@ pub fn sources_by_priority(view: &ReadView, end: SeriesEnd) -> Vec<(i64, RowSour
             sources.push((priority, RowSource::Run(run.clone())));
         }
     }
-    for slice in view.merge_slices() {
+    for slice in growing_slices(view, end) {
         let closest_time = match end {
             SeriesEnd::First => slice.first,
             SeriesEnd::Last => slice.last,
@@ -230,6 +232,7 @@ pub fn unit_cost(view: &ReadView, unit: &ScanUnit) -> u64 {
         ScanUnit::Merge(unit) => unit.rows,
         // Rows in memory need no decoding.
         ScanUnit::Run(unit) => unit.ranges.len() as u64,
+        // Whole files count, since most of their rows may lie in a short slice.
         ScanUnit::Slice(slice) => view.estimate_slice_rows(*slice),
     }
 }

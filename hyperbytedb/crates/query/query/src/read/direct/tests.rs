@@ -11,10 +11,11 @@ use test_support::random::{SeededRng, seeds_from_env};
 
 use self::live_table::{LiveTable, Shape};
 use self::model::{END, Host, host_name, signal_field};
-use self::questions::Question;
+use self::questions::{Output, Question};
+use super::first_last::{RowSource, sources_by_priority};
 use super::units::{ScanUnit, ScanUnits};
 use super::winners::Contest;
-use crate::scan::{AggregateCall, AggregateFunction, Scan, ScanOutput, TimeSpan};
+use crate::scan::{AggregateCall, AggregateFunction, Scan, ScanOutput, SeriesEnd, TimeSpan};
 
 /// How many scans took each of the paths that the model is meant to cover.
 #[derive(Debug, Default)]
@@ -103,6 +104,61 @@ fn scans_of_many_sparse_fields_match_a_model_after_late_points_deletes_and_casts
     let coverage = run_model(Shape::Vehicles, 2, 12);
     assert!(coverage.split > 0, "{coverage:?}");
     assert!(coverage.merged_in_pieces > 0, "{coverage:?}");
+}
+
+/// Returns true if the search from an end gets smaller slices than other reads do.
+fn has_cut_slices(units: &ScanUnits) -> bool {
+    units.lists.iter().any(|list| {
+        let sources = sources_by_priority(&list.view, SeriesEnd::Last);
+        let slices = sources
+            .iter()
+            .filter(|(_, source)| matches!(source, RowSource::Slice(_)));
+        slices.count() > list.view.merge_slices().len()
+    })
+}
+
+#[test]
+fn ends_of_series_match_a_model_after_repeated_imports() {
+    use AggregateFunction::{First, Last};
+
+    let mut cut_count = 0;
+    for seed in seeds_from_env("READ_SEEDS", 2) {
+        let rng = &mut SeededRng::new(seed);
+        let shape = [Shape::Meters, Shape::Logs][seed as usize % 2];
+        let mut table = LiveTable::new(shape, rng);
+        for round in 0..8 {
+            let change = if round % 4 == 0 {
+                table.repeat_import(rng)
+            } else {
+                table.change_at_random(rng)
+            };
+            if table.model.0.is_empty() {
+                continue;
+            }
+
+            let limit = Some([1, 5, 400][rng.below(3)]);
+            for output in [
+                Output::Aggregates(vec![First], None),
+                Output::Aggregates(vec![Last], None),
+                Output::Rows(limit, false),
+                Output::Rows(limit, true),
+            ] {
+                let question = Question {
+                    output,
+                    ..Question::random(shape, rng)
+                };
+                question.check(
+                    &table,
+                    &format!("TEST_SEED={seed}, after {change}: {question:?}"),
+                );
+
+                let units = table.units(&question.scan(&table));
+                let searches = units.end().is_some() || units.limit_scan().is_some();
+                cut_count += usize::from(searches && has_cut_slices(&units));
+            }
+        }
+    }
+    assert!(cut_count > 0);
 }
 
 #[test]

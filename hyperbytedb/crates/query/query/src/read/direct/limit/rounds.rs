@@ -368,7 +368,7 @@ impl<'a, 'g> RowSearch<'a, 'g> {
             ScanUnit::File(part) => part.rows,
             ScanUnit::Run(part) => part.rows,
             ScanUnit::Merge(part) => part.rows,
-            ScanUnit::Slice(slice) => self.view.estimate_slice_rows(*slice),
+            ScanUnit::Slice(slice) => self.view.prorate_slice_rows(*slice),
         };
         units.into_iter().map(rows).sum()
     }

@@ -65,6 +65,14 @@ impl Shape {
         }
     }
 
+    fn first_points(self) -> impl Iterator<Item = (Host, i64)> {
+        (0..self.hosts()).flat_map(move |host| {
+            self.first_times(host)
+                .into_iter()
+                .map(move |time| (host, time))
+        })
+    }
+
     fn first_times(self, host: Host) -> Vec<i64> {
         let step = match self {
             Shape::Logs | Shape::Vehicles => STEP / 4,
@@ -134,13 +142,7 @@ impl LiveTable {
             next_time: END,
             _directory: directory,
         };
-        let times = |host| {
-            shape
-                .first_times(host)
-                .into_iter()
-                .map(move |time| (host, time))
-        };
-        table.write((0..shape.hosts()).flat_map(times), rng);
+        table.write(shape.first_points(), rng);
         table.compact();
         table
     }
@@ -245,6 +247,17 @@ impl LiveTable {
                 "a compaction"
             }
         }
+    }
+
+    /// Writes the first points again, with other values. Returns what it has done.
+    pub fn repeat_import(&mut self, rng: &mut SeededRng) -> &'static str {
+        self.write(self.shape.first_points(), rng);
+        if rng.below(2) == 0 {
+            return "a repeated import";
+        }
+
+        self.engine.flush().unwrap();
+        "a repeated import and a flush"
     }
 
     fn next_time(&mut self) -> i64 {
