@@ -35,4 +35,5 @@ mod system_names;
 mod tag_listings;
 mod udp;
 mod unix_socket;
+mod wide_aggregates;
 mod zone_rules;

@@ -5,6 +5,7 @@
 
 mod accumulate;
 mod aggregates;
+mod column_groups;
 mod counts;
 mod distribution;
 mod entries;

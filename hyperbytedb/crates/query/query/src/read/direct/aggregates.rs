@@ -37,6 +37,8 @@ struct PartialAggregate {
     accumulators: Vec<Box<dyn Accumulator>>,
     /// The index of each call's field in the layout.
     fields: Arc<[Option<usize>]>,
+    /// The number of accumulators that may get values.
+    active_calls: usize,
     /// The memory of the retained values when they were last counted, in bytes.
     value_bytes: usize,
     memory: Reservation,
@@ -192,6 +194,7 @@ impl AggregatePlan<'_> {
             ),
             accumulators: self.calls.iter().map(self.new_accumulator).collect(),
             fields: self.fields.clone(),
+            active_calls: self.calls.len(),
             value_bytes: 0,
             memory: Reservation::new(context),
         }
@@ -248,6 +251,7 @@ impl AggregatePlan<'_> {
         let state = Mutex::new((total, 0_usize, BTreeMap::new()));
         map_units(&tasks, units.threads, context, |(index, task)| {
             let mut partial = new_partial();
+            partial.active_calls = task.count_calls(&partial.fields, &units.layout);
             self.run_task(&mut partial, task, units, context)?;
             partial.slots.close();
             partial.reserve()?;
@@ -322,6 +326,7 @@ impl AggregatePlan<'_> {
                 .map(|factory| factory())
                 .collect(),
             fields: fields.clone(),
+            active_calls: fields.len(),
             value_bytes: 0,
             memory: Reservation::new(context),
         };
@@ -387,7 +392,7 @@ impl PartialAggregate {
 
     /// As [`PartialAggregate::reserve`], but does not count the values again, which may visit every slot.
     fn reserve_slots(&mut self) -> Result<(), QueryError> {
-        let slot_bytes = self.slots.keys().len() * self.accumulators.len() * SLOT_BYTES;
+        let slot_bytes = self.slots.keys().len() * self.active_calls * SLOT_BYTES;
         self.memory.track(slot_bytes + self.value_bytes)
     }
 

@@ -12,6 +12,7 @@ use test_support::random::{SeededRng, seeds_from_env};
 use self::live_table::{LiveTable, Shape};
 use self::model::{END, Host, host_name, signal_field};
 use self::questions::{Output, Question};
+use super::column_groups::is_read_in_groups;
 use super::first_last::{RowSource, sources_by_priority};
 use super::units::{ScanUnit, ScanUnits};
 use super::winners::Contest;
@@ -25,6 +26,7 @@ struct Coverage {
     narrowed: usize,
     streamed: usize,
     merged_in_pieces: usize,
+    grouped: usize,
 }
 
 /// Returns true if some rows are too large to be merged at once.
@@ -34,6 +36,12 @@ fn merges_in_pieces(table: &LiveTable, units: &ScanUnits) -> bool {
         .unwrap();
     let is_long = |unit: &ScanUnit| matches!(unit, ScanUnit::Merge(part) if part.rows > max_rows);
     units.all().into_iter().any(|(_, unit)| is_long(unit))
+}
+
+fn reads_column_groups(units: &ScanUnits) -> bool {
+    units.lists.iter().any(|list| {
+        list.units.iter().any(|unit| matches!(unit, ScanUnit::File(part) if is_read_in_groups(part, &list.column_groups)))
+    })
 }
 
 /// Changes a table at random, and compares the answers to random scans with a model after each change.
@@ -61,6 +69,7 @@ fn run_model(shape: Shape, default_seeds: u64, changes: usize) -> Coverage {
                 coverage.split += usize::from(units.view.split_by_merging().is_some());
                 coverage.narrowed += usize::from(units.series.len() < units.view.series().len());
                 coverage.merged_in_pieces += usize::from(merges_in_pieces(&table, &units));
+                coverage.grouped += usize::from(reads_column_groups(&units));
                 coverage.streamed += units
                     .lists
                     .iter()
@@ -104,6 +113,13 @@ fn scans_of_many_sparse_fields_match_a_model_after_late_points_deletes_and_casts
     let coverage = run_model(Shape::Vehicles, 2, 12);
     assert!(coverage.split > 0, "{coverage:?}");
     assert!(coverage.merged_in_pieces > 0, "{coverage:?}");
+}
+
+#[test]
+fn scans_of_many_dense_fields_match_a_model_after_late_points_deletes_and_casts() {
+    let coverage = run_model(Shape::Controllers, 2, 8);
+    assert!(coverage.grouped > 0, "{coverage:?}");
+    assert!(coverage.split > 0, "{coverage:?}");
 }
 
 /// Returns true if the search from an end gets smaller slices than other reads do.

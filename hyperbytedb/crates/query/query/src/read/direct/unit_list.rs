@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use storage::{DuplicateCheck, FileSection, ReadPlan, ReadView};
 
+use super::column_groups::{ColumnGroup, GROUPED_UNIT_ROWS};
 use super::units::ScanUnit;
 use crate::context::QueryContext;
 use crate::error::QueryError;
@@ -44,6 +45,8 @@ pub struct UnitList {
     pub streamed: Vec<FileSection>,
     /// The approximate number of rows in both.
     pub rows: u64,
+    /// Unless this is empty, an aggregate reads each unit of a file once for each group.
+    pub column_groups: Vec<ColumnGroup>,
 }
 
 impl UnitList {
@@ -54,19 +57,30 @@ impl UnitList {
             units: Vec::new(),
             streamed: Vec::new(),
             rows: 0,
+            column_groups: Vec::new(),
         }
     }
 
     /// Lists units of about `max_rows` rows each. If `stream_threads` is given, the files with many series are divided
-    /// among that many threads instead.
+    /// among that many threads instead. With `column_groups`, the units of files are larger.
     pub fn new(
         view: &Arc<ReadView>,
         plan: ReadPlan,
         max_rows: u64,
         stream_threads: Option<usize>,
+        column_groups: Vec<ColumnGroup>,
     ) -> Result<Self, QueryError> {
-        let mut list = Self::on_demand(view.clone());
-        list.rows = plan.run_rows;
+        let max_file_rows = if column_groups.is_empty() {
+            max_rows
+        } else {
+            GROUPED_UNIT_ROWS
+        };
+        let mut list = Self {
+            rows: plan.run_rows,
+            column_groups,
+            ..Self::on_demand(view.clone())
+        };
+
         let all_rows: u64 = plan.files.iter().map(|file| file.rows).sum();
         for file in &plan.files {
             if let Some(threads) = stream_threads
@@ -78,7 +92,7 @@ impl UnitList {
                 list.rows += view.estimate_file_rows(file);
                 continue;
             }
-            for part in view.file_parts(file, max_rows)? {
+            for part in view.file_parts(file, max_file_rows)? {
                 list.push(part.rows, ScanUnit::File(part));
             }
         }

@@ -12,6 +12,7 @@ use storage::{
     SummaryPart, TimeSpan,
 };
 
+use super::column_groups::plan_groups;
 use super::counts;
 use super::filter::{RowFilter, set_indices};
 use super::first_last::{self, required_end};
@@ -65,8 +66,8 @@ pub struct ScanUnits {
     limit_scan: Option<LimitScan>,
     /// The part of the filter that the selection of series does not cover.
     filter: Option<RowFilter>,
-    /// Aggregates take sparse columns as they are. Other scans may make them dense.
-    keeps_sparse_columns: bool,
+    /// Only aggregates take sparse columns as they are, and can read columns in groups.
+    is_aggregate: bool,
 }
 
 impl ScanUnits {
@@ -188,7 +189,7 @@ impl ScanUnits {
             end,
             limit_scan,
             filter,
-            keeps_sparse_columns: matches!(scan.output, ScanOutput::Aggregates { .. }),
+            is_aggregate: matches!(scan.output, ScanOutput::Aggregates { .. }),
         };
         Ok((units, views))
     }
@@ -235,14 +236,25 @@ impl ScanUnits {
                 view.separate_read_plan(),
                 COUNT_UNIT_ROWS,
                 stream_threads,
+                Vec::new(),
             );
         }
 
-        let list_of = |rows: u64| UnitList::new(&view, view.read_plan(rows)?, rows, stream_threads);
-        let list = list_of(self.unit_rows(&view)?)?;
+        let list_of = |rows: u64, groups| {
+            UnitList::new(&view, view.read_plan(rows)?, rows, stream_threads, groups)
+        };
+        let groups = if self.is_aggregate && self.filter.is_none() {
+            plan_groups(&self.layout, &view)?
+        } else {
+            Vec::new()
+        };
+        let list = list_of(self.unit_rows(&view)?, groups)?;
+
+        // Threads can share the groups of one unit.
         let threads = thread_count(list.rows, &self.layout, max_threads);
-        if threads > 1 && list.units.len() + list.streamed.len() < threads {
-            return list_of(list.rows.div_ceil(threads as u64));
+        let has_idle_threads = threads > 1 && list.units.len() + list.streamed.len() < threads;
+        if has_idle_threads && list.column_groups.is_empty() {
+            return list_of(list.rows.div_ceil(threads as u64), Vec::new());
         }
         Ok(list)
     }
@@ -253,7 +265,7 @@ impl ScanUnits {
     /// When a file is missing or corrupt.
     pub fn unit_rows(&self, view: &ReadView) -> Result<u64, QueryError> {
         let mut fields = self.layout.fields.len();
-        if self.keeps_sparse_columns {
+        if self.is_aggregate {
             fields = view.typical_row_fields(fields)?;
         }
         Ok(rows_per_unit(fields))
@@ -269,7 +281,7 @@ impl ScanUnits {
         time: TimeSpan,
         columns: &[ColumnId],
     ) -> Result<u64, QueryError> {
-        if !self.keeps_sparse_columns {
+        if !self.is_aggregate {
             return Ok(view.row_bytes(time, columns)?);
         }
 

@@ -2,18 +2,21 @@
 
 use std::ops::Range;
 
-use storage::{FileSection, ReadView, Rows, SeriesId, SummaryPart, long_work};
+use storage::{FilePart, FileSection, ReadView, Rows, SeriesId, SummaryPart, long_work};
 
 use super::sparse::{self, BucketRows, count_leading};
 use super::{AggregatePlan, PartialAggregate};
 use crate::context::QueryContext;
 use crate::error::QueryError;
 use crate::read::direct::accumulate::{Accumulator, from_counts};
+use crate::read::direct::column_groups::{ColumnGroup, is_read_in_groups};
 use crate::read::direct::counts::{self, KnownCounts};
 use crate::read::direct::entries::Entries;
 use crate::read::direct::groups::NO_GROUP;
+use crate::read::direct::unit_list::UnitList;
 use crate::read::direct::units::{ScanUnit, ScanUnits};
 use crate::read::field::present_field_values;
+use crate::read::layout::ColumnLayout;
 
 /// The bytes charged to the scan budget for the series and time of each in-memory row.
 const ROW_BYTES: u64 = 12;
@@ -22,21 +25,49 @@ const VALUE_BYTES: u64 = 8;
 /// What a thread aggregates in one step.
 pub enum Task<'a> {
     Rows(&'a ReadView, &'a ScanUnit),
+    Columns(&'a ReadView, &'a FilePart, &'a ColumnGroup),
     Section(&'a ReadView, &'a FileSection),
     Summary(&'a SummaryPart),
+}
+
+impl Task<'_> {
+    /// The number of calls to which the task may add values. `fields` has the index of each call's field in the layout.
+    pub fn count_calls(&self, fields: &[Option<usize>], layout: &ColumnLayout) -> usize {
+        let Task::Columns(_, _, group) = self else {
+            return fields.len();
+        };
+        fields
+            .iter()
+            .flatten()
+            .filter(|index| group.has_field(&layout.fields[**index]))
+            .count()
+    }
 }
 
 /// Lists rows before summaries: a gap may take much longer than a summary, and should not be left for the end. Sections
 /// take longer still but come last, or the results of all later tasks would pile up while they wait to be merged.
 pub fn list_tasks(units: &ScanUnits) -> Vec<Task<'_>> {
-    let rows = units.all().into_iter();
-    let rows = rows.map(|(view, unit)| Task::Rows(view, unit));
+    let rows = units.lists.iter().flat_map(unit_tasks);
     let sections = units
         .lists
         .iter()
         .flat_map(|list| (list.streamed.iter()).map(|section| Task::Section(&list.view, section)));
     let summaries = units.summaries.iter().map(Task::Summary);
     rows.chain(summaries).chain(sections).collect()
+}
+
+fn unit_tasks(list: &UnitList) -> Vec<Task<'_>> {
+    let mut tasks = Vec::with_capacity(list.units.len());
+    for unit in &list.units {
+        match unit {
+            ScanUnit::File(part) if is_read_in_groups(part, &list.column_groups) => {
+                let groups = list.column_groups.iter();
+                tasks.extend(groups.map(|group| Task::Columns(&list.view, part, group)));
+            }
+            _ => tasks.push(Task::Rows(&list.view, unit)),
+        }
+    }
+    tasks
 }
 
 impl AggregatePlan<'_> {
@@ -49,6 +80,13 @@ impl AggregatePlan<'_> {
     ) -> Result<(), QueryError> {
         match task {
             Task::Rows(view, unit) => self.aggregate_unit(partial, view, unit, units, context),
+            Task::Columns(view, part, group) => {
+                units.visit_columns(view, part, group, context, &mut |rows| {
+                    self.aggregate_rows(partial, rows, rows.by_series(), units)?;
+                    // A unit is too large to retain its values without a reservation.
+                    partial.reserve()
+                })
+            }
             Task::Section(view, section) => {
                 self.aggregate_section(partial, view, section, units, context)
             }

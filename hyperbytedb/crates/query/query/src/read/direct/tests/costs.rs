@@ -196,6 +196,44 @@ fn pieces_of_an_aggregate_stay_small_where_rows_have_all_of_the_sparse_fields() 
     assert!(allowed_bytes.contains(&in_files), "{in_files}");
 }
 
+#[test]
+fn aggregate_of_many_dense_fields_reads_each_page_once_unless_its_pieces_must_be_smaller() {
+    let rng = &mut SeededRng::new(1);
+    let mut table = LiveTable::new(Shape::Controllers, rng);
+    let day = TimeSpan::new(END + DAY, END + 2 * DAY - 1);
+    table.write(
+        (0..4_400_u64).map(|row| (row % 10, day.first + row.cast_signed())),
+        rng,
+    );
+    table.compact();
+    let question = Question {
+        time: day,
+        ..medians()
+    };
+    let scan_with = |max_memory_bytes| {
+        let context = QueryContext {
+            max_memory_bytes,
+            ..table.context()
+        };
+        let before = table.engine.status().page_cache;
+        let batches = table.reader.scan(&question.scan(&table), &context).unwrap();
+        let batches: Vec<_> = batches.map(Result::unwrap).collect();
+        let after = table.engine.status().page_cache;
+        (
+            batches,
+            after.hits + after.misses - before.hits - before.misses,
+        )
+    };
+
+    let (whole, lookups) = scan_with(64 << 20);
+    assert_eq!(lookups, 32 + 32 + 8);
+
+    // Only the last group is small enough for one piece.
+    let (in_pieces, lookups) = scan_with(8 << 20);
+    assert_eq!(lookups, 2 * 32 + 2 * 32 + 8);
+    assert_eq!(in_pieces, whole);
+}
+
 /// No summary has medians.
 fn medians() -> Question {
     Question {

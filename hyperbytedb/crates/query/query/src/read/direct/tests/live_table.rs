@@ -1,5 +1,6 @@
 //! A table in a real storage engine, and the events that change both it and its model.
 
+use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::Arc;
 
@@ -34,6 +35,8 @@ pub enum Shape {
     Logs,
     /// Series whose points mostly have one of many fields.
     Vehicles,
+    /// Series whose points have nearly all of many fields.
+    Controllers,
 }
 
 impl Shape {
@@ -43,17 +46,23 @@ impl Shape {
             Shape::Pods => 400,
             Shape::Devices => 36_000,
             Shape::Logs => 2,
-            Shape::Vehicles => 3,
+            Shape::Vehicles | Shape::Controllers => 3,
         }
     }
 
     pub fn signals(self) -> usize {
-        if self == Shape::Vehicles { 100 } else { 0 }
+        match self {
+            Shape::Vehicles => 100,
+            Shape::Controllers => 70,
+            _ => 0,
+        }
     }
 
     pub fn seeds_variable(self) -> &'static str {
         match self {
-            Shape::Meters | Shape::Pods | Shape::Logs | Shape::Vehicles => "READ_SEEDS",
+            Shape::Meters | Shape::Pods | Shape::Logs | Shape::Vehicles | Shape::Controllers => {
+                "READ_SEEDS"
+            }
             Shape::Devices => "STREAMED_READ_SEEDS",
         }
     }
@@ -61,7 +70,7 @@ impl Shape {
     pub fn questions_per_change(self) -> usize {
         match self {
             Shape::Meters | Shape::Pods | Shape::Logs | Shape::Vehicles => 8,
-            Shape::Devices => 3,
+            Shape::Devices | Shape::Controllers => 3,
         }
     }
 
@@ -81,7 +90,7 @@ impl Shape {
         let steps = (END - START) / step;
         let host = host.cast_signed();
         let numbers = match self {
-            Shape::Meters | Shape::Logs | Shape::Vehicles => 0..steps,
+            Shape::Meters | Shape::Logs | Shape::Vehicles | Shape::Controllers => 0..steps,
             Shape::Pods => host * steps / 400..host * steps / 400 + 4,
             Shape::Devices => host % 100..host % 100 + 1,
         };
@@ -161,7 +170,7 @@ impl LiveTable {
             // Files are streamed only if listing their units would take much of the limit.
             Shape::Devices => context.max_memory_bytes = 10 << 20,
             Shape::Logs | Shape::Vehicles => context.max_memory_bytes = 8 << 20,
-            Shape::Meters | Shape::Pods => {}
+            Shape::Meters | Shape::Pods | Shape::Controllers => {}
         }
         context
     }
@@ -330,8 +339,22 @@ impl LiveTable {
             w: has_w.then(|| rng.next_u64().cast_signed() >> 30),
             s: (rng.below(4) > 0).then(|| format!("é{padding}{number}")),
             b: has_b.then(|| rng.below(2) == 0),
-            ..Fields::default()
+            signals: self.dense_signals(rng),
         }
+    }
+
+    /// Nearly all signals for a controller, and none for other shapes.
+    fn dense_signals(&self, rng: &mut SeededRng) -> BTreeMap<usize, i64> {
+        if self.shape != Shape::Controllers {
+            return BTreeMap::new();
+        }
+
+        (0..self.shape.signals())
+            .filter_map(|signal| {
+                let is_present = rng.below(50) > 0;
+                is_present.then(|| (signal, rng.below_u64(12).cast_signed() - 4))
+            })
+            .collect()
     }
 
     /// One signal is frequent everywhere, and one fills some hours of one host. Values repeat, so that selectors meet ties.

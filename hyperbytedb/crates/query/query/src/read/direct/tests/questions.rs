@@ -118,8 +118,8 @@ impl Question {
                 Output::Rows([None, Some(1), Some(5)][rng.below(3)], rng.below(2) == 0)
             }
             3 => Output::Aggregates(vec![Min, Max, First, Last], bucket),
-            4 if shape == Shape::Vehicles => Output::Aggregates(vec![Mean, Stddev], bucket),
-            5 if shape == Shape::Vehicles => {
+            4 if shape.signals() > 0 => Output::Aggregates(vec![Mean, Stddev], bucket),
+            5 if shape.signals() > 0 => {
                 let percentile = Percentile(Percent::new(70.0));
                 Output::Aggregates(vec![Median, percentile, CountDistinct, Mode], bucket)
             }
@@ -392,7 +392,7 @@ impl Question {
 
 /// Whether the time of a call's result is asked for.
 fn has_time(function: AggregateFunction, shape: Shape) -> bool {
-    shape == Shape::Vehicles && is_selector(function)
+    shape.signals() > 0 && is_selector(function)
 }
 
 /// The results for the points of one bucket.
