@@ -24,6 +24,10 @@ fn succeeded(reply: &Reply) -> bool {
     reply.status < 300 && !reply.text().contains("\"error\"")
 }
 
+fn both_rights(is_allowed: bool) -> Value {
+    json!({ "read": is_allowed, "write": is_allowed })
+}
+
 /// Finds out what a user may do by trying it.
 fn observed_session(client: &Client, user: &str) -> Value {
     // Writes to the former name of a renamed database succeed too, but that name is not a database.
@@ -40,7 +44,15 @@ fn observed_session(client: &Client, user: &str) -> Value {
         })
         .collect();
     let admin = succeeded(&run_as(client, user, "SHOW USERS"));
-    json!({ "authentication": true, "user": user, "admin": admin, "databases": databases })
+    let uses_tasks = succeeded(&send_as(client, user, "GET", "/api/v2/tasks/origins", ""));
+    json!({
+        "authentication": true,
+        "user": user,
+        "admin": admin,
+        "databases": databases,
+        "tasks": both_rights(uses_tasks),
+        "secrets": both_rights(admin),
+    })
 }
 
 #[test]
@@ -50,7 +62,14 @@ fn session_matches_real_access_after_grants_renames_and_drops() {
     let client = node.client();
     assert_eq!(
         client.get(SESSION).json(),
-        json!({ "authentication": true, "user": null, "admin": false, "databases": [] })
+        json!({
+            "authentication": true,
+            "user": null,
+            "admin": false,
+            "databases": [],
+            "tasks": both_rights(false),
+            "secrets": both_rights(false),
+        })
     );
     client.run(CREATE_ADMIN);
     for change in [
@@ -86,6 +105,8 @@ fn session_without_authentication_allows_everything() {
         "user": null,
         "admin": true,
         "databases": [{ "name": "a", "read": true, "write": true }],
+        "tasks": both_rights(true),
+        "secrets": both_rights(true),
     });
     assert_eq!(node.client().get(SESSION).json(), expected);
     let with_credentials = send_as(node.client(), "ann", "GET", SESSION, "");

@@ -2,7 +2,7 @@
 
 use hyper::StatusCode;
 use serde_json::{Value, json};
-use storage::{Action, Engine};
+use storage::{Action, Engine, ResourceType};
 
 use crate::http::common::request::HttpRequest;
 use crate::http::common::response::{HttpResponse, json};
@@ -24,11 +24,20 @@ pub fn describe(request: &HttpRequest, is_auth_enabled: bool, engine: &Engine) -
                 })
             })
             .collect();
+        let rights = |resource| {
+            json!({
+                "read": identity.can_manage(Action::Read, resource, None),
+                "write": identity.can_manage(Action::Write, resource, None),
+            })
+        };
+
         json!({
             "authentication": is_auth_enabled,
             "user": identity.name(),
             "admin": identity.is_admin(),
             "databases": databases,
+            "tasks": rights(ResourceType::Tasks),
+            "secrets": rights(ResourceType::Secrets),
         })
     });
     json(StatusCode::OK, &body)

@@ -370,7 +370,8 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         | `authentication` | Whether `auth.enabled` is on. |\n\
         | `user` | The user's name; `null` if authentication is off or no admin exists yet. |\n\
         | `admin` | Whether the caller has admin privileges. Everybody has them if authentication is off. |\n\
-        | `databases` | The databases that the caller may read or write, each with `name`, `read` and `write`. |",
+        | `databases` | The databases that the caller may read or write, each with `name`, `read` and `write`. |\n\
+        | `tasks`, `secrets` | The caller's rights on all of them, as `read` and `write`. |",
         example: r#"curl --fail "$HYPERBYTEDB_URL/api/v1/session""#,
         ..Route::new("/api/v1/session", "GET", RouteAction::Session)
     },
