@@ -18,9 +18,16 @@ interface Props {
 const sourceKey = ({ measurement, policy }: Source): string => JSON.stringify([measurement, policy])
 
 /** The measurements of a database. The selected one unfolds into its fields and tags. */
-export function SchemaTree({ database, session, state: { draft, opening, changeCount } }: Props): JSX.Element {
+export function SchemaTree({
+  database,
+  session,
+  state: { draft, opening, execution, changeCount },
+}: Props): JSX.Element {
   const [search, setSearch] = useDraft('measurement search', '')
   const [foldedKey, setFoldedKey] = useState<string>()
+  // On a narrow screen the tree is above the results, so it makes way for them until the user asks for it.
+  const [isWanted, setWanted] = useState(false)
+  const isShown = isWanted || !execution
   const loaded = useLast(
     useLoaded(
       JSON.stringify([database, search, changeCount]),
@@ -40,10 +47,18 @@ export function SchemaTree({ database, session, state: { draft, opening, changeC
   const click = (source: Source): void => {
     const isCurrent = sourceKey(source) === selectedKey && activeSelection(draft) && draft.q && !opening
     setFoldedKey(isCurrent && foldedKey !== selectedKey ? selectedKey : undefined)
-    if (!isCurrent) void session.explore(source)
+    if (isCurrent) return
+
+    setWanted(false)
+    void session.explore(source)
   }
   return (
-    <section class="tree" aria-label="Measurements">
+    <section class={isShown ? 'tree' : 'tree folded'} aria-label="Measurements">
+      {execution && (
+        <button type="button" class="fold" aria-expanded={isShown} onClick={(): void => setWanted(!isWanted)}>
+          {isShown ? 'Hide' : 'Show'} measurements and fields
+        </button>
+      )}
       <input
         type="search"
         aria-label="Find a measurement"

@@ -1,8 +1,11 @@
+import type { ComponentChildren } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
+import { BarChart } from '../chart/bar-chart'
 import { Charts } from '../chart/charts'
 import type { TimeAxis } from '../chart/plot'
 import { count, counted, duration } from '../format'
 import { statementTexts } from '../influxql/statements'
+import { barsOf } from '../result/bars'
 import { chartOf } from '../result/lines'
 import { type Progress, type Result, ROWS_MAX, type Run } from '../result/run'
 import { download, FORMATS } from '../server/download'
@@ -15,6 +18,8 @@ interface ResultsProps {
   axis: TimeAxis
   /** Shown after the outcome, such as the time of the latest refresh. */
   remark?: string
+  /** Shown before the downloads. */
+  actions?: ComponentChildren
 }
 
 /** What has become of a run, in words. */
@@ -27,7 +32,7 @@ function outcome({ state, results, rows, isCut }: Progress, isChange: boolean): 
   return rows ? found : isChange ? 'Done' : 'No rows'
 }
 
-export function Results({ run, axis, remark }: ResultsProps) {
+export function Results({ run, axis, remark, actions }: ResultsProps) {
   const progress = useShared(run.progress)
   const { state, results, error } = progress
   const changes = run.isConfirmed
@@ -44,7 +49,7 @@ export function Results({ run, axis, remark }: ResultsProps) {
             Stop
           </button>
         )}
-        {state !== 'running' && !changes && progress.rows > 0 && <Downloads run={run} />}
+        {state !== 'running' && !changes && progress.rows > 0 && <Downloads run={run}>{actions}</Downloads>}
       </div>
       <Problem error={error} />
       {results.map((result, at) => (
@@ -61,7 +66,7 @@ export function Results({ run, axis, remark }: ResultsProps) {
   )
 }
 
-function Downloads({ run }: { run: Run }) {
+function Downloads({ run, children }: { run: Run; children: ComponentChildren }) {
   const [error, setError] = useState<Error>()
   const [isLoading, setLoading] = useState(false)
   const save = async (format: keyof typeof FORMATS, isRaw = false) => {
@@ -77,6 +82,7 @@ function Downloads({ run }: { run: Run }) {
           {error.message}
         </span>
       )}
+      {children}
       <button type="button" disabled={isLoading} onClick={() => save('csv')}>
         Download CSV
       </button>
@@ -109,6 +115,8 @@ interface AnswerProps {
 
 function Answer({ result: { table, messages, error }, statement, isWhole, hasAllRows, axis }: AnswerProps) {
   const lines = useMemo(() => (isWhole ? chartOf(table, axis.span !== undefined) : undefined), [table, isWhole])
+  // A statement that groups by `$interval` asks for a time axis, even if only one interval has points.
+  const bars = useMemo(() => (isWhole && !axis.span ? barsOf(table, lines !== undefined) : undefined), [table, isWhole])
   return (
     <>
       {statement && (
@@ -122,7 +130,7 @@ function Answer({ result: { table, messages, error }, statement, isWhole, hasAll
           {message}
         </p>
       ))}
-      {lines && <Charts lines={lines} axis={axis} hasAllRows={hasAllRows} />}
+      {bars ? <BarChart bars={bars} /> : lines && <Charts lines={lines} axis={axis} hasAllRows={hasAllRows} />}
       {table.size > 0 ? (
         <Grid table={table} size={table.size} label={`Rows of ${statement ?? 'the result'}`} />
       ) : (

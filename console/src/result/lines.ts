@@ -26,9 +26,9 @@ interface Line {
   values: Value[]
 }
 
-const isNumber = (cell: Cell | undefined) => typeof cell === 'number' || typeof cell === 'bigint'
+export const isNumber = (cell: Cell | undefined) => typeof cell === 'number' || typeof cell === 'bigint'
 
-const isTime = (cell: Cell | undefined) =>
+export const isTime = (cell: Cell | undefined) =>
   typeof cell === 'string' && /^\d{4}-\d\d-\d\d(T[\d:.]+(Z|[+-]\d\d:\d\d))?$/.test(cell)
 
 /** The columns of a series whose values are of one kind, each with its place in a row. */

@@ -5,7 +5,7 @@ import { createRequire } from 'node:module'
 import { join } from 'node:path'
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
-const PHONE = { width: 380, height: 700 }
+export const PHONE = { width: 380, height: 700 }
 
 async function seriousFindings(page, options) {
   const { violations } = await page.evaluate(

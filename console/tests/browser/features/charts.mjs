@@ -1,10 +1,14 @@
 // What the charts and the table really show, read from the canvas.
 import { deepEqual, equal, ok } from 'node:assert/strict'
-import { DB, eventually, nanoseconds, tableRows, withExplorer, write } from '../exploring.mjs'
+import { assertAccessible, PHONE } from '../accessibility.mjs'
+import { DB, eventually, nanoseconds, tableRows, tree, withExplorer, write } from '../exploring.mjs'
 import { go } from '../browser.mjs'
+import { HOSTILE } from '../node.mjs'
 
 const MINUTE_MS = 60_000
 const DAY_MS = 86_400_000
+/** So much of a chart must be on a phone's first screen. */
+const VISIBLE_CHART_PX = 150
 
 /** The share of the plot's width in which a line is drawn. Grid lines are grey, and data lines have a colour. */
 const drawnShare = (page) =>
@@ -91,4 +95,23 @@ export const results_disclose_merged_times_line_breaks_and_separate_scales = (br
     },
     { timezoneId: 'UTC' },
   )
+}
+
+export const phone_shows_the_chart_without_scrolling_and_a_ranking_as_bars = (browser, node) => {
+  const hosts = { small: 10, [HOSTILE.replace(/[ =]/g, '\\$&')]: 40 }
+  const points = Object.entries(hosts).flatMap(([host, load]) => series(9, MINUTE_MS, () => `m,host=${host} v=${load}`))
+  const test = async (page) => {
+    await tree(page).getByRole('button', { name: 'm', exact: true }).click()
+    const { y } = await page.locator('.u-over').boundingBox()
+    ok(y + VISIBLE_CHART_PX < PHONE.height, `the chart begins at ${y}`)
+    await page.getByRole('button', { name: 'Show measurements and fields' }).click()
+    await tree(page).getByLabel('Function').waitFor()
+
+    await go(page, 'query', { db: DB, q: 'SELECT mean(v) FROM m GROUP BY host' })
+    await eventually(() => page.locator('.bars .label').allTextContents(), [HOSTILE, 'small'])
+    const [long, short] = await page.locator('.track > span').evaluateAll((bars) => bars.map((bar) => bar.offsetWidth))
+    equal(Math.round(long / short), 4)
+    await assertAccessible(page, 'ranking')
+  }
+  return withExplorer(browser, node, () => write(node, points), test, { viewport: PHONE })
 }
