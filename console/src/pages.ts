@@ -1,5 +1,6 @@
 import type { FunctionComponent } from 'preact'
 import type { Requirement } from './admin/requirements'
+import { Alerts } from './pages/alerts'
 import { Cardinality } from './pages/cardinality'
 import { Cluster } from './pages/cluster'
 import { ContinuousQueries } from './pages/continuous'
@@ -27,6 +28,7 @@ export const PAGES: { group: string; pages: [string, string, Component, Requirem
     group: 'Data',
     pages: [
       ['query', 'Query', Query, 'read'],
+      ['alerts', 'Alerts', Alerts, 'tasks'],
       ['schema', 'Schema', Schema, 'read'],
       ['cardinality', 'Cardinality', Cardinality, 'admin'],
       ['write', 'Write', Write, 'write'],

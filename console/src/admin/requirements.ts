@@ -1,7 +1,7 @@
 import type { Session } from '../server/access'
 
-/** What a page requires: nothing, a signed-in user, a privilege on at least one database, or an admin. */
-export type Requirement = 'none' | 'user' | 'read' | 'write' | 'admin'
+/** What a page requires: nothing, a signed-in user, a privilege on some database, reading tasks, or an admin. */
+export type Requirement = 'none' | 'user' | 'read' | 'write' | 'tasks' | 'admin'
 
 export const needsFirstAdmin = ({ authentication, user }: Session): boolean => authentication && user === null
 
@@ -9,9 +9,12 @@ export function meets(session: Session | undefined, requirement: Requirement): b
   if (requirement === 'none') return true
   if (!session) return false
   if (session.admin || requirement === 'user') return true
+  if (requirement === 'tasks') return session.tasks.read
   return requirement !== 'admin' && session.databases.some((database) => database[requirement])
 }
 
 /** Completes the sentence "This page requires …". */
-export const describeRequirement = (requirement: Requirement): string =>
-  requirement === 'admin' ? 'admin privileges' : `the ${requirement.toUpperCase()} privilege on a database`
+export function describeRequirement(requirement: Requirement): string {
+  if (requirement === 'tasks') return 'the right to read tasks'
+  return requirement === 'admin' ? 'admin privileges' : `the ${requirement.toUpperCase()} privilege on a database`
+}

@@ -7,17 +7,22 @@ import { zone as chosenZone } from '../time/zone'
 import { groupByScale, isDrawable } from './layout'
 import { drawPlot, type PlotSettings, type TimeAxis } from './plot'
 
-const HEIGHT_PX = { single: 320, stacked: 200 }
+const HEIGHT_PX = { single: 320, stacked: 200, phone: 220 }
 
-function useDarkMode(): boolean {
-  const media = useMemo(() => matchMedia('(prefers-color-scheme: dark)'), [])
-  const [isDark, setDark] = useState(media.matches)
+interface Marks extends Pick<PlotSettings, 'threshold'> {
+  /** For those who do not see a chart that has no table. */
+  description?: string
+}
+
+function useMedia(query: string): boolean {
+  const media = useMemo(() => matchMedia(query), [query])
+  const [matches, setMatches] = useState(media.matches)
   useEffect(() => {
-    const update = (): void => setDark(media.matches)
+    const update = (): void => setMatches(media.matches)
     media.addEventListener('change', update)
     return (): void => media.removeEventListener('change', update)
   }, [media])
-  return isDark
+  return matches
 }
 
 /** The charts of one result, with notes on what they leave out. */
@@ -25,17 +30,20 @@ export function Charts({
   lines: { times, lines, isCut, mergedCount },
   axis,
   hasAllRows,
+  ...marks
 }: {
   lines: Lines
   axis: TimeAxis
   /** Whether the table below has the whole result. */
   hasAllRows: boolean
-}): JSX.Element {
+} & Marks): JSX.Element {
   const groups = useMemo(() => groupByScale(lines.filter(isDrawable)), [lines])
   const undrawnCount = lines.length - groups.flat().length
   const hiddenLines = useMemo(() => new Set<string>(), [])
-  const height = groups.length > 1 ? HEIGHT_PX.stacked : HEIGHT_PX.single
-  const settings = { ...axis, times, height, hiddenLines, zone: useShared(chosenZone), isDark: useDarkMode() }
+  const isDark = useMedia('(prefers-color-scheme: dark)')
+  const singleHeight = useMedia('(max-width: 30rem)') ? HEIGHT_PX.phone : HEIGHT_PX.single
+  const height = groups.length > 1 ? HEIGHT_PX.stacked : singleHeight
+  const settings = { ...axis, ...marks, times, height, hiddenLines, zone: useShared(chosenZone), isDark }
   return (
     <>
       {groups.map((group) => (
@@ -59,8 +67,8 @@ export function Charts({
   )
 }
 
-function Chart(settings: PlotSettings): JSX.Element {
-  const { lines, height, zone, isDark } = settings
+function Chart(settings: PlotSettings & Marks): JSX.Element {
+  const { lines, height, zone, isDark, threshold, description = 'The table has the values' } = settings
   const container = useRef<HTMLDivElement>(null)
   const latest = useRef(settings)
   latest.current = settings
@@ -69,15 +77,15 @@ function Chart(settings: PlotSettings): JSX.Element {
     const element = container.current
     if (!element) return undefined
     const onRange = latest.current.onRange && ((from: number, to: number): void => latest.current.onRange?.(from, to))
-    const plot = drawPlot(element, { ...latest.current, lines, height, zone, isDark, onRange })
+    const plot = drawPlot(element, { ...latest.current, lines, height, zone, isDark, threshold, onRange })
     const observer = new ResizeObserver(() => plot.setSize({ width: element.clientWidth, height }))
     observer.observe(element)
     return (): void => {
       observer.disconnect()
       plot.destroy()
     }
-  }, [lines, height, zone, isDark])
-  const label = `${counted(lines.length, 'line')} over time. The table has the values.`
+  }, [lines, height, zone, isDark, threshold])
+  const label = `${counted(lines.length, 'line')} over time. ${description}.`
   return (
     <div
       ref={container}

@@ -16,7 +16,7 @@ const magnitude = (values: Value[]): number =>
   values.reduce<number>((largest, value) => Math.max(largest, Math.abs(value ?? 0)), 0)
 
 /** Outside these limits, uPlot finds no ticks for the axis or takes all values for zero. */
-export function isDrawable({ values }: Line): boolean {
+export function isDrawable({ values }: Pick<Line, 'values'>): boolean {
   const size = magnitude(values)
   return size === 0 || (size > 1e-20 && size < 1e30)
 }

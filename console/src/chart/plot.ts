@@ -3,7 +3,7 @@ import uPlot from 'uplot'
 import type { Lines } from '../result/lines'
 import { wallClock, type Zone, zoneName } from '../time/zone'
 import { legendValue, timeLabels, valueLabels } from './labels'
-import { type Segment, segments } from './layout'
+import { isDrawable, type Segment, segments } from './layout'
 
 export interface TimeAxis {
   /** The range that the axis must cover, even where it has no points. */
@@ -22,6 +22,8 @@ export interface PlotSettings extends TimeAxis {
   isDark: boolean
   /** The labels of the lines that the user has switched off. The chart keeps this set up to date. */
   hiddenLines: Set<string>
+  /** A value to mark with a dashed line. The value axis always includes it. */
+  threshold?: number
 }
 
 const HUES = [255, 30, 150, 320, 85, 200, 0, 120, 285, 60]
@@ -32,6 +34,8 @@ const CHARACTER_PX = 6.5
 const MIN_DRAG_PX = 4
 /** A shorter part of a line would be hard to see, so it gets a dot. */
 const MIN_SEGMENT_PX = 4
+/** The share of the value axis that stays free at each end, as uPlot has it by default. */
+const VALUE_MARGIN = 0.1
 
 function lineSeries(
   { times, isDark, hiddenLines }: PlotSettings,
@@ -80,8 +84,30 @@ function axes({ isDark, zone }: PlotSettings): uPlot.Axis[] {
   ]
 }
 
+function drawThreshold(plot: uPlot, threshold: number, isDark: boolean): void {
+  const { ctx: context, bbox } = plot
+  const y = plot.valToPos(threshold, 'y', true)
+  context.save()
+  context.strokeStyle = isDark ? '#e5e8ec' : '#191c21'
+  context.lineWidth = 1.5 * devicePixelRatio
+  context.setLineDash([8 * devicePixelRatio, 5 * devicePixelRatio])
+  context.beginPath()
+  context.moveTo(bbox.left, y)
+  context.lineTo(bbox.left + bbox.width, y)
+  context.stroke()
+  context.restore()
+}
+
+/** The limits are null while all lines are switched off. */
+const scaleWith = (threshold: number): uPlot.Scale => ({
+  range: (_, min: number | null, max: number | null): uPlot.Range.MinMax =>
+    uPlot.rangeNum(Math.min(min ?? threshold, threshold), Math.max(max ?? threshold, threshold), VALUE_MARGIN, true),
+})
+
 export function drawPlot(element: HTMLElement, settings: PlotSettings): uPlot {
-  const { times, lines, span, zone, onRange, hiddenLines } = settings
+  const { times, lines, span, zone, onRange, hiddenLines, isDark } = settings
+  const threshold =
+    settings.threshold !== undefined && isDrawable({ values: [settings.threshold] }) ? settings.threshold : undefined
   const bounds = span && {
     min: Math.min(span.from, times[0] ?? span.from),
     max: Math.max(span.to, times.at(-1) ?? span.to),
@@ -105,13 +131,20 @@ export function drawPlot(element: HTMLElement, settings: PlotSettings): uPlot {
     tzDate: (time): Date => (zone === 'utc' ? uPlot.tzDate(new Date(time), 'Etc/UTC') : new Date(time)),
     cursor: { drag: { setScale: !onRange }, focus: { prox: 24 } },
     focus: { alpha: 0.3 },
-    scales: { x: bounds ? { range: [bounds.min, bounds.max] } : {} },
+    scales: {
+      x: bounds ? { range: [bounds.min, bounds.max] } : {},
+      y: threshold === undefined ? {} : scaleWith(threshold),
+    },
     axes: axes(settings),
     series: [
       { label: zoneName(zone), value: (_, time): string => (typeof time === 'number' ? wallClock(time, zone) : '') },
       ...lines.map((line, index) => lineSeries(settings, line, index)),
     ],
-    hooks: { setSelect: [selectRange], setSeries: [recordHidden] },
+    hooks: {
+      setSelect: [selectRange],
+      setSeries: [recordHidden],
+      draw: threshold === undefined ? [] : [(plot): void => drawThreshold(plot, threshold, isDark)],
+    },
   }
   const plot = new uPlot(options, [times, ...lines.map(({ values }) => values)] as uPlot.AlignedData, element)
   // A long legend scrolls, which needs the keyboard focus.

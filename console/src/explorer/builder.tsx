@@ -97,9 +97,9 @@ function Aggregation({ selection, onChange }: Props): JSX.Element {
   )
 }
 
-function Tag(props: Props & { tag: string }): JSX.Element {
-  const { tag, selection, onChange } = props
-  const filterCount = filterValues(selection, tag).length
+function Tag({ source, tag, selection, onChange }: Props & { tag: string }): JSX.Element {
+  const selected = filterValues(selection, tag)
+  const filterCount = selected.length
   const [isOpen, setOpen] = useState(filterCount > 0)
   return (
     <>
@@ -117,12 +117,27 @@ function Tag(props: Props & { tag: string }): JSX.Element {
           Group by
         </button>
       </div>
-      {isOpen && <TagValues {...props} />}
+      {isOpen && (
+        <TagValues
+          source={source}
+          tag={tag}
+          selected={selected}
+          onToggle={(value): void => onChange(toggleFilter(selection, tag, value))}
+        />
+      )}
     </>
   )
 }
 
-function TagValues({ source, tag, selection, onChange }: Props & { tag: string }): JSX.Element {
+interface TagValuesProps {
+  source: Source
+  tag: string
+  selected: string[]
+  onToggle(value: string): void
+}
+
+/** The stored values of a tag, each with a checkbox. */
+export function TagValues({ source, tag, selected, onToggle }: TagValuesProps): JSX.Element {
   const [prefix, setPrefix] = useState('')
   const { value: found = [], error } = useLast(
     useLoaded(prefix, async (signal) => {
@@ -130,7 +145,6 @@ function TagValues({ source, tag, selection, onChange }: Props & { tag: string }
       return tagValues(source.database, sourceText(source), tag, prefix, signal)
     }),
   )
-  const selected = filterValues(selection, tag)
   const values = [...selected.filter((value) => !found.includes(value)), ...found]
   return (
     <fieldset class="values" aria-label={`Values of ${tag}`}>
@@ -146,11 +160,7 @@ function TagValues({ source, tag, selection, onChange }: Props & { tag: string }
       <Problem error={error} />
       {values.map((value) => (
         <label key={value}>
-          <input
-            type="checkbox"
-            checked={selected.includes(value)}
-            onChange={(): void => onChange(toggleFilter(selection, tag, value))}
-          />
+          <input type="checkbox" checked={selected.includes(value)} onChange={(): void => onToggle(value)} />
           <span>{value}</span>
         </label>
       ))}

@@ -1,15 +1,19 @@
 import type { JSX } from 'preact'
 import { useEffect, useState } from 'preact/hooks'
+import { newAlertParameters } from '../alerts/from-query'
 import type { TimeAxis } from '../chart/plot'
 import { moment } from '../format'
 import { rangeBounds, rangeText, usesVariable } from '../influxql/range'
 import { languageOf } from '../language'
 import { Results } from '../parts/results'
 import type { Progress } from '../result/run'
+import { link } from '../route'
+import { useAccess } from '../server/access'
 import { hasStatus } from '../server/request'
 import { useShared } from '../shared'
 import { zone } from '../time/zone'
 import { EmptyResultHint } from './empty-result'
+import type { QuerySpec } from './query-spec'
 import type { Execution, QuerySession } from './session'
 import { REFRESH_INTERVALS } from './time-controls'
 import { likelyLanguage } from './wrong-language'
@@ -88,6 +92,17 @@ function LanguageHint({ session, execution, editorText }: Props): JSX.Element | 
   )
 }
 
+function AlertLink({ spec }: { spec: QuerySpec }): JSX.Element | null {
+  const { tasks } = useAccess()
+  const parameters = newAlertParameters(spec)
+  if (!tasks.read || !tasks.write || !parameters.measurement) return null
+  return (
+    <a class="button" href={link('alerts', parameters)}>
+      Alert on this…
+    </a>
+  )
+}
+
 /** The results of an execution, refreshed if the user has asked for it. */
 export function Outcome({ session, execution, refresh = '', editorText }: Props): JSX.Element {
   const { run, startedAt } = execution
@@ -109,7 +124,12 @@ export function Outcome({ session, execution, refresh = '', editorText }: Props)
   ]
   return (
     <>
-      <Results run={run} axis={timeAxis(execution, session)} remark={remarks.filter(Boolean).join('; ')} />
+      <Results
+        run={run}
+        axis={timeAxis(execution, session)}
+        remark={remarks.filter(Boolean).join('; ')}
+        actions={<AlertLink spec={execution.spec} />}
+      />
       <LanguageHint session={session} execution={execution} editorText={editorText} />
       {isEmpty && <EmptyResultHint spec={execution.spec} onChoose={(change): void => void session.choose(change)} />}
     </>

@@ -14,6 +14,10 @@ export interface TagFilter {
   values: string[]
 }
 
+interface Filtered {
+  filters: TagFilter[]
+}
+
 export interface Selection {
   measurement: string
   fields: Field[]
@@ -200,10 +204,10 @@ export function activeSelection(spec: QuerySpec): Selection | undefined {
 export const toggled = <T>(items: T[], item: T): T[] =>
   items.includes(item) ? items.filter((other) => other !== item) : [...items, item]
 
-export const filterValues = (selection: Selection, tag: string): string[] =>
+export const filterValues = (selection: Filtered, tag: string): string[] =>
   selection.filters.find((filter) => filter.tag === tag)?.values ?? []
 
-export function toggleFilter(selection: Selection, tag: string, value: string): Selection {
+export function toggleFilter<T extends Filtered>(selection: T, tag: string, value: string): T {
   const values = toggled(filterValues(selection, tag), value)
   const others = selection.filters.filter((filter) => filter.tag !== tag)
   return { ...selection, filters: values.length ? [...others, { tag, values }] : others }

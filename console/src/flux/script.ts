@@ -32,7 +32,7 @@ export const beginsArgument = (all: Token[], index: number): boolean =>
 
 /** Whether a token is a whole string without interpolation, which means the same in another script. */
 export const isPlainString = (token: Token | undefined): boolean =>
-  token?.kind === 'string' && isClosed(token) && !token.text.includes('${')
+  token?.kind === 'string' && isClosed(token) && !token.text.replace(/\\./gs, '_').includes('${')
 
 /** The path of each package that a script imports, by its name in the script. */
 export function importsOf(all: Token[]): Map<string, string> {

@@ -8,7 +8,6 @@ import { schedule, stateStatus, timeStatus } from '../server/task-status'
 import { type Task, tasks } from '../server/tasks'
 import { NewTask } from '../tasks/new-task'
 import { StoredTask } from '../tasks/stored-task'
-import { TEMPLATES } from '../tasks/templates'
 
 const REFRESH_MS = 5000
 
@@ -39,7 +38,7 @@ export function Tasks({ parameters }: { parameters: Record<string, string> }): J
 function TaskList(): JSX.Element {
   const loaded = useCurrent('tasks', tasks, REFRESH_MS)
   const create = (
-    <a class="button" href={link('tasks', { new: TEMPLATES[0].id })}>
+    <a class="button" href={link('tasks', { new: 'downsampling' })}>
       New task…
     </a>
   )

@@ -9,12 +9,13 @@ interface FieldProps<T> {
 
 interface TextProps extends FieldProps<string> {
   hint?: string
+  placeholder?: string
   /** Whether it gets the focus when its dialog opens. */
   isFirst?: boolean
   isPassword?: boolean
 }
 
-export function TextField({ label, value, onChange, hint, isFirst, isPassword }: TextProps): JSX.Element {
+export function TextField({ label, value, onChange, hint, placeholder, isFirst, isPassword }: TextProps): JSX.Element {
   return (
     <label>
       {label}
@@ -23,10 +24,33 @@ export function TextField({ label, value, onChange, hint, isFirst, isPassword }:
         autocapitalize="off"
         spellcheck={false}
         autofocus={isFirst}
+        placeholder={placeholder}
         value={value}
         onInput={(event) => onChange(event.currentTarget.value)}
       />
       {hint && <small>{hint}</small>}
+    </label>
+  )
+}
+
+interface SelectProps extends FieldProps<string> {
+  options: [value: string, label: string][]
+  /** What stands for the value if it is not among the options. By default, that is the value itself. */
+  unlistedLabel?: string
+}
+
+export function SelectField({ label, value, onChange, options, unlistedLabel = value }: SelectProps): JSX.Element {
+  const isListed = options.some(([option]) => option === value)
+  return (
+    <label>
+      {label}
+      <select value={value} onChange={(event) => onChange(event.currentTarget.value)}>
+        {(isListed ? options : [[value, unlistedLabel], ...options]).map(([option, text]) => (
+          <option key={option} value={option}>
+            {text}
+          </option>
+        ))}
+      </select>
     </label>
   )
 }

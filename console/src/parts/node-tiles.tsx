@@ -1,27 +1,33 @@
-import type { JSX } from 'preact'
+import type { ComponentChildren, JSX } from 'preact'
 import { useRef } from 'preact/hooks'
 import { addSample, averageRates, type CounterSample, formatRate, type Rates } from '../admin/rates'
 import { useCurrent } from '../current'
 import { duration } from '../format'
 import type { Loaded } from '../loaded'
+import { link } from '../route'
 import { useAccess } from '../server/access'
+import { overallStatus } from '../server/alert-status'
+import { loadAlerts } from '../server/alerts'
 import { loadCounters, loadHealth, loadLeader, loadUptimeMs, loadVersion } from '../server/overview'
 import { type Status, UNKNOWN } from '../status'
 import { StatusCell } from './status'
 
 const RATE_INTERVAL_MS = 2000
 const STATUS_INTERVAL_MS = 5000
+/** Reading the state of alerts is a query, which should hardly show in the query rate. */
+const ALERT_INTERVAL_MS = 15_000
 
 interface TileProps<T> {
-  name: string
+  name: ComponentChildren
+  className?: string
   loaded: Loaded<T>
   describe(value: T): Status
 }
 
-function Tile<T>({ name, loaded: { value, error }, describe }: TileProps<T>): JSX.Element {
+function Tile<T>({ name, className, loaded: { value, error }, describe }: TileProps<T>): JSX.Element {
   const missing: Status = error ? { ...UNKNOWN, details: [error.message] } : { text: '…', tone: 'faint' }
   return (
-    <div>
+    <div class={className}>
       <dt>{name}</dt>
       <dd>
         <StatusCell status={value === undefined ? missing : describe(value)} />
@@ -53,6 +59,12 @@ function RateTiles(): JSX.Element {
   )
 }
 
+function AlertsTile(): JSX.Element {
+  const loaded = useCurrent('alerts', loadAlerts, ALERT_INTERVAL_MS)
+  const name = <a href={link('alerts')}>Alerts</a>
+  return <Tile name={name} className="alerts-tile" loaded={loaded} describe={(all) => overallStatus(all, Date.now())} />
+}
+
 /** `/health` covers only this node, which can store writes without a leader. */
 function describeHealth(health: Status, leader: Status | undefined): Status {
   if (health.tone === 'bad' || leader?.tone !== 'bad') return health
@@ -62,7 +74,7 @@ function describeHealth(health: Status, leader: Status | undefined): Status {
 
 /** The state of the node. Each value is loaded separately, so that one failure does not hide the others. */
 export function NodeTiles(): JSX.Element {
-  const { isAdmin } = useAccess()
+  const { isAdmin, tasks } = useAccess()
   const health = useCurrent('health', loadHealth, STATUS_INTERVAL_MS)
   const leader = useCurrent(
     `leader ${isAdmin}`,
@@ -78,6 +90,7 @@ export function NodeTiles(): JSX.Element {
       <Tile name="Version" loaded={version} describe={(status) => status} />
       <Tile name="Uptime" loaded={uptime} describe={(ms) => ({ text: duration(Math.max(ms, 1000)) })} />
       {isAdmin && <Tile name="Leader" loaded={leader} describe={(status) => status ?? UNKNOWN} />}
+      {tasks.read && <AlertsTile />}
     </dl>
   )
 }

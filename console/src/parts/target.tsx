@@ -1,4 +1,5 @@
 import { useEffect } from 'preact/hooks'
+import { STATE_BUCKET } from '../alerts/script'
 import { useLoaded } from '../loaded'
 import { useAccess } from '../server/access'
 import { loadPolicies } from '../server/policies'
@@ -14,8 +15,10 @@ const latest = new Shared('')
 export function useDatabase(given: string | undefined, privilege: 'read' | 'write' = 'read') {
   const remembered = useShared(latest)
   const databases = useAccess().databases.flatMap((access) => (access[privilege] ? [access.name] : []))
-  const database =
-    given || (databases.includes(remembered) ? remembered : (databases.find((name) => name !== '_internal') ?? ''))
+  const candidates = databases.filter((name) => name !== '_internal')
+  // The state of alerts sorts first, but is rarely what somebody looks for.
+  const first = candidates.find((name) => name !== STATE_BUCKET) ?? candidates[0] ?? ''
+  const database = given || (databases.includes(remembered) ? remembered : first)
   useEffect(() => {
     if (database) latest.value = database
   }, [database])

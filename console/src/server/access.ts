@@ -8,10 +8,13 @@ const POLL_INTERVAL_MS = 10_000
 /** Somebody who has no database is probably waiting for one. */
 const EMPTY_POLL_INTERVAL_MS = 2000
 
-export interface DatabaseAccess {
-  name: string
+export interface Rights {
   read: boolean
   write: boolean
+}
+
+export interface DatabaseAccess extends Rights {
+  name: string
 }
 
 /** The response of `/api/v1/session`. */
@@ -20,6 +23,8 @@ export interface Session {
   user: string | null
   admin: boolean
   databases: DatabaseAccess[]
+  tasks: Rights
+  secrets: Rights
 }
 
 /** Empty while the first response for this user is pending. */
@@ -32,9 +37,13 @@ export interface Access {
   isAdmin: boolean
   /** The databases that the user may read or write. */
   databases: DatabaseAccess[]
+  tasks: Rights
+  secrets: Rights
   canRead(database: string): boolean
   canWrite(database: string): boolean
 }
+
+const NO_RIGHTS: Rights = { read: false, write: false }
 
 const state = new Shared<SessionState>({})
 
@@ -43,10 +52,12 @@ export const isSignedOut = ({ error }: SessionState): boolean => hasStatus(error
 export const useSession = (): SessionState => useShared(state)
 
 export function useAccess(): Access {
-  const { admin = false, databases = [] } = useSession().session ?? {}
+  const { admin = false, databases = [], tasks = NO_RIGHTS, secrets = NO_RIGHTS } = useSession().session ?? {}
   return {
     isAdmin: admin,
     databases,
+    tasks,
+    secrets,
     canRead: (database) => admin || databases.some(({ name, read }) => read && name === database),
     canWrite: (database) => admin || databases.some(({ name, write }) => write && name === database),
   }

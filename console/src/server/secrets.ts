@@ -7,7 +7,7 @@ export interface Secrets {
   names: string[]
 }
 
-export async function loadSecrets(signal: AbortSignal): Promise<Secrets> {
+export async function loadSecrets(signal?: AbortSignal): Promise<Secrets> {
   const { orgs } = await json<{ orgs: { id: string }[] }>('api/v2/orgs', { signal })
   const [organization] = orgs
   if (!organization) throw new Error('You may not see the organization, to which the secrets belong.')
@@ -19,3 +19,6 @@ export async function loadSecrets(signal: AbortSignal): Promise<Secrets> {
 
 export const setSecret = ({ path }: Secrets, name: string, value: string): Promise<Response> =>
   request(path, { method: 'PATCH', body: JSON.stringify({ [name]: value }) })
+
+export const deleteSecret = ({ path }: Secrets, name: string): Promise<Response> =>
+  request(`${path}/${encodeURIComponent(name)}`, { method: 'DELETE' })

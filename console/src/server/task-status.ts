@@ -13,13 +13,19 @@ export const schedule = ({ every, cron, offset }: Task): string =>
 export const hasRecentUndelivered = ({ lastUndeliveredAt }: Task, now: number): boolean =>
   lastUndeliveredAt !== undefined && now - Date.parse(lastUndeliveredAt) < UNDELIVERED_MS
 
+export const isOverdue = ({ nextRunAt }: Task, now: number): boolean =>
+  nextRunAt !== undefined && now - Date.parse(nextRunAt) > OVERDUE_MS
+
+export const wasChangedSinceRun = ({ lastRunAt, updatedAt }: Task): boolean =>
+  lastRunAt !== undefined && updatedAt !== undefined && Date.parse(lastRunAt) < Date.parse(updatedAt)
+
 export function stateStatus(task: Task, now: number): Status {
-  const { status, lastRunStatus, lastRunError, lastRunWarning, lastUndeliveredError, nextRunAt } = task
+  const { status, lastRunStatus, lastRunError, lastRunWarning, lastUndeliveredError } = task
   if (status === 'inactive') return { text: 'inactive', tone: 'faint', details: [lastRunError] }
   if (lastRunStatus === 'failed') return { text: 'failing', tone: 'bad', details: [lastRunError] }
   if (hasRecentUndelivered(task, now)) return { text: 'not delivered', tone: 'bad', details: [lastUndeliveredError] }
   if (lastRunWarning) return { text: 'cannot send', tone: 'doubtful', details: [lastRunWarning] }
-  if (nextRunAt && now - Date.parse(nextRunAt) > OVERDUE_MS) return { text: 'overdue', tone: 'doubtful' }
+  if (isOverdue(task, now)) return { text: 'overdue', tone: 'doubtful' }
   return { text: 'scheduled' }
 }
 
@@ -28,10 +34,8 @@ export const timeStatus = (time: string | undefined, absent: string, now: number
   time ? { text: distance(Date.parse(time), now) } : { text: absent, tone: 'faint' }
 
 /** The error of the last run, unless the task has changed since, so that its position may be wrong. */
-export function currentRunError({ lastRunError, lastRunAt, updatedAt }: Task): string | undefined {
-  const isOutdated = lastRunAt && updatedAt && Date.parse(lastRunAt) < Date.parse(updatedAt)
-  return isOutdated ? undefined : lastRunError
-}
+export const currentRunError = (task: Task): string | undefined =>
+  wasChangedSinceRun(task) ? undefined : task.lastRunError
 
 export function runStatus({ status, log, undeliveredRequests }: TaskRun): Status {
   if (status === 'scheduled') return { text: 'waiting or running' }

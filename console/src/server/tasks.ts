@@ -14,6 +14,8 @@ export interface Task {
   lastRunError?: string
   lastRunWarning?: string
   lastRunAt?: string
+  /** The time for which the latest scheduled run was made. */
+  latestCompleted?: string
   /** The total of all runs. */
   undeliveredRequests?: number
   lastUndeliveredAt?: string
@@ -43,20 +45,24 @@ export interface TaskRun {
   log: { time: string; message: string }[]
 }
 
-interface TaskPage {
-  tasks: Task[]
+interface TaskPage<T> {
+  tasks: T[]
   links: { next?: string }
 }
 
-/** All tasks, by name. */
-export async function tasks(signal: AbortSignal): Promise<Task[]> {
-  const all: Task[] = []
+async function allPages<T extends Task>(type: 'basic' | undefined, signal: AbortSignal): Promise<T[]> {
+  const all: T[] = []
   for (;;) {
-    const page = await json<TaskPage>(PATH, { signal, parameters: { type: 'basic', after: all.at(-1)?.id } })
+    const page = await json<TaskPage<T>>(PATH, { signal, parameters: { type, after: all.at(-1)?.id } })
     all.push(...page.tasks)
     if (!page.links.next) return all.sort((a, b) => a.name.localeCompare(b.name))
   }
 }
+
+/** All tasks, by name. */
+export const tasks = (signal: AbortSignal): Promise<Task[]> => allPages('basic', signal)
+
+export const tasksWithScripts = (signal: AbortSignal): Promise<TaskWithScript[]> => allPages(undefined, signal)
 
 /** The origins that tasks may send to. */
 export async function loadOrigins(signal: AbortSignal): Promise<string[]> {
@@ -82,7 +88,7 @@ export const takeOverTask = (id: string): Promise<TaskWithScript> => updateTask(
 export const deleteTask = (id: string): Promise<Response> => request(taskPath(id), { method: 'DELETE' })
 
 /** The runs that are waiting and the latest that have ended, newest first. */
-export async function loadRuns(id: string, signal: AbortSignal): Promise<TaskRun[]> {
+export async function loadRuns(id: string, signal?: AbortSignal): Promise<TaskRun[]> {
   return (await json<{ runs: TaskRun[] }>(`${taskPath(id)}/runs`, { signal })).runs
 }
 

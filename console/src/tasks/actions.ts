@@ -43,10 +43,10 @@ export const askToRetry = ({ id, flux }: TaskWithScript, run: TaskRun): Promise<
     run: () => retryRun(id, run.id),
   })
 
-export const askToDelete = ({ id, name }: TaskWithScript): Promise<boolean> =>
+export const askToDelete = ({ id, name }: TaskWithScript, secret?: string): Promise<boolean> =>
   ask({
     action: 'Delete task',
-    lead: `This deletes the task “${name}” with its script and its runs. The points that it has written stay.`,
+    lead: `This deletes the task “${name}” with its script and its runs. The points that it has written stay${secret ? `, and so does the secret “${secret}”` : ''}.`,
     statement: `DELETE /${taskPath(id)}`,
     run: () => deleteTask(id),
   })

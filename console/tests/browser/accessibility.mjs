@@ -24,8 +24,11 @@ async function screenshot(page, name) {
   await page.screenshot({ path: join(directory, `${name}.png`), fullPage: true })
 }
 
-/** Fails if the open page has serious axe findings, is too wide for a phone, or has turned a name into an element. */
-export async function assertAccessible(page, name) {
+/**
+ * Fails if the open page has serious axe findings, is too wide for a phone, or has turned a name into an element.
+ * `auditsPhone` repeats the whole audit for a page that has another layout there.
+ */
+export async function assertAccessible(page, name, { auditsPhone = false } = {}) {
   if (!(await page.evaluate(() => 'axe' in globalThis))) await page.evaluate(AXE)
   await page.emulateMedia({ colorScheme: 'light' })
   const problems = await seriousFindings(page, {})
@@ -41,6 +44,7 @@ export async function assertAccessible(page, name) {
   await page
     .waitForFunction(() => document.scrollingElement.scrollWidth <= innerWidth, null, { timeout: 10_000 })
     .catch(() => problems.push('it scrolls sideways on a phone'))
+  if (auditsPhone) problems.push(...(await seriousFindings(page, {})).map((finding) => `on a phone: ${finding}`))
   await screenshot(page, `${name}-phone`)
   await page.setViewportSize(viewport)
   if (await page.locator('img').count()) problems.push('a name became an element')

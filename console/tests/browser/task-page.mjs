@@ -15,12 +15,14 @@ export const runs = (page) => page.getByRole('region', { name: 'Runs' }).locator
 export const marked = (page) => page.locator('.error-marker').allTextContents()
 export const isSaved = (page) => page.getByRole('status').getByText('Saved', { exact: true }).waitFor()
 
-export async function call(node, method, path, body) {
-  const url = `${node.url}/api/v2/tasks${path}`
+export async function callApi(node, method, path, body) {
+  const url = `${node.url}/api/v2/${path}`
   const response = await fetch(url, { method, headers: node.headers, body: JSON.stringify(body) })
   if (!response.ok) throw new Error(`${method} ${path}: ${await response.text()}`)
   return response.status === 204 ? undefined : response.json()
 }
+
+export const call = (node, method, path, body) => callApi(node, method, `tasks${path}`, body)
 
 export const storedTasks = async (node) => (await call(node, 'GET', `?${new URLSearchParams({ name: NAME })}`)).tasks
 
@@ -40,10 +42,10 @@ export async function replace(page, ...pairs) {
   await script(page).fill(pairs.reduce((changed, [from, to]) => changed.replace(from, to), text))
 }
 
-export async function startFromTemplate(page, template) {
+export async function startFromTemplate(page) {
   await go(page, 'tasks')
   await page.getByRole('link', { name: 'New task' }).click()
-  await setting(page, 'Template').selectOption({ label: template })
+  await setting(page, 'Database').selectOption(DB)
   await page.waitForURL(/db=/)
   await replace(page, [/name: "[^"]*"/, `name: "${NAME}"`], ['"measurement"', '"m"'], ['"field"', '"v"'])
 }

@@ -112,3 +112,24 @@ fn session_without_authentication_allows_everything() {
     let with_credentials = send_as(node.client(), "ann", "GET", SESSION, "");
     assert_eq!(with_credentials.json(), expected);
 }
+
+#[test]
+fn session_of_a_token_tells_its_rights_on_tasks_and_secrets_apart() {
+    let sandbox = Sandbox::new().with("auth", "enabled", "true");
+    let node = sandbox.start();
+    let client = node.client();
+    client.run(CREATE_ADMIN);
+
+    let request = json!({ "permissions": [
+        { "action": "read", "resource": { "type": "tasks" } },
+        { "action": "write", "resource": { "type": "secrets" } },
+    ]});
+    let path = "/api/v2/authorizations";
+    let created = send_as(client, "root", "POST", path, &request.to_string()).json();
+    let token = format!("Token {}", created["token"].as_str().unwrap());
+
+    let headers = [("Authorization", token.as_str())];
+    let session = client.send("GET", SESSION, &headers, "").unwrap().json();
+    assert_eq!(session["tasks"], json!({ "read": true, "write": false }));
+    assert_eq!(session["secrets"], json!({ "read": false, "write": true }));
+}

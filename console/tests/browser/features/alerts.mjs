@@ -1,91 +1,186 @@
-// The way from the template of an alert to its receiver.
-import { deepEqual, equal } from 'node:assert/strict'
-import { once } from 'node:events'
-import { createServer } from 'node:http'
-import { json } from 'node:stream/consumers'
+// The way from a chart to an alert's receiver, and what the Alerts page says.
+import { deepEqual, equal, match, ok } from 'node:assert/strict'
 import { assertAccessible } from '../accessibility.mjs'
-import { button, field, quote, submit } from '../admin.mjs'
+import { button, field, submit, tile } from '../admin.mjs'
+import {
+  alertTasks,
+  card,
+  ODD,
+  organizationPath,
+  secretNames,
+  showAfterRuns,
+  withAlerts,
+  writeValues,
+} from '../alert-page.mjs'
 import { go } from '../browser.mjs'
-import { DB, nanoseconds, write } from '../exploring.mjs'
-import { call, NAME, replace, runNow, script, startFromTemplate, withTasks } from '../task-page.mjs'
+import { DB, eventually, tree } from '../exploring.mjs'
+import { call, callApi, script } from '../task-page.mjs'
 
 const KEY = 'key-of-the-webhook'
+/** For a step that waits for the run of a task. */
+const RUN_LIMIT = { timeout: 60_000 }
+const NEW_ALERT = { new: '1', db: DB, measurement: 'air' }
 
-/**
- * Runs a test with the bucket for the states of alerts, and a receiver at the origin that the node allows. The receiver
- * answers with its `status`.
- */
-async function withReceiver(node, test) {
-  const { origins } = await call(node, 'GET', '/origins')
-  const origin = origins.find((text) => text.startsWith('http://127.0.0.1:'))
-  if (!origin) throw new Error('add a free port of http://127.0.0.1 to notifications.allowed_origins')
+const form = (page) => page.getByRole('form', { name: 'Alert' })
+const input = (page, name) => form(page).getByRole('textbox', { name: new RegExp(`^${name}`) })
+const select = (page, name) => form(page).getByRole('combobox', { name })
+const heading = (page, name) => page.getByRole('heading', { name, exact: true })
+const seriesRow = (page, name) => card(page, name).locator('tbody tr')
 
-  const receiver = { origin, status: 200, messages: [] }
-  const server = createServer(async (request, response) => {
-    const { attachments } = await json(request)
-    receiver.messages.push([request.url, attachments[0].color, attachments[0].text])
-    response.writeHead(receiver.status).end()
+/** The form has saved once it has made way for the list. */
+async function save(page, action) {
+  await button(page, action).click()
+  await heading(page, 'Alerts').waitFor(RUN_LIMIT)
+}
+
+export const alert_is_made_from_a_chart_in_seven_steps_and_is_shown_firing_and_ended = (browser, node) =>
+  withAlerts(browser, node, async (page, receiver) => {
+    await tree(page).getByRole('button', { name: 'air' }).click()
+    await page.locator('.uplot').waitFor()
+    const preview = page.getByRole('region', { name: 'Preview' })
+
+    await page.getByRole('link', { name: 'Alert on this…' }).click()
+    await input(page, 'Value').fill('30')
+    await select(page, 'Send to').selectOption('webhook')
+    await input(page, 'URL').fill(`${receiver.origin}/${KEY}`)
+    await input(page, 'Name').fill(ODD)
+    await button(page, 'Send a test').click()
+    await page.getByText('The receiver has accepted the message.').waitFor(RUN_LIMIT)
+    deepEqual([await alertTasks(node), await secretNames(node)], [[], []], 'the test leaves nothing behind')
+    await preview.getByText('2 series match. Right now, 1 is above 30.').waitFor()
+    await preview.locator('.uplot').waitFor()
+    await assertAccessible(page, 'alert-form')
+
+    await save(page, 'Create alert')
+    await showAfterRuns(page, node)
+    const subject = `air ${ODD} room=${ODD}`
+    const [test, firing] = receiver.messages
+    deepEqual([test.text, firing.path, firing.alert], ['A test from HyperbyteDB', `/${KEY}`, ODD])
+    ok(firing.text.includes(`FIRING ${subject}: 35`), firing.text)
+    await card(page, ODD).getByText('1 firing').waitFor()
+    const [name, state, value, , message] = await seriesRow(page, ODD).locator('th, td').allTextContents()
+    deepEqual([name, state, value, message], [subject, 'firing', '35', 'delivered'])
+    equal((await page.content()).includes(KEY), false)
+    equal(await page.locator('img').count(), 0)
+    await go(page, 'overview')
+    await tile(page, 'Alerts', /^1 firing/).waitFor()
+
+    await writeValues(node, 10, [25, 12])
+    const [{ id }] = await alertTasks(node)
+    await call(node, 'POST', `/${id}/runs`)
+    await showAfterRuns(page, node)
+    await seriesRow(page, ODD).getByText('ended').waitFor()
+    await card(page, ODD).getByText('OK', { exact: true }).waitFor()
+    const changes = receiver.messages.slice(1).map(({ began, ended }) => `${began} began, ${ended} ended`)
+    deepEqual(changes, ['1 began, 0 ended', '0 began, 1 ended'])
+
+    // It opens in the form again, where a new URL leaves the old secret alone.
+    const [oldSecret] = await secretNames(node)
+    await card(page, ODD).getByRole('link').click()
+    equal(await select(page, 'Secret').inputValue(), oldSecret)
+    await form(page).getByText('room:').click()
+    await form(page).getByRole('checkbox', { name: ODD }).check()
+    await preview.getByText('1 series matches.').waitFor()
+    await input(page, 'Value').fill('20')
+    await select(page, 'Secret').selectOption('')
+    await input(page, 'URL').fill(`${receiver.origin}/other`)
+    await save(page, 'Save')
+    await showAfterRuns(page, node)
+    await card(page, ODD).getByText('1 series, as of').waitFor()
+    deepEqual([receiver.messages[3].path, (await secretNames(node)).length], ['/other', 2])
   })
-  await once(server.listen(new URL(origin).port, '127.0.0.1'), 'listening')
-  try {
+
+export const alert_that_cannot_send_or_run_says_so = (browser, node) =>
+  withAlerts(browser, node, async (page, receiver) => {
+    // The page never contacts a receiver, and the node is never told this URL.
+    await go(page, 'alerts', NEW_ALERT)
+    await input(page, 'Value').fill('30')
+    await input(page, 'Name').fill('Hot')
+    await select(page, 'Send to').selectOption('slack')
+    await input(page, 'URL').fill(`https://chat.test/${KEY}`)
+    await page.getByText(`allowed_origins = ["${receiver.origin}", "https://chat.test"]`).waitFor()
+    await assertAccessible(page, 'alert-origin', { auditsPhone: true })
+    await save(page, 'Create alert without a receiver')
+    await showAfterRuns(page, node)
+    await seriesRow(page, 'Hot').getByText('no receiver').waitFor()
+    deepEqual(await secretNames(node), [])
+
+    // A receiver that is added later hears of what fires already.
+    await card(page, 'Hot').getByRole('link').click()
+    await page.getByRole('link', { name: 'Script and runs' }).click()
+    await button(page, 'Set a secret…').click()
+    await field(page.getByRole('dialog'), 'Name').fill('webhook')
+    await field(page.getByRole('dialog'), 'Value').fill(`${receiver.origin}/${KEY}`)
+    await submit(page, 'Set secret')
+
+    await go(page, 'alerts', { id: (await alertTasks(node))[0].id })
+    await select(page, 'Send to').selectOption('webhook')
+    await select(page, 'Secret').selectOption('webhook')
+    await save(page, 'Save')
+    await showAfterRuns(page, node)
+    match(receiver.messages[0].text, /^Hot: 1 began/)
+    await card(page, 'Hot').getByRole('link').click()
+    await button(page, 'Pause').click()
+    await page.getByText('This alert is paused').waitFor()
+
+    receiver.status = 404
+    await go(page, 'alerts', NEW_ALERT)
+    await select(page, 'Condition').selectOption('silent')
+    await input(page, 'Name').fill('Silent')
+    await select(page, 'Send to').selectOption('webhook')
+    await select(page, 'Secret').selectOption('webhook')
+    await button(page, 'Send a test').click()
+    await page
+      .getByRole('alert')
+      .getByText(/^Not delivered.*404/)
+      .waitFor(RUN_LIMIT)
+    await save(page, 'Create alert')
+
+    const create = (name, rest) => {
+      const watched = `bucket: ${JSON.stringify(DB)}, measurement: "air", field: ${JSON.stringify(ODD).replace('$', '\\$')}`
+      const flux = `import "hyperbytedb/alert"\noption task = {name: "${name}", every: 100y}\nalert.when(${watched}, ${rest})`
+      return call(node, 'POST', '', { flux })
+    }
+    const broken = await create('Broken', 'fn: (r) => r._value > "hot"')
+    await call(node, 'POST', `/${broken.id}/runs`)
+    await create('Lost', 'fn: (r) => true, state: "missing"')
+    await showAfterRuns(page, node)
+    const states = () => page.locator('.alert > header').allInnerTexts()
+    const expected = ['Broken\nfailing', 'Silent\n2 firing, not delivered', 'Hot\npaused', 'Lost\nunknown']
+    await eventually(states, expected)
+    match(await card(page, 'Lost').innerText(), /cannot be read: .*missing/)
+    await assertAccessible(page, 'alerts-trouble', { auditsPhone: true })
+
+    await card(page, 'Broken').getByRole('link').click()
+    equal(await script(page).inputValue(), broken.flux)
+    await go(page, 'tasks', { id: (await alertTasks(node)).find(({ name }) => name === 'Silent').id })
+    await page.getByText(/^Not delivered: \d+ in all.*last status 404/).waitFor()
+    equal((await page.content()).includes(KEY), false)
+  })
+
+export async function alert_form_offers_an_owner_no_receiver_and_needs_the_bucket_of_the_state(browser, node) {
+  if (!node.user) return 'needs authentication'
+
+  const account = { user: 'owner', password: 'a secret of the owner' }
+  await node.query(`CREATE USER ${account.user} WITH PASSWORD '${account.password}'`)
+  const test = async (page) => {
+    await go(page, 'alerts', NEW_ALERT)
+    await input(page, 'Value').fill('30')
+    await page.getByText('A receiver needs the right to read secrets.').waitFor()
+    await page.getByText('Ask an administrator to create it').waitFor()
+    equal(await button(page, 'Create alert').isDisabled(), true)
+
     await node.query('CREATE DATABASE alerts')
-    await test(receiver)
+    await page.evaluate(() => document.dispatchEvent(new Event('visibilitychange')))
+    await save(page, 'Create alert')
+    await showAfterRuns(page, node)
+    await card(page, `${ODD} is above 30`).getByText('1 firing').waitFor()
+  }
+  try {
+    const { users } = await callApi(node, 'GET', `users?name=${account.user}`)
+    await callApi(node, 'POST', `${await organizationPath(node)}/owners`, { id: users[0].id })
+    await withAlerts(browser, node, test, { account })
   } finally {
-    server.close()
-    await node.query('DROP DATABASE alerts')
+    await node.query(`DROP USER ${account.user}`)
   }
 }
-
-async function setWebhook(page, url) {
-  await button(page, 'Set a secret…').click()
-  await field(page.getByRole('dialog'), 'Name').fill('webhook')
-  await field(page.getByRole('dialog'), 'Value').fill(url)
-  await assertAccessible(page, 'task-secret')
-  await submit(page, 'Set secret')
-}
-
-export const the_threshold_template_tells_each_change_once_and_shows_a_message_that_was_refused = (browser, node) =>
-  withReceiver(node, (receiver) =>
-    withTasks(browser, node, async (page) => {
-      const sending = page.getByRole('region', { name: 'Sending' })
-      await startFromTemplate(page, 'Threshold alert')
-      await sending.getByText(receiver.origin).waitFor()
-      await setWebhook(page, `${receiver.origin}/${KEY}`)
-      await sending.getByText('webhook', { exact: true }).waitFor()
-
-      // No scheduled run must come between those of the test.
-      await replace(page, ['every: 1m', 'every: 1h, offset: 1000h'])
-      await script(page).press('Control+Enter')
-      await page.getByRole('heading', { name: NAME }).waitFor()
-      const firstRunMs = Date.now()
-      await runNow(page, 'succeeded')
-      await runNow(page, 'succeeded')
-      deepEqual(receiver.messages.splice(0), [[`/${KEY}`, 'danger', 'a: v is 95']])
-
-      // The state is apart from the readings, and from that of other tasks and buckets.
-      const rows = async (statement) => (await node.query(statement)).results[0].series[0].values
-      deepEqual(await rows(`SHOW MEASUREMENTS ON ${quote(DB)}`), [['m']])
-      deepEqual(await rows('SHOW FIELD KEYS ON alerts'), [[`${NAME}: ${DB} m v above 90`, 'boolean']])
-
-      // These points are older than the last run, and their messages are refused at first.
-      const late = nanoseconds(firstRunMs - 1000)
-      await write(node, [`m,host=a v=20i ${late}`, `m,host=b v=99i ${late}`])
-      receiver.status = 404
-      await runNow(page, '2 not delivered')
-      const refused = receiver.messages.splice(0)
-      receiver.status = 200
-      await runNow(page, 'succeeded')
-      await runNow(page, 'succeeded')
-      deepEqual(receiver.messages, refused)
-      deepEqual(refused, [
-        [`/${KEY}`, 'good', 'a: v is 20'],
-        [`/${KEY}`, 'danger', 'b: v is 99'],
-      ])
-
-      await page.getByText(/^Not delivered: 2 in all.*last status 404/).waitFor()
-      await assertAccessible(page, 'task-undelivered')
-      equal((await page.content()).includes(KEY), false)
-      await go(page, 'tasks')
-      await page.getByText('not delivered', { exact: true }).waitFor()
-    }),
-  )

@@ -22,7 +22,7 @@ import {
 
 export const a_task_is_created_mended_run_and_deleted = (browser, node) =>
   withTasks(browser, node, async (page) => {
-    await startFromTemplate(page, 'Downsampling')
+    await startFromTemplate(page)
     // The run of a full hour must not come between those of the test.
     await replace(page, ['offset: 5m', 'offset: 1000h'], ['fn: mean', 'fn: maen'])
     await button(page, 'Create task').click()

@@ -1,0 +1,143 @@
+/** What the form of an alert holds, and which of its values are wrong. */
+import { sumDuration } from '../admin/durations'
+import type { Source } from '../explorer/lookup'
+import { isNumeric, type TagFilter } from '../explorer/selection'
+import type { Field } from '../server/schema'
+import { RECEIVERS, type Receiver } from './receivers'
+
+/** Each comparison with its operator in Flux. */
+export const OPERATORS = { above: '>', below: '<', is: '==', 'is not': '!=' } as const
+
+export type Condition = keyof typeof OPERATORS | 'silent'
+export type ValueType = 'number' | 'boolean' | 'text'
+
+/** The points that an alert reads. */
+export interface Watched extends Source {
+  field: string
+  filters: TagFilter[]
+}
+
+/** The durations are text such as `5m`. */
+export interface Definition extends Watched {
+  /** If it is empty, the condition names the alert. */
+  name: string
+  condition: Condition
+  /** What the field is compared with, as it was typed. */
+  value: string
+  valueType: ValueType
+  atLeast: string
+  calm: string
+  forget: string
+  every: string
+  receiver?: Receiver
+}
+
+/** The defaults of the package `hyperbytedb/alert`. A script leaves these arguments out. */
+export const DEFAULTS = { atLeast: '0s', calm: '5m', forget: '7d' } as const
+
+const NUMBER = /^-?(0|[1-9]\d*)(\.\d+)?$/
+const DURATION = /^((0|[1-9]\d*)[smhdw])+$/
+
+export const newDefinition = (watched: Watched): Definition => ({
+  ...watched,
+  ...DEFAULTS,
+  name: '',
+  condition: 'above',
+  value: '',
+  valueType: 'number',
+  every: '1m',
+})
+
+export const conditionsFor = (type: ValueType): Condition[] =>
+  type === 'number' ? ['above', 'below', 'is', 'is not', 'silent'] : ['is', 'is not', 'silent']
+
+function valueTypeOf(field: Field): ValueType {
+  if (isNumeric(field)) return 'number'
+  return field.type.startsWith('boolean') ? 'boolean' : 'text'
+}
+
+/** Watches a field. A comparison that was meant for another type of value starts anew. */
+function withField(definition: Definition, field: Field): Definition {
+  const valueType = valueTypeOf(field)
+  if (valueType === definition.valueType) return { ...definition, field: field.name }
+
+  const firstCondition = valueType === 'number' ? 'above' : 'is'
+  return {
+    ...definition,
+    field: field.name,
+    valueType,
+    condition: definition.condition === 'silent' ? 'silent' : firstCondition,
+    value: valueType === 'boolean' ? 'true' : '',
+  }
+}
+
+/**
+ * Fits a definition to the fields of its measurement, because neither a link nor a script tells the type of a field. Only
+ * a new alert gives up a field that does not exist.
+ */
+export function fitToFields(definition: Definition, fields: Field[], isNew: boolean): Definition {
+  const first = isNew || !definition.field ? (fields.find(isNumeric) ?? fields[0]) : undefined
+  const field = fields.find(({ name }) => name === definition.field) ?? first
+  return field ? withField(definition, field) : definition
+}
+
+/** Every series is silent for `0s`, so that condition gets a longer time. */
+export function withCondition(definition: Definition, condition: Condition): Definition {
+  const needsTime = condition === 'silent' && definition.atLeast === DEFAULTS.atLeast
+  return { ...definition, condition, atLeast: needsTime ? '5m' : definition.atLeast }
+}
+
+export const isDuration = (text: string): boolean => DURATION.test(text)
+
+/** The number that the field is compared with, once it is a valid one. */
+export const thresholdOf = ({ condition, value, valueType }: Definition): number | undefined =>
+  condition !== 'silent' && valueType === 'number' && NUMBER.test(value) ? Number(value) : undefined
+
+/** Such as `is above 30` or `is silent for 5m`. */
+export function conditionText({ condition, value, valueType, atLeast }: Definition): string {
+  if (condition === 'silent') return `is silent for ${atLeast}`
+
+  const verb = condition.startsWith('is') ? condition : `is ${condition}`
+  return `${verb} ${valueType === 'text' ? `“${value}”` : value}`
+}
+
+export const nameOf = (definition: Definition): string =>
+  definition.name.trim() ? definition.name : `${definition.field} ${conditionText(definition)}`
+
+/** The whole alert in one line. */
+export function summaryOf(definition: Definition): string {
+  const { measurement, field, filters, condition, atLeast, receiver } = definition
+  const lasts = condition !== 'silent' && atLeast !== DEFAULTS.atLeast
+  return [
+    `${measurement} ${field} ${conditionText(definition)}${lasts ? ` for ${atLeast}` : ''}`,
+    ...filters.map(({ tag, values }) => `${tag}=${values.join(', ')}`),
+    receiver ? `to ${RECEIVERS[receiver.kind].label}` : 'no receiver',
+  ].join(' · ')
+}
+
+/** What is wrong with the condition, if anything. */
+export function conditionProblem(definition: Definition): string | undefined {
+  const { condition, valueType, atLeast } = definition
+  if (!isDuration(atLeast)) return '“For at least” needs a duration such as 0s, 5m or 1h30m.'
+  if (condition === 'silent') return sumDuration(atLeast) > 0 ? undefined : '“For at least” must be longer than 0s.'
+
+  const lacksNumber = valueType === 'number' && thresholdOf(definition) === undefined
+  return lacksNumber ? 'Enter a value such as 30 or -0.5.' : undefined
+}
+
+function timingProblem({ condition, calm, forget, every }: Definition): string | undefined {
+  const isPositive = (text: string): boolean => isDuration(text) && sumDuration(text) > 0
+  if (!isPositive(every)) return '“Check every” needs a duration such as 10s or 1m.'
+  if (!isPositive(forget)) return '“Forget after” needs a duration such as 12h or 7d.'
+  if (condition === 'silent') return undefined
+
+  if (!isPositive(calm)) return '“Calm for” needs a duration such as 5m.'
+  const missesPoints = sumDuration(every) > sumDuration(calm)
+  return missesPoints ? '“Check every” must be at most “Calm for”, or the alert would miss spikes.' : undefined
+}
+
+/** The first reason why the definition makes no script. */
+export function definitionProblem(definition: Definition): string | undefined {
+  if (!definition.measurement || !definition.field) return 'Choose a measurement and a field.'
+  return conditionProblem(definition) ?? timingProblem(definition)
+}

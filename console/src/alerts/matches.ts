@@ -1,0 +1,76 @@
+/** The stored points that an alert would watch, for the preview in its form. */
+import { sumDuration } from '../admin/durations'
+import { sourceText } from '../explorer/lookup'
+import { identifier, literal } from '../influxql/quote'
+import { chartOf, type Lines } from '../result/lines'
+import { Table } from '../result/table'
+import { type Cell, query, type Series } from '../server/query'
+import type { Definition, Watched } from './definition'
+
+/** More lines would hide each other. */
+export const PREVIEW_LINES = 10
+
+export interface LatestPoint {
+  time: number
+  value: Cell | undefined
+}
+
+const hasTag = (tag: string, value: string): string => `${identifier(tag)}::tag = ${literal(value)}`
+
+/** The result of a selector for each series. */
+async function select(
+  selector: string,
+  watched: Watched,
+  { last, condition, grouping = '*' }: { last: string; condition?: string; grouping?: string },
+  signal: AbortSignal,
+): Promise<Series[]> {
+  const conditions = [
+    `time >= now() - ${last} AND time <= now()`,
+    ...watched.filters.map(({ tag, values }) => values.map((value) => hasTag(tag, value)).join(' OR ')),
+    ...(condition ? [condition] : []),
+  ]
+  const column = `${selector}(${identifier(watched.field)}::field)`
+  const where = conditions.map((text) => `(${text})`).join(' AND ')
+  const text = `SELECT ${column} FROM ${sourceText(watched)} WHERE ${where} GROUP BY ${grouping}`
+  const [series = []] = await query(text, { database: watched.database }, signal)
+  return series
+}
+
+/** The latest point of each series that the alert has not forgotten. */
+export async function loadLatest(definition: Definition, signal: AbortSignal): Promise<LatestPoint[]> {
+  const series = await select('last', definition, { last: definition.forget }, signal)
+  const rows = series.flatMap(({ values = [] }) => values)
+  return rows.map(([time, value]) => ({ time: Date.parse(String(time)), value }))
+}
+
+/** Whether the condition is true of a series right now. */
+export function meetsCondition(definition: Definition, { time, value }: LatestPoint, now: number): boolean {
+  const { condition, valueType, atLeast } = definition
+  if (condition === 'silent') return now - time > sumDuration(atLeast)
+  if (condition === 'above') return Number(value) > Number(definition.value)
+  if (condition === 'below') return Number(value) < Number(definition.value)
+
+  const isEqual =
+    valueType === 'number' ? Number(value) === Number(definition.value) : String(value) === definition.value
+  return isEqual === (condition === 'is')
+}
+
+/** The last day of the series with the most extreme values. Means would hide the points that fire. */
+export async function loadExtremes(
+  watched: Watched,
+  selector: 'min' | 'max',
+  signal: AbortSignal,
+): Promise<Lines | undefined> {
+  const extreme = ({ values }: Series): number => (selector === 'max' ? 1 : -1) * Number(values?.[0]?.[1])
+  const ranked = (await select(selector, watched, { last: '1d' }, signal)).sort((a, b) => extreme(b) - extreme(a))
+  const identify = ({ tags = {} }: Series): string =>
+    Object.entries(tags)
+      .map(([tag, value]) => hasTag(tag, value))
+      .join(' AND ')
+  const condition = ranked.length > PREVIEW_LINES ? ranked.slice(0, PREVIEW_LINES).map(identify).join(' OR ') : ''
+
+  const table = new Table()
+  const grouping = 'time(5m), * fill(none)'
+  for (const series of await select(selector, watched, { last: '1d', condition, grouping }, signal)) table.add(series)
+  return chartOf(table, true)
+}

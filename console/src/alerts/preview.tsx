@@ -1,0 +1,86 @@
+import type { JSX } from 'preact'
+import { Charts } from '../chart/charts'
+import { count, counted } from '../format'
+import { typingRests, useLoaded } from '../loaded'
+import { Loading } from '../parts/list'
+import { Problem } from '../parts/problem'
+import { DAY_MS } from '../time/zone'
+import { conditionProblem, conditionText, type Definition, isDuration, thresholdOf } from './definition'
+import { type LatestPoint, loadExtremes, loadLatest, meetsCondition, PREVIEW_LINES } from './matches'
+
+const watchedKey = ({ database, policy, measurement, field, filters }: Definition): string =>
+  JSON.stringify([database, policy, measurement, field, filters])
+
+function Matches({ definition, latest }: { definition: Definition; latest: LatestPoint[] }): JSX.Element {
+  if (!latest.length) {
+    return (
+      <p class="verdict doubtful">
+        No series matches with a point in the last {definition.forget}. The alert cannot fire until one does.
+      </p>
+    )
+  }
+
+  const now = Date.now()
+  const met = latest.filter((point) => meetsCondition(definition, point, now)).length
+  const condition = met > 1 ? conditionText(definition).replace('is', 'are') : conditionText(definition)
+  return (
+    <p>
+      <strong>{counted(latest.length, 'series matches', 'series match')}.</strong>{' '}
+      {!conditionProblem(definition) && `Right now, ${met ? count(met) : 'none'} ${condition}.`}
+    </p>
+  )
+}
+
+function LastDay({ definition, seriesCount }: { definition: Definition; seriesCount: number }): JSX.Element {
+  const selector = definition.condition === 'below' ? 'min' : 'max'
+  const { value, error } = useLoaded(watchedKey(definition) + selector, async (signal) => ({
+    lines: await loadExtremes(definition, selector, signal),
+    span: { from: Date.now() - DAY_MS, to: Date.now() },
+  }))
+  if (!value) return error ? <Problem error={error} /> : <Loading />
+  if (!value.lines) return <p class="note">There are no points in the last day.</p>
+
+  const [quantity, extreme] = selector === 'max' ? ['maximum', 'highest'] : ['minimum', 'lowest']
+  const caption = `The ${quantity} of every 5 minutes in the last day`
+  return (
+    <>
+      <Charts
+        lines={value.lines}
+        axis={{ span: value.span }}
+        threshold={thresholdOf(definition)}
+        description={caption}
+        hasAllRows={false}
+      />
+      <p class="note">
+        {caption}
+        {seriesCount > PREVIEW_LINES && `, for the ${PREVIEW_LINES} ${extreme} series`}.
+      </p>
+    </>
+  )
+}
+
+function LoadedPreview({ definition }: { definition: Definition }): JSX.Element {
+  const { value: latest, error } = useLoaded(watchedKey(definition) + definition.forget, async (signal) => {
+    await typingRests()
+    return loadLatest(definition, signal)
+  })
+  if (!latest) return error ? <Problem error={error} /> : <Loading />
+
+  const hasChart = latest.length > 0 && definition.valueType === 'number'
+  return (
+    <>
+      <Matches definition={definition} latest={latest} />
+      {hasChart && <LastDay definition={definition} seriesCount={latest.length} />}
+    </>
+  )
+}
+
+/** How many series an alert would watch, and their last day beside its threshold. */
+export function Preview({ definition }: { definition: Definition }): JSX.Element {
+  return (
+    <section class="alert-preview" aria-label="Preview">
+      {!definition.field && <p class="faint">Choose a measurement to see its last day.</p>}
+      {definition.field && isDuration(definition.forget) && <LoadedPreview definition={definition} />}
+    </section>
+  )
+}

@@ -1,0 +1,142 @@
+import { deepEqual, equal, match } from 'node:assert/strict'
+import { readFileSync } from 'node:fs'
+import { test } from 'node:test'
+import { type Definition, definitionProblem, fitToFields, newDefinition } from '../src/alerts/definition'
+import { linkedSource, newAlertParameters } from '../src/alerts/from-query'
+import { missingOrigin } from '../src/alerts/receivers'
+import { alertScript, readAlertCall, readDefinition, testScript } from '../src/alerts/script'
+import { alertStatus, overallStatus } from '../src/server/alert-status'
+import type { Alert } from '../src/server/alerts'
+import type { TaskWithScript } from '../src/server/tasks'
+
+const ODD = `a "b" \\ <i> \${x} // ] == "\n`
+const WATCHED = { database: 'home', policy: '', measurement: 'air', field: 'temperature', filters: [] }
+const HOT: Definition = { ...newDefinition(WATCHED), name: 'Too hot', value: '30', receiver: undefined }
+const SLACK = { kind: 'slack', secret: 'webhook', chat: '' } as const
+
+test('every definition is read back from its script', () => {
+  const filters = [
+    { tag: ODD, values: [ODD, 'b'] },
+    { tag: 'name', values: ['field'] },
+  ]
+  const changes: Partial<Definition>[] = [
+    { name: '' },
+    { condition: 'below', value: '-0.5', atLeast: '1h30m', calm: '10m', forget: '1d', every: '10m' },
+    { condition: 'is not', valueType: 'boolean', value: 'false', receiver: SLACK },
+    { condition: 'is', valueType: 'text', value: ODD, receiver: { kind: 'telegram', secret: ODD, chat: ODD } },
+    { condition: 'is', valueType: 'text', value: '' },
+    { condition: 'silent', value: '', atLeast: '5m', filters: filters.slice(0, 1) },
+    { name: ODD, database: ODD.replaceAll('/', ''), policy: 'year', measurement: ODD, field: ODD, filters },
+  ]
+  for (const change of changes) deepEqual(readDefinition(alertScript({ ...HOT, ...change })), { ...HOT, ...change })
+})
+
+test("the manual's four lines open in the form", () => {
+  const [, script = ''] = /cat >hot\.flux <<'END'\n(.*?)END/s.exec(readFileSync('../docs/alerts.md', 'utf8')) ?? []
+  deepEqual(readDefinition(script), { ...HOT, value: '30.0', atLeast: '5m', receiver: SLACK })
+})
+
+test('a script with anything that the form would lose has no definition', () => {
+  for (const [from, to] of [
+    ['> 30', '>= 30'],
+    ['> 30', '> 30 and r._value < 90'],
+    ['> 30', '> limit'],
+    ['> 30', '> 30 // agreed with Ann'],
+    ['> 30', '> 30, state: "team"'],
+    ['"air"', `"\${name}"`],
+    ['"air"', '"a\\tir"'],
+    ['10s', '1m'],
+  ] as const) {
+    equal(readDefinition(alertScript(HOT).replace(from, to)), undefined, to)
+  }
+})
+
+test('the bucket of the state is found in any script that is an alert', () => {
+  const call = (text: string): unknown => readAlertCall(`import a "hyperbytedb/alert"\n${text}`)
+  deepEqual(call('a.when(fn: (r) => f(state: "x", send: 1))'), { stateBucket: 'alerts', hasReceiver: false })
+  deepEqual(call(`a.silent(state: "t\\\${", send)`), { stateBucket: `t\${`, hasReceiver: true })
+  deepEqual(call('a.when(state: "t" + x)'), { stateBucket: undefined, hasReceiver: false })
+  deepEqual(call('f = a.when\nf(state: "t")'), { hasReceiver: true })
+  equal(readAlertCall(testScript(SLACK)), undefined)
+  equal(readAlertCall('// import "hyperbytedb/alert"\nalert.when()'), undefined)
+})
+
+test('values that make no working alert are named', () => {
+  const problem = (change: Partial<Definition>): string => definitionProblem({ ...HOT, ...change }) ?? ''
+  for (const value of ['', '1,5', '007', '30 or true']) match(problem({ value }), /Enter a value/)
+  match(problem({ atLeast: '5' }), /For at least/)
+  match(problem({ condition: 'silent' }), /longer than 0s/)
+  match(problem({ every: '6m' }), /miss spikes/)
+  equal(problem({ every: '1h', condition: 'silent', atLeast: '1h' }), '')
+})
+
+test('a field of another type gets a comparison that fits it', () => {
+  const { condition, value } = fitToFields(HOT, [{ name: 'open', type: 'boolean' }], true)
+  deepEqual([condition, value], ['is', 'true'])
+  equal(fitToFields(HOT, [{ name: 'temperature', type: 'integer' }], false).value, '30')
+  equal(fitToFields(HOT, [{ name: 'open', type: 'boolean' }], false), HOT)
+})
+
+test('an origin is missing if the list lacks it, or is empty for a stored secret', () => {
+  const allowed = ['https://ntfy.sh']
+  equal(missingOrigin({ ...SLACK, newUrl: 'HTTPS://NTFY.sh:443/topic' }, allowed), undefined)
+  equal(missingOrigin({ ...SLACK, newUrl: 'http://ntfy.sh/topic' }, allowed), 'http://ntfy.sh')
+  equal(missingOrigin(SLACK, allowed), undefined)
+  equal(missingOrigin(SLACK, []), 'https://hooks.slack.com')
+})
+
+test('a typed statement fills in the form in every language', () => {
+  const source = (lang: string, q: string): unknown => linkedSource(newAlertParameters({ lang, db: 'home', q }), 'home')
+  const attic = { ...WATCHED, filters: [{ tag: 'room', values: ['attic'] }] }
+  deepEqual(source('influxql', `SELECT mean("temperature") FROM air WHERE $time AND room = 'attic'`), attic)
+  deepEqual(source('influxql', `SELECT temperature FROM air WHERE room = 'attic' OR room != 'hall'`), WATCHED)
+  deepEqual(source('influxql', `SELECT temperature FROM air WHERE room::tag = 'attic' AND floor = ''`), attic)
+  deepEqual(source('sql', `SELECT toDate(time), avg(temperature) FROM air WHERE room = 'attic' AND a != 'b'`), attic)
+  const filter = 'r._measurement == "air" and r["_field"] == "temperature" and r.room == "attic"'
+  deepEqual(source('flux', `from(bucket: "home") |> filter(fn: (r) => ${filter})`), attic)
+})
+
+const NOW = Date.parse('2026-01-01T12:00:00Z')
+const QUIET = { time: '2026-01-01T11:59:00Z', series: 3, firing: 0, undelivered: 0 }
+
+function alertWith(task: Partial<TaskWithScript>, change: Partial<Alert> = {}): Alert {
+  const working = { id: '1', name: 'a', flux: '', status: 'active', lastRunAt: '2026-01-01T11:59:10Z' } as const
+  return { task: { ...working, ...task }, hasReceiver: true, snapshot: QUIET, ...change }
+}
+
+test('only an alert that is known to work looks fine', () => {
+  const fine = alertWith({})
+  deepEqual([alertStatus(fine, NOW).tone, overallStatus([fine], NOW).tone], ['good', 'good'])
+
+  for (const [text, alert] of [
+    ['paused', alertWith({ status: 'inactive' })],
+    ['failing', alertWith({ lastRunStatus: 'failed' })],
+    ['overdue', alertWith({ nextRunAt: '2026-01-01T11:50:00Z' })],
+    ['unknown', alertWith({ updatedAt: '2026-01-01T11:59:30Z' })],
+    ['unknown', alertWith({ lastRunStatus: 'canceled' })],
+    ['unknown', alertWith({ latestCompleted: QUIET.time }, { snapshot: { ...QUIET, time: '2026-01-01T11:00:00Z' } })],
+    ['unknown', alertWith({}, { snapshot: undefined })],
+    ['unknown', alertWith({}, { stateError: 'forbidden' })],
+    ['cannot send', alertWith({ lastRunWarning: 'not allowed' })],
+    ['not delivered', alertWith({}, { snapshot: { ...QUIET, undelivered: 1 } })],
+    ['no series', alertWith({}, { snapshot: { ...QUIET, series: 0 } })],
+  ] as const) {
+    const status = alertStatus(alert, NOW)
+    deepEqual([status.text, status.tone === 'good'], [text, false])
+    deepEqual(overallStatus([fine, alert], NOW), {
+      text: `1 of 2 alerts ${text === 'unknown' ? text : 'in trouble'}`,
+      tone: 'doubtful',
+      details: [`${text}: 1`],
+    })
+  }
+})
+
+test('the overview counts the alerts that fire, but not the last state of a paused one', () => {
+  const firing = { snapshot: { ...QUIET, firing: 2 } }
+  const alerts = [alertWith({}, firing), alertWith({ status: 'inactive' }, firing), alertWith({})]
+  deepEqual(overallStatus(alerts, NOW), {
+    text: '1 firing',
+    tone: 'bad',
+    details: ['of 3 alerts, for 2 series', 'paused: 1'],
+  })
+})
