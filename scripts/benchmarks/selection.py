@@ -18,6 +18,7 @@ TIMES = ("hyperbytedb, ms", "InfluxDB, ms", "ratio")
 # Columns of the tables of `panels.compare`.
 INFLUXDB_PANEL = ("hyperbytedb, ms", "InfluxDB, ms", "InfluxDB, ratio")
 VICTORIA_METRICS_PANEL = ("VictoriaMetrics, ms", "VictoriaMetrics, ratio")
+UNALIGNED = ", unaligned"
 # The statements that Grafana's variables send.
 FILTERED_TAGS = re.compile(r"`SHOW TAG (KEYS|VALUES) .*\bWHERE\b")
 
@@ -164,9 +165,11 @@ def long_range(part: ReportPart) -> Rows:
     yield "workloads", (f"{histories}; beside the other servers {size('Beside other servers')}, {method}; {cost}",)
     for heading in ("Months", "Year"):
         table = part.under(heading)
-        for panel, _ in table.column("relative"):
+        # Dashboards send unaligned ranges. Their aligned twins are only in the report.
+        panels = [panel for panel, _ in table.column("relative") if panel.endswith(UNALIGNED)]
+        for panel in panels:
             cells = table.cells(panel, "1 day, raw, ms", "raw, ms", "summaries, ms", "relative")
-            yield "long_panels", (f"{size(heading)}: {panel}", *cells)
+            yield "long_panels", (f"{size(heading)}: {panel.removesuffix(UNALIGNED)}", *cells)
     for panel, _ in peers.column("hyperbytedb, ms"):
         cells = peers.cells(panel, *INFLUXDB_PANEL, *VICTORIA_METRICS_PANEL)
         yield "queries", (f"{size('Beside other servers')}: {panel}, ms", *cells)
@@ -320,13 +323,14 @@ def streams(part: ReportPart) -> Rows:
 def iceberg(part: ReportPart) -> Rows:
     data = part.find(r"([\d,]+ rows a day of two integer fields)")
     yield "workloads", (f"{data}, compacted, exported to the same disk; the writes have rows as in `ingest`",)
-    histories = re.findall(r"### (\d+ days)", part.text)
+    # The shorter history is only in the report.
+    days = max(map(int, re.findall(r"### (\d+) days", part.text)), default=0)
+    history = f"{days} days"
+    longest = part.under(history)
     for unit, prefix in (("s", ""), ("MB", "Peak memory ")):
         columns = [f"{exporter}, {unit}" for exporter in ("`--iceberg`", "`--parquet`", "in the node")]
-        for label, _ in part.under(part.find(r"### (\d+ days)")).column(columns[0]):
-            for history in histories:
-                cells = part.under(history).cells(label, *columns)
-                yield "iceberg_exports", (f"{prefix}{label}, history of {history}, {unit}", *cells)
+        for label, _ in longest.column(columns[0]):
+            yield "iceberg_exports", (f"{prefix}{label}, history of {history}, {unit}", *longest.cells(label, *columns))
     writes = part.under("Writes")
     for label, _ in writes.column("relative"):
         yield "iceberg_writes", (label, *writes.cells(label, "without an export", "during an export", "relative"))
