@@ -15,6 +15,7 @@ pub mod compose;
 pub mod disk;
 pub mod export_marks;
 pub mod fault_proxy;
+pub mod first_pages;
 pub mod http_faults;
 pub mod https;
 pub mod influxdb;

@@ -126,7 +126,7 @@ impl MachineGroup {
 }
 
 /// Merges settings into a TOML file. An existing key is replaced, and a new one is inserted after its section header.
-fn merge_settings(file: &str, settings: &str) -> String {
+pub(crate) fn merge_settings(file: &str, settings: &str) -> String {
     let mut lines: Vec<String> = file.lines().map(str::to_string).collect();
     let mut section = String::new();
     for line in settings.lines().filter(|line| !line.is_empty()) {

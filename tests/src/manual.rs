@@ -8,6 +8,8 @@
 //! | `sh run` | commands to run in order in an empty directory, while a new node runs on 127.0.0.1:8086 |
 //! | `sh on db1 db2` | commands to run on these machines ([`crate::MachineGroup`]) |
 //! | `toml on db1 /a/file` | settings for this file on these machines |
+//! | `sh on clone db1`, `toml on clone db1` | steps of the first six pages, after `make run` and with the packages ([`crate::first_pages`]) |
+//! | `sh run terminal` | the last word runs the commands on a terminal, where they print tables |
 //! | `text output` | lines that the preceding commands must print, in this order; `…` matches anything |
 
 use std::fs;
@@ -38,6 +40,25 @@ impl CodeBlock {
     pub fn is_tagged(&self, words: &str) -> bool {
         let words: Vec<&str> = words.split(' ').collect();
         self.tags.len() >= words.len() && words.iter().zip(&self.tags).all(|(a, b)| a == b)
+    }
+
+    /// Returns true if this word is among the block's tags.
+    #[must_use]
+    pub fn has_tag(&self, word: &str) -> bool {
+        self.tags.iter().any(|tag| tag == word)
+    }
+
+    /// The shell commands that run the block, on a terminal without colours if it is tagged so.
+    #[must_use]
+    pub fn commands(&self) -> String {
+        if !self.has_tag("terminal") {
+            return self.text.clone();
+        }
+
+        let quoted = self.text.replace('\'', r"'\''");
+        format!(
+            "SHELL=/bin/bash TERM=dumb script --quiet --return --command 'set -eu; {quoted}' /dev/null </dev/null\n"
+        )
     }
 }
 
@@ -188,7 +209,7 @@ impl IsolatedShell {
     pub fn run_blocks(&self, blocks: &[CodeBlock], run: impl Fn(&Self, &str) -> String) {
         let tagged_text = |words| {
             let blocks = blocks.iter().filter(move |block| block.is_tagged(words));
-            blocks.map(|block| block.text.as_str()).collect::<String>()
+            blocks.map(CodeBlock::commands).collect::<String>()
         };
         assert_output_matches(
             &run(self, &tagged_text("sh run")),

@@ -192,8 +192,8 @@ pub const METRICS: &[(&str, &str, &str)] = &[
 pub fn metrics_markdown() -> String {
     let mut text = String::from(
         "\nThe replicator serves these metrics in the Prometheus text format at `GET /metrics` on its own address\n\
-         (`cluster.replicator_addr`). Per-peer metrics have a `peer` label that contains the peer's address. This\n\
-         section is generated from the table in `replicator/src/server/admin.rs`.\n\n\
+         (`cluster.replicator_addr`). Per-peer metrics have a `peer` label that contains the peer's address.\n\n\
+         <!-- Generated from replicator/src/server/admin.rs -->\n\n\
          | Name | Type | Description |\n|---|---|---|\n",
     );
     for (name, kind, help) in METRICS {

@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
+use process_tests::first_pages::{Installation, PASSWORD};
 use process_tests::machines::debian_root;
 use process_tests::manual::{CodeBlock, IsolatedShell, WAIT_UNTIL_READY, page_blocks};
 use process_tests::{Checkout, MachineGroup, privileges, tools, wait};
@@ -118,7 +119,7 @@ fn publish_repository(checkout: &Checkout) {
     );
 }
 
-/// `docs/install.md`: installs the packages from a web server.
+/// `docs/building.md`: installs the packages from a web server.
 fn install_from_repository(checkout: &Checkout, root: &Path) {
     publish_repository(checkout);
     let machine = MachineGroup::boot(root, 1);
@@ -132,7 +133,7 @@ fn install_from_repository(checkout: &Checkout, root: &Path) {
         "echo 10.0.0.254 packages.example >>/etc/hosts; mkdir -p /etc/apt/keyrings; \
          curl --silent --retry 50 --retry-connrefused --retry-delay 0 http://packages.example >/dev/null",
     );
-    let blocks = page_blocks("docs/install.md");
+    let blocks = page_blocks("docs/building.md");
     let block = blocks.iter().find(|block| block.is_tagged("sh repository"));
     let _installed = machine.run(1, &block.unwrap().text);
     // The engine is installed as a recommended package, and brings its library.
@@ -169,6 +170,7 @@ fn check_package_lifecycle(root: &Path) {
     let blocks: Vec<&CodeBlock> = pages
         .iter()
         .flatten()
+        .skip_while(|block| !block.is_tagged("sh on db1"))
         .filter(|block| block.is_tagged("sh on") || block.is_tagged("text output"))
         .collect();
     let [install_block, expected_output, remove, upgrade, downgrade] = blocks[..] else {
@@ -234,6 +236,37 @@ fn install_from_tarball(dist_dir: &Path, root: &Path) {
     let commands = format!("cd unpacked; {}\nhyperbytedb health", block.unwrap().text);
     assert!(machine.run(1, &commands).contains("ready for queries"));
     std::fs::remove_dir_all(unpacked).unwrap();
+}
+
+/// The manual's first pages in order, with the nightly job of `docs/backup.md`. [`check_package_lifecycle`] follows
+/// `docs/install.md`.
+fn check_first_pages(root: &Path) {
+    let machine = MachineGroup::boot(root, 1);
+    let config = machine.run(1, "cat /etc/hyperbytedb/node.toml");
+    let packages = Installation {
+        tag: "db1",
+        config_path: "/etc/hyperbytedb/node.toml",
+        config: &config,
+        password_path: "/run/password",
+        // No reader reaches systemd's limit of five starts in ten seconds.
+        start: "systemctl reset-failed; systemctl start hyperbytedb",
+        stop: "systemctl stop hyperbytedb",
+    };
+    let pages = ["concepts", "clients", "security", "backup", "operating"];
+    packages.follow(&pages, |steps| machine.run(1, steps));
+
+    let blocks = page_blocks("docs/backup.md");
+    let job = blocks.iter().find(|block| block.is_tagged("cron")).unwrap();
+    // Five fields give the schedule.
+    let user_and_command = job.text.splitn(6, ' ').nth(5).unwrap();
+    let output = machine.run(
+        1,
+        &format!(
+            "echo {PASSWORD} >/etc/hyperbytedb/password; sudo -u {user_and_command}\
+             hyperbytedb backup verify /var/backups/hyperbytedb"
+        ),
+    );
+    assert!(output.contains("all checksums match"), "{output}");
 }
 
 /// `docs/clustering.md`, including the load balancer in front of the nodes, `docs/membership.md` and `docs/damage.md`.
@@ -307,13 +340,7 @@ fn packages_and_services_match_manual_as_root() {
          hyperbytedb config check --config /etc/hyperbytedb/node.toml",
     );
     assert_eq!(output.lines().count(), 3, "{output}");
-    for name in ["docs/security.md", "docs/backup.md"] {
-        let machine = MachineGroup::boot(root, 1);
-        let setup = "systemctl enable --now hyperbytedb; hyperbytedb query 'CREATE DATABASE home'; \
-                     echo 'weather,city=Oslo temperature=3.5' | hyperbytedb write --db home";
-        let _output = machine.run(1, setup);
-        machine.run_blocks(&page_blocks(name));
-    }
+    check_first_pages(root);
     check_cluster_setup(root);
 }
 

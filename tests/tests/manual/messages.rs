@@ -1,4 +1,5 @@
-//! The messages quoted in `docs/troubleshooting.md` must exist in the programs.
+//! The messages quoted in `docs/troubleshooting.md` must exist in the programs, and so must the pages and sections
+//! that the programs name.
 
 use std::fs;
 use std::path::Path;
@@ -54,4 +55,37 @@ fn quoted_messages_exist_in_sources() {
     }
     assert!(message_count > 20, "only {message_count} messages");
     assert!(missing.is_empty(), "{missing:#?}");
+}
+
+/// The page that follows a `docs/` in a program, if it is one.
+fn page_at_start(text: &str) -> Option<&str> {
+    let is_path_char = |c: char| c.is_ascii_alphanumeric() || "-/".contains(c);
+    let (name, rest) = text.split_at(text.find(|c| !is_path_char(c))?);
+    rest.starts_with(".md").then_some(name)
+}
+
+/// The heading that a string literal names before a `docs/`, as in `see "Orphans" in docs/damage.md`.
+fn heading_at_end(text: &str) -> Option<&str> {
+    let (_, heading) = text.strip_suffix("\\\" in ")?.rsplit_once("\\\"")?;
+    Some(heading)
+}
+
+#[test]
+fn pages_and_sections_named_in_sources_exist() {
+    let sources = read_all_sources();
+    let mut heading_count = 0;
+    for (offset, folder) in sources.match_indices("docs/") {
+        let Some(name) = page_at_start(&sources[offset + folder.len()..]) else {
+            continue;
+        };
+        let page = fs::read_to_string(process_tests::tests_path(&format!("../docs/{name}.md")))
+            .unwrap_or_else(|error| panic!("docs/{name}.md: {error}"));
+
+        if let Some(heading) = heading_at_end(&sources[..offset]) {
+            heading_count += 1;
+            let exists = page.contains(&format!("# {heading}\n"));
+            assert!(exists, "docs/{name}.md lacks {heading:?}");
+        }
+    }
+    assert!(heading_count > 5, "only {heading_count} sections are named");
 }

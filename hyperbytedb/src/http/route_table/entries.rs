@@ -63,15 +63,13 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
         status is 400, the body identifies the rejected lines, and the `X-Hyperbytedb-Refused` header gives the number \
         of rejected lines. `X-Hyperbytedb-Code` classifies the error: `malformed`, `expired`, `partial_write` (another \
         reason for rejecting points) or `other`.\n\n\
-        A request with a token [follows InfluxDB 2.x](tokens.md#what-a-token-changes) instead. If InfluxDB could \
-        not parse a line, the status is 400 and nothing is written. After a type conflict or an expired point, the \
-        status is 422 and the other lines are written.\n\n\
+        A request with a token gets [the statuses of InfluxDB 2.x](tokens.md#what-a-token-changes) instead.\n\n\
         To import historical data from another database, an admin can add the `X-Hyperbytedb-Import` header. With this \
         header, the node rejects a point only if it has expired, and sends no points to subscriptions.\n\n\
         `hyperbytedb import` sends the lines of [an export](import.md#exports) with the `Content-Type` \
         `application/vnd.hyperbytedb.export`.\n\n\
         Replicators send `X-Hyperbytedb-Replicated: true`, so that the write is not replicated again. A caller \
-        that does not [count as a node](security.md#who-counts-as-a-node) gets 403.",
+        that does not [count as a node](clustering.md#who-counts-as-a-node) gets 403.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/write?db=home&precision=s" --data-binary 'weather,city=Oslo temperature=3.5 1766361600'"#,
         ..Route::new("/write", "POST, OPTIONS", RouteAction::Write)
     },
@@ -337,15 +335,29 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
     Route {
         class: RequestClass::Write,
         counter: Some(|statistics| &statistics.prometheus_writes),
-        description: "Accepts Prometheus remote write requests (versions 1.0 and 2.0) and stores the samples in the \
-        database named by `db`. See [clients.md](clients.md#prometheus) for what is stored and how it is reported.",
+        description: "Stores the samples of [Prometheus](clients.md#prometheus) in the database named by `db`. Versions 1.0 and 2.0 \
+        of remote write store the same points, but differ in what they report:\n\n\
+        | Data | Stored | Response in 1.0 | Response in 2.0 |\n\
+        |---|---|---|---|\n\
+        | Sample with a finite value | yes | 204 | 204; counted as written |\n\
+        | Stale marker | no | 204 | 204; counted as written |\n\
+        | Metadata, start timestamp | no | 204 | 204 |\n\
+        | NaN, infinity, a time outside the years 1677 to 2262 | no | 204 | 400 |\n\
+        | Native histogram, exemplar | no | 204 | 400 |\n\
+        | Expired sample, type conflict, too many series, a label named `time` | no | 400 | 400 |\n\n\
+        After a 400, the other samples of the request are stored. After a 5xx, a request can safely be repeated. \
+        `consistency` and `forward` work [as for `/write`](#write).\n\n\
+        Version 2.0 also rejects a series that has no labels, or an empty or repeated label name. Its expanded labels \
+        count towards `server.max_decompressed_body_size_bytes`.",
         ..Route::new(REMOTE_WRITE_PATH, "POST", RouteAction::PrometheusWrite)
     },
     Route {
         duty: Some(Duty::ReadPoints),
         counter: Some(|statistics| &statistics.prometheus_reads),
-        description: "Answers Prometheus remote read requests from the database named by `db`. Example: `remote_read: \
-        [{url: \"http://localhost:8086/api/v1/prom/read?db=prometheus\"}]`.",
+        description: "Answers the remote read requests of [Prometheus](clients.md#prometheus) from the database named by `db`. It \
+        also returns the field `value` of points from line protocol, with the measurement as `__name__`. Since stale \
+        markers are not stored, a series that has ended shows for Prometheus's lookback period, five minutes by \
+        default.",
         ..Route::new("/api/v1/prom/read", "POST", RouteAction::PrometheusRead)
     },
     Route {

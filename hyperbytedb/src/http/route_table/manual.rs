@@ -6,16 +6,23 @@ const DOCUMENT_HEADER: &str = "\
 # HTTP API
 
 HyperbyteDB serves the InfluxDB 1.x API, the main routes of the 2.x API, and the write route of the 3.x API.
-[compatibility.md](compatibility.md) lists the differences. Send credentials in the `Authorization` header (`Basic`,
-`Token user:password` or `Bearer user:password`) or in the parameters `u` and `p`. A [token](tokens.md) can take the place
-of `user:password`, or of the password. Errors are JSON objects with an `error` member; those of the 2.x routes
-[may have `code` and `message`](tokens.md#what-a-token-changes).
-Browser requests from [other web origins](security.md#web-pages) get 403.
+[compatibility.md](compatibility.md) lists the differences. Errors are JSON objects with an `error` member; those of the 2.x
+routes [may have `code` and `message`](tokens.md#what-a-token-changes). Browser requests from
+[other web origins](http-server.md#web-pages) get 403.
+
+A [token](tokens.md) can take the place of `USER:PASSWORD`, or of the password. The node uses the first of these credentials
+that a request has:
+
+1. the URL parameters `u` and `p`
+2. `Authorization: Bearer` with `USER:PASSWORD`, or with a JSON web token that is signed with `auth.jwt_secret` and has
+   the claims `username` and `exp`
+3. `Authorization: Token USER:PASSWORD`
+4. `Authorization: Basic`
 
 The column Access says who may reach a route while authentication is on. Most routes for users also check a
 [right](tokens.md#rights), and those of remotes and replications serve only admins.
 
-This page is generated from `hyperbytedb/src/http/route_table/entries.rs`.
+<!-- Generated from hyperbytedb/src/http/route_table/entries.rs -->
 
 | Path | Methods | Access |
 |---|---|---|

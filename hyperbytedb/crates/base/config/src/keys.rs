@@ -103,7 +103,7 @@ section! {
         /// Additional web origins that may access the node from a browser, such as `https://grafana.example.com`. The
         /// console and pages on the local network need no entry. `*` allows all origins. An empty list also allows all
         /// origins if `auth.enabled` is on and an admin user exists. In the environment variable, separate entries with
-        /// commas. See [security.md](security.md#web-pages).
+        /// commas. See [Web pages](http-server.md#web-pages).
         pub allowed_origins: Vec<String> = Vec::new(),
         /// Maximum size of a request body in bytes, before decompression. Larger requests get 413.
         /// Lower by default on [small machines](sizing.md#memory-limits).

@@ -80,7 +80,7 @@ At the start, the log line that begins with
 If the name of a duration key does not end in a unit such as `_secs`, write the value as an InfluxQL duration: `90s`,
 `30m` or `1d`.
 
-This page is generated from `hyperbytedb/crates/base/config/src/keys.rs`. A test checks that it is up to date.
+<!-- Generated from hyperbytedb/crates/base/config/src/keys.rs -->
 ";
 
 /// The text of `docs/configuration.md`.

@@ -27,7 +27,7 @@ section! {
         pub spill_max_mb: u64 = 10_240,
         /// Confine engine processes with Landlock and seccomp, and refuse SQL if the kernel cannot do that. Turn this
         /// off only if you trust every user with the node's files and network. See
-        /// [security.md](security.md#the-sql-sandbox).
+        /// [the sandbox](sql.md#the-sandbox).
         pub sandbox: bool = true,
         /// IP address and port for [ClickHouse's HTTP interface](sql.md#clickhouse-clients), such as `127.0.0.1:8123`.
         /// It uses the node's users and TLS settings. Empty = off.

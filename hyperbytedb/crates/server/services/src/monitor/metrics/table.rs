@@ -684,8 +684,7 @@ pub fn render_documentation() -> String {
          Labels have low cardinality and do not depend on client input: they never contain a database name, a\n\
          measurement name or query text. Gauges show the state at the time of the scrape. A scrape does not wait\n\
          for locks: if a value is locked, its gauge repeats the previous value.\n\n\
-         This page is generated from `hyperbytedb/crates/server/services/src/monitor/metrics/table.rs`. A test checks\n\
-         that the page matches both that file and the metrics that a running node returns.\n\n\
+         <!-- Generated from hyperbytedb/crates/server/services/src/monitor/metrics/table.rs -->\n\n\
          | Name | Type | Labels | Description |\n|---|---|---|---|\n",
     );
 
