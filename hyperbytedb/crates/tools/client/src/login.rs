@@ -18,6 +18,9 @@ use super::user_directories::config_directory;
 /// A node takes a token as the password of any user name.
 pub const TOKEN_USER: &str = "token";
 
+/// The first start of a node sets this for its init scripts.
+const INIT_SCRIPT_VARIABLE: &str = "INFLUXDB_INIT_PORT";
+
 static IS_ENABLED: AtomicBool = AtomicBool::new(false);
 static CURRENT: LazyLock<Option<LoadedLogin>> = LazyLock::new(|| {
     let content = fs::read(path()?).ok()?;
@@ -74,10 +77,15 @@ fn current() -> Option<&'static LoadedLogin> {
     }
 }
 
+/// The login, if it may choose a command's node. An init script means the node that runs it, whoever has started that.
+fn address_source() -> Option<&'static LoadedLogin> {
+    current().filter(|_| std::env::var_os(INIT_SCRIPT_VARIABLE).is_none())
+}
+
 /// The address for a command to which nothing else gives one.
 #[must_use]
 pub fn take_address() -> Option<String> {
-    let login = current()?;
+    let login = address_source()?;
     login.is_address_taken.store(true, Ordering::Relaxed);
     Some(login.url.to_string())
 }
@@ -86,7 +94,7 @@ pub fn take_address() -> Option<String> {
 /// the login's address, which has the right scheme and a host that fits the certificate.
 #[must_use]
 pub fn local_address(url: String) -> String {
-    match (current(), Url::parse(&url)) {
+    match (address_source(), Url::parse(&url)) {
         (Some(login), Ok(parsed)) if login.replaces(&parsed) => login.url.to_string(),
         _ => url,
     }
