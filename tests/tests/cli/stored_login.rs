@@ -36,9 +36,11 @@ const START_SERVERS: &str = r#"
     until hyperbytedb health --ready --config node.toml >/dev/null 2>&1; do sleep 0.05; done
     until hyperbytedb query --url 127.0.0.1:9086 'CREATE DATABASE old' 2>/dev/null; do sleep 0.05; done
     echo 'm v=1 1' >points
+    id_in() { tail -n 1 $1 | cut -f 1; }
     set -x"#;
 
 /// Each subcommand that connects, with the rest of a command line that succeeds only if the node has accepted it.
+/// Only `shadow status` and `shadow unsubscribe` ask nobody but InfluxDB. `migrate plan` goes on after a refusal, with a note.
 #[rustfmt::skip]
 const SUBCOMMANDS: [(&str, &str); 29] = [
     ("login", "--url https://localhost:8086 --ca ca.pem --user admin --password-file <(echo secret)"),
@@ -61,7 +63,7 @@ const SUBCOMMANDS: [(&str, &str); 29] = [
     ("cluster add-node", "2 127.0.0.1:1 2>&1 | grep 'not part of a cluster'"),
     ("cluster remove-node", "2 2>&1 | grep 'not part of a cluster'"),
     ("cluster accept-loss", "--db d --measurement m 2>&1 | grep 'not part of a cluster'"),
-    ("migrate plan", "--from 127.0.0.1:9086 --skip users"),
+    ("migrate plan", "--from 127.0.0.1:9086 --skip users 2>notes; if grep 'did not say' notes; then false; fi"),
     ("shadow subscribe", "--from 127.0.0.1:9086"),
     ("shadow status", "--from 127.0.0.1:9086 | grep copied"),
     ("shadow unsubscribe", "--from 127.0.0.1:9086"),
@@ -75,17 +77,83 @@ const SUBCOMMANDS: [(&str, &str); 29] = [
 /// These have `--url` only because they share the options of a group.
 const WITHOUT_CONNECTION: [&str; 4] = ["token", "cluster", "backup list", "backup verify"];
 
-/// The commands that have the options of InfluxDB's programs.
+/// The commands that have the options of InfluxDB 1.x's programs.
 const INFLUX_COMMANDS: &str = "
     hyperbytedb influx -execute 'SHOW USERS' | grep admin
     hyperbytedb influx -type flux -execute 'buckets()'
-    hyperbytedb influx ping
-    hyperbytedb influx bucket list --name d | grep -v d/autogen | grep -w d
-    hyperbytedb influx write --bucket d --file points
-    hyperbytedb influx backup --bucket d v2
-    hyperbytedb influx restore --bucket d --new-bucket v2_$round v2
+    hyperbytedb influx -import -path points -database d
     hyperbytedb influxd backup -portable -db d v1
     hyperbytedb influxd restore -portable -db d -newdb v1_$round v1";
+
+/// As [`SUBCOMMANDS`], for the `influx` of 2.x. They leave the node ready for another round.
+#[rustfmt::skip]
+const INFLUX_SUBCOMMANDS: [(&str, &str); 53] = [
+    ("ping", ""),
+    ("org list", ""),
+    ("bucket create", "--name b >bucket"),
+    ("bucket list", "--name d | grep -v d/autogen | grep -w d"),
+    ("bucket update", "--id $(id_in bucket) --description new"),
+    ("write", "--bucket b --file points"),
+    ("query", r#"'from(bucket: "b") |> range(start: 0)'"#),
+    ("v1 shell", "<<<'SHOW USERS'"),
+    ("backup", "--bucket b v2"),
+    ("restore", "--bucket b --new-bucket v2_$round v2"),
+    ("delete", "--bucket b --start 1970-01-01T00:00:00Z --stop 1971-01-01T00:00:00Z"),
+    ("v1 dbrp create", "--bucket-id $(id_in bucket) --db mapped --rp a >mapping"),
+    ("v1 dbrp list", ""),
+    ("v1 dbrp update", "--id $(id_in mapping) --rp b"),
+    ("v1 dbrp delete", "--id $(id_in mapping)"),
+    ("auth create", "--read-buckets >auth"),
+    ("auth list", ""),
+    ("auth inactive", "--id $(id_in auth)"),
+    ("auth active", "--id $(id_in auth)"),
+    ("auth delete", "--id $(id_in auth)"),
+    ("v1 auth create", "--username old --no-password --read-bucket $(id_in bucket)"),
+    ("v1 auth list", ""),
+    ("v1 auth set-password", "--username old --password password"),
+    ("v1 auth set-inactive", "--username old"),
+    ("v1 auth set-active", "--username old"),
+    ("v1 auth delete", "--username old"),
+    ("user create", "--name anna >user"),
+    ("user list", ""),
+    ("user password", "--name anna --password password"),
+    ("org members remove", "--member $(id_in user)"),
+    ("org members add", "--member $(id_in user)"),
+    ("org members list", ""),
+    ("user delete", "--id $(id_in user)"),
+    ("task create", r#"'option task = {name: "t", cron: "0 0 1 1 *"} buckets()' >task"#),
+    ("task list", ""),
+    ("task log list", "--task-id $(id_in task)"),
+    ("task run list", "--task-id $(id_in task)"),
+    ("task run retry", "--task-id $(id_in task) --run-id 0000000000000001 2>&1 | grep 'run not found'"),
+    ("task retry-failed", ""),
+    ("task update", "--id $(id_in task) --status inactive"),
+    ("task delete", "--id $(id_in task)"),
+    ("secret update", "--key k --value v"),
+    ("secret list", ""),
+    ("secret delete", "--key k"),
+    ("remote create", "--name r --remote-url http://127.0.0.1:9086 --remote-api-token t >remote"),
+    ("remote list", ""),
+    ("remote update", "--id $(id_in remote) --description new"),
+    ("replication create", "--name s --remote-id $(id_in remote) --local-bucket-id $(id_in bucket) --remote-bucket old >stream"),
+    ("replication list", ""),
+    ("replication update", "--id $(id_in stream) --description new"),
+    ("replication delete", "--id $(id_in stream)"),
+    ("remote delete", "--id $(id_in remote)"),
+    ("bucket delete", "--name b"),
+];
+
+/// These need no node, or one that has no user yet.
+const INFLUX_WITHOUT_LOGIN: [&str; 8] = [
+    "version",
+    "setup",
+    "config",
+    "config create",
+    "config set",
+    "config rm",
+    "config list",
+    "write dryrun",
+];
 
 /// The names of the manual pages that describe `--url`. They are generated from the definition of the command line.
 fn subcommands_with_url() -> BTreeSet<String> {
@@ -100,8 +168,16 @@ fn subcommands_with_url() -> BTreeSet<String> {
         .collect()
 }
 
-#[test]
-fn one_login_serves_every_subcommand_with_tls_and_authentication_in_namespace() {
+/// The commands that `influx help` lists. It is generated from their definitions.
+fn influx_subcommands() -> BTreeSet<String> {
+    tools::run(&mut Sandbox::new().command(&["influx", "help"]))
+        .lines()
+        .filter_map(|line| line.strip_prefix("  influx ")?.split_once("  "))
+        .map(|(name, _)| name.to_string())
+        .collect()
+}
+
+fn assert_every_subcommand_is_listed() {
     let covered: BTreeSet<String> = SUBCOMMANDS
         .iter()
         .map(|(name, _)| *name)
@@ -109,6 +185,19 @@ fn one_login_serves_every_subcommand_with_tls_and_authentication_in_namespace() 
         .map(|name| format!("hyperbytedb-{}", name.replace(' ', "-")))
         .collect();
     assert_eq!(covered, subcommands_with_url());
+
+    let covered: BTreeSet<String> = INFLUX_SUBCOMMANDS
+        .iter()
+        .map(|(name, _)| *name)
+        .chain(INFLUX_WITHOUT_LOGIN)
+        .map(str::to_string)
+        .collect();
+    assert_eq!(covered, influx_subcommands());
+}
+
+#[test]
+fn one_login_serves_every_subcommand_with_tls_and_authentication_in_namespace() {
+    assert_every_subcommand_is_listed();
 
     let shell = IsolatedShell::create();
     let _pair = CertificateAuthority::new(shell.path(), "ca").sign(
@@ -119,18 +208,23 @@ fn one_login_serves_every_subcommand_with_tls_and_authentication_in_namespace() 
     );
     fs::write(shell.path().join("node.toml"), SECURED_NODE).unwrap();
     let subcommands = SUBCOMMANDS.map(|(name, rest)| format!("hyperbytedb {name} {rest}"));
+    let influx_subcommands = INFLUX_SUBCOMMANDS
+        .map(|(name, rest)| format!("hyperbytedb influx {name} {rest}"))
+        .join("\n");
 
     let output = shell.run(&format!(
         "{START_SERVERS}
         hyperbytedb query --config node.toml \"{CREATE_ADMIN}\"
         {}
         round=1 {INFLUX_COMMANDS}
+        {influx_subcommands}
         # Another address of the same node, with a token.
         hyperbytedb token create --operator | hyperbytedb login --url https://127.0.0.2:8086 --ca ca.pem --token-file /dev/stdin
         mkdir elsewhere; cp points elsewhere; cd elsewhere
         hyperbytedb health
         hyperbytedb backup --to backups
-        round=2 {INFLUX_COMMANDS}",
+        round=2 {INFLUX_COMMANDS}
+        {influx_subcommands}",
         subcommands.join("\n")
     ));
     assert!(
@@ -179,6 +273,23 @@ fn login_elsewhere_redirects_no_health_check_backup_or_restore_in_namespace() {
         output.contains("which requires no authentication"),
         "{output}"
     );
+}
+
+#[test]
+fn login_redirects_no_init_script_in_namespace() {
+    // Like `timeout influx` or a script for `sh`, these commands bypass the shell functions that add the address.
+    let output = IsolatedShell::create().run(
+        r#"unset HYPERBYTEDB_URL
+        mkdir -p init $XDG_CONFIG_HOME/hyperbytedb
+        echo '{"url": "https://localhost:8086/"}' >$XDG_CONFIG_HOME/hyperbytedb/login.json
+        hyperbytedb query 'SHOW DATABASES' 2>&1 | grep https://localhost:8086
+        echo "hyperbytedb influx -execute 'CREATE DATABASE created'" >init/1.sh
+        echo "hyperbytedb influxd backup -portable -db created $PWD/backup" >init/2.sh
+        echo "hyperbytedb influx -execute 'SHOW DATABASES' >$PWD/databases" >init/3.sh
+        HYPERBYTEDB_INIT_DIR=init hyperbytedb influxd init
+        cat databases"#,
+    );
+    assert!(output.lines().any(|line| line == "created"), "{output}");
 }
 
 fn start_secured_node() -> (Sandbox, Node) {
