@@ -29,7 +29,7 @@ fn partition_column(select: &SelectPlan, argument: &Expr) -> Option<ColumnReques
     };
 
     match cast {
-        Some(DataType::Tag) if !is_shadowed_in_subquery(select, name) => Some(ColumnRequest {
+        Some(DataType::Tag) if all_sources_supply_tag(select, name) => Some(ColumnRequest {
             name: name.clone(),
             data_type: *cast,
             hidden: false,
@@ -41,16 +41,17 @@ fn partition_column(select: &SelectPlan, argument: &Expr) -> Option<ColumnReques
     }
 }
 
-/// Returns true if a subquery returns a field under the name of one of its tags. Even `name::tag` then reads that field.
-fn is_shadowed_in_subquery(select: &SelectPlan, name: &str) -> bool {
-    select.sources.iter().any(|source| {
+/// Returns false if `name::tag` would read a field or nothing from a subquery, which must then be grouped by the tag.
+fn all_sources_supply_tag(select: &SelectPlan, name: &str) -> bool {
+    select.sources.iter().all(|source| {
         let PlanSource::Subquery(inner) = source else {
-            return false;
+            return true;
         };
 
-        inner.has_tag(name)
-            && column_types(inner)
-                .any(|(column, data_type)| column == name && data_type != Some(DataType::Tag))
+        match column_types(inner).find(|(column, _)| *column == name) {
+            Some((_, data_type)) => data_type == Some(DataType::Tag),
+            None => inner.dimensions.iter().any(|key| key == name),
+        }
     })
 }
 
