@@ -323,13 +323,15 @@ def streams(part: ReportPart) -> Rows:
 def iceberg(part: ReportPart) -> Rows:
     data = part.find(r"([\d,]+ rows a day of two integer fields)")
     yield "workloads", (f"{data}, compacted, exported to the same disk; the writes have rows as in `ingest`",)
-    # The shorter history is only in the report.
+    # The shorter history, and the times after other changes, are only in the report.
     days = max(map(int, re.findall(r"### (\d+) days", part.text)), default=0)
     history = f"{days} days"
     longest = part.under(history)
     for unit, prefix in (("s", ""), ("MB", "Peak memory ")):
         columns = [f"{exporter}, {unit}" for exporter in ("`--iceberg`", "`--parquet`", "in the node")]
         for label, _ in longest.column(columns[0]):
+            if unit == "s" and label not in ("First run", "1 day changed"):
+                continue
             yield "iceberg_exports", (f"{prefix}{label}, history of {history}, {unit}", *longest.cells(label, *columns))
     writes = part.under("Writes")
     for label, _ in writes.column("relative"):
