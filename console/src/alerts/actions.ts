@@ -48,7 +48,34 @@ async function finishedRun(taskId: string): Promise<TaskRun> {
   throw new Error(`The test did not run within ${TEST_LIMIT_MS / 1000} seconds. Other tasks may occupy all slots.`)
 }
 
-async function runTestTask(receiver: Receiver): Promise<void> {
+/** A task or secret that a test could not delete. */
+export interface Leftover {
+  kind: 'task' | 'secret'
+  error: Error
+  /** The command that deletes it. */
+  command: string
+}
+
+/** A leftover is not thrown, since it would replace the outcome of the test. */
+type LeftoverHandler = (leftover: Leftover) => void
+
+async function deleteTestTask(id: string, onLeftover: LeftoverHandler): Promise<void> {
+  try {
+    await deleteTask(id)
+  } catch (error) {
+    onLeftover({ kind: 'task', error: error as Error, command: `hyperbytedb influx task delete --id ${id}` })
+  }
+}
+
+async function deleteTestSecret(name: string, onLeftover: LeftoverHandler): Promise<void> {
+  try {
+    await deleteSecret(await loadSecrets(), name)
+  } catch (error) {
+    onLeftover({ kind: 'secret', error: error as Error, command: `hyperbytedb influx secret delete --key ${name}` })
+  }
+}
+
+async function runTestTask(receiver: Receiver, onLeftover: LeftoverHandler): Promise<void> {
   const { id } = await createTask({ flux: testScript(receiver), status: 'active' })
   try {
     await requestRun(id)
@@ -58,20 +85,20 @@ async function runTestTask(receiver: Receiver): Promise<void> {
     if (run.undeliveredRequests) throw new Error(`Not delivered. ${(await loadTask(id)).lastUndeliveredError ?? ''}`)
     if (run.status !== 'success') throw new Error(`Not delivered. ${runStatus(run).details?.[0] ?? ''}`)
   } finally {
-    await deleteTask(id)
+    await deleteTestTask(id, onLeftover)
   }
 }
 
 /** Throws unless the receiver accepts a message. Only a task can send, so one exists during the test. */
-export async function sendTest(receiver: Receiver): Promise<void> {
-  if (receiver.newUrl === undefined) return runTestTask(receiver)
+export async function sendTest(receiver: Receiver, onLeftover: LeftoverHandler): Promise<void> {
+  if (receiver.newUrl === undefined) return runTestTask(receiver, onLeftover)
 
   // A URL with a typo must not stay behind as a secret.
   const secret = newSecretName('test')
   await createSecret(secret, receiver.newUrl)
   try {
-    await runTestTask({ ...receiver, secret })
+    await runTestTask({ ...receiver, secret }, onLeftover)
   } finally {
-    await deleteSecret(await loadSecrets(), secret)
+    await deleteTestSecret(secret, onLeftover)
   }
 }

@@ -6,7 +6,7 @@ import { SelectField, TextField } from '../parts/form-fields'
 import { Problem } from '../parts/problem'
 import { useAccess } from '../server/access'
 import { loadSecrets } from '../server/secrets'
-import { sendTest } from './actions'
+import { type Leftover, sendTest } from './actions'
 import {
   allowListSetting,
   isReceiverKind,
@@ -52,11 +52,13 @@ function AllowListAdvice({ origin, allowed }: { origin: string; allowed: string[
 function ReceiverTest({ receiver, isPossible }: { receiver: Receiver; isPossible: boolean }): JSX.Element {
   const [isSending, setSending] = useState(false)
   const [tested, setTested] = useState<{ receiver: Receiver; error?: Error }>()
+  const [leftovers, setLeftovers] = useState<Leftover[]>([])
   const send = async (): Promise<void> => {
     setTested(undefined)
+    setLeftovers([])
     setSending(true)
     try {
-      await sendTest(receiver)
+      await sendTest(receiver, (leftover) => setLeftovers((earlier) => [...earlier, leftover]))
       setTested({ receiver })
     } catch (error) {
       setTested({ receiver, error: error as Error })
@@ -76,6 +78,14 @@ function ReceiverTest({ receiver, isPossible }: { receiver: Receiver; isPossible
         </span>
       </div>
       <Problem error={outcome?.error} />
+      {leftovers.map(({ kind, error, command }) => (
+        <div key={kind} class="verdict doubtful" role="alert">
+          <p>
+            The {kind} of the test was not deleted: {error.message}
+          </p>
+          <Command text={command} />
+        </div>
+      ))}
     </>
   )
 }

@@ -158,6 +158,27 @@ export const alert_that_cannot_send_or_run_says_so = (browser, node) =>
     equal((await page.content()).includes(KEY), false)
   })
 
+export const alert_test_shows_its_outcome_even_if_its_task_and_secret_cannot_be_deleted = (browser, node) =>
+  withAlerts(browser, node, async (page, receiver) => {
+    await page.route('**/api/v2/**', (route) =>
+      route.request().method() === 'DELETE' ? route.abort() : route.continue(),
+    )
+    await go(page, 'alerts', NEW_ALERT)
+    await select(page, 'Send to').selectOption('webhook')
+    await input(page, 'URL').fill(`${receiver.origin}/${KEY}`)
+
+    await button(page, 'Send a test').click()
+    await page.getByText('The receiver has accepted the message.').waitFor(RUN_LIMIT)
+    const [secret] = await secretNames(node)
+    const [{ id }] = await alertTasks(node)
+    await page.getByText(`hyperbytedb influx task delete --id ${id}`).waitFor()
+    await page.getByText(`hyperbytedb influx secret delete --key ${secret}`).waitFor()
+
+    receiver.status = 404
+    await button(page, 'Send a test').click()
+    await page.getByText(/^Not delivered.*404/).waitFor(RUN_LIMIT)
+  })
+
 export async function alert_form_offers_an_owner_no_receiver_and_needs_the_bucket_of_the_state(browser, node) {
   if (!node.user) return 'needs authentication'
 
