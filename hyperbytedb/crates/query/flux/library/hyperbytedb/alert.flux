@@ -299,7 +299,8 @@ _run = (tables=<-, send, bucket) => {
 
 // The conditions.
 
-// A second `range` is not pushed down, so each question gets a `from` of its own.
+// A second `range` is not pushed down, so each question gets a `from` of its own. If the field has numbers in one shard
+// group and texts or booleans in the next, a read of both has only the numbers.
 _reader = (bucket, measurement, field, where) =>
     (start, stop=now()) =>
         from(bucket)
@@ -316,30 +317,46 @@ when = (bucket, measurement, field, where=(r) => true, fn, atLeast=0s, calm=5m, 
     calmFrom = date.sub(from: date.sub(from: now(), d: calm), d: 1ns)
     isInstant = heldFrom == now()
     asColumn = (tables=<-, name) =>
-        tables
-            |> _addSubject()
-            |> map(fn: (r) => ({subject: r._alertSubject, name: name(r), value: string(v: r._value)}))
+        tables |> map(fn: (r) => ({subject: r._alertSubject, name: name(r), value: string(v: r._value)}))
+    nameLatest = (r) => if fn(r) then "latestHit" else "latestMiss"
 
     // A hit is a point for which `fn` is true, and a miss is any other. A value holds until the next point.
     latest =
         read(start: oldest)
             |> last()
-            |> asColumn(name: (r) => if fn(r) then "latestHit" else "latestMiss")
+            |> _addSubject()
+            |> asColumn(name: nameLatest)
+    // This repeats a row of `latest`, unless the type has changed. Then `fn` fails, where the last number would hold.
+    recentSample =
+        read(start: calmFrom)
+            |> last()
+            |> _addSubject()
+            |> group()
+            |> limit(n: 1)
+            |> asColumn(name: nameLatest)
     recentHit =
         read(start: calmFrom)
             |> filter(fn)
             |> last()
+            |> _addSubject()
             |> asColumn(name: (r) => "recentHit")
     hitAtStart =
         read(start: oldest, stop: date.add(to: heldFrom, d: 1ns))
             |> last()
             |> filter(fn)
+            |> _addSubject()
             |> asColumn(name: (r) => "hitAtStart")
     missSinceStart =
         read(start: heldFrom)
             |> filter(fn: (r) => not fn(r))
             |> last()
+            |> _addSubject()
             |> asColumn(name: (r) => "missSinceStart")
+    columns =
+        if isInstant then
+            [latest, recentSample, recentHit]
+        else
+            [latest, recentSample, recentHit, hitAtStart, missSinceStart]
 
     observe = (r) => {
         isHit = exists r.recentHit or exists r.latestHit
@@ -353,7 +370,7 @@ when = (bucket, measurement, field, where=(r) => true, fn, atLeast=0s, calm=5m, 
     }
 
     return
-        _bySubject(streams: if isInstant then [latest, recentHit] else [latest, recentHit, hitAtStart, missSinceStart])
+        _bySubject(streams: columns)
             |> map(fn: observe)
             |> _run(send: send, bucket: state)
 }
@@ -362,10 +379,15 @@ when = (bucket, measurement, field, where=(r) => true, fn, atLeast=0s, calm=5m, 
 silent = (bucket, measurement, field, where=(r) => true, atLeast, forget=7d, send=_nobody, state="alerts") => {
     read = _reader(bucket, measurement, field, where)
     silentBefore = date.sub(from: now(), d: atLeast)
-
-    return
-        read(start: date.sub(from: silentBefore, d: forget))
+    readLatest = (reach) =>
+        read(start: date.sub(from: silentBefore, d: reach))
             |> last()
+            |> drop(columns: ["_start", "_stop", "_value"])
+
+    // The short read finds the points of a new type.
+    return
+        union(tables: [readLatest(reach: forget), readLatest(reach: 1ns)])
+            |> top(n: 1, columns: ["_time"])
             |> _addSubject()
             |> map(
                 fn: (r) =>

@@ -156,6 +156,28 @@ fn integers_booleans_and_texts_fire_like_floats_but_a_text_is_no_number() {
 }
 
 #[test]
+fn number_that_turns_into_another_type_fails_the_run_and_is_not_silent() {
+    // A minute in the next shard group.
+    const LATER: i64 = 5 * 24 * 60;
+
+    for value in [r#""unavailable""#, "true"] {
+        let site = Site::start();
+        site.write("m", "20");
+        site.node.client().write("d", &point("m", value, LATER));
+
+        let log = site.fail(&site.when(HOT), &at_minute(LATER));
+        assert!(log.contains("float"), "{log}");
+
+        let silent = site.silent("atLeast: 3m");
+        assert_eq!(site.run(&silent, [LATER]), NO_MESSAGES);
+        assert_eq!(
+            site.run(&silent, [LATER + 4]),
+            [format!("{} FIRING", LATER + 4)]
+        );
+    }
+}
+
+#[test]
 fn where_selects_series_whose_tags_may_be_named_like_the_state() {
     let site = Site::start();
     site.write("m,room=attic,_id=1,subject=s,value=v", "35");
