@@ -92,20 +92,8 @@ pub(super) fn serve(loaded: LoadedConfig, config_file: Option<&Path>, mode: RunM
 
     // Abandoned requests have had their grace period, and acknowledged writes are in the WAL.
     runtime.shutdown_timeout(RUNTIME_SHUTDOWN_TIMEOUT);
-    if let Err(message) = outcome {
-        fail(&message);
-        exit_without_handlers(1);
+    match outcome {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(message) => fail(&message),
     }
-    exit_without_handlers(0)
-}
-
-/// Ends the process without its exit handlers, which destroy RocksDB's global locks. An abandoned query may still use
-/// the stores, or close them when it ends, and RocksDB then aborts the process.
-fn exit_without_handlers(status: i32) -> ! {
-    // The build that `scripts/tune` runs writes its counts in an exit handler.
-    if std::env::var_os("LLVM_PROFILE_FILE").is_some() {
-        std::process::exit(status);
-    }
-
-    signal_hook::low_level::exit(status)
 }
