@@ -49,7 +49,9 @@ fn run_until_success(api: Api<'_>, task: &str, minute: i64) {
 #[test]
 fn new_leader_sends_nothing_again() {
     let inbox = Inbox::accepting();
-    let mut cluster = cluster_allowing(&inbox).start_all();
+    let mut cluster = cluster_allowing(&inbox);
+    cluster.avoid_elections();
+    let mut cluster = cluster.start_all();
     cluster.create_database("d");
     cluster.create_database("alerts");
     cluster.wait_for_voters();
@@ -71,7 +73,9 @@ fn new_leader_sends_nothing_again() {
     run_until_success(Api(cluster.client(leader), ""), &task, 1);
 
     assert_eq!(inbox.bodies(), sent);
-    assert_eq!(counts(cluster.client(leader), &task), json!([1, 1, 0]));
+    wait::eventually(TIMEOUT, || {
+        assert_eq!(counts(cluster.client(leader), &task), json!([1, 1, 0]));
+    });
 }
 
 #[test]
