@@ -192,6 +192,12 @@ fn operator_neither_loses_nor_revives_points() {
     );
 }
 
+/// In this run, the better node cannot take over until the leader has recorded its new address.
+#[test]
+fn leader_changes_members_between_handovers_that_fail() {
+    run_seeds("single_operator_run", 153..154);
+}
+
 #[test]
 fn node_reset_to_an_earlier_state_neither_revives_nor_loses_points() {
     run_seeds("single_reset_run", seeds_from_env("SIM_SEEDS", 2));

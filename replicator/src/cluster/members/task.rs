@@ -75,7 +75,11 @@ pub async fn run(node: Arc<Node>) {
             tracing::warn!("handing leadership to another node: {reason}");
             last_handover_at = Some(Instant::now());
             hand_over(&node).await;
-            continue;
+            // A failed handover outlasts the interval, so the next one would follow at once. It may have failed for
+            // lack of a step below, such as the new address of the node that should lead.
+            if !node.raft.view.borrow().is_leader {
+                continue;
+            }
         }
 
         if node.cluster_id().is_empty() {
