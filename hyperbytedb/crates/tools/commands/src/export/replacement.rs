@@ -172,7 +172,10 @@ fn overwrite(mut old: File, mut new: NamedTempFile) -> io::Result<()> {
 
     if let Err(error) = io::copy(new.as_file_mut(), &mut old).and_then(|_| old.sync_all()) {
         let (_, path) = new.keep()?;
-        let message = format!("{error}; the whole export is in {}", path.display());
+        let message = format!(
+            "{error}; the whole export is in {}; move it, or the next export to this file removes it",
+            path.display()
+        );
         return Err(io::Error::new(error.kind(), message));
     }
     Ok(())
