@@ -142,7 +142,7 @@ impl LoadedLogin {
 
     fn is_for(&self, url: &Url) -> bool {
         self.url.scheme() == url.scheme()
-            && self.has_port_and_path_of(url)
+            && self.has_same_port_and_path(url)
             && (self.url.host() == url.host() || is_localhost(&self.url) && is_localhost(url))
     }
 
@@ -154,12 +154,12 @@ impl LoadedLogin {
 
         is_local
             && is_localhost(url)
-            && self.has_port_and_path_of(url)
+            && self.has_same_port_and_path(url)
             && !loses_tls
             && !self.is_for(url)
     }
 
-    fn has_port_and_path_of(&self, url: &Url) -> bool {
+    fn has_same_port_and_path(&self, url: &Url) -> bool {
         self.url.port_or_known_default() == url.port_or_known_default()
             && self.url.path().trim_end_matches('/') == url.path().trim_end_matches('/')
     }
