@@ -351,8 +351,14 @@ fn writes_are_accepted_again_after_an_s3_outage_that_filled_the_disk_as_root() {
     wait::until("good health", TIMEOUT, || {
         (node.client().get("/health").status == 200).then_some(())
     });
-    let rows = node.client().rows("d", "SELECT count(s) FROM m");
-    assert_eq!(rows[0][1], written);
+    // Downloads need more free space than writes, so the eviction may not have made room for them yet.
+    let response = wait::until("room for the downloads of a query", TIMEOUT, || {
+        let reply = node.client().try_query("d", "SELECT count(s) FROM m");
+        let reply = reply.unwrap();
+        (!reply.text().contains("keeps free for writes")).then(|| reply.json())
+    });
+    let count = &response["results"][0]["series"][0]["values"][0][1];
+    assert_eq!(*count, written, "{response}");
 }
 
 #[test]
