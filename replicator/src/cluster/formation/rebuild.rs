@@ -68,6 +68,8 @@ struct PeerReport {
 enum Decision {
     Proceed,
     AwaitElection(String),
+    /// Others have removed this node. Members learn of a removal one after the other, so these may follow.
+    AwaitRemoval(String),
     HealthyCluster(String),
     NeverJoined(String),
 }
@@ -121,7 +123,11 @@ async fn check_peers(node: &Node, state: &StateResponse) -> Result<(), RebuildEr
         let reports: Vec<PeerReport> = answers.iter().flatten().cloned().collect();
 
         match decide(state, &reports) {
-            Decision::HealthyCluster(peers) => {
+            Decision::AwaitRemoval(_) if !is_last_round => {
+                tokio::time::sleep(POLL_INTERVAL).await;
+                continue;
+            }
+            Decision::AwaitRemoval(peers) | Decision::HealthyCluster(peers) => {
                 let node_id = cluster.node_id;
                 return Err(RebuildError::HealthyCluster { peers, node_id });
             }
@@ -230,10 +236,12 @@ fn decide(state: &StateResponse, reports: &[PeerReport]) -> Decision {
         .collect();
     if members.is_empty() {
         Decision::Proceed
-    } else if members.iter().any(|member| member.has_leader) {
-        Decision::HealthyCluster(addresses(&members))
-    } else {
+    } else if !members.iter().any(|member| member.has_leader) {
         Decision::AwaitElection(addresses(&members))
+    } else if reports.iter().any(|peer| peer.has_removed_this_node) {
+        Decision::AwaitRemoval(addresses(&members))
+    } else {
+        Decision::HealthyCluster(addresses(&members))
     }
 }
 
@@ -323,6 +331,17 @@ mod tests {
         let peers = [excluded, former, peer("c", "y", true), peer("d", "", false)];
 
         assert_eq!(decide(&state("x"), &peers), Decision::Proceed);
+    }
+
+    #[test]
+    fn removed_node_waits_for_a_member_that_has_yet_to_learn_of_the_removal() {
+        let mut informed = peer("a", "x", false);
+        informed.has_removed_this_node = true;
+        let peers = [informed, peer("b", "x", true)];
+
+        let decision = decide(&state("x"), &peers);
+
+        assert_eq!(decision, Decision::AwaitRemoval("b".into()));
     }
 
     #[test]
