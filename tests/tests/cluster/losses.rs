@@ -101,6 +101,8 @@ fn start_with_evicted_file(service: &S3Service) -> (Cluster, HttpFaultProxy) {
     cluster.wait_in_sync(0);
     let sandbox = &cluster.nodes[2].sandbox;
     MirrorObjects::new(service, 3).wait_until_equal_to(sandbox, cluster.client(2));
+    // The first comparison after the flush reads the file, and would download it again.
+    cluster.wait_in_sync(0);
     wait::until("the file is evicted", RECOVERY_TIMEOUT, || {
         sandbox.data_files(".parquet").is_empty().then_some(())
     });

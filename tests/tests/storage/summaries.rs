@@ -405,17 +405,21 @@ fn panel_over_evicted_files_fetches_only_its_unaligned_ends() {
     sandbox.set("storage.s3", "cache_max_mb", "0");
     let node = sandbox.start();
     wait_for_eviction(&sandbox);
+    // Without a cache, the mirror may remove a download between two reads of one query.
+    sandbox.set("storage.s3", "cache_max_mb", "1024");
     let node = flush_by_restart(&sandbox, node);
     check_bucket_reads(&node, &model, &file_bytes);
 
     node.stop();
     wipe(sandbox.path(), &["data", "wal", "meta"]);
+    sandbox.set("storage.s3", "cache_max_mb", "0");
     run_offline(&sandbox, &["recover", "--from", "s3"]);
     let node = sandbox.start();
     assert_eq!(metric(&node, "bucket_read_bytes_total"), 0);
     model.check(&node, ALL_DAYS);
     wait_for_summaries(&sandbox, &node);
     wait_for_eviction(&sandbox);
+    sandbox.set("storage.s3", "cache_max_mb", "1024");
     check_bucket_reads(&flush_by_restart(&sandbox, node), &model, &file_bytes);
 }
 
