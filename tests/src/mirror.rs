@@ -73,7 +73,10 @@ impl MirrorObjects {
     /// Returns true if the bucket has the node's files and no others.
     #[must_use]
     pub fn is_equal_to(&self, sandbox: &Sandbox) -> bool {
-        let local = relative_paths(&sandbox.data_dir());
+        let mut local = relative_paths(&sandbox.data_dir());
+        // A recovery keeps there what the bucket lacked.
+        local.retain(|path| !path.starts_with(".replaced-"));
+
         self.manifest_files() == local && self.data_files() == local
     }
 

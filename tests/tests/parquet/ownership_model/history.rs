@@ -149,6 +149,7 @@ impl History {
             Step::Recover => {
                 self.replace_catalog(&["recover", "--force", "--from", "s3"]);
                 // This downloads all files, so that a later snapshot needs none that the bucket may delete.
+                let _rows = self.machine.node().client().rows("db", "SELECT v FROM m");
                 self.back_up()?;
             }
             Step::StripMarks(copy) => {
