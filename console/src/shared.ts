@@ -1,4 +1,4 @@
-import { useEffect, useState } from 'preact/hooks'
+import { useLayoutEffect, useState } from 'preact/hooks'
 
 /** A value that several parts of the page show. */
 export class Shared<T> {
@@ -25,7 +25,8 @@ export class Shared<T> {
 export function useShared<T>(shared: Shared<T>): T {
   const [, redraw] = useState({})
   const shown = shared.value
-  useEffect(() => {
+  // An ordinary effect may run after two inputs, and the second would then undo the first.
+  useLayoutEffect(() => {
     // It may have changed since it was drawn.
     if (shared.value !== shown) redraw({})
     return shared.listen(() => redraw({}))
