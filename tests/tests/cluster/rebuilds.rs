@@ -52,6 +52,43 @@ fn member_goes_on_alone_beside_a_healthy_majority_only_after_its_removal() {
 }
 
 #[test]
+fn removed_node_founds_no_cluster_until_every_member_knows_of_its_removal() {
+    let mut cluster = start(4);
+    cluster.wait_until_settled();
+    // Neither of the two leads, so that the removal needs no election.
+    let leader = cluster.leader();
+    let leaver = (leader + 1) % 4;
+    let uninformed = (leader + 2) % 4;
+
+    // The removal passes over a silent member, and a replicator learns of it only through its database.
+    cluster.nodes[uninformed].signal_replicator("STOP");
+    cluster.nodes[uninformed].kill_database();
+    wait::until("the member counts as silent", RECOVERY_TIMEOUT, || {
+        let is_up = cluster.nodes[leaver].peer_metric("up", &cluster.nodes[uninformed]);
+        (is_up == Some(0.0)).then_some(())
+    });
+    cluster.nodes[leaver].run(&format!("cluster remove-node {}", leaver + 1));
+    cluster.nodes[uninformed].signal_replicator("CONT");
+
+    cluster.nodes[leaver].kill_replicator();
+    cluster.nodes[leaver]
+        .sandbox
+        .set("cluster", "peers", "\"\"");
+    let refusal = cluster.nodes[leaver].refusal_of_new_cluster();
+    assert_mentions(&refusal, "only some members know");
+    assert_mentions(&refusal, &cluster.nodes[uninformed].address);
+
+    cluster.nodes[uninformed].start_database();
+    cluster.wait_in_sync(uninformed);
+    cluster.nodes[leaver].force_new_cluster();
+    cluster.create_database_via(leaver, "alone");
+    cluster.create_database_via(uninformed, "together");
+    for node in &cluster.nodes {
+        assert_serves(node, 100);
+    }
+}
+
+#[test]
 fn member_with_another_secret_founds_no_cluster_beside_a_running_replicator() {
     let mut cluster = Cluster::on_own_addresses(2);
     cluster.set("cluster", "secret", "\"shared\"");

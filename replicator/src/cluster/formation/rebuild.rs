@@ -4,6 +4,7 @@
 //! command refuses while they are better off than this node. Only replicators are asked: an operator who knows better
 //! stops those.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,6 +39,12 @@ pub enum RebuildError {
          the writes that only they have, stop their replicators and repeat this command"
     )]
     HealthyCluster { peers: String, node_id: u32 },
+    #[error(
+        "only some members know that this node was removed, and the others ({peers}) would stop serving. Nothing was \
+         changed. Repeat this command when `hyperbytedb cluster status --wait-equal 60` succeeds on one of them. To \
+         give them up instead, with the writes that only they have, stop their replicators and repeat this command"
+    )]
+    UninformedMembers { peers: String },
     #[error(
         "this node has never joined a cluster, so a new one would lack the data of {peers}. Nothing was changed. If \
          the cluster needs a rebuild, run this command on the node with the newest data. To give up that data \
@@ -114,42 +121,39 @@ async fn check_peers(node: &Node, state: &StateResponse) -> Result<(), RebuildEr
     let election_wait = MIN_ELECTION_WAIT.max(Duration::from_millis(election_ms));
     let peers = node.directory.peers();
     let started_at = Instant::now();
-    // They are remembered, so that a round in which they fail to answer does not end the wait.
-    let mut leaderless_peers = None;
+    // They are remembered, so that a round in which a peer fails to answer does not end the wait.
+    let mut latest_reports = BTreeMap::new();
 
     loop {
         let is_last_round = started_at.elapsed() >= election_wait;
         let answers = join_all(peers.iter().map(|peer| ask(node, peer))).await;
-        let reports: Vec<PeerReport> = answers.iter().flatten().cloned().collect();
+        for report in answers.iter().flatten() {
+            latest_reports.insert(sender_address(&report.introduction), report.clone());
+        }
 
+        let reports: Vec<PeerReport> = latest_reports.values().cloned().collect();
         match decide(state, &reports) {
-            Decision::AwaitRemoval(_) if !is_last_round => {
+            Decision::AwaitElection(_) | Decision::AwaitRemoval(_) if !is_last_round => {
                 tokio::time::sleep(POLL_INTERVAL).await;
-                continue;
             }
-            Decision::AwaitRemoval(peers) | Decision::HealthyCluster(peers) => {
+            Decision::AwaitElection(leaderless_peers) => {
+                check_failures(&peers, &answers)?;
+                tracing::warn!(
+                    "the old cluster has no leader with a majority, and its nodes ({leaderless_peers}) will stop \
+                     serving: before you empty them, export the writes that only they have (\"Bring a node back\" in \
+                     docs/membership.md)"
+                );
+                return Ok(());
+            }
+            Decision::AwaitRemoval(peers) => return Err(RebuildError::UninformedMembers { peers }),
+            Decision::HealthyCluster(peers) => {
                 let node_id = cluster.node_id;
                 return Err(RebuildError::HealthyCluster { peers, node_id });
             }
             Decision::NeverJoined(peers) => return Err(RebuildError::NeverJoined { peers }),
-            Decision::AwaitElection(peers) => leaderless_peers = Some(peers),
-            Decision::Proceed => {}
+            Decision::Proceed => return check_failures(&peers, &answers),
         }
-
-        if is_last_round || leaderless_peers.is_none() {
-            check_failures(&peers, &answers)?;
-            break;
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
     }
-
-    if let Some(peers) = leaderless_peers {
-        tracing::warn!(
-            "the old cluster has no leader with a majority, and its nodes ({peers}) will stop serving: before you \
-             empty them, export the writes that only they have (\"Bring a node back\" in docs/membership.md)"
-        );
-    }
-    Ok(())
 }
 
 /// A replicator that rejects the secret is known to run, and would yield as soon as the secret is corrected. After any
@@ -229,19 +233,19 @@ fn decide(state: &StateResponse, reports: &[PeerReport]) -> Decision {
     }
 
     // When two clusters meet, the one that keeps serving may need a rebuild to admit the nodes of the other.
-    let members: Vec<&PeerReport> = reports
+    let (informed, members): (Vec<&PeerReport>, Vec<&PeerReport>) = reports
         .iter()
-        .filter(|peer| peer.cluster_id() == state.cluster_id && !peer.has_removed_this_node)
+        .filter(|peer| peer.cluster_id() == state.cluster_id)
         .filter(|peer| peer.introduction.state() != NodeState::Excluded)
-        .collect();
+        .partition(|peer| peer.has_removed_this_node);
     if members.is_empty() {
         Decision::Proceed
-    } else if !members.iter().any(|member| member.has_leader) {
-        Decision::AwaitElection(addresses(&members))
-    } else if reports.iter().any(|peer| peer.has_removed_this_node) {
+    } else if !informed.is_empty() {
         Decision::AwaitRemoval(addresses(&members))
-    } else {
+    } else if members.iter().any(|member| member.has_leader) {
         Decision::HealthyCluster(addresses(&members))
+    } else {
+        Decision::AwaitElection(addresses(&members))
     }
 }
 
@@ -335,13 +339,15 @@ mod tests {
 
     #[test]
     fn removed_node_waits_for_a_member_that_has_yet_to_learn_of_the_removal() {
-        let mut informed = peer("a", "x", false);
-        informed.has_removed_this_node = true;
-        let peers = [informed, peer("b", "x", true)];
+        let decide_with = |removed_from, has_leader| {
+            let mut informed = peer("a", removed_from, false);
+            informed.has_removed_this_node = true;
+            decide(&state("x"), &[informed, peer("b", "x", has_leader)])
+        };
 
-        let decision = decide(&state("x"), &peers);
-
-        assert_eq!(decision, Decision::AwaitRemoval("b".into()));
+        assert_eq!(decide_with("x", true), Decision::AwaitRemoval("b".into()));
+        assert_eq!(decide_with("x", false), Decision::AwaitRemoval("b".into()));
+        assert_eq!(decide_with("y", true), Decision::HealthyCluster("b".into()));
     }
 
     #[test]
