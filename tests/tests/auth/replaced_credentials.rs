@@ -182,7 +182,8 @@ fn removed_node_checks_an_administrator_against_its_own_users() {
         post(database(&cluster, 1), "root", target, r#"{"node_id":2}"#)
     };
 
-    assert_eq!(remove().status, 200);
+    // A leader that leaves also hands over, which can hold up its proposal until that times out.
+    wait::eventually(RECOVERY_TIMEOUT, || assert_eq!(remove().status, 200));
     cluster.nodes[1].wait_for_state("removed");
 
     // The node no longer learns of changes.
