@@ -67,7 +67,8 @@ fn removed_node_founds_no_cluster_until_every_member_knows_of_its_removal() {
         let is_up = cluster.nodes[leaver].peer_metric("up", &cluster.nodes[uninformed]);
         (is_up == Some(0.0)).then_some(())
     });
-    cluster.nodes[leaver].run(&format!("cluster remove-node {}", leaver + 1));
+    let removal = format!("cluster remove-node {}", leaver + 1);
+    wait::eventually(RECOVERY_TIMEOUT, || cluster.nodes[leaver].run(&removal));
     cluster.nodes[uninformed].signal_replicator("CONT");
 
     cluster.nodes[leaver].kill_replicator();

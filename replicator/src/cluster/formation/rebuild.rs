@@ -128,7 +128,7 @@ async fn check_peers(node: &Node, state: &StateResponse) -> Result<(), RebuildEr
         let is_last_round = started_at.elapsed() >= election_wait;
         let answers = join_all(peers.iter().map(|peer| ask(node, peer))).await;
         for report in answers.iter().flatten() {
-            latest_reports.insert(sender_address(&report.introduction), report.clone());
+            remember(&mut latest_reports, report);
         }
 
         let reports: Vec<PeerReport> = latest_reports.values().cloned().collect();
@@ -153,6 +153,14 @@ async fn check_peers(node: &Node, state: &StateResponse) -> Result<(), RebuildEr
             Decision::NeverJoined(peers) => return Err(RebuildError::NeverJoined { peers }),
             Decision::Proceed => return check_failures(&peers, &answers),
         }
+    }
+}
+
+/// A replicator that has just restarted names no cluster until its database responds, so its earlier report stands.
+fn remember(latest_reports: &mut BTreeMap<String, PeerReport>, report: &PeerReport) {
+    let address = sender_address(&report.introduction);
+    if !report.cluster_id().is_empty() || !latest_reports.contains_key(&address) {
+        latest_reports.insert(address, report.clone());
     }
 }
 
@@ -348,6 +356,18 @@ mod tests {
         assert_eq!(decide_with("x", true), Decision::AwaitRemoval("b".into()));
         assert_eq!(decide_with("x", false), Decision::AwaitRemoval("b".into()));
         assert_eq!(decide_with("y", true), Decision::HealthyCluster("b".into()));
+    }
+
+    #[test]
+    fn report_is_replaced_by_a_later_one_unless_that_names_no_cluster() {
+        let mut reports = BTreeMap::new();
+        remember(&mut reports, &peer("a", "x", false));
+
+        remember(&mut reports, &peer("a", "", false));
+        assert_eq!(reports["a"].cluster_id(), b"x");
+
+        remember(&mut reports, &peer("a", "x", true));
+        assert!(reports["a"].has_leader);
     }
 
     #[test]
