@@ -131,6 +131,13 @@ test('only an alert that is known to work looks fine', () => {
   }
 })
 
+test('the state of a new alert may be one offset older than its schedule, but no more', () => {
+  const task = { offset: '15m', latestCompleted: '2026-01-01T11:59:00Z' }
+  const statusAt = (time: string): string => alertStatus(alertWith(task, { snapshot: { ...QUIET, time } }), NOW).text
+  equal(statusAt('2026-01-01T11:44:00Z'), 'OK')
+  equal(statusAt('2026-01-01T11:40:00Z'), 'unknown')
+})
+
 test('the overview counts the alerts that fire, but not the last state of a paused one', () => {
   const firing = { snapshot: { ...QUIET, firing: 2 } }
   const alerts = [alertWith({}, firing), alertWith({ status: 'inactive' }, firing), alertWith({})]

@@ -1,4 +1,5 @@
 /** What the Alerts page and the Overview say about alerts. Only one that is known to work is ever `good`. */
+import { sumDuration } from '../admin/durations'
 import { count, counted } from '../format'
 import { type Status, UNKNOWN } from '../status'
 import type { Alert, SeriesState } from './alerts'
@@ -23,7 +24,11 @@ function checkingTrouble({ task, snapshot, stateError }: Alert, now: number): St
 
   // A member of a cluster may know of a run before it has the points of that run.
   const lag = Date.parse(task.latestCompleted ?? snapshot.time) - Date.parse(snapshot.time)
-  return lag > OVERDUE_MS ? { ...UNKNOWN, details: ['This node lacks the state of its latest runs.'] } : undefined
+  // The requested run of a new alert is for one offset before the time at which its schedule begins.
+  const usualLag = sumDuration(task.offset ?? '')
+  return lag > usualLag + OVERDUE_MS
+    ? { ...UNKNOWN, details: ['This node lacks the state of its latest runs.'] }
+    : undefined
 }
 
 /** Why an alert that runs may tell nobody. */

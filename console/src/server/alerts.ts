@@ -18,6 +18,8 @@ export interface Snapshot {
   firing: number
   /** How many series have begun or ended without a receiver having accepted that. */
   undelivered: number
+  /** The number that the points of this snapshot share. Earlier versions stored none. */
+  sequence?: Cell
 }
 
 export interface Alert extends AlertCall {
@@ -41,11 +43,18 @@ export interface SeriesState {
   storedAt: number
 }
 
-const SNAPSHOTS = 'SELECT last(firing), undelivered, "series" FROM alert_run WHERE time <= now() GROUP BY task'
+const SNAPSHOTS =
+  'SELECT last(firing), undelivered, "series", sequence FROM alert_run WHERE time <= now() GROUP BY task'
 
 function toSnapshot({ values = [] }: Series): Snapshot {
-  const [time, firing, undelivered, series] = values[0] ?? []
-  return { time: String(time), firing: Number(firing), undelivered: Number(undelivered), series: Number(series) }
+  const [time, firing, undelivered, series, sequence] = values[0] ?? []
+  return {
+    time: String(time),
+    firing: Number(firing),
+    undelivered: Number(undelivered),
+    series: Number(series),
+    sequence: sequence ?? undefined,
+  }
 }
 
 /** Adds to the alerts of one bucket what it has about them. */
@@ -60,13 +69,15 @@ const withSnapshots: StateReader = async (alerts, bucket, signal) => {
 function seriesStatements({ task, snapshot }: Alert): string[] {
   if (!snapshot) return []
 
-  const { firing, undelivered } = snapshot
+  const { firing, undelivered, sequence } = snapshot
   const select = `SELECT subject, state, delivered, since, value FROM alert WHERE task = ${literal(task.id)}`
   const time = literal(snapshot.time)
+  // A clock that was fast may have left points of another snapshot at the same time.
+  const inSnapshot = sequence === undefined ? `time = ${time}` : `time = ${time} AND sequence = ${sequence}`
   const lastHour = `time > ${time} - 1h AND time <= ${time}`
   const statements = [
-    firing > 0 && `${select} AND time = ${time} AND state = 'firing' LIMIT ${OPEN_MAX}`,
-    undelivered > 0 && `${select} AND time = ${time} AND state != 'firing' AND delivered = false LIMIT ${OPEN_MAX}`,
+    firing > 0 && `${select} AND ${inSnapshot} AND state = 'firing' LIMIT ${OPEN_MAX}`,
+    undelivered > 0 && `${select} AND ${inSnapshot} AND state != 'firing' AND delivered = false LIMIT ${OPEN_MAX}`,
     // A series that is left out above may have ended earlier, and must not be shown as ended.
     Math.max(firing, undelivered) <= OPEN_MAX &&
       `${select} AND ${lastHour} AND state != 'firing' AND delivered = true ORDER BY time DESC LIMIT ${ENDED_MAX}`,

@@ -13,7 +13,7 @@ import {
   writeValues,
 } from '../alert-page.mjs'
 import { go } from '../browser.mjs'
-import { DB, eventually, tree } from '../exploring.mjs'
+import { DB, eventually, nanoseconds, tree } from '../exploring.mjs'
 import { call, callApi, script } from '../task-page.mjs'
 
 const KEY = 'key-of-the-webhook'
@@ -156,6 +156,29 @@ export const alert_that_cannot_send_or_run_says_so = (browser, node) =>
     await go(page, 'tasks', { id: (await alertTasks(node)).find(({ name }) => name === 'Silent').id })
     await page.getByText(/^Not delivered: \d+ in all.*last status 404/).waitFor()
     equal((await page.content()).includes(KEY), false)
+  })
+
+export const alert_lists_no_series_that_a_fast_clock_has_left_at_the_time_of_its_state = (browser, node) =>
+  withAlerts(browser, node, async (page) => {
+    const flux = `import "hyperbytedb/alert"
+      option task = {name: "Hot", every: 100y}
+      alert.silent(bucket: "unused", measurement: "air", field: "v", atLeast: 5m)`
+    const { id } = await call(node, 'POST', '', { flux })
+    const time = nanoseconds(Date.now() - 1000)
+    const series = (subject, state, sequence) =>
+      `alert,task=${id},subject=${subject} state="${state}",delivered=false,since=${time}i,sequence=${sequence}i ${time}`
+    const lines = [
+      series('stale', 'firing', 3),
+      series('stale-end', 'ok', 3),
+      series('current', 'firing', 9),
+      `alert_run,task=${id} series=3i,firing=1i,undelivered=1i,sequence=9i ${time}`,
+    ]
+    await node.query('CREATE DATABASE alerts')
+    await node.send('/write?db=alerts', lines.join('\n'))
+
+    await showAfterRuns(page, node)
+    await seriesRow(page, 'Hot').first().waitFor()
+    deepEqual(await seriesRow(page, 'Hot').locator('th').allTextContents(), ['current'])
   })
 
 export const alert_test_shows_its_outcome_even_if_its_task_and_secret_cannot_be_deleted = (browser, node) =>
