@@ -1,13 +1,18 @@
-import { deepEqual, equal, match } from 'node:assert/strict'
+import { deepEqual, equal, match, ok } from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
 import { type Definition, definitionProblem, fitToFields, newDefinition } from '../src/alerts/definition'
-import { linkedSource, newAlertParameters } from '../src/alerts/from-query'
+import type { Filter } from '../src/alerts/filters'
+import { suspiciousAge } from '../src/alerts/latest'
 import { missingOrigin } from '../src/alerts/receivers'
 import { alertScript, readAlertCall, readDefinition, testScript } from '../src/alerts/script'
+import { chartParameters } from '../src/alerts/series-chart'
+import { fluxRegex } from '../src/flux/syntax'
+import { regexLiteral } from '../src/influxql/quote'
 import { alertStatus, overallStatus } from '../src/server/alert-status'
 import type { Alert } from '../src/server/alerts'
 import type { TaskWithScript } from '../src/server/tasks'
+import { randomSource } from './random.mjs'
 
 const ODD = `a "b" \\ <i> \${x} // ] == "\n`
 const WATCHED = { database: 'home', policy: '', measurement: 'air', field: 'temperature', filters: [] }
@@ -16,12 +21,12 @@ const SLACK = { kind: 'slack', secret: 'webhook', chat: '' } as const
 
 test('every definition is read back from its script', () => {
   const filters = [
-    { tag: ODD, values: [ODD, 'b'] },
-    { tag: 'name', values: ['field'] },
+    { tag: ODD, isExclusion: false, values: [ODD, 'b'] },
+    { tag: 'name', isExclusion: false, values: ['field'] },
   ]
   const changes: Partial<Definition>[] = [
     { name: '' },
-    { condition: 'below', value: '-0.5', atLeast: '1h30m', calm: '10m', forget: '1d', every: '10m' },
+    { condition: 'below', value: '-0.5', atLeast: '1h30m', calm: '10m', forget: '1d', every: '10m', offset: '15m' },
     { condition: 'is not', valueType: 'boolean', value: 'false', receiver: SLACK },
     { condition: 'is', valueType: 'text', value: ODD, receiver: { kind: 'telegram', secret: ODD, chat: ODD } },
     { condition: 'is', valueType: 'text', value: '' },
@@ -29,6 +34,30 @@ test('every definition is read back from its script', () => {
     { name: ODD, database: ODD.replaceAll('/', ''), policy: 'year', measurement: ODD, field: ODD, filters },
   ]
   for (const change of changes) deepEqual(readDefinition(alertScript({ ...HOT, ...change })), { ...HOT, ...change })
+})
+
+test('random filters are read back from their script', () => {
+  const { below, pick } = randomSource()
+  const pieces = ['a', '/', '\\\\', '\\d', '"', "'", ' or ', ' and ', ',', '(', ')', '//', `\${`, 'where:', '=>', 'é']
+  const text = (): string => Array.from({ length: 1 + below(4) }, () => pick(pieces)).join('')
+  for (let round = 0; round < 500; round++) {
+    const filters = Array.from({ length: 1 + below(3) }, (_, index): Filter => {
+      const choice = below(2)
+        ? { pattern: text() }
+        : { values: Array.from({ length: 1 + below(3) }, (_, at) => text() + at) }
+      return { tag: text() + index, isExclusion: below(2) === 1, ...choice }
+    })
+    deepEqual(readDefinition(alertScript({ ...HOT, filters })), { ...HOT, filters })
+  }
+})
+
+test("the scripts of the previous version's form open in the form, which writes them unchanged", () => {
+  const scripts: string[] = JSON.parse(readFileSync('tests/earlier-alerts.json', 'utf8'))
+  ok(scripts.length > 5)
+  for (const script of scripts) {
+    const definition = readDefinition(script)
+    equal(definition && alertScript(definition), script)
+  }
 })
 
 test("the manual's four lines open in the form", () => {
@@ -45,7 +74,9 @@ test('a script with anything that the form would lose has no definition', () => 
     ['> 30', '> 30, state: "team"'],
     ['"air"', `"\${name}"`],
     ['"air"', '"a\\tir"'],
-    ['10s', '1m'],
+    ['10s', '-1m'],
+    ['fn:', 'where: (r) => r["a"] != "x" or r["a"] != "y", fn:'],
+    ['fn:', 'where: (r) => r["a"] =~ /x/ and r["a"] != "y", fn:'],
   ] as const) {
     equal(readDefinition(alertScript(HOT).replace(from, to)), undefined, to)
   }
@@ -57,6 +88,11 @@ test('the bucket of the state is found in any script that is an alert', () => {
   deepEqual(call(`a.silent(state: "t\\\${", send)`), { stateBucket: `t\${`, hasReceiver: true })
   deepEqual(call('a.when(state: "t" + x)'), { stateBucket: undefined, hasReceiver: false })
   deepEqual(call('f = a.when\nf(state: "t")'), { hasReceiver: true })
+  deepEqual(call('a.when(bucket: "d/p", measurement: "m", field: "f")'), {
+    stateBucket: 'alerts',
+    hasReceiver: false,
+    watched: { database: 'd', policy: 'p', measurement: 'm', field: 'f' },
+  })
   equal(readAlertCall(testScript(SLACK)), undefined)
   equal(readAlertCall('// import "hyperbytedb/alert"\nalert.when()'), undefined)
 })
@@ -85,15 +121,45 @@ test('an origin is missing if the list lacks it, or is empty for a stored secret
   equal(missingOrigin(SLACK, []), 'https://hooks.slack.com')
 })
 
-test('a typed statement fills in the form in every language', () => {
-  const source = (lang: string, q: string): unknown => linkedSource(newAlertParameters({ lang, db: 'home', q }), 'home')
-  const attic = { ...WATCHED, filters: [{ tag: 'room', values: ['attic'] }] }
-  deepEqual(source('influxql', `SELECT mean("temperature") FROM air WHERE $time AND room = 'attic'`), attic)
-  deepEqual(source('influxql', `SELECT temperature FROM air WHERE room = 'attic' OR room != 'hall'`), WATCHED)
-  deepEqual(source('influxql', `SELECT temperature FROM air WHERE room::tag = 'attic' AND floor = ''`), attic)
-  deepEqual(source('sql', `SELECT toDate(time), avg(temperature) FROM air WHERE room = 'attic' AND a != 'b'`), attic)
-  const filter = 'r._measurement == "air" and r["_field"] == "temperature" and r.room == "attic"'
-  deepEqual(source('flux', `from(bucket: "home") |> filter(fn: (r) => ${filter})`), attic)
+test('a pattern that would not stay between its slashes is refused, and slashes in it are escaped', () => {
+  const withPattern = (pattern: string): Definition => ({
+    ...HOT,
+    filters: [{ tag: 'path', isExclusion: false, pattern }],
+  })
+  match(definitionProblem(withPattern('*battery*')) ?? '', /needs no \*/)
+  match(definitionProblem(withPattern('C:\\')) ?? '', /ends with a \\/)
+  match(definitionProblem(withPattern('a\nb')) ?? '', /one line/)
+
+  for (const [pattern, flux, influxql] of [
+    ['^/mnt/', String.raw`/^\/mnt\//`, String.raw`/^\/mnt\//`],
+    [String.raw`a\/b`, String.raw`/a\/b/`, String.raw`/a\/b/`],
+    [String.raw`C:\\`, String.raw`/C:\\/`, String.raw`/C:\x5c/`],
+    [String.raw`a\x2eb`, String.raw`/a\x{2e}b/`, String.raw`/a\x2eb/`],
+  ] as const) {
+    deepEqual([fluxRegex(pattern), regexLiteral(pattern)], [flux, influxql])
+  }
+})
+
+test('late points are suspected until the offset covers their age', () => {
+  const latest = [20, 40].map((minutes) => ({ time: -minutes * 60_000, value: 1 }))
+  const age = (change: Partial<Definition>): number | undefined => suspiciousAge({ ...HOT, ...change }, latest, 0)
+  deepEqual([age({}), age({ offset: '20m' }), age({ calm: '20m' })], [1_200_000, undefined, undefined])
+  deepEqual(
+    [age({ condition: 'silent', atLeast: '10m' }), age({ condition: 'silent', atLeast: '1h' })],
+    [1_200_000, undefined],
+  )
+})
+
+test('the chart of a series has its tags, whatever their values hold, and begins before its last point', () => {
+  const columns = { fields: [{ name: 'temperature', type: 'float' }], tags: ['floor', 'room', 'room name', 'state'] }
+  const chart = (subject: string, value = '35'): Record<string, string> | undefined =>
+    chartParameters(WATCHED, columns, { subject, since: 36_000_000, value })
+
+  const { q, range } = chart('air temperature room=a b=c room name=C:\\ ') ?? {}
+  match(q ?? '', /AND "room" = 'a b=c' AND "room name" = 'C:\\\\'\nGROUP BY "floor", "state"/)
+  equal(range, '32400000-39600000')
+  equal(chart('air temperature', 'last point at 1970-01-01T02:00:00Z')?.range, '3600000-39600000')
+  deepEqual([chart('air temperature_max room=a'), chart('soil temperature room=a')], [undefined, undefined])
 })
 
 const NOW = Date.parse('2026-01-01T12:00:00Z')
@@ -117,7 +183,7 @@ test('only an alert that is known to work looks fine', () => {
     ['unknown', alertWith({ latestCompleted: QUIET.time }, { snapshot: { ...QUIET, time: '2026-01-01T11:00:00Z' } })],
     ['unknown', alertWith({}, { snapshot: undefined })],
     ['unknown', alertWith({}, { stateError: 'forbidden' })],
-    ['cannot send', alertWith({ lastRunWarning: 'not allowed' })],
+    ['needs attention', alertWith({ lastRunWarning: 'not allowed' })],
     ['not delivered', alertWith({}, { snapshot: { ...QUIET, undelivered: 1 } })],
     ['no series', alertWith({}, { snapshot: { ...QUIET, series: 0 } })],
   ] as const) {

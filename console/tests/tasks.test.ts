@@ -59,7 +59,7 @@ test('a task whose last run succeeded shows an undelivered request for a day, an
   const refused = { ...task, lastUndeliveredAt: '2026-01-01T12:00:00Z' }
   equal(stateStatus(refused, Date.parse('2026-01-02T11:59:00Z')).text, 'not delivered')
   equal(stateStatus(refused, Date.parse('2026-01-02T12:01:00Z')).text, 'scheduled')
-  equal(stateStatus({ ...task, lastRunWarning: 'w' }, 0).text, 'cannot send')
+  equal(stateStatus({ ...task, lastRunWarning: 'w' }, 0).text, 'needs attention')
 })
 
 test("an error in a task is marked without replacing the time range's variables", () => {

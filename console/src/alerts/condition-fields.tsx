@@ -1,7 +1,6 @@
 import type { JSX } from 'preact'
 import { SelectField, TextField } from '../parts/form-fields'
-import { type Condition, conditionsFor, withCondition } from './definition'
-import type { FieldsProps } from './source-fields'
+import { type Condition, conditionsFor, type FieldsProps, withCondition } from './definition'
 
 function ValueField({ definition, onChange }: FieldsProps): JSX.Element {
   const { value, valueType } = definition
@@ -15,7 +14,7 @@ function ValueField({ definition, onChange }: FieldsProps): JSX.Element {
 
 interface DurationProps extends FieldsProps {
   label: string
-  member: 'atLeast' | 'calm' | 'forget' | 'every'
+  member: 'atLeast' | 'calm' | 'forget' | 'every' | 'offset'
   hint?: string
 }
 
@@ -44,10 +43,17 @@ export function ConditionFields({ hasOtherType, ...props }: FieldsProps & { hasO
         {!isSilent && <ValueField {...props} />}
         <DurationField label="For at least" member="atLeast" {...props} />
       </div>
+      {!isSilent && <p class="note">The alert compares single points of each series, not their mean.</p>}
       <details>
         <summary>Timing</summary>
-        <div class="row">
+        <div class="row pairs">
           <DurationField label="Check every" member="every" {...props} />
+          <DurationField
+            label="Offset"
+            member="offset"
+            hint="waits for late points, and delays every message"
+            {...props}
+          />
           {!isSilent && <DurationField label="Calm for" member="calm" hint="before it ends" {...props} />}
           <DurationField label="Forget after" member="forget" hint="without points" {...props} />
         </div>

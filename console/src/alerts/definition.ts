@@ -1,8 +1,9 @@
 /** What the form of an alert holds, and which of its values are wrong. */
 import { sumDuration } from '../admin/durations'
-import type { Source } from '../explorer/lookup'
-import { isNumeric, type TagFilter } from '../explorer/selection'
+import type { Columns, Source } from '../explorer/lookup'
+import { isNumeric } from '../explorer/selection'
 import type { Field } from '../server/schema'
+import { type Filter, filterProblem, filterText } from './filters'
 import { RECEIVERS, type Receiver } from './receivers'
 
 /** Each comparison with its operator in Flux. */
@@ -14,7 +15,7 @@ export type ValueType = 'number' | 'boolean' | 'text'
 /** The points that an alert reads. */
 export interface Watched extends Source {
   field: string
-  filters: TagFilter[]
+  filters: Filter[]
 }
 
 /** The durations are text such as `5m`. */
@@ -29,7 +30,15 @@ export interface Definition extends Watched {
   calm: string
   forget: string
   every: string
+  /** How long each run waits for late points. */
+  offset: string
   receiver?: Receiver
+}
+
+/** What each group of the form's fields gets. */
+export interface FieldsProps {
+  definition: Definition
+  onChange(definition: Definition): void
 }
 
 /** The defaults of the package `hyperbytedb/alert`. A script leaves these arguments out. */
@@ -46,6 +55,8 @@ export const newDefinition = (watched: Watched): Definition => ({
   value: '',
   valueType: 'number',
   every: '1m',
+  // Agents send in batches, so the points of a minute arrive a little after it.
+  offset: '10s',
 })
 
 export const conditionsFor = (type: ValueType): Condition[] =>
@@ -81,6 +92,16 @@ export function fitToFields(definition: Definition, fields: Field[], isNew: bool
   return field ? withField(definition, field) : definition
 }
 
+/** A chart's query can also compare a field with a text, which looks like a filter but is none. */
+export const isOnField = ({ tag }: Filter, { fields, tags }: Columns): boolean =>
+  !tags.includes(tag) && fields.some(({ name }) => name === tag)
+
+/** Fits a definition to its measurement, once the columns of that are known. */
+export function fitToColumns(definition: Definition, columns: Columns, isNew: boolean): Definition {
+  const filters = definition.filters.filter((filter) => !isNew || !isOnField(filter, columns))
+  return { ...fitToFields(definition, columns.fields, isNew), filters }
+}
+
 /** Every series is silent for `0s`, so that condition gets a longer time. */
 export function withCondition(definition: Definition, condition: Condition): Definition {
   const needsTime = condition === 'silent' && definition.atLeast === DEFAULTS.atLeast
@@ -110,7 +131,7 @@ export function summaryOf(definition: Definition): string {
   const lasts = condition !== 'silent' && atLeast !== DEFAULTS.atLeast
   return [
     `${measurement} ${field} ${conditionText(definition)}${lasts ? ` for ${atLeast}` : ''}`,
-    ...filters.map(({ tag, values }) => `${tag}=${values.join(', ')}`),
+    ...filters.map(filterText),
     receiver ? `to ${RECEIVERS[receiver.kind].label}` : 'no receiver',
   ].join(' · ')
 }
@@ -125,9 +146,10 @@ export function conditionProblem(definition: Definition): string | undefined {
   return lacksNumber ? 'Enter a value such as 30 or -0.5.' : undefined
 }
 
-function timingProblem({ condition, calm, forget, every }: Definition): string | undefined {
+function timingProblem({ condition, calm, forget, every, offset }: Definition): string | undefined {
   const isPositive = (text: string): boolean => isDuration(text) && sumDuration(text) > 0
   if (!isPositive(every)) return '“Check every” needs a duration such as 10s or 1m.'
+  if (!isDuration(offset)) return '“Offset” needs a duration such as 10s or 15m.'
   if (!isPositive(forget)) return '“Forget after” needs a duration such as 12h or 7d.'
   if (condition === 'silent') return undefined
 
@@ -136,8 +158,10 @@ function timingProblem({ condition, calm, forget, every }: Definition): string |
   return missesPoints ? '“Check every” must be at most “Calm for”, or the alert would miss spikes.' : undefined
 }
 
+export const filtersProblem = ({ filters }: Watched): string | undefined => filters.map(filterProblem).find(Boolean)
+
 /** The first reason why the definition makes no script. */
 export function definitionProblem(definition: Definition): string | undefined {
   if (!definition.measurement || !definition.field) return 'Choose a measurement and a field.'
-  return conditionProblem(definition) ?? timingProblem(definition)
+  return filtersProblem(definition) ?? conditionProblem(definition) ?? timingProblem(definition)
 }

@@ -1,7 +1,8 @@
 import type { JSX } from 'preact'
-import { useState } from 'preact/hooks'
+import { useLayoutEffect, useState } from 'preact/hooks'
 import { draftOf, useDraft } from '../drafts'
-import { useLoaded } from '../loaded'
+import type { Columns } from '../explorer/lookup'
+import { type Loaded, useLoaded } from '../loaded'
 import { TextField } from '../parts/form-fields'
 import { Problem } from '../parts/problem'
 import { go, route } from '../route'
@@ -9,13 +10,18 @@ import { type Access, useAccess } from '../server/access'
 import { loadOrigins, requestRun, type TaskWithScript } from '../server/tasks'
 import { createSecret, createStateBucket, hasStateBucket, STATE_DAYS, stateBucketProblem } from './actions'
 import { ConditionFields } from './condition-fields'
-import { conditionProblem, type Definition, definitionProblem, fitToFields, nameOf } from './definition'
+import { conditionProblem, type Definition, definitionProblem, fitToColumns, isOnField, nameOf } from './definition'
+import { filterText } from './filters'
+import { LeftOut } from './left-out'
 import { NOTICE } from './list'
 import { Preview } from './preview'
 import { ReceiverFields } from './receiver-fields'
-import { missingOrigin, receiverProblem } from './receivers'
+import { missingOrigin, type Receiver, receiverProblem } from './receivers'
 import { alertScript, STATE_BUCKET } from './script'
 import { SourceFields, useColumns } from './source-fields'
+
+/** How often the form looks whether the node has been restarted with the setting that it asks for. */
+const ORIGINS_POLL_MS = 2000
 
 interface Props {
   /** The key of the draft that has the unsaved changes. */
@@ -24,6 +30,8 @@ interface Props {
   stored: Definition
   /** The script of the stored alert. */
   storedScript?: string
+  /** The parts of a chart's query that a new alert has not taken over. */
+  leftOut?: string[]
   /** `baseScript` is the stored script that the user began with. Returns `undefined` if the user has canceled. */
   save(script: string, baseScript?: string): Promise<TaskWithScript | undefined>
 }
@@ -73,7 +81,24 @@ async function requestFirstRun({ id, name, status }: TaskWithScript): Promise<vo
   }
 }
 
-export function AlertForm({ draft, stored, storedScript, save }: Props): JSX.Element {
+/** The origins that the node allows. They are loaded again and again while they lack that of the receiver. */
+function useOrigins(receiver: Receiver | undefined): Loaded<string[]> & { isBlocked: boolean } {
+  const [isPolling, setPolling] = useState(false)
+  const origins = useLoaded('origins', loadOrigins, isPolling ? ORIGINS_POLL_MS : undefined)
+  const isBlocked = Boolean(receiver && origins.value && missingOrigin(receiver, origins.value))
+
+  const isWaiting = isBlocked || origins.error !== undefined
+  useLayoutEffect(() => setPolling(isWaiting), [isWaiting])
+  return { ...origins, isBlocked }
+}
+
+/** Only the columns tell which of the names in a query are tags, and which are fields. */
+function withKnownColumns(leftOut: string[], linked: Definition, columns: Columns): string[] {
+  const onFields = linked.filters.filter((filter) => isOnField(filter, columns))
+  return [...leftOut.filter((part) => !columns.tags.includes(part)), ...onFields.map(filterText)]
+}
+
+export function AlertForm({ draft, stored, storedScript, leftOut, save }: Props): JSX.Element {
   const access = useAccess()
   const [{ definition: edited, baseScript }, setDraft] = useDraft<Draft>(draft, {
     definition: stored,
@@ -81,18 +106,20 @@ export function AlertForm({ draft, stored, storedScript, save }: Props): JSX.Ele
   })
   const isNew = storedScript === undefined
   const columns = useColumns(edited)
-  const definition = fitToFields(edited, columns.value?.fields ?? [], isNew)
+  const definition = columns.value ? fitToColumns(edited, columns.value, isNew) : edited
   const [refusal, setRefusal] = useState<Error>()
   const [isSaving, setSaving] = useState(false)
-  const origins = useLoaded('origins', loadOrigins)
-  const change = (changed: Definition): void => setDraft({ definition: changed, baseScript })
+  const origins = useOrigins(definition.receiver)
+  const change = (changed: Definition): void => {
+    setRefusal(undefined)
+    setDraft({ definition: changed, baseScript })
+  }
   const discard = (): void => {
     draftOf<Draft>(draft).value = undefined
   }
 
   const { receiver } = definition
-  const isBlocked = receiver && origins.value && missingOrigin(receiver, origins.value)
-  const submitted = isBlocked && access.secrets.read ? { ...definition, receiver: undefined } : definition
+  const submitted = origins.isBlocked && access.secrets.read ? { ...definition, receiver: undefined } : definition
   const problem = savingProblem(submitted, access)
   // Until the origins are known, a receiver may be one that the node cannot reach.
   const canSave = !problem && !isSaving && (!receiver || origins.value !== undefined)
@@ -130,6 +157,9 @@ export function AlertForm({ draft, stored, storedScript, save }: Props): JSX.Ele
   const automaticName = conditionProblem(definition) ? undefined : nameOf({ ...definition, name: '' })
   return (
     <form class="alert-form" aria-label="Alert" onSubmit={submit}>
+      {leftOut && columns.value && definition.measurement === stored.measurement && (
+        <LeftOut parts={withKnownColumns(leftOut, stored, columns.value)} />
+      )}
       <SourceFields columns={columns} {...fields} />
       <ConditionFields {...fields} hasOtherType={hasOtherType} />
       <div class="alert-outcome">

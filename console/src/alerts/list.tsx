@@ -2,7 +2,9 @@ import type { JSX } from 'preact'
 import { useLayoutEffect, useMemo, useState } from 'preact/hooks'
 import { useCurrent } from '../current'
 import { useDraft } from '../drafts'
+import { loadColumns } from '../explorer/lookup'
 import { count, counted, distance, moment } from '../format'
+import { useLast, useLoaded } from '../loaded'
 import { type Column, Loading, Rows } from '../parts/list'
 import { Page } from '../parts/page'
 import { Problem } from '../parts/problem'
@@ -11,8 +13,10 @@ import { link } from '../route'
 import { useAccess } from '../server/access'
 import { alertStatus, awaitsRun, byUrgency, deliveryStatus, seriesStatus } from '../server/alert-status'
 import { type Alert, loadAlertsWithSeries, type SeriesState } from '../server/alerts'
+import { AlertControls } from './controls'
 import { summaryOf } from './definition'
 import { readDefinition } from './script'
+import { chartParameters, lastPointTime } from './series-chart'
 
 const REFRESH_MS = 5000
 /** After saving an alert, the user is waiting for its run. */
@@ -34,8 +38,8 @@ function Time({ time }: { time: number }): JSX.Element {
 
 /** The value of a silent series is the time of its last point, which is shown like any other time. */
 function Value({ value }: { value: string }): JSX.Element {
-  const time = Date.parse(/^last point at (\S+Z)$/.exec(value)?.[1] ?? '')
-  if (Number.isNaN(time)) return <span>{value}</span>
+  const time = lastPointTime(value)
+  if (time === undefined) return <span>{value}</span>
   return (
     <>
       last point <Time time={time} />
@@ -48,13 +52,33 @@ function State({ series }: { series: SeriesState }): JSX.Element {
   return <StatusCell status={{ ...seriesStatus(series), details: [hasEndTime && distance(series.storedAt)] }} />
 }
 
+/** Returns the address of a series' chart. It has none if the user may not read its points. */
+function useChartLinks({ watched, series = [] }: Alert): (row: SeriesState) => string | undefined {
+  const mayRead = useAccess().canRead(watched?.database ?? '')
+  // A new series may have a new tag.
+  const key = JSON.stringify([watched, mayRead, series.map(({ subject }) => subject)])
+  const { value: columns } = useLast(
+    useLoaded(key, async (signal) => (watched && mayRead ? loadColumns(watched, signal) : undefined)),
+  )
+
+  return (row) => {
+    const parameters = watched && columns && chartParameters(watched, columns, row)
+    return parameters && link('query', parameters)
+  }
+}
+
+function Subject({ subject, chart }: { subject: string; chart?: string }): JSX.Element {
+  return chart ? <a href={chart}>{subject}</a> : <span>{subject}</span>
+}
+
 function SeriesTable({ alert }: { alert: Alert }): JSX.Element {
   const [showsAll, setShowsAll] = useState(false)
   const { task, snapshot, series = [] } = alert
+  const chartOf = useChartLinks(alert)
   const shown = showsAll ? series : series.slice(0, FIRST_ROWS)
   const unlisted = (snapshot?.firing ?? 0) - shown.filter(({ state }) => state === 'firing').length
   const columns: Column<SeriesState>[] = [
-    { name: 'Series', kind: 'long', cell: ({ subject }) => subject },
+    { name: 'Series', kind: 'long', cell: (row) => <Subject subject={row.subject} chart={chartOf(row)} /> },
     { name: 'State', cell: (row) => <State series={row} /> },
     { name: 'Value', cell: ({ value }) => <Value value={value} /> },
     { name: 'Fired', cell: ({ since }) => <Time time={since} /> },
@@ -77,8 +101,9 @@ function SeriesTable({ alert }: { alert: Alert }): JSX.Element {
   )
 }
 
-function AlertCard({ alert, now }: { alert: Alert; now: number }): JSX.Element {
+function AlertCard({ alert, now, onChanged }: { alert: Alert; now: number; onChanged(): void }): JSX.Element {
   const { isAdmin } = useAccess()
+  const [refusal, setRefusal] = useState<Error>()
   const { task, snapshot, series = [] } = alert
   const definition = useMemo(() => readDefinition(task.flux), [task.flux])
   const { text, tone, details = [] } = alertStatus(alert, now)
@@ -91,10 +116,16 @@ function AlertCard({ alert, now }: { alert: Alert; now: number }): JSX.Element {
         </h2>
         <strong class={tone}>{text}</strong>
       </header>
-      <p class="note">
-        {definition ? summaryOf(definition) : 'custom script'}
-        {snapshot && ` · ${counted(snapshot.series, 'series', 'series')}, as of ${checked}`}
-      </p>
+      <div class="alert-summary">
+        <p class="note">
+          {definition ? summaryOf(definition) : 'custom script'}
+          {snapshot && ` · ${counted(snapshot.series, 'series', 'series')}, as of ${checked}`}
+        </p>
+        <div class="tools">
+          <AlertControls task={task} onChanged={onChanged} onRefusal={setRefusal} />
+        </div>
+      </div>
+      <Problem error={refusal} />
       {details.map(
         (detail) =>
           detail && (
@@ -111,11 +142,11 @@ function AlertCard({ alert, now }: { alert: Alert; now: number }): JSX.Element {
 export function AlertList(): JSX.Element {
   const { tasks } = useAccess()
   const [isWaiting, setWaiting] = useState(false)
-  const { value: alerts, error } = useCurrent(
-    'alerts',
-    loadAlertsWithSeries,
-    isWaiting ? WAITING_REFRESH_MS : REFRESH_MS,
-  )
+  const {
+    value: alerts,
+    error,
+    again,
+  } = useCurrent('alerts', loadAlertsWithSeries, isWaiting ? WAITING_REFRESH_MS : REFRESH_MS)
   useLayoutEffect(() => setWaiting(alerts?.some((alert) => awaitsRun(alert, Date.now())) ?? false), [alerts])
 
   const [notice, setNotice] = useDraft<Error | undefined>(NOTICE, undefined)
@@ -143,7 +174,10 @@ export function AlertList(): JSX.Element {
           message.
         </p>
       )}
-      {alerts && byUrgency(alerts, now).map((alert) => <AlertCard key={alert.task.id} alert={alert} now={now} />)}
+      {alerts &&
+        byUrgency(alerts, now).map((alert) => (
+          <AlertCard key={alert.task.id} alert={alert} now={now} onChanged={again} />
+        ))}
     </Page>
   )
 }

@@ -1,19 +1,15 @@
 /** The stored points that an alert would watch, for the preview in its form. */
-import { sumDuration } from '../admin/durations'
 import { sourceText } from '../explorer/lookup'
 import { identifier, literal } from '../influxql/quote'
 import { chartOf, type Lines } from '../result/lines'
 import { Table } from '../result/table'
-import { type Cell, query, type Series } from '../server/query'
+import { query, type Series } from '../server/query'
 import type { Definition, Watched } from './definition'
+import { influxqlFilter } from './filters'
+import type { LatestPoint } from './latest'
 
 /** More lines would hide each other. */
 export const PREVIEW_LINES = 10
-
-export interface LatestPoint {
-  time: number
-  value: Cell | undefined
-}
 
 const hasTag = (tag: string, value: string): string => `${identifier(tag)}::tag = ${literal(value)}`
 
@@ -26,7 +22,7 @@ async function select(
 ): Promise<Series[]> {
   const conditions = [
     `time >= now() - ${last} AND time <= now()`,
-    ...watched.filters.map(({ tag, values }) => values.map((value) => hasTag(tag, value)).join(' OR ')),
+    ...watched.filters.map(influxqlFilter),
     ...(condition ? [condition] : []),
   ]
   const column = `${selector}(${identifier(watched.field)}::field)`
@@ -41,18 +37,6 @@ export async function loadLatest(definition: Definition, signal: AbortSignal): P
   const series = await select('last', definition, { last: definition.forget }, signal)
   const rows = series.flatMap(({ values = [] }) => values)
   return rows.map(([time, value]) => ({ time: Date.parse(String(time)), value }))
-}
-
-/** Whether the condition is true of a series right now. */
-export function meetsCondition(definition: Definition, { time, value }: LatestPoint, now: number): boolean {
-  const { condition, valueType, atLeast } = definition
-  if (condition === 'silent') return now - time > sumDuration(atLeast)
-  if (condition === 'above') return Number(value) > Number(definition.value)
-  if (condition === 'below') return Number(value) < Number(definition.value)
-
-  const isEqual =
-    valueType === 'number' ? Number(value) === Number(definition.value) : String(value) === definition.value
-  return isEqual === (condition === 'is')
 }
 
 /** The last day of the series with the most extreme values. Means would hide the points that fire. */

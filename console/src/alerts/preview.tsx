@@ -1,12 +1,13 @@
 import type { JSX } from 'preact'
 import { Charts } from '../chart/charts'
-import { count, counted } from '../format'
+import { count, counted, duration } from '../format'
 import { typingRests, useLoaded } from '../loaded'
 import { Loading } from '../parts/list'
 import { Problem } from '../parts/problem'
 import { DAY_MS } from '../time/zone'
-import { conditionProblem, conditionText, type Definition, isDuration, thresholdOf } from './definition'
-import { type LatestPoint, loadExtremes, loadLatest, meetsCondition, PREVIEW_LINES } from './matches'
+import { conditionProblem, conditionText, type Definition, filtersProblem, isDuration, thresholdOf } from './definition'
+import { type LatestPoint, meetsCondition, suspiciousAge } from './latest'
+import { loadExtremes, loadLatest, PREVIEW_LINES } from './matches'
 
 const watchedKey = ({ database, policy, measurement, field, filters }: Definition): string =>
   JSON.stringify([database, policy, measurement, field, filters])
@@ -27,6 +28,19 @@ function Matches({ definition, latest }: { definition: Definition; latest: Lates
     <p>
       <strong>{counted(latest.length, 'series matches', 'series match')}.</strong>{' '}
       {!conditionProblem(definition) && `Right now, ${met ? count(met) : 'none'} ${condition}.`}
+    </p>
+  )
+}
+
+function LatePointsHint({ definition, latest }: { definition: Definition; latest: LatestPoint[] }): JSX.Element | null {
+  const age = suspiciousAge(definition, latest, Date.now())
+  if (age === undefined) return null
+
+  const risk = definition.condition === 'silent' ? 'takes the series for silent' : 'misses short episodes'
+  return (
+    <p class="note">
+      The newest point is {duration(age)} old. If points always arrive that late, the alert {risk}. In that case, set
+      “Offset” under “Timing” to their delay. Every message then comes that much later.
     </p>
   )
 }
@@ -70,6 +84,7 @@ function LoadedPreview({ definition }: { definition: Definition }): JSX.Element 
   return (
     <>
       <Matches definition={definition} latest={latest} />
+      <LatePointsHint definition={definition} latest={latest} />
       {hasChart && <LastDay definition={definition} seriesCount={latest.length} />}
     </>
   )
@@ -77,10 +92,12 @@ function LoadedPreview({ definition }: { definition: Definition }): JSX.Element 
 
 /** How many series an alert would watch, and their last day beside its threshold. */
 export function Preview({ definition }: { definition: Definition }): JSX.Element {
+  const problem = filtersProblem(definition)
   return (
     <section class="alert-preview" aria-label="Preview">
+      {problem && <p class="verdict doubtful">{problem}</p>}
       {!definition.field && <p class="faint">Choose a measurement to see its last day.</p>}
-      {definition.field && isDuration(definition.forget) && <LoadedPreview definition={definition} />}
+      {definition.field && !problem && isDuration(definition.forget) && <LoadedPreview definition={definition} />}
     </section>
   )
 }

@@ -44,7 +44,10 @@ function AllowListAdvice({ origin, allowed }: { origin: string; allowed: string[
         and restart them:
       </p>
       <Command text={allowListSetting([...allowed, origin])} />
-      <p>Until then, you can save the alert without a receiver. The Alerts page still shows what fires.</p>
+      <p>
+        You can leave this form open, because it notices the restart. Until then, you can save the alert without a
+        receiver. The Alerts page still shows what fires.
+      </p>
     </div>
   )
 }

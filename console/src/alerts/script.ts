@@ -1,25 +1,17 @@
 /** Writes the script of an alert, and reads it back. The script is all that is stored. */
 import type { Source } from '../explorer/lookup'
-import { toggleFilter } from '../explorer/selection'
-import { beginsArgument, enclosingBrackets, follows, importsOf, isPlainString, significantTokens } from '../flux/script'
+import { follows, importsOf, isPlainString, significantTokens } from '../flux/script'
 import { fluxString } from '../flux/syntax'
 import { type Token, tokens, unquote } from '../influxql/tokens'
-import {
-  type Condition,
-  DEFAULTS,
-  type Definition,
-  definitionProblem,
-  nameOf,
-  OPERATORS,
-  type Watched,
-} from './definition'
+import { conjuncts, narrowed, readFilter } from './conditions'
+import { type Condition, DEFAULTS, type Definition, definitionProblem, nameOf, OPERATORS } from './definition'
+import { type Filter, fluxFilters } from './filters'
+import { closingIndex, splitAt } from './phrases'
 import { isReceiverKind, type Receiver } from './receivers'
 
 const PACKAGE = 'hyperbytedb/alert'
 /** Where the package stores the state, unless a script names another bucket. */
 export const STATE_BUCKET = 'alerts'
-/** Agents send in batches, so the points of a minute arrive a little after it. */
-const OFFSET = '10s'
 
 export const bucketName = ({ database, policy }: Omit<Source, 'measurement'>): string =>
   policy ? `${database}/${policy}` : database
@@ -34,16 +26,8 @@ function receiverCall({ kind, secret, chat }: Receiver): string {
   return `alert.${kind}(secret: ${fluxString(secret)}${kind === 'telegram' ? `, chat: ${fluxString(chat)}` : ''})`
 }
 
-function tagCondition({ filters }: Watched): string {
-  const conditions = filters.map(({ tag, values }) => {
-    const choices = values.map((value) => `r[${fluxString(tag)}] == ${fluxString(value)}`).join(' or ')
-    return values.length > 1 && filters.length > 1 ? `(${choices})` : choices
-  })
-  return conditions.join(' and ')
-}
-
 export function alertScript(definition: Definition): string {
-  const { measurement, field, filters, condition, value, valueType, atLeast, calm, forget, every, receiver } =
+  const { measurement, field, filters, condition, value, valueType, atLeast, calm, forget, every, offset, receiver } =
     definition
   const isSilent = condition === 'silent'
   const literal = valueType === 'text' ? fluxString(value) : value
@@ -51,7 +35,7 @@ export function alertScript(definition: Definition): string {
     `bucket: ${fluxString(bucketName(definition))}`,
     `measurement: ${fluxString(measurement)}`,
     `field: ${fluxString(field)}`,
-    filters.length > 0 && `where: (r) => ${tagCondition(definition)}`,
+    filters.length > 0 && `where: (r) => ${fluxFilters(filters)}`,
     !isSilent && `fn: (r) => r._value ${OPERATORS[condition]} ${literal}`,
     atLeast !== DEFAULTS.atLeast && `atLeast: ${atLeast}`,
     !isSilent && calm !== DEFAULTS.calm && `calm: ${calm}`,
@@ -60,7 +44,7 @@ export function alertScript(definition: Definition): string {
   ]
   return `import "${PACKAGE}"
 
-option task = {name: ${fluxString(nameOf(definition))}, every: ${every}, offset: ${OFFSET}}
+option task = {name: ${fluxString(nameOf(definition))}, every: ${every}, offset: ${offset}}
 
 alert.${isSilent ? 'silent' : 'when'}(
   ${parameters.filter(Boolean).join(',\n  ')}
@@ -85,14 +69,19 @@ function argument(all: Token[], name: string): string | undefined {
   return token && unquote(token)
 }
 
-function readFilters(all: Token[]): Watched['filters'] {
-  let found: Pick<Watched, 'filters'> = { filters: [] }
-  for (const [index, value] of all.entries()) {
-    const tag = all[index - 4]
-    if (tag && follows(all, index, ']', '=', '=') && unquote(value))
-      found = toggleFilter(found, unquote(tag), unquote(value))
-  }
-  return found.filters
+/** The value of an argument of `when` or `silent`, up to the next one. */
+function argumentTokens(all: Token[], name: string): Token[] {
+  const start = all.findIndex((_, index) => follows(all, index, name, ':'))
+  return start < 0 ? [] : (splitAt(all.slice(start, -1), ({ text }) => text === ',')[0] ?? [])
+}
+
+function readFilters(all: Token[]): Filter[] {
+  const where = argumentTokens(all, 'where')
+  const body = where.slice(where.findIndex((_, index) => follows(where, index, '=', '>')))
+
+  let filters: Filter[] = []
+  for (const filter of conjuncts(body).map(readFilter)) filters = (filter && narrowed(filters, filter)) ?? filters
+  return filters
 }
 
 function readComparison(all: Token[]): Pick<Definition, 'condition' | 'value' | 'valueType'> {
@@ -137,6 +126,7 @@ export function readDefinition(script: string): Definition | undefined {
     calm: argument(all, 'calm') ?? DEFAULTS.calm,
     forget: argument(all, 'forget') ?? DEFAULTS.forget,
     every: argument(all, 'every') ?? '',
+    offset: argument(all, 'offset') ?? '',
     receiver: readReceiver(all),
   }
   if (definitionProblem(definition) || withoutSpace(alertScript(definition)) !== withoutSpace(script)) return undefined
@@ -151,9 +141,15 @@ export interface AlertCall {
   /** It is missing if the script computes the name. */
   stateBucket?: string
   hasReceiver: boolean
+  /** It is missing if the script computes one of the names. */
+  watched?: Source & { field: string }
 }
 
-export function readAlertCall(script: string): AlertCall | undefined {
+/**
+ * The arguments of the call of `when` or `silent`, each with its text if it is a plain string. They are unknown if the
+ * script gives the function another name, and calls that.
+ */
+function alertArguments(script: string): Map<string, string | undefined> | 'unknown' | undefined {
   if (!script.includes(PACKAGE)) return undefined
 
   const all = significantTokens(script)
@@ -164,18 +160,21 @@ export function readAlertCall(script: string): AlertCall | undefined {
     imports.get(all[index - 2]?.text ?? '') === PACKAGE
   if (!all.some((_, index) => isAlertFunction(index))) return undefined
 
-  const brackets = enclosingBrackets(all)
-  const isInCall = (index: number): boolean => isAlertFunction((brackets[index]?.open ?? 0) - 1)
-  // The script may give the function another name, and call that.
-  if (!all.some((_, index) => isInCall(index))) return { hasReceiver: true }
+  const open = all.findIndex(({ text }, index) => text === '(' && isAlertFunction(index - 1))
+  if (open < 0) return 'unknown'
 
-  const parameter = (name: string): number =>
-    all.findIndex(({ text }, index) => text === name && beginsArgument(all, index) && isInCall(index))
-  const hasReceiver = parameter('send') >= 0
-  const state = parameter('state')
-  if (state < 0) return { stateBucket: STATE_BUCKET, hasReceiver }
+  const parts = splitAt(all.slice(open + 1, closingIndex(all, open)), ({ text }) => text === ',')
+  const textIn = ([, , value, more]: Token[]): string | undefined =>
+    value && !more && isPlainString(value) ? unquote(value) : undefined
+  return new Map(parts.map((part) => [part[0]?.text ?? '', textIn(part)]))
+}
 
-  const [colon, value, end] = all.slice(state + 1)
-  const isLiteral = colon?.text === ':' && isPlainString(value) && [',', ')'].includes(end?.text ?? '')
-  return { stateBucket: value && isLiteral ? unquote(value) : undefined, hasReceiver }
+export function readAlertCall(script: string): AlertCall | undefined {
+  const texts = alertArguments(script)
+  if (!texts) return undefined
+  if (texts === 'unknown') return { hasReceiver: true }
+
+  const call = { stateBucket: texts.has('state') ? texts.get('state') : STATE_BUCKET, hasReceiver: texts.has('send') }
+  const [bucket, measurement, field] = ['bucket', 'measurement', 'field'].map((name) => texts.get(name))
+  return bucket && measurement && field ? { ...call, watched: { ...splitBucket(bucket), measurement, field } } : call
 }

@@ -1,18 +1,12 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
-import { TagValues } from '../explorer/builder'
 import { type Columns, loadColumns, type Source, searchSources } from '../explorer/lookup'
-import { filterValues, toggleFilter } from '../explorer/selection'
 import { type Loaded, typingRests, useLast, useLoaded } from '../loaded'
 import { SelectField, TextField } from '../parts/form-fields'
 import { Problem } from '../parts/problem'
 import { useAccess } from '../server/access'
-import type { Definition } from './definition'
-
-export interface FieldsProps {
-  definition: Definition
-  onChange(definition: Definition): void
-}
+import type { Definition, FieldsProps } from './definition'
+import { TagFilter } from './tag-filter'
 
 const sourceKey = ({ measurement, policy }: Source): string => JSON.stringify([measurement, policy])
 
@@ -55,26 +49,6 @@ function MeasurementSelect({ definition, onChange }: FieldsProps): JSX.Element {
   )
 }
 
-function TagChoice({ tag, definition, onChange }: FieldsProps & { tag: string }): JSX.Element {
-  const [isOpen, setOpen] = useState(false)
-  const selected = filterValues(definition, tag)
-  return (
-    <details class="tag-filter" onToggle={(event): void => setOpen(event.currentTarget.open)}>
-      <summary>
-        {tag}: <span class={selected.length ? undefined : 'faint'}>{selected.join(', ') || 'any'}</span>
-      </summary>
-      {isOpen && (
-        <TagValues
-          source={definition}
-          tag={tag}
-          selected={selected}
-          onToggle={(value): void => onChange(toggleFilter(definition, tag, value))}
-        />
-      )}
-    </details>
-  )
-}
-
 export function useColumns(source: Source): Loaded<Columns | undefined> {
   return useLoaded(JSON.stringify([source.database, sourceKey(source)]), async (signal) =>
     source.measurement ? loadColumns(source, signal) : undefined,
@@ -111,7 +85,7 @@ export function SourceFields({
       </div>
       <Problem error={columns.error} />
       {[...tags].map((tag) => (
-        <TagChoice key={database + sourceKey(definition) + tag} tag={tag} {...props} />
+        <TagFilter key={database + sourceKey(definition) + tag} tag={tag} {...props} />
       ))}
     </fieldset>
   )

@@ -1,24 +1,16 @@
 import type { JSX } from 'preact'
 import { useMemo, useState } from 'preact/hooks'
-import { ask } from '../parts/change'
 import { Loading } from '../parts/list'
 import { Page } from '../parts/page'
 import { Problem } from '../parts/problem'
 import { go, link } from '../route'
 import { useAccess } from '../server/access'
-import { type TaskWithScript, taskPath, updateTask } from '../server/tasks'
+import type { TaskWithScript } from '../server/tasks'
 import { askToDelete, saveTask } from '../tasks/actions'
 import { useTask, type WatchedTask } from '../tasks/use-task'
+import { AlertControls } from './controls'
 import { AlertForm } from './form'
 import { readDefinition } from './script'
-
-const askToPause = (id: string): Promise<boolean> =>
-  ask({
-    action: 'Pause',
-    lead: 'Only the owner of this alert or an administrator can resume it.',
-    statement: `PATCH /${taskPath(id)} {"status": "inactive"}`,
-    run: async () => {},
-  })
 
 /** The page of one alert: the form if that could have written its script, and otherwise the script. */
 export function StoredAlert({ id }: { id: string }): JSX.Element {
@@ -39,12 +31,6 @@ function LoadedAlert({ task, error, refresh }: WatchedTask & { task: TaskWithScr
   const definition = useMemo(() => readDefinition(flux), [flux])
   const isActive = task.status === 'active'
 
-  const toggle = async (): Promise<void> => {
-    if (isActive && !isAdmin && !(await askToPause(id))) return
-
-    setRefusal(undefined)
-    await updateTask(id, { status: isActive ? 'inactive' : 'active' }).then(refresh, setRefusal)
-  }
   const remove = async (): Promise<void> => {
     if (await askToDelete(task, definition?.receiver?.secret)) go('alerts')
   }
@@ -57,15 +43,11 @@ function LoadedAlert({ task, error, refresh }: WatchedTask & { task: TaskWithScr
           Script and runs
         </a>
       )}
+      <AlertControls task={task} onChanged={refresh} onRefusal={setRefusal} />
       {tasks.write && (
-        <>
-          <button type="button" onClick={toggle}>
-            {isActive ? 'Pause' : 'Resume'}
-          </button>
-          <button type="button" onClick={remove}>
-            Delete…
-          </button>
-        </>
+        <button type="button" onClick={remove}>
+          Delete…
+        </button>
       )}
     </>
   )

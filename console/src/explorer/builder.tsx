@@ -1,6 +1,7 @@
 import type { JSX } from 'preact'
 import { useState } from 'preact/hooks'
 import { count } from '../format'
+import { containing } from '../influxql/quote'
 import { hasPassword } from '../influxql/statements'
 import { typingRests, useLast, useLoaded } from '../loaded'
 import { Problem } from '../parts/problem'
@@ -138,23 +139,23 @@ interface TagValuesProps {
 
 /** The stored values of a tag, each with a checkbox. */
 export function TagValues({ source, tag, selected, onToggle }: TagValuesProps): JSX.Element {
-  const [prefix, setPrefix] = useState('')
+  const [search, setSearch] = useState('')
   const { value: found = [], error } = useLast(
-    useLoaded(prefix, async (signal) => {
-      if (prefix) await typingRests()
-      return tagValues(source.database, sourceText(source), tag, prefix, signal)
+    useLoaded(search, async (signal) => {
+      if (search) await typingRests()
+      return tagValues(source.database, sourceText(source), tag, search && containing(search), signal)
     }),
   )
   const values = [...selected.filter((value) => !found.includes(value)), ...found]
   return (
     <fieldset class="values" aria-label={`Values of ${tag}`}>
-      {(prefix || found.length >= SEARCH_FROM) && (
+      {(search || found.length >= SEARCH_FROM) && (
         <input
           type="search"
           aria-label={`Find a value of ${tag}`}
-          placeholder="Begins with"
-          value={prefix}
-          onInput={(event): void => setPrefix(event.currentTarget.value)}
+          placeholder="Contains"
+          value={search}
+          onInput={(event): void => setSearch(event.currentTarget.value)}
         />
       )}
       <Problem error={error} />

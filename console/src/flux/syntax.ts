@@ -20,3 +20,12 @@ export const fluxPatterns = (script: string): [Kind, RegExp][] =>
 /** Text as a string literal. */
 export const fluxString = (text: string): string =>
   `"${text.replace(/["\\]|\$(?=\{)/g, '\\$&').replaceAll('\n', '\\n')}"`
+
+/** A regular expression between slashes. Flux would take `\x2e` for a dot in the pattern, which matches anything. */
+export function fluxRegex(pattern: string): string {
+  const escaped = pattern.replace(/\\x([\da-fA-F]{2})|\\.|\//gs, (part, digits) => {
+    if (digits) return `\\x{${digits}}`
+    return part === '/' ? '\\/' : part
+  })
+  return `/${escaped}/`
+}

@@ -1,7 +1,7 @@
 import type { JSX } from 'preact'
 import { newDefinition } from '../alerts/definition'
 import { AlertForm } from '../alerts/form'
-import { linkedSource } from '../alerts/from-query'
+import { linkedLeftOut, linkedSource } from '../alerts/from-query'
 import { AlertList } from '../alerts/list'
 import { StoredAlert } from '../alerts/stored-alert'
 import { Page } from '../parts/page'
@@ -31,6 +31,7 @@ function NewAlert({ parameters }: Props): JSX.Element {
           key={draft}
           draft={draft}
           stored={newDefinition(linkedSource(parameters, database))}
+          leftOut={linkedLeftOut(parameters)}
           save={(flux) => createTask({ flux, status: 'active' })}
         />
       ) : (

@@ -4,7 +4,7 @@ import { count, counted } from '../format'
 import { type Status, UNKNOWN } from '../status'
 import type { Alert, SeriesState } from './alerts'
 import { OVERDUE_MS } from './continuous-status'
-import { isOverdue, wasChangedSinceRun } from './task-status'
+import { isOverdue, runError, warningStatus, wasChangedSinceRun } from './task-status'
 
 /** A run that was requested with a change normally ends within this time. */
 const FIRST_RUN_MS = 15_000
@@ -15,7 +15,7 @@ export const awaitsRun = ({ task }: Alert, now: number): boolean =>
 /** Why the stored state may not be the present one. */
 function checkingTrouble({ task, snapshot, stateError }: Alert, now: number): Status | undefined {
   if (task.status === 'inactive') return { text: 'paused', tone: 'doubtful' }
-  if (task.lastRunStatus === 'failed') return { text: 'failing', tone: 'bad', details: [task.lastRunError] }
+  if (task.lastRunStatus === 'failed') return { text: 'failing', tone: 'bad', details: [runError(task)] }
   if (isOverdue(task, now)) return { text: 'overdue', tone: 'doubtful' }
   if (stateError) return { ...UNKNOWN, details: [`Its state cannot be read: ${stateError}`] }
   if (!snapshot) return { ...UNKNOWN, details: ['No run has stored its state yet.'] }
@@ -34,7 +34,7 @@ function checkingTrouble({ task, snapshot, stateError }: Alert, now: number): St
 /** Why an alert that runs may tell nobody. */
 function tellingTrouble({ task, snapshot }: Alert): Status | undefined {
   if (snapshot?.undelivered) return { text: 'not delivered', tone: 'bad', details: [task.lastUndeliveredError] }
-  if (task.lastRunWarning) return { text: 'cannot send', tone: 'doubtful', details: [task.lastRunWarning] }
+  if (task.lastRunWarning) return warningStatus(task.lastRunWarning)
   if (snapshot?.series === 0)
     return { text: 'no series', tone: 'doubtful', details: ['No series matches, so it cannot fire.'] }
   return undefined

@@ -1,6 +1,6 @@
 import { rank } from '../completion'
 import { type Completion, completionAt, type Names } from '../influxql/completion'
-import { identifier, literal } from '../influxql/quote'
+import { identifier, literal, regex, regexLiteral } from '../influxql/quote'
 import { tokens } from '../influxql/tokens'
 import { cachedNames } from './name-cache'
 import { databases, fields, measurements, tags, tagValues } from './schema'
@@ -18,7 +18,7 @@ function lookUp(names: Names, database: string, { source, tag, typed }: Completi
     case 'fields':
       return fields(database, source).then((found) => found.map((field) => field.name))
     case 'values':
-      return tagValues(database, source, tag, typed)
+      return tagValues(database, source, tag, typed && regexLiteral(`^${regex(typed)}`))
   }
 }
 

@@ -1,7 +1,7 @@
 /** Retention policies, and which measurements each of them has. */
 import { sumDuration } from '../admin/durations'
 import type { RetentionPolicy } from '../admin/schema-plans'
-import { identifier, regex } from '../influxql/quote'
+import { containing, identifier } from '../influxql/quote'
 import { query, rows } from './query'
 import { NAMES_MAX } from './schema'
 
@@ -40,7 +40,7 @@ export const searchMeasurements = (
   text: string,
   signal: AbortSignal,
 ): Promise<PolicyMeasurements[]> =>
-  listMeasurements(database, text && `WITH MEASUREMENT =~ /(?i)${regex(text)}/`, signal)
+  listMeasurements(database, text && `WITH MEASUREMENT =~ ${containing(text)}`, signal)
 
 /** The policies that have a measurement. The default policy comes first. */
 export const policiesWith = (

@@ -1,4 +1,4 @@
-import { identifier, regex } from '../influxql/quote'
+import { containing, identifier } from '../influxql/quote'
 import { type Cell, query, rows } from './query'
 
 /** More names than anybody reads; a filter finds the others. */
@@ -10,7 +10,7 @@ export const databases = async (signal?: AbortSignal) => first(await rows('SHOW 
 
 /** Measurements that have this text in their name. */
 export async function measurements(database: string, part: string, signal?: AbortSignal): Promise<string[]> {
-  const filter = part && ` WITH MEASUREMENT =~ /(?i)${regex(part)}/`
+  const filter = part && ` WITH MEASUREMENT =~ ${containing(part)}`
   return first(await rows(`SHOW MEASUREMENTS ON ${identifier(database)}${filter} LIMIT ${NAMES_MAX}`, {}, signal))
 }
 
@@ -32,9 +32,9 @@ export async function fields(database: string, place: string, signal?: AbortSign
   return series.flatMap(({ values = [] }) => values.map(([name, type]) => ({ name: String(name), type: String(type) })))
 }
 
-/** Values of a tag that begin with this text. */
-export async function tagValues(database: string, place: string, tag: string, begin: string, signal?: AbortSignal) {
-  const filter = begin && ` WHERE ${identifier(tag)} =~ /^${regex(begin)}/`
+/** Values of a tag that match a regular expression between slashes, or all if that is empty. */
+export async function tagValues(database: string, place: string, tag: string, pattern: string, signal?: AbortSignal) {
+  const filter = pattern && ` WHERE ${identifier(tag)} =~ ${pattern}`
   const text = `SHOW TAG VALUES ON ${identifier(database)}${from(place)} WITH KEY = ${identifier(tag)}${filter} LIMIT ${NAMES_MAX}`
   return (await rows(text, {}, signal)).map((row) => String(row[1]))
 }

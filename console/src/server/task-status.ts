@@ -19,12 +19,23 @@ export const isOverdue = ({ nextRunAt }: Task, now: number): boolean =>
 export const wasChangedSinceRun = ({ lastRunAt, updatedAt }: Task): boolean =>
   lastRunAt !== undefined && updatedAt !== undefined && Date.parse(lastRunAt) < Date.parse(updatedAt)
 
+/** The error of the last run. The node's advice is meant for clients of its API, whereas the console has a button. */
+export const runError = ({ lastRunError }: Task): string | undefined =>
+  lastRunError?.replace('take the task over with an empty PATCH', 'click “Take over…” to run it with your rights')
+
+/** A warning says that the task will fail once it has something to send, or that an alert can never fire. */
+export const warningStatus = (warning: string): Status => ({
+  text: 'needs attention',
+  tone: 'doubtful',
+  details: [warning],
+})
+
 export function stateStatus(task: Task, now: number): Status {
   const { status, lastRunStatus, lastRunError, lastRunWarning, lastUndeliveredError } = task
   if (status === 'inactive') return { text: 'inactive', tone: 'faint', details: [lastRunError] }
   if (lastRunStatus === 'failed') return { text: 'failing', tone: 'bad', details: [lastRunError] }
   if (hasRecentUndelivered(task, now)) return { text: 'not delivered', tone: 'bad', details: [lastUndeliveredError] }
-  if (lastRunWarning) return { text: 'cannot send', tone: 'doubtful', details: [lastRunWarning] }
+  if (lastRunWarning) return warningStatus(lastRunWarning)
   if (isOverdue(task, now)) return { text: 'overdue', tone: 'doubtful' }
   return { text: 'scheduled' }
 }

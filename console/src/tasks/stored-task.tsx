@@ -5,7 +5,14 @@ import { Loading } from '../parts/list'
 import { Page } from '../parts/page'
 import { Problem } from '../parts/problem'
 import { go, link } from '../route'
-import { currentRunError, hasRecentUndelivered, schedule, stateStatus, timeStatus } from '../server/task-status'
+import {
+  currentRunError,
+  hasRecentUndelivered,
+  runError,
+  schedule,
+  stateStatus,
+  timeStatus,
+} from '../server/task-status'
 import { cancelRun, type TaskWithScript, updateTask } from '../server/tasks'
 import { askToDelete, askToRetry, askToRunNow, askToTakeOver, saveTask } from './actions'
 import { changedFields, draftKey, type Edits } from './edits'
@@ -38,10 +45,10 @@ function Summary({ task }: { task: TaskWithScript }): JSX.Element {
       </p>
       {task.lastRunStatus === 'failed' && (
         <p class={`verdict ${isOutdated ? 'faint' : 'bad'}`}>
-          The last run failed{isOutdated && ', before the task was changed'}: {task.lastRunError}
+          The last run failed{isOutdated && ', before the task was changed'}: {runError(task)}
         </p>
       )}
-      {task.lastRunWarning && <p class="verdict doubtful">The next alert will fail: {task.lastRunWarning}</p>}
+      {task.lastRunWarning && <p class="verdict doubtful">The last run has a warning: {task.lastRunWarning}</p>}
       {task.lastUndeliveredAt && (
         <p class={`verdict ${hasRecentUndelivered(task, now) ? 'bad' : 'faint'}`}>
           Not delivered: {task.undeliveredRequests} in all, the last {timeStatus(task.lastUndeliveredAt, '', now).text}.{' '}

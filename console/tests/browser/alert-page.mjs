@@ -2,8 +2,9 @@
 import { once } from 'node:events'
 import { createServer } from 'node:http'
 import { json } from 'node:stream/consumers'
+import { button } from './admin.mjs'
 import { go } from './browser.mjs'
-import { eventually, nanoseconds, withExplorer, write } from './exploring.mjs'
+import { DB, eventually, nanoseconds, withExplorer, write } from './exploring.mjs'
 import { call, callApi } from './task-page.mjs'
 
 /** A name that would be code in a script, and an element in a page. */
@@ -17,6 +18,26 @@ export const writeValues = (node, minutesAgo, [odd, cellar]) => {
 }
 
 export const card = (page, name) => page.getByRole('region', { name, exact: true })
+
+/** For a step that waits for the run of a task. */
+export const RUN_LIMIT = { timeout: 60_000 }
+export const NEW_ALERT = { new: '1', db: DB, measurement: 'air' }
+
+export const form = (page) => page.getByRole('form', { name: 'Alert' })
+export const input = (page, name) => form(page).getByRole('textbox', { name: new RegExp(`^${name}`) })
+export const select = (page, name) => form(page).getByRole('combobox', { name })
+const heading = (page, name) => page.getByRole('heading', { name, exact: true })
+export const seriesRow = (page, name) => card(page, name).locator('tbody tr')
+
+/** The form has saved once it has made way for the list. */
+export async function save(page, action) {
+  await button(page, action).click()
+  await heading(page, 'Alerts').waitFor(RUN_LIMIT)
+}
+
+export const preview = (page) => page.getByRole('region', { name: 'Preview' })
+
+export const openAlert = (page, name) => card(page, name).getByRole('link', { name, exact: true }).click()
 
 export const alertTasks = async (node) =>
   (await call(node, 'GET', '')).tasks.filter(({ flux }) => flux.includes('hyperbytedb/alert'))

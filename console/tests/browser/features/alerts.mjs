@@ -5,9 +5,18 @@ import { button, field, submit, tile } from '../admin.mjs'
 import {
   alertTasks,
   card,
+  form,
+  input,
+  NEW_ALERT,
   ODD,
+  openAlert,
   organizationPath,
+  preview,
+  RUN_LIMIT,
+  save,
   secretNames,
+  select,
+  seriesRow,
   showAfterRuns,
   withAlerts,
   writeValues,
@@ -17,27 +26,11 @@ import { DB, eventually, nanoseconds, tree } from '../exploring.mjs'
 import { call, callApi, script } from '../task-page.mjs'
 
 const KEY = 'key-of-the-webhook'
-/** For a step that waits for the run of a task. */
-const RUN_LIMIT = { timeout: 60_000 }
-const NEW_ALERT = { new: '1', db: DB, measurement: 'air' }
-
-const form = (page) => page.getByRole('form', { name: 'Alert' })
-const input = (page, name) => form(page).getByRole('textbox', { name: new RegExp(`^${name}`) })
-const select = (page, name) => form(page).getByRole('combobox', { name })
-const heading = (page, name) => page.getByRole('heading', { name, exact: true })
-const seriesRow = (page, name) => card(page, name).locator('tbody tr')
-
-/** The form has saved once it has made way for the list. */
-async function save(page, action) {
-  await button(page, action).click()
-  await heading(page, 'Alerts').waitFor(RUN_LIMIT)
-}
 
 export const alert_is_made_from_a_chart_in_seven_steps_and_is_shown_firing_and_ended = (browser, node) =>
   withAlerts(browser, node, async (page, receiver) => {
     await tree(page).getByRole('button', { name: 'air' }).click()
     await page.locator('.uplot').waitFor()
-    const preview = page.getByRole('region', { name: 'Preview' })
 
     await page.getByRole('link', { name: 'Alert on this…' }).click()
     await input(page, 'Value').fill('30')
@@ -47,8 +40,8 @@ export const alert_is_made_from_a_chart_in_seven_steps_and_is_shown_firing_and_e
     await button(page, 'Send a test').click()
     await page.getByText('The receiver has accepted the message.').waitFor(RUN_LIMIT)
     deepEqual([await alertTasks(node), await secretNames(node)], [[], []], 'the test leaves nothing behind')
-    await preview.getByText('2 series match. Right now, 1 is above 30.').waitFor()
-    await preview.locator('.uplot').waitFor()
+    await preview(page).getByText('2 series match. Right now, 1 is above 30.').waitFor()
+    await preview(page).locator('.uplot').waitFor()
     await assertAccessible(page, 'alert-form')
 
     await save(page, 'Create alert')
@@ -76,11 +69,11 @@ export const alert_is_made_from_a_chart_in_seven_steps_and_is_shown_firing_and_e
 
     // It opens in the form again, where a new URL leaves the old secret alone.
     const [oldSecret] = await secretNames(node)
-    await card(page, ODD).getByRole('link').click()
+    await openAlert(page, ODD)
     equal(await select(page, 'Secret').inputValue(), oldSecret)
     await form(page).getByText('room:').click()
     await form(page).getByRole('checkbox', { name: ODD }).check()
-    await preview.getByText('1 series matches.').waitFor()
+    await preview(page).getByText('1 series matches.').waitFor()
     await input(page, 'Value').fill('20')
     await select(page, 'Secret').selectOption('')
     await input(page, 'URL').fill(`${receiver.origin}/other`)
@@ -106,7 +99,7 @@ export const alert_that_cannot_send_or_run_says_so = (browser, node) =>
     deepEqual(await secretNames(node), [])
 
     // A receiver that is added later hears of what fires already.
-    await card(page, 'Hot').getByRole('link').click()
+    await openAlert(page, 'Hot')
     await page.getByRole('link', { name: 'Script and runs' }).click()
     await button(page, 'Set a secret…').click()
     await field(page.getByRole('dialog'), 'Name').fill('webhook')
@@ -119,7 +112,7 @@ export const alert_that_cannot_send_or_run_says_so = (browser, node) =>
     await save(page, 'Save')
     await showAfterRuns(page, node)
     match(receiver.messages[0].text, /^Hot: 1 began/)
-    await card(page, 'Hot').getByRole('link').click()
+    await openAlert(page, 'Hot')
     await button(page, 'Pause').click()
     await page.getByText('This alert is paused').waitFor()
 
@@ -151,7 +144,7 @@ export const alert_that_cannot_send_or_run_says_so = (browser, node) =>
     match(await card(page, 'Lost').innerText(), /cannot be read: .*missing/)
     await assertAccessible(page, 'alerts-trouble', { auditsPhone: true })
 
-    await card(page, 'Broken').getByRole('link').click()
+    await openAlert(page, 'Broken')
     equal(await script(page).inputValue(), broken.flux)
     await go(page, 'tasks', { id: (await alertTasks(node)).find(({ name }) => name === 'Silent').id })
     await page.getByText(/^Not delivered: \d+ in all.*last status 404/).waitFor()
