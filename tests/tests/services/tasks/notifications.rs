@@ -211,12 +211,12 @@ fn request_that_breaks_a_rule_is_not_sent_and_its_error_shows_no_key() {
 
     let elsewhere = format!("http.post(url: \"{}/hunter\")", other.url);
     let disguised = format!(
-        "http.post(url: url + \"@{}\")",
+        "http.post(url: url + \"hunter@{}\")",
         other.url.trim_start_matches("http://")
     );
     for (call, cause) in [
         (elsewhere.as_str(), "notifications.allowed_origins"),
-        (disguised.as_str(), "contains a user"),
+        (disguised.as_str(), "notifications.allowed_origins"),
         (
             r#"http.post(url: url, headers: {HOST: "a"})"#,
             "cannot set the header host",

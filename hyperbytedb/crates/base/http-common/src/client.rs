@@ -1,21 +1,32 @@
 //! HTTP connections to other servers.
 
+mod addresses;
+
+use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::client::conn::http1::{self, SendRequest};
 use hyper_util::rt::TokioIo;
+use percent_encoding::percent_decode_str;
 use rustls::ClientConfig;
 use rustls::pki_types::{InvalidDnsNameError, ServerName};
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::net::TcpStream;
 use tokio::task::AbortHandle;
 use tokio_rustls::TlsConnector;
 use url::Url;
 
-/// The time limit for connecting, including the TLS handshake.
+use self::addresses::{connect_to_any, look_up};
+
+/// The time limit for finding the addresses of a host. The C library waits five seconds for each dead name server, of
+/// up to three.
+const LOOKUP_TIMEOUT: Duration = Duration::from_secs(15);
+/// The time limit for connecting once the addresses are known, including the TLS handshake.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The reason why a server could not be reached, or did not respond.
@@ -29,9 +40,11 @@ pub enum HttpClientError {
     InvalidRequest(#[from] hyper::http::Error),
     /// An error of the socket or of TLS.
     #[error(transparent)]
-    Io(#[from] std::io::Error),
+    Io(#[from] io::Error),
     #[error(transparent)]
     Http(#[from] hyper::Error),
+    #[error("the look-up of the host's name timed out; check the name servers")]
+    LookupTimeout,
     #[error("connection timed out")]
     ConnectTimeout,
     #[error("the request timed out")]
@@ -47,10 +60,23 @@ pub fn host_and_port(url: &Url) -> Result<(&str, u16), HttpClientError> {
     Ok((host, url.port_or_known_default().unwrap_or(8086)))
 }
 
+/// The header `Authorization` for the user and the password in a URL; `None` if it has neither.
+#[must_use]
+pub fn basic_authorization(url: &Url) -> Option<String> {
+    if url.username().is_empty() && url.password().is_none() {
+        return None;
+    }
+
+    let encoded = format!("{}:{}", url.username(), url.password().unwrap_or_default());
+    let credentials: Vec<u8> = percent_decode_str(&encoded).collect();
+    Some(format!("Basic {}", BASE64_STANDARD.encode(credentials)))
+}
+
 /// Connects to the server of a URL, over TLS if a TLS configuration is given.
 ///
 /// # Errors
-/// When the server does not respond within [`CONNECT_TIMEOUT`], or its certificate is not trusted.
+/// When the host is not found, the server does not respond within [`CONNECT_TIMEOUT`], or its certificate is not
+/// trusted.
 pub async fn connect(
     url: &Url,
     tls: Option<Arc<ClientConfig>>,
@@ -66,10 +92,23 @@ async fn connect_with_task(
     url: &Url,
     tls: Option<Arc<ClientConfig>>,
 ) -> Result<SenderAndTask, HttpClientError> {
+    let (host, port) = host_and_port(url)?;
+    let host = host.trim_matches(['[', ']']);
+    connect_after_lookup(host, look_up(host, port), tls).await
+}
+
+/// The look-up has a time limit of its own, so that a slow one takes no time from the server.
+async fn connect_after_lookup(
+    host: &str,
+    lookup: impl Future<Output = io::Result<Vec<SocketAddr>>>,
+    tls: Option<Arc<ClientConfig>>,
+) -> Result<SenderAndTask, HttpClientError> {
+    let addresses = tokio::time::timeout(LOOKUP_TIMEOUT, lookup)
+        .await
+        .map_err(|_| HttpClientError::LookupTimeout)??;
+
     let connecting = async {
-        let (host, port) = host_and_port(url)?;
-        let host = host.trim_matches(['[', ']']);
-        let stream = TcpStream::connect((host, port)).await?;
+        let stream = connect_to_any(addresses).await?;
         // Otherwise the kernel keeps sending an abandoned request after the socket is closed or the process has ended.
         // When a dead link returns, that request would land after newer ones.
         stream.set_zero_linger()?;
@@ -177,5 +216,26 @@ mod tests {
         let rest = tokio::task::spawn_blocking(move || server.read_to_end(&mut Vec::new()));
         let error = rest.await.unwrap().unwrap_err();
         assert_eq!(error.kind(), ErrorKind::ConnectionReset);
+    }
+
+    #[tokio::test]
+    async fn lookup_may_wait_for_two_dead_name_servers() {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let lookup = async {
+            tokio::time::pause();
+            tokio::time::sleep(Duration::from_secs(11)).await;
+            tokio::time::resume();
+            Ok(vec![listener.local_addr()?])
+        };
+
+        connect_after_lookup("host", lookup, None).await.unwrap();
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn endless_lookup_fails_with_an_error_of_its_own() {
+        let connecting = connect_after_lookup("host", std::future::pending(), None);
+        let error = connecting.await.unwrap_err();
+
+        assert!(matches!(error, HttpClientError::LookupTimeout), "{error}");
     }
 }

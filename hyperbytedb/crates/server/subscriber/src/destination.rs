@@ -3,15 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use base64::Engine as _;
-use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use http_body_util::Full;
 use http_common::client::{self as http_client, HttpClientError, KeptConnection};
 use http_common::write_response::{WriteOutcome, WriteResponse};
 use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST};
 use hyper::{Method, Request, StatusCode};
-use percent_encoding::percent_decode_str;
 use points::line_protocol::split_lines;
 use rustls::ClientConfig;
 use tokio::net::UdpSocket;
@@ -160,14 +157,8 @@ impl SubscriptionDestination {
             .header(HOST, format!("{host}:{port}"))
             .header(CONTENT_TYPE, "text/plain; charset=utf-8")
             .header(DELIVERED_BY_HEADER, points.delivered_by);
-        if !self.url.username().is_empty() {
-            let percent_decode =
-                |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
-            let user = self.url.username();
-            let password = self.url.password().unwrap_or_default();
-            let credentials = format!("{}:{}", percent_decode(user), percent_decode(password));
-            let credentials = BASE64_STANDARD.encode(credentials);
-            request = request.header(AUTHORIZATION, format!("Basic {credentials}"));
+        if let Some(authorization) = http_client::basic_authorization(&self.url) {
+            request = request.header(AUTHORIZATION, authorization);
         }
         Ok(request.body(Full::new(points.lines.clone()))?)
     }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use certificates::{ClientTlsFiles, PemContents};
+use certificates::{ClientTlsFiles, PemContents, TlsError};
 use chrono::Utc;
 use flux::Post;
 use http_body_util::Full;
@@ -20,6 +20,7 @@ use query::context::QueryContext;
 use query::error::QueryError;
 use replication::Cluster;
 use rustls::ClientConfig;
+use rustls::pki_types::CertificateDer;
 use storage::RequestCounts;
 use tokio::runtime::Handle;
 use url::{Origin, Url};
@@ -30,6 +31,7 @@ use super::repeats::{Answer, MAX_REPEATS, parse_retry_after, plan_repeat};
 use super::secrets::RevealedSecrets;
 use crate::monitor::Statistics;
 
+/// The time for an answer. It begins once the connection is open.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_RUN_REQUESTS: u64 = 1000;
 const MAX_RUN_WAIT: Duration = Duration::from_secs(60);
@@ -42,7 +44,7 @@ pub struct NotificationSettings {
     pub allowed_origins: Vec<Origin>,
     pub max_delay: Duration,
     pub start_delay: Duration,
-    /// `None` trusts the system's authorities.
+    /// Authorities to trust beside those of the system.
     pub ca_file: Option<PathBuf>,
 }
 
@@ -288,7 +290,6 @@ impl Notifier {
         request: Request<Full<Bytes>>,
         progress: &mut Progress,
     ) -> Result<Answer, PostError> {
-        let deadline = tokio::time::Instant::now() + REQUEST_TIMEOUT;
         let origin = || url.origin().ascii_serialization();
         let mut connection = KeptConnection::default();
         let sender = connection.open(url, self.tls_for(url)?).await;
@@ -301,7 +302,7 @@ impl Notifier {
             *progress = Progress::Unanswered;
         }
 
-        let response = tokio::time::timeout_at(deadline, sender.send_request(request))
+        let response = tokio::time::timeout(REQUEST_TIMEOUT, sender.send_request(request))
             .await
             .map_err(|_| PostError::Unanswered(origin(), HttpClientError::RequestTimeout))?
             .map_err(|error| PostError::Unanswered(origin(), error.into()))?;
@@ -322,14 +323,36 @@ impl Notifier {
 
         let mut tls = self.tls.lock();
         if tls.is_none() {
-            let files = ClientTlsFiles {
-                authorities: self.settings.ca_file.clone(),
-            };
-            *tls = Some(Arc::new(
-                files.config(&PemContents::read(&files.paths())?, None)?,
-            ));
+            *tls = Some(Arc::new(load_tls(self.settings.ca_file.clone())?));
         }
         Ok(tls.clone())
+    }
+}
+
+/// Trusts the system's authorities even if there is a file of others, because one node notifies both private
+/// receivers and public services.
+fn load_tls(ca_file: Option<PathBuf>) -> Result<ClientConfig, TlsError> {
+    let files = ClientTlsFiles {
+        authorities: ca_file,
+    };
+    let contents = PemContents::read(&files.paths())?;
+    if files.authorities.is_none() {
+        return files.config(&contents, None);
+    }
+
+    // The private receivers do not depend on the system's file, which may be empty or unreadable.
+    let system = read_system_authorities().unwrap_or_else(|error| {
+        tracing::debug!("notifications trust only subscriptions.ca_path: {error}");
+        Vec::new()
+    });
+    files.config_also_trusting(&contents, None, system)
+}
+
+fn read_system_authorities() -> Result<Vec<CertificateDer<'static>>, TlsError> {
+    let paths = ClientTlsFiles::default().paths();
+    match paths.first() {
+        Some(path) => PemContents::read(&paths)?.certificates(path),
+        None => Ok(Vec::new()),
     }
 }
 

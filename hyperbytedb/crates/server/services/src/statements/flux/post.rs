@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use flux::Post;
 use http_body_util::Full;
-use http_common::client::HttpClientError;
+use http_common::client::{HttpClientError, basic_authorization};
 use hyper::Request;
-use hyper::header::{CONTENT_LENGTH, HOST, HeaderName, HeaderValue, USER_AGENT};
+use hyper::header::{AUTHORIZATION, CONTENT_LENGTH, HOST, HeaderName, HeaderValue, USER_AGENT};
 use url::{Origin, Position, Url};
 
 const MAX_REQUEST_BYTES: usize = 1 << 20;
@@ -24,15 +24,11 @@ const RESERVED_HEADERS: [&str; 10] = [
     "upgrade",
 ];
 
-/// Why `http.post` has failed. Of a URL, only the origin is shown, because paths hold keys.
+/// Why `http.post` has failed. Of a URL, only the origin is shown, because the rest holds passwords and keys.
 #[derive(Debug, thiserror::Error)]
 pub enum PostError {
     #[error("the url is invalid, or does not begin with http:// or https://")]
     InvalidUrl,
-    #[error(
-        "the url contains a user or a password; send them in the header Authorization, with http.basicAuth"
-    )]
-    Credentials,
     #[error("{0} is not among notifications.allowed_origins")]
     NotAllowed(String),
     #[error("the header {0:?} has an invalid name, or a control character in its value")]
@@ -96,20 +92,33 @@ pub(super) fn build_request(
             .map_err(|_| PostError::TooLarge)?;
     }
 
-    let agent = request.headers_mut().try_entry(USER_AGENT);
-    agent
-        .map_err(|_| PostError::TooLarge)?
-        .or_insert(HeaderValue::from_static(DEFAULT_USER_AGENT));
+    add_default_header(&mut request, USER_AGENT, DEFAULT_USER_AGENT)?;
+    if let Some(authorization) = basic_authorization(&url) {
+        add_default_header(&mut request, AUTHORIZATION, &authorization)?;
+    }
     Ok((url, request))
+}
+
+/// Adds a header, unless the script has set it.
+fn add_default_header(
+    request: &mut Request<Full<Bytes>>,
+    name: HeaderName,
+    value: &str,
+) -> Result<(), PostError> {
+    let value =
+        HeaderValue::from_str(value).map_err(|_| PostError::InvalidHeader(name.to_string()))?;
+    request
+        .headers_mut()
+        .try_entry(name)
+        .map_err(|_| PostError::TooLarge)?
+        .or_insert(value);
+    Ok(())
 }
 
 pub(super) fn parse_url(text: &str, allowed_origins: &[Origin]) -> Result<Url, PostError> {
     let url = Url::parse(text).map_err(|_| PostError::InvalidUrl)?;
     if !matches!(url.scheme(), "http" | "https") {
         return Err(PostError::InvalidUrl);
-    }
-    if !url.username().is_empty() || url.password().is_some() {
-        return Err(PostError::Credentials);
     }
     if !allowed_origins.contains(&url.origin()) {
         return Err(PostError::NotAllowed(url.origin().ascii_serialization()));
