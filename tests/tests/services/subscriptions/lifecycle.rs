@@ -24,7 +24,31 @@ fn wait_for_lost(client: &Client, count: u64) {
     });
 }
 
-/// A write that is larger than the subscriptions' buffer would be lost as a whole.
+#[test]
+fn write_that_exceeds_the_buffer_reaches_a_busy_destination_with_the_writes_around_it() {
+    const LAST: u64 = 20_000;
+    let receiver = Receiver::start(204);
+    let sandbox = Sandbox::new().with("subscriptions", "buffer_max_mb", "1");
+    let node = start_with_database(&sandbox);
+    let client = node.client();
+    subscribe(client, "s", "ALL", &[&receiver.url]);
+    let host = "x".repeat(60);
+    let large: String = (2..LAST)
+        .map(|time| format!("m,host={host} v=1 {time}\n"))
+        .collect();
+    assert!(large.len() > 1 << 20);
+
+    receiver.pause(true);
+    write_point(client, 1);
+    client.write("d", &large);
+    write_point(client, LAST);
+    receiver.pause(false);
+
+    receiver.wait_for(LAST);
+    assert!(receiver.times().into_iter().eq(1..=LAST));
+}
+
+/// The subscriptions' buffer has room for only one write that is larger than itself.
 #[test]
 fn select_into_of_many_narrow_rows_reaches_a_subscription_in_small_requests() {
     const POINTS: u64 = 25_000;

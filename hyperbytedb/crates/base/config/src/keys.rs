@@ -373,7 +373,7 @@ section! {
         /// Deliver points to subscriptions.
         pub enabled: bool = true,
         /// Maximum MiB of undelivered points per retention policy. All destinations of a policy share one buffer. When
-        /// it is full, the oldest points are dropped.
+        /// it is full, the oldest points are dropped. One large write may come on top.
         /// Lower by default on [small machines](sizing.md#memory-limits).
         pub buffer_max_mb: usize = 64,
         /// How long to buffer points for an unreachable destination.
@@ -381,7 +381,7 @@ section! {
         /// How long a subscription or a [replication stream](streams.md) waits for its destination's response.
         pub timeout: DurationSetting = "30s".into(),
         /// PEM file with the CA certificates for the `https` destinations of subscriptions, replication streams and
-        /// notifications. Empty = the system's CA certificates.
+        /// notifications. Empty = the system's CA certificates. Notifications always trust those of the system too.
         pub ca_path: String = String::new(),
     }
 }

@@ -4,12 +4,16 @@
 //! and time, is thus independent of the number of destinations. A page is freed when all cursors have passed it, or
 //! when the backlog exceeds its size; a cursor that is left behind counts the points that it has missed.
 //!
+//! A write that does not fit into an ordinary page gets an oversized one. The largest such page does not count towards
+//! the size, since a write may be larger than the whole backlog, and must also outlast the writes that follow it.
+//!
 //! A request carries at most the rest of one page. Sealed pages are shared without copying. The last page is still
 //! growing, so a cursor copies its unsent part. If that part exceeds [`MAX_COPY_BYTES`], the cursor seals the page.
 //!
 //! Closing a cursor fixes its end at the end of the backlog. That seals the last page, so no request crosses the end.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -80,6 +84,9 @@ struct BacklogState {
     /// The byte position and the id of each cursor, the slowest first.
     cursors: BTreeSet<(u64, u64)>,
     next_cursor_id: u64,
+    /// The byte positions of each oversized page that is larger than all later ones. The largest is thus the first. It
+    /// may have been freed since the last write.
+    oversized: VecDeque<Range<u64>>,
 }
 
 impl BacklogState {
@@ -89,6 +96,24 @@ impl BacklogState {
 
     fn memory_bytes(&self) -> usize {
         (self.end.bytes - self.start().bytes) as usize + self.pages.len() * PAGE_OVERHEAD_BYTES
+    }
+
+    fn add_oversized(&mut self, page: Range<u64>) {
+        let larger_pages = self
+            .oversized
+            .partition_point(|other| other.end - other.start > page.end - page.start);
+        self.oversized.truncate(larger_pages);
+        self.oversized.push_back(page);
+    }
+
+    /// The memory that counts towards the size limit, which leaves out the lines of the largest oversized page.
+    fn counted_bytes(&mut self) -> usize {
+        let start = self.start().bytes;
+        let freed = self.oversized.partition_point(|page| page.start < start);
+        self.oversized.drain(..freed);
+
+        let largest = self.oversized.front();
+        self.memory_bytes() - largest.map_or(0, |page| (page.end - page.start) as usize)
     }
 
     fn free_delivered_pages(&mut self) {
@@ -127,6 +152,10 @@ impl Backlog {
             points: start.points + points,
         };
         state.end = end;
+        if lines.len() > max_page_bytes {
+            state.add_oversized(start.bytes..end.bytes);
+        }
+
         if let Some(page) = state.pages.back_mut()
             && let PageLines::Open(page_lines) = &mut page.lines
             && page_lines.len() + lines.len() <= max_page_bytes
@@ -149,7 +178,8 @@ impl Backlog {
                 last_write: now,
             });
         }
-        while state.memory_bytes() > self.max_bytes {
+
+        while state.counted_bytes() > self.max_bytes {
             state.pages.pop_front();
         }
         drop(state);
@@ -409,7 +439,10 @@ mod tests {
                     7 if length < 4_000 && guard.take().is_some() => closed_at[index] = Some(written),
                     _ => now += Duration::from_millis(700),
                 }
-                prop_assert!(backlog.state.lock().memory_bytes() <= bytes_max);
+                let state = backlog.state.lock();
+                let page_bytes = state.pages.iter().map(|page| page.end.bytes - page.start.bytes);
+                let largest = page_bytes.max().unwrap_or(0) as usize;
+                prop_assert!(state.memory_bytes() - largest <= bytes_max);
             }
             for ((cursor, _, delivered), closed_at) in cursors.iter_mut().zip(closed_at) {
                 let expected = closed_at.unwrap_or(written);
@@ -423,6 +456,34 @@ mod tests {
             // A closed cursor holds its pages until its task ends.
             let _open = cursors.map(|(cursor, guard, _)| guard.map(|guard| (cursor, guard)));
             prop_assert_eq!(backlog.state.lock().memory_bytes(), 0);
+        }
+
+        #[test]
+        fn backlog_keeps_the_latest_writes_that_fit_beside_their_largest_oversized_one(
+            lengths in prop::collection::vec(prop_oneof![3 => 1..1_500_usize, 1 => 1_500..20_000_usize], 1..40),
+        ) {
+            const MAX_BYTES: usize = 8_000;
+            let backlog = Arc::new(Backlog::new(MAX_BYTES));
+            let (mut cursor, _guard) = backlog.cursor();
+            let fits = |writes: &[usize]| {
+                let oversized = writes.iter().filter(|length| **length > MAX_BYTES / MIN_PAGES);
+                let bytes = writes.iter().sum::<usize>() + writes.len() * PAGE_OVERHEAD_BYTES;
+                bytes - oversized.max().unwrap_or(&0) <= MAX_BYTES
+            };
+            let first_kept = (0..lengths.len()).find(|first| fits(&lengths[*first..])).unwrap();
+
+            // With another header, each write gets a page of its own.
+            for (number, length) in lengths.iter().enumerate() {
+                backlog.append(vec![b'x'; *length], 1, &number.to_string(), Instant::now());
+            }
+
+            let mut delivered = Vec::new();
+            while let Some(chunk) = cursor.peek() {
+                delivered.push(chunk.lines.len());
+                cursor.advance(&chunk);
+            }
+            prop_assert_eq!(&delivered[..], &lengths[first_kept..]);
+            prop_assert_eq!(cursor.take_lost_points(), first_kept as u64);
         }
     }
 

@@ -30,7 +30,7 @@ const LIMIT_DIVISOR: usize = 8;
 const MIN_BATCH_BYTES: usize = 1 << 20;
 const MAX_BATCH_BYTES: usize = 8 << 20;
 /// A batch also ends at this many points, as in InfluxDB. Narrow rows are far larger as line protocol, which repeats their
-/// series, and subscriptions lose a write that exceeds their buffer.
+/// series, and subscriptions keep only one write that exceeds their buffer.
 const BATCH_POINTS: usize = 10_000;
 /// The rows that become points at once. A batch exceeds its size by about this much.
 const CONVERTED_SLICE: SliceLimit = SliceLimit {
