@@ -6,6 +6,7 @@
 mod altered_fields;
 mod api_v2;
 mod api_v3;
+mod chunk_boundaries;
 mod clock_changes;
 mod compat;
 mod devices;

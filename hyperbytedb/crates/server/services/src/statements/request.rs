@@ -80,6 +80,10 @@ const ENCODED_SLICE: SliceLimit = SliceLimit {
     ..SliceLimit::bytes(1 << 20)
 };
 
+/// With `chunked=true`, a document of up to this size is sent whole. That is enough for the default of 10,000 rows, if
+/// they have up to 100 bytes each.
+const MAX_WHOLE_DOCUMENT_BYTES: usize = 1 << 20;
+
 /// The state of one request during its execution.
 struct RequestExecution<'a> {
     service: &'a QueryService,
@@ -492,11 +496,12 @@ impl<'a> RequestExecution<'a> {
     fn send_buffer_if_due(&mut self) {
         let len = self.stream.buffer.len();
         let is_full = len > CHUNK_BYTES;
-        let complete_bytes = len.saturating_sub(self.encoder.open_document_bytes());
+        let open_bytes = self.encoder.open_document_bytes();
+        let complete_bytes = len.saturating_sub(open_bytes);
 
         if self.request.chunked && complete_bytes > 0 && (is_full || self.stream.is_due()) {
             self.stream.send_front(complete_bytes);
-        } else {
+        } else if !self.request.chunked || open_bytes > MAX_WHOLE_DOCUMENT_BYTES {
             self.stream.send_if(is_full);
         }
     }
