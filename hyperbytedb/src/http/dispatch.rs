@@ -252,7 +252,7 @@ impl RouteBackends {
         action: RouteAction,
         request: &mut HttpRequest,
     ) -> Result<HttpResponse, HttpError> {
-        let is_v1 = policies_as_buckets::serves(request);
+        let is_v1 = policies_as_buckets::serves(request, &self.engine);
         match action {
             RouteAction::BucketsV2 if is_v1 => {
                 policies_as_buckets::handle_collection(&self.query, request, &self.engine).await

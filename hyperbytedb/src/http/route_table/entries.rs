@@ -22,7 +22,7 @@ pub const ROUTES: &[Route] = &[
         | `time_format=rfc3339` | Returns timestamps as text in every format, including CSV. |\n\
         | `params` | A JSON object with values for the `$name` placeholders in `q`. |\n\
         | `chunked=true` | Streams the result as separate documents of up to `chunk_size` rows each \
-        (default: 10,000). |\n\
+        (default: 10,000). Without compression, an HTTP chunk ends only between documents, unless one is larger than 1 MiB. |\n\
         | `pretty=true` | Indents the JSON. |\n\
         | `async=true` | Returns 204 immediately and executes the statements in the background. |\n\
         | `read_only=true` | Rejects statements that make changes; see below. |\n\n\
@@ -149,7 +149,7 @@ curl --fail "$HYPERBYTEDB_URL/api/v2/buckets" --data-binary \
     },
     Route {
         description: "`GET` returns a bucket, `PATCH` changes its retention period, and `DELETE` drops it with all its points. \
-        With a token, `PATCH` also changes `name` and `description`.",
+        With a token, `PATCH` also changes `name` and `description`, and `GET` on `ID/labels` returns an empty list.",
         example: r#"curl --fail --request PATCH "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear" --data-binary \
     '{"retentionRules": [{"everySeconds": 63072000}]}'
 curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,

@@ -12,7 +12,7 @@ use query::error::QueryError;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use services::statements::QueryService;
-use storage::{Action, Bucket, Database, Engine, Policy};
+use storage::{Action, Bucket, Database, Engine, Policy, ResourceId};
 
 use crate::http::common::client::ClientKind;
 use crate::http::common::error::HttpError;
@@ -58,11 +58,21 @@ impl BucketRequest {
 
 /// Returns true if a request for buckets is answered here, and not by the management routes. An id of the form
 /// `database/policy` exists only here.
-pub fn serves(request: &HttpRequest) -> bool {
+pub fn serves(request: &HttpRequest, engine: &Engine) -> bool {
     let id = route_table::id_segment(request.uri.path());
     let expects_v1 =
         request.client == ClientKind::V1 && !request.headers.contains_key(V2_BUCKETS_HEADER);
-    expects_v1 || id.contains('/') || id.to_ascii_lowercase().contains("%2f")
+    let has_slash = id.contains('/') || id.to_ascii_lowercase().contains("%2f");
+    expects_v1 || (has_slash && !means_labels(id, engine))
+}
+
+/// Returns true if the end of a path is `ID/labels`, and not the policy `labels` of a database whose name looks like an
+/// id.
+fn means_labels(path_end: &str, engine: &Engine) -> bool {
+    let Some((id, "labels")) = path_end.split_once('/') else {
+        return false;
+    };
+    ResourceId::parse(id).is_some() && find_bucket(engine, id, "labels").is_err()
 }
 
 /// `GET /api/v2/buckets` and `POST /api/v2/buckets`.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::{Value, json};
 
-use super::{Caller, OPERATOR, secured, set_up, text};
+use super::{Caller, OPERATOR, on_bucket, secured, set_up, text};
 
 fn names(caller: &Caller, parameters: &str) -> BTreeSet<String> {
     let list = caller.get(&format!("buckets?{parameters}"));
@@ -75,6 +75,43 @@ fn buckets_of_one_database_leave_each_other_alone() {
     );
     operator.delete(&format!("buckets/{year}"));
     assert!(!operator.run("", "SHOW DATABASES").contains("plant"));
+}
+
+#[test]
+fn link_of_a_bucket_leads_its_readers_to_an_empty_list_of_labels() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+    let id = operator.create_bucket("second");
+    let link = text(&operator.get(&format!("buckets/{id}"))["links"]["labels"]);
+    let path = link.strip_prefix("/api/v2/").unwrap();
+    let (reader, _) = operator.create_token(&[on_bucket("read", &id)]);
+    let (writer, _) = operator.create_token(&[on_bucket("write", &id)]);
+
+    let expected = json!({ "links": { "self": link }, "labels": [] });
+    assert_eq!(reader.get(path), expected);
+    assert_eq!(reader.get(&format!("{path}/")), expected);
+    writer.expect(401, "GET", path, &Value::Null);
+    operator.expect(405, "DELETE", path, &Value::Null);
+
+    operator.delete(&format!("buckets/{id}"));
+    operator.expect(404, "GET", path, &Value::Null);
+}
+
+#[test]
+fn bucket_whose_name_ends_in_labels_is_reachable_by_that_name() {
+    let sandbox = secured();
+    let (_node, operator) = set_up(&sandbox);
+
+    for name in ["x/labels", "0123456789abcdef/labels"] {
+        operator.create_bucket(name);
+        for spelling in [name.to_string(), name.replace('/', "%2F")] {
+            assert_eq!(operator.get(&format!("buckets/{spelling}"))["name"], name);
+        }
+
+        let deleted = operator.api("DELETE", &format!("buckets/{name}"), &Value::Null);
+        assert!(deleted.status < 300, "{}", deleted.text());
+        assert!(!names(&operator, "").contains(name));
+    }
 }
 
 #[test]

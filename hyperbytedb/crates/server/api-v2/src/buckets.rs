@@ -6,7 +6,7 @@
 //! Changes are pinned to the database that was checked, so that they fail if a concurrent rename gives its name to
 //! another.
 
-use api_types::{BucketBody, BucketList, Links, RetentionRule, RuleType};
+use api_types::{BucketBody, BucketList, LabelList, Links, RetentionRule, RuleType};
 use auth::Identity;
 use services::organization::{new_bucket, split_bucket_name};
 use services::statements::rename_database;
@@ -87,10 +87,15 @@ pub(crate) fn bucket_json(bucket: &Bucket<'_>, schema: &Schema) -> api_types::Bu
         links: Links {
             org: Some(format!("/api/v2/orgs/{organization}")),
             write: Some(format!("/api/v2/write?org={organization}&bucket={id}")),
+            labels: Some(labels_path(id)),
             ..Links::new(format!("/api/v2/buckets/{id}"))
         },
         ..api_types::Bucket::default()
     }
+}
+
+fn labels_path(id: ResourceId) -> String {
+    format!("/api/v2/buckets/{id}/labels")
 }
 
 /// Finds a bucket as applications do before they create it: a plain name is free unless a bucket occupies it.
@@ -221,6 +226,21 @@ pub(crate) fn get(
         let bucket = find(id, schema)?;
         require_bucket_access(identity, Action::Read, &bucket)?;
         Ok(ApiResponse::ok(bucket_json(&bucket, schema)))
+    })
+}
+
+/// There are no labels, but Puppet's module for InfluxDB changes no bucket without this list.
+pub(crate) fn list_labels(
+    node: &Management,
+    request: &ApiRequest,
+    id: ResourceId,
+) -> Result<ApiResponse, ApiError> {
+    node.read(request, |schema, identity| {
+        require_bucket_access(identity, Action::Read, &find(id, schema)?)?;
+        Ok(ApiResponse::ok(LabelList {
+            links: Links::new(labels_path(id)),
+            labels: Vec::new(),
+        }))
     })
 }
 

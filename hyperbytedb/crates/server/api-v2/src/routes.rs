@@ -70,6 +70,7 @@ const ROUTES: &[(&str, &str, RequiredRight, Handler)] = {
         ("GET", "buckets/*", Nothing, |node, request, ids| buckets::get(node, request, ids[0])),
         ("PATCH", "buckets/*", Write(Buckets), |node, request, ids| buckets::update(node, request, ids[0])),
         ("DELETE", "buckets/*", Write(Buckets), |node, request, ids| buckets::delete(node, request, ids[0])),
+        ("GET", "buckets/*/labels", Nothing, |node, request, ids| buckets::list_labels(node, request, ids[0])),
         ("GET", "authorizations", Nothing, |node, request, _| authorizations::list(node, request)),
         ("POST", "authorizations", Create(Authorizations), |node, request, _| authorizations::create(node, request)),
         ("GET", "authorizations/*", Read(Authorizations), |node, request, ids| authorizations::get(node, request, ids[0])),

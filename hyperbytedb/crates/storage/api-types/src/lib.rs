@@ -61,6 +61,8 @@ pub struct Links {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub write: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
+    pub labels: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub buckets: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub members: Option<String>,
