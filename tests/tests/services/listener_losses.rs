@@ -87,6 +87,45 @@ fn input_that_a_connection_loses_is_logged_once_for_all_connections() {
 }
 
 #[test]
+fn field_called_time_is_logged_once_for_each_measurement_over_http_and_udp() {
+    let sandbox = listener_sandbox("udp");
+    let node = sandbox.start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let listener = node.listener_addresses("UDP")[0];
+
+    for time in 1..=2 {
+        client.write(
+            "d",
+            &format!("whole v=1 {time}\nnightly time=12.5,v=1 {time}\nweekly v=1,time=3i {time}"),
+        );
+        let datagram = format!("hourly time=1,v=1 {time}");
+        socket.send_to(datagram.as_bytes(), listener).unwrap();
+    }
+    wait::eventually(TIMEOUT, || {
+        for measurement in ["nightly", "weekly", "hourly"] {
+            let rows = client.rows("d", &format!("SELECT v FROM {measurement}"));
+            assert_eq!(rows.len(), 2, "{measurement}");
+        }
+    });
+    node.stop();
+
+    let log = sandbox.log();
+    let mut named: Vec<&str> = log
+        .lines()
+        .filter(|line| line.contains("WARN") && line.contains("a field called time"))
+        .filter_map(|line| Some(line.split_once(r#"database="d" measurement="#)?.1))
+        .collect();
+    named.sort_unstable();
+    assert_eq!(
+        named,
+        [r#""hourly""#, r#""nightly""#, r#""weekly""#],
+        "{log}"
+    );
+}
+
+#[test]
 fn values_that_are_never_stored_are_no_losses() {
     let sandbox = listener_sandbox("graphite");
     let node = sandbox.start();

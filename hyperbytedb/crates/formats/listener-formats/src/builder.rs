@@ -21,6 +21,7 @@ use hashbrown::HashTable;
 use points::{Batch, FieldColumn, FieldType, Table, TagSet, Values};
 
 pub use point::PointError;
+pub(crate) use point::TIME_KEY;
 
 /// A table may have this many cells (rows times columns), plus [`CELLS_PER_VALUE`] for each value in it.
 const BASE_CELLS: usize = 1024;
@@ -98,7 +99,7 @@ impl BatchBuilder {
         let table = self.open_table(measurement, addition);
         let series = self.find_or_add_series(table, tags);
         let row = self.tables[table].rows();
-        for (name, value) in fields.iter().filter(|(name, _)| *name != point::TIME_KEY) {
+        for (name, value) in fields.iter().filter(|(name, _)| *name != TIME_KEY) {
             let column = self.find_or_add_column(table, name, FieldType::Float);
             column::set_float(column, row, *value);
         }

@@ -16,12 +16,13 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
+use points::line_protocol::TimeFields;
 use thiserror::Error;
 
 use self::auth_file::AuthFile;
 use self::datagram::ValueList;
 use self::types_db::TypesDb;
-use crate::builder::PointError;
+use crate::builder::{PointError, TIME_KEY};
 use crate::{BatchBuilder, InputErrorKind, ParseReport, Parser};
 
 /// One name is repeated in every point that follows it, so this limit bounds the work for a datagram. It is the size of
@@ -191,6 +192,7 @@ impl CollectdParser {
         list: &ValueList<'_>,
         now_ns: i64,
         batch: &mut BatchBuilder,
+        time_fields: &mut TimeFields,
     ) -> Result<usize, ListError> {
         if list.security_level < self.security_level {
             return Err(ListError::SecurityLevelTooLow);
@@ -236,6 +238,9 @@ impl CollectdParser {
             MultiValueMode::Join if fields.is_empty() => Ok(1),
             MultiValueMode::Join => {
                 batch.add_point(plugin, &tags, time_ns, &fields)?;
+                if fields.iter().any(|(name, _)| *name == TIME_KEY) {
+                    time_fields.add(plugin);
+                }
                 Ok(0)
             }
         }
@@ -249,7 +254,7 @@ impl Parser for CollectdParser {
         match datagram::decode(&mut buffer, &mut self.auth_file, now_ns) {
             Ok(lists) => {
                 for list in &lists {
-                    match self.add_list(list, now_ns, batch) {
+                    match self.add_list(list, now_ns, batch, &mut report.time_fields) {
                         Ok(dropped_points) => report.drop_unsupported_values(dropped_points),
                         Err(error) => report.reject(error.kind(), &error),
                     }

@@ -11,6 +11,8 @@ mod line_protocol;
 use std::any::TypeId;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use points::line_protocol::TimeFields;
+
 pub use builder::{BatchBuilder, PointError};
 pub use line_protocol::LineProtocolParser;
 
@@ -33,6 +35,7 @@ pub struct ParseReport {
     pub unsupported_values: usize,
     /// The number of lines with a string in which bytes that are not UTF-8 were replaced.
     pub repaired_lines: usize,
+    pub time_fields: TimeFields,
     /// The first error of each kind.
     pub errors: Vec<InputError>,
 }

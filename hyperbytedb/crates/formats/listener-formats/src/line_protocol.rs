@@ -26,6 +26,7 @@ impl Parser for LineProtocolParser {
             rejected: decoded.failed_lines,
             dropped_points: decoded.dropped.points,
             repaired_lines: decoded.repaired_lines,
+            time_fields: decoded.time_fields,
             ..ParseReport::default()
         };
         for error in &decoded.errors {

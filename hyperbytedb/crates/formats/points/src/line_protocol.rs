@@ -24,7 +24,8 @@ mod time;
 mod tests;
 
 pub use decode::{
-    Aliases, DecodeOptions, DecodeResult, DroppedPoints, MAX_ERRORS, decode, decode_with_aliases,
+    Aliases, DecodeOptions, DecodeResult, DroppedPoints, MAX_ERRORS, TimeFields, decode,
+    decode_with_aliases,
 };
 pub use error::{LineError, LineErrorKind};
 pub use line::{is_complete_line, split_lines};

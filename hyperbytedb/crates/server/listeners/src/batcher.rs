@@ -13,7 +13,7 @@ use daemon::throttle::{CauseThrottle, WarningThrottle};
 use listener_formats::{BatchBuilder, InputErrorKind, Parser};
 use points::Batch;
 use services::monitor::ListenerStatistics;
-use services::write::REPAIR_WARNING;
+use services::write::{REPAIR_WARNING, warn_of_time_fields};
 use storage::Engine;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::time::Instant;
@@ -40,6 +40,8 @@ struct BatchGroup {
 
 pub struct Batcher {
     parser: Box<dyn Parser>,
+    /// For warnings.
+    database: String,
     batch_points: usize,
     batch_timeout: Duration,
     max_pending_batches: usize,
@@ -69,6 +71,7 @@ impl Batcher {
     ) -> Self {
         Self {
             parser,
+            database: settings.destination.database.clone(),
             batch_points: settings.batch_points,
             batch_timeout: settings.batch_timeout,
             max_pending_batches: settings.max_pending_batches,
@@ -192,6 +195,7 @@ impl Batcher {
         if report.repaired_lines > 0 && self.repair_warnings.is_due() {
             tracing::warn!(%listener, lines = report.repaired_lines, "{REPAIR_WARNING}");
         }
+        warn_of_time_fields(&self.database, &report.time_fields);
         points
     }
 }

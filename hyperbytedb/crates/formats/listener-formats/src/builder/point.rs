@@ -5,7 +5,7 @@ use points::series_key;
 use thiserror::Error;
 
 /// InfluxQL's name for the timestamp, which no tag or field can have.
-pub(super) const TIME_KEY: &str = "time";
+pub(crate) const TIME_KEY: &str = "time";
 
 /// The length of the separator that InfluxDB puts between a series key and a field key.
 const FIELD_SEPARATOR_BYTES: usize = 4;

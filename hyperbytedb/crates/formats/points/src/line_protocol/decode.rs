@@ -24,6 +24,9 @@ const MAX_QUOTED_LINE_BYTES: usize = 8 << 10;
 /// A list of errors ends with the one that takes it beyond this length.
 const MAX_ERROR_TEXT_BYTES: usize = 256 << 10;
 
+/// The most measurements that a [`TimeFields`] names.
+const MAX_TIME_FIELD_MEASUREMENTS: usize = 20;
+
 /// The options for decoding a request body.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct DecodeOptions {
@@ -64,6 +67,7 @@ pub struct DecodeResult {
     pub fails_in_influxdb: bool,
     /// The lines with a string in which bytes that are not UTF-8 were replaced.
     pub repaired_lines: usize,
+    pub time_fields: TimeFields,
     /// The points that parse but that InfluxDB would drop.
     pub dropped: DroppedPoints,
     /// Lines that are neither blank nor comments.
@@ -99,6 +103,27 @@ pub struct DroppedPoints {
     /// The single reason that InfluxDB reports for all dropped points. It refers to the first point with a tag named
     /// `time` or, if there is none, to the first point whose only field is `time`.
     pub reason: Option<String>,
+}
+
+/// Where points were accepted without their field `time`.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct TimeFields(Vec<String>);
+
+impl TimeFields {
+    /// Notes a point of this measurement.
+    #[cold]
+    pub fn add(&mut self, measurement: &str) {
+        let has_room = self.0.len() < MAX_TIME_FIELD_MEASUREMENTS;
+        if has_room && self.0.iter().all(|known| known != measurement) {
+            self.0.push(measurement.to_string());
+        }
+    }
+
+    /// The first few measurements, each once.
+    #[must_use]
+    pub fn measurements(&self) -> &[String] {
+        &self.0
+    }
 }
 
 /// Decodes a body of line protocol. A rejected line does not affect the others.
@@ -361,6 +386,9 @@ impl<'a> LineDecoder<'a> {
         }
         if row.needs_repair {
             self.decoded.repaired_lines += 1;
+        }
+        if fields.len() < field_count {
+            self.decoded.time_fields.add(&builder.measurement);
         }
         builder.end_row(series, row.time, row.bytes);
         Ok(())

@@ -15,6 +15,9 @@ pub(super) struct RepairLog(Mutex<CauseThrottle<String>>);
 
 impl RepairLog {
     pub fn record(&self, database: &str, lines: usize, statistics: &Statistics) {
+        if lines == 0 {
+            return;
+        }
         statistics.lines_repaired.add(lines as u64);
 
         let is_due = self.0.lock().is_due(database.to_string());

@@ -25,6 +25,7 @@ use super::destination::WriteDestination;
 use super::error::{PartialKind, WriteError};
 use super::old_names::warn_if_forwarded;
 use super::repairs::RepairLog;
+use super::time_fields::warn_of_time_fields;
 use super::v3::{self, V3Options};
 use crate::monitor::{Statistics, metrics};
 
@@ -420,15 +421,18 @@ impl WriteState {
             .map(|memory| memory.reserve(extra_bytes()))
             .transpose()?;
 
-        let repaired_database = (decoded.repaired_lines > 0).then(|| destination.database.clone());
+        let is_altered =
+            decoded.repaired_lines > 0 || !decoded.time_fields.measurements().is_empty();
+        let altered_database = is_altered.then(|| destination.database.clone());
         let report = self
             .write_to_engine(destination, batch, request.origin, &request.delivered_by)
             .await?;
-        if let Some(database) = repaired_database
+        if let Some(database) = altered_database
             && report.rows > 0
         {
             self.repairs
                 .record(&database, decoded.repaired_lines, &self.statistics);
+            warn_of_time_fields(&database, &decoded.time_fields);
         }
 
         // The entries of peers need the same memory, and a quorum may wait for them.

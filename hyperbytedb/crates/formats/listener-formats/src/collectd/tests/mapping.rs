@@ -112,7 +112,9 @@ fn nan_drops_only_its_own_value() {
 #[test]
 fn join_skips_the_field_time_and_keeps_the_last_duplicate() {
     let datagram = list("clashing", &[gauge(1.0), gauge(2.0), gauge(3.0)]);
-    assert_eq!(join().parse(&datagram).0, ["p,type=clashing a=3 77"]);
+    let (lines, report) = join().parse(&datagram);
+    assert_eq!(lines, ["p,type=clashing a=3 77"]);
+    assert_eq!(report.time_fields.measurements(), ["p"]);
 }
 
 #[test]

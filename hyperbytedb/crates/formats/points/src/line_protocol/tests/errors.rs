@@ -221,6 +221,7 @@ fn tags_and_fields_named_time_are_dropped() {
         Some("invalid tag key: input tag \"time\" on measurement \"n\" is invalid"),
     );
     assert_eq!(decoded.points, 4);
+    assert_eq!(decoded.time_fields.measurements(), ["o"]);
     let points = points(&decoded.batch);
     assert_eq!(points.len(), 1);
     assert_eq!(points[0].fields, [("v".to_owned(), Value::Float(2.0))]);
