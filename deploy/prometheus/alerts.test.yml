@@ -240,6 +240,18 @@ tests:
       - {series: "hyperbytedb_replicator_raft_is_leader{namespace='trouble-3',cluster='y',instance='b',node='2'}", values: "1x20"}
       - {series: "hyperbytedb_replicator_raft_is_leader{namespace='quiet-1',instance='a',node='1'}", values: "0x20"}
       - {series: "hyperbytedb_replicator_raft_is_leader{namespace='quiet-1',instance='b',node='2'}", values: "1x20"}
+      # Each node is a service of its own.
+      - {series: "hyperbytedb_replicator_raft_is_leader{namespace='quiet-2',service='a',instance='a'}", values: "0x20"}
+      - {series: "hyperbytedb_replicator_raft_has_leader{namespace='quiet-2',service='a',instance='a'}", values: "1x20"}
+      - {series: "hyperbytedb_replicator_raft_is_leader{namespace='quiet-2',service='b',instance='b'}", values: "1x20"}
+      - {series: "hyperbytedb_replicator_raft_has_leader{namespace='quiet-2',service='b',instance='b'}", values: "1x20"}
+      - {series: "hyperbytedb_replicator_raft_is_leader{namespace='trouble-4',service='a',instance='a'}", values: "0x20"}
+      - {series: "hyperbytedb_replicator_raft_has_leader{namespace='trouble-4',service='a',instance='a'}", values: "0x20"}
+      # No node leads, although one believes in a leader.
+      - {series: "hyperbytedb_replicator_raft_is_leader{namespace='trouble-5',instance='a'}", values: "0x20"}
+      - {series: "hyperbytedb_replicator_raft_has_leader{namespace='trouble-5',instance='a'}", values: "0x20"}
+      - {series: "hyperbytedb_replicator_raft_is_leader{namespace='trouble-5',instance='b'}", values: "0x20"}
+      - {series: "hyperbytedb_replicator_raft_has_leader{namespace='trouble-5',instance='b'}", values: "1x20"}
     promql_expr_test:
       - eval_time: 15m
         expr: count by (namespace) (ALERTS{alertname="NoLeader", alertstate="firing"})
@@ -247,6 +259,8 @@ tests:
           - {labels: "{namespace='trouble-1'}", value: 1}
           - {labels: "{namespace='trouble-2'}", value: 1}
           - {labels: "{namespace='trouble-3'}", value: 1}
+          - {labels: "{namespace='trouble-4'}", value: 1}
+          - {labels: "{namespace='trouble-5'}", value: 1}
   - interval: 1m
     input_series:
       - {series: "hyperbytedb_member_state{namespace='trouble-1',instance='a',state='unjoined'}", values: "1x20"}

@@ -171,8 +171,12 @@ groups:
           summary: "A replication stream has given up points"
           description: "{{ $value | humanize }} points of {{ $labels.instance }} expired unsent within an hour."
           runbook_url: docs/runbook.md#streampointsexpired
+      # The second line is for nodes that differ in these labels, as the services of Compose do. Older replicators lack
+      # its gauge, and then the first line decides.
       - alert: NoLeader
-        expr: "sum by (namespace, service, cluster) (hyperbytedb_replicator_raft_is_leader) == 0"
+        expr: >-
+          sum by (namespace, service, cluster) (hyperbytedb_replicator_raft_is_leader) == 0
+          unless min by (namespace, service, cluster) (hyperbytedb_replicator_raft_has_leader) == 1
         for: 1m
         labels: {severity: page}
         annotations:

@@ -56,6 +56,9 @@ struct Port {
 struct OuterLayers {
     response_headers: ResponseHeaders,
     access_log: Option<Arc<AccessLog>>,
+    /// True if a layer reads the address of a client. The access log shows it, and the count of refused writes
+    /// recognizes by it a request that returns with credentials.
+    needs_client_addresses: bool,
 }
 
 impl OuterLayers {
@@ -71,6 +74,7 @@ impl OuterLayers {
                     path: logging.access_log_path.clone(),
                     error,
                 })?,
+            needs_client_addresses: logging.access_log || config.auth.enabled,
         })
     }
 
@@ -85,7 +89,7 @@ impl OuterLayers {
 
 impl Port {
     fn start(mut server: Server, layers: &OuterLayers, refusal: &HttpService) -> Self {
-        if layers.access_log.is_some() {
+        if layers.needs_client_addresses {
             server.attach_client_addresses();
         }
 

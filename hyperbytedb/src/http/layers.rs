@@ -2,6 +2,7 @@
 
 pub mod access;
 pub mod access_log;
+mod challenges;
 pub mod error_response;
 mod flight;
 pub mod origin;

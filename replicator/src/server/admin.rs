@@ -111,6 +111,11 @@ pub const METRICS: &[(&str, &str, &str)] = &[
         "1 if this node is the Raft leader and a majority responds to it.",
     ),
     (
+        "hyperbytedb_replicator_raft_has_leader",
+        "gauge",
+        "1 if this node knows a Raft leader that is reachable and has a majority. It may be the node itself.",
+    ),
+    (
         "hyperbytedb_replicator_raft_applied_index",
         "gauge",
         "Index of the last Raft log entry that the database has applied.",
@@ -357,6 +362,7 @@ fn metrics(node: &Node) -> String {
             "raft_is_leader",
             flag(view.is_leader && !view.lacks_majority),
         ),
+        ("raft_has_leader", flag(!status.leader_addr.is_empty())),
         ("raft_applied_index", status.applied_index as f64),
         ("raft_members", view.members.len() as f64),
     ];

@@ -2,6 +2,7 @@
 
 mod agents;
 mod buckets;
+mod challenges;
 mod cluster;
 mod deletes;
 mod lifecycle;

@@ -203,6 +203,7 @@ fn leader_without_a_majority_raises_the_alert_and_accepts_only_an_existing_datab
     let mut cluster = start_with_points(Cluster::new(2));
     let prometheus = Prometheus::with_alerts(&cluster);
     prometheus.wait_for_no_page();
+    prometheus.wait_for("sum(hyperbytedb_replicator_raft_has_leader) == 2");
     let leader = cluster.leader();
     cluster.nodes[1 - leader].kill();
     prometheus.wait_for_alert("NoLeader");

@@ -4,19 +4,23 @@
 //! Anybody can cause such a warning, and a request may hold secrets in any place. So a warning has no text of the
 //! request or of the answer, and takes even the name of the database from the schema.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Instant;
 
 use daemon::throttle::CauseThrottle;
-use http_server::layers::{FinishFuture, FinishResponse};
+use http_server::layers::{ClientAddress, FinishFuture, FinishResponse};
 use hyper::body::Body;
-use hyper::{Method, Request, Uri};
+use hyper::header::AUTHORIZATION;
+use hyper::{Method, Request, StatusCode, Uri};
 use metrics::{Counter, counter};
 use parking_lot::Mutex;
 use services::monitor::metrics::{CLIENT_WRITES, WriteRefusal};
 use storage::{Engine, Schema};
 use tower::{Layer, Service};
 
+use super::challenges::OpenChallenges;
 use crate::http::common::error::ErrorKind;
 use crate::http::common::request::RequestParameters;
 use crate::http::common::response::HttpResponse;
@@ -35,8 +39,30 @@ pub struct LogRefusedWrites<S> {
 /// A request that waits for its response.
 pub struct PendingRequest {
     /// `None` if it cannot be a client's write.
-    uri: Option<Uri>,
+    key: Option<RequestKey>,
+    has_authorization: bool,
     log: Arc<RefusalLog>,
+}
+
+/// What stays the same when a client repeats a request with its credentials.
+#[derive(Hash)]
+struct RequestKey {
+    /// `None` on the Unix socket, and while nothing needs addresses.
+    address: Option<IpAddr>,
+    uri: Uri,
+    /// `None` for a body that is sent in chunks.
+    length: Option<u64>,
+}
+
+impl RequestKey {
+    fn new(request: &Request<impl Body>) -> Self {
+        let address = request.extensions().get::<ClientAddress>();
+        Self {
+            address: address.map(|address| address.0),
+            uri: request.uri().clone(),
+            length: request.body().size_hint().exact(),
+        }
+    }
 }
 
 struct RefusalLog {
@@ -44,6 +70,7 @@ struct RefusalLog {
     writes: Counter,
     /// By the status, the kind and the database.
     throttle: Mutex<CauseThrottle<(u16, ErrorKind, Option<String>)>>,
+    challenges: Mutex<OpenChallenges>,
 }
 
 impl LogRefusedWritesLayer {
@@ -53,6 +80,7 @@ impl LogRefusedWritesLayer {
             engine,
             writes: counter!(CLIENT_WRITES),
             throttle: Mutex::default(),
+            challenges: Mutex::default(),
         }))
     }
 }
@@ -87,8 +115,18 @@ where
         let may_be_write = request.method() == Method::POST
             && !request.body().is_end_stream()
             && !route_table::has_wal_entries(request.headers());
+        let key = may_be_write.then(|| RequestKey::new(&request));
+        let has_authorization = request.headers().contains_key(AUTHORIZATION);
+
+        // This cannot wait for the response, because the body may take longer than a challenge stays open.
+        if has_authorization && let Some(key) = &key {
+            let failed = self.log.challenges.lock().answer(key, Instant::now());
+            count_failed_challenges(failed);
+        }
+
         let pending = PendingRequest {
-            uri: may_be_write.then(|| request.uri().clone()),
+            key,
+            has_authorization,
             log: self.log.clone(),
         };
         FinishFuture::new(self.inner.call(request), pending)
@@ -99,15 +137,16 @@ impl<E> FinishResponse<Result<HttpResponse, E>> for PendingRequest {
     type Output = Result<HttpResponse, E>;
 
     fn finish(self, result: Self::Output) -> Self::Output {
-        if let (Some(uri), Ok(response)) = (&self.uri, &result) {
-            self.log.record(uri, response);
+        if let (Some(key), Ok(response)) = (&self.key, &result) {
+            self.log.record(key, self.has_authorization, response);
         }
         result
     }
 }
 
 impl RefusalLog {
-    fn record(&self, uri: &Uri, response: &HttpResponse) {
+    fn record(&self, key: &RequestKey, has_authorization: bool, response: &HttpResponse) {
+        let uri = &key.uri;
         let Some(route) = route_table::find(uri.path()) else {
             return;
         };
@@ -132,7 +171,11 @@ impl RefusalLog {
             .copied()
             .unwrap_or(ErrorKind::OTHER);
 
-        if response.status().is_server_error() {
+        let has_credentials = has_authorization || parameters.get("p").is_some();
+        if response.status() == StatusCode::UNAUTHORIZED && !has_credentials {
+            let failed = self.challenges.lock().add(key, Instant::now());
+            count_failed_challenges(failed);
+        } else if response.status().is_server_error() {
             WriteRefusal::ServerError.count();
         } else if kind == ErrorKind::UNSUPPORTED_VALUES {
             WriteRefusal::UnsupportedValues.count();
@@ -153,6 +196,12 @@ impl RefusalLog {
                 "a write was refused, wholly or in part; its client has the details"
             );
         }
+    }
+}
+
+fn count_failed_challenges(count: usize) {
+    for _ in 0..count {
+        WriteRefusal::ClientError.count();
     }
 }
 
