@@ -13,7 +13,7 @@ const WHOLE_LINES: &str = "# INFLUXDB EXPORT\nm v=1 1\n";
 const CUT_LINES: [&str; 2] = ["m v=60", "m s=\"text\nm v=60 2\n"];
 
 /// A server whose connection ends within an export. Without a length, that looks like the end of the response.
-fn cut_export_url(headers: &str, cut_line: &str) -> String {
+pub fn cut_export_url(headers: &str, cut_line: &str) -> String {
     let head = format!("HTTP/1.1 200 OK\r\nContent-Type: text/plain; charset=utf-8\r\n{headers}");
     let port = serve(format!("{head}\r\n{WHOLE_LINES}{cut_line}"));
     format!("--url=127.0.0.1:{port}")

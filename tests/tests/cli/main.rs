@@ -14,6 +14,7 @@ mod certificates;
 mod commands;
 mod convert;
 mod doctor;
+mod export_destinations;
 mod first_start;
 mod flux;
 mod import;

@@ -196,6 +196,52 @@ mod tests {
     }
 
     #[test]
+    fn running_export_does_not_hold_its_destination_open() {
+        let (_directory, path) = earlier_export();
+        let mut output = ExportOutput::new(&path, false);
+        output.write_all(b"today").unwrap();
+
+        let open_files: Vec<PathBuf> = fs::read_dir("/proc/self/fd")
+            .unwrap()
+            .filter_map(|entry| entry.unwrap().path().read_link().ok())
+            .collect();
+        let path = path.canonicalize().unwrap();
+        assert!(open_files.contains(&path.with_extension("part")));
+        assert!(!open_files.contains(&path));
+    }
+
+    #[test]
+    fn destination_that_disappears_before_it_is_overwritten_is_created_with_its_mode() {
+        let (directory, path) = earlier_export();
+        fs::set_permissions(&path, Permissions::from_mode(0o664)).unwrap();
+        // The second name rules out a rename.
+        fs::hard_link(&path, directory.path().join("hard")).unwrap();
+
+        let mut output = ExportOutput::new(&path, false);
+        output.write_all(b"today").unwrap();
+        fs::remove_file(&path).unwrap();
+        output.finish().unwrap();
+
+        assert_eq!(fs::read(&path).unwrap(), b"today");
+        assert_eq!(path.metadata().unwrap().mode() & 0o777, 0o664);
+        assert_eq!(fs::read_dir(&directory).unwrap().count(), 2);
+    }
+
+    #[test]
+    fn export_that_can_be_neither_renamed_nor_copied_stays_in_its_temporary_file() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("monday");
+        let mut output = ExportOutput::new(&path, false);
+        output.write_all(b"today").unwrap();
+        fs::create_dir(&path).unwrap();
+
+        let error = output.finish().unwrap_err().to_string();
+
+        assert!(error.contains("monday.part"), "{error}");
+        assert_eq!(fs::read(path.with_extension("part")).unwrap(), b"today");
+    }
+
+    #[test]
     fn file_in_a_read_only_directory_is_overwritten_only_after_the_first_byte() {
         let (directory, path) = earlier_export();
         fs::set_permissions(&directory, Permissions::from_mode(0o500)).unwrap();

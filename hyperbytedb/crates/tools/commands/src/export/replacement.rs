@@ -1,15 +1,20 @@
 //! The temporary file `NAME.part`, which becomes `NAME` when an export is whole.
 //!
 //! Its name is fixed, so that the next export removes what a killed one has left. A lock tells that from the file of a
-//! running export, and only the holder of the lock removes or renames the file.
+//! running export, and only the holder of the lock removes or renames the file. If another account has that name, the
+//! file is called `NAME.part-USER_ID`, which is no other export's usual name.
+//!
+//! The destination is never held open. Linux's SMB client refuses to rename onto an open file, and deletes that file all
+//! the same.
 
-use std::fs::{self, File, Permissions, TryLockError};
+use std::fs::{self, File, Metadata, Permissions, TryLockError};
 use std::io::{self, ErrorKind, Seek};
-use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{Mode, OFlags, fgetxattr};
-use tempfile::NamedTempFile;
+use rustix::process::geteuid;
+use tempfile::{NamedTempFile, PersistError, TempPath};
 
 /// These lead to files that some process holds open. It would not see a file that replaces them.
 const DESCRIPTOR_PATHS: [&str; 4] = ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"];
@@ -22,8 +27,14 @@ const PRIVATE_MODE: u32 = 0o600;
 pub(super) struct Replacement {
     /// Without symbolic links, so that those stay.
     path: PathBuf,
-    old: Option<File>,
+    old: Option<OldFile>,
     new: NamedTempFile,
+}
+
+/// What the new file must keep of the one that it replaces.
+struct OldFile {
+    metadata: Metadata,
+    has_acl: bool,
 }
 
 impl Replacement {
@@ -34,20 +45,15 @@ impl Replacement {
         }
 
         let old = match fs::metadata(path) {
-            // This fails for a write-protected file, which a rename would replace all the same.
-            Ok(metadata) if metadata.is_file() => Some(File::options().write(true).open(path)?),
+            Ok(metadata) if metadata.is_file() => Some(OldFile::examine(path)?),
             Ok(_) => return Ok(None),
             Err(error) if error.kind() == ErrorKind::NotFound => None,
             Err(error) => return Err(error),
         };
 
         let path = follow_links(path)?;
-        let mode = if old.is_some() {
-            PRIVATE_MODE
-        } else {
-            NEW_FILE_MODE
-        };
-        Ok(create_part(&path, mode)?.map(|new| Self { path, old, new }))
+        let part = create_part(&path, initial_mode(old.as_ref()))?;
+        Ok(part.map(|new| Self { path, old, new }))
     }
 
     pub fn file(&self) -> &File {
@@ -58,19 +64,53 @@ impl Replacement {
         let Self { path, old, new } = self;
         new.as_file().sync_all()?;
 
-        let Some(old) = old else {
-            new.persist(path)?;
-            return Ok(());
-        };
-        if !make_alike(&old, new.as_file())? {
-            return overwrite(old, new);
+        let may_rename = old
+            .as_ref()
+            .is_none_or(|old| !old.has_links_or_acl() && old.make_alike(new.as_file()).is_ok());
+        if !may_rename {
+            return overwrite(&path, old.as_ref(), new);
         }
 
-        match new.persist(path) {
-            Ok(_) => Ok(()),
-            // A file that is mounted into a container cannot be renamed over.
-            Err(refusal) => overwrite(old, refusal.file),
+        let Err(PersistError { file: new, .. }) = new.persist(&path) else {
+            return Ok(());
+        };
+        // Over a network, a rename can take effect although it reports a failure.
+        if !new.path().exists() && is_file_at(new.as_file(), &path)? {
+            return Ok(());
         }
+
+        // A file that is mounted into a container cannot be renamed over, and some directories cannot rename at all.
+        overwrite(&path, old.as_ref(), new)
+    }
+}
+
+impl OldFile {
+    fn examine(path: &Path) -> io::Result<Self> {
+        // This fails for a write-protected file, which a rename would replace all the same.
+        let file = File::options().write(true).open(path)?;
+        Ok(Self {
+            metadata: file.metadata()?,
+            has_acl: fgetxattr(&file, "system.posix_acl_access", &mut [0_u8; 0]).is_ok(),
+        })
+    }
+
+    /// A rename would lose both.
+    fn has_links_or_acl(&self) -> bool {
+        self.metadata.nlink() > 1 || self.has_acl
+    }
+
+    /// Gives `new` the owner and the mode of this file.
+    fn make_alike(&self, new: &File) -> io::Result<()> {
+        fchown(new, Some(self.metadata.uid()), Some(self.metadata.gid()))?;
+        new.set_permissions(self.metadata.permissions())
+    }
+}
+
+fn initial_mode(old: Option<&OldFile>) -> u32 {
+    if old.is_some() {
+        PRIVATE_MODE
+    } else {
+        NEW_FILE_MODE
     }
 }
 
@@ -86,16 +126,39 @@ fn follow_links(path: &Path) -> io::Result<PathBuf> {
 
 /// Creates and locks the temporary file for `path`. Returns `None` if the directory does not take it.
 fn create_part(path: &Path, mode: u32) -> io::Result<Option<NamedTempFile>> {
-    let part_path = path.with_added_extension("part");
+    let user = geteuid().as_raw();
+    let usual_path = path.with_added_extension("part");
+    let personal_path = path.with_added_extension(format!("part-{user}"));
+
+    // The export of another account may still run, and this one may be unable to see its lock.
+    let other_owner = usual_path
+        .symlink_metadata()
+        .ok()
+        .map(|metadata| metadata.uid())
+        .filter(|owner| *owner != user);
+    if let Some(other_owner) = other_owner {
+        let Some(part) = create_part_at(&personal_path, mode)? else {
+            return Ok(None);
+        };
+        // A share may show one owner for all files, and then the leftover may well be this account's.
+        if part.as_file().metadata()?.uid() != other_owner {
+            return Ok(Some(part));
+        }
+    } else {
+        remove_leftover(&personal_path)?;
+    }
+
+    create_part_at(&usual_path, mode)
+}
+
+/// Returns `None` if the directory does not take a file of this name.
+fn create_part_at(part_path: &Path, mode: u32) -> io::Result<Option<NamedTempFile>> {
     let Some((directory, name)) = part_path.parent().zip(part_path.file_name()) else {
         return Ok(None);
     };
 
-    let with_name = |error: io::Error| {
-        io::Error::new(error.kind(), format!("{}: {error}", part_path.display()))
-    };
-    if part_path.symlink_metadata().is_ok() {
-        remove_leftover(&part_path).map_err(with_name)?;
+    if !remove_leftover(part_path)? {
+        return reuse_leftover(part_path).map_err(|error| with_path(part_path, &error));
     }
 
     let created = tempfile::Builder::new()
@@ -111,23 +174,60 @@ fn create_part(path: &Path, mode: u32) -> io::Result<Option<NamedTempFile>> {
                 ErrorKind::PermissionDenied
                 | ErrorKind::ReadOnlyFilesystem
                 | ErrorKind::InvalidFilename => Ok(None),
-                ErrorKind::AlreadyExists => Err(with_name(busy_error())),
+                ErrorKind::AlreadyExists => Err(with_path(part_path, &busy_error())),
                 _ => Err(error),
             };
         }
     };
 
-    lock(part.as_file(), &part_path).map_err(with_name)?;
+    lock(part.as_file(), part_path).map_err(|error| with_path(part_path, &error))?;
     part.disable_cleanup(false);
     Ok(Some(part))
 }
 
-/// The file is not used again, because it may have another owner, or be a link that somebody has planted.
-fn remove_leftover(path: &Path) -> io::Result<()> {
-    let flags = OFlags::WRONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
-    let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
+/// Returns false if the name stays taken, as in a directory whose files cannot be removed.
+fn remove_leftover(path: &Path) -> io::Result<bool> {
+    if path.symlink_metadata().is_err() {
+        return Ok(true);
+    }
+
+    let removal = open_existing(path, OFlags::WRONLY).and_then(|file| {
+        lock(&file, path)?;
+        fs::remove_file(path)
+    });
+    match removal {
+        Ok(()) => Ok(true),
+        Err(error) if error.kind() == ErrorKind::PermissionDenied => Ok(false),
+        Err(error) => Err(with_path(path, &error)),
+    }
+}
+
+/// Empties and locks a leftover that cannot be removed, so that a failed export still leaves the earlier one intact.
+/// Returns `None` for a file that somebody else may have planted.
+fn reuse_leftover(path: &Path) -> io::Result<Option<NamedTempFile>> {
+    let metadata = path.symlink_metadata()?;
+    if !metadata.is_file() || metadata.uid() != geteuid().as_raw() || metadata.nlink() > 1 {
+        return Ok(None);
+    }
+
+    let file = open_existing(path, OFlags::RDWR)?;
+    if file.metadata()?.ino() != metadata.ino() {
+        return Err(busy_error());
+    }
     lock(&file, path)?;
-    fs::remove_file(path)
+    file.set_len(0)?;
+    let path = TempPath::try_from_path(path)?;
+    Ok(Some(NamedTempFile::from_parts(file, path)))
+}
+
+/// It follows no link, and waits for no reader of a pipe, since others may control the directory.
+fn open_existing(path: &Path, access: OFlags) -> io::Result<File> {
+    let flags = access | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
+    Ok(File::from(rustix::fs::open(path, flags, Mode::empty())?))
+}
+
+fn with_path(path: &Path, error: &io::Error) -> io::Error {
+    io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 
 /// Fails if another export holds the file, or has taken it away from `path` since it was opened.
@@ -137,46 +237,71 @@ fn lock(file: &File, path: &Path) -> io::Result<()> {
         return Err(busy_error());
     }
 
-    let inode = file.metadata()?.ino();
-    if path
-        .symlink_metadata()
-        .is_ok_and(|metadata| metadata.ino() == inode)
-    {
+    if is_file_at(file, path)? {
         Ok(())
     } else {
         Err(busy_error())
     }
 }
 
+fn is_file_at(file: &File, path: &Path) -> io::Result<bool> {
+    let opened = file.metadata()?;
+    Ok(path
+        .symlink_metadata()
+        .is_ok_and(|named| (named.dev(), named.ino()) == (opened.dev(), opened.ino())))
+}
+
 fn busy_error() -> io::Error {
     io::Error::other("another export is writing this file; wait for it, or choose another name")
 }
 
-/// Gives `new` the owner and the mode of `old`. Returns false if a rename would lose them, a hard link or an ACL.
-fn make_alike(old: &File, new: &File) -> io::Result<bool> {
-    let metadata = old.metadata()?;
-    let has_acl = fgetxattr(old, "system.posix_acl_access", &mut [0_u8; 0]).is_ok();
-    if metadata.nlink() > 1 || has_acl {
-        return Ok(false);
-    }
-
-    let result = fchown(new, Some(metadata.uid()), Some(metadata.gid()))
-        .and_then(|()| new.set_permissions(metadata.permissions()));
-    Ok(result.is_ok())
-}
-
-/// Copies the finished export into the old file. If that fails, the temporary file is the only whole one, and stays.
-fn overwrite(mut old: File, mut new: NamedTempFile) -> io::Result<()> {
-    new.rewind()?;
-    old.set_len(0)?;
-
-    if let Err(error) = io::copy(new.as_file_mut(), &mut old).and_then(|_| old.sync_all()) {
-        let (_, path) = new.keep()?;
+/// Copies the finished export to its destination. If that fails, the temporary file is the only whole one, and stays.
+fn overwrite(path: &Path, old: Option<&OldFile>, mut new: NamedTempFile) -> io::Result<()> {
+    if let Err(error) = copy_to(path, old, new.as_file_mut()) {
+        let (_, part_path) = new.keep()?;
         let message = format!(
-            "{error}; the whole export is in {}; move it, or the next export to this file removes it",
-            path.display()
+            "{}: {error}; the whole export is in {}; move it, or the next export to this file removes it",
+            path.display(),
+            part_path.display()
         );
         return Err(io::Error::new(error.kind(), message));
     }
+
+    // A directory that cannot rename may not remove files either, and would then keep every export twice.
+    let (part, part_path) = new.into_parts();
+    if part_path
+        .close()
+        .is_err_and(|error| error.kind() == ErrorKind::PermissionDenied)
+    {
+        let _ignored = part.set_len(0);
+    }
     Ok(())
+}
+
+fn copy_to(path: &Path, old: Option<&OldFile>, export: &mut File) -> io::Result<()> {
+    let mut destination = match open_existing(path, OFlags::WRONLY) {
+        Err(error) if error.kind() == ErrorKind::NotFound => create_destination(path, old)?,
+        opened => opened?,
+    };
+
+    export.rewind()?;
+    destination.set_len(0)?;
+    io::copy(export, &mut destination)?;
+    destination.sync_all()
+}
+
+fn create_destination(path: &Path, old: Option<&OldFile>) -> io::Result<File> {
+    let file = File::options()
+        .write(true)
+        .create_new(true)
+        .mode(initial_mode(old))
+        .open(path)?;
+
+    // The export matters more than its owner or its mode, which a share may not let anybody choose.
+    if let Some(old) = old
+        && old.make_alike(&file).is_err()
+    {
+        let _ignored = file.set_permissions(old.metadata.permissions());
+    }
+    Ok(file)
 }
