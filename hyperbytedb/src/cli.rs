@@ -13,7 +13,8 @@ use clap::parser::ValueSource;
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser, Subcommand};
 use clap_complete::Shell;
 use client::output::{
-    EXIT_MISCONFIGURED, check_output, fail, print, print_json, report_outcome, shell_quote,
+    CommandError, EXIT_MISCONFIGURED, check_output, fail, print, print_json, report_outcome,
+    shell_quote,
 };
 use commands::compact::CompactCommand;
 use commands::influxd::RunMode;
@@ -22,7 +23,7 @@ use commands::{
     backup, check, cluster, compact, convert, demo, doctor, export, files, health, influx, influxd,
     inspect, login, manual, password, query, restore,
 };
-use config::{Config, ConfigError};
+use config::Config;
 use daemon::private_files::set_private_umask;
 use http_server::layers::VERSION;
 use observability::secrets::redact_url;
@@ -126,7 +127,7 @@ enum ConfigCommand {
 }
 
 /// Parses the arguments, and completes them with [`defaults`].
-fn parse() -> Result<Arguments, ConfigError> {
+fn parse() -> Result<Arguments, CommandError> {
     let matches = Arguments::command().try_get_matches();
     let matches = matches.unwrap_or_else(|error| exit_with(&redact_secrets(error)));
     check_restore_target(&matches).unwrap_or_else(|error| error.exit());

@@ -6,12 +6,11 @@ use std::path::Path;
 
 use clap::parser::ValueSource;
 use clap::{ArgMatches, Command};
-use client::login;
-use client::output::warn;
+use client::login::{self, InvalidLoginError};
+use client::output::{CommandError, warn};
 use client::server_url::DEFAULT_URL;
 use commands::health::local_endpoint;
 use commands::password::ask_for_password;
-use config::ConfigError;
 use observability::secrets::redact_url;
 use url::Url;
 
@@ -32,11 +31,11 @@ const LOGINS: [(&str, &str, &str, &str); 2] = [
 /// The values that a command line leaves open.
 ///
 /// # Errors
-/// When the configuration should supply the node's address, but cannot be loaded.
+/// When the configuration or the login should supply the node's address, but cannot be loaded.
 pub(super) fn find(
     matches: &ArgMatches,
     config: Option<&Path>,
-) -> Result<Vec<OptionDefault>, ConfigError> {
+) -> Result<Vec<OptionDefault>, CommandError> {
     let mut defaults = Vec::new();
     // It asks its own questions.
     if matches.subcommand_name() == Some("login") {
@@ -44,7 +43,7 @@ pub(super) fn find(
     }
 
     if config.is_none() {
-        defaults.extend(stored_address(matches).map(|url| ("url", url)));
+        defaults.extend(stored_address(matches)?.map(|url| ("url", url)));
     }
     if let (Some(url_source), Some(path)) = (source(matches, "url"), config) {
         let endpoint = config::load(Some(path)).map(|config| local_endpoint(&config));
@@ -83,19 +82,31 @@ pub(super) fn find(
 }
 
 /// The address that the stored login gives to a command which has none.
-fn stored_address(matches: &ArgMatches) -> Option<String> {
+fn stored_address(matches: &ArgMatches) -> Result<Option<String>, InvalidLoginError> {
     if source(matches, "url") != Some(ValueSource::DefaultValue)
         || source(matches, "unix_socket").is_some()
     {
-        return None;
+        return Ok(None);
     }
 
-    match matches.subcommand_name() {
-        // A login elsewhere must not redirect a nightly job.
-        Some("backup" | "restore") => {
-            Some(login::local_address(DEFAULT_URL.to_string())).filter(|url| url != DEFAULT_URL)
-        }
-        _ => login::take_address(),
+    // A login elsewhere must not redirect a nightly job.
+    if matches!(matches.subcommand_name(), Some("backup" | "restore")) {
+        let url = login::local_address(DEFAULT_URL.to_string());
+        return Ok(Some(url).filter(|url| url != DEFAULT_URL));
+    }
+
+    match login::take_address() {
+        Err(_) if ignores_url(matches) => Ok(None),
+        address => Ok(address?.map(String::from)),
+    }
+}
+
+/// Returns true for the commands around a migration that have `--url`, but name their node with `--to` or ask only InfluxDB.
+fn ignores_url(matches: &ArgMatches) -> bool {
+    match matches.subcommand() {
+        Some(("shadow", shadow)) if shadow.subcommand_name() != Some("subscribe") => true,
+        Some(("migrate" | "shadow" | "doctor", _)) => source(matches, "to").is_some(),
+        _ => false,
     }
 }
 

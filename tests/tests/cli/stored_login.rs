@@ -266,13 +266,73 @@ fn login_elsewhere_redirects_no_health_check_backup_or_restore_in_namespace() {
         hyperbytedb influx config create -n local -u http://127.0.0.1:8086 -t any --active
         hyperbytedb influx bucket list
 
-        echo damaged >$XDG_CONFIG_HOME/hyperbytedb/login.json
+        # An empty file is no login.
+        echo >$XDG_CONFIG_HOME/hyperbytedb/login.json
         hyperbytedb query 'SHOW DATABASES'",
     );
     assert!(
         output.contains("which requires no authentication"),
         "{output}"
     );
+}
+
+#[test]
+fn login_that_does_not_parse_stops_only_the_commands_that_need_its_address_in_namespace() {
+    let output = IsolatedShell::create().run(
+        r#"unset HYPERBYTEDB_URL
+        export INFLUX_CONFIGS_PATH=$PWD/configs
+        hyperbytedb serve >node.log 2>&1 &
+        until hyperbytedb health --ready 2>/dev/null; do sleep 0.05; done
+        hyperbytedb query 'CREATE DATABASE d'
+        file=$XDG_CONFIG_HOME/hyperbytedb/login.json
+        mkdir -p $(dirname $file)
+        is_refused() { if "$@" 2>error; then false; fi; cat error; grep -q "$file is not a valid login" error; }
+
+        for content in '{"url": "http://hunter2/",}' '{"url": "hunter2"}' '"hunter2"'; do
+            echo "$content" >$file
+            is_refused hyperbytedb query 'DROP DATABASE d'
+        done
+        is_refused hyperbytedb influx -execute 'DROP DATABASE d'
+        is_refused hyperbytedb influx bucket delete --name d
+        is_refused hyperbytedb export --db d
+        is_refused hyperbytedb migrate cancel
+
+        hyperbytedb health
+        hyperbytedb influx ping
+        hyperbytedb influx -version
+        hyperbytedb backup --to b
+        hyperbytedb restore --from b --db d --as e
+        hyperbytedb influxd backup -portable v1
+        hyperbytedb influx backup v2
+        hyperbytedb query --url 127.0.0.1 'SHOW DATABASES'
+        hyperbytedb migrate cancel --to 127.0.0.1 2>&1 | grep 'no migration'
+        hyperbytedb doctor --from 127.0.0.1 --to 127.0.0.1 >report 2>&1 || true
+        if grep 'valid login' report; then false; fi
+        hyperbytedb logout
+        hyperbytedb query 'SHOW DATABASES'
+        echo damaged >$file
+        hyperbytedb login --url 127.0.0.1
+        hyperbytedb query 'SHOW DATABASES'"#,
+    );
+    assert!(!output.contains("hunter2"), "{output}");
+}
+
+#[test]
+fn login_for_the_default_node_adds_no_note_to_exports_and_writes_in_namespace() {
+    let output = IsolatedShell::create().run(
+        "unset HYPERBYTEDB_URL
+        hyperbytedb serve >node.log 2>&1 &
+        until hyperbytedb health --ready 2>/dev/null; do sleep 0.05; done
+        hyperbytedb query 'CREATE DATABASE d'
+        hyperbytedb login --url localhost
+        echo 'm v=1 1' | hyperbytedb write --db d
+        hyperbytedb export --db d --out nightly
+        echo 'destructive:'
+        hyperbytedb query 'DROP DATABASE d' 2>&1",
+    );
+
+    assert_eq!(output.matches("using the node").count(), 1, "{output}");
+    assert!(output.contains("destructive:\nnote: using"), "{output}");
 }
 
 #[test]
@@ -419,14 +479,27 @@ fn stored_credentials_go_to_no_other_server() {
 }
 
 #[test]
-fn command_that_destroys_something_names_the_node_of_the_login() {
+fn command_that_destroys_exports_or_writes_names_the_node_of_the_login() {
     let (sandbox, node) = start_secured_node();
     tools::run(&mut login(&sandbox, &node, "secret"));
     let announcement = format!("note: using the node {}/", node.url());
+    fs::write(sandbox.path().join("points"), "m v=1 1").unwrap();
 
     for (arguments, is_announced) in [
         (&["query", "CREATE DATABASE d"][..], false),
         (&["influx", "bucket", "list"], false),
+        (&["write", "--db=d", "points"], true),
+        (&["write", "--db=d", "points", "--url", node.url()], false),
+        (&["import", "--db=d", "points"], true),
+        (&["export", "--db=d", "--out=nightly"], true),
+        (&["export", "--db=d", "--parquet", "--to=copy"], true),
+        (&["influx", "write", "--bucket=d", "--file=points"], true),
+        (&["influx", "-import", "-path=points", "-database=d"], true),
+        (&["influx", "-database=d", "-execute=INSERT m v=1"], true),
+        (
+            &["influx", "-database=d", "-execute=SELECT v FROM m"],
+            false,
+        ),
         (&["influx", "bucket", "delete", "--name", "d"], true),
         (&["query", "SHOW DATABASES; DROP DATABASE d"], true),
         (&["query", "DROP DATABASE d", "--url", node.url()], false),

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 use url::Url;
 
 use super::output::warn;
+use super::server_url::DEFAULT_URL;
 use super::user_directories::config_directory;
 
 /// A node takes a token as the password of any user name.
@@ -22,10 +23,16 @@ pub const TOKEN_USER: &str = "token";
 const INIT_SCRIPT_VARIABLE: &str = "INFLUXDB_INIT_PORT";
 
 static IS_ENABLED: AtomicBool = AtomicBool::new(false);
-static CURRENT: LazyLock<Option<LoadedLogin>> = LazyLock::new(|| {
-    let content = fs::read(path()?).ok()?;
-    LoadedLogin::new(serde_json::from_slice(&content).ok()?)
-});
+static CURRENT: LazyLock<Result<Option<LoadedLogin>, InvalidLoginError>> = LazyLock::new(load);
+
+/// The file of the login does not parse. The message quotes nothing of it, because it contains a password.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error(
+    "{} is not a valid login, so the node's address is unknown: correct the file, run `hyperbytedb login` again, or \
+     run `hyperbytedb logout` to use the node on this machine",
+    .0.display()
+)]
+pub struct InvalidLoginError(PathBuf);
 
 /// The content of the file.
 #[derive(Serialize, Deserialize)]
@@ -68,26 +75,55 @@ pub fn enable() {
     IS_ENABLED.store(true, Ordering::Relaxed);
 }
 
-/// A file that is missing or unreadable counts as no login.
-fn current() -> Option<&'static LoadedLogin> {
+/// A file that is missing, empty or cannot be opened counts as no login.
+fn load() -> Result<Option<LoadedLogin>, InvalidLoginError> {
+    let Some(path) = path() else {
+        return Ok(None);
+    };
+    let content = fs::read(&path).unwrap_or_default();
+    if content.trim_ascii().is_empty() {
+        return Ok(None);
+    }
+
+    serde_json::from_slice(&content)
+        .ok()
+        .and_then(LoadedLogin::new)
+        .map(Some)
+        .ok_or(InvalidLoginError(path))
+}
+
+fn try_current() -> Result<Option<&'static LoadedLogin>, InvalidLoginError> {
     if IS_ENABLED.load(Ordering::Relaxed) {
-        CURRENT.as_ref()
+        CURRENT.as_ref().map(Option::as_ref).map_err(Clone::clone)
     } else {
-        None
+        Ok(None)
     }
 }
 
+/// A command that knows its node can do without a login that does not parse. At worst, the node refuses it.
+fn current() -> Option<&'static LoadedLogin> {
+    try_current().ok().flatten()
+}
+
 /// The login, if it may choose a command's node. An init script means the node that runs it, whoever has started that.
-fn address_source() -> Option<&'static LoadedLogin> {
-    current().filter(|_| std::env::var_os(INIT_SCRIPT_VARIABLE).is_none())
+fn address_source() -> Result<Option<&'static LoadedLogin>, InvalidLoginError> {
+    if std::env::var_os(INIT_SCRIPT_VARIABLE).is_some() {
+        return Ok(None);
+    }
+    try_current()
 }
 
 /// The address for a command to which nothing else gives one.
-#[must_use]
-pub fn take_address() -> Option<String> {
-    let login = address_source()?;
+///
+/// # Errors
+/// When the login does not parse. The default address is no substitute, because it may be another node's.
+pub fn take_address() -> Result<Option<Url>, InvalidLoginError> {
+    let Some(login) = address_source()? else {
+        return Ok(None);
+    };
+
     login.is_address_taken.store(true, Ordering::Relaxed);
-    Some(login.url.to_string())
+    Ok(Some(login.url.clone()))
 }
 
 /// Returns `url`, the address of the node on this machine, unless the login is for this very node. It then returns
@@ -95,7 +131,7 @@ pub fn take_address() -> Option<String> {
 #[must_use]
 pub fn local_address(url: String) -> String {
     match (address_source(), Url::parse(&url)) {
-        (Some(login), Ok(parsed)) if login.replaces(&parsed) => login.url.to_string(),
+        (Ok(Some(login)), Ok(parsed)) if login.replaces(&parsed) => login.url.to_string(),
         _ => url,
     }
 }
@@ -122,6 +158,13 @@ pub(crate) fn announce(url: &Url) {
                 "note: using the node {url}, from `hyperbytedb login`"
             ))
         });
+    }
+}
+
+/// As [`announce`], unless the command would reach the same node without the login.
+pub(crate) fn announce_if_redirected(url: &Url) {
+    if current().is_some_and(|login| !login.is_for_default_node()) {
+        announce(url);
     }
 }
 
@@ -157,6 +200,11 @@ impl LoadedLogin {
             && self.has_same_port_and_path(url)
             && !loses_tls
             && !self.is_for(url)
+    }
+
+    /// Returns true for this machine's node on the default port, with or without TLS.
+    fn is_for_default_node(&self) -> bool {
+        Url::parse(DEFAULT_URL).is_ok_and(|url| self.is_for(&url) || self.replaces(&url))
     }
 
     fn has_same_port_and_path(&self, url: &Url) -> bool {
@@ -205,6 +253,23 @@ mod tests {
             ("https://localhost:8086/other", false),
         ] {
             assert_eq!(login.is_for(&url.parse().unwrap()), expected, "{url}");
+        }
+    }
+
+    #[test]
+    fn default_node_is_on_this_machine_and_the_default_port_with_or_without_tls() {
+        for (url, machine, expected) in [
+            ("http://localhost:8086", None, true),
+            ("https://127.0.0.1:8086", None, true),
+            ("https://db1:8086", machine_name(), true),
+            ("https://db1:8086", None, false),
+            ("http://127.0.0.2:8086", None, false),
+            ("http://localhost:9000", None, false),
+            ("http://localhost:8086/other", None, false),
+        ] {
+            let mut login = login_at(url);
+            login.stored.machine = machine;
+            assert_eq!(login.is_for_default_node(), expected, "{url}");
         }
     }
 

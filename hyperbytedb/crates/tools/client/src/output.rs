@@ -15,6 +15,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use super::connection::ConnectionError;
+use super::login::InvalidLoginError;
 
 /// The error of a failed command.
 pub type CommandError = Box<dyn std::error::Error + Send + Sync>;
@@ -161,7 +162,7 @@ pub fn report_outcome(outcome: Result<(), impl Into<CommandError>>) -> ExitCode 
     if error.is::<PartialFailure>() {
         return ExitCode::from(EXIT_PARTIAL);
     }
-    if error.is::<ConfigError>() {
+    if error.is::<ConfigError>() || error.is::<InvalidLoginError>() {
         return ExitCode::from(EXIT_MISCONFIGURED);
     }
     match error.downcast_ref() {

@@ -98,6 +98,8 @@ pub struct ExportCommand {
 pub fn run(command: &ExportCommand, config: Option<&Path>) -> ExitCode {
     if command.take_over {
         command.connection.announce_node();
+    } else {
+        command.connection.announce_redirection();
     }
 
     let result = match &command.to {

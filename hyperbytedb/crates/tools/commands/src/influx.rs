@@ -159,6 +159,13 @@ impl InfluxCommand {
 
     fn run(self) -> Result<ExitCode, CommandError> {
         let flags = &self.flags;
+        let mut connection = self.connection;
+        if !names_address(flags)
+            && let Some(url) = login::take_address()?
+        {
+            connection = connection.with_url(url);
+        }
+
         let setting = |flag: &str, variable: &str| {
             let value = flags.get(flag).map(str::to_string);
             value.or_else(|| environment_variable(variable))
@@ -169,7 +176,7 @@ impl InfluxCommand {
             setting("password", "INFLUX_PASSWORD")
         };
         let user = setting("username", "INFLUX_USERNAME");
-        let connection = self.connection.with_credentials(user, password);
+        let connection = connection.with_credentials(user, password);
         if flags.get("type") == Some("flux") {
             Shell::connect(connection.clone(), self.settings).map_err(connect_error)?;
             let client = FluxClient {
@@ -255,12 +262,7 @@ fn connection_from_flags(flags: &GoFlags) -> Result<Connection, FlagError> {
         // Go programs read this variable.
         environment_variable("SSL_CERT_FILE")
     };
-    let stored_url = if names_address(flags) {
-        None
-    } else {
-        login::take_address()
-    };
-    let url = stored_url.unwrap_or_else(|| format!("{scheme}://{host}:{port}/{prefix}"));
+    let url = format!("{scheme}://{host}:{port}/{prefix}");
 
     let connection = Connection::from_url(&url, trusted)
         .map_err(|_| FlagError::InvalidValue("path-prefix", "the path of a URL"))?;

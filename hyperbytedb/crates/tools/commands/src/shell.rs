@@ -223,6 +223,8 @@ impl Shell {
             parameters.extend_pairs(value.map(|value| (name, value)));
         }
         let path = format!("/write?{}", parameters.finish());
+
+        self.connection.announce_redirection();
         match self.post(&path, format!("{point}\n"), &mut |_| Ok(())) {
             Err(StreamingError::Rejected { body, .. }) => {
                 Err(ShellError::Insert(String::from_utf8_lossy(&body).into()))

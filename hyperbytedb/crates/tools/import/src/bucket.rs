@@ -62,6 +62,8 @@ impl BucketWrite {
     /// # Errors
     /// Unless all points are stored.
     pub fn send(&self, connection: Connection, query: String) -> Result<(), CommandError> {
+        connection.announce_redirection();
+
         let parses_lines = self.skips_invalid_lines || self.errors_file.is_some();
         self.run(connection, query, parses_lines, &|command, input| {
             let command = ImportCommand {

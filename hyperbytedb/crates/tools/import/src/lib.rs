@@ -266,6 +266,10 @@ impl ImportCommand {
     }
 
     fn run(&self) -> Result<(), CommandError> {
+        if !self.dry_run {
+            self.connection.announce_redirection();
+        }
+
         let mut input = InputFile::new(self.path(), self.encoding);
         let name = input.name();
         self.read(&mut input, &mut |mut detected| {

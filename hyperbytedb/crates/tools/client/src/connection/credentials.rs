@@ -73,6 +73,12 @@ impl Connection {
         login::announce(&self.url);
     }
 
+    /// Names the node if the stored login has led the command away from this machine's. A command calls this before it
+    /// exports or writes points. Jobs run such commands, and cron would mail the note every time.
+    pub fn announce_redirection(&self) {
+        login::announce_if_redirected(&self.url);
+    }
+
     /// As [`Connection::announce_node`], if one of these InfluxQL statements may destroy something.
     pub fn announce_node_for(&self, statements: &str) {
         if login::has_supplied(&self.url)

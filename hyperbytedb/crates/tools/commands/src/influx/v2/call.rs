@@ -340,7 +340,7 @@ impl<'a> Call<'a> {
             None => {
                 let (local_url, certificate) =
                     local_endpoint(&config::load(None).unwrap_or_default());
-                match self.stored_address(config, &local_url) {
+                match self.stored_address(config, &local_url)? {
                     Some(url) => (url, None, false),
                     None => (login::local_address(local_url), certificate, true),
                 }
@@ -360,7 +360,7 @@ impl<'a> Call<'a> {
 
     /// The address of `hyperbytedb login`, unless something points to the node on this machine: the variables that have
     /// given it `local_url`, a flag, or a config that has credentials but no URL.
-    fn stored_address(&self, config: &ClientConfig, local_url: &str) -> Option<String> {
+    fn stored_address(&self, config: &ClientConfig, local_url: &str) -> Result<Option<String>> {
         let stays_local = LOCAL_COMMANDS.contains(&self.command.name().as_str())
             || local_url != DEFAULT_URL
             || names_address(self.outer)
@@ -368,9 +368,9 @@ impl<'a> Call<'a> {
             || !config.token.is_empty()
             || !config.cookie.is_empty();
         if stays_local {
-            None
+            Ok(None)
         } else {
-            login::take_address()
+            Ok(login::take_address()?.map(String::from))
         }
     }
 
