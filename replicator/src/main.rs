@@ -65,10 +65,11 @@ fn main() -> ExitCode {
             let status = runtime.block_on(force_new_cluster(config));
             // No task may create a file afterwards.
             drop(runtime);
-            match owners.hand_back() {
-                Ok(()) => status,
-                Err(error) => report_failure(1, &error),
+            // This is no failure, because the service may run as root too.
+            if let Err(error) = owners.hand_back() {
+                print_error(&format!("warning: {error}"));
             }
+            status
         }
         Ok(runtime) => runtime.block_on(run(config)),
         Err(error) => report_failure(1, &error),
@@ -124,8 +125,12 @@ async fn force_new_cluster(config: Config) -> ExitCode {
 }
 
 fn report_failure(code: u8, error: &dyn std::fmt::Display) -> ExitCode {
+    print_error(error);
+    ExitCode::from(code)
+}
+
+fn print_error(error: &dyn std::fmt::Display) {
     use std::io::Write;
     // Ignored: with standard error closed, there is nowhere to report to.
     let _written = writeln!(std::io::stderr(), "hyperbytedb-replicator: {error}");
-    ExitCode::from(code)
 }

@@ -270,7 +270,7 @@ impl Owner {
 
 impl fmt::Display for HandBackError {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("the service cannot open all new files yet")?;
+        formatter.write_str("unless the service runs as root, it cannot open all new files yet")?;
         for (path, owner, error) in &self.0 {
             write!(
                 formatter,

@@ -133,16 +133,16 @@ fn restore_that_links_roots_backup_leaves_it_to_root_and_prints_the_chown_as_roo
     let backed_up = find_files(&sandbox.path().join("backups"), ".parquet").remove(0);
     sandbox.set("storage", "disk_min_free_mb", "1000000000");
 
-    let failure = failure_text(&mut as_root(&sandbox, &RESTORE));
+    let warning = tools::run(&mut as_root(&sandbox, &RESTORE));
     assert_eq!(owner(&backed_up), 0);
 
     sandbox.unset("storage", "disk_min_free_mb");
-    advice::follow(&failure, "chown");
+    advice::follow(&warning, "chown");
     assert_eq!(point_count(&sandbox), 1);
 }
 
 #[test]
-fn repair_in_a_directory_of_roots_prints_the_chown_unless_it_is_refused_as_root() {
+fn repair_in_a_directory_of_roots_succeeds_and_prints_the_chown_unless_it_is_refused_as_root() {
     let sandbox = service_with_backup(Sandbox::new());
     let meta_dir = sandbox.path().join("meta");
 
@@ -153,10 +153,10 @@ fn repair_in_a_directory_of_roots_prints_the_chown_unless_it_is_refused_as_root(
         let refusal = failure_text(&mut as_root(&sandbox, &["restore", "--from", "backups"]));
         assert!(!refusal.contains("chown"), "{refusal}");
 
-        let failure = failure_text(&mut as_root(&sandbox, repair));
+        let warning = tools::run(&mut as_root(&sandbox, repair));
         assert_eq!(owner(&meta_dir), 0);
 
-        advice::follow(&failure, "chown");
+        advice::follow(&warning, "chown");
         assert_eq!(point_count(&sandbox), 1);
     }
 }
@@ -180,4 +180,25 @@ fn new_cluster_leaves_a_replicator_that_its_service_can_start_as_root() {
 
     cluster.change_schema(0, "", "CREATE DATABASE e");
     cluster.wait_for_count("SELECT count(v) FROM m", 1);
+}
+
+#[test]
+fn new_cluster_that_cannot_hand_its_files_back_succeeds_and_prints_the_chown_as_root() {
+    let mut cluster = Cluster::new(1);
+    run_as_service(&mut cluster.nodes[0].sandbox);
+    let mut cluster = cluster.start_all();
+
+    let node = &mut cluster.nodes[0];
+    node.kill_replicator();
+    let warning = tools::run(
+        Command::new("setpriv")
+            .arg("--bounding-set=-chown")
+            .arg(binary::replicator())
+            .args(["--force-new-cluster", "--config"])
+            .arg(node.sandbox.write_config()),
+    );
+    advice::follow(&warning, "chown");
+    node.start_replicator();
+
+    cluster.change_schema(0, "", "CREATE DATABASE d");
 }

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 use std::process::ExitCode;
 
-use client::output::{CommandError, fail, format_count, print, report_outcome, warn};
+use client::output::{CommandError, format_count, print, report_outcome, warn};
 use config::Config;
 use daemon::directory_owners::DirectoryOwners;
 use influxql::quote_ident;
@@ -48,7 +48,8 @@ pub(super) fn lock_for_replacement(
     Ok(lock)
 }
 
-/// Runs a command that fills the node's directories. If root runs it, the service can open them afterwards.
+/// Runs a command that fills the node's directories. If root runs it, the service can open them afterwards, or a warning
+/// gives the `chown`. That is no failure, because the service may run as root too.
 pub(super) fn run_repair(
     config: &Config,
     repair: impl FnOnce() -> Result<(), CommandError>,
@@ -57,12 +58,18 @@ pub(super) fn run_repair(
     let directories = [&storage.data_dir, &storage.wal_dir, &storage.meta_dir].map(Path::new);
     let owners = DirectoryOwners::record(&directories);
 
-    let outcome = repair().and_then(|()| owners.check_none_is_roots().map_err(CommandError::from));
-    let status = report_outcome(outcome);
-    match owners.hand_back() {
-        Ok(()) => status,
-        Err(error) => fail(&error),
+    let outcome = repair();
+    if outcome.is_ok()
+        && let Err(error) = owners.check_none_is_roots()
+    {
+        warn(&format!("warning: {error}"));
     }
+
+    let status = report_outcome(outcome);
+    if let Err(error) = owners.hand_back() {
+        warn(&format!("warning: {error}"));
+    }
+    status
 }
 
 pub(super) fn restore_node(command: &RestoreCommand, config: &Config) -> Result<(), CommandError> {
