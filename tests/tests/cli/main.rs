@@ -26,6 +26,7 @@ mod letter_case;
 mod login;
 mod migrate;
 mod migrate_model;
+mod moved_node;
 mod node_directories;
 mod output;
 mod prompt;

@@ -12,6 +12,7 @@ mod loss_warnings;
 mod membership;
 mod migration;
 mod missing;
+mod moved_node;
 mod progress;
 mod recovery;
 mod replicate;

@@ -164,6 +164,18 @@ pub enum StorageError {
         data_path: PathBuf,
         repair: RepairSource,
     },
+    /// The catalog is new, but there is another one within `storage.data_dir`. The paths are the settings that fit it.
+    #[error(
+        "storage.meta_dir has no catalog, but there is one in {meta_dir}, so this start would give an empty node \
+         without users. storage.data_dir names only the directory of the data files. To start the node that is there, \
+         set `data_dir = {data_dir:?}`, `wal_dir = {wal_dir:?}` and `meta_dir = {meta_dir:?}` in the section [storage]. \
+         To start an empty node instead, set storage.data_dir to an empty directory"
+    )]
+    MovedNode {
+        data_dir: PathBuf,
+        wal_dir: PathBuf,
+        meta_dir: PathBuf,
+    },
     /// The catalog lacks records that were written to it.
     #[error(
         "the catalog in {path} is corrupt: {message}. Nothing was removed. {}",
@@ -364,6 +376,7 @@ impl StorageError {
             | StorageError::EmptyDataDirectory { .. }
             | StorageError::EvictedFiles { .. }
             | StorageError::LostCatalog { .. }
+            | StorageError::MovedNode { .. }
             | StorageError::CorruptCatalog { .. }
             | StorageError::MixedStore { .. }
             | StorageError::IntactCatalog { .. }

@@ -20,6 +20,7 @@ use crate::ddl::index_cleanup::remove_deleted_series;
 use crate::engine::corrupt_wal::{self, EntryPosition, MissingEntries};
 use crate::engine::file_check::{check_files, check_reachable, purge_later};
 use crate::engine::identity::{WalPairing, is_current_wal, load_or_create_identity};
+use crate::engine::moved_node::check_data_dir_holds_no_node;
 use crate::engine::progress::{StartupProgress, StartupStep};
 use crate::error::{RepairSource, Result, StorageError};
 use crate::files::{DirectoryListing, EVICTED_SUFFIX, FileHandle, PurgeQueue};
@@ -248,6 +249,8 @@ fn check_catalog_not_lost(state: &EngineState) -> Result<()> {
     if state.catalog.lineage()?.is_some() || !state.catalog.databases()?.is_empty() {
         return Ok(());
     }
+    check_data_dir_holds_no_node(&state.config)?;
+
     let is_data = |path: &String| {
         let file = path.strip_suffix(EVICTED_SUFFIX).unwrap_or(path);
         file.ends_with(".parquet")
