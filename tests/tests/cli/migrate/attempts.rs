@@ -1,6 +1,6 @@
 //! One migration after another: second attempts, databases that move one at a time, and several servers.
 
-use process_tests::{Client, InfluxDb, tools};
+use process_tests::{Client, InfluxDb, advice, tools};
 use serde_json::json;
 
 use super::finish::{names, point_count, small_influxdb};
@@ -82,4 +82,36 @@ fn databases_that_move_one_at_a_time_get_their_grants_and_keep_changes_made_in_b
     migrate_backup(&target, &other, "finish", &[]);
     assert_eq!(users(new), expected);
     assert_eq!(json!(new.rows("", "SHOW GRANTS FOR anna")), grants);
+}
+
+#[test]
+fn advice_after_a_cancellation_ends_the_subscriptions_and_leads_to_a_current_copy() {
+    let (influxdb, target) = (small_influxdb(), TargetNode::start());
+    let (old, new) = (influxdb.client(), target.node.client());
+    let run = |arguments: &[&str]| tools::run(&mut target.sandbox.command(arguments));
+    run(&[
+        "shadow",
+        "subscribe",
+        "--from",
+        old.url(),
+        "--to",
+        target.node.url(),
+    ]);
+    migrate_backup(&target, &influxdb, "run", &[]);
+
+    let cancellation = run(&["migrate", "cancel", "--to", target.node.url()]);
+    let status = run(&["migrate", "status", "--state=state"]);
+    for message in [&cancellation, &status] {
+        assert!(message.contains("must drop the databases"), "{message}");
+    }
+    advice::follow(&cancellation, "hyperbytedb shadow unsubscribe");
+    assert_eq!(names(old, "SHOW SUBSCRIPTIONS"), json!([]));
+
+    new.run("DROP DATABASE d; DROP DATABASE e");
+    assert!(old.rows("d", "DELETE FROM m").is_empty());
+    let files = influxdb.stop();
+    target
+        .migrate("finish", path_str(files.path()))
+        .assert(0, "finished");
+    assert_eq!([point_count(new, "d"), point_count(new, "e")], [0, 1]);
 }

@@ -3,7 +3,7 @@
 use process_tests::{InfluxDb, wait};
 
 use super::finish::{TIMEOUT, point_count, small_influxdb};
-use super::{CommandOutput, TargetNode, path_str};
+use super::{CommandOutput, START_NS, TargetNode, path_str};
 
 const REFUSED: &str = "none of the earlier shards of [\"d\"]";
 const REPLACED: &str = "replaces the copy in";
@@ -106,4 +106,30 @@ fn only_a_shard_that_cannot_have_expired_in_its_own_policy_causes_the_refusal() 
 
     recreate(&influxdb);
     run(&influxdb, &target, &[]).assert(1, REFUSED);
+}
+
+/// Gives a database more shards than a step records.
+fn write_many_shards(influxdb: &InfluxDb, database: &str) {
+    const WEEK_NS: i64 = 7 * 86_400 * 1_000_000_000;
+    let lines: Vec<String> = (0..33)
+        .map(|week| format!("m v=1 {}", START_NS - week * WEEK_NS))
+        .collect();
+    influxdb.client().write(database, &lines.join("\n"));
+}
+
+#[test]
+fn database_whose_only_recorded_shard_was_in_a_dropped_policy_is_still_the_same() {
+    let influxdb = small_influxdb();
+    let old = influxdb.client();
+    write_many_shards(&influxdb, "e");
+    old.run("CREATE RETENTION POLICY debug ON d DURATION INF REPLICATION 1");
+    old.run("SELECT v INTO d.debug.m FROM d.autogen.m");
+    let target = TargetNode::start();
+    run(&influxdb, &target, &[]).assert(0, "equal");
+
+    old.run("DROP RETENTION POLICY debug ON d");
+    old.write("d", &format!("m v=2 {}", START_NS + 1));
+
+    run(&influxdb, &target, &[]).assert(0, "equal");
+    assert_eq!(point_count(target.node.client(), "d"), 2);
 }

@@ -2,7 +2,7 @@
 
 use clap::Args;
 use client::output::{
-    CommandError, PartialFailure, escape_line, format_count, format_time, print, warn,
+    CommandError, PartialFailure, escape_line, format_count, format_time, print, shell_quote, warn,
 };
 use migration_protocol::{CloseRequest, MigrationStatus, SyncResponse};
 use storage::migration::ValueOutcome;
@@ -10,7 +10,7 @@ use storage::migration::ValueOutcome;
 use super::node_api::NodeApi;
 use super::run::{MigrationRun, now_ns};
 use super::selection::MigrationSelection;
-use super::source::{MigrationSource, ReadOptions, SourceOptions};
+use super::source::{MigrationSource, ReadOptions, SourceOptions, recorded_url};
 use super::state::{MigrationReport, ReportEntry, StateWriter};
 use super::v2::{V2Source, merge_secrets};
 use super::worker::JobMode;
@@ -63,11 +63,20 @@ impl CancelCommand {
     pub fn run(&self) -> Result<(), CommandError> {
         self.target.connection().announce_node();
         let mut api = NodeApi::new(&self.target.connection())?;
-        api.status(None)?;
+        let status = api.status(None)?;
         api.call::<()>("close", &CloseRequest { is_finished: false })?;
+
         print(
             "migration cancelled; copied data is kept and is now treated as written on this node\n",
         );
+        print(report::AFTER_CANCELLATION);
+        if status.is_subscribed {
+            print(&format!(
+                "The node now refuses the writes that InfluxDB forwards. Unless you have done so already, remove the \
+                 subscriptions with `hyperbytedb shadow unsubscribe --from {}`.\n",
+                shell_quote(recorded_url(&status.source_marks).unwrap_or("http://HOST:8086"))
+            ));
+        }
         Ok(())
     }
 }

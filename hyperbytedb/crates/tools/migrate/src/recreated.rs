@@ -3,6 +3,9 @@
 //! Its name is the same, so a run would take all points of the copy for deleted. But InfluxDB has none of the shards that
 //! earlier steps have recorded. Every sync records the shards of all databases, whatever it selects, so every sync is
 //! refused until the owner decides. The new shards are recorded only by a step that replaces the whole copy.
+//!
+//! A sync records only the server's newest shards, so a living database can lose all of its recorded ones, for example
+//! with a dropped policy. One of its older shards then shows that it is still the same.
 
 use std::collections::BTreeSet;
 
@@ -12,7 +15,7 @@ use migration_protocol::{DatabaseStatus, MigrationStatus, SyncRequest, is_older}
 use super::run::now_ns;
 use super::selection::MigrationSelection;
 use super::shard_marks::{self, RecordedShard};
-use super::source::MigrationSource;
+use super::source::{MigrationSource, SourceShard};
 
 /// The databases of the open migration of whose recorded shards the source has none.
 pub struct RecreatedDatabases(Vec<RecreatedDatabase>);
@@ -51,7 +54,10 @@ impl RecreatedDatabases {
             };
             let recorded = shard_marks::recorded_shards(&status.source_marks, source_name);
             let is_present = |shard: &RecordedShard| present.contains(&(source_name, shard.id));
-            if recorded.is_empty() || recorded.iter().any(is_present) {
+            if recorded.is_empty()
+                || recorded.iter().any(is_present)
+                || has_older_shard(source_name, &recorded, &shards, &status.source_marks)
+            {
                 continue;
             }
 
@@ -149,6 +155,31 @@ impl RecreatedDatabase {
     }
 }
 
+/// Returns true if a database has a shard that InfluxDB created before the recorded ones. Ids only increase, but those of
+/// a reinstalled server begin at 1 again. So the server must also have a later shard that is recorded for another
+/// database, which shows that it is the same server.
+fn has_older_shard(
+    database: &str,
+    recorded: &[RecordedShard],
+    shards: &[SourceShard],
+    marks: &BTreeSet<String>,
+) -> bool {
+    let oldest_id = shards
+        .iter()
+        .filter(|shard| shard.database == database)
+        .map(|shard| shard.id)
+        .min();
+    let Some(oldest_id) = oldest_id else {
+        return false;
+    };
+
+    let is_older = recorded.iter().all(|shard| oldest_id < shard.id);
+    let is_same_server = shards.iter().any(|shard| {
+        shard.database != database && shard.id > oldest_id && shard_marks::is_recorded(marks, shard)
+    });
+    is_older && is_same_server
+}
+
 fn explain(
     source: &MigrationSource,
     original: &Database,
@@ -206,4 +237,44 @@ fn durations(
         .map(|policy| policy.duration_ns);
 
     current.chain(earlier).filter(|duration| *duration > 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shards(ids: &[(&str, u64)]) -> Vec<SourceShard> {
+        let shard = |&(database, id): &(&str, u64)| SourceShard {
+            index: 0,
+            database: database.to_string(),
+            policy: "autogen".to_string(),
+            id,
+            start: 0,
+            end: 1,
+            bytes: 0,
+        };
+        ids.iter().map(shard).collect()
+    }
+
+    #[test]
+    fn older_shard_counts_only_beside_a_later_recorded_shard_of_another_database() {
+        let earlier = shards(&[("first", 1), ("other", 8), ("d", 9)]);
+        let marks = earlier.iter().flat_map(shard_marks::for_shard).collect();
+        let recorded = shard_marks::recorded_shards(&marks, "d");
+
+        for (situation, present, expected) in [
+            ("a dropped policy", &[("d", 2), ("other", 8)][..], true),
+            ("created again", &[("d", 10), ("other", 8)], false),
+            ("created again, and empty", &[("other", 8)], false),
+            ("reinstalled", &[("d", 1), ("other", 2)], false),
+            (
+                "reinstalled in the same week",
+                &[("first", 1), ("d", 2)],
+                false,
+            ),
+        ] {
+            let is_same = has_older_shard("d", &recorded, &shards(present), &marks);
+            assert_eq!(is_same, expected, "{situation}");
+        }
+    }
 }

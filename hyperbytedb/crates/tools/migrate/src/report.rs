@@ -24,6 +24,11 @@ const MAX_STORED_DIFFERENCES: usize = 100;
 /// The advice for somebody who has dropped databases in order to copy them again.
 pub const START_OVER: &str = "to start over, run `hyperbytedb migrate cancel` first";
 
+/// A cancellation turns the copied points into the node's own, which no later run corrects.
+pub const AFTER_CANCELLATION: &str = "Between `hyperbytedb migrate cancel` and a new attempt, you must drop the databases \
+    that the cancelled attempt has copied to the node, or they keep values that InfluxDB has changed or deleted. Dropping \
+    them loses what clients have written to them on the node.\n";
+
 /// Notes on the databases and policies that stay empty because a client has dropped them.
 pub fn explain_dropped_targets(jobs: &[MigrationJob]) -> BTreeSet<String> {
     let dropped = jobs

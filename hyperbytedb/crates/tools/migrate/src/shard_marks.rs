@@ -50,6 +50,12 @@ pub fn for_shard(shard: &SourceShard) -> [String; 2] {
     ]
 }
 
+/// Returns true if an earlier step has seen a shard with the same database, id and start.
+pub fn is_recorded(marks: &BTreeSet<String>, shard: &SourceShard) -> bool {
+    let [shard_mark, _] = for_shard(shard);
+    marks.contains(&shard_mark)
+}
+
 /// The shards of a database in `marks` that are not released.
 pub fn recorded_shards(marks: &BTreeSet<String>, database: &str) -> Vec<RecordedShard> {
     let parse = |mark: &String| {

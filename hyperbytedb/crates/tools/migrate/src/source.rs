@@ -28,6 +28,8 @@ use super::v2::{Places, V2Source, place_buckets};
 const BACKUP_PREFIX: &str = "backup:";
 /// The number of recent shards used to identify a server.
 const IDENTITY_SHARDS: usize = 32;
+/// The beginning of the mark that records the address of a running server.
+const URL_MARK: &str = "url:";
 const MISSING_SHARD_HINT: &str = "add --missing-shards-are-empty if you know that it has no points";
 
 /// The source InfluxDB of the migration.
@@ -336,7 +338,7 @@ impl MigrationSource {
             .flat_map(shard_marks::for_shard);
         let server = match self {
             Self::Files(files) => format!("cluster:{}", files.dataset.schema.cluster_id),
-            Self::Server(server) => format!("url:{}", server.redacted_url()),
+            Self::Server(server) => format!("{URL_MARK}{}", server.redacted_url()),
         };
         shards.chain([server]).collect()
     }
@@ -501,4 +503,9 @@ fn convert_values(values: influxdb_files::Values) -> Values {
             data: strings.data.into_bytes(),
         }),
     }
+}
+
+/// An address at which a step of the migration has reached InfluxDB.
+pub fn recorded_url(marks: &BTreeSet<String>) -> Option<&str> {
+    marks.iter().find_map(|mark| mark.strip_prefix(URL_MARK))
 }

@@ -32,9 +32,11 @@ impl StatusCommand {
             _ if self.json => {}
             Some(finished_ns) => print(&format!("finished at {}\n", format_time(finished_ns))),
             None if last_run.policies.is_empty() => print("the last run did not verify any data\n"),
-            None => print(
-                "after stopping InfluxDB, give its data directory to: hyperbytedb migrate finish --from\n",
-            ),
+            // The file does not show a cancellation.
+            None => print(&format!(
+                "after stopping InfluxDB, give its data directory to: hyperbytedb migrate finish --from\n{}",
+                report::AFTER_CANCELLATION
+            )),
         }
         Ok(())
     }
