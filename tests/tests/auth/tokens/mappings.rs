@@ -1,5 +1,6 @@
 //! Mappings give buckets further names for clients of 1.x, and nobody a right.
 
+use process_tests::{advice, tools};
 use serde_json::json;
 
 use super::{Caller, on_all, on_bucket, secured, set_up, succeeded, text};
@@ -312,7 +313,7 @@ fn drops_are_refused_while_a_mapping_leads_their_name_to_another_bucket() {
         ] {
             let refusal = operator.query(database, statement).text();
             assert!(
-                refusal.contains("influx bucket delete --id"),
+                refusal.contains("use that bucket's own name") && !refusal.contains("remove"),
                 "{statement}: {refusal}"
             );
         }
@@ -326,4 +327,32 @@ fn drops_are_refused_while_a_mapping_leads_their_name_to_another_bucket() {
     operator.run("house", "DROP MEASUREMENT m");
     assert_eq!(have_points(&operator, &buckets), [false, true]);
     operator.run("", "DROP RETENTION POLICY autogen ON house");
+}
+
+#[test]
+fn advice_of_a_refused_drop_leads_to_the_points_that_the_name_shows() {
+    let sandbox = secured();
+    let (node, operator) = set_up(&sandbox);
+    let buckets = ["house", "successor"].map(|name| operator.create_bucket(name));
+    fill(&operator, &buckets);
+    map(&operator, 201, "house", "autogen", &buckets[1]);
+    let refusal = operator.query("house", "DROP MEASUREMENT m").text();
+    let first_row = |command: &str| -> Vec<String> {
+        let arguments: Vec<&str> = command.split(' ').skip(1).collect();
+        let output = tools::run(
+            sandbox
+                .command(&arguments)
+                .env("INFLUX_HOST", node.url())
+                .env("INFLUX_TOKEN", &operator.token),
+        );
+        let row = output.lines().nth(1).unwrap();
+        row.split_whitespace().map(str::to_string).collect()
+    };
+
+    let mapping = first_row(advice::find(&refusal, "hyperbytedb influx v1 dbrp"));
+    let command = advice::find(&refusal, "hyperbytedb influx bucket").replace("ID", &mapping[2]);
+    let bucket = first_row(&command);
+    operator.run(&bucket[1], "DROP MEASUREMENT m");
+
+    assert_eq!(have_points(&operator, &buckets), [true, false]);
 }

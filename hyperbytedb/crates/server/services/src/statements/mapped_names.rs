@@ -103,11 +103,12 @@ fn check_policy(database: &str, policy: &str, schema: &Schema) -> Result<(), Que
     Ok(())
 }
 
-/// It does not name the other bucket, on which the user may have no right.
+/// It does not name the other bucket, on which the user may have no right. Nor does it advise removing the mapping,
+/// because the statement would then drop the points that the mapping hides.
 fn diverted_error(name: &str) -> QueryError {
     QueryError::Invalid(format!(
-        "a mapping leads {name:?} to another bucket, and DROP does not follow mappings: use `hyperbytedb influx delete \
-         --bucket-id` or `hyperbytedb influx bucket delete --id` with an id from `hyperbytedb influx bucket list`, use \
-         that bucket's own name, or remove the mapping"
+        "a mapping leads {name:?} to another bucket, and DROP does not follow mappings: use that bucket's own name. \
+         `hyperbytedb influx v1 dbrp list` shows the id of the mapping's bucket, and \
+         `hyperbytedb influx bucket list --id ID` shows its name"
     ))
 }
