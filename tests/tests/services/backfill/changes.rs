@@ -344,3 +344,24 @@ fn saving_backfill_progress_does_not_rewrite_other_query_definitions() {
     let written = bytes_written() - before;
     assert!(written < QUERIES * QUERIES * TEXT_BYTES, "{written} bytes");
 }
+
+#[test]
+fn backfill_that_loses_points_gives_the_reason_but_not_the_count_of_one_step() {
+    let node = sandbox().start();
+    let client = node.client();
+    client.run("CREATE DATABASE d");
+    client.write("d", &format!("peaks v=\"text\" {START}"));
+    let lines: Vec<String> = (0..100)
+        .map(|hour| format!("m v=1 {}", START + hour * HOUR))
+        .collect();
+    client.write("d", &lines.join("\n"));
+
+    client.run(&format!(
+        "CREATE CONTINUOUS QUERY q ON d BACKFILL WHERE time < {} BEGIN SELECT max(v) AS v INTO peaks FROM m GROUP BY time(1h) END",
+        START + 100 * HOUR
+    ));
+
+    let error = wait_for_state(client, "q", "incomplete")["error"].to_string();
+    assert!(error.contains("field type conflict"), "{error}");
+    assert!(!error.contains("dropped="), "{error}");
+}

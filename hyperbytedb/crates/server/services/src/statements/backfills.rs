@@ -219,8 +219,16 @@ pub fn state(backfill: &Backfill) -> &'static str {
 #[must_use]
 pub fn error(backfill: &Backfill) -> Option<&str> {
     let progress = &backfill.progress;
-    let error = progress.error.as_ref().or(progress.rejection.as_ref());
-    error.map(String::as_str)
+    let rejection = progress.rejection.as_deref().map(without_dropped_count);
+    progress.error.as_deref().or(rejection)
+}
+
+/// A backfill keeps only the message of the first step that lost points, whose count would pass for that of all steps.
+fn without_dropped_count(message: &str) -> &str {
+    match message.rsplit_once(" dropped=") {
+        Some((reason, count)) if count.parse::<u64>().is_ok() => reason,
+        _ => message,
+    }
 }
 
 /// The reason for a backfill whose target accepts only intervals from `writable_from_ns` on, and so none of its results.
