@@ -262,3 +262,19 @@ fn keep_spares_the_new_backup_when_an_earlier_one_is_dated_later() {
     assert_eq!(stored(&sandbox, "manifests").len(), 1);
     verify(&sandbox);
 }
+
+#[test]
+fn restore_of_one_database_names_the_backup_that_it_has_chosen() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    node.client().write("d", "m v=1 1");
+    let run =
+        |arguments: &[&str]| tools::run(sandbox.command(arguments).args(["--url", node.url()]));
+    let backup = run(&["backup", "--to=backups"]);
+    let (name, _) = backup.split_once(": ").unwrap();
+
+    let output = run(&["restore", "--from=backups", "--db=d", "--as=copy"]);
+
+    assert_eq!(output, format!("{name}: restored the database \"copy\"\n"));
+}

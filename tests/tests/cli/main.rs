@@ -36,4 +36,5 @@ mod round_trip;
 mod sql;
 mod stored_login;
 mod unreadable_files;
+mod waiting;
 mod wrong_server;

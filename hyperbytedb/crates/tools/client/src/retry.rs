@@ -1,5 +1,6 @@
 //! Retries writes until the node accepts or rejects them.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::sleep;
 use std::time::Duration;
 
@@ -9,11 +10,17 @@ use hyper::{Method, StatusCode};
 
 use super::connection::{ConnectionError, HttpSession, is_access_denied};
 use super::failure::FailureCode;
+use super::output::warn;
 
 /// How long the node may take for one write.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The number of attempts for a request that gets no response, or a 503.
 const MAX_ATTEMPTS: u32 = 60;
+/// A single attempt also fails if the server has just closed an idle connection, which is not worth a message.
+const FAILURES_BEFORE_NOTICE: u32 = 2;
+
+/// Whether the current outage has been reported. All workers of a command meet it at once.
+static IS_OUTAGE_REPORTED: AtomicBool = AtomicBool::new(false);
 
 /// The response to a write.
 pub struct WriteResponse {
@@ -26,7 +33,7 @@ pub struct WriteResponse {
 }
 
 /// Retries a write until the node accepts or rejects it. Writing the same points twice is harmless. If the node asks
-/// for a delay, `on_backoff` is called with its reason.
+/// for a delay, `on_backoff` is called with its reason. If it does not respond, the cause is printed once.
 ///
 /// # Errors
 /// When the node does not respond for a minute, or denies access.
@@ -38,6 +45,7 @@ pub fn write_with_retry(
     on_backoff: &dyn Fn(&str),
 ) -> Result<WriteResponse, ConnectionError> {
     let mut attempts = 0;
+    let mut unanswered_attempts = 0;
     loop {
         attempts += 1;
         let response = session.send(
@@ -47,6 +55,9 @@ pub fn write_with_retry(
             body.clone(),
             WRITE_TIMEOUT,
         );
+        if response.is_ok() {
+            IS_OUTAGE_REPORTED.store(false, Ordering::Relaxed);
+        }
 
         match response {
             Ok(response) if response.status == 503 && attempts < MAX_ATTEMPTS => {
@@ -78,7 +89,15 @@ pub fn write_with_retry(
             Err(error @ (ConnectionError::Untrusted(_) | ConnectionError::WrongServer { .. })) => {
                 return Err(error);
             }
-            Err(_) if attempts < MAX_ATTEMPTS => sleep(Duration::from_secs(1)),
+            Err(error) if attempts < MAX_ATTEMPTS => {
+                unanswered_attempts += 1;
+                if unanswered_attempts == FAILURES_BEFORE_NOTICE
+                    && !IS_OUTAGE_REPORTED.swap(true, Ordering::Relaxed)
+                {
+                    warn(&format!("{error}; trying up to {MAX_ATTEMPTS} times"));
+                }
+                sleep(Duration::from_secs(1));
+            }
             Err(error) => return Err(error),
         }
     }

@@ -16,6 +16,7 @@ use file_formats::{CsvError, CsvPlan};
 use influxql::quote_ident;
 
 use super::ImportCommand;
+use super::send::BackoffNotice;
 
 const MEASUREMENTS_PER_REQUEST: usize = 100;
 const QUERY_TIMEOUT: Duration = Duration::from_secs(15);
@@ -80,7 +81,15 @@ fn wait_for_node(command: &ImportCommand, database: &str) -> Result<(), Connecti
     );
 
     let mut session = command.connection.session()?;
-    write_with_retry(&mut session, &path, "text/plain", &Bytes::new(), &|_| {})?;
+    let notice = BackoffNotice::default();
+    let on_backoff = |reason: &str| notice.report(reason);
+    write_with_retry(
+        &mut session,
+        &path,
+        "text/plain",
+        &Bytes::new(),
+        &on_backoff,
+    )?;
     Ok(())
 }
 

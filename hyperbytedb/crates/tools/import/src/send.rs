@@ -49,8 +49,24 @@ pub struct ImportState {
     pub completion: CompletionTracker,
     /// The error that aborted the import.
     pub fatal_error: Mutex<Option<ConnectionError>>,
-    /// The reason why the node currently delays writes.
-    backoff_reason: Mutex<String>,
+    backoff: BackoffNotice,
+}
+
+/// Says why the node delays writes. It holds the last reason, so that it does not repeat it.
+#[derive(Default)]
+pub struct BackoffNotice(Mutex<String>);
+
+impl BackoffNotice {
+    pub fn report(&self, reason: &str) {
+        let mut last_reason = self.0.lock();
+        if *last_reason != reason {
+            warn(&format!(
+                "the node is not accepting writes, retrying: {}",
+                reason.trim()
+            ));
+            *last_reason = reason.to_string();
+        }
+    }
 }
 
 impl ImportState {
@@ -61,25 +77,13 @@ impl ImportState {
             rejections: Mutex::default(),
             completion,
             fatal_error: Mutex::new(None),
-            backoff_reason: Mutex::default(),
+            backoff: BackoffNotice::default(),
         }
     }
 
     pub fn has_failed(&self) -> bool {
         let fatal_error = self.fatal_error.lock();
         fatal_error.is_some()
-    }
-
-    /// Prints the reason for a delay, once.
-    fn report_backoff(&self, reason: &str) {
-        let mut last_reason = self.backoff_reason.lock();
-        if *last_reason != reason {
-            warn(&format!(
-                "the node is not accepting writes, retrying: {}",
-                reason.trim()
-            ));
-            *last_reason = reason.to_string();
-        }
     }
 
     /// Records rejected lines.
@@ -104,7 +108,7 @@ pub fn send_all(
     shared: &ImportState,
 ) {
     let result = connection.session().and_then(|mut session| {
-        let on_backoff = |reason: &str| shared.report_backoff(reason);
+        let on_backoff = |reason: &str| shared.backoff.report(reason);
         let mut post = |path: &str, body: &Bytes| {
             write_with_retry(&mut session, path, media_type, body, &on_backoff)
         };

@@ -5,7 +5,7 @@ use std::fs;
 use api_types::{BucketBody, BucketList};
 use bytes::Bytes;
 use client::connection::{Connection, HttpSession};
-use client::output::{CommandError, PartialFailure, format_count, warn};
+use client::output::{CommandError, PartialFailure, format_count, print, warn};
 use client::rows::query_rows;
 use config::Config;
 use export_formats::create_statements;
@@ -39,12 +39,18 @@ pub(super) fn restore_database(
     let stored = select_backup(command, &store, has_database)?;
     let connection = &command.connection;
     let new_name = command.name.as_deref();
-    check_name_available(
-        &mut connection.session()?,
-        new_name.unwrap_or(database),
-        "--as",
-    )?;
-    write_database(&store, stored, database, new_name, connection)
+    let name = new_name.unwrap_or(database);
+    check_name_available(&mut connection.session()?, name, "--as")?;
+
+    let backup_name = stored.name.clone();
+    let outcome = write_database(&store, stored, database, new_name, connection);
+    let extent = match &outcome {
+        Ok(()) => "the database",
+        Err(error) if error.is::<PartialFailure>() => "a part of the database",
+        Err(_) => return outcome,
+    };
+    print(&format!("{backup_name}: restored {extent} {name:?}\n"));
+    outcome
 }
 
 /// Writes one database of a backup to a node that does not have it. The points are sent as writes, so
