@@ -172,7 +172,9 @@ impl RefusalLog {
             .unwrap_or(ErrorKind::OTHER);
 
         let has_credentials = has_authorization || parameters.get("p").is_some();
-        if response.status() == StatusCode::UNAUTHORIZED && !has_credentials {
+        // Telegraf sends no length, so behind a proxy any healthy agent would pass for the return of a refused one.
+        let is_recognizable = key.length.is_some();
+        if response.status() == StatusCode::UNAUTHORIZED && !has_credentials && is_recognizable {
             let failed = self.challenges.lock().add(key, Instant::now());
             count_failed_challenges(failed);
         } else if response.status().is_server_error() {

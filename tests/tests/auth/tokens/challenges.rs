@@ -7,7 +7,7 @@ use process_tests::raw::RawConnection;
 use process_tests::{Node, wait};
 use tokio::net::TcpSocket;
 
-use super::{Caller, secured, set_up};
+use super::{Caller, OPERATOR, secured, set_up};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 const TARGET: &str = "/write?db=first";
@@ -65,4 +65,23 @@ fn write_without_credentials_counts_as_failed_only_if_it_does_not_return_with_th
         Some(failed_writes(&operator)).filter(|failures| *failures >= 5)
     });
     assert_eq!(failures, 5);
+}
+
+#[test]
+fn streamed_write_without_credentials_counts_as_failed_beside_a_healthy_agent_at_its_address() {
+    let sandbox = secured();
+    let (node, operator) = set_up(&sandbox);
+    let stream_write = |headers: &str| {
+        let head = format!("POST {TARGET} HTTP/1.1\r\nHost: test\r\n{headers}");
+        let request = format!("{head}Transfer-Encoding: chunked\r\n\r\n5\r\nm v=1\r\n0\r\n\r\n");
+        let mut connection = RawConnection::connect(node.address()).unwrap();
+        connection.send(request.as_bytes()).unwrap();
+        connection.read_reply().unwrap().status
+    };
+
+    assert_eq!(stream_write(""), 401);
+    let authorization = format!("Authorization: Token {OPERATOR}\r\n");
+    assert_eq!(stream_write(&authorization), 204);
+
+    assert_eq!(failed_writes(&operator), 1);
 }

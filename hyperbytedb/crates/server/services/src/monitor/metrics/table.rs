@@ -168,8 +168,9 @@ const METRICS: &[Metric] = &[
         MetricKind::Counter,
         &["cause"],
         "Writes of clients that got an error status. The `cause` label is `server` for 5xx and `client` for 4xx, or \
-         `unsupported_values` if remote write 2.0 lacks only what is never stored, such as NaN. A 401 without \
-         credentials counts later, and only if the request has not returned with credentials within ten seconds.",
+         `unsupported_values` if remote write 2.0 lacks only what is never stored, such as NaN. A 401 for a request \
+         with a length but without credentials counts later, and only if the request has not returned with credentials \
+         within ten seconds.",
     ),
     counter(names::POINTS, "Points stored."),
     counter(
