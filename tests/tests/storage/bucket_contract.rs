@@ -55,6 +55,31 @@ fn objects_round_trip_and_are_listed_by_prefix() {
     }
 }
 
+fn check_copy(service: &S3Service) {
+    block_on(async {
+        let bucket = Bucket::open(&settings(service)).await.unwrap();
+        let key = "data/x%2Fy/°C (1)+?#&.parquet";
+        let copy = format!("replaced/{key}");
+        bucket.put(key, b"0123".to_vec()).await.unwrap();
+
+        bucket.copy(key, &copy, 4).await.unwrap();
+
+        assert_eq!(bucket.get(&copy).await.unwrap().unwrap(), b"0123");
+        assert!(bucket.copy("data/none", &copy, 4).await.is_err());
+    });
+}
+
+#[test]
+fn object_whose_key_needs_percent_encoding_is_copied() {
+    S3Service::all().iter().for_each(check_copy);
+}
+
+#[test]
+#[ignore = "needs MinIO: run `make minio`"]
+fn minio_copies_an_object_whose_key_needs_percent_encoding() {
+    check_copy(&S3Service::minio());
+}
+
 #[test]
 fn multipart_upload_and_paginated_listing_work() {
     for service in S3Service::all() {

@@ -7,8 +7,25 @@ use std::path::{Path, PathBuf};
 use aws_sdk_s3::error::{ProvideErrorMetadata, SdkError};
 use certificates::CertificateProblem;
 
+use crate::Bucket;
+
 /// The code that a service returns to a machine with a wrong clock.
 const CLOCK_SKEW_CODE: &str = "RequestTimeTooSkewed";
+
+/// The code for an access key that the service does not know. Some services also return it for one that has expired.
+const UNKNOWN_KEY_CODE: &str = "InvalidAccessKeyId";
+/// The codes for the token of temporary keys that have expired or were revoked.
+const STALE_TOKEN_CODES: [&str; 4] = [
+    "ExpiredToken",
+    "InvalidToken",
+    "InvalidTokenId",
+    "TokenRefreshRequired",
+];
+
+/// The client library reads a credentials file only once.
+const STALE_KEYS_ADVICE: &str = ": the keys come from the environment, an AWS profile or the machine's role. Variables \
+    and credentials files are read only once, so restart this process after they have been renewed. For keys that \
+    expire regularly, set credential_process in the profile instead";
 
 const REQUEST_TIMEOUT: u16 = 408;
 const CONTENT_TOO_LARGE: u16 = 413;
@@ -57,9 +74,9 @@ impl BucketError {
     /// Returns true if a retry cannot succeed until the configuration or the permissions change.
     #[must_use]
     pub fn is_permanent(&self) -> bool {
-        // The clock may be corrected shortly after startup.
-        matches!(self, Self::Rejected { code, advice, .. }
-            if !advice.is_empty() && code != CLOCK_SKEW_CODE)
+        // Shortly after startup, the clock may be corrected, or a role or `credential_process` may supply a new token.
+        let may_pass = self.has_code(&[CLOCK_SKEW_CODE]) || self.has_code(&STALE_TOKEN_CODES);
+        !may_pass && matches!(self, Self::Rejected { advice, .. } if !advice.is_empty())
     }
 
     /// Returns true if the service works but has refused this request, for example because of a quota or its size.
@@ -86,10 +103,15 @@ impl BucketError {
 }
 
 /// The advice for a service's error code.
-fn advice(code: &str) -> &'static str {
+fn advice(code: &str, has_configured_keys: bool) -> &'static str {
+    let are_keys_stale = code == UNKNOWN_KEY_CODE || STALE_TOKEN_CODES.contains(&code);
+    if are_keys_stale && !has_configured_keys {
+        return STALE_KEYS_ADVICE;
+    }
+
     match code {
         "NoSuchBucket" => ": create it, or set storage.s3.bucket",
-        "InvalidAccessKeyId" => ": see storage.s3.access_key_id",
+        UNKNOWN_KEY_CODE => ": see storage.s3.access_key_id",
         "SignatureDoesNotMatch" => ": see storage.s3.secret_access_key",
         "AccessDenied" | "AllAccessDisabled" => {
             ": the access key needs permission to read, write, list and delete objects there; if the bucket policy \
@@ -108,36 +130,44 @@ fn status_advice(status: u16) -> &'static str {
     }
 }
 
-pub fn request_error<E>(action: &'static str, location: String, error: SdkError<E>) -> BucketError
-where
-    E: ProvideErrorMetadata + Error + 'static,
-{
-    let status = error.raw_response().map(|response| response.status());
-    match (status, error.code()) {
-        (Some(status), Some(code)) => BucketError::Rejected {
-            action,
-            location,
-            status: status.as_u16(),
-            code: code.to_string(),
-            message: error
-                .message()
-                .map(|message| format!(" ({message})"))
-                .unwrap_or_default(),
-            advice: advice(code),
-        },
-        (Some(status), None) if !status.is_success() => BucketError::Status {
-            action,
-            location,
-            status: status.as_u16(),
-        },
-        _ => BucketError::Unreachable {
-            action,
-            location,
-            message: match CertificateProblem::find(&error) {
-                Some(problem) => explain_certificate(&problem),
-                None => format_with_causes(&error),
+impl Bucket {
+    pub(crate) fn request_error<E>(
+        &self,
+        action: &'static str,
+        key: &str,
+        error: SdkError<E>,
+    ) -> BucketError
+    where
+        E: ProvideErrorMetadata + Error + 'static,
+    {
+        let location = self.location(key);
+        let status = error.raw_response().map(|response| response.status());
+        match (status, error.code()) {
+            (Some(status), Some(code)) => BucketError::Rejected {
+                action,
+                location,
+                status: status.as_u16(),
+                code: code.to_string(),
+                message: error
+                    .message()
+                    .map(|message| format!(" ({message})"))
+                    .unwrap_or_default(),
+                advice: advice(code, self.has_configured_keys),
             },
-        },
+            (Some(status), None) if !status.is_success() => BucketError::Status {
+                action,
+                location,
+                status: status.as_u16(),
+            },
+            _ => BucketError::Unreachable {
+                action,
+                location,
+                message: match CertificateProblem::find(&error) {
+                    Some(problem) => explain_certificate(&problem),
+                    None => format_with_causes(&error),
+                },
+            },
+        }
     }
 }
 

@@ -28,7 +28,6 @@ use aws_smithy_http_client::tls::{Provider, TlsContext, TrustStore};
 use bytes::Bytes;
 
 pub use error::BucketError;
-use error::request_error;
 pub use upload::MAX_SINGLE_PUT_BYTES;
 
 type Result<T> = std::result::Result<T, BucketError>;
@@ -98,6 +97,8 @@ pub struct Bucket {
     part_checksum: Option<ChecksumAlgorithm>,
     encryption: Option<ServerSideEncryption>,
     kms_key_id: Option<String>,
+    /// False if the client library has found the keys, in the environment, a profile or the machine's role.
+    has_configured_keys: bool,
 }
 
 impl Bucket {
@@ -157,6 +158,7 @@ impl Bucket {
                 part_checksum: settings.send_checksums.then_some(ChecksumAlgorithm::Crc32),
                 encryption: non_empty(&settings.encryption).map(|name| name.as_str().into()),
                 kms_key_id: non_empty(&settings.kms_key_id),
+                has_configured_keys: !settings.access_key_id.is_empty(),
             })
         })
     }
@@ -188,7 +190,7 @@ impl Bucket {
                 return if service_error.is_some_and(|error| error.is_no_such_key()) {
                     Ok(None)
                 } else {
-                    Err(request_error("read", self.location(key), error))
+                    Err(self.request_error("read", key, error))
                 };
             }
         };
@@ -218,7 +220,7 @@ impl Bucket {
                 {
                     Ok(None)
                 }
-                Err(error) => Err(request_error("read", self.location(key), error)),
+                Err(error) => Err(self.request_error("read", key, error)),
             }
         })
     }
@@ -244,7 +246,7 @@ impl Bucket {
         let range = format!("bytes={offset}-{}", offset + length - 1);
         let response = request.key(self.full_key(key)).range(range).send().await;
         let mut body = response
-            .map_err(|error| request_error("read", self.location(key), error))?
+            .map_err(|error| self.request_error("read", key, error))?
             .body;
         let mut data = Vec::new();
         while let Some(bytes) = self.next_chunk(key, &mut body).await? {
@@ -331,7 +333,7 @@ impl Bucket {
                 .prefix(self.full_key(prefix))
                 .set_delimiter(delimiter.map(str::to_string));
             let page = request.set_continuation_token(next_token).send().await;
-            let page = page.map_err(|error| request_error("list", self.location(prefix), error))?;
+            let page = page.map_err(|error| self.request_error("list", prefix, error))?;
             visit(&page);
             // Some services return an empty token at the end.
             let token = page.next_continuation_token();
@@ -356,9 +358,8 @@ impl Bucket {
         Box::pin(async move {
             let request = self.client.get_bucket_versioning().bucket(&self.bucket);
             let response = request.send().await;
-            let response = response.map_err(|error| {
-                request_error("read the versioning status of", self.location(""), error)
-            })?;
+            let response = response
+                .map_err(|error| self.request_error("read the versioning status of", "", error))?;
             Ok(response.status() == Some(&BucketVersioningStatus::Enabled))
         })
     }
@@ -374,7 +375,7 @@ impl Bucket {
                 Ok(_) => Ok(()),
                 // Google Cloud Storage returns this for a missing object.
                 Err(error) if error.code() == Some("NoSuchKey") => Ok(()),
-                Err(error) => Err(request_error("remove", self.location(key), error)),
+                Err(error) => Err(self.request_error("remove", key, error)),
             }
         })
     }

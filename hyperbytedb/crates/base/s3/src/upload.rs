@@ -1,4 +1,4 @@
-//! Writes objects: small files as a whole, large ones in parts. A retry only sends the missing parts.
+//! Writes and copies objects: small files as a whole, large ones in parts. A retry only sends the missing parts.
 //!
 //! With checksums on, AWS requires that `CreateMultipartUpload` names the algorithm, that every `UploadPart` uses the
 //! same one, and that `CompleteMultipartUpload` repeats the checksum of each part.
@@ -11,8 +11,9 @@ use aws_sdk_s3::error::ProvideErrorMetadata;
 use aws_sdk_s3::operation::put_object::builders::PutObjectFluentBuilder;
 use aws_sdk_s3::primitives::{ByteStream, Length};
 use aws_sdk_s3::types::{CompletedMultipartUpload, CompletedPart};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
-use crate::error::{file_error, request_error};
+use crate::error::file_error;
 use crate::{Bucket, BucketFuture, Result};
 
 /// The size of every part of a large file except the last; some services require equal parts.
@@ -31,6 +32,14 @@ const UNUSABLE_UPLOAD_CODES: [&str; 4] = [
 
 /// The errors of a conditional write whose object exists or is being written.
 const CONFLICT_CODES: [&str; 2] = ["PreconditionFailed", "ConditionalRequestConflict"];
+
+/// The characters that are encoded in the source of a copy. The service decodes it, and keys contain percent signs.
+const ENCODED_IN_SOURCE: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'/')
+    .remove(b'-')
+    .remove(b'_')
+    .remove(b'.')
+    .remove(b'~');
 
 /// A large file whose upload has begun.
 struct MultipartUpload {
@@ -69,6 +78,30 @@ impl Bucket {
         })
     }
 
+    /// Has the service copy an object of `bytes` bytes to another key, without a download.
+    ///
+    /// # Errors
+    /// When the source does not exist, or the service refuses the request or cannot be reached.
+    pub fn copy<'a>(&'a self, from: &'a str, to: &'a str, bytes: u64) -> BucketFuture<'a, ()> {
+        Box::pin(async move {
+            let source = format!("{}/{}", self.bucket, self.full_key(from));
+            // A copy does not inherit the encryption of its source.
+            self.client
+                .copy_object()
+                .copy_source(utf8_percent_encode(&source, ENCODED_IN_SOURCE).to_string())
+                .bucket(&self.bucket)
+                .key(self.full_key(to))
+                .set_server_side_encryption(self.encryption.clone())
+                .set_ssekms_key_id(self.kms_key_id.clone())
+                .customize()
+                .config_override(self.timeout_for_size(bytes))
+                .send()
+                .await
+                .map(|_| ())
+                .map_err(|error| self.request_error("copy an object to", to, error))
+        })
+    }
+
     async fn put_single(&self, key: &str, body: ByteStream, bytes: u64) -> Result<()> {
         self.send_put(key, self.put_request(key, body), bytes).await
     }
@@ -90,7 +123,7 @@ impl Bucket {
             .await;
         result
             .map(|_| ())
-            .map_err(|error| request_error("write", self.location(key), error))
+            .map_err(|error| self.request_error("write", key, error))
     }
 
     /// Extends the time limit for slow connections according to the number of bytes.
@@ -167,8 +200,7 @@ impl Bucket {
             .set_server_side_encryption(self.encryption.clone())
             .set_ssekms_key_id(self.kms_key_id.clone());
         let response = request.key(self.full_key(key)).send().await;
-        let response =
-            response.map_err(|error| request_error("write", self.location(key), error))?;
+        let response = response.map_err(|error| self.request_error("write", key, error))?;
         Ok(MultipartUpload {
             id: response.upload_id.unwrap_or_default(),
             parts: Vec::new(),
@@ -186,7 +218,7 @@ impl Bucket {
             let request = self.client.list_parts().bucket(&self.bucket);
             let request = request.key(self.full_key(key)).upload_id(&id);
             let page = request.set_part_number_marker(marker).send().await;
-            let page = page.map_err(|error| request_error("list", self.location(key), error))?;
+            let page = page.map_err(|error| self.request_error("list", key, error))?;
             // MinIO would reject a part without this checksum by closing the connection, which looks like an outage.
             let algorithm = page.checksum_algorithm();
             let algorithm = algorithm.filter(|algorithm| !algorithm.as_str().is_empty());
@@ -240,8 +272,7 @@ impl Bucket {
                 .set_upload_id_marker(markers.1);
             let page = request.send().await;
             let page = page.map_err(|error| {
-                let location = self.location(prefix.unwrap_or_default());
-                request_error("list the uploads of", location, error)
+                self.request_error("list the uploads of", prefix.unwrap_or_default(), error)
             })?;
             for upload in page.uploads() {
                 let key = upload.key().and_then(|key| key.strip_prefix(&self.prefix));
@@ -287,8 +318,7 @@ impl Bucket {
                 .config_override(self.timeout_for_size(length))
                 .send()
                 .await;
-            let response =
-                response.map_err(|error| request_error("write", self.location(key), error))?;
+            let response = response.map_err(|error| self.request_error("write", key, error))?;
 
             let part =
                 self.completed_part(Some(number), response.e_tag(), response.checksum_crc32());
@@ -302,7 +332,7 @@ impl Bucket {
         let result = request.multipart_upload(parts.build()).send().await;
         result
             .map(|_| ())
-            .map_err(|error| request_error("write", self.location(key), error))
+            .map_err(|error| self.request_error("write", key, error))
     }
 
     async fn abort_upload(&self, key: &str, id: &str) -> Result<()> {
@@ -310,11 +340,7 @@ impl Bucket {
         match request.key(self.full_key(key)).upload_id(id).send().await {
             Ok(_) => Ok(()),
             Err(error) if error.code() == Some("NoSuchUpload") => Ok(()),
-            Err(error) => Err(request_error(
-                "abort the upload of",
-                self.location(key),
-                error,
-            )),
+            Err(error) => Err(self.request_error("abort the upload of", key, error)),
         }
     }
 
