@@ -26,7 +26,7 @@ use daemon::worker::Workers;
 use http_server::layers::InFlightRequests;
 use http_server::server::{DrainingServer, ServerError};
 use mirror::{BucketFiles, ClusterFacts, ClusterProbe, Mirror, MirrorError};
-use replication::{Cluster, Duty, ReplicationServer, ReplicationServerError};
+use replication::{Cluster, Duty, MemberState, ReplicationServer, ReplicationServerError};
 use scheduler::RunningSenders;
 use services::memory::{MemoryPurger, MemoryWatchdog};
 use services::statements::EngineReaper;
@@ -453,8 +453,12 @@ async fn start_mirror(
 }
 
 fn cluster_facts(cluster: &Cluster) -> ClusterFacts {
-    let mut facts = ClusterFacts::default();
-    if cluster.member_state().allows(Duty::ReadPoints) {
+    let state = cluster.member_state();
+    let mut facts = ClusterFacts {
+        is_syncing: state == MemberState::Syncing,
+        ..ClusterFacts::default()
+    };
+    if state.allows(Duty::ReadPoints) {
         facts.complete_until_ns = cluster.replicated_until_ns();
     }
 

@@ -173,6 +173,9 @@ fn ready_message(probe: &HealthProbe<'_>) -> String {
     if let Some(warning) = certificate_warning() {
         message = format!("{message}; warning: {warning}");
     }
+    if let Some(warning) = mirror.saved_files_warning() {
+        message = format!("{message}; warning: {warning}");
+    }
     if let Some(problem) = mirror.last_error() {
         message = format!("{message}; files are not being mirrored to S3: {problem}");
     }

@@ -12,13 +12,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use daemon::worker::Worker;
-use ownership::{Basis, NodeHistory};
+use ownership::{Basis, NodeHistory, Refusal};
 use s3::Bucket;
 use storage::{Engine, FileEntry};
 use storage_settings::MirrorSettings;
 
 use super::judgement::{Judgement, judge};
 use super::owner::{Beat, MAX_BEAT_INTERVAL, OWNER_KEY, Owner, Predecessors};
+use super::saved_files::save_doubtful_files;
 use super::succession::{ClusterFacts, Sighting, Succession};
 use super::{MirrorError, MirrorStatus, list_data_files, run_blocking};
 
@@ -27,6 +28,9 @@ const MIN_BEAT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// If a claim takes longer than this, it reads the owner again before it writes.
 const MAX_READ_AGE: Duration = Duration::from_millis(500);
+
+/// The time limit for reading the owner. The retries of a request would take minutes to report a silent bucket.
+const OWNER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Returns the current facts.
 pub type ClusterProbe = Box<dyn Fn() -> ClusterFacts + Send + Sync>;
@@ -90,7 +94,7 @@ impl BucketClaim {
     async fn claim(&self, stopped: bool) -> Result<(), MirrorError> {
         let mut other_writer = self.other_writer.lock().await;
         let read_at = Instant::now();
-        let owner = Owner::read(&self.bucket).await?;
+        let owner = self.read_owner().await?;
         let in_bucket = owner.as_ref().and_then(Owner::mark);
         let node = run_blocking(&self.engine, move |engine| engine.peek_history(in_bucket)).await?;
 
@@ -105,16 +109,21 @@ impl BucketClaim {
         }
         verdict.inspect_err(|error| self.status.record_claim(Some(error)))?;
 
-        let peer_runs = self.cluster_facts().peer_runs;
-        let renew = move |engine: &Engine| engine.renew_mirror_mark(in_bucket, &peer_runs);
+        let cluster = self.cluster_facts();
+        // After a start, it takes a while until the members confirm anything, and what they have confirmed stays true.
+        let complete_until_ns = cluster
+            .complete_until_ns
+            .or_else(|| owner.as_ref()?.complete_until_ns(&node.writer.origin));
+        let renew = move |engine: &Engine| engine.renew_mirror_mark(in_bucket, &cluster.peer_runs);
         let beat = Beat {
             writer: run_blocking(&self.engine, renew).await?,
             time_ns: self.engine.now_ns(),
             interval_ms: self.beat_interval.as_millis() as u64,
             stopped,
+            complete_until_ns,
         };
         // A machine that was paused since the read would overwrite the beat of a node that has taken over meanwhile.
-        if read_at.elapsed() > MAX_READ_AGE && Owner::read(&self.bucket).await? != owner {
+        if read_at.elapsed() > MAX_READ_AGE && self.read_owner().await? != owner {
             let location = self.bucket.location("");
             return Err(MirrorError::ListingOutdated { location });
         }
@@ -131,6 +140,18 @@ impl BucketClaim {
         *other_writer = None;
         self.status.record_claim(None);
         Ok(Predecessors::remove(&self.meta_dir)?)
+    }
+
+    async fn read_owner(&self) -> Result<Option<Owner>, MirrorError> {
+        tokio::time::timeout(OWNER_TIMEOUT, Owner::read(&self.bucket))
+            .await
+            .map_err(|_| MirrorError::TimedOut {
+                location: self.bucket.location(""),
+            })?
+    }
+
+    fn refused(&self, refusal: Refusal) -> MirrorError {
+        MirrorError::refused(refusal, self.bucket.location(""), self.cluster.is_some())
     }
 
     /// Returns true if the owner's beat was expected. From now on, no other is.
@@ -167,7 +188,7 @@ impl BucketClaim {
                     .await
             }
             Judgement::AwaitingCluster => Err(MirrorError::AwaitingCluster { location }),
-            Judgement::Refused(refusal) => Err(MirrorError::refused(refusal, location)),
+            Judgement::Refused(refusal) => Err(self.refused(refusal)),
         }
     }
 
@@ -180,18 +201,21 @@ impl BucketClaim {
         let location = self.bucket.location("");
         let cluster = self.cluster_facts();
         match sighting.decide(sighting.silence(), &cluster, earlier_runs.as_deref()) {
-            Succession::Now => {}
+            // The next manifest must have the points that the peers have just supplied.
+            Succession::Now => run_blocking(&self.engine, Engine::flush).await?,
+            // Its disk may be too full for a flush, and only the takeover can make room.
+            Succession::WhileSyncing => {}
             Succession::Later => return Err(MirrorError::AwaitingCluster { location }),
             Succession::OwnerIsAlive => return Err(MirrorError::OwnerIsAlive { location }),
-            Succession::Never(refusal) => return Err(MirrorError::refused(refusal, location)),
+            Succession::Never(refusal) => return Err(self.refused(refusal)),
         }
 
-        // The next manifest must have the points that the peers have just supplied.
-        run_blocking(&self.engine, Engine::flush).await?;
-        tracing::info!(
-            location,
-            "this node has caught up with its cluster, and takes its bucket back"
-        );
+        if let Err(error) = save_doubtful_files(&self.bucket, sighting.beat()).await {
+            let cause = Box::new(error);
+            return Err(MirrorError::NotSaved { location, cause });
+        }
+
+        tracing::info!(location, "this member takes its bucket back");
         Ok(Basis::Peer)
     }
 
@@ -243,9 +267,10 @@ impl Worker for BeatWorker {
     const NAME: &'static str = "bucket-owner";
 
     async fn run_once(&mut self) {
-        // The status has any refusal, and an outage matters only once there is something to upload.
+        // An idle node makes no other request, and its queries need the bucket too.
         if let Err(error) = self.0.renew().await {
             tracing::debug!(%error, "cannot renew the claim to the bucket");
+            self.0.status.record_failed_beat(&error);
         }
     }
 

@@ -19,15 +19,15 @@ pub enum MirrorError {
     Storage(#[from] StorageError),
     #[error(
         "{location} holds the files of another database. {}",
-        remedies(location)
+        remedies(location, *is_member)
     )]
-    OwnedByOther { location: String },
+    OwnedByOther { location: String, is_member: bool },
     #[error(
         "{location} {}, or was itself put back by more than 30 days. So this node leaves it unchanged. {}",
         Refusal::Diverged,
-        remedies(location)
+        remedies(location, *is_member)
     )]
-    Diverged { location: String },
+    Diverged { location: String, is_member: bool },
     #[error(
         "{location} belongs to a node that is still running. If this one replaces it, stop that node and then start \
          this one again. Otherwise use another storage.s3.prefix; for a trial, copy the objects to it"
@@ -41,9 +41,18 @@ pub enum MirrorError {
     OwnerReturned { location: String },
     #[error(
         "{location} was written by an earlier state of this node, which takes it back once that has been silent for a \
-         while and all members have confirmed that this node lacks no points"
+         while, and this node has begun its initial sync or all members have confirmed that it lacks no points"
     )]
     AwaitingCluster { location: String },
+    #[error(
+        "{location} may have points that no node has, and this member takes it back only after it has saved their \
+         files. That has failed, and is tried again: {cause}. Deleting the object {location}{OWNER_KEY} gives those \
+         points up"
+    )]
+    NotSaved {
+        location: String,
+        cause: Box<MirrorError>,
+    },
     /// Without the first step of the remedy, the mark would make the node look reset again.
     #[error(
         "{location} has no owner, and lacks files that this node has only in S3, such as \
@@ -80,21 +89,36 @@ pub enum MirrorError {
 }
 
 /// The ways to end a refusal, each with its cost. The harmless one comes first.
-fn remedies(location: &str) -> String {
+fn remedies(location: &str, is_member: bool) -> String {
+    // A recovery would take a member out of its cluster.
+    let way_back = if is_member {
+        "If no node has the bucket's points any more, see \"A cluster has lost all its disks\" in docs/damage.md"
+            .to_string()
+    } else {
+        format!(
+            "{} does the opposite, and moves aside the points that only this node has",
+            recover_command("--from s3 --force")
+        )
+    };
+
     format!(
         "To keep both, set another storage.s3.prefix, after copying to it the objects under {FILES_PREFIX} that this \
          node has only in S3. Otherwise, deleting the object {location}{OWNER_KEY} replaces the bucket's data with this \
-         node's, and deletes the points that only the bucket has; first stop every other node that uses it. \
-         {} does the opposite, and moves aside the points that only this node has",
-        recover_command("--from s3 --force")
+         node's, and deletes the points that only the bucket has; first stop every other node that uses it. {way_back}"
     )
 }
 
 impl MirrorError {
-    pub(super) fn refused(refusal: Refusal, location: String) -> Self {
+    pub(super) fn refused(refusal: Refusal, location: String, is_member: bool) -> Self {
         match refusal {
-            Refusal::Diverged => Self::Diverged { location },
-            Refusal::OtherOwner => Self::OwnedByOther { location },
+            Refusal::Diverged => Self::Diverged {
+                location,
+                is_member,
+            },
+            Refusal::OtherOwner => Self::OwnedByOther {
+                location,
+                is_member,
+            },
         }
     }
 
@@ -107,6 +131,7 @@ impl MirrorError {
                 | Self::OwnerIsAlive { .. }
                 | Self::OwnerReturned { .. }
                 | Self::AwaitingCluster { .. }
+                | Self::NotSaved { .. }
                 | Self::EvictedFilesMissing { .. }
                 | Self::StillRefused(_)
         )

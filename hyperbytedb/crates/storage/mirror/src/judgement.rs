@@ -78,6 +78,7 @@ mod tests {
             time_ns: 0,
             interval_ms: 1000,
             stopped: false,
+            complete_until_ns: None,
         }
     }
 

@@ -10,7 +10,7 @@
 //! that this process has not just written.
 //!
 //! Reading order: `worker` (when passes run), `pass` (one pass), `eviction`, `claim`, `judgement` and `owner` (who may
-//! change the bucket), `recover`.
+//! change the bucket), `succession` and `saved_files` (a member that is replaced), `recover`.
 
 mod claim;
 mod contents;
@@ -23,6 +23,7 @@ mod price;
 mod recover;
 mod refused;
 mod remote;
+mod saved_files;
 mod status;
 mod succession;
 mod transfer;

@@ -16,7 +16,7 @@ use std::time::Duration;
 use ownership::{Mark, Writer};
 use s3::Bucket;
 use serde::{Deserialize, Serialize};
-use storage::{CatalogId, StorageError};
+use storage::{CatalogId, FileEntry, StorageError};
 use storage_settings::MirrorSettings;
 
 use super::MirrorError;
@@ -41,9 +41,18 @@ pub(super) struct Beat {
     pub interval_ms: u64,
     /// No further beat follows until the next start.
     pub stopped: bool,
+    /// Every member of the writer's cluster has all writes from before this time, in nanoseconds since 1970. `None` if
+    /// that was never known, or the writer runs an earlier release.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub complete_until_ns: Option<i64>,
 }
 
 impl Beat {
+    /// Returns true if one of the writer's files may hold points that have not reached its peers.
+    pub fn may_be_undelivered(&self, file: &FileEntry) -> bool {
+        file.max_version.time_ns() >= self.complete_until_ns.unwrap_or(0)
+    }
+
     /// How long this beat must stay the last one before its writer counts as gone.
     pub fn required_silence(&self) -> Duration {
         if self.stopped {
@@ -95,6 +104,14 @@ impl Owner {
 
     pub fn mark(&self) -> Option<Mark> {
         self.beat.as_ref().map(|beat| beat.writer.mark)
+    }
+
+    /// [`Beat::complete_until_ns`] of the last beat, if that is from the cluster with the id `origin`.
+    pub fn complete_until_ns(&self, origin: &str) -> Option<i64> {
+        self.beat
+            .as_ref()
+            .filter(|beat| beat.writer.origin == origin)?
+            .complete_until_ns
     }
 
     /// Names the owner in its present state, for [`Predecessors`].
@@ -176,6 +193,7 @@ impl Predecessors {
         match Owner::read(&bucket).await? {
             Some(owner) if !self.contains(&owner) => Err(MirrorError::OwnedByOther {
                 location: bucket.location(""),
+                is_member: false,
             }),
             _ => Ok(()),
         }
@@ -184,4 +202,45 @@ impl Predecessors {
 
 fn predecessors_path(meta_dir: &Path) -> PathBuf {
     meta_dir.join(PREDECESSORS_FILE)
+}
+
+#[cfg(test)]
+mod tests {
+    use storage::Version;
+
+    use super::*;
+
+    /// As the last release without `complete_until_ns` has written it.
+    const EARLIER_BEAT: &str = r#"{"origin":"c","db_id":"a","mark":"0000000000000001","time_ns":5,"interval_ms":1000,"stopped":true}"#;
+
+    #[test]
+    fn file_is_doubtful_unless_the_beat_shows_that_its_newest_version_was_delivered() {
+        let file = FileEntry {
+            max_version: Version(1 << 62),
+            ..FileEntry::default()
+        };
+        let newest_ns = file.max_version.time_ns();
+        let mut beat: Beat = serde_json::from_str(EARLIER_BEAT).unwrap();
+        assert!(beat.may_be_undelivered(&file));
+
+        beat.complete_until_ns = Some(newest_ns);
+        assert!(beat.may_be_undelivered(&file));
+
+        beat.complete_until_ns = Some(newest_ns + 1);
+        assert!(!beat.may_be_undelivered(&file));
+    }
+
+    #[test]
+    fn time_of_delivery_is_known_only_from_a_beat_of_the_same_cluster() {
+        let owner = Owner {
+            catalog_id: "a".into(),
+            beat: Some(Beat {
+                complete_until_ns: Some(7),
+                ..serde_json::from_str(EARLIER_BEAT).unwrap()
+            }),
+        };
+
+        assert_eq!(owner.complete_until_ns("c"), Some(7));
+        assert_eq!(owner.complete_until_ns("other"), None);
+    }
 }

@@ -15,6 +15,7 @@ use tokio::task::JoinSet;
 use super::claim::BucketClaim;
 use super::contents::BucketContents;
 use super::price::DailyUploads;
+use super::saved_files::describe_saved_files;
 use super::transfer::transfer;
 use super::uploads::UploadJournal;
 use super::{
@@ -29,6 +30,9 @@ pub const BYTES_WAITING: &str = "hyperbytedb_bucket_waiting_bytes";
 
 /// How often the bucket is listed to find objects that it has lost.
 const LISTING_INTERVAL: Duration = Duration::from_secs(24 * 3600);
+
+/// How often the saved files of a replaced member are listed, as long as there are any.
+const SAVED_FILES_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A pass starts no delete after this time, because new points exist only on this node until the next pass.
 const DELETE_TIME: Duration = Duration::from_secs(5);
@@ -96,6 +100,8 @@ pub(super) struct Uploader {
     manifest: Option<Manifest>,
     /// The hash of the manifest that this process has uploaded.
     manifest_hash: Option<u64>,
+    /// When to look whether the saved files are still there; `None` if there are none.
+    saved_files_due: Option<Instant>,
     uploads: UploadJournal,
     daily_uploads: DailyUploads,
     /// The time that the last pass needed to list the node's files.
@@ -124,6 +130,7 @@ impl Uploader {
             contents: BucketContents::default(),
             manifest: None,
             manifest_hash: None,
+            saved_files_due: None,
             uploads: UploadJournal::open(&settings.meta_dir),
             daily_uploads: DailyUploads::new(Instant::now()),
             scan_duration: Duration::ZERO,
@@ -135,6 +142,12 @@ impl Uploader {
         let left_out = self.upload().await?;
         self.delete_obsolete_files().await?;
         self.evict_local_files().await?;
+        if self
+            .saved_files_due
+            .is_some_and(|due| Instant::now() >= due)
+        {
+            self.list_saved_files().await?;
+        }
         check_none_left_out(&left_out)
     }
 
@@ -186,6 +199,7 @@ impl Uploader {
         let tenure = self.claim.tenure();
         let manifest = read_manifest(&self.bucket).await?;
         let listing = list_data_files(&self.bucket, "").await?;
+        self.list_saved_files().await?;
 
         // After a reset or with a new prefix, the manifest lacks files that were complete when they were evicted.
         let backup = self.list_local_files().await?;
@@ -205,6 +219,15 @@ impl Uploader {
             tenure,
             due: now + LISTING_INTERVAL,
         });
+        Ok(())
+    }
+
+    async fn list_saved_files(&mut self) -> Result<(), MirrorError> {
+        let warning = describe_saved_files(&self.bucket).await?;
+        self.saved_files_due = warning
+            .is_some()
+            .then(|| Instant::now() + SAVED_FILES_INTERVAL);
+        self.status.set_saved_files_warning(warning);
         Ok(())
     }
 

@@ -1,9 +1,13 @@
 //! Decides when a cluster node takes its bucket back, although it does not know the bucket's mark.
 //!
-//! A node that was wiped or reset gets its points back from its peers, so the bucket loses nothing by following it. But
-//! a clone of the whole cluster looks the same, and so does a cluster whose nodes were all reset. So the last writer
-//! must have been gone all along: one that has run beside this node is no earlier state of it, and may only be
+//! A node that was wiped or reset gets its points back from its peers, and `saved_files` keeps those that the peers may
+//! lack. But a clone of the whole cluster looks the same, and so does a cluster whose nodes were all reset. So the last
+//! writer must have been gone all along: one that has run beside this node is no earlier state of it, and may only be
 //! restarting. If it had this node's own id, a peer must also have been running since before this node's snapshot.
+//!
+//! The members must also confirm that the node has caught up. Otherwise a removed member that is started again would
+//! delete the files of a successor that is down. Only a node in its initial sync need not wait for that: it deletes
+//! nothing before the sync has ended, and with a small disk it must evict files to get there.
 
 use std::time::{Duration, Instant};
 
@@ -14,9 +18,11 @@ use super::owner::Beat;
 /// What the mirror knows of its node's cluster.
 #[derive(Debug, Clone, Default)]
 pub struct ClusterFacts {
-    /// This node is a member, and has all writes from before this time, as the other members confirm. Nanoseconds since
+    /// This node is a member, and all members confirm that they have all writes from before this time. Nanoseconds since
     /// 1970.
     pub complete_until_ns: Option<i64>,
+    /// This node is in the member state `syncing`.
+    pub is_syncing: bool,
     /// For each peer, a random number that changes when its database restarts.
     pub peer_runs: Vec<u64>,
 }
@@ -34,6 +40,7 @@ pub(super) struct Sighting {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Succession {
     Now,
+    WhileSyncing,
     Later,
     OwnerIsAlive,
     Never(Refusal),
@@ -50,6 +57,10 @@ impl Sighting {
                 is_renewed: previous.is_some(),
             },
         }
+    }
+
+    pub fn beat(&self) -> &Beat {
+        &self.beat
     }
 
     pub fn silence(&self) -> Duration {
@@ -69,6 +80,9 @@ impl Sighting {
         }
         if silence < self.beat.required_silence() {
             return Succession::Later;
+        }
+        if cluster.is_syncing && earlier_runs.is_none() {
+            return Succession::WhileSyncing;
         }
         if cluster.complete_until_ns < Some(self.first_seen_ns) {
             return Succession::Later;
@@ -102,6 +116,7 @@ mod tests {
             time_ns: 0,
             interval_ms: 10_000,
             stopped,
+            complete_until_ns: None,
         };
         Sighting::update(previous, &beat, Instant::now(), SEEN_NS)
     }
@@ -109,6 +124,7 @@ mod tests {
     fn cluster(complete_until_ns: Option<i64>) -> ClusterFacts {
         ClusterFacts {
             complete_until_ns,
+            is_syncing: false,
             peer_runs: vec![7, 8],
         }
     }
@@ -136,6 +152,24 @@ mod tests {
             let verdict = sighting(None, 1, true).decide(LONG, &cluster(complete_until_ns), None);
             assert_eq!(verdict, Succession::Later);
         }
+    }
+
+    #[test]
+    fn syncing_member_waits_only_for_the_silence_of_a_writer_with_another_id() {
+        let syncing = ClusterFacts {
+            is_syncing: true,
+            ..cluster(None)
+        };
+        let first = sighting(None, 1, false);
+        assert_eq!(first.decide(LONG / 2, &syncing, None), Succession::Later);
+        assert_eq!(first.decide(LONG, &syncing, None), Succession::WhileSyncing);
+        assert_eq!(first.decide(LONG, &syncing, Some(&[7])), Succession::Later);
+
+        let renewed = sighting(Some(first), 2, false);
+        assert_eq!(
+            renewed.decide(LONG, &syncing, None),
+            Succession::OwnerIsAlive
+        );
     }
 
     #[test]

@@ -173,7 +173,7 @@ impl Worker for Mirror {
 
     async fn wait_until_due(&mut self) {
         let started = Instant::now();
-        let has_failed = self.status.last_error().is_some();
+        let has_failed = self.status.has_pass_failed();
         let uploader = self.uploader.lock().await;
         let scan_duration = uploader.scan_duration;
         let has_deletes_left = uploader.has_deletes_left;

@@ -109,7 +109,7 @@ pub(super) fn check_bucket(
     }
     match tokio::runtime::Runtime::new()?.block_on(predecessors.check(bucket)) {
         Ok(()) => {}
-        Err(MirrorError::OwnedByOther { location }) if !force => {
+        Err(MirrorError::OwnedByOther { location, .. }) if !force => {
             return Err(format!(
                 "{location} already contains a node's files. To get that node back with all that it has uploaded, run \
                  {} instead. Otherwise set another storage.s3.prefix, or use --force to replace them with the backup, \
