@@ -183,8 +183,9 @@ memory: build ## the peak of each kind of statement, and ten minutes of writes a
 	cargo test --release --workspace --test storage memory_limit::peaks:: -- --nocapture
 	MEMORY_SECONDS=600 cargo test --release --workspace --test storage memory_limit::node_survives -- --nocapture
 
-minio: build ## S3 uploads against a real MinIO; needs `minio` on the PATH
-	cargo test --release --workspace --test storage -- --ignored multipart::minio_
+minio: build ## S3 uploads and copies against a real MinIO; needs `minio` on the PATH
+	cargo test --release --workspace --test storage -- --ignored ::minio_
+	cargo test --release --workspace --test cluster -- --ignored ::minio_
 
 # Both programs are on conda-forge: micromamba create -p DIR -c conda-forge trino-server minio-server
 trino: build ## a Trino cluster reads the Iceberg tables from MinIO; needs `trino-server`, its Java and `minio` on the PATH

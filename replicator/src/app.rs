@@ -224,6 +224,13 @@ async fn bootstrap_standalone(config: Config, environment: Environment) -> Resul
          empty directories, which loses the writes that only they have (docs/damage.md)",
         node.config.cluster.node_id
     );
+    if node.config.storage.backend == "s3" {
+        tracing::warn!(
+            "the S3 mirrors of the old members belong to the old cluster, and may have newer points. Before you start an \
+             emptied member, give it another storage.s3.prefix, or move its folder PREFIX/node-ID/ away in the bucket. \
+             This node must keep its prefix and its folder, or it cannot read the files that it has only in S3"
+        );
+    }
     Ok(())
 }
 

@@ -22,6 +22,7 @@ pub struct Config {
     pub auth: AuthConfig,
     pub metrics: MetricsConfig,
     pub logging: LoggingConfig,
+    pub storage: StorageConfig,
 }
 
 /// The TLS settings of `[server]`.
@@ -46,6 +47,13 @@ pub struct AuthConfig {
 #[serde(default)]
 pub struct MetricsConfig {
     pub require_auth: bool,
+}
+
+/// What the advice of `--force-new-cluster` needs of `[storage]`.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct StorageConfig {
+    pub backend: String,
 }
 
 /// `[logging]`

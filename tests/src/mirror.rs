@@ -27,7 +27,13 @@ impl MirrorObjects {
 
     #[must_use]
     pub fn new(service: &S3Service, node_id: usize) -> Self {
-        Self(service.object_path(&format!("node-{node_id}")))
+        Self::with_prefix(service, "", node_id)
+    }
+
+    /// `prefix` is empty or ends with a slash.
+    #[must_use]
+    pub fn with_prefix(service: &S3Service, prefix: &str, node_id: usize) -> Self {
+        Self(service.object_path(&format!("{prefix}node-{node_id}")))
     }
 
     #[must_use]

@@ -224,11 +224,12 @@ impl ClusterNode {
         self.sandbox.set("cluster", "enabled", "true");
     }
 
-    /// Makes this node the only member of a new cluster, and restarts its replicator.
-    pub fn force_new_cluster(&mut self) {
+    /// Makes this node the only member of a new cluster, and restarts its replicator. Returns the command's output.
+    pub fn force_new_cluster(&mut self) -> String {
         self.kill_replicator();
-        tools::run(&mut self.new_cluster_command());
+        let output = tools::run(&mut self.new_cluster_command());
         self.start_replicator();
+        output
     }
 
     /// Runs a `--force-new-cluster` that must fail, and returns its message. The replicator must be stopped.

@@ -1,19 +1,26 @@
 //! The S3 mirrors of nodes that are wiped or reset.
 
+mod recipes;
+mod replacements;
+
 use process_tests::mirror::{MirrorObjects, wait_for_refusal};
 use process_tests::{Cluster, DiskSnapshot, S3Service};
 
 use crate::{COUNT, assert_mentions, points, start_with_points};
 
 fn start_mirrored_cluster(service: &S3Service) -> Cluster {
-    let mut cluster = Cluster::new(3);
+    start_mirrored_nodes(service, 3)
+}
+
+fn start_mirrored_nodes(service: &S3Service, count: usize) -> Cluster {
+    let mut cluster = Cluster::new(count);
     cluster.set("cluster", "heartbeat_interval_secs", "1");
     cluster.set("compaction", "enabled", "false");
     for node in &mut cluster.nodes {
         MirrorObjects::configure(service, &mut node.sandbox);
     }
     let cluster = start_with_points(cluster);
-    (0..3).for_each(|index| wait_for_mirror(service, &cluster, index));
+    (0..count).for_each(|index| wait_for_mirror(service, &cluster, index));
     cluster
 }
 
@@ -29,17 +36,9 @@ fn write_and_mirror(service: &S3Service, cluster: &Cluster, writer: usize, total
         .client(writer)
         .write("d", &points(total - 10..total));
     cluster.wait_for_count(COUNT, total);
-    wait_for_mirror(service, cluster, 2);
-    assert_eq!(cluster.client(2).get("/health").status, 200);
-}
-
-#[test]
-fn wiped_node_mirrors_again_by_itself() {
-    let service = S3Service::s3s();
-    let mut cluster = start_mirrored_cluster(&service);
-    cluster.nodes[2].wipe();
-    cluster.nodes[2].start();
-    write_and_mirror(&service, &cluster, 0, 110);
+    let last = cluster.nodes.len() - 1;
+    wait_for_mirror(service, cluster, last);
+    assert_eq!(cluster.client(last).get("/health").status, 200);
 }
 
 /// With writes of its own, the node gets a new identity. Without, its peers do not notice the reset.

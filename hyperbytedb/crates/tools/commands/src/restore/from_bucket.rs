@@ -13,6 +13,7 @@ use client::output::{CommandError, format_bytes, format_count, format_time, prin
 use config::Config;
 use influxql::quote_ident;
 use mirror::{OwnerEnd, Recovery};
+use proto::config::{PeerAddress, parse_peers};
 use storage::backup::{Manifest, ManifestTable, ReplacedCatalog, mark_evicted};
 use storage::{EngineConfig, LOCK_FILE, recover_command};
 use storage_settings::mirror_settings;
@@ -27,6 +28,11 @@ use crate::node_directories::{STAGING_DIR, absolute_engine_config, move_contents
 /// The number of tables that a refusal names.
 const MAX_NAMED_TABLES: usize = 20;
 
+const CANNOT_REJOIN: &str = "warning: the recovered node cannot rejoin its cluster, and serves no clients beside it. It can \
+    only form a new cluster, with members that have empty directories and another storage.s3.prefix: see \"A cluster has \
+    lost all its disks\" in docs/damage.md. If its cluster still runs, do not start this node, but empty its directories \
+    first";
+
 /// What a recovery may give up.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct RecoveryOptions {
@@ -40,6 +46,11 @@ pub(super) fn recover_from_bucket(
 ) -> Result<(), CommandError> {
     let settings = mirror_settings(config);
     let settings = settings.ok_or("this configuration has no bucket: set storage.backend to s3")?;
+    let is_member = names_other_members(config);
+    if is_member && !options.force {
+        return Err(explain_member_refusal().into());
+    }
+
     let engine_config = absolute_engine_config(config);
     let runtime = tokio::runtime::Runtime::new()?;
     let remote = runtime.block_on(mirror::find_mirrored_node(&settings))?;
@@ -69,6 +80,9 @@ pub(super) fn recover_from_bucket(
     replaced.pass_on_lineage(&engine_config)?;
 
     warn_of_owner(&recovery);
+    if is_member {
+        warn(CANNOT_REJOIN);
+    }
     print(EXPORT_ADVICE);
     print_destinations(manifest, &senders);
     print_skipped(&skipped);
@@ -80,6 +94,24 @@ pub(super) fn recover_from_bucket(
         format_time(recovered.taken_ns),
     ));
     Ok(())
+}
+
+fn names_other_members(config: &Config) -> bool {
+    let cluster = &config.cluster;
+    let is_other = |peer: &PeerAddress| peer.address != cluster.cluster_addr;
+    // A list that cannot be parsed names somebody too.
+    cluster.enabled
+        && parse_peers(&cluster.peers, false).map_or(true, |peers| peers.iter().any(is_other))
+}
+
+fn explain_member_refusal() -> String {
+    format!(
+        "cluster.peers names other members, and a node that is recovered from S3 cannot rejoin them. Nothing was changed. \
+         If another member still has its data, start this node with empty directories instead: it then copies its peers, \
+         and takes its bucket back. Only if all members have lost their data, run {} on one of them: see \"A cluster has \
+         lost all its disks\" in docs/damage.md",
+        recover_command("--from s3 --force")
+    )
 }
 
 /// Temporary directories on the disks of the node's own, which are removed on drop.
