@@ -1,5 +1,7 @@
 //! A node with S3 whose disk is small, or whose bucket is full, has lost objects, or answers in an unusual way.
 
+mod exports;
+mod keys;
 mod refusals;
 mod skipped_files;
 mod small_disk;
@@ -22,7 +24,7 @@ struct Fixture {
     sandbox: Sandbox,
     responder: Arc<Mutex<Responder>>,
     _proxy: HttpFaultProxy,
-    _service: S3Service,
+    service: S3Service,
 }
 
 impl Fixture {
@@ -44,7 +46,7 @@ impl Fixture {
             sandbox,
             responder,
             _proxy: proxy,
-            _service: service,
+            service,
         }
     }
 

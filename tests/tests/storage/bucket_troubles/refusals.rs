@@ -1,9 +1,11 @@
 //! The service, or a proxy in front of it, refuses some requests or cuts a listing short.
 
-use process_tests::node::find_files;
-use process_tests::tools;
+use std::sync::mpsc;
 
-use super::{Fixture, is_file_request, wait_for_health};
+use process_tests::node::find_files;
+use process_tests::{tools, wait};
+
+use super::{Fixture, TIMEOUT, is_file_request, wait_for_health};
 
 const QUOTA_EXCEEDED: (&str, &str) = (
     "403 Forbidden",
@@ -98,4 +100,35 @@ fn listing_that_is_cut_short_without_a_token_is_an_error_and_no_loss() {
     wait_for_health(&node, "no continuation token");
     assert_eq!(fixture.bucket.manifest_files(), files);
     assert_eq!(node.client().rows("d", "SELECT v FROM m").len(), 1);
+}
+
+#[test]
+fn idle_node_reports_an_unreachable_bucket_until_it_answers_again() {
+    let fixture = Fixture::new();
+    let node = fixture.start_with("m v=1 1");
+    let (requests, refused) = mpsc::channel();
+    fixture.respond_with(move |_| {
+        let _test_may_have_ended = requests.send(());
+        Some(("403 Forbidden", ""))
+    });
+
+    wait_for_health(&node, "HTTP status 403");
+
+    // The idle passes between these beats succeed.
+    refused.try_iter().for_each(drop);
+    let mut beats = 0;
+    wait::until("three more beats", TIMEOUT, || {
+        let health = node.client().get("/health");
+        assert_eq!(health.status, 200);
+        assert!(
+            health.text().contains("HTTP status 403"),
+            "{}",
+            health.text()
+        );
+        beats += refused.try_iter().count();
+        (beats >= 3).then_some(())
+    });
+
+    fixture.respond_with(|_| None);
+    wait_for_health(&node, "\"ready for queries and writes\"");
 }

@@ -36,7 +36,7 @@ pub fn write_lines(
             lines.extend_from_slice(context_header(name).as_bytes());
             policy = Some(&name.policy);
         }
-        engine.visit_points(
+        engine.visit_points_with_fewest_downloads(
             stored_table,
             request.time,
             memory_bytes_max,

@@ -25,6 +25,24 @@ use crate::write::dropped_fields::remove_empty_rows;
 /// An export copies each batch several times, so that one takes this fraction of its memory limit at most.
 const EXPORT_BATCH_DIVISOR: usize = 8;
 
+/// The order in which the points of a table are read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum PointOrder {
+    /// By tags, then by time.
+    BySeries,
+    /// As `BySeries`, but in one slice of time after the other if the range has evicted files.
+    FewestDownloads,
+}
+
+fn slices_of(snapshot: &TableSnapshot<'_>, time_range: TimeSpan) -> Vec<TimeSpan> {
+    let starts_and_sizes = snapshot
+        .files_within(time_range)
+        .iter()
+        .map(|file| (file.min_time, file.bytes))
+        .collect();
+    split_into_slices(time_range, starts_and_sizes)
+}
+
 /// Passes the rows in an inclusive range of hours to `visit`, with their versions, until it returns false. `series`
 /// holds the hashes of the series to read; an empty set selects all series.
 pub(crate) fn visit_rows(
@@ -46,11 +64,6 @@ pub(crate) fn visit_rows(
     let is_selected = |key: &[u8]| series.contains(&series_hash(key));
     let key_filter = (!series.is_empty()).then_some(&is_selected as &dyn Fn(&[u8]) -> bool);
     let time_range = hours_to_time_range(hours);
-    let starts_and_sizes = snapshot
-        .files_within(time_range)
-        .iter()
-        .map(|file| (file.min_time, file.bytes))
-        .collect();
 
     let table_rows: u64 = snapshot.files.iter().map(|file| file.rows).sum();
     // The dense copy is freed before `visit` waits for the other node.
@@ -59,7 +72,7 @@ pub(crate) fn visit_rows(
         encode_rows(&name.database, &name.policy, created, &batch, &versions)
     };
 
-    for slice in split_into_slices(time_range, starts_and_sizes) {
+    for slice in slices_of(snapshot, time_range) {
         let files = snapshot.files_within(slice);
         snapshot.verify(&files)?;
 
@@ -80,28 +93,41 @@ pub(crate) fn visit_rows(
     Ok(())
 }
 
-/// Passes the points in an inclusive time range to `visit` until it returns false. The points are sorted by tags, then
-/// by time.
+/// Passes the points in an inclusive time range to `visit` until it returns false.
 pub(crate) fn visit_points(
     snapshot: &TableSnapshot<'_>,
     name: &TableName,
     time_range: TimeSpan,
+    order: PointOrder,
     memory_bytes_max: usize,
     visit: &mut dyn FnMut(PointTable) -> bool,
 ) -> Result<()> {
-    let files = snapshot.files_within(time_range);
-    let mut merger = snapshot
-        .merge_rows(&files, time_range, None)?
-        .with_strict_limit((memory_bytes_max / EXPORT_BATCH_DIVISOR) as u64);
-    while let Some(mut chunk) = merger.next_batch()? {
-        chunk.rows = snapshot.multi_type_fields.cast(chunk.rows);
-        let (mut batch, _) = chunk_to_batch(name, chunk, &snapshot.columns);
-        if !snapshot.multi_type_fields.is_empty() {
-            // A cast may hide the only value of a point.
-            batch.tables.iter_mut().for_each(remove_empty_rows);
-        }
-        if !batch.tables.into_iter().all(&mut *visit) {
-            break;
+    let is_sliced = order == PointOrder::FewestDownloads
+        && snapshot
+            .files_within(time_range)
+            .iter()
+            .any(|file| snapshot.state.data_files.is_evicted(file));
+    let slices = if is_sliced {
+        slices_of(snapshot, time_range)
+    } else {
+        vec![time_range]
+    };
+
+    for slice in slices {
+        let files = snapshot.files_within(slice);
+        let mut merger = snapshot
+            .merge_rows(&files, slice, None)?
+            .with_strict_limit((memory_bytes_max / EXPORT_BATCH_DIVISOR) as u64);
+        while let Some(mut chunk) = merger.next_batch()? {
+            chunk.rows = snapshot.multi_type_fields.cast(chunk.rows);
+            let (mut batch, _) = chunk_to_batch(name, chunk, &snapshot.columns);
+            if !snapshot.multi_type_fields.is_empty() {
+                // A cast may hide the only value of a point.
+                batch.tables.iter_mut().for_each(remove_empty_rows);
+            }
+            if !batch.tables.into_iter().all(&mut *visit) {
+                return Ok(());
+            }
         }
     }
     Ok(())

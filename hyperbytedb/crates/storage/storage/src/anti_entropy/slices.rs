@@ -1,7 +1,8 @@
-//! Divides a range of rows that a peer has requested into slices with few files. Does no I/O.
+//! Divides a range of rows into slices with few files. Does no I/O.
 //!
-//! Files are verified before their first row is sent, and evicted ones are downloaded for that. The peer would not wait
-//! for all the files of a long range.
+//! Files are verified before their first row is sent to a peer, and evicted ones are downloaded for that. The peer would
+//! not wait for all the files of a long range. An export reads all its files for each batch of series, so it would
+//! download them again and again unless they fit into the cache.
 
 use points::TimeSpan;
 use points::calendar::DAY_NS;

@@ -12,8 +12,8 @@ use crate::digest::Digest;
 use crate::error::Result;
 use crate::files::FileHandle;
 
-/// A file's digests are stored only if it has at least this many rows per hour. With fewer rows, reading the file takes
-/// no longer than reading its digests.
+/// Without S3, a file's digests are stored only if it has at least this many rows per hour. With fewer rows, reading the
+/// file takes no longer than reading its digests.
 const MIN_ROWS_PER_HOUR: u64 = 16;
 
 impl TableSnapshot<'_> {
@@ -29,9 +29,11 @@ impl TableSnapshot<'_> {
 
     /// Stores the digests of a file. A crash may lose them.
     pub fn store_digests(&self, file: &FileHandle, hours: &[(i64, Digest)]) -> Result<()> {
-        if file.rows < MIN_ROWS_PER_HOUR * hours.len() as u64 {
+        let may_be_evicted = self.state.data_files.remote().is_some();
+        if !may_be_evicted && file.rows < MIN_ROWS_PER_HOUR * hours.len() as u64 {
             return Ok(());
         }
+
         let digests = FileDigests {
             tombstone: self.newest_tombstone(file),
             hours: hours.to_vec(),

@@ -7,8 +7,8 @@ use points::TimeSpan;
 use points::calendar::HOUR_NS;
 
 use crate::anti_entropy::{
-    DigestCell, DigestQuery, TableSnapshot, busy_hours, digest_cells, series_digests, visit_points,
-    visit_rows,
+    DigestCell, DigestQuery, PointOrder, TableSnapshot, busy_hours, digest_cells, series_digests,
+    visit_points, visit_rows,
 };
 use crate::catalog::record::TableName;
 use crate::clock::Version;
@@ -122,6 +122,34 @@ impl Engine {
         memory_bytes_max: usize,
         visit: &mut dyn FnMut(points::Table) -> bool,
     ) -> Result<()> {
+        let order = PointOrder::BySeries;
+        self.visit_points_in_order(table, time_range, order, memory_bytes_max, visit)
+    }
+
+    /// Like [`Engine::visit_points`], for a caller that does not need each series in one piece. If the range has evicted
+    /// files, it is read in one slice of time after the other, so that each file is downloaded about once.
+    ///
+    /// # Errors
+    /// When a file is missing or corrupt.
+    pub fn visit_points_with_fewest_downloads(
+        &self,
+        table: &Table,
+        time_range: TimeSpan,
+        memory_bytes_max: usize,
+        visit: &mut dyn FnMut(points::Table) -> bool,
+    ) -> Result<()> {
+        let order = PointOrder::FewestDownloads;
+        self.visit_points_in_order(table, time_range, order, memory_bytes_max, visit)
+    }
+
+    fn visit_points_in_order(
+        &self,
+        table: &Table,
+        time_range: TimeSpan,
+        order: PointOrder,
+        memory_bytes_max: usize,
+        visit: &mut dyn FnMut(points::Table) -> bool,
+    ) -> Result<()> {
         let Some(policy) = self.state.policy_for(&table.stored_name) else {
             return Ok(());
         };
@@ -132,6 +160,7 @@ impl Engine {
             &snapshot,
             &table.name(),
             TimeSpan::new(time_range.first.max(cutoff), time_range.last),
+            order,
             memory_bytes_max,
             visit,
         )
