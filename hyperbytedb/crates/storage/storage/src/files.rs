@@ -19,7 +19,7 @@ mod slot;
 mod summary_status;
 mod verified;
 
-pub use cache::{DownloadLimits, FileCache, FilePin};
+pub use cache::{DownloadLimits, FileCache, FilePin, is_refused_download};
 pub use checksum::{ChecksumWriter, MISMATCH, first_corrupt_offset, mismatch_message};
 pub use handle::{FileHandle, MatchedDeletes, PurgeMessage, PurgeQueue};
 pub use local::{

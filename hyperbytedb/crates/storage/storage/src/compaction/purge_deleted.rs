@@ -72,13 +72,8 @@ pub(crate) fn next_action(
         (file, tombstones, inner.tombstones.newest_seq())
     };
 
-    let needs_rewrite =
-        has_deleted_points(&state.data_files, &file, &tombstones).map_err(|error| {
-            CompactionError::CorruptInput {
-                files: vec![file.path.clone()],
-                error,
-            }
-        })?;
+    let needs_rewrite = has_deleted_points(&state.data_files, &file, &tombstones)
+        .map_err(|error| CompactionError::unreadable(vec![file.path.clone()], error))?;
     if !needs_rewrite {
         return Ok(Some(PurgeAction::MarkClean(file, newest_seq)));
     }

@@ -14,7 +14,7 @@ use crate::compaction::picker::{CompactionJob, OutputLayout};
 use crate::compaction::throttle::Throttle;
 use crate::error::{Result, StorageError};
 use crate::faults::Invariant;
-use crate::files::{FileHandle, data_file_path};
+use crate::files::{FileHandle, data_file_path, is_refused_download};
 use crate::metrics::CompactionStats;
 use crate::parquet::ROW_GROUP_ROWS;
 use crate::parquet::encoding::Effort;
@@ -45,8 +45,19 @@ pub(crate) enum CompactionError {
         files: Vec<String>,
         error: StorageError,
     },
-    /// A file or the catalog cannot be written; readers still see the inputs.
+    /// A file, a download or the catalog cannot be written; readers still see the inputs.
     Failed(StorageError),
+}
+
+impl CompactionError {
+    /// The failure to read the files at these paths. A lack of room for their download says nothing about the files.
+    pub fn unreadable(files: Vec<String>, error: StorageError) -> Self {
+        if files.is_empty() || is_refused_download(&error) {
+            Self::Failed(error)
+        } else {
+            Self::CorruptInput { files, error }
+        }
+    }
 }
 
 impl From<StorageError> for CompactionError {
@@ -143,11 +154,7 @@ fn attribute_error(
         .filter(is_cause)
         .map(|file| file.path.clone())
         .collect();
-    if files.is_empty() {
-        CompactionError::Failed(error)
-    } else {
-        CompactionError::CorruptInput { files, error }
-    }
+    CompactionError::unreadable(files, error)
 }
 
 /// Returns the time before which the table's rows have expired. Compaction drops these rows.

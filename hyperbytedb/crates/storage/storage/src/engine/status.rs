@@ -102,6 +102,8 @@ impl Engine {
         let state = &self.state;
         let (cached_footers, footer_bytes) = state.data_files.footer_cache_size();
         let mut corrupt_files = state.compaction.excluded_files(state.monotonic.now());
+        // An evicted file is also unreadable during an outage. If its object is really damaged, the scrubber records that.
+        corrupt_files.retain(|path| !state.data_files.cache().is_evicted(path));
         corrupt_files.extend(state.data_files.corrupt_paths());
 
         EngineStatus {

@@ -7,7 +7,9 @@
 //!
 //! A read view keeps no file on the disk: it reads from wherever the file is by then. Only a [`FilePin`] does.
 //!
-//! The lock of `downloads` is held for each change of state, and comes after all other locks of the storage engine.
+//! The lock of `downloads` is held for each change of state. Four locks are taken under it: `evicted`, `open_files`, a
+//! remote file's `blocks`, and the read-ahead queue. A thread that holds one of those must neither pin a file nor make
+//! room for a download. The module `state` has the whole order.
 
 use std::collections::HashSet;
 use std::fs::File;
@@ -28,6 +30,15 @@ use crate::error::{Result, StorageError};
 /// Until the mirror's next pass, downloads may take this much even with a lower limit. Otherwise a query would download
 /// a small file again for each of its reads.
 const MIN_DOWNLOAD_BYTES: u64 = 8 << 20;
+
+/// The start of the error for a download that is refused for lack of disk space.
+const NO_ROOM: &str = "it is only in S3, and its download would leave less than";
+
+/// Returns true if a read has failed only because the disk has no room for the download.
+#[must_use]
+pub fn is_refused_download(error: &StorageError) -> bool {
+    matches!(error, StorageError::Io { message, .. } if message.contains(NO_ROOM))
+}
 
 /// The limits of what is read from the bucket.
 #[derive(Debug, Clone, Copy, Default)]
@@ -314,8 +325,7 @@ impl FileCache {
             return Ok(());
         }
         let message = format!(
-            "it is only in S3, and its download would leave less than the {} MiB that the disk keeps free for writes: \
-             free space, or lower storage.s3.cache_max_mb",
+            "{NO_ROOM} the {} MiB that the disk keeps free for writes: free space, or lower storage.s3.cache_max_mb",
             min_free_bytes >> 20
         );
         Err(io::Error::new(io::ErrorKind::StorageFull, message))
