@@ -56,6 +56,7 @@ use crate::compaction::compact_fully;
 use crate::compaction::worker::{compaction_loop, run_due_compactions};
 use crate::config::EngineConfig;
 use crate::ddl::delete::delete_cleanup_loop;
+use crate::ddl::resumed_cleanup::EVICTED_TABLES_WAIT;
 use crate::disk::{DiskFull, DiskMonitor};
 use crate::engine::replicate::OriginLocks;
 use crate::error::{RepairSource, Result};
@@ -191,6 +192,8 @@ impl Engine {
         if engine.state.config.ballast_bytes > 0 {
             engine.start_worker("ballast", |state| state.ballast.create_when_possible())?;
         }
+
+        engine.state.deletes.wait(EVICTED_TABLES_WAIT);
         Ok(engine)
     }
 

@@ -21,7 +21,8 @@
 //! Locks of rank 6 are never held while taking a lock of ranks 1 to 5. They nest with each other in only two orders:
 //!
 //! - `Catalog::commits`, then `Catalog::marks`, then `Wal::segments`.
-//! - The open-file cache or a remote file's `blocks`, then the read-ahead queue `PREFETCHES` or `DataFiles::evicted`.
+//! - `FileCache::downloads`, then one of `FileCache::evicted`, `FileCache::open_files` and `RemoteFile::blocks`, then the
+//!   read-ahead queue `PREFETCHES`. Dropping a remote file takes `PREFETCHES`, and dropping a pin takes `downloads`.
 //!
 //! Three more rules apply:
 //!
@@ -102,7 +103,7 @@ mod retention;
 mod type_claims;
 
 pub(crate) use compaction::CompactionState;
-pub(crate) use deletes::{DeleteQueue, PendingDelete, WatchedTable};
+pub(crate) use deletes::{Cleanup, DeleteQueue, PendingDelete, ResumedCleanup, WatchedTable};
 pub use directories::DataIdentity;
 pub(crate) use directories::Directories;
 pub(crate) use expiry_holds::ExpiryHolds;

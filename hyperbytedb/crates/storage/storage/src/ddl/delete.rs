@@ -19,10 +19,11 @@ use crate::ddl::field::{free_emptied_columns, free_field_types};
 use crate::ddl::index_cleanup::{
     remove_empty_series, remove_table_if_unwritten, remove_unwritten_series,
 };
+use crate::ddl::resumed_cleanup::finish_cleanup;
 use crate::ddl::{ChangeContext, save_database};
 use crate::error::Result;
 use crate::series::select::SeriesSource;
-use crate::state::{EngineState, PendingDelete, WatchedTable};
+use crate::state::{Cleanup, EngineState, PendingDelete, WatchedTable};
 use crate::table::Table;
 use crate::table::tombstone::{DatabaseTombstone, MatchedSeries};
 
@@ -242,15 +243,26 @@ pub(crate) fn delete_cleanup_loop(state: &EngineState, deletes: &Receiver<Option
         if state.deletes.is_stopped() {
             return;
         }
-        let outcome = clean_up_after_delete(state, &pending.tombstone, &pending.tables);
-        if let Err(error) = &outcome {
-            tracing::error!(%error, "cannot remove series without points after a delete; they are still listed");
-            pending.tombstone.mark_cleanup_blocked();
-        }
-        if has_fully_deleted_file(&pending.tables) {
-            state.retention.signal.notify();
+        match &pending.cleanup {
+            Cleanup::New { tombstone, tables } => run_new_cleanup(state, tombstone, tables),
+            Cleanup::Resumed(cleanup) => finish_cleanup(state, cleanup),
         }
         state.deletes.complete(pending);
+    }
+}
+
+fn run_new_cleanup(
+    state: &EngineState,
+    tombstone: &Arc<DatabaseTombstone>,
+    tables: &[WatchedTable],
+) {
+    if let Err(error) = clean_up_after_delete(state, tombstone, tables) {
+        tracing::error!(%error, "cannot remove series without points after a delete; they are still listed");
+        tombstone.mark_cleanup_blocked();
+    }
+
+    if has_fully_deleted_file(tables) {
+        state.retention.signal.notify();
     }
 }
 

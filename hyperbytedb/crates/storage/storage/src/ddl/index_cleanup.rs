@@ -7,6 +7,7 @@ use points::TimeSpan;
 
 use crate::catalog::CatalogTransaction;
 use crate::catalog::record::TableName;
+use crate::clock::Version;
 use crate::ddl::{discard_tables, mark_files_as_garbage};
 use crate::error::{Result, StorageError};
 use crate::files::FileHandle;
@@ -53,6 +54,7 @@ pub(crate) fn remove_unwritten_series(
 
 /// Removes fully deleted series that a crash left in the index.
 pub(crate) fn remove_deleted_series(state: &EngineState, table: &Arc<Table>) -> Result<()> {
+    let watch = table.write().watch(Version::ZERO);
     let matched = {
         let inner = table.read();
         let mut matched = SeriesSet::new();
@@ -64,9 +66,7 @@ pub(crate) fn remove_deleted_series(state: &EngineState, table: &Arc<Table>) -> 
     if matched.is_empty() {
         return Ok(());
     }
-    let empty: Vec<SeriesId> = find_empty_series(state, table, matched)?.iter().collect();
-    remove_series(state, table, &empty)?;
-    remove_table_if_empty(state, &table.stored_name)
+    remove_empty_series(state, table, &watch, matched)
 }
 
 /// Removes series from the index and the catalog.

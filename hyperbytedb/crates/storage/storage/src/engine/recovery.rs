@@ -15,8 +15,7 @@ use crate::catalog::file::FileEntry;
 use crate::catalog::record::{PolicyName, TableName, Tombstone};
 use crate::catalog::{CatalogVisitor, FlushPosition, TableRecord};
 use crate::clock::Version;
-use crate::ddl::field::free_all_field_types;
-use crate::ddl::index_cleanup::remove_deleted_series;
+use crate::ddl::resumed_cleanup::clean_up_deletes;
 use crate::engine::corrupt_wal::{self, EntryPosition, MissingEntries};
 use crate::engine::file_check::{check_files, check_reachable, purge_later};
 use crate::engine::identity::{WalPairing, is_current_wal, load_or_create_identity};
@@ -32,7 +31,6 @@ use crate::orphans::{CatalogedPaths, DeferredSweep, Evidence};
 use crate::parquet::origin::InputFile;
 use crate::quarantine;
 use crate::rows::Versions;
-use crate::rows::hidden::TombstoneFilter;
 use crate::series::SeriesIndex;
 use crate::series::load::KeyBatch;
 use crate::state::EngineState;
@@ -269,34 +267,6 @@ fn check_catalog_not_lost(state: &EngineState) -> Result<()> {
         data_path: data_path.clone(),
         repair: RepairSource::default(),
     })
-}
-
-/// Removes fully deleted series that a crash left in the index. If a file cannot be read,
-/// the deletes of its table stay pending until the file is gone.
-fn clean_up_deletes(state: &EngineState) {
-    let tables = state.tables();
-    let mut unreadable: Vec<&TableName> = Vec::new();
-    for table in tables
-        .iter()
-        .filter(|table| table.read().tombstones.may_hide())
-    {
-        let freed = free_all_field_types(state, table);
-        if let Err(error) = freed.and_then(|()| remove_deleted_series(state, table)) {
-            tracing::error!(%error, "cannot remove series without points after a delete; they are still listed");
-            unreadable.push(&table.stored_name);
-        }
-    }
-    let schema = state.schema.read();
-    for database in schema.stored_names() {
-        for tombstone in schema.tombstones(database) {
-            let mut unreadable = unreadable.iter().filter(|name| name.database == *database);
-            if unreadable.any(|name| tombstone.applies_to_table(name)) {
-                tombstone.mark_cleanup_blocked();
-            } else {
-                tombstone.mark_index_cleaned();
-            }
-        }
-    }
 }
 
 struct CatalogLoader<'a> {

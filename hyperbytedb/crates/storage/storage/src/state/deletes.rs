@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use crossbeam_channel::{Sender, bounded};
 use parking_lot::{Condvar, Mutex};
 
+use crate::catalog::record::TableName;
 use crate::table::Table;
 use crate::table::tombstone::DatabaseTombstone;
 use crate::table::watch::WriteWatch;
@@ -15,10 +16,28 @@ use crate::table::watch::WriteWatch;
 /// A table that a delete matched, and the writes to it since.
 pub(crate) type WatchedTable = (Arc<Table>, Arc<WriteWatch>);
 
+/// The part of a start's cleanup that needs the bucket.
+pub(crate) struct ResumedCleanup {
+    pub tables: Vec<Arc<Table>>,
+    /// The stored names of the other tables whose cleanup has failed.
+    pub unfinished: Vec<TableName>,
+    /// The tombstones that the start has found, each with the stored name of its database.
+    pub tombstones: Vec<(String, Arc<DatabaseTombstone>)>,
+}
+
+pub(crate) enum Cleanup {
+    /// Follows one delete.
+    New {
+        tombstone: Arc<DatabaseTombstone>,
+        tables: Vec<WatchedTable>,
+    },
+    /// Follows all deletes from before the start.
+    Resumed(ResumedCleanup),
+}
+
 /// A delete that already hides its points, but has not cleaned up the index yet.
 pub(crate) struct PendingDelete {
-    pub tombstone: Arc<DatabaseTombstone>,
-    pub tables: Vec<WatchedTable>,
+    pub cleanup: Cleanup,
     sequence: u64,
     /// Learns of the end, if anybody waits for it.
     reply: Sender<()>,
@@ -53,6 +72,15 @@ impl DeleteQueue {
         tables: Vec<WatchedTable>,
         timeout: Duration,
     ) {
+        self.schedule(Cleanup::New { tombstone, tables }, timeout);
+    }
+
+    /// Schedules what a start has left undone. It does not wait, because the thread is not running yet.
+    pub fn schedule_resumed(&self, cleanup: ResumedCleanup) {
+        self.schedule(Cleanup::Resumed(cleanup), Duration::ZERO);
+    }
+
+    fn schedule(&self, cleanup: Cleanup, timeout: Duration) {
         let (reply, outcome) = bounded(1);
         let sequence = {
             let mut pending = self.pending.lock();
@@ -62,8 +90,7 @@ impl DeleteQueue {
             sequence
         };
         let delete = PendingDelete {
-            tombstone,
-            tables,
+            cleanup,
             sequence,
             reply,
         };

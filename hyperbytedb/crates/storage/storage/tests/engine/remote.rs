@@ -1,6 +1,7 @@
 //! Files that were evicted from the local disk and are read from a bucket.
 
 mod downloads;
+mod obstacles;
 
 use std::collections::HashSet;
 use std::path::{Path, PathBuf};
@@ -242,6 +243,22 @@ fn evicted_files_are_checked_once_for_a_delete_and_an_unreadable_one_loses_its_d
     }
     delete(&engine, "m", &host_predicate("day8"), TimeSpan::ALL).unwrap();
     assert!(digested_values(&engine).is_err());
+}
+
+#[test]
+fn digests_of_an_evicted_file_with_few_rows_need_no_download_after_a_restart() {
+    let directory = tempfile::tempdir().unwrap();
+    let (engine, bucket) = open_with_evicted_files(directory.path(), |engine| {
+        write(engine, batch("m", &[("a", 0, &[("v", float(1.0))])]));
+        engine.flush().unwrap();
+        assert_eq!(digested_values(engine).unwrap(), 1);
+    });
+    drop(engine);
+
+    let engine = open(&directory.path().join("node"), Some(bucket.clone())).unwrap();
+
+    assert_eq!(digested_values(&engine).unwrap(), 1);
+    assert_eq!(bucket.bytes_read.load(Ordering::Relaxed), 0);
 }
 
 #[test]
