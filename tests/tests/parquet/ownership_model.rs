@@ -5,6 +5,7 @@
 //! 2. The last writer of a copy is never refused, unless it has gone back in time.
 //! 3. Every backup verifies.
 //! 4. A mirror that does not refuse the node gets all its files, even if it has had them before.
+//! 5. A node that was reset fails the queries that need an evicted file whose object has been deleted since.
 //!
 //! `OWNERSHIP_SEEDS=20` sets the number of histories (`make bucket`), `TEST_SEED=7` repeats one.
 
@@ -68,10 +69,29 @@ fn copies_lose_only_what_was_deleted_or_taken_over() {
         let steps = (ending.len()..STEPS).map(|_| random_step(&mut rng));
         let steps: Vec<Step> = steps.chain(ending.iter().copied()).collect();
 
-        let refusals =
+        let counts =
             History::run(&steps).unwrap_or_else(|error| panic!("TEST_SEED={seed}: {error}"));
-        assert!(refusals > 0, "TEST_SEED={seed} had no refusal");
+        assert!(counts.refusals > 0, "TEST_SEED={seed} had no refusal");
     }
+}
+
+#[test]
+fn node_that_is_reset_with_evicted_files_loses_those_that_were_compacted_since() {
+    let steps = [
+        Step::Recover,
+        Step::Snapshot,
+        Step::Reset,
+        Step::TakeOver(CopyKind::Mirror),
+        Step::Write,
+        Step::Compact,
+        Step::Export(CopyKind::Parquet),
+        Step::Reset,
+        Step::Export(CopyKind::Iceberg),
+    ];
+
+    let counts = History::run(&steps).unwrap();
+
+    assert_eq!(counts.losses, 1);
 }
 
 #[test]

@@ -88,7 +88,8 @@ impl Copies {
 
     fn read_table(&self) -> Points {
         let table = self.location(CopyKind::Iceberg).join("db/autogen/m");
-        if !table.exists() {
+        // A first export that fails leaves only the directory.
+        if !table.join("metadata/version-hint.text").exists() {
             return Points::new();
         }
         values(&IcebergReader::DuckDB.read(&TableAddress::path(&table.to_string_lossy())))

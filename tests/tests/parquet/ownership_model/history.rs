@@ -77,12 +77,20 @@ pub struct History {
     last_value: u64,
     deleted: Points,
     lives: u32,
-    refusals: usize,
+    counts: Counts,
+}
+
+/// How often a history has met the cases that its rules are about.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Counts {
+    pub refusals: usize,
+    /// The resets after which the node needed objects that the mirror had deleted.
+    pub losses: usize,
 }
 
 impl History {
-    /// Returns the number of refusals, or the first broken rule.
-    pub fn run(steps: &[Step]) -> Result<usize, String> {
+    /// Fails with the first broken rule.
+    pub fn run(steps: &[Step]) -> Result<Counts, String> {
         let copies = Copies::new();
         let sandbox = copies.machine();
         let node = sandbox.start();
@@ -100,7 +108,7 @@ impl History {
             last_value: 0,
             deleted: Points::new(),
             lives: 0,
-            refusals: 0,
+            counts: Counts::default(),
         };
 
         history.write();
@@ -110,7 +118,7 @@ impl History {
                 .apply(*step)
                 .map_err(|error| format!("{step:?}: {error}"))?;
         }
-        Ok(history.refusals)
+        Ok(history.counts)
     }
 
     fn apply(&mut self, step: Step) -> Result<(), String> {
@@ -133,7 +141,10 @@ impl History {
                 self.snapshot = Some(DiskSnapshot::take(&self.machine.sandbox));
                 self.machine.node().signal("CONT");
             }
-            Step::Reset => self.reset(),
+            Step::Reset => {
+                self.reset();
+                self.expect_loss_of_deleted_objects()?;
+            }
             Step::BucketSnapshot => {
                 self.machine.node().freeze();
                 let model = self.models[&CopyKind::Mirror].clone();
@@ -146,12 +157,7 @@ impl History {
                 self.expect_takeover(CopyKind::Mirror);
                 self.replace_catalog(&["restore", "--force", "--from", &self.copies.backups()]);
             }
-            Step::Recover => {
-                self.replace_catalog(&["recover", "--force", "--from", "s3"]);
-                // This downloads all files, so that a later snapshot needs none that the bucket may delete.
-                let _rows = self.machine.node().client().rows("db", "SELECT v FROM m");
-                self.back_up()?;
-            }
+            Step::Recover => self.recover()?,
             Step::StripMarks(copy) => {
                 self.machine.node = None;
                 self.copies.strip_marks(copy);
@@ -179,12 +185,16 @@ impl History {
     }
 
     fn export(&mut self, export: CopyKind, options: &[&str]) -> Result<(), String> {
+        let (is_allowed, output) = self.run_export(export, options);
+        assert!(is_allowed || output.contains("--take-over"), "{output}");
+        self.check(export, is_allowed)
+    }
+
+    fn run_export(&self, export: CopyKind, options: &[&str]) -> (bool, String) {
         let format = format!("--{export:?}").to_lowercase();
         let location = self.copies.location(export).display().to_string();
         let arguments = ["export", &format, "--db", "db", "--to", &location];
-        let (is_allowed, output) = self.machine.run(&[&arguments, options].concat());
-        assert!(is_allowed || output.contains("--take-over"), "{output}");
-        self.check(export, is_allowed)
+        self.machine.run(&[&arguments, options].concat())
     }
 
     fn back_up(&self) -> Result<(), String> {
@@ -255,6 +265,56 @@ impl History {
                 snapshot.apply_to(&history.machine.sandbox);
             }
         });
+    }
+
+    /// The paths of the files that the node has evicted, and whose objects the bucket lacks.
+    fn lost_files(&self) -> Vec<String> {
+        let data_dir = self.machine.sandbox.data_dir();
+        let objects = self.copies.bucket.data_files();
+        find_files(&data_dir, ".parquet.away")
+            .iter()
+            .map(|marker| marker.with_extension(""))
+            .filter(|file| !file.exists())
+            .filter_map(|file| Some(file.strip_prefix(&data_dir).ok()?.to_str()?.to_string()))
+            .filter(|path| !path.starts_with(".replaced-") && !objects.contains(path))
+            .collect()
+    }
+
+    /// A snapshot lacks the files that were evicted, and the mirror may have deleted their objects since. The node must
+    /// then admit the loss, and no copy may follow it. The history goes on with the manual's remedy.
+    fn expect_loss_of_deleted_objects(&mut self) -> Result<(), String> {
+        let lost = self.lost_files();
+        if lost.is_empty() {
+            return Ok(());
+        }
+
+        let client = self.machine.node().client();
+        let answer = client.try_query("db", "SELECT v FROM m");
+        let answer = answer.expect("a response").text();
+        if lost.iter().any(|path| answer.contains(path)) {
+            self.counts.losses += 1;
+        } else {
+            // A file whose points were all deleted before the snapshot is not read, and the node soon removes it.
+            return wait::within(TIMEOUT, || self.lost_files().is_empty().then_some(()))
+                .ok_or(format!("the node hides the loss of {lost:?}: {answer}"));
+        }
+
+        self.await_mirror()?;
+        for export in [CopyKind::Parquet, CopyKind::Iceberg] {
+            let (is_allowed, _) = self.run_export(export, &[]);
+            if is_allowed {
+                self.check(export, true)?;
+            } else {
+                self.check_points(export)?;
+            }
+        }
+        self.recover()
+    }
+
+    /// Leaves all files evicted.
+    fn recover(&mut self) -> Result<(), String> {
+        self.replace_catalog(&["recover", "--force", "--from", "s3"]);
+        self.back_up()
     }
 
     fn rewind(&mut self) {
@@ -328,7 +388,7 @@ impl History {
         self.check(CopyKind::Mirror, is_allowed)
     }
 
-    fn check(&mut self, copy: CopyKind, is_allowed: bool) -> Result<(), String> {
+    fn check_points(&mut self, copy: CopyKind) -> Result<(), String> {
         let points = self.copies.read(copy);
         let model = self.models.entry(copy).or_default();
         let kept = &points | &self.deleted;
@@ -336,14 +396,20 @@ impl History {
             return Err(format!("{copy:?} has lost {:?}", &model.points - &kept));
         }
         model.points = points;
+        Ok(())
+    }
 
+    fn check(&mut self, copy: CopyKind, is_allowed: bool) -> Result<(), String> {
+        self.check_points(copy)?;
+
+        let model = self.models.entry(copy).or_default();
         let writer = Some(self.machine.life);
         if is_allowed {
             model.last_writer = writer;
         } else if model.last_writer.is_none() || model.last_writer == writer {
             return Err(format!("{copy:?} refuses its last writer"));
         } else {
-            self.refusals += 1;
+            self.counts.refusals += 1;
         }
         Ok(())
     }
