@@ -154,7 +154,7 @@ impl App {
 
     async fn shut_down(mut self) {
         if self.node.raft.view.borrow().is_leader {
-            let handover = members::task::hand_over(&self.node);
+            let handover = members::handover::hand_over(&self.node);
             if tokio::time::timeout(Duration::from_secs(3), handover)
                 .await
                 .is_err()

@@ -2,7 +2,8 @@
 //!
 //! Take locks in this order: `last_runs`, `database_status.state`, `raft.view`, `PipelineSet::running`, the peer
 //! directory, and then any other lock. The first three are Tokio watch channels, whose `borrow()` is a read lock: clone
-//! the value before calling anything that may borrow it again.
+//! the value before calling anything that may borrow it again. `raft.handover` and then `raft.proposal_gate` come before
+//! all of these, because they are held across awaits.
 
 pub mod job;
 pub mod replicated_version;
@@ -106,6 +107,10 @@ pub struct RaftState {
     pub is_founder: AtomicBool,
     /// By Raft id, the highest committed index that each member is known to have stored.
     pub seen_indexes: Mutex<BTreeMap<u64, u64>>,
+    /// Held for as long as this node hands over its leadership.
+    pub handover: tokio::sync::Mutex<()>,
+    /// A proposal reads this while it enters the leader's log. A handover writes it to hold new proposals.
+    pub proposal_gate: tokio::sync::RwLock<()>,
 }
 
 /// Replication of this node's entries to its peers.

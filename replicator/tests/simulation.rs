@@ -19,7 +19,7 @@ use simulated::determinism::run_seeded;
 use simulated::operator::Operator;
 use simulated::{
     CHECK_INTERVAL, ClusterFault, DiskLoss, InjectedBug, NODES, SeededRng, SimulatedCluster,
-    lost_file, lost_majority, reset,
+    handover, lost_file, lost_majority, reset,
 };
 
 /// How long faults are injected, in simulated time. The seed selects one of these durations. Some runs are long
@@ -163,6 +163,12 @@ fn single_lost_majority_run() {
     run_and_print_summary(lost_majority::run);
 }
 
+#[test]
+#[ignore = "run as a subprocess by the other tests"]
+fn single_handover_run() {
+    run_and_print_summary(handover::run);
+}
+
 fn injected_bug() -> InjectedBug {
     let name = std::env::var("SIM_BUG").unwrap_or_default();
     let mut bugs = InjectedBug::ALL.into_iter();
@@ -216,6 +222,12 @@ fn lost_file_stops_no_intact_node_and_is_repaired_or_causes_a_warning() {
 #[test]
 fn changes_without_a_majority_are_refused_and_never_applied() {
     run_seeds("single_lost_majority_run", seeds_from_env("SIM_SEEDS", 2));
+}
+
+#[test]
+fn changes_that_meet_a_handover_succeed_in_clusters_of_two_to_five() {
+    let seeds = seeds_from_env("SIM_SEEDS", setting::size(3, 4));
+    run_seeds("single_handover_run", seeds);
 }
 
 fn run_seeds(test: &str, Range { start: first, end }: Range<u64>) {

@@ -13,7 +13,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::error::{ClientWriteError, RaftError};
+use openraft::error::ClientWriteError;
 use prost::Message;
 use proto::entry::BITS_BELOW_MILLISECONDS;
 use proto::error::{CODE_HEADER, NOT_CHANGED};
@@ -23,6 +23,7 @@ use proto::v1::{
     ApplyResult, Change, Introduction, PeerProposeRequest, ProposeRequest, ProposeResponse,
 };
 use proto::{ClusterError, ErrorCode, ORGANIZATION_PROTOCOL, SECRETS_PROTOCOL, STREAMS_PROTOCOL};
+use tokio::sync::RwLockReadGuard;
 use tokio::time::Instant;
 
 use super::no_leader::no_leader_error;
@@ -391,21 +392,51 @@ pub async fn commit_as_leader(
         version: request.version,
         change: change.unwrap_or_default(),
     };
-    match raft.client_write(proposal).await {
+    append(node, raft, proposal).await
+}
+
+/// Appends a proposal to this leader's log once no handover holds it, and waits until it is applied.
+async fn append(node: &Node, raft: &Raft, proposal: Proposal) -> Result<ApplyResult, ClusterError> {
+    let unknown_outcome = |message: String| ClusterError::new(ErrorCode::OutcomeUnknown, message);
+
+    let pass = pass_handover(node, raft).await?;
+    let pending = raft.client_write_ff(proposal).await;
+    // A handover must not wait for this node's database, whose silence may be the reason for it.
+    drop(pass);
+
+    let response = pending
+        .map_err(|error| unknown_outcome(error.to_string()))?
+        .await
+        .map_err(|_| unknown_outcome("Raft has stopped".to_string()))?;
+    match response {
         Ok(response) => {
             let outcome: ProposalOutcome = response.data;
             Ok(outcome.into())
         }
         // Raft also says this of an entry that it has removed from its log, which another node may still commit.
-        Err(RaftError::APIError(ClientWriteError::ForwardToLeader(_))) => Err(ClusterError::new(
-            ErrorCode::OutcomeUnknown,
-            format!("{} is no longer the leader", node.address()),
-        )),
-        Err(error) => Err(ClusterError::new(
-            ErrorCode::OutcomeUnknown,
-            error.to_string(),
-        )),
+        Err(ClientWriteError::ForwardToLeader(_)) => Err(unknown_outcome(format!(
+            "{} is no longer the leader",
+            node.address()
+        ))),
+        Err(error) => Err(unknown_outcome(error.to_string())),
     }
+}
+
+/// Waits while a handover holds proposals. No new hold begins until the result is dropped.
+async fn pass_handover<'a>(
+    node: &'a Node,
+    raft: &Raft,
+) -> Result<RwLockReadGuard<'a, ()>, ClusterError> {
+    if let Ok(pass) = node.raft.proposal_gate.try_read() {
+        return Ok(pass);
+    }
+
+    // The majority's confirmation is out of date after the wait. Usually there is a new leader, which the proposer finds.
+    let pass = node.raft.proposal_gate.read().await;
+    if local_read_index(raft).await.is_err() {
+        return Err(no_leader_error(node));
+    }
+    Ok(pass)
 }
 
 /// Waits until the database of this node has applied an index.

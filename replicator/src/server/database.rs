@@ -12,7 +12,7 @@ use proto::v1::{
 use tonic::{Request, Response, Status};
 
 use crate::anti_entropy::compare::compare;
-use crate::cluster::members::task::hand_over;
+use crate::cluster::members::handover::hand_over;
 use crate::lifecycle::accept_loss::accept_loss;
 use crate::lifecycle::change_members;
 use crate::node::Node;

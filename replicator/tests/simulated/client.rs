@@ -13,6 +13,7 @@ use replicator::node::Node;
 use replicator::schema::propose;
 
 use super::command::CommandSlot;
+use super::handover::HandoverHistory;
 use super::invariants::clocks::ClockChecker;
 use super::machine::SimulatedMachine;
 use crate::common::database::ClusterObserver;
@@ -44,6 +45,7 @@ pub struct ClientHistory {
     pub are_changes_paused: AtomicBool,
     /// Makes leaders append their clients' changes at once, as if a majority had just confirmed them.
     pub skips_confirmation: AtomicBool,
+    pub handovers: HandoverHistory,
     pub clocks: ClockChecker,
     pub observer: Arc<ClusterObserver>,
     /// With few fields, different nodes write to the same keys. With many, no later write hides the loss of a value.
@@ -81,7 +83,9 @@ impl SimulatedMachine {
             if self.history.is_stopped.load(Ordering::Relaxed) || is_paused || !takes_changes {
                 continue;
             }
-            if !has_database {
+            if let Some(handover) = self.history.handovers.take_due(node) {
+                self.hand_over_amid_changes(node, handover).await;
+            } else if !has_database {
                 self.create_database(node, is_in_main_cluster).await;
             } else if is_in_main_cluster && (self.rng.below(2) == 0 || !deletes) {
                 self.create_database(node, true).await;
@@ -138,13 +142,15 @@ impl SimulatedMachine {
             };
         }
 
-        propose::propose(node, request)
-            .await
-            .map(drop)
-            .map_err(|error| error.code)
+        let result = propose::propose(node, request).await;
+        if let Err(error) = &result {
+            let mut failures = self.history.handovers.failed_changes.lock();
+            failures.push((self.model.node_id, error.to_string()));
+        }
+        result.map(drop).map_err(|error| error.code)
     }
 
-    async fn create_database(&self, node: &Arc<Node>, must_last: bool) {
+    pub(super) async fn create_database(&self, node: &Arc<Node>, must_last: bool) {
         let number = self.history.change_attempts.fetch_add(1, Ordering::Relaxed);
         let name = format!("d{number}");
         let kind = Kind::CreateDatabase(CreateDatabase {

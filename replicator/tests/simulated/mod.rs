@@ -3,6 +3,7 @@
 mod client;
 mod command;
 pub mod determinism;
+pub mod handover;
 mod injected_bugs;
 mod invariants;
 pub mod lost_file;

@@ -7,11 +7,12 @@ use std::time::Duration;
 
 use openraft::ChangeMembers;
 use proto::v1::{
-    CampaignRequest, FenceKind, Member, MemberList, NodeState, RemovedMember, SetClusterId,
-    SetMembers, StateResponse, change::Kind,
+    FenceKind, Member, MemberList, RemovedMember, SetClusterId, SetMembers, StateResponse,
+    change::Kind,
 };
 use tokio::time::Instant;
 
+use super::handover::hand_over;
 use super::plan::{LiveNode, MembershipStep, MembershipView, next_step};
 use crate::cluster::formation::founding;
 use crate::cluster::formation::task::founding_id;
@@ -29,10 +30,6 @@ const MEMBERSHIP_CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 const CLUSTER_ID_RETRY_DELAY: Duration = Duration::from_millis(200);
 /// A leader hands over leadership when its database has been silent for this long.
 const DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The number of times that a handover asks a voter to stand for election.
-const HANDOVER_ATTEMPTS: usize = 4;
-/// Each attempt lasts this many election timeouts, in which the voters' leases for the old leader expire.
-const TIMEOUTS_PER_ATTEMPT: u64 = 3;
 /// The minimum interval between two handovers. It is needed because the next leader may be no better.
 const MIN_HANDOVER_INTERVAL: Duration = Duration::from_secs(10);
 /// How long the leader waits for every running founder to send a heartbeat, before it removes the absent ones.
@@ -367,102 +364,4 @@ async fn apply_step(node: &Arc<Node>, raft: &Raft, step: MembershipStep) -> Resu
         MembershipStep::HandOver => hand_over(node).await,
     }
     Ok(())
-}
-
-/// Keeps a leader from sending heartbeats and from standing for election while another node takes over.
-struct HandoverGuard(Raft);
-
-impl HandoverGuard {
-    fn new(raft: Raft) -> Self {
-        raft.runtime_config().heartbeat(false);
-        raft.runtime_config().elect(false);
-        Self(raft)
-    }
-}
-
-impl Drop for HandoverGuard {
-    fn drop(&mut self) {
-        // This node may lead again later.
-        self.0.runtime_config().heartbeat(true);
-        self.0.runtime_config().elect(true);
-    }
-}
-
-/// Requests that another voter take over leadership, and waits until one does.
-pub async fn hand_over(node: &Arc<Node>) {
-    let raft = node.raft.handle.borrow().clone();
-    let _guard = raft.map(HandoverGuard::new);
-    let timeout_ms = node
-        .config
-        .cluster
-        .raft_election_timeout_ms
-        .saturating_mul(TIMEOUTS_PER_ATTEMPT);
-    let mut views = node.raft.view.subscribe();
-    for attempt in 0..HANDOVER_ATTEMPTS {
-        request_election(node, attempt).await;
-        let new_leader = views.wait_for(|view| !view.is_leader && view.leader != 0);
-        if tokio::time::timeout(Duration::from_millis(timeout_ms), new_leader)
-            .await
-            .is_ok()
-        {
-            return;
-        }
-    }
-    tracing::warn!("no other node has taken over leadership yet");
-}
-
-/// Each attempt begins with the next voter. A candidate stops accepting this node's entries, so it cannot win if another
-/// voter has received a later one.
-async fn request_election(node: &Arc<Node>, attempt: usize) {
-    let view = node.raft.view.borrow().clone();
-    let voters = view.members.iter().filter(|member| member.voter);
-    let other_voters = voters.filter(|member| member.cluster_addr != node.address());
-    let mut candidates: Vec<_> = other_voters
-        .filter_map(|member| {
-            let heartbeat = node.directory.last_heartbeat(&member.cluster_addr)?;
-            (heartbeat.received_at.elapsed() <= node.peer_timeout())
-                .then_some((heartbeat, member.cluster_addr.clone()))
-        })
-        .collect();
-
-    // Without a candidate that is known to send, any is worth a try.
-    let senders = sending_peers(node);
-    if candidates
-        .iter()
-        .any(|(_, address)| senders.contains(address))
-    {
-        candidates.retain(|(_, address)| senders.contains(address));
-    }
-
-    let mut introductions = node.live_cluster_peers();
-    introductions.push(local_introduction(node));
-    candidates.sort_by_key(|(heartbeat, _)| {
-        let peer = &heartbeat.introduction;
-        std::cmp::Reverse((
-            !matches!(peer.state(), NodeState::Draining | NodeState::Leaving),
-            caught_up::is_caught_up(peer, &introductions),
-            peer.is_whole,
-            peer.applied_index,
-        ))
-    });
-
-    let first = attempt.checked_rem(candidates.len()).unwrap_or(0);
-    candidates.rotate_left(first);
-    for (_, address) in candidates {
-        let Some(mut client) = node.directory.client(&address) else {
-            continue;
-        };
-
-        let request = CampaignRequest {
-            sender: Some(node.sender()),
-            term: view.term,
-        };
-        let request = node.directory.request(request, Duration::from_secs(2));
-        match client.campaign(request).await {
-            Ok(_) => return,
-            Err(error) => {
-                tracing::warn!(address, %error, "cannot transfer leadership to this peer");
-            }
-        }
-    }
 }
