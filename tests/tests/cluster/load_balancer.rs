@@ -155,3 +155,26 @@ fn exports_work_without_the_headers_that_an_earlier_release_lacks() {
         assert_eq!(proxy.file_count(location), 12);
     }
 }
+
+#[test]
+fn proxy_of_the_manual_repeats_a_large_write_that_a_removed_node_refuses() {
+    let cluster = start_with_points(Cluster::new(3));
+    // The proxy then never notices the removal, which it otherwise does within a few seconds.
+    let proxy = Proxy::start(&cluster, |config| config.replace("GET /ready", "GET /ping"));
+    let client = Client::new(&proxy.url);
+    let reply = client.get("/api/v1/export?format=parquet&db=d&rp=autogen&measurement=absent");
+    let node_id: usize = reply.header("x-hyperbytedb-node-id").parse().unwrap();
+    let staying = &cluster.nodes[node_id % 3];
+    staying.run(&format!("cluster remove-node {node_id}"));
+    let lines: String = (0..9_000)
+        .map(|time| format!("large v=\"{}\" {time}\n", "x".repeat(90)))
+        .collect();
+    assert!((950_000..1_000_000).contains(&lines.len()));
+
+    client.write("d", &lines);
+
+    wait::eventually(RECOVERY_TIMEOUT, || {
+        let rows = staying.client().rows("d", "SELECT count(v) FROM large");
+        assert_eq!(rows[0][1], 9_000);
+    });
+}
