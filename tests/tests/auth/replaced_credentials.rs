@@ -182,8 +182,8 @@ fn removed_node_checks_an_administrator_against_its_own_users() {
         post(database(&cluster, 1), "root", target, r#"{"node_id":2}"#)
     };
 
-    // A leader that leaves also hands over, which can hold up its proposal until that times out.
-    wait::eventually(RECOVERY_TIMEOUT, || assert_eq!(remove().status, 200));
+    let reply = remove();
+    assert_eq!(reply.status, 200, "{}", reply.text());
     cluster.nodes[1].wait_for_state("removed");
 
     // The node no longer learns of changes.
@@ -199,10 +199,8 @@ fn administrator_repeats_a_finished_removal_without_a_majority_but_begins_no_oth
         let body = format!(r#"{{"node_id":{node_id}}}"#);
         post(database(cluster, 0), "root", target, &body)
     };
-    wait::eventually(RECOVERY_TIMEOUT, || {
-        let reply = remove(&cluster, 3);
-        assert_eq!(reply.status, 200, "{}", reply.text());
-    });
+    let reply = remove(&cluster, 3);
+    assert_eq!(reply.status, 200, "{}", reply.text());
 
     cluster.nodes[1..].iter_mut().for_each(ClusterNode::kill);
 

@@ -175,15 +175,8 @@ fn drained_leader_does_not_regain_leadership() {
     let mut cluster = Cluster::start(4);
     cluster.create_database("d");
     for is_last_round in [false, true] {
-        // A database still reports the last leader for a while after its replicator has stopped.
-        let leader = wait::until("the leader is drained", RECOVERY_TIMEOUT, || {
-            let leader = cluster.leader();
-            let output = cluster.nodes[leader]
-                .command("cluster drain")
-                .output()
-                .unwrap();
-            output.status.success().then_some(leader)
-        });
+        let leader = cluster.leader();
+        cluster.nodes[leader].run("cluster drain");
         wait::until("another node leads", RECOVERY_TIMEOUT, || {
             (cluster.leader() != leader).then_some(())
         });
@@ -197,7 +190,10 @@ fn drained_leader_does_not_regain_leadership() {
         for node in &mut cluster.nodes {
             node.start_replicator();
         }
-        cluster.wait_for_leader();
+        // A database still reports the last leader for a while after its replicator has stopped. Only the new replicators
+        // can apply a change.
+        cluster.create_database("restarted");
+        cluster.wait_until_settled();
     }
 }
 

@@ -66,7 +66,7 @@ pub fn start_with_history(builds: [Option<PathBuf>; 2]) -> Cluster {
 pub fn add_second_node(cluster: &mut Cluster) {
     cluster.nodes[1].start();
     let command = format!("cluster add-node 2 {}", cluster.nodes[1].address);
-    wait::eventually(RECOVERY_TIMEOUT, || cluster.nodes[0].run(&command));
+    cluster.nodes[0].run(&command);
     cluster.nodes[1].wait_for_state("member");
 }
 

@@ -223,7 +223,7 @@ fn status_of_a_new_node_names_the_error_of_its_sync_until_that_succeeds() {
         .set("storage", "disk_min_free_mb", "1000000000");
     cluster.nodes[1].start();
     let command = format!("cluster add-node 2 {}", cluster.nodes[1].address);
-    wait::eventually(RECOVERY_TIMEOUT, || cluster.nodes[0].run(&command));
+    cluster.nodes[0].run(&command);
     let (_, text) = wait_for_status(&cluster.nodes[1], &[], "attempts to fetch points from");
     let (_, error) = text.split_once("have failed: ").unwrap();
     assert_mentions(error.lines().next().unwrap(), "disk_min_free_mb");
