@@ -27,7 +27,10 @@ const SHORT_WAIT: u32 = 6;
 /// Starts three nodes with one query slot each and 100 points on one day. Returns the link over which points reach the
 /// last node. Schema changes and clients reach it directly.
 fn start_cluster(wait_secs: u32) -> (Cluster, Arc<FaultProxy>) {
-    let mut cluster = Cluster::new(3);
+    start_with_link(Cluster::new(3), wait_secs)
+}
+
+fn start_with_link(mut cluster: Cluster, wait_secs: u32) -> (Cluster, Arc<FaultProxy>) {
     cluster.set("cluster", "heartbeat_interval_secs", "1");
     cluster.set(
         "cluster",
@@ -267,7 +270,9 @@ fn consecutive_copies_share_one_wait_and_its_warning_until_another_statement() {
     const WAIT: Duration = Duration::from_secs(4);
     // A wait for each would outlast the client's patience.
     const COPIES: usize = 20;
-    let (mut cluster, _link) = start_cluster(LONG_WAIT);
+    let mut cluster = Cluster::new(3);
+    cluster.avoid_elections();
+    let (mut cluster, _link) = start_with_link(cluster, LONG_WAIT);
     // A leader without its database would cause an election.
     let leader = cluster.leader();
     cluster.nodes[(leader + 1) % 3].kill_database();

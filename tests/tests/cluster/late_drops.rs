@@ -12,6 +12,7 @@ fn start(count: usize) -> (Cluster, usize) {
     let mut cluster = Cluster::new(count);
     cluster.set("cluster", "anti_entropy_enabled", "false");
     cluster.set("cluster", "heartbeat_interval_secs", "1");
+    cluster.avoid_elections();
     let cluster = start_with_points(cluster);
     let leader = cluster.leader();
     (cluster, leader)

@@ -53,7 +53,10 @@ fn member_goes_on_alone_beside_a_healthy_majority_only_after_its_removal() {
 
 #[test]
 fn removed_node_founds_no_cluster_until_every_member_knows_of_its_removal() {
-    let mut cluster = start(4);
+    let mut cluster = Cluster::on_own_addresses(4);
+    cluster.set("cluster", "heartbeat_interval_secs", "1");
+    cluster.avoid_elections();
+    let mut cluster = start_with_points(cluster);
     cluster.wait_until_settled();
     // Neither of the two leads, so that the removal needs no election.
     let leader = cluster.leader();
@@ -68,7 +71,7 @@ fn removed_node_founds_no_cluster_until_every_member_knows_of_its_removal() {
         (is_up == Some(0.0)).then_some(())
     });
     let removal = format!("cluster remove-node {}", leaver + 1);
-    wait::eventually(RECOVERY_TIMEOUT, || cluster.nodes[leaver].run(&removal));
+    cluster.nodes[leaver].run(&removal);
     cluster.nodes[uninformed].signal_replicator("CONT");
 
     cluster.nodes[leaver].kill_replicator();

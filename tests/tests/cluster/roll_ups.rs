@@ -12,8 +12,11 @@ use crate::{points, start_with_points};
 const TOTAL: &str = "SELECT sum(n) FROM rollup";
 
 /// Returns a cluster, its leader, and a follower whose replicator is down.
-fn cluster_with_silent_follower() -> (Cluster, usize, usize) {
+fn cluster_with_silent_follower(leader_fails: bool) -> (Cluster, usize, usize) {
     let mut cluster = Cluster::new(3);
+    if !leader_fails {
+        cluster.avoid_elections();
+    }
     cluster.set("cluster", "heartbeat_interval_secs", "1");
     cluster.set("continuous_queries", "run_interval", "\"1s\"");
     let mut cluster = start_with_points(cluster);
@@ -26,7 +29,7 @@ fn cluster_with_silent_follower() -> (Cluster, usize, usize) {
 #[test]
 fn continuous_query_goes_on_without_a_silent_node_and_counts_its_points_later() {
     for leader_fails in [false, true] {
-        let (mut cluster, leader, silent) = cluster_with_silent_follower();
+        let (mut cluster, leader, silent) = cluster_with_silent_follower(leader_fails);
         let select = "SELECT count(v) AS n INTO rollup FROM live GROUP BY time(1s)";
         let create = format!("CREATE CONTINUOUS QUERY q ON d BEGIN {select} END");
         cluster.change_schema(leader, "d", &create);
@@ -56,7 +59,7 @@ fn continuous_query_goes_on_without_a_silent_node_and_counts_its_points_later() 
 
 #[test]
 fn backfill_without_the_points_of_a_silent_node_is_incomplete_and_names_it() {
-    let (mut cluster, leader, silent) = cluster_with_silent_follower();
+    let (mut cluster, leader, silent) = cluster_with_silent_follower(false);
     cluster.client(silent).write("d", &points(100..200));
     let select = "SELECT count(v) AS n INTO rollup FROM m GROUP BY time(1d)";
     let create = format!("CREATE CONTINUOUS QUERY q ON d BACKFILL BEGIN {select} END");
@@ -104,7 +107,7 @@ fn create_task(
 fn task_counts_late_points_unless_it_reads_its_own_results() {
     const COUNT: &str = r#"group() |> aggregateWindow(every: 1s, fn: count, createEmpty: false, timeSrc: "_start")"#;
     for leader_fails in [false, true] {
-        let (mut cluster, leader, silent) = cluster_with_silent_follower();
+        let (mut cluster, leader, silent) = cluster_with_silent_follower(leader_fails);
         create_task(&cluster, leader, "live", "rollup", "start: -1s", COUNT);
         // Tasks do not wait for each other, so this one reads far behind the one that it depends on.
         create_task(

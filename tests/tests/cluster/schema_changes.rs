@@ -29,13 +29,16 @@ fn assert_drop_waits_for_frozen_follower(cluster: &Cluster) {
 
 #[test]
 fn drop_right_after_bootstrap_waits_for_all_members() {
-    assert_drop_waits_for_frozen_follower(&Cluster::new(3).start_unsettled());
+    let mut cluster = Cluster::new(3);
+    cluster.avoid_elections();
+    assert_drop_waits_for_frozen_follower(&cluster.start_unsettled());
 }
 
 #[test]
 fn drop_waits_for_members_between_rare_heartbeats() {
     let mut cluster = Cluster::new(3);
     cluster.set("cluster", "heartbeat_interval_secs", "30");
+    cluster.avoid_elections();
     let cluster = cluster.start_all();
     let leader = cluster.client(cluster.leader());
     wait::until("the peers' heartbeats are 6 s old", TIMEOUT, || {
@@ -54,7 +57,9 @@ fn drop_waits_for_members_between_rare_heartbeats() {
 
 #[test]
 fn change_that_the_cluster_rejects_has_the_code_of_its_reason_on_every_node() {
-    let cluster = Cluster::start(3);
+    let mut cluster = Cluster::new(3);
+    cluster.avoid_elections();
+    let cluster = cluster.start_all();
     cluster.client(cluster.leader()).run("CREATE DATABASE d");
     for node in 0..3 {
         for (statement, code) in [

@@ -351,6 +351,7 @@ fn finish_through_a_follower_of_a_healthy_cluster_doubts_no_node() {
     let mut cluster = Cluster::new(3);
     cluster.set("cluster", "heartbeat_interval_secs", "1");
     cluster.set("cluster", "heartbeat_miss_threshold", "60");
+    cluster.avoid_elections();
     let cluster = cluster.start_all();
     let follower = &cluster.nodes[(cluster.leader() + 1) % 3];
     let arguments = [

@@ -28,6 +28,7 @@ fn caller(cluster: &Cluster, index: usize) -> Caller {
 #[test]
 fn point_of_a_member_that_restarts_with_a_slow_clock_and_without_its_replicator_is_sent() {
     let mut cluster = Cluster::new(3);
+    cluster.avoid_elections();
     let nodes = cluster.nodes.iter_mut();
     let clocks: Vec<_> = nodes
         .map(|node| FakeClock::install(&mut node.sandbox))
