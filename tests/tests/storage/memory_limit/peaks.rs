@@ -18,6 +18,8 @@ use super::queries::{QUERY_TIMEOUT, quiet_sandbox};
 const ALLOWANCE_MIB: u64 = 16;
 /// What it allows a flush or a compaction for the series of a row group.
 const SERIES_MIB: u64 = 32;
+/// What it allows a Parquet writer's buffers for each field.
+const WRITER_KIB_PER_FIELD: u64 = 16;
 /// `compaction.memory_max_mb` of the small node.
 const COMPACTION_MIB: u64 = 16;
 const LIMIT_KEY: &str = "query.memory_max_mb";
@@ -135,6 +137,7 @@ fn check_case(sandbox: &Sandbox, case: &Case) -> Option<String> {
         Outcome::Copy { points } => {
             // The memtables, and their flush.
             allowed_mib += 3 * memtable_mib();
+            allowed_mib += (WRITER_KIB_PER_FIELD * case.shape.fields()) >> 10;
             let counts = client.rows("copy", "SELECT count(f0) FROM /.*/");
             is_answered(1) && counts[0][1] == points
         }

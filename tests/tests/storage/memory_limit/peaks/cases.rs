@@ -107,7 +107,7 @@ const KINDS: [Kind; 13] = [
 ];
 
 pub struct Case {
-    shape: Shape,
+    pub shape: Shape,
     kind: Kind,
     pub format: Format,
     pub statement: String,
@@ -133,7 +133,7 @@ impl Shape {
         }
     }
 
-    fn fields(self) -> u64 {
+    pub fn fields(self) -> u64 {
         match self {
             Shape::Wide => 1_000,
             Shape::ManyWideSeries => 100,
