@@ -6,6 +6,7 @@ mod rights;
 
 use std::time::Duration;
 
+use process_tests::client::url_encode;
 use process_tests::clock::FakeClock;
 use process_tests::{Client, Cluster, Reply, Sandbox, wait};
 use serde_json::{Value, json};
@@ -58,6 +59,15 @@ impl Api<'_> {
         wait::until("the run ends", TIMEOUT, || {
             Some(self.get(&text(&run["links"]["self"]))).filter(|run| run["finishedAt"].is_string())
         })
+    }
+
+    /// Runs a statement of InfluxQL, and returns its result.
+    #[track_caller]
+    fn query(self, statement: &str) -> Value {
+        let target = format!("/query?q={}", url_encode(statement));
+        let result = self.expect(200, "POST", &target, &Value::Null)["results"][0].take();
+        assert!(result["error"].is_null(), "{result}");
+        result
     }
 
     fn wait_for_failure(self, task: &str) -> String {

@@ -25,12 +25,16 @@ fn start(buckets: &[&str]) -> (Sandbox, Node) {
 
 /// Returns the text and the path of a new token. A right is `ACTION TYPE` or `ACTION buckets NAME`.
 pub(super) fn token(client: &Client, rights: &[&str]) -> (String, String) {
+    token_of(Api(client, ADMIN), rights)
+}
+
+fn token_of(creator: Api<'_>, rights: &[&str]) -> (String, String) {
     let permissions = rights.iter().map(|right| {
         let words: Vec<&str> = right.split(' ').collect();
         json!({"action": words[0], "resource": {"type": words[1], "name": words.get(2)}})
     });
     let body = json!({"permissions": permissions.collect::<Vec<_>>()});
-    let token = Api(client, ADMIN).expect(201, "POST", "/api/v2/authorizations", &body);
+    let token = creator.expect(201, "POST", "/api/v2/authorizations", &body);
     (text(&token["token"]), text(&token["links"]["self"]))
 }
 
@@ -172,5 +176,28 @@ fn requested_run_has_the_rights_that_its_owner_and_its_requester_share() {
         );
         let copied = client.get(&format!("/query?db=d&q=SELECT+v+FROM+m&u=root&p={ADMIN}"));
         assert_eq!(copied.text().contains("series"), status == "success");
+    }
+}
+
+#[test]
+fn dropping_a_user_names_the_tasks_of_the_user_and_of_the_tokens_which_can_be_taken_over() {
+    let (_sandbox, node) = start(&["own", "lent", "other"]);
+    let admin = Api(node.client(), ADMIN);
+    admin.query("CREATE USER mira WITH PASSWORD 'made-up' WITH ALL PRIVILEGES");
+    let mira = Api(node.client(), "mira:made-up");
+    let (lent, _) = token_of(mira, &["write tasks", "read buckets", "write buckets"]);
+    mira.create(&copy("own"));
+    Api(node.client(), &lent).create(&copy("lent"));
+    admin.create(&copy("other"));
+
+    let warning = text(&admin.query("DROP USER mira")["messages"][0]["text"]);
+    let named = ["\"own\"", "\"lent\"", "\"other\""].map(|name| warning.contains(name));
+    assert_eq!(named, [true, true, false], "{warning}");
+
+    for rest in warning.split("(ID ").skip(1) {
+        let task = format!("{TASKS}/{}", &rest[..16]);
+        assert_eq!(admin.run(&task, &json!({}))["status"], "failed");
+        admin.expect(200, "PATCH", &task, &json!({}));
+        assert_eq!(admin.run(&task, &json!({}))["status"], "success");
     }
 }

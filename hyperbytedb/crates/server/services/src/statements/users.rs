@@ -8,7 +8,9 @@ use query::expression::value::Value;
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, text_cell};
 use replication::SchemaChanger;
-use storage::{Action, Engine, Privilege, SchemaChange, StorageError, User};
+use storage::{
+    Action, Engine, Privilege, ResourceId, Schema, SchemaChange, StorageError, TaskOwner, User,
+};
 
 use super::permissions;
 use crate::login_names;
@@ -180,30 +182,65 @@ fn must_keep_admin(
     Ok(true)
 }
 
-/// Returns a warning if any continuous queries run as `user`, because they will fail once the user is dropped.
+/// Returns a warning if any continuous queries or tasks run as `user`, because they will fail once the user is dropped.
 pub fn drop_warning(user: &str, engine: &Engine) -> Option<String> {
-    let queries: Vec<String> = engine.with_schema(|schema| {
-        let queries = schema.databases.values().flat_map(|database| {
-            let queries = database.continuous_queries.iter();
-            queries
-                .filter(|query| query.owner.as_deref() == Some(user))
-                .map(|query| {
-                    format!(
-                        "{} ON {}",
-                        quote_ident(&query.name),
-                        quote_ident(&database.name)
-                    )
-                })
-        });
-        queries.collect()
-    });
-    (!queries.is_empty()).then(|| {
-        format!(
+    let (queries, tasks) =
+        engine.with_schema(|schema| (owned_queries(user, schema), owned_tasks(user, schema)));
+
+    let mut warnings = Vec::new();
+    if !queries.is_empty() {
+        warnings.push(format!(
             "these continuous queries run as user {user:?} and will now fail; drop and recreate them \
              as another user: {}",
             queries.join(", ")
-        )
-    })
+        ));
+    }
+    if !tasks.is_empty() {
+        warnings.push(format!(
+            "these tasks run as user {user:?} or with one of that user's tokens, and will now fail \
+             without notifying anybody; take each over as another user, by sending {{}} with PATCH to \
+             /api/v2/tasks/ID: {}",
+            tasks.join(", ")
+        ));
+    }
+    (!warnings.is_empty()).then(|| warnings.join("; "))
+}
+
+fn owned_queries(user: &str, schema: &Schema) -> Vec<String> {
+    let mut names = Vec::new();
+    for database in schema.databases.values() {
+        for query in &database.continuous_queries {
+            if query.owner.as_deref() == Some(user) {
+                names.push(format!(
+                    "{} ON {}",
+                    quote_ident(&query.name),
+                    quote_ident(&database.name)
+                ));
+            }
+        }
+    }
+    names
+}
+
+/// Dropping a user also drops the user's tokens.
+fn owned_tasks(user: &str, schema: &Schema) -> Vec<String> {
+    let organization = &schema.organization;
+    let is_owner = |owner: &TaskOwner| match owner {
+        TaskOwner::Server => false,
+        TaskOwner::User { name, created } => {
+            name == user && schema.user(name).is_ok_and(|user| user.created == *created)
+        }
+        TaskOwner::Token(id) => organization
+            .token(ResourceId(*id))
+            .is_some_and(|token| token.user == user),
+    };
+
+    organization
+        .tasks
+        .values()
+        .filter(|task| is_owner(&task.definition.owner))
+        .map(|task| format!("{:?} (ID {})", task.definition.name, ResourceId(task.id)))
+        .collect()
 }
 
 /// `SHOW USERS`.
