@@ -426,6 +426,7 @@ fn start_scheduler(
         settings,
         notifications: Arc::new(settings::notifications(config)),
         senders: senders.clone(),
+        notices: scheduler::NoticeQuota::default(),
         late_points: Arc::default(),
     };
     scheduler::start(context, &components.continuous_queries, workers);

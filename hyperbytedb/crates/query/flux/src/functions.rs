@@ -251,9 +251,10 @@ impl Function {
 
     /// Returns true for the native functions that write to a bucket.
     pub(crate) fn writes(&self) -> bool {
-        to::FUNCTIONS
+        let is_to = to::FUNCTIONS
             .iter()
-            .any(|function| function.name == self.name)
+            .any(|function| function.name == self.name);
+        is_to || self.name == alert::COMMIT
     }
 
     /// The index of a parameter, or the error message for an unknown one.

@@ -15,6 +15,7 @@
 //! Reading order: `plan` (the public interface), `storage` (what the node provides), `value`, `vector` and `table` (the
 //! data), the four stages, and `memory` (how the memory limit is enforced).
 
+mod alert;
 mod csv;
 mod error;
 mod functions;
@@ -35,6 +36,7 @@ mod value;
 mod vector;
 mod windows;
 
+pub use alert::{AlertOutcome, AlertState};
 pub use csv::{Annotation, Dialect};
 pub use error::{Error, ErrorKind, MAX_QUOTED_CHARS, Result};
 pub use functions::{Function, Parameter, functions};

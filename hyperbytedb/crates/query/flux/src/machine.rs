@@ -108,6 +108,14 @@ impl<'a> Machine<'a> {
         self.settings.get()
     }
 
+    /// Lets requests and writes take effect from now on; see [`Settings::is_muted`].
+    pub fn unmute(&self) {
+        self.settings.set(Settings {
+            is_muted: false,
+            ..self.settings()
+        });
+    }
+
     /// The context for a function that reads tables during the evaluation. `None` while the script is compiled.
     pub fn run<'s>(&self, settings: &'s Settings) -> Option<RunContext<'s>>
     where

@@ -17,6 +17,7 @@ use flux_syntax::Script;
 
 use crate::csv::{CsvWriter, Dialect};
 use crate::error::{Error, Result};
+use crate::functions::alert::{Commit, NoticeEnded};
 use crate::functions::notifications::SECRET_PLACEHOLDER;
 use crate::functions::sources::{FromBucket, Yield};
 use crate::functions::to::To;
@@ -82,6 +83,10 @@ struct Graph {
 struct UsedBuckets {
     read: Vec<BucketRef>,
     written: Vec<BucketRef>,
+    /// Those of `from`. The others are only read for the state of an alert.
+    sources: Vec<BucketRef>,
+    /// Those of `to`.
+    targets: Vec<BucketRef>,
 }
 
 /// A script that is ready to run.
@@ -125,6 +130,7 @@ pub fn compile(source: &str, options: &Options) -> Result<Plan> {
             limits,
             optimize,
             may_send: program.task_features.sends,
+            is_muted: false,
         };
 
         let mut machine = Machine::new(settings, None);
@@ -154,21 +160,28 @@ pub fn compile(source: &str, options: &Options) -> Result<Plan> {
 
 impl UsedBuckets {
     fn used_by(roots: &[Stream]) -> Self {
-        let mut read = BTreeSet::new();
-        let mut written = BTreeSet::new();
+        let mut sources = BTreeSet::new();
+        let mut targets = BTreeSet::new();
+        let mut states = BTreeSet::new();
         for stream in topological_order(roots) {
-            read.extend(stream.operation().map(|FromBucket(bucket)| bucket.clone()));
-            written.extend(stream.operation::<To>().map(|to| to.bucket.clone()));
+            sources.extend(stream.operation().map(|FromBucket(bucket)| bucket));
+            targets.extend(stream.operation::<To>().map(|to| &to.bucket));
+            states.extend(stream.operation::<Commit>().map(|commit| &commit.bucket));
         }
 
         // A bucket that a secret names becomes known only when the script runs.
-        let is_known = |bucket: &BucketRef| {
-            let (BucketRef::Name(text) | BucketRef::Id(text)) = bucket;
-            !text.contains(SECRET_PLACEHOLDER)
+        let known = |buckets: &BTreeSet<&BucketRef>| -> Vec<BucketRef> {
+            buckets
+                .iter()
+                .filter(|bucket| !bucket.to_string().contains(SECRET_PLACEHOLDER))
+                .map(|bucket| BucketRef::clone(bucket))
+                .collect()
         };
         Self {
-            read: read.into_iter().filter(is_known).collect(),
-            written: written.into_iter().filter(is_known).collect(),
+            read: known(&(&sources | &states)),
+            written: known(&(&targets | &states)),
+            sources: known(&sources),
+            targets: known(&targets),
         }
     }
 
@@ -182,17 +195,20 @@ impl UsedBuckets {
     }
 }
 
+/// Runs the statements of a script, and returns the streams of those that are bare expressions.
+fn evaluate(program: &Program, machine: &Machine<'_>) -> Result<Vec<Stream>> {
+    let mut frame = Frame {
+        locals: Vec::new(),
+        captured: &[],
+    };
+    machine.execute(&program.statements, &mut frame)
+}
+
 impl Graph {
     /// Evaluates the program and plans its results. The results are the streams of `yield`, and the bare expressions
     /// and calls of `to` that no other stream uses.
     fn new(program: &Program, machine: &Machine<'_>) -> Result<Self> {
-        let standalone = machine.execute(
-            &program.statements,
-            &mut Frame {
-                locals: Vec::new(),
-                captured: &[],
-            },
-        )?;
+        let standalone = evaluate(program, machine)?;
         let mut candidates = machine.effects.take();
         candidates.extend(standalone);
 
@@ -214,6 +230,7 @@ impl Graph {
                 (_, Some(to)) => {
                     format!("{}{number}", if to.is_wide() { "wide-to" } else { "to" }).into()
                 }
+                _ if stream.operation::<Commit>().is_some() => format!("alert{number}").into(),
                 _ => "_result".into(),
             };
             if !used_names.insert(name.clone()) {
@@ -262,6 +279,18 @@ impl Plan {
         &self.buckets.written
     }
 
+    /// Like [`Plan::reads`], without a bucket that only holds the state of an alert.
+    #[must_use]
+    pub fn sources(&self) -> &[BucketRef] {
+        &self.buckets.sources
+    }
+
+    /// Like [`Plan::writes`], without a bucket that only holds the state of an alert.
+    #[must_use]
+    pub fn targets(&self) -> &[BucketRef] {
+        &self.buckets.targets
+    }
+
     /// Returns true if the script mentions a function that writes.
     #[must_use]
     pub fn may_write(&self) -> bool {
@@ -301,6 +330,34 @@ impl Plan {
                 .map(|table| table.map(|table| table.rows as u64))
                 .sum::<Result<u64>>()
         })
+    }
+
+    /// Evaluates the script up to its alert, which then sends the task's [notice](crate::RunningTask::notice). Nothing
+    /// else of the script sends or writes, and it needs only the buckets that it reads with `findRecord` on the way.
+    ///
+    /// # Errors
+    /// Fails if the script does not reach its alert, or a request fails.
+    pub fn send_notice(&self, storage: &dyn Storage, budget: &dyn Budget) -> Result<()> {
+        let settings = Settings {
+            is_muted: true,
+            ..self.settings
+        };
+        let run = RunContext {
+            storage,
+            budget,
+            settings: &settings,
+            call_depth: 0,
+        };
+
+        let sent = || match evaluate(&self.program, &Machine::new(settings, Some(run))) {
+            Ok(_) => Err(Error::script("the script has not called its alert")),
+            Err(error) => {
+                error.into_cause::<NoticeEnded>()?;
+                storage.finish()
+            }
+        };
+        memory::with_limit(budget.memory(), || crate::with_stack(sent))
+            .map_err(|error: Error| error.with_position(&self.source))
     }
 
     /// Checks the rights on all known buckets, and then passes the name and the tables of each result to `consume`.

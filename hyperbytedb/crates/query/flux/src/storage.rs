@@ -13,6 +13,7 @@ use std::sync::Arc;
 use arrow_array::{ArrayRef, Int64Array};
 use points::FieldType;
 
+use crate::alert::{AlertOutcome, AlertState};
 use crate::error::{Error, Result};
 use crate::table::{is_bound, is_time_or_value};
 
@@ -224,9 +225,18 @@ pub struct Post<'a> {
 /// The task whose run executes a script.
 #[derive(Debug, Clone, Default)]
 pub struct RunningTask {
-    /// As the API shows it.
+    /// As the API shows it. The state of an alert is stored under it. It cannot be part of the script, because a copy
+    /// would then share the state.
     pub id: String,
     pub name: String,
+    /// The state after the alert's previous run. Without it, the run loads a snapshot.
+    pub alert_state: Option<Arc<AlertState>>,
+    /// The highest number that the alert's state is known to have had.
+    pub alert_sequence: i64,
+    /// True if the clock was set back after the alert's last run. With an offset, the time of its state does not show that.
+    pub is_rewound: bool,
+    /// What [`Plan::send_notice`](crate::Plan::send_notice) tells the alert's receiver, after the name of the task.
+    pub notice: Option<String>,
 }
 
 /// The node, as one client sees it.
@@ -291,6 +301,14 @@ pub trait Storage {
     fn task(&self) -> Result<RunningTask> {
         Err(Error::script("this storage runs no tasks"))
     }
+
+    /// The number of the script's requests that have left the node.
+    fn sent_requests(&self) -> u64 {
+        0
+    }
+
+    /// Takes the outcome of the task's alert. A later call replaces it.
+    fn keep_alert(&self, _outcome: AlertOutcome) {}
 }
 
 /// The memory and the time that a running script may use.

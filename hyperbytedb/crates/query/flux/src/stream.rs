@@ -61,6 +61,8 @@ pub(crate) struct Settings {
     pub optimize: bool,
     /// Whether the script mentions `http.post`.
     pub may_send: bool,
+    /// Whether `http.post` and `to` do nothing, as in the statements that precede an alert which sends a notice.
+    pub is_muted: bool,
 }
 
 /// What a running operation can use: the node's storage and budget, and the script's settings.

@@ -35,6 +35,10 @@ pub enum ScriptError {
 pub struct ScriptBuckets {
     pub reads: Vec<BucketRef>,
     pub writes: Vec<BucketRef>,
+    /// Like `reads`, without a bucket that only holds the state of an alert.
+    pub sources: Vec<BucketRef>,
+    /// Like `writes`, without a bucket that only holds the state of an alert.
+    pub targets: Vec<BucketRef>,
     /// False if the script may choose further buckets while it runs. This is a search of its text, so a comment that
     /// names such a function counts too.
     pub is_complete: bool,
@@ -54,6 +58,8 @@ impl ScriptBuckets {
             Ok(plan) => {
                 buckets.reads = plan.reads().to_vec();
                 buckets.writes = plan.writes().to_vec();
+                buckets.sources = plan.sources().to_vec();
+                buckets.targets = plan.targets().to_vec();
             }
             Err(_) if is_placeholder(script) => {}
             Err(error) => return Err(ScriptError::Flux(error.to_string())),
@@ -165,6 +171,15 @@ mod tests {
         let task: Task = serde_json::from_str(earlier).unwrap();
         assert_eq!(task.finished.len(), 2);
         assert_eq!(task.last_run_with_lost_requests(), None);
+        assert_eq!(serde_json::to_string(&task).unwrap(), earlier);
+    }
+
+    #[test]
+    fn alert_of_an_earlier_version_has_no_sequence_and_is_stored_unchanged() {
+        let earlier = include_str!("../tests/fixtures/alert-without-sequence.json").trim();
+        let task: Task = serde_json::from_str(earlier).unwrap();
+        assert!(task.last_run_with_lost_requests().is_some());
+        assert_eq!(task.latest_alert_report(), None);
         assert_eq!(serde_json::to_string(&task).unwrap(), earlier);
     }
 

@@ -25,7 +25,7 @@ use storage::{Engine, Schema};
 use crate::late_points::{Arrivals, LatePoints};
 use crate::order::TableUsage;
 use crate::table::JobTable;
-use crate::tasks::RunningSenders;
+use crate::tasks::{NoticeQuota, RunningSenders};
 
 /// The delay after the first failure of a job, which doubles with each further failure.
 const MIN_BACKOFF: Duration = Duration::from_secs(10);
@@ -57,6 +57,7 @@ pub struct JobContext {
     pub settings: SchedulerSettings,
     pub notifications: Arc<NotificationSettings>,
     pub senders: Arc<RunningSenders>,
+    pub notices: NoticeQuota,
     pub late_points: Arc<LatePoints>,
 }
 
@@ -205,7 +206,7 @@ pub trait Job: Sized + Send + 'static {
         None
     }
 
-    /// Forgets the runs that remain to be repeated, which the next leader finds again.
+    /// Forgets what the next leader finds again or may change, such as the runs that remain to be repeated.
     fn step_down(&mut self) {}
 
     /// Sets the gauges. `lag_ns` is `None` on a node that is not the leader.

@@ -34,7 +34,7 @@ use storage::Engine;
 
 pub use job::{JobContext, SchedulerSettings};
 pub use queries::ContinuousQueryList;
-pub use tasks::{CANCELED, RunningSenders, TaskError, TaskPatch, TaskService};
+pub use tasks::{CANCELED, NoticeQuota, RunningSenders, TaskError, TaskPatch, TaskService};
 
 use self::backfill::BackfillJob;
 use self::tasks::TaskJob;

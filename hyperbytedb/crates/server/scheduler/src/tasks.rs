@@ -1,11 +1,17 @@
 //! Flux tasks. Every scheduled time gets its own run, because a script's ranges are relative to `now()`.
 //!
 //! - `job` decides which run of a task comes next, and `waits` has the rules that hold back checks and senders.
+//! - `progress` is a task's place in its schedule, and `buckets` is what it reads and writes.
+//! - `alert` is what an alert remembers between its runs, and `notices` decides when it tells of trouble.
 //! - `runner` executes a run, and `record` stores how it ended.
 //! - `senders` lets runs that send end before the node stops.
 //! - `service` checks and applies the changes that clients ask for.
 
+mod alert;
+mod buckets;
 mod job;
+mod notices;
+mod progress;
 mod record;
 mod runner;
 mod senders;
@@ -13,5 +19,6 @@ mod service;
 mod waits;
 
 pub use job::TaskJob;
+pub use notices::NoticeQuota;
 pub use senders::RunningSenders;
 pub use service::{CANCELED, TaskError, TaskPatch, TaskService};

@@ -89,8 +89,8 @@ pub use catalog::stream::{
     StreamPass, StreamPosition, StreamProgress, StreamRepeat, Streams,
 };
 pub use catalog::task::{
-    FinishedRun, MAX_FINISHED_RUNS, MAX_REQUESTED_RUNS, MAX_TASKS, RequestCounts, RequestedRun,
-    RunReport, Task, TaskChange, TaskDefinition, TaskOwner, TaskSchedule,
+    AlertReport, FinishedRun, MAX_FINISHED_RUNS, MAX_REQUESTED_RUNS, MAX_TASKS, RequestCounts,
+    RequestedRun, RunReport, Task, TaskChange, TaskDefinition, TaskOwner, TaskSchedule,
 };
 pub use clock::{HybridClock, MonotonicClock, SystemClock, Version, WallClock};
 pub use config::{

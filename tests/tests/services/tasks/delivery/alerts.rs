@@ -1,23 +1,28 @@
 //! The package `hyperbytedb/alert`. Most runs are requested for past minutes, so that no test waits for the clock.
 
+mod clocked;
 mod conditions;
 mod failures;
+mod notices;
 mod receivers;
+mod schedule;
 mod state;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};
 
-use process_tests::{Client, Node, Sandbox};
+use process_tests::{Client, Node, Sandbox, wait};
 use serde_json::{Value, json};
 
-use super::{Answer, Api, Inbox, RARELY, allowing, store_webhook, text};
+use super::{Answer, Api, Inbox, RARELY, TIMEOUT, allowing, store_webhook, text};
 
 /// 2026-01-01T00:00:00Z, which is minute 0.
 const START_S: i64 = 1_767_225_600;
 const HOT: &str = "fn: (r) => r._value > 30.0";
 const TO_WEBHOOK: &str = r#"send: alert.webhook(secret: "webhook")"#;
 const NO_MESSAGES: [&str; 0] = [];
+/// In place of a status, makes the receiver close the connection.
+const NO_ANSWER: u16 = 0;
 
 /// A task named `Too hot` with this body.
 fn script(body: &str) -> String {
@@ -62,7 +67,30 @@ fn counts(client: &Client, task: &str) -> Value {
     row.map_or(Value::Null, |row| json!(row[1..]))
 }
 
-/// A node with the buckets `d` and `alerts`, and the receiver that its secret `webhook` names.
+/// The texts of all messages that a webhook has got.
+fn texts(inbox: &Inbox) -> Vec<String> {
+    inbox
+        .bodies()
+        .iter()
+        .map(|body| text(&serde_json::from_str::<Value>(body).unwrap()["text"]))
+        .collect()
+}
+
+/// For each message, the first word of each series' line.
+fn words(inbox: &Inbox) -> Vec<String> {
+    let first_words = |message: &String| {
+        let words: Vec<&str> = message
+            .lines()
+            .skip(1)
+            .filter_map(|line| line.split(' ').next())
+            .collect();
+        words.join(" ")
+    };
+    texts(inbox).iter().map(first_words).collect()
+}
+
+/// A node with the buckets `d` and `alerts`, and the receiver that its secret `webhook` names. The receiver never
+/// answers an alert that is named `Hang`.
 struct Site {
     node: Node,
     sandbox: Sandbox,
@@ -72,24 +100,40 @@ struct Site {
 
 impl Site {
     fn start() -> Self {
+        Self::start_after(|_| ()).0
+    }
+
+    /// Also returns the result of `prepare`.
+    fn start_after<T>(prepare: impl FnOnce(&mut Sandbox) -> T) -> (Self, T) {
         let status = Arc::new(AtomicU16::new(204));
         let current = status.clone();
-        let inbox = Inbox::start(move |_, _| Answer::Status(current.load(Ordering::SeqCst)));
+        let inbox = Inbox::start(move |body, _| match current.load(Ordering::SeqCst) {
+            _ if body.contains("\"Hang\"") => Answer::Hang,
+            NO_ANSWER => Answer::Close,
+            status => Answer::Status(status),
+        });
 
-        let sandbox = allowing(&inbox);
+        let mut sandbox = allowing(&inbox);
+        let prepared = prepare(&mut sandbox);
         let node = sandbox.start();
         create_buckets(node.client());
         store_webhook(Api(node.client(), ""), &inbox.url);
-        Self {
+        let site = Self {
             node,
             sandbox,
             inbox,
             status,
-        }
+        };
+        (site, prepared)
     }
 
     fn restart(self) -> Self {
+        self.restart_after(|| ())
+    }
+
+    fn restart_after(self, change: impl FnOnce()) -> Self {
         self.node.stop();
+        change();
         Self {
             node: self.sandbox.start(),
             ..self
@@ -132,13 +176,8 @@ impl Site {
             let run = self.api().run(task, &at_minute(minute));
             assert_eq!(run["status"], "success", "{run}");
 
-            for message in &self.texts()[earlier..] {
-                let words: Vec<&str> = message
-                    .lines()
-                    .skip(1)
-                    .filter_map(|line| line.split(' ').next())
-                    .collect();
-                messages.push(format!("{minute} {}", words.join(" ")));
+            for words in &self.words()[earlier..] {
+                messages.push(format!("{minute} {words}"));
             }
         }
         messages
@@ -152,12 +191,21 @@ impl Site {
         super::log(&run).join("\n")
     }
 
-    /// The texts of all messages that the webhook has got.
+    /// Waits until the schedule has completed two further runs.
+    fn wait_for_more_runs(&self, task: &str) {
+        for _ in 0..2 {
+            let completed = self.api().get(task)["latestCompleted"].take();
+            wait::until("a further run", TIMEOUT, || {
+                (self.api().get(task)["latestCompleted"] != completed).then_some(())
+            });
+        }
+    }
+
     fn texts(&self) -> Vec<String> {
-        self.inbox
-            .bodies()
-            .iter()
-            .map(|body| text(&serde_json::from_str::<Value>(body).unwrap()["text"]))
-            .collect()
+        texts(&self.inbox)
+    }
+
+    fn words(&self) -> Vec<String> {
+        words(&self.inbox)
     }
 }

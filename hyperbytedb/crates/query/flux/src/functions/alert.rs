@@ -1,27 +1,85 @@
-//! The native part of the package `hyperbytedb/alert`, which is otherwise written in Flux.
+//! The native part of the package `hyperbytedb/alert`, which connects its Flux source to [`crate::alert`].
+//!
+//! A run is `_step(…) |> send() |> _commit(…)`. A run that ends before `_commit` leaves the state as it was.
 
+mod commit;
+mod step;
+
+use std::fmt;
+
+use super::arguments::{Bound, RowFn, Text};
 use super::declare::declare;
 use super::{Call, Function};
+use crate::alert::message::notice_text;
+use crate::alert::observation::Rule;
 use crate::error::{Error, Result};
-use crate::storage::{FIELD, MEASUREMENT, RunningTask};
-use crate::stream::{Stream, each_table};
-use crate::table::{Column, Table};
+use crate::storage::{BucketRef, RunningTask};
+use crate::stream::Stream;
+use crate::time::{DAY_NS, Duration};
 use crate::value::{Record, Value};
-use crate::vector::Vector;
+
+pub(crate) use self::commit::Commit;
+use self::step::{Reading, Step};
 
 /// Every alert calls it once.
 pub(crate) const TASK: &str = "hyperbytedb/alert._task";
+/// Writes the state.
+pub(super) const COMMIT: &str = "hyperbytedb/alert._commit";
 
 pub(super) const FUNCTIONS: &[Function] = declare! {
     Tables, call;
-    /// The `id`, the `name` and `hasReceiver` of the running task. While the script is compiled, `isRunning` is false.
+    /// The `name` of the running task, and the text of the `notice` that it must send instead of checking, or "".
+    /// While the script is compiled, `isRunning` is false.
     "hyperbytedb/alert._task"() => task(call);
-    /// Adds the column `_alertSubject`, which names the series of each table.
-    tables: Stream |> "hyperbytedb/alert._addSubject"() => call.then(tables, each_table(|table, _| Ok(add_subject(table))));
+    /// Ends the evaluation of the script, so that nothing else of it runs.
+    "hyperbytedb/alert._endNotice"() => Err(Error::node(NoticeEnded));
+    /// Computes the new state from the last points of some reads, and returns the message, if there is one. With
+    /// `silentBefore`, the alert is about the times of the points, and otherwise about `fn`.
+    "hyperbytedb/alert._step"(
+        latest: Stream, recent: Stream, recentHits: Option<Stream>, atStart: Option<Stream>, missesSinceStart: Option<Stream>,
+        r#fn: Option<RowFn>, silentBefore: Option<Bound>, forget: Duration, state: Text
+    ) => {
+        let rule = match (silentBefore, &atStart) {
+            (Some(limit_ns), _) => Rule::SilentBefore(limit_ns),
+            (None, Some(_)) => Rule::LastingHit,
+            (None, None) => Rule::AnyHit,
+        };
+        let reads = [
+            (Reading::Latest, Some(latest)),
+            (Reading::Latest, Some(recent)),
+            (Reading::RecentHits, recentHits),
+            (Reading::AtStart, atStart),
+            (Reading::MissesSinceStart, missesSinceStart),
+        ];
+        let (readings, inputs) = reads.into_iter().filter_map(|(reading, input)| Some((reading, input?))).unzip();
+
+        let step = Step {
+            readings,
+            rule,
+            condition: r#fn,
+            // An alert on rare events usually has no series, and says so with a short `forget`.
+            expects_series: forget.approximate_ns() >= DAY_NS,
+            bucket: BucketRef::Name(state.to_string()),
+            decision: Default::default(),
+        };
+        call.combine_visibly(inputs, step).map(Value::Stream)
+    };
+    /// Takes what `send` has returned for the message of `step`, and keeps and stores the new state.
+    tables: Stream |> "hyperbytedb/alert._commit"(step: Stream) => commit(call, tables, step);
 };
 
-/// The state of an alert is stored under this id. It cannot be part of the script, because a copy would then share the
-/// state.
+/// Stops the evaluation of a script whose alert has sent a notice.
+#[derive(Debug)]
+pub(crate) struct NoticeEnded;
+
+impl fmt::Display for NoticeEnded {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("the script was only run for the notice of its alert")
+    }
+}
+
+impl std::error::Error for NoticeEnded {}
+
 fn task(call: &Call<'_>) -> Result<Value> {
     if call.machine.has_alert.replace(true) {
         // This is no effect of a placeholder, so the compilation must report it.
@@ -30,72 +88,31 @@ fn task(call: &Call<'_>) -> Result<Value> {
             "a task can hold only one alert; create another task for this one",
         ));
     }
+    call.machine.unmute();
 
     let settings = call.machine.settings();
     let run = call.machine.run(&settings);
-    let RunningTask { id, name } = match run {
+    let RunningTask { name, notice, .. } = match run {
         Some(run) => run.storage.task()?,
         None => RunningTask::default(),
     };
+    let notice = notice.map_or_else(String::new, |notice| notice_text(&name, &notice));
 
     Ok(Value::Record(Record::from_pairs([
-        ("id", call.new_string(id)?),
         ("name", call.new_string(name)?),
-        ("hasReceiver", Value::Bool(settings.may_send)),
+        ("notice", call.new_string(notice)?),
         ("isRunning", Value::Bool(run.is_some())),
     ])))
 }
 
-fn add_subject(mut table: Table) -> Table {
-    let subject = Value::from(subject(&table).as_str());
-    table.put(Column::new("_alertSubject", Vector::Constant(subject)));
-    table
-}
+/// Like `to`, the operation is registered as an effect, so that it runs in any case.
+fn commit(call: &Call<'_>, sent: Stream, step: Stream) -> Result<Value> {
+    let commit = step
+        .operation::<Step>()
+        .map(Commit::new)
+        .ok_or_else(|| Error::script("the argument step must be the result of _step"))?;
 
-/// The measurement, the field and the sorted tags, such as `air temperature floor=2 room=attic`.
-fn subject(table: &Table) -> String {
-    let mut measurement = "";
-    let mut field = "";
-    let mut tags = Vec::new();
-    for column in table.key_columns() {
-        match (&*column.name, column.values.string(0)) {
-            (MEASUREMENT, Some(name)) => measurement = name,
-            (FIELD, Some(name)) => field = name,
-            (key, Some(value)) if !value.is_empty() => tags.push((key, value)),
-            _ => {}
-        }
-    }
-    tags.sort_unstable();
-
-    let mut subject = format!("{measurement} {field}");
-    for (key, value) in tags {
-        subject.extend([" ", key, "=", value]);
-    }
-    to_tag_value(&subject)
-}
-
-/// Listeners accept names that `to` refuses. One such series would keep the state of all others from being stored.
-fn to_tag_value(text: &str) -> String {
-    let ending = if text.ends_with('\\') { " " } else { "" };
-    text.replace('\n', " ") + ending
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn subject_has_sorted_tags_and_neither_a_line_feed_nor_a_final_backslash() {
-        let key = [
-            ("path", "C:\\"),
-            (FIELD, "free"),
-            ("note", "a\nb"),
-            ("absent", ""),
-            (MEASUREMENT, "disk"),
-        ];
-        let columns = key.map(|(name, value)| Column::key(name, value.into()));
-
-        let table = Table::new(columns.into(), 1);
-        assert_eq!(subject(&table), "disk free note=a b path=C:\\ ");
-    }
+    let stream = call.combine(vec![sent, step], commit)?;
+    call.machine.effects.borrow_mut().push(stream.clone());
+    Ok(Value::Stream(stream))
 }

@@ -88,13 +88,6 @@ impl<'a> Call<'a> {
 
     /// Adds an operation with any number of inputs to the graph.
     pub fn combine(&self, inputs: Vec<Stream>, operation: impl Operation) -> Result<Stream> {
-        self.charge_steps(OPERATION_STEPS + inputs.len())?;
-        // The operation may keep any of the arguments.
-        let depth = inputs
-            .iter()
-            .map(|input| input.depth + 1)
-            .fold(depth_above(self.arguments.iter().flatten()), usize::max);
-
         let mut operation: Arc<dyn Operation> = Arc::new(operation);
         if self.has_sending_argument() {
             // `to` must stay visible to name its bucket, so nothing could keep it from sending twice.
@@ -105,6 +98,26 @@ impl<'a> Call<'a> {
             }
             operation = Arc::new(Sending::new(operation));
         }
+        self.add(inputs, operation)
+    }
+
+    /// Like [`Call::combine`], but never hides the operation in [`Sending`]. It must see to it that it runs only once.
+    pub fn combine_visibly(
+        &self,
+        inputs: Vec<Stream>,
+        operation: impl Operation,
+    ) -> Result<Stream> {
+        self.add(inputs, Arc::new(operation))
+    }
+
+    fn add(&self, inputs: Vec<Stream>, operation: Arc<dyn Operation>) -> Result<Stream> {
+        self.charge_steps(OPERATION_STEPS + inputs.len())?;
+        // The operation may keep any of the arguments.
+        let depth = inputs
+            .iter()
+            .map(|input| input.depth + 1)
+            .fold(depth_above(self.arguments.iter().flatten()), usize::max);
+
         Ok(Stream::new(operation, inputs, self.call_site, depth))
     }
 

@@ -48,10 +48,15 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     /// The last midnight before `now()`.
     "today"() => call.location().truncate(call.now(), Duration::from_ns(DAY_NS)).map(Value::Time);
     /// The time of the node's clock.
-    "system.time"() => Ok(Value::Time(chrono::Utc::now().timestamp_nanos_opt().unwrap_or(i64::MAX)));
+    "system.time"() => Ok(Value::Time(system_time_ns()));
     /// The version of Flux that is followed.
     "runtime.version"() => Ok("v0.200.0".into());
 };
+
+/// The node's clock, in nanoseconds since 1970.
+pub(super) fn system_time_ns() -> i64 {
+    chrono::Utc::now().timestamp_nanos_opt().unwrap_or(i64::MAX)
+}
 
 fn cannot_convert(value: &Value, wanted: &str) -> Error {
     let shown = match value.cell() {

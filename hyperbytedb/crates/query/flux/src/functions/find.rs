@@ -99,9 +99,8 @@ fn find(call: &Call<'_>, stream: Stream, condition: &Closure) -> Result<Option<T
         return Err(Error::node(NeedsStorage));
     };
     // What is written now is not written again at the end.
-    let is_written = |stream: &Stream| {
-        upstream.contains(&stream.id()) && stream.operation::<super::to::To>().is_some()
-    };
+    let is_written =
+        |stream: &Stream| upstream.contains(&stream.id()) && super::to::is_write(stream);
     call.machine
         .effects
         .borrow_mut()

@@ -46,6 +46,9 @@ fn post(call: &Call<'_>, url: &str, headers: Option<&Record>, data: &[u8]) -> Re
         request.headers.push((&**name, &**text));
     }
 
+    if call.machine.settings().is_muted {
+        return Ok(Value::Int(200));
+    }
     ask_node(call, Value::Int(200), |node| {
         Ok(Value::Int(node.post(&request)?.into()))
     })
@@ -53,7 +56,9 @@ fn post(call: &Call<'_>, url: &str, headers: Option<&Record>, data: &[u8]) -> Re
 
 fn check_endpoint(call: &Call<'_>, url: &str) -> Result<Value> {
     let settings = call.machine.settings();
-    if let Some(run) = call.machine.run(&settings) {
+    if let Some(run) = call.machine.run(&settings)
+        && !settings.is_muted
+    {
         run.storage.check_endpoint(url);
     }
     Ok(url.into())

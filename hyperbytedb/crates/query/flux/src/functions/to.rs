@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use arrow_array::Int64Array;
 
+use super::alert::Commit;
 use super::arguments::{Any, ColumnNames, RowFn, Text};
 use super::declare::declare;
 use super::sources::bucket_ref;
@@ -52,6 +53,11 @@ fn add(call: &Call<'_>, tables: Stream, to: To) -> Result<Value> {
     let stream = call.append(tables, to)?;
     call.machine.effects.borrow_mut().push(stream.clone());
     Ok(Value::Stream(stream))
+}
+
+/// Returns true if the stream's own operation writes points.
+pub(crate) fn is_write(stream: &Stream) -> bool {
+    stream.operation::<To>().is_some() || stream.operation::<Commit>().is_some()
 }
 
 /// The arguments of `to` that say which columns make up a point.
@@ -286,7 +292,7 @@ impl WriteBatch<'_> {
         let points = std::mem::take(&mut self.points);
         self.bytes = 0;
         self.run.check()?;
-        if points.is_empty() {
+        if points.is_empty() || self.run.settings.is_muted {
             Ok(())
         } else {
             self.run.storage.write(self.bucket, &points)

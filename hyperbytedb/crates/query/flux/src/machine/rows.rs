@@ -165,6 +165,12 @@ impl<'a> RowFunction<'a> {
         Ok(matching)
     }
 
+    /// What `(r) => …` returns for one row; `None` for a null.
+    pub fn truth(&self, table: &Table, row: usize) -> Result<Option<bool>> {
+        let record = row_record(table, &column_names(table), row);
+        operators::truth(&self.call(&mut [("r", record)])?)
+    }
+
     /// The table of the records that the function returns. It has no key, and no column for a member without a type.
     pub fn records(&self, sources: &[RowSource<'_>]) -> Result<Table> {
         let mut chunks = Vec::new();

@@ -36,7 +36,7 @@ use crate::functions::pivot::Pivot;
 use crate::functions::reducers::{Reduce, Reducer};
 use crate::functions::rows::{Limit, Sort, Tail, Unique};
 use crate::functions::sources::Union;
-use crate::functions::to::To;
+use crate::functions::to::is_write;
 use crate::functions::window::Windowing;
 use crate::scan::{Scan, concat_series};
 use crate::stream::{
@@ -93,7 +93,7 @@ pub(super) fn apply(roots: &[Stream]) -> Vec<Stream> {
         replacements: HashMap::new(),
     };
     for stream in topological_order(roots) {
-        if stream.operation::<To>().is_some()
+        if is_write(stream)
             || stream.operation::<crate::stream::Sending>().is_some()
             || stream
                 .inputs

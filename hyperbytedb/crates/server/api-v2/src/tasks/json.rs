@@ -154,8 +154,17 @@ impl RunView<'_> {
         };
         let mut opening = Vec::new();
         if run.skipped > 0 {
+            let is_alert = run
+                .report
+                .as_ref()
+                .is_some_and(|report| report.alert.is_some());
+            let limit = if is_alert {
+                "notifications.max_delay or continuous_queries.catch_up_max"
+            } else {
+                "continuous_queries.catch_up_max"
+            };
             opening.push(format!(
-                "Skipped {} earlier runs that were older than continuous_queries.catch_up_max",
+                "Skipped {} earlier runs that were older than {limit}",
                 run.skipped
             ));
         }

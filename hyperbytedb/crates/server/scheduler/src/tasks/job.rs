@@ -7,30 +7,30 @@
 //!
 //! Dependencies are known only by bucket, and many tasks read and write the same one, so cycles are normal. A run
 //! therefore waits only for the runs of its writers that were due strictly earlier, which cannot deadlock. It does not
-//! wait for a writer that is backing off or keeps falling behind. Checks and senders have further `waits`.
+//! wait for a writer that is backing off or keeps falling behind. Checks, senders and alerts have further `waits`.
+
+mod next_run;
 
 use std::sync::Arc;
 use std::time::Duration;
 
-use flux::BucketRef;
-use influxql::ast::{Measurement, MeasurementName};
 use services::monitor::Statistics;
 use services::statements::Footprint;
 use storage::{Engine, RequestedRun, ResourceId, Schema, Task, TaskDefinition};
-use task_script::{CatchUp, RunTimes, ScriptBuckets, TaskFeatures};
+use task_script::{RunTimes, ScriptBuckets, TaskFeatures};
 
+use super::alert::AlertMemory;
+use super::buckets::TaskBuckets;
+use super::progress::{ScheduleLag, ScheduleProgress, was_clock_set_back};
 use super::record;
 use super::runner::{self, Execution, PlannedRun, RunCause, TaskToRun};
 use super::senders::SenderPermit;
 use super::service::CANCELED;
-use super::waits::{self, Lateness};
+use super::waits;
 use crate::job::{Job, JobContext, PendingWork, PlanningRound, RunAttempts, RunVerdict};
 use crate::late_points::{Arrivals, RunsToRepeat};
 use crate::order::TableUsage;
 use crate::table::JobTable;
-
-/// A task that has fallen further behind with so many runs in a row is not catching up, so nothing waits for it.
-const MAX_GROWING_LAG_RUNS: u32 = 3;
 
 /// The scheduler's copy of a task, and the state of its runs.
 #[derive(Default)]
@@ -41,17 +41,22 @@ pub struct TaskJob {
     /// `None` if the task is inactive, or its schedule is invalid.
     times: Option<RunTimes>,
     offset_ns: i64,
-    read_buckets: Vec<Measurement>,
-    written_buckets: Vec<Measurement>,
+    buckets: TaskBuckets,
     features: TaskFeatures,
+    /// `None` until this node has made a run of the task's alert as the leader.
+    alert: Option<AlertMemory>,
     /// A run that has sent requests, and could not be stored. Its retry only stores it.
     unsaved_sender: Option<TaskOutcome>,
-    /// For a sender that reads the results of other tasks, the due time from which those are not final.
+    /// For an alert, or a sender that reads the results of other tasks, the due time from which its points are not final.
     sources_settled_ns: Option<i64>,
     /// The warning of the last scheduled run, so that the node's log gets each only once.
     warning: Option<String>,
     /// `None` until it has been computed for the current revision.
     progress: Option<ScheduleProgress>,
+    /// What the clock showed in the previous planning round.
+    previous_round_ns: i64,
+    /// True if the clock was set back since the last run began.
+    is_rewound: bool,
     /// The oldest run that a client has requested and that has not ended.
     requested: Option<RequestedRun>,
     /// True if the task is active, and its last run failed or its schedule is invalid. Only for the gauge.
@@ -80,42 +85,14 @@ struct TaskRevision {
     definition: Arc<TaskDefinition>,
 }
 
-/// How far a task has come in its schedule. Both are scheduled times, without the offset.
-#[derive(Clone, Copy)]
-struct ScheduleProgress {
-    /// The stored `latest_completed_ns`.
-    completed_ns: i64,
-    /// `None` if the task is inactive, or its schedule has no further time.
-    next_ns: Option<i64>,
-}
-
-/// How far a task is behind its schedule.
-#[derive(Default)]
-struct ScheduleLag {
-    /// How long after its due time the last run started.
-    last_ns: i64,
-    /// The number of consecutive runs that skipped others, or whose lag exceeded both that of the run before and one
-    /// interval.
-    growing_runs: u32,
-}
-
 /// How a run has ended.
 pub struct TaskOutcome {
     run: PlannedRun,
     started_ns: i64,
     /// `None` if a repeat was not executed after its trial.
     execution: Option<Execution>,
+    alert: Option<AlertMemory>,
     _permit: Option<SenderPermit>,
-}
-
-/// Represents a bucket for the dependency order. Only a run reveals the measurements that a script uses, so the whole
-/// bucket counts as one.
-fn as_measurement(bucket: BucketRef) -> Measurement {
-    Measurement {
-        database: Some(bucket.to_string()),
-        retention_policy: None,
-        name: MeasurementName::Name(String::new()),
-    }
 }
 
 impl TaskJob {
@@ -127,10 +104,9 @@ impl TaskJob {
             .is_some_and(|old| old.definition.flux == new.flux && old.definition.is_active);
         if !has_same_runs {
             self.repeatable_after_ns = task.updated_ns.unwrap_or(task.created_ns);
-            let buckets = ScriptBuckets::find(&new.flux, now_ns).unwrap_or_default();
-            self.read_buckets = buckets.reads.into_iter().map(as_measurement).collect();
-            self.written_buckets = buckets.writes.into_iter().map(as_measurement).collect();
             self.features = TaskFeatures::find(&new.flux);
+            let buckets = ScriptBuckets::find(&new.flux, now_ns).unwrap_or_default();
+            self.buckets = TaskBuckets::new(&buckets, self.features.alerts);
             (self.footprint, self.lag) = Default::default();
         }
         self.revision = Some(TaskRevision {
@@ -146,119 +122,51 @@ impl TaskJob {
         scheduled_for_ns.saturating_add(self.offset_ns)
     }
 
-    /// A request cannot be taken back, and an alert's run does nothing once a later one has stored its state.
-    fn repeats_for_late_points(&self) -> bool {
-        !self.features.sends && !self.features.alerts
+    fn next_due_ns(&self, scheduled_for_ns: i64) -> Option<i64> {
+        let next_ns = self.times.as_ref()?.after(scheduled_for_ns)?;
+        Some(self.due_ns(next_ns))
     }
 
-    /// The scheduled time of the first run that was due after `after_ns`, and is recent enough to be repeated.
-    fn first_repeatable_ns(&self, after_ns: i64, round: &PlanningRound<'_>) -> Option<i64> {
-        if !self.repeats_for_late_points() {
-            return None;
-        }
-
-        let oldest_due_ns = round.now_ns.saturating_sub(round.catch_up_ns);
-        let after_ns = after_ns.max(oldest_due_ns).saturating_sub(self.offset_ns);
-        self.times
-            .as_ref()?
-            .after(after_ns.max(self.repeatable_after_ns))
-    }
-
-    /// The scheduled time of the next run to repeat.
-    fn next_repeat_ns(&self, round: &PlanningRound<'_>) -> Option<i64> {
-        let next_ns = self.first_repeatable_ns(self.repeating.as_ref()?.after_ns, round)?;
-        let newest_ns = round.now_ns.saturating_sub(self.offset_ns);
-        (next_ns <= self.progress?.completed_ns.min(newest_ns)).then_some(next_ns)
-    }
-
-    /// The due time of the first run that senders wait for: one to be repeated, or any unfinished one of a check.
-    fn unsettled_ns(&self, attempts: &RunAttempts, round: &PlanningRound<'_>) -> Option<i64> {
-        if attempts.is_backing_off() || self.features.sends {
-            return None;
-        }
-
-        let repeat_ns = self
-            .repeat_from_ns()
-            .and_then(|after_ns| self.first_repeatable_ns(after_ns, round))
-            .filter(|ns| *ns <= self.latest_started_ns);
-        let check_ns = self.progress?.next_ns.filter(|_| self.features.checks);
-        let first_ns = repeat_ns.into_iter().chain(check_ns).min()?;
-        Some(self.due_ns(first_ns))
-    }
-
-    /// The latest due time for which the schedule's next run may start; `None` while it waits for agents after a start.
-    fn ready_ns(&self, round: &PlanningRound<'_>) -> Option<i64> {
-        let settings = &round.context.notifications;
-        let may_alarm = self.features.sends || self.features.checks || self.features.alerts;
-        let was_missed = self.due_ns(self.progress?.next_ns?) <= round.started_ns;
-        let start_wait = waits::start_wait(round.first_round_ns, settings.start_delay);
-        if may_alarm && was_missed && start_wait.contains(&round.now_ns) {
-            return None;
-        }
-
-        let Some(settled_ns) = self.sources_settled_ns else {
-            return Some(round.ready_ns);
-        };
-        let ready_ns = waits::sender_ready_ns(settled_ns, round.now_ns, settings.max_delay);
-        Some(ready_ns.min(round.ready_ns))
-    }
-
-    /// The next run of the schedule. Repeats come first, so that a later result is written last.
-    fn next_run(&self, round: &PlanningRound<'_>) -> Option<PlannedRun> {
-        let (scheduled_for_ns, cause) = if let Some(repeat_ns) = self.next_repeat_ns(round) {
-            (
-                repeat_ns,
-                RunCause::LatePoints(self.repeating.as_ref()?.arrivals.clone()),
-            )
-        } else {
-            let newest_ns = self.ready_ns(round)?.saturating_sub(self.offset_ns);
-            let CatchUp { first_ns, skipped } = self.times.as_ref()?.catch_up(
-                self.progress?.next_ns?,
-                newest_ns,
-                round.catch_up_ns,
-            )?;
-            (first_ns, RunCause::Schedule { skipped })
-        };
-        Some(PlannedRun {
-            scheduled_for_ns,
-            cause,
-        })
-    }
-
-    /// Only a run of the schedule can be late.
-    fn lateness(&self, run: &PlannedRun, now_ns: i64, max_delay: Duration) -> Lateness {
-        if !matches!(run.cause, RunCause::Schedule { .. }) {
-            return Lateness::InTime;
-        }
-
+    /// Follows the stored progress, and continues from the present if the clock was set back. `recorded_ns` is what
+    /// the clock showed during the last stored run, which may have been on another node.
+    fn refresh_progress(&mut self, completed_ns: i64, recorded_ns: i64, now_ns: i64) {
+        let mut earlier_ns = std::mem::replace(&mut self.previous_round_ns, now_ns);
         let times = self.times.as_ref();
-        let next_ns = times.and_then(|times| times.after(run.scheduled_for_ns));
-        let next_due_ns = next_ns.map(|ns| self.due_ns(ns));
-        Lateness::new(
-            self.due_ns(run.scheduled_for_ns),
-            next_due_ns,
-            now_ns,
-            max_delay,
-        )
+        let mut progress = match self.progress {
+            Some(progress) if progress.completed_ns == completed_ns => progress,
+            _ => {
+                earlier_ns = earlier_ns.max(recorded_ns);
+                self.latest_started_ns = self.latest_started_ns.max(completed_ns);
+                ScheduleProgress::resume(completed_ns, times, self.offset_ns, now_ns)
+            }
+        };
+
+        if let Some(times) = times
+            && was_clock_set_back(earlier_ns, now_ns)
+        {
+            progress.rewind(now_ns.saturating_sub(self.offset_ns), times);
+            self.is_rewound = true;
+        }
+        self.progress = Some(progress);
+    }
+
+    /// Goes on after a run of the schedule. The stored progress does not change if that run was made before under a
+    /// fast clock, or could not be stored.
+    fn pass(&mut self, scheduled_for_ns: i64, now_ns: i64) {
+        if !was_clock_set_back(self.due_ns(scheduled_for_ns), now_ns)
+            && let (Some(progress), Some(times)) = (&mut self.progress, &self.times)
+        {
+            progress.pass(scheduled_for_ns, times);
+        }
     }
 
     /// Records whether the task is falling further behind its schedule with a run that starts now.
     fn track_lag(&mut self, scheduled_for_ns: i64, has_skipped: bool, now_ns: i64) {
-        let next_ns = self
-            .times
-            .as_ref()
-            .and_then(|times| times.after(scheduled_for_ns));
-        let interval_ns = next_ns.map_or(i64::MAX, |ns| ns - scheduled_for_ns);
-        let lag_ns = now_ns.saturating_sub(self.due_ns(scheduled_for_ns));
-        let is_growing = has_skipped || lag_ns > self.lag.last_ns.max(interval_ns);
-        self.lag = ScheduleLag {
-            last_ns: lag_ns,
-            growing_runs: if is_growing {
-                self.lag.growing_runs.saturating_add(1)
-            } else {
-                0
-            },
-        };
+        let due_ns = self.due_ns(scheduled_for_ns);
+        let next_due_ns = self.next_due_ns(scheduled_for_ns);
+        let interval_ns = next_due_ns.map_or(i64::MAX, |ns| ns - due_ns);
+        self.lag
+            .track(now_ns.saturating_sub(due_ns), interval_ns, has_skipped);
     }
 
     fn log_new_warning(&mut self, warning: Option<&String>) {
@@ -299,20 +207,21 @@ impl Job for TaskJob {
         let stored = engine.with_schema(|schema| {
             let task = schema.organization.tasks.get(&self.id)?;
             self.requested = task.requested.first().cloned();
-            let has_failed = task
-                .finished
-                .last()
+            let last_run = task.finished.last();
+            let has_failed = last_run
                 .and_then(|run| run.error.as_deref())
                 .is_some_and(|error| error != CANCELED);
+            let recorded_ns = last_run.map_or(i64::MIN, |run| run.started_ns);
             let changed = (revision != Some(task.revision)).then(|| task.clone());
             Some((
                 task.latest_completed_ns,
+                recorded_ns,
                 task.definition.is_active,
                 has_failed,
                 changed,
             ))
         });
-        let Some((completed_ns, is_active, has_failed, changed)) = stored else {
+        let Some((completed_ns, recorded_ns, is_active, has_failed, changed)) = stored else {
             return false;
         };
 
@@ -321,30 +230,14 @@ impl Job for TaskJob {
             // The change may have removed the cause of the failures, so a retry is due at once.
             attempts.record(RunVerdict::Advance);
         }
-
-        if self
-            .progress
-            .is_none_or(|progress| progress.completed_ns != completed_ns)
-        {
-            // A run in the future comes from a wrong clock, unless a negative offset explains it.
-            let after_ns = completed_ns.min(now_ns.saturating_sub(self.offset_ns.min(0)));
-            self.progress = Some(ScheduleProgress {
-                completed_ns,
-                next_ns: self.times.as_ref().and_then(|times| times.after(after_ns)),
-            });
-            self.latest_started_ns = self.latest_started_ns.max(completed_ns);
-        }
+        self.refresh_progress(completed_ns, recorded_ns, now_ns);
 
         self.is_failing = is_active && (has_failed || self.times.is_none());
         changed.is_some()
     }
 
     fn usage(&self) -> TableUsage<'_> {
-        TableUsage {
-            reads: self.read_buckets.iter().collect(),
-            writes: self.written_buckets.iter().collect(),
-            patterns: &[],
-        }
+        self.buckets.usage()
     }
 
     fn pending(&mut self, attempts: &RunAttempts, round: &PlanningRound<'_>) -> PendingWork {
@@ -361,8 +254,7 @@ impl Job for TaskJob {
             .or_else(|| self.progress?.next_ns);
         let due_ns = next_ns.map(|ns| self.due_ns(ns));
         // A reader waits only for the results that it would have seen if both tasks had been on time.
-        let is_catching_up =
-            !attempts.is_backing_off() && self.lag.growing_runs < MAX_GROWING_LAG_RUNS;
+        let is_catching_up = !attempts.is_backing_off() && !self.lag.keeps_growing();
         let until_ns = attempts.running_since_ns.unwrap_or(i64::MAX);
         let blocks_readers = if is_catching_up {
             due_ns.map(|ns| ns.saturating_add(1)..until_ns)
@@ -387,7 +279,13 @@ impl Job for TaskJob {
         );
 
         for (entry, settled_ns) in jobs.entries.iter_mut().zip(settled) {
-            entry.job.sources_settled_ns = settled_ns.filter(|_| entry.job.features.sends);
+            let job = &mut entry.job;
+            job.sources_settled_ns = if job.features.alerts {
+                // The sensors that write to a member that is down would be taken for silent.
+                settled_ns.or(Some(round.replicated_ns))
+            } else {
+                settled_ns.filter(|_| job.features.sends)
+            };
         }
     }
 
@@ -407,7 +305,9 @@ impl Job for TaskJob {
             .then(|| self.next_run(round))
             .flatten();
         let requested = self.requested.clone().filter(|request| {
-            request.requested_ns <= round.ready_ns && !(is_backing_off && self.is_unsaved)
+            let is_ready = request.requested_ns <= round.ready_ns
+                || was_clock_set_back(request.requested_ns, round.now_ns);
+            is_ready && !(is_backing_off && self.is_unsaved)
         });
         let requested = requested.map(|request| PlannedRun {
             scheduled_for_ns: request.scheduled_for_ns,
@@ -427,12 +327,11 @@ impl Job for TaskJob {
     ) -> Option<impl Future<Output = Self::Outcome> + Send + 'static> {
         let context = context.clone();
         let revision = self.revision.clone()?;
-        let stored = context
-            .engine
-            .with_schema(|schema| Some(schema.organization.tasks.get(&self.id)?.revision));
-        if stored != Some(revision.number) {
-            return None;
-        }
+        let mut alert = context.engine.with_schema(|schema| {
+            let task = schema.organization.tasks.get(&self.id)?;
+            let memory = || AlertMemory::for_run(self.alert.as_ref(), task);
+            (task.revision == revision.number).then(|| self.features.alerts.then(memory))
+        })?;
         let permit = if self.features.sends {
             Some(context.senders.admit()?)
         } else {
@@ -446,24 +345,32 @@ impl Job for TaskJob {
             self.track_lag(run.scheduled_for_ns, skipped > 0, now_ns);
         }
 
+        let is_rewound = std::mem::take(&mut self.is_rewound);
+        if let Some(memory) = &mut alert {
+            memory.is_rewound |= is_rewound;
+        }
+
         let lateness = self.lateness(&run, now_ns, context.notifications.max_delay);
         let unsaved = self
             .unsaved_sender
             .take_if(|unsaved| unsaved.run.is_same(&run));
-        let task = TaskToRun {
+        let mut task = TaskToRun {
             id: ResourceId(self.id),
             definition: revision.definition,
-            is_alert: self.features.alerts,
+            is_sender: self.features.sends,
+            alert,
+            next_due_ns: self.next_due_ns(run.scheduled_for_ns),
         };
         Some(async move {
             if let Some(outcome) = unsaved {
                 return outcome;
             }
-            let execution = runner::run(&task, &run, lateness, &context).await;
+            let execution = runner::run(&mut task, &run, lateness, &context).await;
             TaskOutcome {
                 run,
                 started_ns: now_ns,
                 execution,
+                alert: task.alert,
                 _permit: permit,
             }
         })
@@ -475,6 +382,7 @@ impl Job for TaskJob {
             run,
             started_ns,
             execution,
+            alert,
             _permit,
         }: TaskOutcome,
         _attempts: &RunAttempts,
@@ -492,7 +400,23 @@ impl Job for TaskJob {
             return RunVerdict::Advance;
         };
 
-        let record = record::describe(&run, &execution, started_ns, self.features.sends, context);
+        let is_alert = alert.is_some() || self.features.alerts;
+        if alert.is_some() {
+            self.alert = alert;
+        }
+        let report = self
+            .alert
+            .as_ref()
+            .filter(|_| is_alert)
+            .map(AlertMemory::report);
+        let record = record::describe(
+            &run,
+            &execution,
+            started_ns,
+            self.features.sends,
+            report,
+            context,
+        );
         let mut footprint = std::mem::take(&mut execution.footprint);
         let writes = std::mem::take(&mut footprint.writes);
         match &run.cause {
@@ -508,11 +432,18 @@ impl Job for TaskJob {
 
         let completes = matches!(run.cause, RunCause::Schedule { .. }) && !is_retried;
         self.is_unsaved = !record::save(ResourceId(self.id), record, completes, context);
+        // On a full disk, an alert must go on checking.
+        if completes && (!self.is_unsaved || is_alert) {
+            self.pass(run.scheduled_for_ns, context.engine.now_ns());
+            return RunVerdict::Advance;
+        }
         if self.is_unsaved && execution.deliveries.counts.sent() > 0 && !is_retried {
             self.unsaved_sender = Some(TaskOutcome {
                 run,
                 started_ns,
                 execution: Some(execution),
+                // Later runs may change it before the retry.
+                alert: None,
                 _permit: None,
             });
             return RunVerdict::Retry;
@@ -553,6 +484,7 @@ impl Job for TaskJob {
 
     fn step_down(&mut self) {
         (self.missed, self.repeating, self.footprint, self.lag) = Default::default();
+        (self.alert, self.progress) = (None, None);
     }
 
     fn report(jobs: &JobTable<Self>, lag_ns: Option<u64>, statistics: &Statistics) {

@@ -1,6 +1,6 @@
 //! Turns the end of a run into its record, and stores and logs that.
 
-use storage::{FinishedRun, ResourceId, RunReport, TaskChange};
+use storage::{AlertReport, FinishedRun, ResourceId, RunReport, TaskChange};
 
 use super::runner::{Execution, PlannedRun, RunCause};
 use super::service::apply;
@@ -19,6 +19,7 @@ pub fn describe(
     execution: &Execution,
     started_ns: i64,
     is_sender: bool,
+    alert: Option<AlertReport>,
     context: &JobContext,
 ) -> FinishedRun {
     let deliveries = &execution.deliveries;
@@ -40,6 +41,7 @@ pub fn describe(
         requests: (is_sender || deliveries.counts.total() > 0).then_some(deliveries.counts),
         warning: deliveries.warning.as_deref().filter(is_news).map(truncate),
         is_retried,
+        alert,
     };
     FinishedRun {
         id: request.map_or_else(|| auth::generate_id().0, |request| request.id),
@@ -71,7 +73,7 @@ pub fn save(task: ResourceId, mut run: FinishedRun, completes: bool, context: &J
     };
     let saved = apply(task.0, change, &context.engine, &context.changes);
     saved
-        .inspect_err(|error| tracing::warn!(%task, %error, "cannot save the run of a task; it will be repeated"))
+        .inspect_err(|error| tracing::warn!(%task, %error, "cannot save the run of a task; it may be repeated"))
         .is_ok()
 }
 

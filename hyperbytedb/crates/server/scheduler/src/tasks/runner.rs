@@ -4,12 +4,15 @@
 //! executes it without storing points, to find its *footprint*: the tables and time ranges that it reads and writes.
 //!
 //! A request cannot be taken back, so a run that has sent one is not retried. Nor is the run of an alert whose request
-//! has failed: its next run sends the message, and a retry would hold that up.
+//! has failed: its next run sends the message, and a retry would hold that up. The same goes for an alert that only
+//! fails to store its state.
+//!
+//! For a *notice* about an alert's trouble, the script is executed once more, so that it has the owner's current rights.
 
 use std::sync::Arc;
 
 use auth::Identity;
-use flux::RunningTask;
+use flux::{AlertOutcome, RunningTask};
 use parking_lot::Mutex;
 use query::error::QueryError;
 use services::statements::{
@@ -17,15 +20,32 @@ use services::statements::{
 };
 use storage::{RequestedRun, ResourceId, TaskDefinition, TaskOwner};
 
+use super::alert::AlertMemory;
+use super::notices::{Applicant, Health};
 use super::waits::Lateness;
 use crate::job::JobContext;
 use crate::late_points::Arrivals;
+
+const NO_SERIES: &str = "no series matches, so the alert cannot fire; check its measurement, its field and its \
+    conditions on tags";
 
 /// The task that a run belongs to.
 pub struct TaskToRun {
     pub id: ResourceId,
     pub definition: Arc<TaskDefinition>,
-    pub is_alert: bool,
+    pub is_sender: bool,
+    /// `None` unless the task is an alert. The run brings it up to date.
+    pub alert: Option<AlertMemory>,
+    /// When the schedule's run after this one is due.
+    pub next_due_ns: Option<i64>,
+}
+
+/// What a script is executed for.
+#[derive(PartialEq, Eq)]
+enum Purpose {
+    Run,
+    Trial,
+    Notice(String),
 }
 
 /// Why a run is made.
@@ -71,25 +91,44 @@ pub struct Execution {
     pub result: Result<(), RunFailure>,
     pub points_written: u64,
     pub deliveries: Deliveries,
+    /// `None` unless an alert has come to a new state.
+    alert: Option<AlertOutcome>,
 }
 
 impl Execution {
     pub fn may_succeed_later(&self) -> bool {
         matches!(&self.result, Err(failure) if failure.may_succeed_later)
     }
+
+    /// Returns `None` if the run has shown nothing, because it was older than the alert's state.
+    fn alert_health(&self) -> Option<Health> {
+        // A failed request is no trouble, because the notice would go to the same receiver.
+        let is_stored = self.alert.as_ref().is_some_and(|alert| alert.is_stored);
+        if let Err(failure) = &self.result
+            && !(is_stored && self.deliveries.failed > 0)
+        {
+            return Some(Health::Trouble(failure.message.clone()));
+        }
+
+        Some(if self.alert.as_ref()?.lacks_series {
+            Health::Trouble(NO_SERIES.to_string())
+        } else {
+            Health::Working
+        })
+    }
 }
 
 /// Executes a run. Returns `None` if it is a repeat for late points that its trial shows to be needless, harmful or
 /// bound to fail.
 pub async fn run(
-    task: &TaskToRun,
+    task: &mut TaskToRun,
     run: &PlannedRun,
     lateness: Lateness,
     context: &JobContext,
 ) -> Option<Execution> {
     if let RunCause::LatePoints(arrivals) = &run.cause {
         // The first run may have been made by another node, so a trial finds out what it read and wrote.
-        let trial = execute(task, run, true, lateness, context).await;
+        let trial = execute(task, run, Purpose::Trial, lateness, context).await;
         match trial.result {
             Ok(()) if is_worth_repeating(&trial.footprint, arrivals.as_ref(), context) => {}
             Err(failure) if failure.may_succeed_later => {
@@ -98,12 +137,66 @@ pub async fn run(
                     result: Err(failure),
                     points_written: 0,
                     deliveries: Deliveries::default(),
+                    alert: None,
                 });
             }
             _ => return None,
         }
     }
-    Some(execute(task, run, false, lateness, context).await)
+
+    let execution = execute(task, run, Purpose::Run, lateness, context).await;
+    if let Some(memory) = &mut task.alert
+        && let Some(outcome) = &execution.alert
+    {
+        memory.keep(outcome.state.clone());
+    }
+    if task.is_sender && matches!(run.cause, RunCause::Schedule { .. }) {
+        send_due_notice(task, run, &execution, context).await;
+    }
+    Some(execution)
+}
+
+/// Tells an alert's receiver if the alert is in trouble or works again, once that is due.
+async fn send_due_notice(
+    task: &mut TaskToRun,
+    run: &PlannedRun,
+    execution: &Execution,
+    context: &JobContext,
+) {
+    let (Some(memory), Some(health)) = (&mut task.alert, execution.alert_health()) else {
+        return;
+    };
+
+    let now_ns = context.engine.now_ns();
+    // The first retries follow within seconds.
+    let next_attempt_ns = if execution.may_succeed_later() {
+        now_ns
+    } else {
+        task.next_due_ns.unwrap_or(i64::MAX)
+    };
+    let applicant = Applicant {
+        task: task.id.0,
+        owner: task.definition.owner.clone(),
+        is_trouble: health.is_trouble(),
+    };
+    let is_due = memory
+        .trouble
+        .observe(health.is_trouble(), now_ns, next_attempt_ns);
+    if !is_due || !context.notices.admit(applicant, now_ns) {
+        return;
+    }
+
+    let purpose = Purpose::Notice(health.notice());
+    let notice = execute(task, run, purpose, Lateness::InTime, context).await;
+    let requests = notice.deliveries.counts;
+    let is_delivered = notice.result.is_ok() && requests.undelivered() == 0;
+    if !is_delivered {
+        let error = notice.result.err().map(|failure| failure.message);
+        tracing::warn!(task = %task.id, %requests, error, "alert cannot tell its receiver whether it works");
+    }
+    if let Some(memory) = &mut task.alert {
+        memory.trouble.settle(is_delivered, now_ns);
+    }
 }
 
 /// Returns true if the run reads some of the late points, and can safely be repeated. A run that reads its own results
@@ -132,11 +225,12 @@ fn is_worth_repeating(
 async fn execute(
     task: &TaskToRun,
     run: &PlannedRun,
-    is_trial: bool,
+    purpose: Purpose,
     lateness: Lateness,
     context: &JobContext,
 ) -> Execution {
     let footprint = Arc::<Mutex<Footprint>>::default();
+    let alert = Arc::<Mutex<Option<AlertOutcome>>>::default();
     let (kind, requester) = match &run.cause {
         RunCause::Request(request) => (RunKind::Requested, request.requester.as_ref()),
         _ if lateness == Lateness::Stale => (RunKind::Stale, None),
@@ -151,10 +245,8 @@ async fn execute(
     let result = async {
         let advice = "its owner; take the task over with an empty PATCH";
         let request = TaskRun {
-            task: RunningTask {
-                id: task.id.to_string(),
-                name: task.definition.name.clone(),
-            },
+            is_trial: purpose == Purpose::Trial,
+            task: running_task(task, purpose),
             owner: find_identity(&task.definition.owner, advice, context)?,
             requester: requester
                 .map(|requester| find_identity(requester, "its requester", context))
@@ -162,9 +254,9 @@ async fn execute(
             script: FluxScript::parse(&task.definition.flux, None)?,
             now_ns: run.scheduled_for_ns,
             timeout: context.settings.timeout,
-            is_trial,
             footprint: footprint.clone(),
             notifier: notifier.clone(),
+            alert: alert.clone(),
         };
         match context.reads.read(request).await {
             Ok(_) => Ok(()),
@@ -172,17 +264,38 @@ async fn execute(
                 error,
                 &notifier.deliveries(),
                 lateness,
-                task.is_alert,
+                task.alert.is_some(),
             )),
         }
     };
-    let result = result.await;
+    let mut result = result.await;
+
+    let alert = alert.lock().take();
+    if alert.as_ref().is_some_and(|alert| !alert.is_stored) {
+        result = result.map_err(RunFailure::of_storing_state);
+    }
     let footprint = std::mem::take(&mut *footprint.lock());
     Execution {
         points_written: footprint.points_written,
         footprint,
         result,
         deliveries: notifier.deliveries(),
+        alert,
+    }
+}
+
+fn running_task(task: &TaskToRun, purpose: Purpose) -> RunningTask {
+    let memory = task.alert.as_ref();
+    RunningTask {
+        id: task.id.to_string(),
+        name: task.definition.name.clone(),
+        alert_state: memory.and_then(|memory| memory.state.clone()),
+        alert_sequence: memory.map_or(0, |memory| memory.sequence),
+        is_rewound: memory.is_some_and(|memory| memory.is_rewound),
+        notice: match purpose {
+            Purpose::Notice(text) => Some(text),
+            Purpose::Run | Purpose::Trial => None,
+        },
     }
 }
 
@@ -207,6 +320,15 @@ fn find_identity(
 }
 
 impl RunFailure {
+    /// The job has the state in memory, and a retry would only hold up the later runs.
+    fn of_storing_state(self) -> Self {
+        let cause = self.message.trim_start_matches("to: ");
+        Self {
+            message: format!("cannot store the state of the alert: {cause}"),
+            may_succeed_later: false,
+        }
+    }
+
     /// A retry would send the same requests again. Only a loss of leadership is worth that, as a crash is.
     fn after_requests(
         error: FluxError,

@@ -144,6 +144,9 @@ impl TaskService {
     /// Requests a run in which `now()` is `scheduled_for_ns`, by default the present. It has the rights that `identity`
     /// shares with the task's owner.
     ///
+    /// For an alert, the default is the present minus the offset. A later state would cancel the runs that still wait
+    /// for their offset.
+    ///
     /// # Errors
     /// When the task or the scheduler is off, `identity` lacks a right, or too many runs are waiting.
     pub fn request_run(
@@ -158,9 +161,17 @@ impl TaskService {
         if !task.definition.is_active {
             return Err(TaskError::Inactive);
         }
+
+        let features = TaskFeatures::find(&task.definition.flux);
+        let delay_ns = if features.alerts {
+            task.definition.offset_ns.max(0)
+        } else {
+            0
+        };
+        let default_ns = self.current_second_ns().saturating_sub(delay_ns);
         let run = RequestedRun {
             id: generate_id().0,
-            scheduled_for_ns: scheduled_for_ns.unwrap_or_else(|| self.current_second_ns()),
+            scheduled_for_ns: scheduled_for_ns.unwrap_or(default_ns),
             requested_ns: self.engine.now_ns(),
             requester: Some(identity.task_owner().ok_or(TaskError::NoOwner)?),
         };
@@ -168,7 +179,7 @@ impl TaskService {
             identity,
             &ScriptBuckets::find(&task.definition.flux, run.scheduled_for_ns)?,
         )?;
-        if TaskFeatures::find(&task.definition.flux).reads_secrets {
+        if features.reads_secrets {
             check_secret_right(identity)?;
         }
         self.apply(task.id, TaskChange::RequestRun(run.clone()))?;

@@ -10,7 +10,7 @@ use crate::order::DependencyOrder;
 /// How long a sender waits for the results of other tasks to become final.
 const MAX_SOURCE_WAIT: Duration = Duration::from_secs(30);
 
-fn nanoseconds(duration: Duration) -> i64 {
+pub fn nanoseconds(duration: Duration) -> i64 {
     i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)
 }
 

@@ -30,7 +30,8 @@ pub struct Task {
     pub latest_completed_ns: i64,
     /// The runs that clients have requested, oldest first.
     pub requested: Vec<RequestedRun>,
-    /// The latest runs, in the order in which they ended. The last one that lost requests stays, however old it is.
+    /// The latest runs, in the order in which they ended. The last one that lost requests and the last one that skipped
+    /// others stay, however old they are.
     pub finished: Vec<FinishedRun>,
     /// The requests that all runs have lost. Earlier versions neither write nor read it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -118,6 +119,19 @@ pub struct RunReport {
     pub warning: Option<String>,
     /// True if the run is made again, so that its requests are not lost yet.
     pub is_retried: bool,
+    /// `None` unless the task is an alert. Earlier versions neither write nor read it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub alert: Option<AlertReport>,
+}
+
+/// What a restarted node or a new leader must know of an alert, even if it lacks the points with its state.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct AlertReport {
+    /// The number of the alert's latest state. A snapshot with a lower one is out of date.
+    pub sequence: i64,
+    /// True if the receiver has last heard that the alert is in trouble.
+    pub is_trouble_reported: bool,
 }
 
 /// What has become of the requests of a run. Each counts once, however often it was repeated.
@@ -268,18 +282,36 @@ impl Task {
         self.finished.iter().rfind(|run| run.lost_requests() > 0)
     }
 
-    /// The runs that stay listed however old they are: the last with lost requests, so that it can be retried, and
-    /// the last successful one for the same time, which tells whether a retry has delivered them.
-    fn kept_run_ids(&self) -> Vec<u64> {
-        let Some(lossy) = self.last_run_with_lost_requests() else {
-            return Vec::new();
-        };
-
-        let retry = self
+    /// What the latest run that was not canceled says about the task's alert.
+    #[must_use]
+    pub fn latest_alert_report(&self) -> Option<AlertReport> {
+        let report = self
             .finished
             .iter()
-            .rfind(|run| run.scheduled_for_ns == lossy.scheduled_for_ns && run.error.is_none());
-        [lossy].into_iter().chain(retry).map(|run| run.id).collect()
+            .rev()
+            .find_map(|run| run.report.as_ref())?;
+        report.alert
+    }
+
+    /// The runs that stay listed however old they are:
+    ///
+    /// - the last one that skipped others, which the runs that catch up would push out at once;
+    /// - the last one with lost requests, so that it can be retried;
+    /// - the last successful one for the same time as that, which tells whether a retry has delivered them.
+    fn kept_run_ids(&self) -> Vec<u64> {
+        let skipping = self.finished.iter().rfind(|run| run.skipped > 0);
+        let lossy = self.last_run_with_lost_requests();
+        let retry = lossy.and_then(|lossy| {
+            self.finished
+                .iter()
+                .rfind(|run| run.scheduled_for_ns == lossy.scheduled_for_ns && run.error.is_none())
+        });
+
+        [skipping, lossy, retry]
+            .into_iter()
+            .flatten()
+            .map(|run| run.id)
+            .collect()
     }
 
     fn update(&mut self, definition: &TaskDefinition, updated_ns: i64) {

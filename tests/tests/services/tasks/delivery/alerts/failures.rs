@@ -1,16 +1,19 @@
 //! An alert whose message is not delivered, or whose run cannot do its work.
 
+use process_tests::disk::SmallDisk;
+use process_tests::node::quote_path;
 use process_tests::{tools, wait};
 use serde_json::{Value, json};
 
 use super::super::{TIMEOUT, sandbox};
+use super::clocked::scheduled;
 use super::{
-    Answer, Api, HOT, Inbox, NO_MESSAGES, RARELY, START_S, Site, at_minute, counts, create_buckets,
-    sending, store_webhook, text,
+    Answer, Api, HOT, Inbox, NO_ANSWER, NO_MESSAGES, RARELY, START_S, Site, at_minute, counts,
+    create_buckets, point, script, sending, store_webhook, text,
 };
 
 #[test]
-fn refused_message_is_repeated_by_each_run_until_it_is_accepted() {
+fn refused_message_is_repeated_until_it_is_accepted() {
     let site = Site::start();
     site.write("m", "35 35 35 35");
     let task = site.when(HOT);
@@ -22,6 +25,44 @@ fn refused_message_is_repeated_by_each_run_until_it_is_accepted() {
     site.answer_with(202);
     assert_eq!(site.run(&task, 2..4), ["2 FIRING"]);
     assert_eq!(counts(site.node.client(), &task), json!([1, 1, 0]));
+}
+
+#[test]
+fn refused_message_pauses_ever_longer_until_a_change_an_edit_or_a_restart() {
+    let site = Site::start();
+    site.write("m,room=attic", "35");
+    let task = site.when(HOT);
+    site.answer_with(404);
+    assert_eq!(
+        site.run(&task, [0, 4, 7, 8, 15]),
+        ["0 FIRING", "4 FIRING", "8 FIRING"]
+    );
+    assert_eq!(counts(site.node.client(), &task), json!([1, 1, 1]));
+
+    let edit = json!({"description": "mended"});
+    site.api().expect(200, "PATCH", &task, &edit);
+    assert_eq!(site.run(&task, [15, 25, 26]), ["15 FIRING", "25 FIRING"]);
+
+    let site = site.restart();
+    assert_eq!(site.run(&task, [27, 37, 38]), ["27 FIRING", "37 FIRING"]);
+
+    let line = point("m,room=cellar", "35", 39);
+    site.node.client().write("d", &line);
+    assert_eq!(site.run(&task, [39]), ["39 FIRING FIRING"]);
+}
+
+#[test]
+fn unanswered_message_pauses_for_thirty_minutes_at_most() {
+    let site = Site::start();
+    site.write("m", "35");
+    let task = site.when(HOT);
+    site.answer_with(NO_ANSWER);
+
+    for minute in [0, 600] {
+        site.fail(&task, &at_minute(minute));
+    }
+    site.answer_with(204);
+    assert_eq!(site.run(&task, [629, 630]), ["630 FIRING"]);
 }
 
 #[test]
@@ -96,7 +137,7 @@ fn run_for_the_future_fails_and_neither_sends_nor_stores() {
 }
 
 #[test]
-fn state_that_cannot_be_written_fails_each_run_which_repeats_the_message() {
+fn state_that_cannot_be_written_fails_each_run_but_repeats_no_message() {
     let site = Site::start();
     site.write("m", "35 35");
     let client = site.node.client();
@@ -107,8 +148,66 @@ fn state_that_cannot_be_written_fails_each_run_which_repeats_the_message() {
         let log = site.fail(&task, &at_minute(minute));
         assert!(log.contains("conflict"), "{log}");
     }
-    assert_eq!(site.texts().len(), 2);
+    assert_eq!(site.texts().len(), 1);
     assert_eq!(counts(client, &task), Value::Null);
+}
+
+#[test]
+fn silent_sensor_is_reported_once_while_the_disk_is_too_full_to_store_the_state() {
+    let site = Site::start();
+    site.node.client().write("d", "m v=20");
+    let mut sandbox = site.sandbox;
+    site.node.stop();
+    sandbox.set("storage", "disk_min_free_mb", "1000000000");
+    let site = Site {
+        node: sandbox.start_unready(),
+        sandbox,
+        ..site
+    };
+    wait::until("writes are refused", TIMEOUT, || {
+        let reply = site
+            .node
+            .client()
+            .send("POST", "/write?db=d", &[], "other v=1");
+        (reply.unwrap().status == 503).then_some(())
+    });
+    let script = scheduled(&sending("silent", "atLeast: 5s"), "every: 1s");
+    let task = site.api().create(&script);
+
+    site.inbox.wait_for(1);
+    site.wait_for_more_runs(&task);
+    assert_eq!(site.words(), ["FIRING"]);
+    let error = site.api().wait_for_failure(&task);
+    assert!(
+        error.starts_with("cannot store the state of the alert: "),
+        "{error}"
+    );
+}
+
+#[test]
+fn alert_goes_on_checking_while_its_runs_cannot_be_recorded_as_root() {
+    let (site, disk) = Site::start_after(|sandbox| {
+        // It has no room for a ballast, with which the node would recover.
+        let disk = SmallDisk::mount(&sandbox.path().join("small"), 40);
+        let catalog = quote_path(&sandbox.path().join("small/meta"));
+        sandbox.set("storage", "meta_dir", &catalog);
+        sandbox.set("storage", "disk_min_free_mb", "0");
+        disk
+    });
+    let api = site.api();
+    let large = api.create(&script(&format!("buckets() // {}", "x".repeat(60_000))));
+    disk.fill();
+    site.node.client().write("d", "m v=20");
+    api.create(&scheduled(&sending("silent", "atLeast: 10s"), "every: 1s"));
+
+    // The catalog has allocated some space in advance.
+    let edit = json!({"description": "again"});
+    let is_full = (0..1000).any(|_| api.send("PATCH", &large, &edit).status == 503);
+    assert!(is_full);
+
+    site.inbox.wait_for(1);
+    assert_eq!(site.words(), ["FIRING"]);
+    assert!(site.sandbox.log().contains("cannot save the run"));
 }
 
 #[test]

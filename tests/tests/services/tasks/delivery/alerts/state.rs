@@ -5,8 +5,8 @@ use serde_json::{Value, json};
 
 use super::super::{TASKS, TIMEOUT, cluster_allowing, sandbox, wait_for_end};
 use super::{
-    Api, HOT, Inbox, NO_MESSAGES, START_S, Site, at_minute, call, counts, create_buckets, point,
-    script, sending, store_webhook, text,
+    Api, HOT, Inbox, NO_MESSAGES, START_S, Site, TO_WEBHOOK, at_minute, call, counts,
+    create_buckets, point, script, sending, store_webhook, text, words,
 };
 
 #[test]
@@ -76,6 +76,123 @@ fn new_leader_sends_nothing_again() {
     wait::eventually(TIMEOUT, || {
         assert_eq!(counts(cluster.client(leader), &task), json!([1, 1, 0]));
     });
+}
+
+#[test]
+fn receiver_hears_a_series_fire_end_and_fire_again_from_three_leaders_in_turn() {
+    let inbox = Inbox::accepting();
+    let mut cluster = cluster_allowing(&inbox).start_all();
+    cluster.create_database("d");
+    cluster.create_database("alerts");
+    let api = Api(cluster.client(0), "");
+    store_webhook(api, &inbox.url);
+    let lines = [("35", 0), ("20", 10), ("35", 20)].map(|(value, at)| point("m", value, at));
+    cluster.client(0).write("d", &lines.concat());
+    cluster.wait_for_count("SELECT count(v) FROM d..m", 3);
+    let task = api.create(&sending("when", HOT));
+
+    for (minute, snapshots) in [(0, 1), (10, 2), (20, 3)] {
+        run_until_success(Api(cluster.client(cluster.leader()), ""), &task, minute);
+        cluster.wait_for_count("SELECT count(firing) FROM alerts..alert_run", snapshots);
+
+        // Its database keeps running, so it must not trust its memory if it is elected again.
+        let old_leader = cluster.leader();
+        let old_id = cluster.nodes[old_leader].leader_id();
+        cluster.nodes[old_leader].kill_replicator();
+        wait::until("another leader", TIMEOUT, || {
+            let id = cluster.nodes[(old_leader + 1) % 3].leader_id();
+            (id.is_some() && id != old_id).then_some(())
+        });
+        cluster.nodes[old_leader].start_replicator();
+    }
+
+    // An election during a run may repeat its message.
+    let mut heard = words(&inbox);
+    heard.dedup();
+    assert_eq!(heard, ["FIRING", "OK", "FIRING"]);
+}
+
+#[test]
+fn restart_with_a_snapshot_that_is_out_of_date_reports_what_fires_even_after_many_failed_runs() {
+    let site = Site::start();
+    site.write("m", "35 20 35 35");
+    let task = site.when(&format!("{HOT}, calm: 0s"));
+    assert_eq!(site.run(&task, 0..2), ["0 FIRING", "1 OK"]);
+    let delete = format!("DELETE FROM alert, alert_run WHERE time > {START_S}s");
+    let deleted = site.node.client().query("alerts", &delete);
+    assert_eq!(deleted["results"][0]["error"], Value::Null);
+
+    // These fail before they load the state, and push out the records of the runs above.
+    let site = site.restart();
+    for _ in 0..20 {
+        site.fail(&task, &json!({"scheduledFor": "2120-01-01T00:00:00Z"}));
+    }
+
+    let site = site.restart();
+    assert_eq!(site.run(&task, 2..4), ["2 FIRING"]);
+    let numbers = site
+        .node
+        .client()
+        .rows("alerts", "SELECT sequence FROM alert_run");
+    let numbers: Vec<_> = numbers.iter().map(|row| row[1].clone()).collect();
+    assert_eq!(numbers, [1, 3, 4]);
+}
+
+#[test]
+fn snapshot_of_the_previous_release_is_continued_also_after_a_rollback() {
+    let site = Site::start();
+    for (room, value) in [("told", "35"), ("untold", "35"), ("ended", "20")] {
+        site.write(&format!("m,room={room}"), value);
+    }
+    let task = site.when(HOT);
+    let id = text(&site.api().get(&task)["id"]);
+    let store_snapshot = |site: &Site, minute: i64| {
+        let lines = include_str!("snapshot-without-sequence.lp")
+            .replace("TASK", &id)
+            .replace("TIME", &format!("{}000000000", START_S + minute * 60));
+        site.node.client().write("alerts", &lines);
+    };
+
+    store_snapshot(&site, 10);
+    assert_eq!(site.run(&task, [9, 11, 12]), ["11 FIRING OK"]);
+    assert!(site.texts()[0].contains("room=untold"));
+
+    store_snapshot(&site, 20);
+    let site = site.restart();
+    assert_eq!(site.run(&task, [21, 22]), ["21 FIRING OK"]);
+}
+
+#[test]
+fn alert_that_gets_another_bucket_for_its_state_tells_nothing_of_its_earlier_series() {
+    let site = Site::start();
+    site.node.client().run("CREATE DATABASE mine");
+    site.write("m,room=attic", "35");
+    let task = site.when(HOT);
+    assert_eq!(site.run(&task, [0]), ["0 FIRING"]);
+
+    let arguments = format!(r#"{HOT}, where: (r) => r.room == "hall", state: "mine""#);
+    let edit = json!({"flux": sending("when", &arguments)});
+    site.api().expect(200, "PATCH", &task, &edit);
+    assert_eq!(site.run(&task, [1]), NO_MESSAGES);
+    assert!(
+        site.node
+            .client()
+            .rows("mine", "SELECT * FROM alert")
+            .is_empty()
+    );
+}
+
+#[test]
+fn ends_that_send_filters_out_do_not_return_with_a_later_message() {
+    let site = Site::start();
+    site.write("m,room=attic", "35 20 20");
+    site.write("m,room=cellar", "20 20 35");
+    let receiver = TO_WEBHOOK.trim_start_matches("send: ");
+    let send = format!("(tables=<-) => tables |> filter(fn: (r) => r.began > 0) |> {receiver}()");
+    let arguments = format!("{HOT}, calm: 0s, send: {send}");
+    let task = site.api().create(&script(&call("when", &arguments)));
+
+    assert_eq!(site.run(&task, 0..3), ["0 FIRING", "2 FIRING"]);
 }
 
 #[test]

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use auth::{Identity, may_write};
 use flux::{
-    Access, Aggregate, BucketRef, Budget, MemoryLimit, Points, Post, Read, RunningTask,
-    SeriesStream, Storage,
+    Access, Aggregate, AlertOutcome, BucketRef, Budget, MemoryLimit, Points, Post, Read,
+    RunningTask, SeriesStream, Storage,
 };
 use flux_reader::BucketReader;
 use parking_lot::Mutex;
@@ -344,6 +344,17 @@ impl Storage for NodeStorage<'_> {
     fn task(&self) -> flux::Result<RunningTask> {
         let run = self.task.ok_or_else(|| to_flux(FluxError::OnlyInTasks))?;
         Ok(run.task.clone())
+    }
+
+    fn sent_requests(&self) -> u64 {
+        self.task
+            .map_or(0, |task| task.notifier.deliveries().counts.sent())
+    }
+
+    fn keep_alert(&self, outcome: AlertOutcome) {
+        if let Some(task) = self.task {
+            *task.alert.lock() = Some(outcome);
+        }
     }
 }
 

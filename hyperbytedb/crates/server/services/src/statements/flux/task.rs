@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use auth::{Forbidden, Identity};
 use bytes::Bytes;
-use flux::{Access, BucketRef, RunningTask};
+use flux::{Access, AlertOutcome, BucketRef, RunningTask};
 use parking_lot::Mutex;
 use query::context::QueryContext;
 use query::scan_budget::ScanBudget;
@@ -19,7 +19,8 @@ use crate::statements::running::{RunningQueries, RunningText};
 use crate::statements::service::QueryService;
 use crate::statements::stack::{Read, ReadOrigin, RunningRead, SlotPools, SummaryUnit};
 
-/// A script that runs for what it writes. Points that it has written before a failure stay.
+/// A script that runs for what it writes. Points that it has written before a failure stay. If the task has a
+/// notice, only that is sent.
 pub struct TaskRun {
     pub task: RunningTask,
     pub owner: Identity,
@@ -33,6 +34,8 @@ pub struct TaskRun {
     pub is_trial: bool,
     pub footprint: Arc<Mutex<Footprint>>,
     pub notifier: Arc<Notifier>,
+    /// Set once the script's alert has a new state, even if the run fails afterwards.
+    pub alert: Arc<Mutex<Option<AlertOutcome>>>,
 }
 
 impl Read for TaskRun {
@@ -98,7 +101,13 @@ fn run(running: &RunningRead<TaskRun>, service: &QueryService) -> Result<(), Flu
         running,
         task: Some(task),
     };
-    execution.run(true, |plan, storage, budget| plan.run(storage, budget))
+    execution.run(true, |plan, storage, budget| {
+        if task.task.notice.is_some() {
+            plan.send_notice(storage, budget).map(|()| 0)
+        } else {
+            plan.run(storage, budget)
+        }
+    })
 }
 
 impl QueryService {

@@ -1,0 +1,199 @@
+//! `_step`, which reads an alert's points and its previous state, and passes on the message.
+
+use std::sync::{Arc, OnceLock};
+
+use crate::alert::AlertState;
+use crate::alert::observation::{Evidence, Newest, Point, Rule, Subjects};
+use crate::alert::snapshot::SnapshotStore;
+use crate::alert::state::{self, StepSettings, Transition};
+use crate::error::Result;
+use crate::functions::convert::system_time_ns;
+use crate::machine::RowFunction;
+use crate::memory::Reservation;
+use crate::storage::{Access, BucketRef, RunningTask};
+use crate::stream::{Bounds, Input, KeyShape, Operation, RunContext, Tables};
+use crate::table::{Column, TIME, Table, VALUE};
+use crate::text;
+use crate::value::{Closure, Name, Value};
+use crate::vector::Vector;
+
+/// What the points of an input stand for.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Reading {
+    Latest,
+    RecentHits,
+    AtStart,
+    MissesSinceStart,
+}
+
+impl Reading {
+    fn part(self) -> fn(&mut Evidence) -> &mut Newest {
+        match self {
+            Self::Latest => |evidence| &mut evidence.latest,
+            Self::RecentHits => |evidence| &mut evidence.recent_hit,
+            Self::AtStart => |evidence| &mut evidence.at_start,
+            Self::MissesSinceStart => |evidence| &mut evidence.miss_since_start,
+        }
+    }
+}
+
+/// What `_step` leaves for `_commit`.
+pub(super) struct Decision {
+    pub task: RunningTask,
+    pub transition: Transition,
+    pub lacks_series: bool,
+    /// The requests that had left the node before the message.
+    pub earlier_requests: u64,
+    _memory: Reservation,
+}
+
+/// Set by the first consumer of the step, so that it runs once. It holds `None` if the run is older than the state.
+pub(super) type SharedDecision = Arc<OnceLock<Option<Decision>>>;
+
+pub(super) struct Step {
+    /// One for each input. An input has a table for each series, with the last point of a read.
+    pub readings: Vec<Reading>,
+    pub rule: Rule,
+    /// The argument `fn` of `when`.
+    pub condition: Option<Arc<Closure>>,
+    pub expects_series: bool,
+    /// The bucket for the state.
+    pub bucket: BucketRef,
+    /// The graph of an alert is built anew for each run.
+    pub decision: SharedDecision,
+}
+
+impl Step {
+    fn decide(&self, input: Input<'_>) -> Result<Option<Decision>> {
+        let run = input.run;
+        let task = run.storage.task()?;
+        let present_ns = system_time_ns();
+        let previous = self.previous_state(&task, present_ns, run)?;
+        if !task.is_rewound && previous.outdates(run.settings.now_ns, present_ns) {
+            return Ok(None);
+        }
+
+        let (observations, memory) = self.read(input)?.observe(self.rule);
+        let settings = StepSettings {
+            name: task.name.as_str().into(),
+            has_receiver: run.settings.may_send,
+            now_ns: run.settings.now_ns,
+        };
+        Ok(Some(Decision {
+            task,
+            transition: state::step(&previous, &observations, &settings),
+            lacks_series: self.expects_series && observations.is_empty(),
+            earlier_requests: run.storage.sent_requests(),
+            _memory: memory,
+        }))
+    }
+
+    /// The state in memory has the same readers as its bucket. Otherwise whoever edits a task would learn its series.
+    fn previous_state(
+        &self,
+        task: &RunningTask,
+        present_ns: i64,
+        run: RunContext<'_>,
+    ) -> Result<Arc<AlertState>> {
+        // `findRecord` can run the step before the buckets of the whole script are checked.
+        run.storage.authorize(&self.bucket, Access::Read)?;
+        run.storage.authorize(&self.bucket, Access::Write)?;
+
+        if let Some(state) = &task.alert_state
+            && state.bucket == self.bucket
+        {
+            return Ok(state.clone());
+        }
+
+        let store = SnapshotStore {
+            run,
+            bucket: &self.bucket,
+            task: &task.id,
+        };
+        store.load(task.alert_sequence, present_ns).map(Arc::new)
+    }
+
+    fn read(&self, input: Input<'_>) -> Result<Subjects> {
+        let condition = self
+            .condition
+            .as_ref()
+            .map(|closure| RowFunction::new(closure, input.run));
+        let inputs = std::iter::once(input.tables).chain(input.others);
+
+        let mut subjects = Subjects::new();
+        for (reading, tables) in self.readings.iter().zip(inputs) {
+            for table in tables {
+                let table = table?;
+                if let Some(point) = last_point(&table, *reading, condition.as_ref())? {
+                    subjects.offer(&table, point, reading.part())?;
+                }
+            }
+        }
+        Ok(subjects)
+    }
+}
+
+fn last_point(
+    table: &Table,
+    reading: Reading,
+    condition: Option<&RowFunction<'_>>,
+) -> Result<Option<Point>> {
+    let Some(row) = table.rows.checked_sub(1) else {
+        return Ok(None);
+    };
+
+    let is_hit = match (reading, condition) {
+        (Reading::RecentHits, _) => true,
+        (Reading::MissesSinceStart, _) | (_, None) => false,
+        (_, Some(condition)) => condition.truth(table, row)? == Some(true),
+    };
+    // `silent` shows no values.
+    let value = match condition {
+        Some(_) => text::to_string(table.column(VALUE)?.values.cell(row)),
+        None => String::new(),
+    };
+    Ok(Some(Point {
+        time_ns: table.times(TIME)?[row],
+        is_hit,
+        value: Name::from(value),
+    }))
+}
+
+impl Decision {
+    /// The row that a receiver gets.
+    fn message_table(&self) -> Option<Table> {
+        let message = self.transition.message.as_ref()?;
+        let members = [
+            ("alert", Value::from(self.task.name.as_str())),
+            ("began", Value::Int(message.began as i64)),
+            ("ended", Value::Int(message.ended as i64)),
+            ("text", Value::from(message.text.as_str())),
+        ];
+
+        let columns = members.map(|(name, value)| Column::new(name, Vector::Constant(value)));
+        Some(Table::new(columns.into(), 1))
+    }
+}
+
+impl Operation for Step {
+    fn open<'a>(&'a self, input: Input<'a>) -> Result<Tables<'a>> {
+        let decision = match self.decision.get() {
+            Some(decision) => decision,
+            None => {
+                let decision = self.decide(input)?;
+                self.decision.get_or_init(|| decision)
+            }
+        };
+
+        let message = decision.as_ref().and_then(Decision::message_table);
+        Ok(Box::new(message.into_iter().map(Ok)))
+    }
+
+    fn key(&self, _: KeyShape) -> KeyShape {
+        KeyShape::Tags
+    }
+
+    fn bounds(&self, _: Option<Bounds>) -> Option<Bounds> {
+        None
+    }
+}

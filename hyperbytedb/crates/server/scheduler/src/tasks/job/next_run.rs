@@ -1,0 +1,119 @@
+//! Which run of a task's schedule comes next, and when it may start.
+
+use std::time::Duration;
+
+use task_script::CatchUp;
+
+use super::TaskJob;
+use crate::job::{Job, PlanningRound, RunAttempts};
+use crate::tasks::runner::{PlannedRun, RunCause};
+use crate::tasks::waits::{self, Lateness};
+
+impl TaskJob {
+    /// A request cannot be taken back, and an alert's run does nothing once a later one has stored its state.
+    pub(super) fn repeats_for_late_points(&self) -> bool {
+        !self.features.sends && !self.features.alerts
+    }
+
+    /// The scheduled time of the first run that was due after `after_ns`, and is recent enough to be repeated.
+    fn first_repeatable_ns(&self, after_ns: i64, round: &PlanningRound<'_>) -> Option<i64> {
+        if !self.repeats_for_late_points() {
+            return None;
+        }
+
+        let oldest_due_ns = round.now_ns.saturating_sub(round.catch_up_ns);
+        let after_ns = after_ns.max(oldest_due_ns).saturating_sub(self.offset_ns);
+        self.times
+            .as_ref()?
+            .after(after_ns.max(self.repeatable_after_ns))
+    }
+
+    /// The scheduled time of the next run to repeat.
+    pub(super) fn next_repeat_ns(&self, round: &PlanningRound<'_>) -> Option<i64> {
+        let next_ns = self.first_repeatable_ns(self.repeating.as_ref()?.after_ns, round)?;
+        let newest_ns = round.now_ns.saturating_sub(self.offset_ns);
+        (next_ns <= self.progress?.completed_ns.min(newest_ns)).then_some(next_ns)
+    }
+
+    /// The due time of the first run that senders wait for: one to be repeated, or any unfinished one of a check.
+    pub(super) fn unsettled_ns(
+        &self,
+        attempts: &RunAttempts,
+        round: &PlanningRound<'_>,
+    ) -> Option<i64> {
+        if attempts.is_backing_off() || self.features.sends {
+            return None;
+        }
+
+        let repeat_ns = self
+            .repeat_from_ns()
+            .and_then(|after_ns| self.first_repeatable_ns(after_ns, round))
+            .filter(|ns| *ns <= self.latest_started_ns);
+        let check_ns = self.progress?.next_ns.filter(|_| self.features.checks);
+        let first_ns = repeat_ns.into_iter().chain(check_ns).min()?;
+        Some(self.due_ns(first_ns))
+    }
+
+    /// The latest due time for which the schedule's next run may start; `None` while it waits for agents after a start.
+    fn ready_ns(&self, round: &PlanningRound<'_>) -> Option<i64> {
+        let settings = &round.context.notifications;
+        let may_alarm = self.features.sends || self.features.checks || self.features.alerts;
+        let was_missed = self.due_ns(self.progress?.next_ns?) <= round.started_ns;
+        let start_wait = waits::start_wait(round.first_round_ns, settings.start_delay);
+        if may_alarm && was_missed && start_wait.contains(&round.now_ns) {
+            return None;
+        }
+
+        let Some(settled_ns) = self.sources_settled_ns else {
+            return Some(round.ready_ns);
+        };
+        let ready_ns = waits::sender_ready_ns(settled_ns, round.now_ns, settings.max_delay);
+        Some(ready_ns.min(round.ready_ns))
+    }
+
+    /// The next run of the schedule. Repeats come first, so that a later result is written last.
+    pub(super) fn next_run(&self, round: &PlanningRound<'_>) -> Option<PlannedRun> {
+        let (scheduled_for_ns, cause) = if let Some(repeat_ns) = self.next_repeat_ns(round) {
+            (
+                repeat_ns,
+                RunCause::LatePoints(self.repeating.as_ref()?.arrivals.clone()),
+            )
+        } else {
+            let newest_ns = self.ready_ns(round)?.saturating_sub(self.offset_ns);
+            let CatchUp { first_ns, skipped } = self.times.as_ref()?.catch_up(
+                self.progress?.next_ns?,
+                newest_ns,
+                self.catch_up_ns(round),
+            )?;
+            (first_ns, RunCause::Schedule { skipped })
+        };
+        Some(PlannedRun {
+            scheduled_for_ns,
+            cause,
+        })
+    }
+
+    /// Older runs of an alert would only delay the news of the present.
+    fn catch_up_ns(&self, round: &PlanningRound<'_>) -> i64 {
+        if !self.features.alerts {
+            return round.catch_up_ns;
+        }
+
+        let max_delay_ns = waits::nanoseconds(round.context.notifications.max_delay);
+        round.catch_up_ns.min(max_delay_ns)
+    }
+
+    /// Only a run of the schedule can be late. An alert has skipped the runs that are too late to send.
+    pub(super) fn lateness(&self, run: &PlannedRun, now_ns: i64, max_delay: Duration) -> Lateness {
+        if !matches!(run.cause, RunCause::Schedule { .. }) || self.features.alerts {
+            return Lateness::InTime;
+        }
+
+        Lateness::new(
+            self.due_ns(run.scheduled_for_ns),
+            self.next_due_ns(run.scheduled_for_ns),
+            now_ns,
+            max_delay,
+        )
+    }
+}
