@@ -191,7 +191,7 @@ fn member_whose_new_disk_is_smaller_than_the_data_finishes_its_sync_as_root() {
     const MEASUREMENTS: usize = 16;
     let service = S3Service::s3s();
     let mut cluster = start_with_points(cluster_with_one_mirror(&service));
-    wait_for_delivery(&service, &cluster);
+    wait_for_mirror(&service, &cluster, 2);
     cluster.nodes[2].wipe();
 
     // Each measurement takes about a MiB.

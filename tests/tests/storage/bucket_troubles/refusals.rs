@@ -105,7 +105,16 @@ fn listing_that_is_cut_short_without_a_token_is_an_error_and_no_loss() {
 #[test]
 fn idle_node_reports_an_unreachable_bucket_until_it_answers_again() {
     let fixture = Fixture::new();
+    // s3s-fs cannot list uploads. The passes would ask it again, and so would report the failure themselves.
+    fixture.respond_with(|head| {
+        head.contains("?uploads").then_some((
+            "200 OK",
+            "<ListMultipartUploadsResult></ListMultipartUploadsResult>",
+        ))
+    });
     let node = fixture.start_with("m v=1 1");
+    fixture.bucket.wait_for_beats(2);
+
     let (requests, refused) = mpsc::channel();
     fixture.respond_with(move |_| {
         let _test_may_have_ended = requests.send(());
@@ -128,6 +137,13 @@ fn idle_node_reports_an_unreachable_bucket_until_it_answers_again() {
         beats += refused.try_iter().count();
         (beats >= 3).then_some(())
     });
+
+    let metrics = node.client().get("/metrics").text();
+    let has_failed_pass = metrics
+        .lines()
+        .filter_map(|line| line.strip_prefix("hyperbytedb_bucket_failures_total "))
+        .any(|count| count != "0");
+    assert!(!has_failed_pass, "the node was not idle");
 
     fixture.respond_with(|_| None);
     wait_for_health(&node, "\"ready for queries and writes\"");
