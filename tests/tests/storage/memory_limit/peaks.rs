@@ -194,3 +194,46 @@ fn every_statement_and_flush_of_every_shape_stays_within_its_allowance_measured(
 
     assert!(failures.is_empty(), "{failures:#?}");
 }
+
+/// As with cAdvisor, each key has 1.2 kB and differs from the previous one near its start.
+#[test]
+fn compaction_of_long_series_keys_stays_within_its_allowance_measured() {
+    const FILES: usize = 4;
+    const SERIES_PER_FILE: usize = 14_000;
+    let labels: Vec<String> = (0..19)
+        .map(|n| format!("label_org_example_build_{n:02}=registry.example.org/team/service-{n}"))
+        .collect();
+    let labels = labels.join(",");
+
+    let sandbox = quiet_sandbox().with("server", "memory_mb", "256");
+    let node = sandbox.start();
+    let client = Client::with_timeout(node.url(), QUERY_TIMEOUT);
+    client.run(&format!("CREATE DATABASE {DATABASE}"));
+    for file in 0..FILES {
+        let lines: Vec<String> = (file * SERIES_PER_FILE..(file + 1) * SERIES_PER_FILE)
+            .map(|series| format!("m,container=job-{series:06},{labels} v=1 1"))
+            .collect();
+        for body in lines.chunks(1_000) {
+            client.write(DATABASE, &body.join("\n"));
+        }
+        client.flush();
+    }
+    node.stop();
+
+    let node = sandbox.start();
+    let client = Client::with_timeout(node.url(), QUERY_TIMEOUT);
+    let compact = || client.send("POST", "/api/v1/compact", &[], r#"{"wait_secs": 50}"#);
+    let (reply, growth_mib) = measure(&node, compact);
+
+    assert_eq!(reply.unwrap().status, 200);
+    wait::until("the merged files are removed", QUERY_TIMEOUT, || {
+        (sandbox.data_files(".parquet").len() == 1).then_some(())
+    });
+    let counts = client.rows(DATABASE, "SELECT count(v) FROM m");
+    assert_eq!(counts[0][1], FILES * SERIES_PER_FILE);
+    eprintln!("{growth_mib} MiB: compaction of long series keys");
+    assert!(
+        growth_mib <= COMPACTION_MIB + SERIES_MIB,
+        "{growth_mib} MiB"
+    );
+}

@@ -7,7 +7,7 @@
 //! - its first time minus the first time of the previous series (zigzag varint);
 //! - its last time minus its first time (varint).
 
-use std::io::{BufRead, BufReader, Cursor, Read};
+use std::io::{BufRead, BufReader, Cursor, Read, Write};
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -49,17 +49,30 @@ impl SeriesSpan {
 /// The maximum decoded size, as a guard against corrupt footers.
 const MAX_DECODED_BYTES: usize = 1 << 30;
 
+/// A list of up to 2 to this power bytes is compressed at once, which is quicker than starting a stream. A stream looks
+/// back as far, so neither its writer nor its readers hold much more of a longer list.
+const PLAIN_BYTES_LOG: u32 = 20;
+
 /// Encodes the series of a file one by one, in the footer's format.
-#[derive(Debug, Default)]
+///
+/// A long list is compressed as it grows. Keys that differ early share almost no prefix, so the plain list can be about
+/// as large as all keys together.
+#[derive(Default)]
 pub struct SeriesEncoder {
+    /// The entries that are not compressed yet. It stays empty once the stream has begun.
     out: Vec<u8>,
+    /// The frame of a long list. Like the frames of older files, it does not state its size.
+    stream: Option<zstd::stream::Encoder<'static, Vec<u8>>>,
     last_key: Vec<u8>,
     last_time: i64,
 }
 
 impl SeriesEncoder {
     /// Adds the next series, after all its rows are known.
-    pub fn push(&mut self, range: &SeriesRange) {
+    ///
+    /// # Errors
+    /// When zstd fails.
+    pub fn push(&mut self, range: &SeriesRange) -> std::io::Result<()> {
         let prefix_len = self
             .last_key
             .iter()
@@ -76,6 +89,23 @@ impl SeriesEncoder {
         push_varint(&mut self.out, duration as u64);
         self.last_key.clone_from(&range.key);
         self.last_time = range.min_time;
+
+        if self.stream.is_none() && self.out.len() > 1 << PLAIN_BYTES_LOG {
+            self.start_stream()?;
+        }
+        if let Some(stream) = &mut self.stream {
+            stream.write_all(&self.out)?;
+            self.out.clear();
+            self.out.shrink_to(BUFFER_BYTES);
+        }
+        Ok(())
+    }
+
+    fn start_stream(&mut self) -> std::io::Result<()> {
+        let mut stream = zstd::stream::Encoder::new(Vec::new(), ZSTD_LEVEL)?;
+        stream.window_log(PLAIN_BYTES_LOG)?;
+        self.stream = Some(stream);
+        Ok(())
     }
 
     /// The text for the footer.
@@ -83,7 +113,11 @@ impl SeriesEncoder {
     /// # Errors
     /// When zstd fails.
     pub fn finish(self) -> std::io::Result<String> {
-        Ok(STANDARD.encode(compress(&self.out, ZSTD_LEVEL)?))
+        let frame = match self.stream {
+            Some(stream) => stream.finish()?,
+            None => compress(&self.out, ZSTD_LEVEL)?,
+        };
+        Ok(STANDARD.encode(frame))
     }
 }
 
@@ -92,7 +126,7 @@ impl SeriesEncoder {
 pub fn encode(ranges: &[SeriesRange]) -> std::io::Result<String> {
     let mut encoder = SeriesEncoder::default();
     for range in ranges {
-        encoder.push(range);
+        encoder.push(range)?;
     }
     encoder.finish()
 }
@@ -228,6 +262,68 @@ pub(super) fn decompress_text(text: &str) -> Option<Vec<u8>> {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+
+    /// A series with a key of 1.2 kB that differs from the previous one near its start, as those of cAdvisor do.
+    fn long_series(number: u64) -> SeriesRange {
+        let labels = "label=registry.example.org/team/service,".repeat(30);
+        SeriesRange {
+            key: format!("container=job-{number:06},{labels}").into_bytes(),
+            first_row: 2 * number,
+            rows: 2,
+            min_time: -(number as i64),
+            max_time: number as i64,
+        }
+    }
+
+    #[test]
+    fn encoder_of_12_mb_of_keys_holds_little_more_than_a_mebibyte_of_them() {
+        let mut encoder = SeriesEncoder::default();
+        let mut most_bytes = 0;
+        for number in 0..10_000 {
+            encoder.push(&long_series(number)).unwrap();
+            let compressed = encoder.stream.as_ref().map(|stream| stream.get_ref().len());
+            most_bytes = most_bytes.max(encoder.out.len() + compressed.unwrap_or(0));
+        }
+
+        assert!(most_bytes < 1_100_000, "{most_bytes}");
+    }
+
+    #[test]
+    fn list_below_or_above_the_start_of_the_stream_is_one_frame_with_all_its_series() {
+        let mut encoder = SeriesEncoder::default();
+        let starts_stream = |count: &u64| {
+            encoder.push(&long_series(count - 1)).unwrap();
+            encoder.stream.is_some()
+        };
+        let first_streamed = (1..2_000).find(starts_stream).unwrap();
+
+        for count in [
+            first_streamed - 1,
+            first_streamed,
+            first_streamed + 1,
+            5_000,
+        ] {
+            let ranges: Vec<SeriesRange> = (0..count).map(long_series).collect();
+            let text = encode(&ranges).unwrap();
+
+            let bytes = STANDARD.decode(&text).unwrap();
+            let frame_bytes = zstd::zstd_safe::find_frame_compressed_size(&bytes).unwrap();
+            assert_eq!(frame_bytes, bytes.len());
+
+            let mut reader = SeriesReader::new(&text).unwrap();
+            for range in ranges {
+                let span = SeriesSpan {
+                    first_row: range.first_row,
+                    rows: range.rows,
+                    min_time: range.min_time,
+                    max_time: range.max_time,
+                };
+                assert_eq!(reader.current(), Some((range.key.as_slice(), span)));
+                reader.advance().unwrap();
+            }
+            assert_eq!(reader.current(), None);
+        }
+    }
 
     proptest! {
         #[test]

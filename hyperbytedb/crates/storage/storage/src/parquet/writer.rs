@@ -262,7 +262,7 @@ impl FileWriter {
             let max_end = rows
                 .len()
                 .min(start + self.spec.group_rows - self.group.rows);
-            let end = self.record_fitting_series(rows, start..max_end, series_key);
+            let end = self.record_fitting_series(rows, start..max_end, series_key)?;
             if end > start {
                 self.buffer_rows(rows.take_ranges(std::slice::from_ref(&(start..end)), None)?);
             }
@@ -290,7 +290,7 @@ impl FileWriter {
         rows: &Rows,
         range: Range<usize>,
         series_key: &dyn Fn(SeriesId) -> Vec<u8>,
-    ) -> usize {
+    ) -> Result<usize> {
         let mut start = range.start;
         for ids in rows.series[range].chunk_by(|a, b| a == b) {
             let key = series_key(ids[0]);
@@ -299,10 +299,11 @@ impl FileWriter {
                 break;
             }
 
-            self.record_series(key, &rows.times[start..start + ids.len()]);
+            self.record_series(key, &rows.times[start..start + ids.len()])
+                .map_err(|error| StorageError::io("cannot write file", &self.final_path, error))?;
             start += ids.len();
         }
-        start
+        Ok(start)
     }
 
     fn buffer_rows(&mut self, rows: Rows) {
@@ -324,9 +325,9 @@ impl FileWriter {
     }
 
     /// Records the next rows of a series.
-    fn record_series(&mut self, key: Vec<u8>, times: &[i64]) {
+    fn record_series(&mut self, key: Vec<u8>, times: &[i64]) -> std::io::Result<()> {
         let Some(min_time) = times.first() else {
-            return;
+            return Ok(());
         };
         let max_time = &times[times.len() - 1];
         match self.group.ranges.last_mut() {
@@ -337,7 +338,7 @@ impl FileWriter {
             last => {
                 let first_row = match last {
                     Some(range) => {
-                        self.series.push(range);
+                        self.series.push(range)?;
                         self.intervals.end_series();
                         range.first_row + range.rows
                     }
@@ -355,6 +356,7 @@ impl FileWriter {
             }
         }
         self.intervals.push(times);
+        Ok(())
     }
 
     fn write_group(&mut self) -> Result<()> {
@@ -383,15 +385,15 @@ impl FileWriter {
         if self.group.rows > 0 {
             self.write_group()?;
         }
-        if let Some(last) = self.group.ranges.last() {
-            self.series.push(last);
-            self.intervals.end_series();
-        }
         let final_path = self.final_path;
         let parquet_error =
             |error: ParquetError| StorageError::io("cannot write file", &final_path, error);
         let io_error =
             |error: std::io::Error| StorageError::io("cannot write file", &final_path, error);
+        if let Some(last) = self.group.ranges.last() {
+            self.series.push(last).map_err(io_error)?;
+            self.intervals.end_series();
+        }
         let (low, high) = self.summary.versions.unwrap_or_default();
         let mut metadata = vec![
             (COLUMNS_KEY, column_roles_json(&self.spec, &self.summary)?),

@@ -296,13 +296,16 @@ impl<'a> SummaryWriter<'a> {
         let mut first = 0;
         let mut series_count = 0;
         for positions in blocks.series.chunk_by(|a, b| a == b) {
-            self.series_list.push(&SeriesRange {
+            let range = SeriesRange {
                 key: series[positions[0] as usize].0.clone(),
                 first_row: first as u64,
                 rows: positions.len() as u64,
                 min_time: blocks.numbers[first],
                 max_time: blocks.numbers[first + positions.len() - 1],
-            });
+            };
+            self.series_list
+                .push(&range)
+                .map_err(|error| self.job.write_error(error))?;
             first += positions.len();
             series_count += 1;
         }
