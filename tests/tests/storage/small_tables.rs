@@ -72,6 +72,37 @@ fn tiny_files_wait_for_twelve_unless_the_user_has_set_their_number() {
 }
 
 #[test]
+fn tag_condition_over_all_measurements_opens_no_file_of_those_without_such_a_series() {
+    let sandbox = Sandbox::new();
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    node.client()
+        .write("d", "wanted,item=x v=1 1\nother,item=y v=2 1");
+    node.stop();
+
+    // Whatever opens this file fails.
+    let files = sandbox.data_files(".parquet");
+    let other = files
+        .iter()
+        .find(|file| file.to_string_lossy().contains("/other/"))
+        .unwrap();
+    let length = std::fs::metadata(other).unwrap().len();
+    std::fs::write(other, vec![0; length as usize]).unwrap();
+
+    let node = sandbox.start();
+    for selection in ["v", "sum(v)", "last(v)"] {
+        let query = format!("SELECT {selection} FROM /.*/ WHERE item = 'x'");
+        let rows = node.client().rows("d", &query);
+        assert_eq!(rows.len(), 1, "{query}");
+        assert_eq!(rows[0][1].as_f64(), Some(1.0), "{query}");
+    }
+
+    let query = "SELECT v FROM /.*/ WHERE item = 'y'";
+    let error = node.client().query_error("d", query);
+    assert!(error.contains("/other/"), "{error}");
+}
+
+#[test]
 fn new_points_reach_a_slow_bucket_before_the_old_files_are_all_deleted() {
     const ITEMS: usize = 48;
     const DELETE_DELAY: Duration = Duration::from_secs(2);

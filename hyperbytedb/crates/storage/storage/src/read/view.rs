@@ -372,8 +372,17 @@ impl ReadView {
     }
 
     /// Restricts the view to those of its series that are in `series`.
+    ///
+    /// If no series is left, the view drops its sources, so that no reader opens a file in vain. Call
+    /// [`ReadView::check_indexed`] first, because the series may be in a file that the index does not know.
     pub fn select(&mut self, series: SeriesSet) {
         self.restrict(series);
+        if self.selection().is_some_and(SeriesSet::is_empty) {
+            self.files.clear();
+            self.runs.clear();
+            self.overlaps.clear();
+        }
+
         if !self.windows.is_empty() {
             self.windows = self.find_windows();
         }

@@ -51,6 +51,23 @@ fn overlap_check_applies_only_to_its_sources() {
 }
 
 #[test]
+fn view_without_a_selected_series_has_no_sources_and_nothing_to_merge() {
+    let directory = tempfile::tempdir().unwrap();
+    let engine = open(directory.path(), |_| {});
+    write_times(&engine, "a", &[1, 5, 9]);
+    engine.flush().unwrap();
+    write_times(&engine, "a", &[5]);
+    let sizes = |view: &ReadView| (view.files.len(), view.runs.len(), view.windows.len());
+
+    let mut view = examined(&engine, Some(&[0]), DuplicateCheck::Thorough);
+    assert_eq!(sizes(&view), (1, 1, 1));
+
+    // This series is not among those that were selected before.
+    view.select(SeriesSet::from([1]));
+    assert_eq!(sizes(&view), (0, 0, 0));
+}
+
+#[test]
 fn overlap_check_of_some_series_says_nothing_about_the_others() {
     let directory = tempfile::tempdir().unwrap();
     let engine = open(directory.path(), |_| {});
