@@ -22,7 +22,7 @@ pub(crate) use worker::compact_fully;
 pub(crate) struct CompactionLimits {
     /// The minimum number of files of similar size that are compacted together.
     pub min_files: usize,
-    /// If true, tiny files wait for more of their kind than `min_files`.
+    /// If true, tiny files wait for more of their kind than `min_files`, and may wait for the end of their partition.
     pub lets_tiny_files_wait: bool,
     /// The approximate size of the largest file that compaction writes, in bytes.
     pub target_bytes: u64,

@@ -82,7 +82,8 @@ pub struct CompactionConfig {
     pub interval: Duration,
     /// The minimum number of files of similar size that are compacted together while their partition is written to.
     pub files_min: usize,
-    /// If true, tiny files wait for more of their kind than `files_min`.
+    /// If true, tiny files wait for more of their kind than `files_min`. Unless `idle_time` is below its default, a
+    /// partition of only tiny files also waits for its own end before its final compaction.
     pub lets_tiny_files_wait: bool,
     /// The approximate size of the largest file that compaction writes, in bytes.
     pub target_bytes: u64,
@@ -112,7 +113,7 @@ impl Default for CompactionConfig {
             files_min: 4,
             lets_tiny_files_wait: false,
             target_bytes: 256 << 20,
-            idle_time: Duration::from_secs(3600),
+            idle_time: DEFAULT_IDLE_TIME,
             memory_bytes_max: 128 << 20,
             threads_max: 1,
             bytes_per_second_max: 0,
@@ -144,6 +145,9 @@ impl Default for RetentionConfig {
 /// A file below this size is tiny, and so is a table with less in memory. Creating and syncing such a file costs the
 /// disk about as much as its contents, or many times more.
 pub(crate) const TINY_BYTES: usize = 64 << 10;
+
+/// The default of [`CompactionConfig::idle_time`].
+pub(crate) const DEFAULT_IDLE_TIME: Duration = Duration::from_secs(3600);
 
 /// The default of [`EngineConfig::wal_buffer_bytes`].
 pub const WAL_BUFFER_BYTES: usize = 16 << 20;

@@ -21,7 +21,8 @@
 //!    job. It combines files of one size class, where the classes are powers of four in rows. A row is thus rewritten
 //!    about once each time its file grows fourfold, not after every flush.
 //! 4. `pick_final` does the final compaction of a slot that has been idle for `idle_ms`. It leaves files that do not
-//!    overlap: one, or several consecutive ones if they would not fit into the target size.
+//!    overlap: one, or several consecutive ones if they would not fit into the target size. A partition of only tiny
+//!    files does not count as idle before it has ended (`waits_for_its_end`).
 //! 5. `pick_late_rows` merges late rows into the files of a wide slot. The fewer late rows there are, the longer they
 //!    wait, so that one late row a day does not rewrite a large file every day.
 //! 6. `pick_widening` combines small, idle slots into a wider one, at least a day after that slot has ended. Without
@@ -152,6 +153,7 @@ impl CompactionPicker<'_> {
 
     fn is_idle(&self, group: &SlotFiles) -> bool {
         self.age_ms(&group.files) >= self.limits.idle_ms
+            && !self.waits_for_its_end(group.slot, &group.files, self.now_ms)
     }
 
     fn target_bytes(&self) -> u64 {
@@ -256,7 +258,7 @@ impl CompactionPicker<'_> {
         let is_possible = count > 1
             && !inputs.iter().any(|file| file.is_corrupt)
             && !is_blocked
-            && (kind == CompactionKind::Tier || !self.is_rewritten_too_soon(&files));
+            && (kind == CompactionKind::Tier || !self.is_rewritten_too_soon(slot, &files));
         is_possible.then(|| CompactionJob {
             kind,
             inputs: inputs.iter().map(|file| file.id).collect(),
@@ -266,7 +268,7 @@ impl CompactionPicker<'_> {
     }
 
     /// Returns true if large files got their last rows recently, and a few rows have arrived after they had become idle.
-    fn is_rewritten_too_soon(&self, files: &[FileInfo]) -> bool {
+    fn is_rewritten_too_soon(&self, slot: TimeSlot, files: &[FileInfo]) -> bool {
         let mut by_rows = files.to_vec();
         by_rows.sort_unstable_by_key(|file| file.rows);
         let max_small_rows = total_rows(files) / LATE_ROW_RATIO;
@@ -279,8 +281,15 @@ impl CompactionPicker<'_> {
 
         let idle_ms = self.limits.idle_ms;
         let large_age_ms = self.age_ms(large);
+        let min_large_age_ms = self.age_ms(small).saturating_add(idle_ms);
+
+        // A partition that waited for its end had no final compaction before the last rows came, so they are not late.
+        let rest_start_ms = self.now_ms.saturating_sub(min_large_age_ms);
+        let has_waited = self.waits_for_its_end(slot, files, rest_start_ms);
+
         !small.is_empty()
-            && large_age_ms >= self.age_ms(small).saturating_add(idle_ms)
+            && !has_waited
+            && large_age_ms >= min_large_age_ms
             && large_age_ms < idle_ms.saturating_mul(IDLE_TIMES_BETWEEN_REWRITES)
     }
 

@@ -259,6 +259,36 @@ fn day_gets_no_final_compaction_while_it_has_unflushed_points() {
 }
 
 #[test]
+fn day_of_tiny_files_is_compacted_before_its_end_only_on_request() {
+    let directory = tempfile::tempdir().unwrap();
+    let node = Node::open(directory.path(), |config| {
+        config.compaction.lets_tiny_files_wait = true;
+    });
+    let files_after = |minutes| {
+        node.clocks.advance(minutes * MINUTE);
+        while node.engine.run_due_compactions() {}
+        node.files("item0").len()
+    };
+    let flush_point = || {
+        node.write_items(1);
+        node.engine.flush().unwrap();
+    };
+
+    for files in 1..=3 {
+        flush_point();
+        assert_eq!(files_after(120), files);
+    }
+    node.engine.compact(None).unwrap();
+    assert_eq!(node.files("item0").len(), 1);
+
+    // It is six in the morning.
+    flush_point();
+    assert_eq!(files_after(18 * 60 - 1), 2);
+    assert_eq!(files_after(1), 1);
+    assert_eq!(visible_values(&node.engine, "item0").len(), 4);
+}
+
+#[test]
 fn summary_waits_for_the_points_that_followed_its_file_but_not_for_much_later_ones() {
     let directory = tempfile::tempdir().unwrap();
     let node = Node::open(directory.path(), |config| {

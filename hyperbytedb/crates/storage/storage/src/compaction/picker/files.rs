@@ -3,6 +3,7 @@
 use points::TimeSpan;
 
 use crate::clock::Version;
+use crate::config::TINY_BYTES;
 use crate::files::{FileHandle, TimeSlot};
 
 /// The properties of a file that the picker needs.
@@ -47,6 +48,10 @@ impl FileInfo {
     /// Files of one class differ in their rows by less than a factor of four.
     pub(super) fn size_class(&self) -> u32 {
         self.rows.max(1).ilog(4)
+    }
+
+    pub(super) fn is_tiny(&self) -> bool {
+        self.bytes < TINY_BYTES as u64
     }
 
     pub(super) fn time_span(&self) -> TimeSpan {

@@ -1,6 +1,8 @@
 //! Compaction must terminate for any writes in any order. Afterwards no files overlap, and readers see exactly the
 //! last write of each point.
 
+mod quiet_days;
+
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
