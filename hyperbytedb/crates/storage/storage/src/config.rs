@@ -146,6 +146,9 @@ impl Default for RetentionConfig {
 /// disk about as much as its contents, or many times more.
 pub(crate) const TINY_BYTES: usize = 64 << 10;
 
+/// The number of tiny tables that are worth a flush, on a node whose points are no safer in files than in the WAL.
+pub(crate) const TINY_TABLES_ON_ONE_DISK: usize = 10;
+
 /// The default of [`CompactionConfig::idle_time`].
 pub(crate) const DEFAULT_IDLE_TIME: Duration = Duration::from_secs(3600);
 
@@ -178,7 +181,8 @@ pub struct EngineConfig {
     pub flush_age: Duration,
     /// The age up to which a flush of many tiny tables is postponed.
     pub flush_age_max: Duration,
-    /// Such a flush waits for one `flush_age` for each so many tiny tables.
+    /// Such a flush waits for one `flush_age` for each so many tiny tables. A node that keeps everything on one disk
+    /// lowers this number to 10.
     pub tiny_tables_per_flush_age: usize,
     /// The time that a write waits for a flush before it is rejected.
     pub write_timeout: Duration,

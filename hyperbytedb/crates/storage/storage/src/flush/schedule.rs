@@ -3,11 +3,14 @@
 //! A flush writes a file for every table that has points, however few. With thousands of tiny tables, that wears out a
 //! disk. So such a flush waits for several intervals, and the runs of tiny tables are merged before their size counts.
 //! Neither happens while waiting has a price of its own; see `may_postpone`.
+//!
+//! A node that keeps everything on one disk, as in a home, waits much longer for the same number of tiny tables. Its
+//! flushes do not bring any point onto a second device.
 
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use crate::config::{EngineConfig, TINY_BYTES};
+use crate::config::{EngineConfig, TINY_TABLES_ON_ONE_DISK};
 use crate::error::Result;
 use crate::flush::flush_all;
 use crate::flush::helper_thread::run_on_helper_thread;
@@ -60,25 +63,23 @@ fn is_postponed(state: &EngineState, oldest: Instant, count: &mut Option<TinyTab
     });
     let count = count.get_or_insert_with(|| TinyTableCount {
         time: state.monotonic.now(),
-        tables: count_tiny_tables(state),
+        tables: state.count_tiny_tables(),
     });
-    state.elapsed_since(oldest) < due_age(&state.config, count.tables)
+    state.elapsed_since(oldest)
+        < due_age(&state.config, count.tables, state.keeps_all_on_one_disk())
 }
 
 /// The age of the oldest point at which a flush of so many tiny tables is due.
-fn due_age(config: &EngineConfig, tiny_tables: usize) -> Duration {
-    let intervals = tiny_tables.div_ceil(config.tiny_tables_per_flush_age.max(1));
+fn due_age(config: &EngineConfig, tiny_tables: usize, is_on_one_disk: bool) -> Duration {
+    let mut tables_per_interval = config.tiny_tables_per_flush_age.max(1);
+    if is_on_one_disk {
+        tables_per_interval = tables_per_interval.min(TINY_TABLES_ON_ONE_DISK);
+    }
+
+    let intervals = tiny_tables.div_ceil(tables_per_interval);
     let intervals = u32::try_from(intervals).unwrap_or(u32::MAX);
     let age = config.flush_age.saturating_mul(intervals);
     age.min(config.flush_age_max).max(config.flush_age)
-}
-
-fn count_tiny_tables(state: &EngineState) -> usize {
-    state
-        .tables()
-        .iter()
-        .filter(|table| (1..TINY_BYTES).contains(&table.read().unflushed_bytes()))
-        .count()
 }
 
 /// Returns false if something waits for the flush, or the space of the WAL is needed.
@@ -116,9 +117,22 @@ mod tests {
     #[test]
     fn flush_waits_an_interval_for_each_250_tiny_tables_up_to_the_limit() {
         let mut config = EngineConfig::in_directory(Path::new("node"));
-        let minutes = |config: &EngineConfig, tables| due_age(config, tables).as_secs() / 60;
+        let minutes = |config: &EngineConfig, tables| due_age(config, tables, false).as_secs() / 60;
 
         let tables = [0, 250, 251, 3_000, 6_000, usize::MAX];
+        let waits = tables.map(|tables| minutes(&config, tables));
+        assert_eq!(waits, [10, 10, 20, 120, 240, 240]);
+
+        config.flush_age_max = config.flush_age;
+        assert_eq!(minutes(&config, 3_000), 10);
+    }
+
+    #[test]
+    fn flush_on_one_disk_waits_an_interval_for_each_10_tiny_tables_up_to_the_limit() {
+        let mut config = EngineConfig::in_directory(Path::new("node"));
+        let minutes = |config: &EngineConfig, tables| due_age(config, tables, true).as_secs() / 60;
+
+        let tables = [0, 10, 11, 120, 240, 3_000];
         let waits = tables.map(|tables| minutes(&config, tables));
         assert_eq!(waits, [10, 10, 20, 120, 240, 240]);
 

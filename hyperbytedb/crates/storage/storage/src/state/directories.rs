@@ -100,6 +100,8 @@ pub(crate) struct Directories {
     catalog_lock: (u64, u64),
     /// Likewise. `None` if it could not be read.
     wal_lock: Option<(u64, u64)>,
+    /// Whether the WAL and the data files are on one device.
+    pub(super) share_device: bool,
 }
 
 impl Directories {
@@ -114,8 +116,15 @@ impl Directories {
             wal: StoreIdentity::read(&config.wal_dir, KvPurpose::Wal)?,
             catalog_lock: read_catalog_lock(config)?,
             wal_lock: read_lock(&config.wal_dir).ok(),
+            share_device: read_device(&config.wal_dir)? == read_device(&config.data_dir)?,
         })
     }
+}
+
+fn read_device(directory: &Path) -> Result<u64> {
+    fs::metadata(directory)
+        .map(|metadata| metadata.dev())
+        .map_err(|error| StorageError::io("cannot read", directory, error))
 }
 
 /// The device and the inode of a store's lock file.

@@ -5,6 +5,9 @@ use std::time::Instant;
 
 use parking_lot::{Condvar, Mutex};
 
+use super::EngineState;
+use crate::config::TINY_BYTES;
+
 /// A request to the flush thread.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(crate) struct FlushRequest {
@@ -72,5 +75,23 @@ impl FlushState {
     pub fn stop(&self) {
         self.request.lock().stop = true;
         self.wakeup.notify_all();
+    }
+}
+
+impl EngineState {
+    /// Returns true if the WAL and the data files are on one device, and neither an S3 mirror nor a cluster depends on
+    /// the files. The loss of that device then costs flushed and unflushed points alike, so flushes can be rare.
+    pub fn keeps_all_on_one_disk(&self) -> bool {
+        self.directories.share_device
+            && self.data_files.remote().is_none()
+            && self.config.replication.is_none()
+    }
+
+    /// The number of tables for which a flush would write a tiny file. It takes the lock of every table.
+    pub fn count_tiny_tables(&self) -> usize {
+        self.tables()
+            .iter()
+            .filter(|table| (1..TINY_BYTES).contains(&table.read().unflushed_bytes()))
+            .count()
     }
 }

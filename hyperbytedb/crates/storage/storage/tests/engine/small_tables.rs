@@ -1,5 +1,7 @@
 //! When a node with many small tables flushes, compacts and summarizes.
 
+mod one_disk;
+
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
@@ -7,8 +9,8 @@ use std::time::Duration;
 
 use points::Batch;
 use storage::{
-    Engine, EngineConfig, FileHandle, PolicyChange, SeriesPredicate, SyncPolicy, TimeSpan,
-    WriteOrigin, WriteRequest,
+    Engine, EngineConfig, Environment, FileHandle, PolicyChange, RemoteStore, SeriesPredicate,
+    SyncPolicy, TimeSpan, WriteOrigin, WriteRequest,
 };
 
 use crate::change_helpers::ApplyChanges;
@@ -29,13 +31,25 @@ struct Node {
 
 impl Node {
     fn open(directory: &Path, configure: impl FnOnce(&mut EngineConfig)) -> Self {
+        Self::open_with_remote(directory, None, configure)
+    }
+
+    fn open_with_remote(
+        directory: &Path,
+        remote: Option<Arc<dyn RemoteStore>>,
+        configure: impl FnOnce(&mut EngineConfig),
+    ) -> Self {
         let mut config = EngineConfig::in_directory(directory);
         config.sync = SyncPolicy::Off;
         config.tiny_tables_per_flush_age = 5;
         configure(&mut config);
 
         let clocks = ManualClocks::new(MIDNIGHT);
-        let engine = Engine::open_with(config, clocks.environment()).unwrap();
+        let environment = Environment {
+            remote,
+            ..clocks.environment()
+        };
+        let engine = Engine::open_with(config, environment).unwrap();
         engine.create_database("db", None).unwrap();
         Self { engine, clocks }
     }
