@@ -50,7 +50,8 @@ pub struct SeriesMergeSpec<'a> {
     pub time: TimeSpan,
     /// The approximate number of rows that are read at once.
     pub max_rows: u64,
-    /// The approximate memory limit for one batch, in bytes. It never reduces a batch below `MIN_BATCH_ROWS` rows.
+    /// The approximate memory limit for the rows of one batch, in bytes. It never reduces a batch below `MIN_BATCH_ROWS`
+    /// rows. The keys of the batch's series may take as much again, or `MIN_BATCH_KEY_BYTES`.
     pub max_bytes: u64,
 }
 
@@ -58,6 +59,8 @@ pub struct SeriesMergeSpec<'a> {
 const MIN_BATCH_ROWS: u64 = 256;
 /// The same under a strict limit, where a row may have a text of 64 KiB.
 const MIN_STRICT_BATCH_ROWS: u64 = 16;
+/// The keys of a batch may always take this many bytes, since each further batch decodes some pages again.
+const MIN_BATCH_KEY_BYTES: u64 = 1 << 20;
 
 /// Merged rows of some series.
 pub struct MergedBatch {
@@ -235,9 +238,11 @@ impl<'a> SeriesMerger<'a> {
             self.split = None;
         }
 
+        let max_key_bytes = self.spec.max_bytes.max(MIN_BATCH_KEY_BYTES);
         let mut keys = Vec::new();
         let mut spans = Vec::new();
         let mut rows = 0;
+        let mut key_bytes = 0;
         while let Some(key) = self.next_key() {
             let key_spans = self.spans_for_key(&key);
             let is_selected = self.spec.filter.is_none_or(|filter| filter(&key));
@@ -253,7 +258,9 @@ impl<'a> SeriesMerger<'a> {
                 continue;
             }
 
-            if !keys.is_empty() && rows + series_rows > self.batch_rows {
+            // Where each series has only a few rows, long keys take far more memory than those do.
+            let is_full = rows + series_rows > self.batch_rows || key_bytes >= max_key_bytes;
+            if is_full && !keys.is_empty() {
                 break;
             }
 
@@ -276,6 +283,7 @@ impl<'a> SeriesMerger<'a> {
 
             let id = keys.len() as SeriesId;
             spans.extend(key_spans.into_iter().map(|entry| (id, entry)));
+            key_bytes += key.len() as u64;
             keys.push(key);
             rows += series_rows;
         }

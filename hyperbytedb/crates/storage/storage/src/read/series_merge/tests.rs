@@ -358,6 +358,44 @@ fn check_merge(seed: u64, with_long_series: bool, files: usize, max_rows: u64, g
     }
 }
 
+#[test]
+fn batch_of_series_with_one_row_each_ends_when_their_keys_reach_its_memory_limit() {
+    let directory = tempfile::tempdir().unwrap();
+    let store = LocalStore::open(directory.path(), Arc::new(NoFaults)).unwrap();
+    let data_files = DataFiles::new(store, 1 << 20, 0);
+    let values: ArrayRef = Arc::new(Float64Array::from(vec![1.0; 250]));
+    let run = Rows {
+        series: (0..250).collect(),
+        times: vec![0; 250],
+        versions: Versions::Uniform(Version(1)),
+        columns: vec![Column {
+            id: 0,
+            values: values.into(),
+            value_versions: None,
+        }],
+    };
+    let series_key = |id: SeriesId| format!("{id:020000}").into_bytes();
+    let runs: [(&Rows, SeriesKeyFn<'_>); 1] = [(&run, &series_key)];
+    let columns = columns();
+
+    let mut merger = SeriesMerger::new(SeriesMergeSpec {
+        data_files: &data_files,
+        files: &[],
+        runs: &runs,
+        filter: None,
+        columns: &columns,
+        tombstones: &[],
+        time: TimeSpan::ALL,
+        max_rows: 1_000,
+        max_bytes: 2_000_000,
+    })
+    .unwrap();
+
+    let batches = std::iter::from_fn(|| merger.next_batch().unwrap());
+    let rows: Vec<usize> = batches.map(|batch| batch.rows.len()).collect();
+    assert_eq!(rows, [100, 100, 50]);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 100, ..ProptestConfig::default() })]
     #[test]
