@@ -118,15 +118,20 @@ fn mark_files_as_garbage(transaction: &mut CatalogTransaction, tables: &[Arc<Tab
     }
 }
 
-/// Discards the points of tables that are no longer in the schema and the catalog.
+/// Discards the points of dropped tables, which are no longer in the schema and the catalog.
 fn discard_tables(state: &EngineState, tables: &[Arc<Table>]) {
+    if tables.iter().any(|table| table.has_unflushed_points()) {
+        // The WAL cannot let go of these points before the next flush.
+        state.flush.forbid_postponing();
+    }
+
+    release_tables(state, tables);
+}
+
+/// Frees the memory and the files of tables that are no longer in the schema and the catalog.
+fn release_tables(state: &EngineState, tables: &[Arc<Table>]) {
     for table in tables {
         let mut inner = table.write();
-        if inner.unflushed_bytes() > 0 {
-            // The points stay in the WAL until the next flush.
-            state.flush.forbid_postponing();
-        }
-
         state.adjust_unflushed_bytes(inner.unflushed_bytes(), 0);
         inner.memtable.take();
         inner.frozen.clear();

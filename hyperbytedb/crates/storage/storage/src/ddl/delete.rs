@@ -15,6 +15,7 @@ use crate::catalog::CatalogTransaction;
 use crate::catalog::database::Database;
 use crate::catalog::record::{MeasurementScope, SeriesPredicate, Tombstone};
 use crate::clock::Version;
+use crate::config::TINY_TABLES_ON_ONE_DISK;
 use crate::ddl::field::{free_emptied_columns, free_field_types};
 use crate::ddl::index_cleanup::{
     remove_empty_series, remove_table_if_unwritten, remove_unwritten_series,
@@ -44,6 +45,16 @@ pub(crate) struct DeleteRequest<'a> {
     pub version: Option<Version>,
 }
 
+impl DeleteRequest<'_> {
+    /// Returns true for the deletes of `DROP FIELD` and `DROP SHARD`. The latter empties a time range of a whole policy.
+    fn is_drop(&self) -> bool {
+        let covers_policy = self.policy.is_some()
+            && *self.measurements == MeasurementScope::All
+            && *self.series == SeriesPredicate::All;
+        covers_policy || self.measurements.fields().is_some()
+    }
+}
+
 /// Deletes points. Series that have no points left are removed from the index.
 pub(crate) fn delete(
     state: &EngineState,
@@ -51,6 +62,7 @@ pub(crate) fn delete(
     request: &DeleteRequest<'_>,
 ) -> Result<()> {
     let mut tombstone = draft_tombstone(request)?;
+    let spares_tiny_tables = spares_tiny_tables(state, request);
 
     // Match the series before taking the lock that blocks writes, since this is slow for large tables.
     let (_, tables) = bind_tombstone(state, request.database, &mut tombstone)?;
@@ -106,6 +118,9 @@ pub(crate) fn delete(
             transaction.update_database(record);
         }
         context.commit(state, transaction)?;
+        if !spares_tiny_tables {
+            state.flush.forbid_postponing();
+        }
 
         let mut schema = state.schema.write();
         for (table, matched) in matches {
@@ -124,7 +139,7 @@ pub(crate) fn delete(
         (tombstone, tables)
     };
 
-    request_flush(state, request.database);
+    request_flush(state, request.database, spares_tiny_tables);
     state
         .deletes
         .schedule_cleanup(tombstone, tables, state.config.delete_timeout);
@@ -183,7 +198,7 @@ pub(crate) fn stamp_tombstone(
 /// Adds a tombstone to a catalog transaction and removes the tombstones that it makes redundant. Returns their sequence
 /// numbers. A measurement that is dropped repeatedly therefore has only one tombstone.
 ///
-/// The tombstone waits for the next flush, which is therefore not postponed.
+/// The tombstone stays at least until the next flush, so most callers forbid postponing that flush.
 pub(crate) fn add_tombstone(
     state: &EngineState,
     transaction: &mut CatalogTransaction,
@@ -198,16 +213,27 @@ pub(crate) fn add_tombstone(
         transaction.remove_tombstone(database, *seq);
     }
     transaction.put_tombstone(database, &tombstone.tombstone);
-    state.flush.forbid_postponing();
     covered
+}
+
+/// Returns true if a delete must not cause a flush of many tiny tables. Some clients delete all the time: openHAB does
+/// so whenever it replaces a forecast.
+///
+/// Such a delete never has to forbid postponing, because a flush of only a few tiny tables is not postponed anyway.
+fn spares_tiny_tables(state: &EngineState, request: &DeleteRequest<'_>) -> bool {
+    state.keeps_all_on_one_disk() && !request.is_drop() && !state.disks.is_low_on_space()
 }
 
 /// Asks for a flush, which frees the deleted points in memory and lets the tombstone go. A flush writes all databases,
 /// since the WAL has a single flushed position. So if others have points in memory, the delete waits for their flush.
-fn request_flush(state: &EngineState, database: &str) {
+fn request_flush(state: &EngineState, database: &str, spares_tiny_tables: bool) {
     let is_recent = |time| state.elapsed_since(time) < MIN_FLUSH_INTERVAL;
     let last_request = *state.flush.last_delete_request.lock();
     if last_request.is_some_and(is_recent) {
+        return;
+    }
+
+    if spares_tiny_tables && state.count_tiny_tables() > TINY_TABLES_ON_ONE_DISK {
         return;
     }
 

@@ -8,7 +8,7 @@ use points::TimeSpan;
 use crate::catalog::CatalogTransaction;
 use crate::catalog::record::TableName;
 use crate::clock::Version;
-use crate::ddl::{discard_tables, mark_files_as_garbage};
+use crate::ddl::{mark_files_as_garbage, release_tables};
 use crate::error::{Result, StorageError};
 use crate::files::FileHandle;
 use crate::read::series_with_points::PointSources;
@@ -164,6 +164,7 @@ fn remove_table_if(
     mark_files_as_garbage(&mut transaction, &tables);
     state.catalog.commit(transaction)?;
     let removed = state.schema.write().remove_tables(|other| other == name);
-    discard_tables(state, &removed);
+    // If points are left in memory, the delete that hides them has already decided when they are flushed.
+    release_tables(state, &removed);
     Ok(true)
 }

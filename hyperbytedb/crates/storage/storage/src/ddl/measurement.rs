@@ -62,6 +62,7 @@ pub(crate) fn drop_measurement(
         }
         mark_files_as_garbage(&mut transaction, &dropped);
         context.commit(state, transaction)?;
+        state.flush.forbid_postponing();
 
         let removed = {
             let mut schema = state.schema.write();

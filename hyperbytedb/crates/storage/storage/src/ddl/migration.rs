@@ -307,6 +307,7 @@ fn replace_range(
         let mut transaction = CatalogTransaction::default();
         let covered = add_tombstone(state, &mut transaction, record.stored_name(), &tombstone);
         context.commit(state, transaction)?;
+        state.flush.forbid_postponing();
 
         let mut schema = state.schema.write();
         schema.push_tombstone(record.stored_name(), &tombstone);

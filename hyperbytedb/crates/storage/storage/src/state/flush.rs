@@ -37,8 +37,8 @@ pub(crate) struct FlushState {
     pub last_version: AtomicU64,
     /// The number of unflushed positions for which the replay found no entry.
     pub absent_entries: AtomicU64,
-    /// Set if the next flush must not be postponed: it removes deleted points from the WAL, or writes replayed ones,
-    /// whose age is unknown.
+    /// Set if the next flush must not be postponed: the tombstone of a delete or a drop waits for it, or it writes
+    /// replayed points, whose age is unknown.
     pub is_awaited: AtomicBool,
     pub request: Mutex<FlushRequest>,
     pub wakeup: Condvar,

@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use points::Batch;
 use storage::{
-    Engine, EngineConfig, Environment, FileHandle, PolicyChange, RemoteStore, SeriesPredicate,
-    SyncPolicy, TimeSpan, WriteOrigin, WriteRequest,
+    Engine, EngineConfig, Environment, FileHandle, MeasurementScope, PolicyChange, RemoteStore,
+    SeriesPredicate, SyncPolicy, TimeSpan, WriteOrigin, WriteRequest,
 };
 
-use crate::change_helpers::ApplyChanges;
+use crate::change_helpers::{ApplyChanges, DeleteRequest};
 use crate::common::{
-    ManualClocks, Value, batch, block_on, delete, table, visible_values, wait_until, write,
+    ManualClocks, Value, batch, block_on, table, visible_values, wait_until, write,
 };
 
 const MINUTE: i64 = 60_000_000_000;
@@ -133,41 +133,50 @@ fn large_tables_do_not_count_as_tiny_and_flush_the_tiny_ones_at_the_size_thresho
 }
 
 #[test]
-fn flush_that_a_delete_or_drop_waits_for_is_not_postponed() {
-    let removals: [fn(&Engine); 3] = [
-        |engine| delete(engine, "item0", &SeriesPredicate::All, TimeSpan::ALL).unwrap(),
+fn flush_that_a_drop_waits_for_is_not_postponed() {
+    let drops: [fn(&Engine); 4] = [
         |engine| engine.drop_measurement("db", "item0").unwrap(),
+        |engine| engine.drop_fields("db", "item0", &["v"]).unwrap(),
+        |engine| drop_shard(engine, "other"),
         |engine| engine.drop_policy("db", "other").unwrap(),
     ];
     let directory = tempfile::tempdir().unwrap();
     let node = Node::open(directory.path(), |_| ());
     let change = PolicyChange::default();
     node.engine.create_policy("db", "other", &change).unwrap();
+    node.engine.create_database("unrelated", None).unwrap();
 
-    // A delete requests a flush at most once in a while, so the second one has to wait.
-    node.write_items(1);
-    removals[0](&node.engine);
-    wait_until("the first delete is flushed", || {
-        node.engine.positions().flushed > 0
-    });
-
-    for remove in removals {
+    for drop in drops {
         node.write_items(ITEMS);
-        write_into_policy(&node.engine, "other");
-        remove(&node.engine);
-        assert!(node.flushes_after(10));
+        write_into_policy(&node.engine, "db", "other");
+        // These points keep a drop from requesting the flush at once.
+        write_into_policy(&node.engine, "unrelated", "autogen");
+        drop(&node.engine);
+        assert_eq!(node.minutes_until_flush(), 10);
     }
 
     // A flush that is already postponed follows at once.
     node.write_items(ITEMS);
     assert!(!node.flushes_after(15));
-    removals[1](&node.engine);
+    drops[0](&node.engine);
     assert!(node.flushes_after(0));
 }
 
-fn write_into_policy(engine: &Engine, policy: &str) {
+/// Applies the change that `DROP SHARD` makes.
+fn drop_shard(engine: &Engine, policy: &str) {
+    let request = DeleteRequest {
+        database: "db",
+        policy: Some(policy),
+        measurements: &MeasurementScope::All,
+        series: &SeriesPredicate::All,
+        time: TimeSpan::new(MIDNIGHT, MIDNIGHT + 7 * DAY - 1),
+    };
+    engine.delete(&request).unwrap();
+}
+
+fn write_into_policy(engine: &Engine, database: &str, policy: &str) {
     let write = engine.write(WriteRequest {
-        database: "db".into(),
+        database: database.into(),
         policy: Some(policy.into()),
         batch: batch("m", &[("a", MIDNIGHT, &[("v", Value::Int(1))])]),
         origin: WriteOrigin::Local,
