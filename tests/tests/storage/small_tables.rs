@@ -1,11 +1,13 @@
 //! A node with hundreds of small measurements, with and without a bucket.
 
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use process_tests::http_faults::HttpFaultProxy;
-use process_tests::{Node, S3Service, Sandbox, wait};
+use process_tests::node::find_files;
+use process_tests::{Node, S3Service, Sandbox, tools, wait};
 
 use crate::bucket::{manifest_files, s3_sandbox};
 
@@ -100,6 +102,34 @@ fn tag_condition_over_all_measurements_opens_no_file_of_those_without_such_a_ser
     let query = "SELECT v FROM /.*/ WHERE item = 'y'";
     let error = node.client().query_error("d", query);
     assert!(error.contains("/other/"), "{error}");
+}
+
+/// Follows the advice of docs/storage.md.
+#[test]
+fn deleted_points_stay_in_the_wal_until_a_compaction_and_a_clean_stop_remove_them() {
+    const SECRET: &str = "Zq8xK2vLw9RtB4nYp7Hd";
+    let sandbox = Sandbox::new();
+    let has_secret = |file: &PathBuf| {
+        // The node may remove a file meanwhile.
+        let bytes = std::fs::read(file).unwrap_or_default();
+        bytes
+            .windows(SECRET.len())
+            .any(|window| window == SECRET.as_bytes())
+    };
+    let is_in_wal = || find_files(&sandbox.wal_dir(), "").iter().any(has_secret);
+
+    let node = sandbox.start();
+    node.client().run("CREATE DATABASE d");
+    write_items(&node, 20, 1);
+    node.client()
+        .write("d", &format!("item0 text=\"{SECRET}\" 2"));
+    let _deleted = node.client().query("d", "DELETE FROM item0 WHERE time = 2");
+
+    tools::run(&mut sandbox.command(&["compact", "--wait", "--url", node.url()]));
+    assert!(is_in_wal());
+
+    node.stop();
+    assert!(!is_in_wal());
 }
 
 #[test]

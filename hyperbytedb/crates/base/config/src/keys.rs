@@ -280,7 +280,8 @@ section! {
         /// Approximate maximum size of a compacted file in MiB.
         pub target_file_size_mb: u64 = 256,
         /// Seconds that a day must go without writes before its final compaction. That compaction merges all the day's
-        /// files into one, or into several if the result exceeds `compaction.target_file_size_mb`.
+        /// files into one, or into several if the result exceeds `compaction.target_file_size_mb`. Unless you lower this
+        /// key or set `compaction.min_files_to_compact`, a day with only files under 64 KiB must also have ended.
         pub rest_secs: u64 = 3600,
         /// Approximate maximum memory for compactions in MiB.
         /// Lower by default on [small machines](sizing.md#memory-limits).
