@@ -20,6 +20,7 @@ mod http_settings;
 mod kill_query;
 mod limits;
 mod many_series;
+mod meters;
 mod overlapping_sources;
 mod page_skipping;
 mod patterns;

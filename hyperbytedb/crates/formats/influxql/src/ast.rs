@@ -200,6 +200,22 @@ pub enum Fill {
     Number(FillNumber),
     Previous,
     Linear,
+    /// `fill(hold, 1d)`: a value lasts until the next point of its series, but at most for the limit, which is positive.
+    /// Buckets in which nothing holds are null.
+    Hold {
+        limit_ns: i64,
+    },
+}
+
+impl Fill {
+    /// The limit of `fill(hold, …)` in nanoseconds; `None` for the other modes.
+    #[must_use]
+    pub fn hold_limit_ns(self) -> Option<i64> {
+        match self {
+            Fill::Hold { limit_ns } => Some(limit_ns),
+            _ => None,
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq)]

@@ -61,5 +61,6 @@ pub use reduce::{reduce, reduce_dimension, reduce_field};
 pub use time_literal::{TIME_MAX, TIME_MIN, find_zone, set_local_zone};
 pub use time_range::{ConditionError, TimeRange, split_condition};
 pub use validate::{
-    ValidateError, validate_cardinality_dimension, validate_select, validate_select_at,
+    ValidateError, validate_cardinality_dimension, validate_continuous_select, validate_select,
+    validate_select_at,
 };

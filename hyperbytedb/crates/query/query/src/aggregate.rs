@@ -3,6 +3,8 @@
 mod collect;
 mod element;
 mod fold;
+mod followed;
+mod follower;
 mod reduce;
 mod selector;
 mod top;
@@ -21,6 +23,8 @@ use crate::scan::Percent;
 use crate::window::TimeBuckets;
 
 pub(crate) use fold::BucketFolder;
+pub(crate) use followed::FollowedFunction;
+pub(crate) use follower::{HoldRule, SeriesFollower};
 
 /// A function that reduces the rows of a bucket.
 #[derive(Debug, Clone, PartialEq)]
@@ -47,6 +51,8 @@ pub enum ReduceFunction {
         by_columns: Option<Vec<usize>>,
     },
     Sample(usize),
+    /// Follows each series by itself, so it needs a [`SeriesFollower`] in place of a [`GroupReducer`].
+    Followed(FollowedFunction),
     /// No reduction: returns every row.
     Rows,
 }
@@ -72,6 +78,7 @@ impl ReduceFunction {
             ReduceFunction::Top { bottom: false, .. } => "top",
             ReduceFunction::Top { bottom: true, .. } => "bottom",
             ReduceFunction::Sample(_) => "sample",
+            ReduceFunction::Followed(function) => function.name(),
             ReduceFunction::Rows => "rows",
         }
     }
@@ -84,6 +91,7 @@ impl ReduceFunction {
             ReduceFunction::Mean | ReduceFunction::Median | ReduceFunction::Stddev => {
                 Some(DataType::Float)
             }
+            ReduceFunction::Followed(function) => function.result_type(input),
             _ => input,
         }
     }
@@ -93,6 +101,10 @@ impl ReduceFunction {
     /// # Errors
     /// [`QueryError::Invalid`] with InfluxDB's message if it does not.
     pub fn check_type(&self, data_type: Option<DataType>) -> Result<(), QueryError> {
+        if let ReduceFunction::Followed(function) = self {
+            return function.check_type(data_type);
+        }
+
         let is_unsupported = match data_type {
             Some(DataType::String) => !matches!(
                 self,

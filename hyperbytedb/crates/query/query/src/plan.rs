@@ -3,6 +3,7 @@
 
 mod fields;
 pub mod filter;
+pub(super) mod followed;
 pub(super) mod predicate;
 mod size;
 pub(super) mod sources;
@@ -37,7 +38,10 @@ pub struct SelectPlan {
     pub interval: Option<Interval>,
     /// The tag keys of `GROUP BY`, sorted.
     pub dimensions: Vec<String>,
+    /// Never [`Fill::Hold`]. The functions compute the values that hold, and their other buckets are empty as usual.
     pub fill: Fill,
+    /// The limit of `fill(hold, …)`.
+    pub hold_limit_ns: Option<i64>,
     pub limit: u64,
     pub offset: u64,
     pub slimit: u64,
@@ -177,7 +181,11 @@ impl Planner<'_> {
             Some(names) if !self.needs_all_fields => FieldSelection::Named(names),
             _ => FieldSelection::All,
         };
-        let sources = self.resolve_sources(&select.sources, selection)?;
+        let mut sources = self.resolve_sources(&select.sources, selection)?;
+        let following_feature = statement.following_feature();
+        if following_feature.is_some() {
+            self.add_fields_outside_range(&statement, selection, &mut sources)?;
+        }
 
         let source_columns = types::SourceColumns::from_sources(&sources);
         for field in &mut statement.fields {
@@ -210,11 +218,8 @@ impl Planner<'_> {
             time,
             interval: statement.interval_at(self.context.now_ns),
             dimensions,
-            fill: match statement.fill {
-                // `INTO` does not write nulls.
-                Fill::Null if is_outermost && statement.target.is_some() => Fill::None,
-                fill => fill,
-            },
+            fill: planned_fill(&statement, is_outermost),
+            hold_limit_ns: statement.fill.hold_limit_ns(),
             limit: statement.limit,
             offset: statement.offset,
             slimit: statement.slimit,
@@ -223,8 +228,21 @@ impl Planner<'_> {
             ascending: statement.sort.first().is_none_or(|sort| sort.ascending),
             has_target: statement.target.is_some(),
         };
+        if let Some(feature) = following_feature {
+            self.check_following(&select_plan, feature)?;
+        }
         self.budget.add_inputs(&select_plan)?;
         Ok(select_plan)
+    }
+}
+
+/// How the buckets in which a function has no value are filled.
+fn planned_fill(statement: &SelectStatement, is_outermost: bool) -> Fill {
+    match statement.fill {
+        // `INTO` does not write nulls.
+        Fill::Null | Fill::Hold { .. } if is_outermost && statement.target.is_some() => Fill::None,
+        Fill::Hold { .. } => Fill::Null,
+        fill => fill,
     }
 }
 

@@ -261,10 +261,12 @@ fn run_functions<'a>(
         .map(|column| aux.insert(column))
         .collect();
 
+    let holds_values = select.hold_limit_ns.is_some();
     let mut builder = CallBuilder {
         leaves: DistinctList::default(),
         partition_indices,
-        is_lone_selector: calls.len() == 1 && is_selector(&calls[0]),
+        is_lone_selector: calls.len() == 1 && is_selector(&calls[0]) && !holds_values,
+        holds_values,
         fill: scope.fill,
         timezone: select.timezone,
         interval: scope.interval,

@@ -3,6 +3,7 @@
 mod calendar;
 mod encode;
 mod explain;
+mod followed;
 mod limits;
 mod memory;
 mod operators;

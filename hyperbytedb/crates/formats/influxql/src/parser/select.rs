@@ -129,6 +129,12 @@ impl Parser<'_> {
         let Expr::Call { args, .. } = &expr else {
             return Err(ParseError::without_position("fill must be a function call"));
         };
+        if let [Expr::VarRef { name, cast: None }, limit @ ..] = args.as_slice()
+            && name == "hold"
+        {
+            return parse_hold(limit);
+        }
+
         let [option] = args.as_slice() else {
             let message = "fill requires an argument, e.g.: 0, null, none, previous, linear";
             return Err(ParseError::without_position(message));
@@ -178,6 +184,18 @@ impl Parser<'_> {
                 "unable to find time zone {name}"
             ))),
         }
+    }
+}
+
+/// Parses the arguments that follow `hold` in `fill(hold, …)`.
+fn parse_hold(args: &[Expr]) -> Result<Fill> {
+    match args {
+        [Expr::Duration(limit_ns @ 1..)] => Ok(Fill::Hold {
+            limit_ns: *limit_ns,
+        }),
+        _ => Err(ParseError::without_position(
+            "fill(hold) requires a positive duration, which says how long a value lasts at most, e.g.: fill(hold, 1d)",
+        )),
     }
 }
 

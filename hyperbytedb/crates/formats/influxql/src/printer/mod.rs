@@ -176,6 +176,8 @@ impl Printer<'_, '_> {
             Fill::None => "none".to_string(),
             Fill::Previous => "previous".to_string(),
             Fill::Linear => "linear".to_string(),
+            Fill::Hold { .. } if self.mask => "hold, ?".to_string(),
+            Fill::Hold { limit_ns } => format!("hold, {}", format_duration(limit_ns)),
             Fill::Number(_) if self.mask => "?".to_string(),
             Fill::Number(FillNumber::Float(value)) => value.to_string(),
             Fill::Number(FillNumber::Integer(value)) => value.to_string(),

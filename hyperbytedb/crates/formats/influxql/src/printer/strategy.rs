@@ -199,16 +199,19 @@ pub(super) fn measurements() -> impl Strategy<Value = Vec<Source>> {
     vec(measurement().prop_map(Source::Measurement), 0..3)
 }
 
+/// Boxed, because the values of all alternatives would otherwise overflow the stack of an unoptimized test.
 fn fill() -> impl Strategy<Value = Fill> {
     prop_oneof![
         Just(Fill::Null),
         Just(Fill::None),
         Just(Fill::Previous),
         Just(Fill::Linear),
+        (1..=i64::MAX).prop_map(|limit_ns| Fill::Hold { limit_ns }),
         any::<i64>().prop_map(|n| Fill::Number(FillNumber::Integer(n))),
         // Always include a fraction. As in InfluxDB, a whole float is printed as an integer and would not round-trip.
         (-1000i32..1000).prop_map(|n| Fill::Number(FillNumber::Float(f64::from(n) + 0.25))),
     ]
+    .boxed()
 }
 
 pub(super) fn sort() -> impl Strategy<Value = Vec<SortField>> {

@@ -2,7 +2,7 @@
 
 use crate::time_range::ConditionError;
 
-/// The reason why a `SELECT` is invalid. `Display` prints InfluxDB's message.
+/// The reason why a `SELECT` is invalid. `Display` prints InfluxDB's message, if it has one.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ValidateError {
     #[error(transparent)]
@@ -33,6 +33,17 @@ pub enum ValidateError {
     SelectorCombined(String),
     #[error("transformations are nested more than {0} levels deep; move some into a subquery")]
     NestedTooDeeply(usize),
+    #[error("fill(hold) cannot be used with {function}() of a field; {remedy}")]
+    FunctionWithHold {
+        function: String,
+        remedy: &'static str,
+    },
+    /// A statement that follows its series has a part that rules this out. `obstacle` ends with the remedy.
+    #[error("{feature} cannot be used with {obstacle}")]
+    Unsupported {
+        feature: &'static str,
+        obstacle: &'static str,
+    },
     /// An argument has the wrong kind or size.
     #[error("{0}")]
     Argument(String),

@@ -72,7 +72,7 @@ impl SelectValidator {
                 check_warmup(name, args.get(3), &["none", "exponential", "simple"])?;
                 self.check_transformation(name, args, InnerAggregateRule::Plain, context)
             }
-            "integral" => {
+            "integral" | "time_held" => {
                 check_arg_count_between(name, args, 1, 2)?;
                 check_unit(args.get(1), |_| {
                     "second argument must be a duration".to_string()
@@ -95,7 +95,7 @@ impl SelectValidator {
     fn check_aggregate(&mut self, name: &str, args: &[Expr], context: ExprContext) -> Result<()> {
         match name {
             "max" | "min" | "first" | "last" => {}
-            "count" | "sum" | "mean" | "median" | "mode" | "stddev" | "spread" => {
+            "count" | "sum" | "mean" | "median" | "mode" | "stddev" | "spread" | "increase" => {
                 self.only_selectors = false;
             }
             _ => return Err(ValidateError::UndefinedFunction(name.to_string())),

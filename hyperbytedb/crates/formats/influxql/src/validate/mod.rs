@@ -5,6 +5,7 @@ mod argument;
 mod dimension;
 mod error;
 mod field;
+mod followed;
 mod function;
 
 #[cfg(test)]
@@ -12,6 +13,7 @@ mod tests;
 
 pub use dimension::validate_cardinality_dimension;
 pub use error::ValidateError;
+pub use followed::validate_continuous_select;
 
 use crate::ast::{Expr, Fill, SelectStatement, Source};
 use crate::depth::ensure_stack;
@@ -107,6 +109,7 @@ impl SelectValidator {
             self.check_field(&reduce_field(&item.expr))?;
         }
         self.check_combination()?;
+        self.check_following(select)?;
         for source in &select.sources {
             if let Source::Subquery(subquery) = source {
                 self.check_subquery(subquery)?;

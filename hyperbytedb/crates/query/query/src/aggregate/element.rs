@@ -167,5 +167,6 @@ fn typed_reducer<E: Element>(
             budget,
         )),
         ReduceFunction::Sample(n) => Box::new(SampleReducer::new(*n, budget)),
+        ReduceFunction::Followed(_) => unreachable!("these functions have a pass of their own"),
     }
 }

@@ -81,6 +81,7 @@ pub fn call_type(name: &str, args: &[Option<DataType>]) -> TypeResult {
         "mean"
         | "median"
         | "integral"
+        | "time_held"
         | "stddev"
         | "derivative"
         | "non_negative_derivative"
@@ -96,6 +97,8 @@ pub fn call_type(name: &str, args: &[Option<DataType>]) -> TypeResult {
         | "holt_winters"
         | "holt_winters_with_fit" => Some(DataType::Float),
         "count" | "count_hll" | "elapsed" => Some(DataType::Integer),
+        // A meter can fall.
+        "increase" if first == Some(DataType::Unsigned) => Some(DataType::Integer),
         _ => first,
     })
 }

@@ -255,7 +255,15 @@ fn expand_call(
 fn accepts_type(function: &str, data_type: DataType) -> bool {
     let accepts_any_type = matches!(
         function,
-        "count" | "first" | "last" | "distinct" | "elapsed" | "mode" | "sample" | "sum_hll"
+        "count"
+            | "first"
+            | "last"
+            | "distinct"
+            | "elapsed"
+            | "mode"
+            | "sample"
+            | "sum_hll"
+            | "time_held"
     );
     match data_type {
         DataType::Float | DataType::Integer => true,

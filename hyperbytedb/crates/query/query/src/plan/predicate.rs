@@ -140,7 +140,8 @@ fn field_comparison(op: BinaryOp, lhs: &Expr, rhs: &Expr) -> Option<FieldCompari
     compare(lhs, operator, rhs).or_else(|| compare(rhs, operator.mirrored(), lhs))
 }
 
-fn field_ref(name: &str, cast: DataType) -> Option<FieldRef> {
+/// The field that a reference reads; `None` for a tag.
+pub fn field_ref(name: &str, cast: DataType) -> Option<FieldRef> {
     let field_type = match cast {
         DataType::Float => FieldType::Float,
         DataType::Integer => FieldType::Integer,

@@ -1,6 +1,7 @@
 //! Evaluates the functions of a select list, group by group.
 
 mod fold;
+mod followed;
 mod from_rows;
 mod pushdown;
 mod top;
@@ -193,8 +194,8 @@ pub struct Grouping {
 
 /// Reads the sources and computes all leaves, group by group.
 ///
-/// Leaves are pushed down to the reader if it supports them. The other leaves share one scan per time range. `aux`
-/// holds the auxiliary columns of a selector; if it is not empty, that selector is the only leaf.
+/// Leaves are pushed down to the reader if it supports them. Those that follow each series share one pass per time range,
+/// and so do all others. `aux` holds the auxiliary columns of a selector; if it is not empty, that selector is the only leaf.
 pub fn evaluate_leaves<'a>(
     select: &SelectPlan,
     leaves: &[LeafCall],
@@ -212,10 +213,12 @@ pub fn evaluate_leaves<'a>(
     let mut streams = Vec::new();
     let mut pushdown_sets = Vec::<Vec<usize>>::new();
     let mut scan_sets = Vec::<Vec<usize>>::new();
+    let mut followed_sets = Vec::<Vec<usize>>::new();
     let can_push_down = aux.is_empty() && pushdown::has_one_table_per_measurement(select);
     for (index, leaf) in leaves.iter().enumerate() {
-        let pushable = can_push_down && pushdown::is_pushable(select, leaf);
-        let sets = if pushable {
+        let sets = if matches!(leaf.function, ReduceFunction::Followed(_)) {
+            &mut followed_sets
+        } else if can_push_down && pushdown::is_pushable(select, leaf) {
             &mut pushdown_sets
         } else {
             &mut scan_sets
@@ -232,7 +235,7 @@ pub fn evaluate_leaves<'a>(
 
     let memory = reserve_passes(
         select,
-        pushdown_sets.len() + scan_sets.len(),
+        pushdown_sets.len() + scan_sets.len() + followed_sets.len(),
         &scan_context.budget,
     )?;
     for leaf_indices in pushdown_sets {
@@ -246,6 +249,14 @@ pub fn evaluate_leaves<'a>(
     for leaf_indices in scan_sets {
         let set: Vec<&LeafCall> = leaf_indices.iter().map(|index| &leaves[*index]).collect();
         let groups = from_rows::compute_groups(select, &set, aux, grouping, scan_context)?;
+        streams.push(LeafStream {
+            leaf_indices,
+            groups,
+        });
+    }
+    for leaf_indices in followed_sets {
+        let set: Vec<&LeafCall> = leaf_indices.iter().map(|index| &leaves[*index]).collect();
+        let groups = followed::compute_groups(select, &set, grouping, scan_context);
         streams.push(LeafStream {
             leaf_indices,
             groups,

@@ -158,7 +158,7 @@ impl FillPlan {
             .collect();
 
         let values = match fill {
-            Fill::Null | Fill::None => series.values.take(&row_indices)?,
+            Fill::Null | Fill::None | Fill::Hold { .. } => series.values.take(&row_indices)?,
             Fill::Number(n) => {
                 let column = series.values.take(&row_indices)?;
                 replace_nulls(
@@ -298,7 +298,7 @@ pub fn fill_nulls(column: Column, fill: Fill) -> Result<Column, QueryError> {
         return Ok(column);
     }
     match fill {
-        Fill::Null | Fill::None | Fill::Linear => Ok(column),
+        Fill::Null | Fill::None | Fill::Linear | Fill::Hold { .. } => Ok(column),
         Fill::Number(n) => {
             Ok(match column.data_type() {
                 // The number is shown even in a column of strings.

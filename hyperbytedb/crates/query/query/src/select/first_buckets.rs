@@ -85,7 +85,8 @@ pub fn compute_groups(
     Ok((all_complete || scans.reader.is_plan_only()).then_some(groups))
 }
 
-/// Returns true if the function has a value in every bucket in which the field has one.
+/// Returns true if the function has a value in every bucket in which the field has one. A function that follows its series
+/// counts too: its empty buckets never end the output, and it looks before any range by itself.
 fn always_has_value(function: &ReduceFunction) -> bool {
     matches!(
         function,
@@ -99,6 +100,7 @@ fn always_has_value(function: &ReduceFunction) -> bool {
             | ReduceFunction::First
             | ReduceFunction::Last
             | ReduceFunction::Spread
+            | ReduceFunction::Followed(_)
     )
 }
 

@@ -5,13 +5,16 @@ use influxql::ast::{DataType, Expr, Fill, FillNumber};
 
 use super::call::{CallNode, LeafCall};
 use super::source::ColumnRequest;
-use crate::aggregate::ReduceFunction;
+use crate::aggregate::{FollowedFunction, ReduceFunction};
 use crate::distinct::DistinctList;
 use crate::error::QueryError;
 use crate::expression::{call_type, expression_type};
 use crate::scan::{Percent, TimeSpan};
 use crate::transform::{AverageFunction, Transform, Warmup};
 use crate::window::TimeBuckets;
+
+/// The unit of `integral` and `time_held` unless the call has one.
+const SECOND_NS: i64 = 1_000_000_000;
 
 /// Builds the evaluation steps for the calls of one statement.
 pub struct CallBuilder {
@@ -20,6 +23,8 @@ pub struct CallBuilder {
     pub partition_indices: Vec<usize>,
     /// True if the only call is a selector, which returns the time of its point.
     pub is_lone_selector: bool,
+    /// True under `fill(hold, …)`.
+    pub holds_values: bool,
     pub fill: Fill,
     pub timezone: Option<time_zones::Zone>,
     pub interval: Option<Interval>,
@@ -41,6 +46,14 @@ fn count_arg(args: &[Expr], index: usize) -> usize {
     integer_arg(args, index)
         .and_then(|v| usize::try_from(v).ok())
         .unwrap_or(0)
+}
+
+/// The duration that follows a function's field, in nanoseconds.
+fn unit_arg(args: &[Expr]) -> Option<i64> {
+    match args.get(1) {
+        Some(Expr::Duration(unit)) => Some(*unit),
+        _ => None,
+    }
 }
 
 fn argument_type(expr: &Expr) -> Result<Option<DataType>, QueryError> {
@@ -130,13 +143,22 @@ impl CallBuilder {
                 let input = self.build_leaf(ReduceFunction::CountDistinct, field, time)?;
                 Ok(self.wrap_aggregate(input, self.fill, time))
             }
-            _ => match parse_aggregate(name, args) {
+            _ => match self.reduce_function(name, args) {
                 Some(function) => {
                     let input = self.build_leaf(function, first, time)?;
                     Ok(self.wrap_aggregate(input, self.fill, time))
                 }
                 None => self.build_transform(name, args, time),
             },
+        }
+    }
+
+    /// The aggregate or selector with one result for each bucket that a call stands for, if any.
+    fn reduce_function(&self, name: &str, args: &[Expr]) -> Option<ReduceFunction> {
+        if self.holds_values || name == "increase" {
+            parse_followed(name, args).map(ReduceFunction::Followed)
+        } else {
+            parse_aggregate(name, args)
         }
     }
 
@@ -173,27 +195,23 @@ impl CallBuilder {
         time: TimeSpan,
     ) -> Result<CallNode, QueryError> {
         let every = self.interval.map(|interval| interval.every);
-        let unit = |default: i64| match args.get(1) {
-            Some(Expr::Duration(unit)) => *unit,
-            _ => default,
-        };
+        let unit = unit_arg(args);
 
         let transform = match name {
             "derivative" | "non_negative_derivative" => Transform::Derivative {
-                unit: match args.get(1) {
-                    Some(Expr::Duration(unit)) => Some(*unit),
-                    _ => None,
-                },
+                unit,
                 non_negative: name.starts_with("non_"),
             },
             "difference" | "non_negative_difference" => Transform::Difference {
                 non_negative: name.starts_with("non_"),
             },
             "moving_average" => Transform::MovingAverage(count_arg(args, 1)),
-            "elapsed" => Transform::Elapsed { unit: unit(1) },
+            "elapsed" => Transform::Elapsed {
+                unit: unit.unwrap_or(1),
+            },
             "cumulative_sum" => Transform::CumulativeSum,
             "integral" => Transform::Integral {
-                unit: unit(1_000_000_000),
+                unit: unit.unwrap_or(SECOND_NS),
             },
             "holt_winters" | "holt_winters_with_fit"
                 if self.interval.is_some_and(|interval| interval.months > 0) =>
@@ -248,6 +266,20 @@ fn parse_aggregate(name: &str, args: &[Expr]) -> Option<ReduceFunction> {
             Some(Expr::Number(v)) => *v,
             _ => return None,
         })),
+        _ => return None,
+    })
+}
+
+fn parse_followed(name: &str, args: &[Expr]) -> Option<FollowedFunction> {
+    let unit_ns = unit_arg(args).unwrap_or(SECOND_NS);
+    Some(match name {
+        "mean" => FollowedFunction::Mean,
+        "integral" => FollowedFunction::Integral { unit_ns },
+        "time_held" => FollowedFunction::TimeHeld { unit_ns },
+        "min" => FollowedFunction::Min,
+        "max" => FollowedFunction::Max,
+        "last" => FollowedFunction::Last,
+        "increase" => FollowedFunction::Increase,
         _ => return None,
     })
 }

@@ -35,16 +35,16 @@ pub(crate) fn subquery_rows<'a>(
     let dimensions = inner_dimensions(inner, request);
     let rows = run_inner(inner, condition, request, scans)?;
     if dimensions == request.dimensions {
-        return Ok(truncate_to_time_range(rows, request));
+        return Ok(truncate_to_time_range(rows, inner, request));
     }
     let has_buckets = !inner.is_raw() && inner.interval.or(request.interval).is_some();
     // Filled results are returned series by series, others bucket by bucket.
     if has_buckets && !matches!(inner_fill(inner), Fill::None) {
-        let rows = truncate_to_time_range(rows, request);
+        let rows = truncate_to_time_range(rows, inner, request);
         return regroup(rows, request.ascending, request.sorted_by_time, scans);
     }
     let rows = regroup(rows, request.ascending, true, scans)?;
-    Ok(truncate_to_time_range(rows, request))
+    Ok(truncate_to_time_range(rows, inner, request))
 }
 
 /// The keys by which a subquery is grouped: its own and those of the outer statement, sorted.
@@ -286,8 +286,15 @@ fn project_blocks<'a>(
 
 /// Truncates columns at the first value outside the requested range, as InfluxDB does for aggregates without buckets.
 /// The first bucket of a subquery often begins before the range.
-fn truncate_to_time_range<'a>(blocks: BlockStream<'a>, request: &RowRequest) -> BlockStream<'a> {
-    if request.bounded_columns.is_empty() {
+///
+/// InfluxDB has no subquery that follows its series, so such a one keeps its rows. Otherwise the highest daily use of
+/// the last 30 days would be empty, unless the range began at midnight.
+fn truncate_to_time_range<'a>(
+    blocks: BlockStream<'a>,
+    inner: &SelectPlan,
+    request: &RowRequest,
+) -> BlockStream<'a> {
+    if request.bounded_columns.is_empty() || inner.follows_series() {
         return blocks;
     }
     let time = request.time;

@@ -5,6 +5,7 @@ use std::iter::successors;
 use std::ops::Range;
 
 use influxql::ast::{Fill, SelectStatement};
+use influxql::validate_continuous_select;
 use query::error::QueryError;
 
 use super::definition::QueryDefinition;
@@ -77,13 +78,16 @@ fn next_different_run(schedule: &Schedule, due: i64, last: i64) -> Option<i64> {
 /// the parts disjoint. Batches must be executed in order; the statements of one batch write different points.
 ///
 /// # Errors
-/// When the query's condition is invalid.
+/// When the query's condition is invalid, or an earlier version has stored a query that is now refused.
 pub fn build_batches(
     definition: &QueryDefinition,
     runs: &[Range<i64>],
     parts: &[Range<i64>],
     now: i64,
 ) -> Result<Vec<Vec<SelectStatement>>, QueryError> {
+    validate_continuous_select(definition.statement())
+        .map_err(|error| QueryError::Invalid(error.to_string()))?;
+
     let schedule = &definition.schedule;
     let can_combine_runs = can_combine_runs(definition.statement(), schedule);
     let mut batches = Vec::new();
@@ -144,6 +148,21 @@ mod tests {
         assert_eq!(
             (run.times, run.checkpoint),
             (Some(0..1000 * SECOND), 1000 * SECOND)
+        );
+    }
+
+    #[test]
+    fn stored_query_with_increase_stays_readable_and_its_runs_fail_with_the_refusal() {
+        let text = "CREATE CONTINUOUS QUERY c ON d BEGIN SELECT increase(v) INTO o FROM m GROUP BY time(1s) END";
+        let definition = QueryDefinition::parse(text, 0).unwrap().unwrap();
+        let runs = [0..SECOND, SECOND..2 * SECOND];
+
+        let error = build_batches(&definition, &runs, &runs, 2 * SECOND).unwrap_err();
+
+        let message = error.to_string();
+        assert!(
+            message.starts_with("increase() cannot be used with a continuous query"),
+            "{message}"
         );
     }
 

@@ -68,7 +68,7 @@ fn fills_empty_intervals(select: &SelectStatement) -> bool {
         Fill::None => false,
         // An empty interval has a count of 0. All other functions return null, which is not written.
         Fill::Null => select.fields.iter().any(|field| field.expr.any(is_count)),
-        Fill::Number(_) | Fill::Previous | Fill::Linear => true,
+        Fill::Number(_) | Fill::Previous | Fill::Linear | Fill::Hold { .. } => true,
     }
 }
 

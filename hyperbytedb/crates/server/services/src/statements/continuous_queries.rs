@@ -2,7 +2,7 @@
 
 use auth::{Identity, may_see_query};
 use influxql::ast::{CreateContinuousQuery, Statement};
-use influxql::{parse_query, parse_statement};
+use influxql::{parse_query, parse_statement, validate_continuous_select};
 use query::error::{ConflictKind, QueryError};
 use query::output::SeriesChunk;
 use query::output::table::{TableBuilder, text_cell};
@@ -21,13 +21,16 @@ const MAX_QUERIES: usize = proto::limits::MAX_LAST_RUNS;
 ///
 /// # Errors
 /// When a database or policy in it does not exist, the name is taken by another query, there are too many queries,
-/// or the times of the backfill are invalid.
+/// the times of the backfill are invalid, or the query uses `fill(hold, …)` or `increase()`.
 pub fn create(
     create: &CreateContinuousQuery,
     identity: &Identity,
     now: i64,
     schema_changer: &SchemaChanger,
 ) -> Result<(), QueryError> {
+    validate_continuous_select(&create.select)
+        .map_err(|error| QueryError::Invalid(error.to_string()))?;
+
     let backfill = match &create.backfill {
         Some(clause) => Some(backfills::time_range(
             create,

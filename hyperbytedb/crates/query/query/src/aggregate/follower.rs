@@ -1,0 +1,247 @@
+//! Walks through the series of a group, one after another, and adds their values and changes to the group's buckets.
+//!
+//! It keeps the latest point of the current series and one total for each bucket, so its memory does not grow with the
+//! number of points.
+
+use std::collections::BTreeMap;
+
+use arrow_array::BooleanArray;
+use influxql::ast::DataType;
+
+use super::SeriesBuilder;
+use super::followed::{BucketTotal, FollowedFunction, SeriesPoint};
+use crate::blocks::GroupSeries;
+use crate::error::QueryError;
+use crate::expression::column::Column;
+use crate::expression::value::Value;
+use crate::memory_budget::{MemoryBudget, Reservation};
+use crate::plan::followed::READING_DELAY_NS;
+use crate::window::TimeBuckets;
+
+/// The memory of one bucket in a tree whose nodes are half full.
+const BUCKET_BYTES: usize = 2 * size_of::<(i64, BucketTotal)>();
+/// One value may hold in any number of buckets, so the deadline is checked after this many.
+const CHECK_INTERVAL_BUCKETS: usize = 1 << 10;
+
+/// How long values last under `fill(hold, …)`.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct HoldRule {
+    pub limit_ns: i64,
+    /// No value holds at or after this time.
+    pub now_ns: i64,
+}
+
+/// The latest point of a series under `fill(hold, …)`.
+struct HeldPoint {
+    point: SeriesPoint,
+    /// A point that fails the condition is not counted, but it has ended the value before it.
+    meets_condition: bool,
+}
+
+/// Computes one function for one group.
+pub(crate) struct SeriesFollower {
+    /// `None` for `increase()` without `fill(hold, …)`.
+    hold: Option<HoldRule>,
+    held: Option<HeldPoint>,
+    /// For `increase()`, the latest reading that has met the condition.
+    reading: Option<Value>,
+    totals: BucketTotals,
+}
+
+impl SeriesFollower {
+    /// `input` is the type of the values.
+    pub fn new(
+        function: FollowedFunction,
+        input: Option<DataType>,
+        buckets: TimeBuckets,
+        hold: Option<HoldRule>,
+        budget: &MemoryBudget,
+    ) -> Self {
+        Self {
+            hold,
+            held: None,
+            reading: None,
+            totals: BucketTotals {
+                function,
+                input,
+                buckets,
+                open: None,
+                closed: BTreeMap::new(),
+                opened_count: 0,
+                memory: budget.reservation(),
+                budget: budget.clone(),
+            },
+        }
+    }
+
+    /// Begins a series with its last point before the range.
+    pub fn set_earlier_point(&mut self, time: i64, value: Value, meets_condition: bool) {
+        self.held = Some(HeldPoint {
+            point: SeriesPoint { time, value },
+            meets_condition,
+        });
+    }
+
+    /// Begins a series with the last reading before the range that meets the condition.
+    pub fn set_earlier_reading(&mut self, value: Value) {
+        self.reading = Some(value);
+    }
+
+    /// Adds the next rows of the series. `mask` tells which of them meet the condition, if there is one. Rows without a
+    /// value belong to other fields.
+    pub fn push(
+        &mut self,
+        times: &[i64],
+        values: &Column,
+        mask: Option<&BooleanArray>,
+    ) -> Result<(), QueryError> {
+        for (row, &time) in times.iter().enumerate() {
+            let value = values.value(row);
+            if matches!(value, Value::Null) {
+                continue;
+            }
+
+            let meets_condition = mask.is_none_or(|mask| mask.value(row));
+            if self.totals.function == FollowedFunction::Increase && meets_condition {
+                self.count_reading(time, &value)?;
+            }
+            if self.hold.is_some() {
+                self.end_held_value(time)?;
+                self.held = Some(HeldPoint {
+                    point: SeriesPoint { time, value },
+                    meets_condition,
+                });
+            }
+        }
+        Ok(())
+    }
+
+    /// Lets the last value of the series hold as long as it may. The next rows belong to another series.
+    pub fn end_series(&mut self) -> Result<(), QueryError> {
+        self.reading = None;
+        self.end_held_value(i64::MAX)
+    }
+
+    /// The buckets that have a result, with the times at which they start.
+    pub fn finish(self) -> Result<GroupSeries, QueryError> {
+        self.totals.finish()
+    }
+
+    fn count_reading(&mut self, time: i64, reading: &Value) -> Result<(), QueryError> {
+        let change_time = time.saturating_sub(READING_DELAY_NS);
+        if let Some(before) = self.reading.replace(reading.clone())
+            && self.totals.buckets.time.contains(change_time)
+        {
+            let bucket = self.totals.bucket_at(change_time)?;
+            bucket.total.add_change(&before, reading)?;
+        }
+        Ok(())
+    }
+
+    /// Adds the latest value to each bucket of the range in which it holds. The next point is at `next_time`.
+    fn end_held_value(&mut self, next_time: i64) -> Result<(), QueryError> {
+        let (Some(hold), Some(held)) = (self.hold, self.held.take()) else {
+            return Ok(());
+        };
+        let function = self.totals.function;
+        let range = self.totals.buckets.time;
+        let end = next_time
+            .min(held.point.time.saturating_add(hold.limit_ns))
+            .min(hold.now_ns)
+            .min(range.last.saturating_add(1));
+
+        let mut from = held.point.time.max(range.first);
+        while from < end {
+            // The bucket gets a total even if the value fails the condition. That tells a result of 0 from none.
+            let bucket = self.totals.bucket_at(from)?;
+            let until = bucket.end.min(end);
+            if held.meets_condition {
+                bucket
+                    .total
+                    .add_held(function, &held.point, until.abs_diff(from));
+            }
+            from = until;
+        }
+        Ok(())
+    }
+}
+
+/// The bucket that is being added to.
+struct OpenBucket {
+    start: i64,
+    /// The first time after the bucket.
+    end: i64,
+    total: BucketTotal,
+}
+
+/// The buckets of a group in which anything has happened. Each series visits them again, in ascending order.
+struct BucketTotals {
+    function: FollowedFunction,
+    input: Option<DataType>,
+    buckets: TimeBuckets,
+    /// Kept apart, so that most points need neither a search nor the calendar.
+    open: Option<OpenBucket>,
+    /// The other buckets, by their start.
+    closed: BTreeMap<i64, BucketTotal>,
+    opened_count: usize,
+    /// The memory of `closed`.
+    memory: Reservation,
+    budget: MemoryBudget,
+}
+
+impl BucketTotals {
+    /// The bucket that contains a time.
+    fn bucket_at(&mut self, time: i64) -> Result<&mut OpenBucket, QueryError> {
+        let contains_time = |bucket: &OpenBucket| (bucket.start..bucket.end).contains(&time);
+        if !self.open.as_ref().is_some_and(contains_time) {
+            self.close_bucket()?;
+            self.open_bucket(time)?;
+        }
+        Ok(self.open.as_mut().expect("a bucket has just been opened"))
+    }
+
+    fn open_bucket(&mut self, time: i64) -> Result<(), QueryError> {
+        self.opened_count += 1;
+        if self.opened_count.is_multiple_of(CHECK_INTERVAL_BUCKETS) {
+            self.budget.check()?;
+        }
+
+        let (start, end) = self.buckets.window(time);
+        let total = match self.closed.remove(&start) {
+            Some(total) => {
+                self.memory.shrink(BUCKET_BYTES + total.heap_bytes());
+                total
+            }
+            None => BucketTotal::new(self.function, self.input),
+        };
+        self.open = Some(OpenBucket {
+            start,
+            // The end of a bucket that reaches beyond the latest possible time is cut off, and may lie before `time`.
+            end: if end > time { end } else { i64::MAX },
+            total,
+        });
+        Ok(())
+    }
+
+    fn close_bucket(&mut self) -> Result<(), QueryError> {
+        if let Some(bucket) = self.open.take() {
+            self.memory.grow(BUCKET_BYTES + bucket.total.heap_bytes())?;
+            self.closed.insert(bucket.start, bucket.total);
+        }
+        Ok(())
+    }
+
+    fn finish(mut self) -> Result<GroupSeries, QueryError> {
+        self.close_bucket()?;
+
+        // The totals are freed as the smaller results are written, so their reservation covers both.
+        let mut out = SeriesBuilder::new(self.function.result_type(self.input), 0);
+        for (start, total) in self.closed {
+            let value = total.into_value(self.function)?;
+            if !matches!(value, Value::Null) {
+                out.push(start, &value, &[]);
+            }
+        }
+        Ok(out.finish())
+    }
+}
