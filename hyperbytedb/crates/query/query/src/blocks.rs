@@ -10,6 +10,7 @@ use influxql::ast::DataType;
 use crate::error::QueryError;
 use crate::expression::column::Column;
 use crate::memory_budget::{MemoryBudget, Reservation};
+use crate::scan::TimeSpan;
 use crate::slices::{SliceLimit, Sliceable, Slices};
 
 /// The size of a block together with the columns that a step adds. Most blocks of a reader stay whole.
@@ -457,6 +458,18 @@ impl GroupSeries {
             return Ok(self);
         }
         self.take((offset as u64..end as u64).collect())
+    }
+
+    /// The rows whose times lie in a range.
+    pub fn within(self, range: TimeSpan) -> Result<GroupSeries, QueryError> {
+        if self.times.iter().all(|time| range.contains(*time)) {
+            return Ok(self);
+        }
+
+        let rows = (0..)
+            .zip(&self.times)
+            .filter_map(|(row, time)| range.contains(*time).then_some(row));
+        self.take(rows.collect())
     }
 
     /// Sorts the rows by time. The sort is stable.

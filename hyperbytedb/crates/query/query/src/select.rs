@@ -41,6 +41,8 @@ pub(crate) use subquery::subquery_rows;
 #[derive(Debug, Clone)]
 pub struct SelectScope {
     pub time: TimeSpan,
+    /// For a subquery, the range that the outer statement reads. `time` lies within it.
+    pub outer_time: Option<TimeSpan>,
     /// The keys to group by, sorted.
     pub dimensions: Vec<String>,
     pub interval: Option<influxql::Interval>,
@@ -65,6 +67,7 @@ pub fn run_outermost<'a>(
     };
     let scope = SelectScope {
         time: effective_time_range(select, context),
+        outer_time: None,
         dimensions: select.dimensions.clone(),
         interval: select.interval,
         ascending: select.ascending,
@@ -272,10 +275,15 @@ fn run_functions<'a>(
         interval: scope.interval,
         ascending: scope.ascending,
     };
-    let nodes: Vec<CallNode> = calls
+    let mut nodes: Vec<CallNode> = calls
         .iter()
         .map(|call| builder.build_call(call, scope.time))
         .collect::<Result<_, _>>()?;
+    if let Some(outer_time) = scope.outer_time {
+        for node in &mut nodes {
+            node.keep_raw_results_within(outer_time, &builder.leaves);
+        }
+    }
 
     let types: Vec<Option<DataType>> = calls
         .iter()

@@ -12,6 +12,7 @@ mod pushdown;
 mod redundant_syntax;
 mod select;
 mod show;
+mod subquery_range;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;

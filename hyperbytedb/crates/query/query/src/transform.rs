@@ -86,6 +86,25 @@ impl Transform {
         matches!(self, Transform::HoltWinters { .. })
     }
 
+    /// Returns true if the function also reads the bucket before the range under `GROUP BY time`, so that it has a
+    /// result for the first one.
+    #[must_use]
+    pub fn needs_previous_bucket(&self) -> bool {
+        !matches!(
+            self,
+            Transform::CumulativeSum | Transform::Integral { .. } | Transform::HoltWinters { .. }
+        )
+    }
+
+    /// Returns true if each result has the time of one of the input rows.
+    #[must_use]
+    pub fn keeps_times(&self) -> bool {
+        !matches!(
+            self,
+            Transform::Integral { .. } | Transform::HoltWinters { .. }
+        )
+    }
+
     /// Transforms the values of one group and skips nulls.
     ///
     /// # Errors

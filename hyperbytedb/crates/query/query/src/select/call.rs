@@ -58,6 +58,8 @@ pub enum CallNode {
         input: Box<CallNode>,
         transform: Transform,
         buckets: TimeBuckets,
+        /// If set, the results at other times are dropped.
+        kept_times: Option<TimeSpan>,
     },
 }
 
@@ -100,6 +102,7 @@ impl CallNode {
                 input,
                 transform,
                 buckets,
+                kept_times,
             } => {
                 let mut input_rows = if transform.depends_on_later_rows() {
                     usize::MAX
@@ -109,7 +112,10 @@ impl CallNode {
                 loop {
                     let series = input.evaluate_transform_input(leaves, input_rows, budget)?;
                     let is_exhausted = series.times.len() < input_rows;
-                    let transformed = transform.apply(&series, buckets, budget)?;
+                    let mut transformed = transform.apply(&series, buckets, budget)?;
+                    if let Some(times) = kept_times {
+                        transformed = transformed.within(*times)?;
+                    }
                     // More input could still change the last output row, so one extra row is required.
                     if is_exhausted || transformed.times.len() > max_rows {
                         return Ok(transformed);
@@ -142,6 +148,41 @@ impl CallNode {
             }
             .evaluate(leaves, max_rows, budget),
             other => other.evaluate(leaves, max_rows, budget),
+        }
+    }
+
+    /// Makes a subquery's transformation of raw points drop its results outside the range of the outer statement.
+    ///
+    /// Such a transformation inherits the outer `GROUP BY time`, and so reads one more bucket. The outer statement would
+    /// count those results too. They are dropped here and not in the scan, so that the first point in the range still has
+    /// its predecessor.
+    pub fn keep_raw_results_within(&mut self, outer: TimeSpan, leaves: &[LeafCall]) {
+        let CallNode::Transform {
+            input,
+            transform,
+            kept_times,
+            ..
+        } = self
+        else {
+            return;
+        };
+
+        if !transform.needs_previous_bucket() {
+            // A running total of differences must not begin before the range either.
+            input.keep_raw_results_within(outer, leaves);
+        } else if input.has_times_of_raw_points(leaves) {
+            *kept_times = Some(outer);
+        }
+    }
+
+    /// Returns true for a field, and for transformations of a field that have a result for each point.
+    fn has_times_of_raw_points(&self, leaves: &[LeafCall]) -> bool {
+        match self {
+            CallNode::Leaf(index) => leaves[*index].function == ReduceFunction::Rows,
+            CallNode::Transform {
+                input, transform, ..
+            } => transform.keeps_times() && input.has_times_of_raw_points(leaves),
+            CallNode::Bucket { .. } | CallNode::Count { .. } => false,
         }
     }
 }

@@ -229,12 +229,10 @@ impl CallBuilder {
             _ => Transform::Average(parse_average(name, args)?),
         };
 
-        let needs_previous_bucket = !matches!(
-            transform,
-            Transform::CumulativeSum | Transform::Integral { .. } | Transform::HoltWinters { .. }
-        );
         let input_time = match self.interval {
-            Some(_) if needs_previous_bucket => self.buckets(time).with_previous_bucket(),
+            Some(_) if transform.needs_previous_bucket() => {
+                self.buckets(time).with_previous_bucket()
+            }
             _ => time,
         };
 
@@ -245,6 +243,7 @@ impl CallBuilder {
             input: Box::new(input),
             transform,
             buckets: self.buckets(time),
+            kept_times: None,
         })
     }
 }
