@@ -1,6 +1,7 @@
 import { deepEqual, equal } from 'node:assert/strict'
 import { test } from 'node:test'
 import { completionAt } from '../src/influxql/completion'
+import { highlighted } from '../src/influxql/highlight'
 import { identifier, literal, regex, source } from '../src/influxql/quote'
 import { intervalOf, rangeOf, rangeText, usesRange, withRange } from '../src/influxql/range'
 import { explained, hasPassword, statements } from '../src/influxql/statements'
@@ -102,4 +103,24 @@ test('what may follow is known by place', () => {
   })
   for (const text of ['-- SEL|', 'SELECT "a"|', 'SELECT v FROM m LIMIT 1|', "SELECT 'x|"])
     equal(at(text), undefined, text)
+})
+
+test('the words for meters and held values are offered where they may stand', () => {
+  const offers = (text: string, word: string): boolean => completionAt(text, text.length)?.words.includes(word) ?? false
+  equal(offers('SELECT inc', 'increase()'), true)
+  equal(offers('SELECT mean(v), time_', 'time_held()'), true)
+  equal(offers('SELECT mean(v) FROM m GROUP BY time(1h) ', 'fill(hold, 1d)'), true)
+  equal(offers('SELECT mean(v) FROM m WHERE $time fi', 'fill(hold, 1d)'), true)
+  equal(offers('SELECT mean(v) FROM m GROUP BY time(1h) fill(h', 'hold, 1d'), true)
+  equal(offers('SELECT mean(h', 'hold, 1d'), false)
+})
+
+test('functions and the options of fill are highlighted, but not the fields and tags that have their names', () => {
+  const marked = (text: string): string =>
+    highlighted(text, 'influxql')
+      .filter((token) => token.kind === 'keyword')
+      .map((token) => token.text)
+      .join(' ')
+  equal(marked('SELECT INCREASE(a), time_held(b) FROM m fill( hold, 1d)'), 'SELECT INCREASE time_held FROM fill hold')
+  equal(marked('SELECT mean(hold), increase, other(time_held) FROM m GROUP BY hold'), 'SELECT mean FROM GROUP BY')
 })

@@ -1,6 +1,6 @@
 import { type Typed, tokenAt, typedAt } from '../completion'
 import { isSignificant, type Token, tokens } from './tokens'
-import { FUNCTIONS, SHOWN, STATEMENTS } from './words'
+import { FILL_OPTIONS, FUNCTIONS, SHOWN, STATEMENTS } from './words'
 
 /** Names that only the server knows. */
 export type Names = 'databases' | 'measurements' | 'tags' | 'fields' | 'values'
@@ -16,7 +16,11 @@ export interface Completion extends Typed {
 }
 
 const AFTER_SOURCE = ['WHERE $time', 'WHERE', 'GROUP BY', 'ORDER BY time DESC', 'LIMIT', 'SLIMIT']
-const AFTER_GROUP = ['fill(none)', 'fill(previous)', 'fill(linear)', 'fill(0)', 'ORDER BY time DESC', 'LIMIT', 'SLIMIT']
+/** Unlike the other fills, this one also has a meaning without `GROUP BY`. */
+const HOLD = 'fill(hold, 1d)'
+const FILLS = ['fill(none)', 'fill(previous)', 'fill(linear)', 'fill(0)', HOLD]
+const AFTER_GROUP = [...FILLS, 'ORDER BY time DESC', 'LIMIT', 'SLIMIT']
+const IN_FILL = FILL_OPTIONS.map((option) => (option === 'hold' ? 'hold, 1d' : option))
 
 type Place = Pick<Completion, 'words' | 'names'>
 
@@ -31,6 +35,8 @@ function clauseOf(before: Token[]): string | undefined {
 function placeAfter(before: Token[]): Place {
   const last = upper(before.at(-1))
   const isOpen = ['SELECT', 'WHERE', 'AND', 'OR', 'BY', ',', '(', '+', '-', '*', '/'].includes(last ?? '')
+  if (last === '(' && before.at(-2)?.text.toLowerCase() === 'fill') return { words: IN_FILL, names: [] }
+
   switch (last) {
     case undefined:
       return { words: STATEMENTS, names: [] }
@@ -55,7 +61,7 @@ function placeAfter(before: Token[]): Place {
       if (last === '=') return { words: [], names: ['values'] }
       return isOpen
         ? { words: ['$time', 'time'], names: ['tags', 'fields'] }
-        : { words: ['AND', 'OR', ...AFTER_SOURCE.slice(2)], names: [] }
+        : { words: ['AND', 'OR', ...AFTER_SOURCE.slice(2), HOLD], names: [] }
     case 'GROUP':
       if (last === 'GROUP') return { words: ['BY'], names: [] }
       return isOpen ? { words: ['time($interval)', '*'], names: ['tags'] } : { words: AFTER_GROUP, names: [] }

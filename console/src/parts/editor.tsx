@@ -1,6 +1,6 @@
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks'
 import { px } from '../format'
-import { tokens } from '../influxql/tokens'
+import { highlighted } from '../influxql/highlight'
 import type { Language } from '../language'
 
 /** Choices for a part of the text. */
@@ -122,7 +122,7 @@ export function Editor({
     <div class={hasLineNumbers ? 'editor numbered' : 'editor'}>
       <pre ref={copy} aria-hidden="true">
         {hasLineNumbers && lineNumber()}
-        {tokens(text, language).map((token) => (
+        {highlighted(text, language).map((token) => (
           <span key={token.from} class={token.from === error?.from ? `${token.kind} error-marker` : token.kind}>
             {hasLineNumbers ? withLineNumbers(token.text) : token.text}
           </span>
