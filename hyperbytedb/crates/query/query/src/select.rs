@@ -304,6 +304,7 @@ fn run_functions<'a>(
         .collect::<Result<_, _>>()?;
 
     let grouping = Grouping {
+        time: scope.time,
         dimensions: scope.dimensions.clone(),
         ascending: scope.ascending,
         interval: scope.interval,

@@ -225,6 +225,8 @@ struct LeafStream<'a> {
 /// The grouping and direction of a statement.
 #[derive(Debug, Clone)]
 pub struct Grouping {
+    /// The range of the statement. The leaves of a transformation may read beyond it.
+    pub time: TimeSpan,
     pub dimensions: Vec<String>,
     pub ascending: bool,
     pub interval: Option<influxql::Interval>,

@@ -55,6 +55,7 @@ pub(super) fn run_raw<'a>(
         columns: requested_columns.into_vec(),
         dimensions: scope.dimensions.clone(),
         time: scope.time,
+        kept_times: scope.time,
         ascending: scope.ascending,
         limit: if tables_only { max_rows } else { None },
         interval: scope.interval,

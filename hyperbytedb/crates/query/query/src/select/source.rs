@@ -70,6 +70,8 @@ pub struct RowRequest {
     /// The keys to group by, sorted.
     pub dimensions: Vec<String>,
     pub time: TimeSpan,
+    /// The times at which a subquery's transformation of raw points keeps its results. They include `time`.
+    pub kept_times: TimeSpan,
     pub ascending: bool,
     /// The maximum number of rows of each group.
     pub limit: Option<u64>,

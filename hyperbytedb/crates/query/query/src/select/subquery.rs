@@ -77,7 +77,7 @@ pub(super) fn run_inner<'a>(
     let dimensions = inner_dimensions(inner, request);
     let scope = SelectScope {
         time: intersect_time(inner, request.time, scans.context),
-        outer_time: Some(request.time),
+        outer_time: Some(request.kept_times),
         dimensions: dimensions.clone(),
         interval: inner.interval.or(request.interval),
         ascending: request.ascending,

@@ -77,6 +77,20 @@ fn limit_of_the_subquery_counts_only_rows_inside_the_outer_range() {
 }
 
 #[test]
+fn outer_transformation_gets_the_whole_previous_bucket_if_the_range_begins_inside_one() {
+    let select = "SELECT difference(sum(x)) FROM (SELECT difference(v) AS x FROM m)";
+
+    assert_rows(
+        &format!("{select} WHERE time >= 25s AND time < 40s GROUP BY time(10s)"),
+        "[[20,8],[30,8]]",
+    );
+    assert_rows(
+        &format!("{select} WHERE time >= 20s AND time < 35s GROUP BY time(10s) ORDER BY time DESC"),
+        "[[30,8],[20,8]]",
+    );
+}
+
+#[test]
 fn other_subqueries_still_look_before_the_range() {
     assert_rows(
         &format!(

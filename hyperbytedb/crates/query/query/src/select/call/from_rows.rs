@@ -13,8 +13,9 @@ use crate::error::QueryError;
 use crate::expression::column::Column;
 use crate::memory_budget::{MemoryBudget, Reservation};
 use crate::plan::SelectPlan;
-use crate::scan::{EndRows, ScanWindow, SeriesEnd, TopN};
+use crate::scan::{EndRows, ScanWindow, SeriesEnd, TimeSpan, TopN};
 use crate::select::source::{ColumnRequest, RowRequest, ScanContext, read_rows};
+use crate::window::TimeBuckets;
 
 /// Computes leaf calls that share a time range and buckets, using a single scan.
 pub(super) fn compute_groups<'a>(
@@ -44,6 +45,7 @@ pub(super) fn compute_groups<'a>(
         columns: columns.into_vec(),
         dimensions: grouping.dimensions.clone(),
         time: first.buckets.time,
+        kept_times: with_whole_added_buckets(&first.buckets, grouping.time),
         ascending: grouping.ascending,
         limit: None,
         interval: grouping.interval,
@@ -75,6 +77,19 @@ pub(super) fn compute_groups<'a>(
     let blocks = read_rows(select, &request, scans)?.filter(is_allowed);
     let blocks = Box::new(blocks);
     Ok(reduce_groups(blocks, inputs, aux, grouping, &scans.budget))
+}
+
+/// The range of a leaf, including all of each bucket that a transformation has added to the range of the statement.
+/// The first bucket would otherwise be compared with only a part of the one before it.
+fn with_whole_added_buckets(buckets: &TimeBuckets, statement_time: TimeSpan) -> TimeSpan {
+    let mut time = buckets.time;
+    if time.first < statement_time.first {
+        time.first = buckets.window(time.first).0;
+    }
+    if time.last > statement_time.last {
+        time.last = buckets.window(time.last).1.saturating_sub(1);
+    }
+    time
 }
 
 /// The rows that `top` and `bottom` need from each series when they have no tag arguments.
