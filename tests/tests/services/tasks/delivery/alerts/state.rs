@@ -196,6 +196,18 @@ fn ends_that_send_filters_out_do_not_return_with_a_later_message() {
 }
 
 #[test]
+fn send_that_returns_no_verdict_gets_each_change_once() {
+    let site = Site::start();
+    site.write("m,room=attic", "35 35 20 20 20");
+    let receiver = TO_WEBHOOK.trim_start_matches("send: ");
+    let send = format!(r#"(tables=<-) => tables |> {receiver}() |> drop(columns: ["_sent"])"#);
+    let arguments = format!("{HOT}, calm: 0s, send: {send}");
+    let task = site.api().create(&script(&call("when", &arguments)));
+
+    assert_eq!(site.run(&task, 0..5), ["0 FIRING", "2 OK"]);
+}
+
+#[test]
 fn state_outlasts_a_pause_of_weeks() {
     const THREE_WEEKS: i64 = 21 * 24 * 60;
     let site = Site::start();

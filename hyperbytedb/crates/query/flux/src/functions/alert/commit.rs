@@ -22,7 +22,8 @@ pub(crate) struct Commit {
     output: OnceLock<Table>,
 }
 
-/// The rows that `send` has returned.
+/// The rows that `send` has returned. A row without `_sent` counts as accepted, because a script's own `send` need not
+/// set it, and would otherwise repeat each message for ever.
 #[derive(Default)]
 struct Receipts {
     accepted: usize,
@@ -37,7 +38,8 @@ impl Receipts {
             let sent = table.find("_sent");
             receipts.rows += table.rows;
             receipts.accepted += (0..table.rows)
-                .filter(|row| sent.and_then(|sent| sent.values.string(*row)) == Some("true"))
+                .map(|row| sent.and_then(|sent| sent.values.string(row)))
+                .filter(|sent| sent.is_none_or(|sent| sent == "true"))
                 .count();
         }
         Ok(receipts)
