@@ -64,6 +64,11 @@ impl TroubleWatch {
         self.is_reported
     }
 
+    /// Returns true if the last attempt at a notice has failed.
+    pub fn has_undelivered(&self) -> bool {
+        self.undelivered_ns.is_some()
+    }
+
     /// Records the end of a run, and returns true if a notice is due. An alert that runs rarely does not wait for its
     /// next attempt, or a daily one would tell a day late.
     pub fn observe(&mut self, is_trouble: bool, now_ns: i64, next_attempt_ns: i64) -> bool {
@@ -109,6 +114,8 @@ pub struct Applicant {
     pub task: u64,
     pub owner: TaskOwner,
     pub is_trouble: bool,
+    /// Its last notice was not delivered.
+    pub is_retry: bool,
 }
 
 impl Applicant {
@@ -118,7 +125,8 @@ impl Applicant {
 }
 
 /// A full disk puts all alerts in trouble at once, and ends it at once. So the alerts of one owner may attempt five
-/// notices of each kind in an hour, and take turns.
+/// notices of each kind in an hour, and take turns. Retries leave one attempt to the others, and hold none of them up.
+/// Otherwise three broken receivers would use every attempt, and an alert that asks only once an hour would never get one.
 #[derive(Debug, Default)]
 pub struct NoticeQuota(Mutex<QuotaState>);
 
@@ -146,17 +154,22 @@ impl NoticeQuota {
             waiting.remove(place);
         }
 
+        let waiting_ahead = waiting[..place]
+            .iter()
+            .filter(|(other, _)| applicant.is_retry || !other.is_retry);
         let ahead = admitted
             .iter()
-            .chain(&waiting[..place])
+            .chain(waiting_ahead)
             .filter(|(other, _)| other.shares_quota_with(&applicant))
             .count();
-        if ahead < QUOTA {
+
+        let is_admitted = ahead + usize::from(applicant.is_retry) < QUOTA;
+        if is_admitted {
             admitted.push((applicant, now_ns));
         } else {
             waiting.insert(place, (applicant, now_ns));
         }
-        ahead < QUOTA
+        is_admitted
     }
 }
 
@@ -223,7 +236,25 @@ mod tests {
             task,
             owner: TaskOwner::Token(token),
             is_trouble,
+            is_retry: false,
         }
+    }
+
+    #[test]
+    fn retries_to_broken_receivers_leave_a_turn_to_an_alert_that_asks_only_once() {
+        let quota = NoticeQuota::default();
+        for minute in 0..200 {
+            for task in 0..8 {
+                let retry = Applicant {
+                    is_retry: true,
+                    ..applicant(task, 1, true)
+                };
+                quota.admit(retry, minute * MINUTE_NS);
+            }
+        }
+
+        assert!(quota.admit(applicant(8, 1, true), 200 * MINUTE_NS));
+        assert!(!quota.admit(applicant(9, 1, true), 200 * MINUTE_NS));
     }
 
     #[test]

@@ -178,6 +178,7 @@ async fn send_due_notice(
         task: task.id.0,
         owner: task.definition.owner.clone(),
         is_trouble: health.is_trouble(),
+        is_retry: memory.trouble.has_undelivered(),
     };
     let is_due = memory
         .trouble
