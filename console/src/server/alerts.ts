@@ -19,7 +19,7 @@ export interface Snapshot {
   /** How many series have begun or ended without a receiver having accepted that. */
   undelivered: number
   /** The number that the points of this snapshot share. Earlier versions stored none. */
-  sequence?: Cell
+  sequence?: number | bigint
 }
 
 export interface Alert extends AlertCall {
@@ -53,7 +53,8 @@ function toSnapshot({ values = [] }: Series): Snapshot {
     firing: Number(firing),
     undelivered: Number(undelivered),
     series: Number(series),
-    sequence: sequence ?? undefined,
+    // It goes into a statement, and whoever may write to the bucket could have stored a text.
+    sequence: typeof sequence === 'number' || typeof sequence === 'bigint' ? sequence : undefined,
   }
 }
 
