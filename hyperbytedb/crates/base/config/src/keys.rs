@@ -395,7 +395,7 @@ section! {
         /// `https://hooks.slack.com`. An entry opens all paths of its server to everybody who may create a task. In the
         /// environment variable, separate entries with commas.
         pub allowed_origins: Vec<String> = Vec::new(),
-        /// A run that is later than this sends nothing, if a newer one is due.
+        /// A run that is later than this sends nothing, if a newer one is due. An alert skips such runs.
         pub max_delay: DurationSetting = "1h".into(),
         /// After a start, checks and senders that have missed runs wait this long, so that agents can deliver the points
         /// that they have kept. `0s` = no wait.

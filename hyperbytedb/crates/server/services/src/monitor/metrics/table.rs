@@ -565,7 +565,7 @@ const METRICS: &[Metric] = &[
     ),
     counter(
         names::TASK_SKIPPED,
-        "Missed runs of Flux tasks that were older than `continuous_queries.catch_up_max`; at most 10,000 for each gap.",
+        "Missed runs of Flux tasks that were older than `continuous_queries.catch_up_max`, or for an alert older than `notifications.max_delay`; at most 10,000 for each gap.",
     ),
     gauge(
         names::TASKS_FAILING,
