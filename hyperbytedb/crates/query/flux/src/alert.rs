@@ -3,7 +3,7 @@
 //!
 //! - `observation` reduces the points that a run has read to one verdict for each subject.
 //! - `state` is the state machine, a pure function of those verdicts, the previous state and the time.
-//! - `message` words the changes.
+//! - `message` words the changes, and `subject_label` names the series in it.
 //! - `snapshot` stores the state as points, and loads it again.
 //!
 //! The node keeps the state in memory from one run to the next. When in doubt, an alert repeats a message rather than
@@ -13,6 +13,7 @@ pub(crate) mod message;
 pub(crate) mod observation;
 pub(crate) mod snapshot;
 pub(crate) mod state;
+mod subject_label;
 
 use std::sync::Arc;
 
@@ -27,4 +28,6 @@ pub struct AlertOutcome {
     pub is_stored: bool,
     /// True if the alert has found no series, although it is meant to have some.
     pub lacks_series: bool,
+    /// Why the alert can never fire, although it has run.
+    pub warning: Option<String>,
 }

@@ -83,6 +83,8 @@ pub(crate) struct Machine<'a> {
     pub has_used_placeholder: Cell<bool>,
     /// A second alert would take the state of the first for its own.
     pub has_alert: Cell<bool>,
+    /// The text of the script, from which an alert quotes its condition. Empty unless the script's graph is built to run.
+    pub source: &'a str,
 }
 
 impl<'a> Machine<'a> {
@@ -101,6 +103,7 @@ impl<'a> Machine<'a> {
             allows_placeholders: false,
             has_used_placeholder: Cell::new(false),
             has_alert: Cell::new(false),
+            source: "",
         }
     }
 

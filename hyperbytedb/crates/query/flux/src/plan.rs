@@ -381,7 +381,9 @@ impl Plan {
             let graph = match &self.graph {
                 Some(graph) => graph,
                 None => {
-                    built = Graph::new(&self.program, &Machine::new(self.settings, Some(run)))?;
+                    let mut machine = Machine::new(self.settings, Some(run));
+                    machine.source = &self.source;
+                    built = Graph::new(&self.program, &machine)?;
                     built.buckets.authorize(storage)?;
                     &built
                 }

@@ -302,6 +302,11 @@ pub trait Storage {
         Err(Error::script("this storage runs no tasks"))
     }
 
+    /// How long a bucket keeps its points; `None` for ever.
+    fn retention_ns(&self, _bucket: &BucketRef) -> Result<Option<i64>> {
+        Ok(None)
+    }
+
     /// The number of the script's requests that have left the node.
     fn sent_requests(&self) -> u64 {
         0

@@ -7,6 +7,7 @@ mod notices;
 mod receivers;
 mod schedule;
 mod state;
+mod subjects;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU16, Ordering};

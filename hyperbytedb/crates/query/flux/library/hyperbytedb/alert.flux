@@ -16,16 +16,17 @@ _shorten = (v, n) => if strings.strlen(v) > n then strings.substring(v: v, start
 
 _nobody = (tables=<-) => tables |> set(key: "_sent", value: "true")
 
-_receiver = (secret, contentType, body) =>
+_receiver = (secret, contentType, body, headers={}) =>
     (tables=<-) => {
         url = secrets.get(key: secret)
-        send = (r) => http.post(url: url, headers: {"Content-Type": contentType}, data: body(message: r))
+        allHeaders = _withContentType(headers, contentType)
+        send = (r) => http.post(url: url, headers: allHeaders, data: body(message: r))
 
         return tables |> http._sendRows(url, send)
     }
 
-_jsonReceiver = (secret, body) =>
-    _receiver(secret: secret, contentType: "application/json", body: (message) => json.encode(v: body(message)))
+_jsonReceiver = (secret, body, headers={}) =>
+    _receiver(secret: secret, contentType: "application/json", headers: headers, body: (message) => json.encode(v: body(message)))
 
 // Slack takes these characters for links and mentions, even without its Markdown.
 _escapeForSlack = (text) => {
@@ -85,8 +86,8 @@ _fitForNtfy = (text) => {
 ntfy = (secret) =>
     _receiver(secret: secret, contentType: "text/plain; charset=utf-8", body: (message) => bytes(v: _fitForNtfy(text: message.text)))
 
-// A receiver that posts `alert`, `began`, `ended` and `text` as JSON. The secret holds the URL.
-webhook = (secret) => _jsonReceiver(secret: secret, body: (message) => message)
+// A receiver that posts the result of `body` as JSON, with the `headers`. The `message` has `alert`, `began`, `ended` and `text`. The secret holds the URL.
+webhook = (secret, headers={}, body=(message) => message) => _jsonReceiver(secret, body, headers)
 
 // A message in which no series begins or ends.
 _plainMessage = (name, text) => array.from(rows: [{alert: name, began: 0, ended: 0, text: text}])
@@ -131,8 +132,8 @@ _reader = (bucket, measurement, field, where) =>
             |> filter(fn: (r) => r._measurement == measurement and r._field == field)
             |> filter(fn: where)
 
-// An [alert](alerts.md) that fires for a series if, at a run, `fn` has been true for `atLeast`. It ends when the latest point and all within `calm` are false. Without `send`, it only stores its state.
-when = (bucket, measurement, field, where=(r) => true, fn, atLeast=0s, calm=5m, forget=7d, send=_nobody, state="alerts") => {
+// An [alert](alerts.md) that fires for a series if, at a run, `fn` has been true for `atLeast`. It ends when the latest point and all within `calm` are false. Series that differ only in `ignoreTags` count as one. Without `send`, it only stores its state.
+when = (bucket, measurement, field, where=(r) => true, fn, atLeast=0s, calm=5m, forget=7d, ignoreTags=[], send=_nobody, state="alerts") => {
     read = _reader(bucket, measurement, field, where)
     heldFrom = date.sub(from: now(), d: atLeast)
     oldest = date.sub(from: heldFrom, d: forget)
@@ -155,20 +156,20 @@ when = (bucket, measurement, field, where=(r) => true, fn, atLeast=0s, calm=5m, 
 
     step =
         if heldFrom == now() then
-            _step(latest, recent, recentHits, fn, forget, state)
+            _step(latest, recent, recentHits, fn, atLeast, forget, ignoreTags, bucket, state)
         else
-            _step(latest, recent, recentHits, atStart, missesSinceStart, fn, forget, state)
+            _step(latest, recent, recentHits, atStart, missesSinceStart, fn, atLeast, forget, ignoreTags, bucket, state)
 
     return step |> _run(send)
 }
 
 // Like `when`, but fires for a series whose latest point is older than `atLeast`, and ends with its next point.
-silent = (bucket, measurement, field, where=(r) => true, atLeast, forget=7d, send=_nobody, state="alerts") => {
+silent = (bucket, measurement, field, where=(r) => true, atLeast, forget=7d, ignoreTags=[], send=_nobody, state="alerts") => {
     read = _reader(bucket, measurement, field, where)
     silentBefore = date.sub(from: now(), d: atLeast)
     latest = read(start: date.sub(from: silentBefore, d: forget)) |> last()
     // The short read finds the points of a new type.
     recent = read(start: date.sub(from: silentBefore, d: 1ns)) |> last()
 
-    return _step(latest, recent, silentBefore, forget, state) |> _run(send)
+    return _step(latest, recent, silentBefore, atLeast, forget, ignoreTags, bucket, state) |> _run(send)
 }

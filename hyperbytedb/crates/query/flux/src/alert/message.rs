@@ -1,17 +1,39 @@
-//! The text of a message. With these limits, it stays within Discord's 2,000 characters.
+//! The text of a message.
 
 use std::collections::BTreeMap;
 
 use super::state::{Phase, SeriesState, StepSettings};
+use super::subject_label::SubjectLabels;
 use crate::text;
+use crate::time::Duration;
 use crate::value::Name;
 use crate::vector::Cell;
 
+/// Discord takes 2,000 characters. The rest is for its code block, and for the count of the unlisted series.
+const MAX_LISTING_LENGTH: usize = 1970;
 const MAX_LINES: usize = 10;
 const MAX_NAME_CHARS: usize = 80;
-const MAX_SUBJECT_CHARS: usize = 100;
+const MAX_TEST_CHARS: usize = 80;
 const MAX_VALUE_CHARS: usize = 40;
 const MAX_NOTICE_CHARS: usize = 500;
+
+/// What makes a series fire, in the words of the script.
+#[derive(Debug, Clone)]
+pub(crate) struct Condition {
+    pub test: String,
+    pub at_least: Duration,
+}
+
+impl Condition {
+    fn text(&self) -> String {
+        let test = shorten(&self.test, MAX_TEST_CHARS);
+        if self.at_least == Duration::ZERO {
+            test
+        } else {
+            format!("{test} for {}", self.at_least)
+        }
+    }
+}
 
 /// One message about all series that have something to report.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,9 +43,10 @@ pub(crate) struct Message {
     pub text: String,
 }
 
-/// The message about the undelivered series, if there are any.
-pub(super) fn compose(
-    series: &BTreeMap<Name, SeriesState>,
+/// The message about the undelivered series, if there are any. `observed` has the subjects that the run has found.
+pub(super) fn compose<'a>(
+    series: &'a BTreeMap<Name, SeriesState>,
+    observed: impl Iterator<Item = &'a str>,
     settings: &StepSettings,
 ) -> Option<Message> {
     let mut due: Vec<_> = series
@@ -38,15 +61,30 @@ pub(super) fn compose(
     let began = due.partition_point(|(_, series)| series.phase == Phase::Firing);
     let ended = due.len() - began;
     let name = shorten(&settings.name, MAX_NAME_CHARS);
-    let mut text = format!("{name}: {began} began, {ended} ended");
+    let condition = settings.condition.text();
+    let mut text = format!("{name}: {began} began, {ended} ended ({condition})");
 
+    let remembered = series.keys().map(|subject| &**subject);
+    let labels = SubjectLabels::new(observed.chain(remembered).collect());
+    let mut unlisted = due.len();
     for (subject, series) in due.iter().take(MAX_LINES) {
-        text += &line(&shorten(subject, MAX_SUBJECT_CHARS), series);
+        let line = line(&labels.label(subject), series);
+        if length(&text) + length(&line) > MAX_LISTING_LENGTH {
+            break;
+        }
+        text += &line;
+        unlisted -= 1;
     }
-    if due.len() > MAX_LINES {
-        text += &format!("\nand {} more", due.len() - MAX_LINES);
+
+    if unlisted > 0 {
+        text += &format!("\nand {unlisted} more");
     }
     Some(Message { began, ended, text })
+}
+
+/// A receiver may count an emoji as two characters.
+fn length(text: &str) -> usize {
+    text.encode_utf16().count()
 }
 
 fn line(subject: &str, series: &SeriesState) -> String {
@@ -67,7 +105,7 @@ pub(crate) fn notice_text(name: &str, notice: &str) -> String {
     )
 }
 
-fn shorten(text: &str, max_chars: usize) -> String {
+pub(super) fn shorten(text: &str, max_chars: usize) -> String {
     match text.char_indices().nth(max_chars) {
         Some((end, _)) => format!("{}…", &text[..end]),
         None => text.to_string(),

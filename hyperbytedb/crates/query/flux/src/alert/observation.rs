@@ -1,4 +1,6 @@
 //! Decides for each subject whether it begins to fire or ends, from the last points of a run's reads.
+//!
+//! Series that differ only in the tags of `ignoreTags` form one subject, whose newest point counts.
 
 use foldhash::HashMap;
 
@@ -27,8 +29,15 @@ pub(crate) struct Observation {
 #[derive(Debug, Clone)]
 pub(crate) struct Point {
     pub time_ns: i64,
-    pub is_hit: bool,
+    /// What the condition says of it; `None` for a null.
+    pub truth: Option<bool>,
     pub value: Name,
+}
+
+impl Point {
+    fn is_hit(&self) -> bool {
+        self.truth == Some(true)
+    }
 }
 
 /// The newest of some points. Of two with the same time, a hit counts.
@@ -37,14 +46,14 @@ pub(crate) struct Newest(Option<Point>);
 
 impl Newest {
     pub fn offer(&mut self, point: Point) {
-        let rank = |point: &Point| (point.time_ns, point.is_hit);
+        let rank = |point: &Point| (point.time_ns, point.truth);
         if self.0.as_ref().is_none_or(|old| rank(old) < rank(&point)) {
             self.0 = Some(point);
         }
     }
 
     fn is_hit(&self) -> bool {
-        self.0.as_ref().is_some_and(|point| point.is_hit)
+        self.0.as_ref().is_some_and(Point::is_hit)
     }
 }
 
@@ -77,8 +86,8 @@ impl Rule {
         let point = evidence.recent_hit.0.or(evidence.latest.0)?;
 
         let (begins, ends, value) = match self {
-            Self::AnyHit => (point.is_hit, !point.is_hit, point.value),
-            Self::LastingHit => (has_lasted, !point.is_hit, point.value),
+            Self::AnyHit => (point.is_hit(), !point.is_hit(), point.value),
+            Self::LastingHit => (has_lasted, !point.is_hit(), point.value),
             Self::SilentBefore(limit_ns) => {
                 let is_silent = point.time_ns < limit_ns;
                 let time = super::message::format_time(point.time_ns);
@@ -99,14 +108,16 @@ impl Rule {
 }
 
 /// The evidence for all subjects of a run.
-pub(crate) struct Subjects {
+pub(crate) struct Subjects<'a> {
+    ignored_tags: &'a [Name],
     by_key: HashMap<String, Evidence>,
     memory: Reservation,
 }
 
-impl Subjects {
-    pub fn new() -> Self {
+impl<'a> Subjects<'a> {
+    pub fn new(ignored_tags: &'a [Name]) -> Self {
         Self {
+            ignored_tags,
             by_key: HashMap::default(),
             memory: Reservation::new(),
         }
@@ -119,7 +130,7 @@ impl Subjects {
         point: Point,
         part: fn(&mut Evidence) -> &mut Newest,
     ) -> Result<()> {
-        let key = series_key(table);
+        let key = series_key(table, self.ignored_tags);
         let new_bytes = if self.by_key.contains_key(&key) {
             0
         } else {
@@ -129,6 +140,15 @@ impl Subjects {
 
         part(self.by_key.entry(key).or_default()).offer(point);
         Ok(())
+    }
+
+    /// Returns true if there are subjects, and the condition is null for the latest point of each.
+    pub fn is_always_null(&self) -> bool {
+        let is_null = |evidence: &Evidence| {
+            let latest = evidence.latest.0.as_ref();
+            evidence.recent_hit.0.is_none() && latest.is_some_and(|point| point.truth.is_none())
+        };
+        !self.by_key.is_empty() && self.by_key.values().all(is_null)
     }
 
     /// The observations, and the memory that they occupy.
@@ -144,7 +164,7 @@ impl Subjects {
 
 /// The measurement, the field and the sorted tags, each on a line. Unlike a subject, this keeps series apart whose
 /// tags have spaces.
-fn series_key(table: &Table) -> String {
+fn series_key(table: &Table, ignored_tags: &[Name]) -> String {
     let mut measurement = "";
     let mut field = "";
     let mut tags = Vec::new();
@@ -152,6 +172,7 @@ fn series_key(table: &Table) -> String {
         match (&*column.name, column.values.string(0)) {
             (MEASUREMENT, Some(name)) => measurement = name,
             (FIELD, Some(name)) => field = name,
+            _ if ignored_tags.contains(&column.name) => {}
             (key, Some(value)) if !value.is_empty() => tags.push((key, value)),
             _ => {}
         }
@@ -190,7 +211,7 @@ mod tests {
 
         let table = Table::new(columns.into(), 1);
         assert_eq!(
-            &*to_subject(&series_key(&table)),
+            &*to_subject(&series_key(&table, &[])),
             "disk free note=a b path=C:\\ "
         );
     }

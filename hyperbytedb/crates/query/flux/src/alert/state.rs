@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 use foldhash::HashMap;
 
-use super::message::{self, Message};
+use super::message::{self, Condition, Message};
 use super::observation::Observation;
 use crate::storage::BucketRef;
 use crate::time::SECOND_NS;
@@ -174,6 +174,7 @@ impl AlertState {
 pub(crate) struct StepSettings {
     /// The name of the task.
     pub name: Name,
+    pub condition: Condition,
     pub has_receiver: bool,
     pub now_ns: i64,
 }
@@ -228,7 +229,7 @@ pub(crate) fn step(
     let message = if attempts.is_some_and(|attempts| attempts.is_pausing(settings.now_ns)) {
         None
     } else {
-        message::compose(&series, settings)
+        message::compose(&series, observed.keys().copied(), settings)
     };
     let state = AlertState {
         bucket: previous.bucket.clone(),

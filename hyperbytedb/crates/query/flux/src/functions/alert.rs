@@ -3,12 +3,14 @@
 //! A run is `_step(…) |> send() |> _commit(…)`. A run that ends before `_commit` leaves the state as it was.
 
 mod commit;
+mod condition;
 mod step;
 
 use std::fmt;
 
-use super::arguments::{Bound, RowFn, Text};
+use super::arguments::{Bound, ColumnNames, RowFn, Text};
 use super::declare::declare;
+use super::notifications::header_texts;
 use super::{Call, Function};
 use crate::alert::message::notice_text;
 use crate::alert::observation::Rule;
@@ -37,7 +39,8 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     /// `silentBefore`, the alert is about the times of the points, and otherwise about `fn`.
     "hyperbytedb/alert._step"(
         latest: Stream, recent: Stream, recentHits: Option<Stream>, atStart: Option<Stream>, missesSinceStart: Option<Stream>,
-        r#fn: Option<RowFn>, silentBefore: Option<Bound>, forget: Duration, state: Text
+        r#fn: Option<RowFn>, silentBefore: Option<Bound>, atLeast: Duration, forget: Duration, ignoreTags: ColumnNames,
+        bucket: Text, state: Text
     ) => {
         let rule = match (silentBefore, &atStart) {
             (Some(limit_ns), _) => Rule::SilentBefore(limit_ns),
@@ -56,9 +59,12 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
         let step = Step {
             readings,
             rule,
-            condition: r#fn,
+            condition: condition::describe(r#fn.as_deref(), atLeast, call.machine.source),
+            test: r#fn,
+            ignored_tags: ignoreTags,
             // An alert on rare events usually has no series, and says so with a short `forget`.
             expects_series: forget.approximate_ns() >= DAY_NS,
+            source: BucketRef::Name(bucket.to_string()),
             bucket: BucketRef::Name(state.to_string()),
             decision: Default::default(),
         };
@@ -66,6 +72,8 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
     };
     /// Takes what `send` has returned for the message of `step`, and keeps and stores the new state.
     tables: Stream |> "hyperbytedb/alert._commit"(step: Stream) => commit(call, tables, step);
+    /// The headers with a `Content-Type`, unless they have one.
+    "hyperbytedb/alert._withContentType"(headers: Record, contentType: Text) => with_content_type(headers, contentType);
 };
 
 /// Stops the evaluation of a script whose alert has sent a notice.
@@ -115,4 +123,18 @@ fn commit(call: &Call<'_>, sent: Stream, step: Stream) -> Result<Value> {
     let stream = call.combine(vec![sent, step], commit)?;
     call.machine.effects.borrow_mut().push(stream.clone());
     Ok(Value::Stream(stream))
+}
+
+/// Checks the headers now, and not only when there is a message.
+fn with_content_type(headers: &Record, content_type: &str) -> Result<Value> {
+    const NAME: &str = "Content-Type";
+
+    let has_one = header_texts(headers)?
+        .iter()
+        .any(|(name, _)| name.eq_ignore_ascii_case(NAME));
+    Ok(Value::Record(if has_one {
+        headers.clone()
+    } else {
+        headers.with(&[NAME.into()], vec![content_type.into()])
+    }))
 }

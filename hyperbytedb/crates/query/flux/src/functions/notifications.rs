@@ -34,17 +34,11 @@ pub(super) const FUNCTIONS: &[Function] = declare! {
 };
 
 fn post(call: &Call<'_>, url: &str, headers: Option<&Record>, data: &[u8]) -> Result<Value> {
-    let mut request = Post {
+    let request = Post {
         url,
-        headers: Vec::new(),
+        headers: headers.map(header_texts).transpose()?.unwrap_or_default(),
         data,
     };
-    for (name, value) in headers.into_iter().flat_map(Record::iter) {
-        let Value::String(text) = value else {
-            return Err(wrong_type("headers has a member that", "a string", value));
-        };
-        request.headers.push((&**name, &**text));
-    }
 
     if call.machine.settings().is_muted {
         return Ok(Value::Int(200));
@@ -52,6 +46,17 @@ fn post(call: &Call<'_>, url: &str, headers: Option<&Record>, data: &[u8]) -> Re
     ask_node(call, Value::Int(200), |node| {
         Ok(Value::Int(node.post(&request)?.into()))
     })
+}
+
+/// The name and the value of each header.
+pub(super) fn header_texts(headers: &Record) -> Result<Vec<(&str, &str)>> {
+    headers
+        .iter()
+        .map(|(name, value)| match value {
+            Value::String(text) => Ok((&**name, &**text)),
+            other => Err(wrong_type("headers has a member that", "a string", other)),
+        })
+        .collect()
 }
 
 fn check_endpoint(call: &Call<'_>, url: &str) -> Result<Value> {

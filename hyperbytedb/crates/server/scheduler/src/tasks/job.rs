@@ -49,8 +49,8 @@ pub struct TaskJob {
     unsaved_sender: Option<TaskOutcome>,
     /// For an alert, or a sender that reads the results of other tasks, the due time from which its points are not final.
     sources_settled_ns: Option<i64>,
-    /// The warning of the last scheduled run, so that the node's log gets each only once.
-    warning: Option<String>,
+    /// The warnings of the last scheduled run, so that the node's log gets each only once.
+    warnings: Vec<String>,
     /// `None` until it has been computed for the current revision.
     progress: Option<ScheduleProgress>,
     /// What the clock showed in the previous planning round.
@@ -169,12 +169,15 @@ impl TaskJob {
             .track(now_ns.saturating_sub(due_ns), interval_ns, has_skipped);
     }
 
-    fn log_new_warning(&mut self, warning: Option<&String>) {
-        if let Some(warning) = warning.filter(|warning| self.warning.as_ref() != Some(warning)) {
-            let task = ResourceId(self.id);
-            tracing::warn!(%task, warning, "task will fail when it has something to send");
+    fn log_new_warnings(&mut self, execution: &Execution) {
+        let warnings: Vec<String> = execution.warnings().map(String::from).collect();
+        let task = ResourceId(self.id);
+        for warning in &warnings {
+            if !self.warnings.contains(warning) {
+                tracing::warn!(%task, warning, "task runs, but would not notify anybody");
+            }
         }
-        self.warning = warning.cloned();
+        self.warnings = warnings;
     }
 }
 
@@ -420,9 +423,7 @@ impl Job for TaskJob {
         let mut footprint = std::mem::take(&mut execution.footprint);
         let writes = std::mem::take(&mut footprint.writes);
         match &run.cause {
-            RunCause::Schedule { .. } => {
-                self.log_new_warning(execution.deliveries.warning.as_ref())
-            }
+            RunCause::Schedule { .. } => self.log_new_warnings(&execution),
             RunCause::Request(_) => {}
             RunCause::LatePoints(_) => context
                 .late_points

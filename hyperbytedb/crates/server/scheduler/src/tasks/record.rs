@@ -29,6 +29,7 @@ pub fn describe(
         .err()
         .map(|failure| &failure.message);
     let is_news = |warning: &&str| error.is_none_or(|error| !error.contains(warning));
+    let warnings: Vec<&str> = execution.warnings().filter(is_news).collect();
     let request = match &run.cause {
         RunCause::Request(request) => Some(request),
         _ => None,
@@ -39,7 +40,7 @@ pub fn describe(
         points_written: execution.points_written,
         // The script may have been replaced during the run.
         requests: (is_sender || deliveries.counts.total() > 0).then_some(deliveries.counts),
-        warning: deliveries.warning.as_deref().filter(is_news).map(truncate),
+        warning: (!warnings.is_empty()).then(|| truncate(&warnings.join("; "))),
         is_retried,
         alert,
     };

@@ -110,11 +110,18 @@ impl Execution {
             return Some(Health::Trouble(failure.message.clone()));
         }
 
-        Some(if self.alert.as_ref()?.lacks_series {
-            Health::Trouble(NO_SERIES.to_string())
-        } else {
-            Health::Working
+        let alert = self.alert.as_ref()?;
+        Some(match &alert.warning {
+            Some(warning) => Health::Trouble(warning.clone()),
+            None if alert.lacks_series => Health::Trouble(NO_SERIES.to_string()),
+            None => Health::Working,
         })
+    }
+
+    /// Why the task's alert can never fire, and why an endpoint cannot send.
+    pub fn warnings(&self) -> impl Iterator<Item = &str> {
+        let of_alert = self.alert.iter().flat_map(|alert| &alert.warning);
+        of_alert.chain(&self.deliveries.warning).map(String::as_str)
     }
 }
 

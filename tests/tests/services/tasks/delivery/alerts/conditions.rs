@@ -13,7 +13,9 @@ fn condition_fires_once_when_it_has_held_for_at_least_and_not_if_it_is_shorter()
     assert_eq!(site.run(&task, 0..9), ["7 FIRING"]);
     assert_eq!(
         site.texts(),
-        ["Too hot: 1 began, 0 ended\nFIRING m v room=attic: 35 (fired at 2026-01-01T00:07:00Z)"]
+        [
+            "Too hot: 1 began, 0 ended (r._value > 30.0 for 3m)\nFIRING m v room=attic: 35 (fired at 2026-01-01T00:07:00Z)"
+        ]
     );
 }
 
@@ -114,7 +116,8 @@ fn five_hundred_series_give_one_message_with_ten_lines() {
     assert_eq!(site.run(&task, 0..2), [expected]);
     let message = &site.texts()[0];
     assert!(
-        message.starts_with("Too hot: 500 began, 0 ended\n") && message.ends_with("\nand 490 more"),
+        message.starts_with("Too hot: 500 began, 0 ended (r._value > 30.0)\n")
+            && message.ends_with("\nand 490 more"),
         "{message}"
     );
     assert_eq!(counts(site.node.client(), &task), json!([500, 500, 0]));

@@ -78,7 +78,7 @@ fn series_that_ends_before_delivery_is_reported_as_ok_with_the_time_it_fired() {
     assert_eq!(site.run(&task, 3..5), ["3 OK"]);
     assert_eq!(
         site.texts()[2],
-        "Too hot: 0 began, 1 ended\nOK m v: 20 (fired at 2026-01-01T00:01:00Z)"
+        "Too hot: 0 began, 1 ended (r._value > 30.0)\nOK m v: 20 (fired at 2026-01-01T00:01:00Z)"
     );
 }
 

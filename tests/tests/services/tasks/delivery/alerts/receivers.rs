@@ -2,10 +2,10 @@
 
 use serde_json::{Value, json};
 
-use super::super::Received;
+use super::super::{Received, TASKS};
 use super::{HOT, Site, at_minute, call, point, script, text};
 
-const HEADING: &str = "Too hot: 1 began, 0 ended";
+const HEADING: &str = "Too hot: 1 began, 0 ended (r._value > 30.0)";
 /// The line for [`ODD_SERIES`].
 const LINE: &str = r#"FIRING m v a=<@all> & "_b_" \c ${d} ```: 35 (fired at 2026-01-01T00:00:00Z)"#;
 const ODD_SERIES: &str = r#"m,a=<@all>\ &\ "_b_"\ \c\ ${d}\ ```"#;
@@ -62,7 +62,9 @@ fn each_receiver_gets_its_makers_format_in_which_names_stay_text() {
     let site = Site::start();
     site.write(ODD_SERIES, "35");
     let message = format!("{HEADING}\n{LINE}");
-    let for_slack = message.replace("<@all> &", "&lt;@all&gt; &amp;");
+    let for_slack = message
+        .replace("<@all> &", "&lt;@all&gt; &amp;")
+        .replace(" > ", " &gt; ");
     let for_discord = format!("```\n{}\n```", message.replace("```", "'''"));
 
     for (receiver, expected) in [
@@ -100,25 +102,27 @@ fn each_receiver_gets_its_makers_format_in_which_names_stay_text() {
 fn message_with_long_names_fits_the_limits_of_discord_and_ntfy() {
     let site = Site::start();
     let long = "温".repeat(200);
+    let tags = format!("{long},b={long},c=123456");
     let lines: String = (0..11)
-        .map(|number| point(&format!("m,a={number}{long}"), &format!("\"{long}\""), 0))
+        .map(|number| point(&format!("m,a={number}{tags}"), &format!("\"{long}\""), 0))
         .collect();
     site.node.client().write("d", &lines);
     let send = |receiver: &str| {
-        let arguments = format!(r#"fn: (r) => true, send: alert.{receiver}(secret: "webhook")"#);
-        request(&site, &call("when", &arguments))
+        let arguments = format!(
+            r#"fn: (r) => r._value != "{long}!", send: alert.{receiver}(secret: "webhook")"#
+        );
+        let script = script(&call("when", &arguments)).replace("hot", &format!("hot{long}"));
+        site.api().run(&site.api().create(&script), &at_minute(0));
+        site.inbox.requests().pop().unwrap()
     };
 
     let content = text(&json_body(&send("discord"))["content"]);
-    let longest_name = 81 - "Too hot".len();
-    assert!(content.chars().count() + longest_name <= 2000, "{content}");
-    assert!(content.contains("and 1 more"), "{content}");
+    assert!(content.chars().count() <= 2000, "{content}");
+    assert_eq!(content.matches("FIRING").count(), 9, "{content}");
+    assert!(content.contains("and 2 more"), "{content}");
 
     let body = send("ntfy").body;
-    assert!(
-        body.len() < 4096 && body.starts_with("Too hot: 11 began"),
-        "{body}"
-    );
+    assert!(body.len() < 4096 && body.contains(": 11 began"), "{body}");
 }
 
 #[test]
@@ -127,4 +131,74 @@ fn test_of_a_receiver_sends_one_message_that_says_so() {
 
     let request = request(&site, r#"alert.test(send: alert.slack(secret: "webhook"))"#);
     assert_eq!(json_body(&request)["text"], "A test from HyperbyteDB");
+}
+
+/// An alert whose webhook has these further arguments, which may use `key`, the value of a secret.
+fn webhook_script(site: &Site, key: &str, arguments: &str) -> String {
+    let organization = text(&site.api().get("/api/v2/orgs")["orgs"][0]["id"]);
+    let secrets = format!("/api/v2/orgs/{organization}/secrets");
+    site.api()
+        .expect(204, "PATCH", &secrets, &json!({"key": key}));
+
+    let send = format!(r#"{HOT}, send: alert.webhook(secret: "webhook", {arguments})"#);
+    let body = format!("key = secrets.get(key: \"key\")\n{}", call("when", &send));
+    format!("import \"influxdata/influxdb/secrets\"\n{}", script(&body))
+}
+
+#[test]
+fn webhook_sends_its_headers_and_its_body_as_json_under_one_content_type() {
+    let site = Site::start();
+    site.write("m", "35");
+    let body = "body: (message) => [{labels: {alertname: message.alert}, count: message.began}]";
+
+    for (header, content_type) in [
+        ("", "application/json"),
+        (r#", "content-type": "text/json""#, "text/json"),
+    ] {
+        let arguments = format!(r#"headers: {{Authorization: "Bearer " + key{header}}}, {body}"#);
+        let task = site
+            .api()
+            .create(&webhook_script(&site, "sesame", &arguments));
+        site.api().run(&task, &at_minute(0));
+
+        let Received { head, body, .. } = site.inbox.requests().pop().unwrap();
+        assert_eq!(body, r#"[{"count":1,"labels":{"alertname":"Too hot"}}]"#);
+        assert!(head.contains("authorization: Bearer sesame\r\n"), "{head}");
+        assert!(
+            head.contains(&format!("content-type: {content_type}\r\n")),
+            "{head}"
+        );
+        assert_eq!(head.matches("content-type").count(), 1, "{head}");
+    }
+}
+
+#[test]
+fn webhook_with_a_wrong_header_or_body_fails_without_showing_the_secret() {
+    let site = Site::start();
+    site.write("m", "35");
+
+    for (key, arguments, cause) in [
+        ("sesame\n", "headers: {Token: key}", "control character"),
+        (
+            "sesame",
+            "headers: {Token: key, Count: 1}",
+            "must be a string",
+        ),
+        ("sesame", "body: (message) => int(v: key)", "[REDACTED]"),
+    ] {
+        let task = site.api().create(&webhook_script(&site, key, arguments));
+        let log = site.fail(&task, &at_minute(0));
+        assert!(log.contains(cause) && !log.contains("sesame"), "{log}");
+    }
+    assert!(site.inbox.requests().is_empty());
+    assert!(!site.sandbox.log().contains("sesame"));
+
+    let wrong = script(&call("when", &format!(r#"{HOT}, ignoreTags: "result""#)));
+    let refusal = site
+        .api()
+        .expect(400, "POST", TASKS, &json!({"flux": wrong}));
+    assert!(
+        text(&refusal["message"]).contains("ignoreTags must be an array"),
+        "{refusal}"
+    );
 }

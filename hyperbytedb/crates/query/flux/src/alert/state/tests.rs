@@ -6,6 +6,7 @@ use test_support::random::{SeededRng, seeds_from_env};
 
 use super::*;
 use crate::alert::snapshot::{Candidates, StoredRun};
+use crate::time::Duration;
 
 const MINUTE_NS: i64 = 60 * SECOND_NS;
 const SUBJECTS: [&str; 3] = ["a", "b", "c"];
@@ -17,6 +18,10 @@ fn bucket() -> BucketRef {
 fn settings(now_ns: i64) -> StepSettings {
     StepSettings {
         name: "Too hot".into(),
+        condition: Condition {
+            test: "r._value > 30.0".to_string(),
+            at_least: Duration::ZERO,
+        },
         has_receiver: true,
         now_ns,
     }

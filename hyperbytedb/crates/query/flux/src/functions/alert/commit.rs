@@ -101,6 +101,7 @@ impl Commit {
             state: Arc::new(state.for_next_run()),
             is_stored: false,
             lacks_series: decision.lacks_series,
+            warning: decision.warning.clone(),
         };
         run.storage.keep_alert(outcome.clone());
 

@@ -2,7 +2,9 @@
 
 use std::sync::{Arc, OnceLock};
 
+use super::condition::{ALWAYS_NULL, retention_warning};
 use crate::alert::AlertState;
+use crate::alert::message::Condition;
 use crate::alert::observation::{Evidence, Newest, Point, Rule, Subjects};
 use crate::alert::snapshot::SnapshotStore;
 use crate::alert::state::{self, StepSettings, Transition};
@@ -42,6 +44,7 @@ pub(super) struct Decision {
     pub task: RunningTask,
     pub transition: Transition,
     pub lacks_series: bool,
+    pub warning: Option<String>,
     /// The requests that had left the node before the message.
     pub earlier_requests: u64,
     _memory: Reservation,
@@ -55,8 +58,12 @@ pub(super) struct Step {
     pub readings: Vec<Reading>,
     pub rule: Rule,
     /// The argument `fn` of `when`.
-    pub condition: Option<Arc<Closure>>,
+    pub test: Option<Arc<Closure>>,
+    pub condition: Condition,
+    pub ignored_tags: Vec<Name>,
     pub expects_series: bool,
+    /// The bucket of the points.
+    pub source: BucketRef,
     /// The bucket for the state.
     pub bucket: BucketRef,
     /// The graph of an alert is built anew for each run.
@@ -73,9 +80,17 @@ impl Step {
             return Ok(None);
         }
 
-        let (observations, memory) = self.read(input)?.observe(self.rule);
+        let subjects = self.read(input)?;
+        let warning = if subjects.is_always_null() {
+            Some(ALWAYS_NULL.to_string())
+        } else {
+            retention_warning(&self.source, self.condition.at_least, run.storage)?
+        };
+
+        let (observations, memory) = subjects.observe(self.rule);
         let settings = StepSettings {
             name: task.name.as_str().into(),
+            condition: self.condition.clone(),
             has_receiver: run.settings.may_send,
             now_ns: run.settings.now_ns,
         };
@@ -83,6 +98,7 @@ impl Step {
             task,
             transition: state::step(&previous, &observations, &settings),
             lacks_series: self.expects_series && observations.is_empty(),
+            warning,
             earlier_requests: run.storage.sent_requests(),
             _memory: memory,
         }))
@@ -113,18 +129,18 @@ impl Step {
         store.load(task.alert_sequence, present_ns).map(Arc::new)
     }
 
-    fn read(&self, input: Input<'_>) -> Result<Subjects> {
-        let condition = self
-            .condition
+    fn read(&self, input: Input<'_>) -> Result<Subjects<'_>> {
+        let test = self
+            .test
             .as_ref()
             .map(|closure| RowFunction::new(closure, input.run));
         let inputs = std::iter::once(input.tables).chain(input.others);
 
-        let mut subjects = Subjects::new();
+        let mut subjects = Subjects::new(&self.ignored_tags);
         for (reading, tables) in self.readings.iter().zip(inputs) {
             for table in tables {
                 let table = table?;
-                if let Some(point) = last_point(&table, *reading, condition.as_ref())? {
+                if let Some(point) = last_point(&table, *reading, test.as_ref())? {
                     subjects.offer(&table, point, reading.part())?;
                 }
             }
@@ -136,25 +152,25 @@ impl Step {
 fn last_point(
     table: &Table,
     reading: Reading,
-    condition: Option<&RowFunction<'_>>,
+    test: Option<&RowFunction<'_>>,
 ) -> Result<Option<Point>> {
     let Some(row) = table.rows.checked_sub(1) else {
         return Ok(None);
     };
 
-    let is_hit = match (reading, condition) {
-        (Reading::RecentHits, _) => true,
-        (Reading::MissesSinceStart, _) | (_, None) => false,
-        (_, Some(condition)) => condition.truth(table, row)? == Some(true),
+    let truth = match (reading, test) {
+        (Reading::RecentHits, _) => Some(true),
+        (Reading::MissesSinceStart, _) | (_, None) => Some(false),
+        (_, Some(test)) => test.truth(table, row)?,
     };
     // `silent` shows no values.
-    let value = match condition {
+    let value = match test {
         Some(_) => text::to_string(table.column(VALUE)?.values.cell(row)),
         None => String::new(),
     };
     Ok(Some(Point {
         time_ns: table.times(TIME)?[row],
-        is_hit,
+        truth,
         value: Name::from(value),
     }))
 }

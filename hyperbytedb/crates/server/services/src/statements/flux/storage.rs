@@ -41,6 +41,8 @@ struct GrantedBucket {
     id: ResourceId,
     database: DatabasePin,
     policy: String,
+    /// 0 means forever.
+    duration_ns: i64,
 }
 
 impl GrantedBucket {
@@ -98,6 +100,7 @@ impl<'a> NodeStorage<'a> {
                 id: bucket.id(),
                 database: schema.pin(&bucket.database.name),
                 policy: bucket.policy.name.clone(),
+                duration_ns: bucket.policy.duration_ns,
             })
         };
         let mut granted = self.service.engine.with_schema(lookup);
@@ -344,6 +347,11 @@ impl Storage for NodeStorage<'_> {
     fn task(&self) -> flux::Result<RunningTask> {
         let run = self.task.ok_or_else(|| to_flux(FluxError::OnlyInTasks))?;
         Ok(run.task.clone())
+    }
+
+    fn retention_ns(&self, bucket: &BucketRef) -> flux::Result<Option<i64>> {
+        let duration_ns = self.grant(bucket, Access::Read)?.duration_ns;
+        Ok((duration_ns > 0).then_some(duration_ns))
     }
 
     fn sent_requests(&self) -> u64 {
