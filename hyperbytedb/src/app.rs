@@ -30,7 +30,7 @@ use replication::{Cluster, Duty, MemberState, ReplicationServer, ReplicationServ
 use scheduler::RunningSenders;
 use services::memory::{MemoryPurger, MemoryWatchdog};
 use services::statements::EngineReaper;
-use storage::{Engine, Environment, RemoteStore, StartupStep, StorageError};
+use storage::{CatalogId, Engine, Environment, RemoteStore, StartupStep, StorageError};
 use storage_settings::mirror_settings;
 use subscriber::{DeliveryWorker, Subscriber};
 use tokio::task::JoinHandle;
@@ -466,5 +466,11 @@ fn cluster_facts(cluster: &Cluster) -> ClusterFacts {
     let progress = cluster.progress.borrow();
     let runs = progress.peers.iter().map(|peer| peer.syncing_round);
     facts.peer_runs = runs.filter(|run| *run != 0).collect();
+    facts.peer_ids = progress
+        .peers
+        .iter()
+        .filter(|peer| peer.alive && peer.db_id != 0)
+        .map(|peer| CatalogId(peer.db_id).to_string())
+        .collect();
     facts
 }

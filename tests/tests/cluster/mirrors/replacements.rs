@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use process_tests::cluster::ClusterNode;
+use process_tests::cluster::{ClusterNode, wipe};
 use process_tests::disk::SmallDisk;
 use process_tests::http_faults::HttpFaultProxy;
 use process_tests::mirror::{MirrorObjects, wait_for_refusal};
@@ -155,6 +155,25 @@ fn replaced_member_saves_its_undelivered_points_before_the_takeover_and_warns_of
     cluster.nodes[2].start();
     write_and_mirror(&service, &cluster, 0, 120);
     assert_eq!(health(&cluster.nodes[2]), "ready for queries and writes");
+}
+
+/// The replicators keep the cluster alive, so its members finish their syncs from each other, without any point.
+#[test]
+fn member_saves_its_delivered_points_if_all_peers_have_lost_their_data_too() {
+    let service = S3Service::s3s();
+    let mut cluster = start_with_points(cluster_with_one_mirror(&service));
+    cluster.client(2).write("d", UNDELIVERED);
+    wait_for_delivery(&service, &cluster);
+
+    for node in &mut cluster.nodes {
+        node.kill();
+        wipe(node.sandbox.path(), &["data", "wal", "meta"]);
+    }
+    let cluster = cluster.start_all();
+
+    let prefix = wait_for_saved_files(&cluster.nodes[2]);
+    cluster.nodes[0].wait_for_state("member");
+    import_saved_points(&service, &cluster, &prefix);
 }
 
 #[test]

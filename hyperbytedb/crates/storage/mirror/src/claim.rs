@@ -110,10 +110,10 @@ impl BucketClaim {
         verdict.inspect_err(|error| self.status.record_claim(Some(error)))?;
 
         let cluster = self.cluster_facts();
-        // After a start, it takes a while until the members confirm anything, and what they have confirmed stays true.
-        let complete_until_ns = cluster
-            .complete_until_ns
-            .or_else(|| owner.as_ref()?.complete_until_ns(&node.writer.origin));
+        let last_beat = owner
+            .as_ref()
+            .and_then(|owner| owner.beat_from(&node.writer.origin));
+        let (complete_until_ns, delivered_to) = cluster.delivery(last_beat);
         let renew = move |engine: &Engine| engine.renew_mirror_mark(in_bucket, &cluster.peer_runs);
         let beat = Beat {
             writer: run_blocking(&self.engine, renew).await?,
@@ -121,6 +121,7 @@ impl BucketClaim {
             interval_ms: self.beat_interval.as_millis() as u64,
             stopped,
             complete_until_ns,
+            delivered_to,
         };
         // A machine that was paused since the read would overwrite the beat of a node that has taken over meanwhile.
         if read_at.elapsed() > MAX_READ_AGE && self.read_owner().await? != owner {
@@ -210,7 +211,8 @@ impl BucketClaim {
             Succession::Never(refusal) => return Err(self.refused(refusal)),
         }
 
-        if let Err(error) = save_doubtful_files(&self.bucket, sighting.beat()).await {
+        let saved = save_doubtful_files(&self.bucket, sighting.beat(), &cluster.peer_ids).await;
+        if let Err(error) = saved {
             let cause = Box::new(error);
             return Err(MirrorError::NotSaved { location, cause });
         }

@@ -79,6 +79,7 @@ mod tests {
             interval_ms: 1000,
             stopped: false,
             complete_until_ns: None,
+            delivered_to: Vec::new(),
         }
     }
 

@@ -45,12 +45,17 @@ pub(super) struct Beat {
     /// that was never known, or the writer runs an earlier release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub complete_until_ns: Option<i64>,
+    /// The catalog ids of the peers that had those writes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub delivered_to: Vec<String>,
 }
 
 impl Beat {
-    /// Returns true if one of the writer's files may hold points that have not reached its peers.
-    pub fn may_be_undelivered(&self, file: &FileEntry) -> bool {
-        file.max_version.time_ns() >= self.complete_until_ns.unwrap_or(0)
+    /// Returns true if one of the writer's files may hold points that have reached none of the peers with these ids.
+    pub fn may_be_undelivered(&self, file: &FileEntry, peer_ids: &[String]) -> bool {
+        // Members that have all lost their data finish their syncs too, with nothing.
+        let has_receiver = peer_ids.iter().any(|id| self.delivered_to.contains(id));
+        !has_receiver || file.max_version.time_ns() >= self.complete_until_ns.unwrap_or(0)
     }
 
     /// How long this beat must stay the last one before its writer counts as gone.
@@ -106,12 +111,11 @@ impl Owner {
         self.beat.as_ref().map(|beat| beat.writer.mark)
     }
 
-    /// [`Beat::complete_until_ns`] of the last beat, if that is from the cluster with the id `origin`.
-    pub fn complete_until_ns(&self, origin: &str) -> Option<i64> {
+    /// The last beat, if that is from the cluster with the id `origin`.
+    pub fn beat_from(&self, origin: &str) -> Option<&Beat> {
         self.beat
             .as_ref()
-            .filter(|beat| beat.writer.origin == origin)?
-            .complete_until_ns
+            .filter(|beat| beat.writer.origin == origin)
     }
 
     /// Names the owner in its present state, for [`Predecessors`].
@@ -221,13 +225,16 @@ mod tests {
         };
         let newest_ns = file.max_version.time_ns();
         let mut beat: Beat = serde_json::from_str(EARLIER_BEAT).unwrap();
-        assert!(beat.may_be_undelivered(&file));
+        let peer_ids = ["b".to_string(), "c".to_string()];
+        assert!(beat.may_be_undelivered(&file, &peer_ids));
 
+        beat.delivered_to = vec!["c".into(), "d".into()];
         beat.complete_until_ns = Some(newest_ns);
-        assert!(beat.may_be_undelivered(&file));
+        assert!(beat.may_be_undelivered(&file, &peer_ids));
 
         beat.complete_until_ns = Some(newest_ns + 1);
-        assert!(!beat.may_be_undelivered(&file));
+        assert!(!beat.may_be_undelivered(&file, &peer_ids));
+        assert!(beat.may_be_undelivered(&file, &peer_ids[..1]));
     }
 
     #[test]
@@ -240,7 +247,7 @@ mod tests {
             }),
         };
 
-        assert_eq!(owner.complete_until_ns("c"), Some(7));
-        assert_eq!(owner.complete_until_ns("other"), None);
+        assert_eq!(owner.beat_from("c").unwrap().complete_until_ns, Some(7));
+        assert_eq!(owner.beat_from("other"), None);
     }
 }

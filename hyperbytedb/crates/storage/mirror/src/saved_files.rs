@@ -2,7 +2,8 @@
 //!
 //! A successor gets its points from its peers, and then deletes its predecessor's objects. But the predecessor may have
 //! uploaded points that it never delivered. Its last beat says up to which time all members had all writes, so only the
-//! files with later versions are in doubt. They are copied to a folder of their own before the takeover.
+//! files with later versions are in doubt, unless none of those members is left. They are copied to a folder of their own
+//! before the takeover.
 //!
 //! That folder is an ordinary mirror, from which a second node can be recovered. The member neither deletes nor merges
 //! it, because a merge could bring deleted points back. It only warns while the folder exists.
@@ -31,11 +32,14 @@ const MAX_NAMED_FOLDERS: usize = 3;
 pub(super) async fn save_doubtful_files(
     bucket: &Bucket,
     last_beat: &Beat,
+    peer_ids: &[String],
 ) -> Result<(), MirrorError> {
     let Some(mut manifest) = read_manifest(bucket).await? else {
         return Ok(());
     };
-    retain_files(&mut manifest, |file| last_beat.may_be_undelivered(file));
+    retain_files(&mut manifest, |file| {
+        last_beat.may_be_undelivered(file, peer_ids)
+    });
     if manifest.tables.is_empty() {
         return Ok(());
     }

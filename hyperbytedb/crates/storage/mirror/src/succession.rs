@@ -25,6 +25,23 @@ pub struct ClusterFacts {
     pub is_syncing: bool,
     /// For each peer, a random number that changes when its database restarts.
     pub peer_runs: Vec<u64>,
+    /// The catalog ids of the peers that respond.
+    pub peer_ids: Vec<String>,
+}
+
+impl ClusterFacts {
+    /// [`Beat::complete_until_ns`] and [`Beat::delivered_to`] of the beat that follows `last_beat`.
+    pub(super) fn delivery(&self, last_beat: Option<&Beat>) -> (Option<i64>, Vec<String>) {
+        let last_time = last_beat.and_then(|beat| beat.complete_until_ns);
+        let has_new_time = self.complete_until_ns.is_some() && self.complete_until_ns != last_time;
+        if has_new_time && !self.peer_ids.is_empty() {
+            return (self.complete_until_ns, self.peer_ids.clone());
+        }
+
+        // What the members have confirmed stays true, but not of a peer that has been emptied since.
+        let receivers = last_beat.map(|beat| beat.delivered_to.clone());
+        (last_time, receivers.unwrap_or_default())
+    }
 }
 
 /// The last beat of another writer, as this process has seen it.
@@ -81,7 +98,8 @@ impl Sighting {
         if silence < self.beat.required_silence() {
             return Succession::Later;
         }
-        if cluster.is_syncing && earlier_runs.is_none() {
+        // Until it has heard of a peer, a member would have to save all files.
+        if cluster.is_syncing && earlier_runs.is_none() && !cluster.peer_ids.is_empty() {
             return Succession::WhileSyncing;
         }
         if cluster.complete_until_ns < Some(self.first_seen_ns) {
@@ -117,6 +135,7 @@ mod tests {
             interval_ms: 10_000,
             stopped,
             complete_until_ns: None,
+            delivered_to: Vec::new(),
         };
         Sighting::update(previous, &beat, Instant::now(), SEEN_NS)
     }
@@ -126,7 +145,28 @@ mod tests {
             complete_until_ns,
             is_syncing: false,
             peer_runs: vec![7, 8],
+            peer_ids: vec!["new".into()],
         }
+    }
+
+    #[test]
+    fn beat_names_other_receivers_only_with_a_new_time_of_delivery() {
+        let last_beat = Beat {
+            complete_until_ns: Some(5),
+            delivered_to: vec!["old".into()],
+            ..sighting(None, 1, false).beat
+        };
+        let delivery = |cluster: ClusterFacts| cluster.delivery(Some(&last_beat));
+        let repeated = (Some(5), vec!["old".to_string()]);
+        let alone = ClusterFacts {
+            peer_ids: Vec::new(),
+            ..cluster(Some(6))
+        };
+
+        assert_eq!(delivery(cluster(None)), repeated);
+        assert_eq!(delivery(cluster(Some(5))), repeated);
+        assert_eq!(delivery(alone), repeated);
+        assert_eq!(delivery(cluster(Some(6))), (Some(6), vec!["new".into()]));
     }
 
     #[test]
@@ -164,6 +204,12 @@ mod tests {
         assert_eq!(first.decide(LONG / 2, &syncing, None), Succession::Later);
         assert_eq!(first.decide(LONG, &syncing, None), Succession::WhileSyncing);
         assert_eq!(first.decide(LONG, &syncing, Some(&[7])), Succession::Later);
+
+        let alone = ClusterFacts {
+            peer_ids: Vec::new(),
+            ..syncing.clone()
+        };
+        assert_eq!(first.decide(LONG, &alone, None), Succession::Later);
 
         let renewed = sighting(Some(first), 2, false);
         assert_eq!(
