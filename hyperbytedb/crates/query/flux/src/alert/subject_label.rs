@@ -61,16 +61,24 @@ impl<'a> SubjectLabels<'a> {
 
         let mut ranked = Vec::new();
         for (key, value) in tags {
-            let text = format!(
-                " {}={}",
-                shorten(key, MAX_PART_CHARS),
-                shorten(value, MAX_PART_CHARS)
-            );
+            let text = format!(" {}={}", shorten(key, MAX_PART_CHARS), shorten_value(value));
             ranked.push((Reverse(counts.get(*key).copied()), char_count(&text), text));
         }
         ranked.sort_unstable();
         ranked.into_iter().map(|(_, _, text)| text).collect()
     }
+}
+
+/// Keeps both ends, because URLs, paths and the names of replicas often differ only at the end.
+fn shorten_value(value: &str) -> String {
+    let count = char_count(value);
+    if count <= MAX_PART_CHARS {
+        return value.to_string();
+    }
+
+    let half = MAX_PART_CHARS / 2;
+    let end: String = value.chars().skip(count - half).collect();
+    shorten(value, half) + &end
 }
 
 fn char_count(text: &str) -> usize {
@@ -129,8 +137,8 @@ mod tests {
         assert_eq!(
             first_label(&[subject("post"), subject("ngin")]),
             format!(
-                "mem used container=post config-hash={}… host=nas note=a b = c …",
-                "post".repeat(10)
+                "mem used container=post config-hash={0}…{0} host=nas note=a b = c …",
+                "post".repeat(5)
             )
         );
     }
@@ -140,6 +148,13 @@ mod tests {
         let common = format!("m v a={0} b={0}", "x".repeat(60));
         let label = first_label(&[format!("{common} zone={}", "y".repeat(60)), common]);
         assert!(label.starts_with("m v zone=y"), "{label}");
+    }
+
+    #[test]
+    fn long_value_keeps_the_end_in_which_it_differs() {
+        let subject = |path: &str| format!("m v server=https://{}/{path}", "x".repeat(100));
+        let label = first_label(&[subject("cart"), subject("checkout")]);
+        assert!(label.ends_with("x/cart"), "{label}");
     }
 
     fn random_text(rng: &mut SeededRng, letters: &[char]) -> String {
