@@ -1,9 +1,15 @@
 import { deepEqual, equal, match, ok } from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { type Definition, definitionProblem, fitToFields, newDefinition } from '../src/alerts/definition'
+import { type Definition, definitionProblem, fitToColumns, fitToFields, newDefinition } from '../src/alerts/definition'
 import type { Filter } from '../src/alerts/filters'
-import { suspiciousAge } from '../src/alerts/latest'
+import {
+  groupBySubject,
+  type LatestPoint,
+  simultaneousTags,
+  subjectMeetsCondition,
+  suspiciousAge,
+} from '../src/alerts/latest'
 import { missingOrigin } from '../src/alerts/receivers'
 import { alertScript, readAlertCall, readDefinition, testScript } from '../src/alerts/script'
 import { chartParameters } from '../src/alerts/series-chart'
@@ -16,7 +22,13 @@ import { randomSource } from './random.mjs'
 
 const ODD = `a "b" \\ <i> \${x} // ] == "\n`
 const WATCHED = { database: 'home', policy: '', measurement: 'air', field: 'temperature', filters: [] }
-const HOT: Definition = { ...newDefinition(WATCHED), name: 'Too hot', value: '30', receiver: undefined }
+const HOT: Definition = {
+  ...newDefinition(WATCHED),
+  name: 'Too hot',
+  value: '30',
+  ignoredTags: [],
+  receiver: undefined,
+}
 const SLACK = { kind: 'slack', secret: 'webhook', chat: '' } as const
 
 test('every definition is read back from its script', () => {
@@ -26,6 +38,7 @@ test('every definition is read back from its script', () => {
   ]
   const changes: Partial<Definition>[] = [
     { name: '' },
+    { ignoredTags: [ODD, 'result'], receiver: SLACK },
     { condition: 'below', value: '-0.5', atLeast: '1h30m', calm: '10m', forget: '1d', every: '10m', offset: '15m' },
     { condition: 'is not', valueType: 'boolean', value: 'false', receiver: SLACK },
     { condition: 'is', valueType: 'text', value: ODD, receiver: { kind: 'telegram', secret: ODD, chat: ODD } },
@@ -75,6 +88,7 @@ test('a script with anything that the form would lose has no definition', () => 
     ['"air"', `"\${name}"`],
     ['"air"', '"a\\tir"'],
     ['10s', '-1m'],
+    ['> 30', '> 30, ignoreTags: ["a", b]'],
     ['fn:', 'where: (r) => r["a"] != "x" or r["a"] != "y", fn:'],
     ['fn:', 'where: (r) => r["a"] =~ /x/ and r["a"] != "y", fn:'],
   ] as const) {
@@ -140,8 +154,40 @@ test('a pattern that would not stay between its slashes is refused, and slashes 
   }
 })
 
+test('a new alert ignores the whole row of state tags if its measurement has one of them, and a stored one none', () => {
+  const preset = (measurement: string, tags: string[]): string[] | undefined =>
+    fitToColumns(newDefinition({ ...WATCHED, measurement }), { fields: [], tags }, true).ignoredTags
+  deepEqual(preset('http_response', ['result', 'server']), ['result', 'status_code'])
+  deepEqual(preset('disk', ['host']), [])
+  deepEqual(preset('air', ['result', 'a.b']), [])
+  deepEqual(preset('redis_keyspace', ['replication_role']), ['replication_role', 'state'])
+  deepEqual(preset('redis_sentinel_masters', ['state']), [])
+  deepEqual(preset('docker_container_mem', ['com.docker.compose.config-hash', 'container_name']), [
+    'com.docker.compose.config-hash',
+  ])
+  deepEqual(
+    fitToColumns({ ...HOT, measurement: 'http_response' }, { fields: [], tags: ['result'] }, false).ignoredTags,
+    [],
+  )
+})
+
+test('the newest point of merged series counts, and at the same time the one that meets the condition', () => {
+  const point = (server: string, result: string, time: number, value: number) => ({
+    tags: { result, server },
+    time,
+    value,
+  })
+  const following = [point('a', 'timeout', 1, 35), point('a', 'success', 2, 0), point('b', 'timeout', 2, 35)]
+  const firing = (groups: LatestPoint[][]): boolean[] => groups.map((group) => subjectMeetsCondition(HOT, group, 3))
+  deepEqual(firing(groupBySubject(following, ['result'])), [false, true])
+  deepEqual(simultaneousTags(groupBySubject(following, ['result'])), [])
+
+  deepEqual(firing(groupBySubject(following, ['result', 'server'])), [true])
+  deepEqual(simultaneousTags(groupBySubject(following, ['result', 'server'])), ['result', 'server'])
+})
+
 test('late points are suspected until the offset covers their age', () => {
-  const latest = [20, 40].map((minutes) => ({ time: -minutes * 60_000, value: 1 }))
+  const latest = [20, 40].map((minutes) => ({ tags: {}, time: -minutes * 60_000, value: 1 }))
   const age = (change: Partial<Definition>): number | undefined => suspiciousAge({ ...HOT, ...change }, latest, 0)
   deepEqual([age({}), age({ offset: '20m' }), age({ calm: '20m' })], [1_200_000, undefined, undefined])
   deepEqual(

@@ -5,6 +5,7 @@ import { isNumeric } from '../explorer/selection'
 import type { Field } from '../server/schema'
 import { type Filter, filterProblem, filterText } from './filters'
 import { RECEIVERS, type Receiver } from './receivers'
+import { suggestedTags } from './state-tags'
 
 /** Each comparison with its operator in Flux. */
 export const OPERATORS = { above: '>', below: '<', is: '==', 'is not': '!=' } as const
@@ -22,6 +23,8 @@ export interface Watched extends Source {
 export interface Definition extends Watched {
   /** If it is empty, the condition names the alert. */
   name: string
+  /** Series that differ only in these tags count as one. They are missing until the measurement's tags are known. */
+  ignoredTags?: string[]
   condition: Condition
   /** What the field is compared with, as it was typed. */
   value: string
@@ -99,7 +102,8 @@ export const isOnField = ({ tag }: Filter, { fields, tags }: Columns): boolean =
 /** Fits a definition to its measurement, once the columns of that are known. */
 export function fitToColumns(definition: Definition, columns: Columns, isNew: boolean): Definition {
   const filters = definition.filters.filter((filter) => !isNew || !isOnField(filter, columns))
-  return { ...fitToFields(definition, columns.fields, isNew), filters }
+  const ignoredTags = definition.ignoredTags ?? suggestedTags(definition.measurement, columns.tags)
+  return { ...fitToFields(definition, columns.fields, isNew), filters, ignoredTags }
 }
 
 /** Every series is silent for `0s`, so that condition gets a longer time. */

@@ -122,7 +122,9 @@ export function AlertForm({ draft, stored, storedScript, leftOut, save }: Props)
   const submitted = origins.isBlocked && access.secrets.read ? { ...definition, receiver: undefined } : definition
   const problem = savingProblem(submitted, access)
   // Until the origins are known, a receiver may be one that the node cannot reach.
-  const canSave = !problem && !isSaving && (!receiver || origins.value !== undefined)
+  const knowsOrigins = !receiver || origins.value !== undefined
+  // Until the columns are known, the tags to ignore are not preset.
+  const canSave = !problem && !isSaving && !columns.isLoading && knowsOrigins
 
   const store = async (): Promise<TaskWithScript | undefined> => {
     if (!hasStateBucket(access)) await createStateBucket()
@@ -160,7 +162,7 @@ export function AlertForm({ draft, stored, storedScript, leftOut, save }: Props)
       {leftOut && columns.value && definition.measurement === stored.measurement && (
         <LeftOut parts={withKnownColumns(leftOut, stored, columns.value)} />
       )}
-      <SourceFields columns={columns} {...fields} />
+      <SourceFields columns={columns} isNew={isNew} {...fields} />
       <ConditionFields {...fields} hasOtherType={hasOtherType} />
       <div class="alert-outcome">
         <Preview definition={definition} />

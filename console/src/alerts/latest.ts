@@ -4,12 +4,13 @@ import type { Cell } from '../server/query'
 import type { Definition } from './definition'
 
 export interface LatestPoint {
+  tags: Record<string, string>
   time: number
   value: Cell | undefined
 }
 
 /** Whether the condition is true of a series right now. */
-export function meetsCondition(definition: Definition, { time, value }: LatestPoint, now: number): boolean {
+function meetsCondition(definition: Definition, { time, value }: LatestPoint, now: number): boolean {
   const { condition, valueType, atLeast, offset } = definition
   if (condition === 'silent') return now - time > sumDuration(offset) + sumDuration(atLeast)
   if (condition === 'above') return Number(value) > Number(definition.value)
@@ -18,6 +19,29 @@ export function meetsCondition(definition: Definition, { time, value }: LatestPo
   const isEqual =
     valueType === 'number' ? Number(value) === Number(definition.value) : String(value) === definition.value
   return isEqual === (condition === 'is')
+}
+
+/** The series that the alert counts as one, each group with its newest point first. */
+export function groupBySubject(latest: LatestPoint[], ignoredTags: string[]): LatestPoint[][] {
+  const groups = new Map<string, LatestPoint[]>()
+  for (const point of latest.toSorted((a, b) => b.time - a.time)) {
+    const subject = JSON.stringify(Object.entries(point.tags).filter(([tag]) => !ignoredTags.includes(tag)))
+    const group = groups.get(subject) ?? []
+    group.push(point)
+    groups.set(subject, group)
+  }
+  return [...groups.values()]
+}
+
+/** The newest point of a subject counts. Of several with the same time, one that meets the condition does. */
+export const subjectMeetsCondition = (definition: Definition, group: LatestPoint[], now: number): boolean =>
+  group.some((point) => point.time === group[0]?.time && meetsCondition(definition, point, now))
+
+/** The ignored tags that tell series apart whose latest points have the same time. */
+export function simultaneousTags(groups: LatestPoint[][]): string[] {
+  const differences = (point: LatestPoint, other: LatestPoint | undefined): string[] =>
+    other?.time === point.time ? Object.keys(point.tags).filter((tag) => point.tags[tag] !== other.tags[tag]) : []
+  return [...new Set(groups.flatMap((group) => group.flatMap((point, index) => differences(point, group[index + 1]))))]
 }
 
 /** The age of the newest point, if points that arrive so late would be too old for the alert's runs. */

@@ -13,11 +13,11 @@ export const PREVIEW_LINES = 10
 
 const hasTag = (tag: string, value: string): string => `${identifier(tag)}::tag = ${literal(value)}`
 
-/** The result of a selector for each series. */
+/** The result of a selector for each group. */
 async function select(
   selector: string,
   watched: Watched,
-  { last, condition, grouping = '*' }: { last: string; condition?: string; grouping?: string },
+  { last, condition, groups }: { last: string; condition?: string; groups: string[] },
   signal: AbortSignal,
 ): Promise<Series[]> {
   const conditions = [
@@ -27,26 +27,32 @@ async function select(
   ]
   const column = `${selector}(${identifier(watched.field)}::field)`
   const where = conditions.map((text) => `(${text})`).join(' AND ')
-  const text = `SELECT ${column} FROM ${sourceText(watched)} WHERE ${where} GROUP BY ${grouping}`
+  const grouping = groups.length ? `GROUP BY ${groups.join(', ')}` : ''
+  const text = `SELECT ${column} FROM ${sourceText(watched)} WHERE ${where} ${grouping} fill(none)`
   const [series = []] = await query(text, { database: watched.database }, signal)
   return series
 }
 
 /** The latest point of each series that the alert has not forgotten. */
 export async function loadLatest(definition: Definition, signal: AbortSignal): Promise<LatestPoint[]> {
-  const series = await select('last', definition, { last: definition.forget }, signal)
-  const rows = series.flatMap(({ values = [] }) => values)
-  return rows.map(([time, value]) => ({ time: Date.parse(String(time)), value }))
+  const series = await select('last', definition, { last: definition.forget, groups: ['*'] }, signal)
+  return series.flatMap(({ tags = {}, values = [] }) =>
+    values.map(([time, value]) => ({ tags, time: Date.parse(String(time)), value })),
+  )
 }
 
-/** The last day of the series with the most extreme values. Means would hide the points that fire. */
+/** The last day of the subjects with the most extreme values. Means would hide the points that fire. */
 export async function loadExtremes(
   watched: Watched,
+  subjectTags: string[],
   selector: 'min' | 'max',
   signal: AbortSignal,
 ): Promise<Lines | undefined> {
+  const groups = subjectTags.map(identifier)
   const extreme = ({ values }: Series): number => (selector === 'max' ? 1 : -1) * Number(values?.[0]?.[1])
-  const ranked = (await select(selector, watched, { last: '1d' }, signal)).sort((a, b) => extreme(b) - extreme(a))
+  const ranked = (await select(selector, watched, { last: '1d', groups }, signal)).sort(
+    (a, b) => extreme(b) - extreme(a),
+  )
   const identify = ({ tags = {} }: Series): string =>
     Object.entries(tags)
       .map(([tag, value]) => hasTag(tag, value))
@@ -54,7 +60,7 @@ export async function loadExtremes(
   const condition = ranked.length > PREVIEW_LINES ? ranked.slice(0, PREVIEW_LINES).map(identify).join(' OR ') : ''
 
   const table = new Table()
-  const grouping = 'time(5m), * fill(none)'
-  for (const series of await select(selector, watched, { last: '1d', condition, grouping }, signal)) table.add(series)
+  const lines = { last: '1d', condition, groups: ['time(5m)', ...groups] }
+  for (const series of await select(selector, watched, lines, signal)) table.add(series)
   return chartOf(table, true)
 }

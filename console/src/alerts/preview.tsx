@@ -6,14 +6,15 @@ import { Loading } from '../parts/list'
 import { Problem } from '../parts/problem'
 import { DAY_MS } from '../time/zone'
 import { conditionProblem, conditionText, type Definition, filtersProblem, isDuration, thresholdOf } from './definition'
-import { type LatestPoint, meetsCondition, suspiciousAge } from './latest'
+import { quotedNames } from './ignored-tags'
+import { groupBySubject, type LatestPoint, simultaneousTags, subjectMeetsCondition, suspiciousAge } from './latest'
 import { loadExtremes, loadLatest, PREVIEW_LINES } from './matches'
 
 const watchedKey = ({ database, policy, measurement, field, filters }: Definition): string =>
   JSON.stringify([database, policy, measurement, field, filters])
 
-function Matches({ definition, latest }: { definition: Definition; latest: LatestPoint[] }): JSX.Element {
-  if (!latest.length) {
+function Matches({ definition, subjects }: { definition: Definition; subjects: LatestPoint[][] }): JSX.Element {
+  if (!subjects.length) {
     return (
       <p class="verdict doubtful">
         No series matches with a point in the last {definition.forget}. The alert cannot fire until one does.
@@ -22,12 +23,22 @@ function Matches({ definition, latest }: { definition: Definition; latest: Lates
   }
 
   const now = Date.now()
-  const met = latest.filter((point) => meetsCondition(definition, point, now)).length
+  const met = subjects.filter((group) => subjectMeetsCondition(definition, group, now)).length
   const condition = met > 1 ? conditionText(definition).replace('is', 'are') : conditionText(definition)
   return (
     <p>
-      <strong>{counted(latest.length, 'series matches', 'series match')}.</strong>{' '}
+      <strong>{counted(subjects.length, 'series matches', 'series match')}.</strong>{' '}
       {!conditionProblem(definition) && `Right now, ${met ? count(met) : 'none'} ${condition}.`}
+    </p>
+  )
+}
+
+function SimultaneousWarning({ tags }: { tags: string[] }): JSX.Element | null {
+  if (!tags.length) return null
+  return (
+    <p class="verdict doubtful">
+      Series that differ in {quotedNames(tags)} have points at the same time. The alert counts them as one, so a healthy
+      one can hide the trouble of another. If they are different things, stop ignoring the tag that tells them apart.
     </p>
   )
 }
@@ -45,12 +56,22 @@ function LatePointsHint({ definition, latest }: { definition: Definition; latest
   )
 }
 
-function LastDay({ definition, seriesCount }: { definition: Definition; seriesCount: number }): JSX.Element {
+interface LastDayProps {
+  definition: Definition
+  /** The tags that are not ignored. */
+  subjectTags: string[]
+  seriesCount: number
+}
+
+function LastDay({ definition, subjectTags, seriesCount }: LastDayProps): JSX.Element {
   const selector = definition.condition === 'below' ? 'min' : 'max'
-  const { value, error } = useLoaded(watchedKey(definition) + selector, async (signal) => ({
-    lines: await loadExtremes(definition, selector, signal),
-    span: { from: Date.now() - DAY_MS, to: Date.now() },
-  }))
+  const { value, error } = useLoaded(
+    watchedKey(definition) + JSON.stringify([subjectTags, selector]),
+    async (signal) => ({
+      lines: await loadExtremes(definition, subjectTags, selector, signal),
+      span: { from: Date.now() - DAY_MS, to: Date.now() },
+    }),
+  )
   if (!value) return error ? <Problem error={error} /> : <Loading />
   if (!value.lines) return <p class="note">There are no points in the last day.</p>
 
@@ -80,12 +101,16 @@ function LoadedPreview({ definition }: { definition: Definition }): JSX.Element 
   })
   if (!latest) return error ? <Problem error={error} /> : <Loading />
 
+  const { ignoredTags = [] } = definition
+  const subjects = groupBySubject(latest, ignoredTags)
+  const subjectTags = Object.keys(latest[0]?.tags ?? {}).filter((tag) => !ignoredTags.includes(tag))
   const hasChart = latest.length > 0 && definition.valueType === 'number'
   return (
     <>
-      <Matches definition={definition} latest={latest} />
+      <Matches definition={definition} subjects={subjects} />
+      <SimultaneousWarning tags={simultaneousTags(subjects)} />
       <LatePointsHint definition={definition} latest={latest} />
-      {hasChart && <LastDay definition={definition} seriesCount={latest.length} />}
+      {hasChart && <LastDay definition={definition} subjectTags={subjectTags} seriesCount={subjects.length} />}
     </>
   )
 }

@@ -29,6 +29,7 @@ function receiverCall({ kind, secret, chat }: Receiver): string {
 export function alertScript(definition: Definition): string {
   const { measurement, field, filters, condition, value, valueType, atLeast, calm, forget, every, offset, receiver } =
     definition
+  const { ignoredTags = [] } = definition
   const isSilent = condition === 'silent'
   const literal = valueType === 'text' ? fluxString(value) : value
   const parameters = [
@@ -40,6 +41,7 @@ export function alertScript(definition: Definition): string {
     atLeast !== DEFAULTS.atLeast && `atLeast: ${atLeast}`,
     !isSilent && calm !== DEFAULTS.calm && `calm: ${calm}`,
     forget !== DEFAULTS.forget && `forget: ${forget}`,
+    ignoredTags.length > 0 && `ignoreTags: [${ignoredTags.map(fluxString).join(', ')}]`,
     receiver && `send: ${receiverCall(receiver)}`,
   ]
   return `import "${PACKAGE}"
@@ -121,6 +123,7 @@ export function readDefinition(script: string): Definition | undefined {
     measurement: argument(all, 'measurement') ?? '',
     field: argument(all, 'field') ?? '',
     filters: readFilters(all),
+    ignoredTags: argumentTokens(all, 'ignoreTags').filter(isPlainString).map(unquote),
     ...readComparison(all),
     atLeast: argument(all, 'atLeast') ?? DEFAULTS.atLeast,
     calm: argument(all, 'calm') ?? DEFAULTS.calm,

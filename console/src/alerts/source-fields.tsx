@@ -6,6 +6,7 @@ import { SelectField, TextField } from '../parts/form-fields'
 import { Problem } from '../parts/problem'
 import { useAccess } from '../server/access'
 import type { Definition, FieldsProps } from './definition'
+import { IgnoredTags, StateFilterWarning } from './ignored-tags'
 import { TagFilter } from './tag-filter'
 
 const sourceKey = ({ measurement, policy }: Source): string => JSON.stringify([measurement, policy])
@@ -17,6 +18,7 @@ const withSource = (definition: Definition, source: Source): Definition => ({
   ...source,
   field: '',
   filters: [],
+  ignoredTags: undefined,
 })
 
 function MeasurementSelect({ definition, onChange }: FieldsProps): JSX.Element {
@@ -58,8 +60,9 @@ export function useColumns(source: Source): Loaded<Columns | undefined> {
 /** The database, the measurement, the field and the values of tags. */
 export function SourceFields({
   columns,
+  isNew,
   ...props
-}: FieldsProps & { columns: Loaded<Columns | undefined> }): JSX.Element {
+}: FieldsProps & { columns: Loaded<Columns | undefined>; isNew: boolean }): JSX.Element {
   const { definition, onChange } = props
   const { database, field, filters } = definition
   const databases = useAccess().databases.filter(({ read }) => read)
@@ -87,6 +90,8 @@ export function SourceFields({
       {[...tags].map((tag) => (
         <TagFilter key={database + sourceKey(definition) + tag} tag={tag} {...props} />
       ))}
+      <StateFilterWarning definition={definition} />
+      {columns.value && <IgnoredTags tags={columns.value.tags} suggests={!isNew} {...props} />}
     </fieldset>
   )
 }

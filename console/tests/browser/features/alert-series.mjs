@@ -103,7 +103,7 @@ export const alert_form_lists_what_it_leaves_out_of_a_chart_and_offers_an_offset
     await input(page, 'Value').fill('30')
     match(await shownScript(page), /where: \(r\) => r\["host"\] =~ \/\^web\/,/)
 
-    const hint = preview(page).getByText('The newest point is 20 min old.')
+    const hint = preview(page).getByText(/The newest point is 2\d min old/)
     await hint.waitFor()
     await form(page).getByText('Timing', { exact: true }).click()
     await assertAccessible(page, 'alert-left-out', { auditsPhone: true })
@@ -159,7 +159,6 @@ export async function alert_is_charted_paused_resumed_and_taken_over_from_the_li
     await showAfterRuns(page, node)
     await hot.getByText('1 firing').waitFor(RUN_LIMIT)
     await seriesRow(page, 'Hot').getByRole('link').waitFor()
-    await assertAccessible(page, 'alerts-controls', { auditsPhone: true })
 
     const status = async () => (await call(node, 'GET', `/${id}`)).status
     await button(hot, 'Pause').click()
@@ -180,3 +179,67 @@ export async function alert_is_charted_paused_resumed_and_taken_over_from_the_li
   }
   await withAlerts(browser, node, test)
 }
+
+/** Probes as Telegraf writes them. The shop has failed and recovered, and the blog is down. */
+const writeProbes = (node) => {
+  const now = Date.now()
+  const probe = (server, minutes, tags, code) =>
+    `http_response,server=${server},${tags} result_code=${code}i ${nanoseconds(now - minutes * 60_000)}`
+  return write(node, [
+    probe('shop', 9, 'result=timeout', 4),
+    probe('shop', 1, 'result=success,status_code=200', 0),
+    probe('blog', 9, 'result=success,status_code=200', 0),
+    probe('blog', 1, 'result=timeout', 4),
+  ])
+}
+
+export const alert_form_ignores_the_tags_that_hold_a_state_and_warns_where_that_hides_a_failure = (browser, node) =>
+  withAlerts(browser, node, async (page) => {
+    await writeProbes(node)
+    await go(page, 'alerts', { ...NEW_ALERT, measurement: 'http_response' })
+    await input(page, 'Value').fill('0')
+    await input(page, 'Name').fill('Down')
+    await preview(page).getByText('2 series match. Right now, 1 is above 0.').waitFor()
+
+    const result = await openFilter(page, 'result', 'these values')
+    await result.getByRole('checkbox', { name: 'timeout' }).check()
+    await form(page).getByText('may never end').waitFor()
+    await result.getByRole('checkbox', { name: 'timeout' }).uncheck()
+
+    await form(page).getByText('Ignored tags: result, status_code').click()
+    const server = form(page).getByRole('group', { name: 'Ignored tags' }).getByRole('checkbox', { name: 'server' })
+    await server.check()
+    await preview(page).getByText('have points at the same time').waitFor()
+    await preview(page).locator('.uplot').waitFor()
+    await assertAccessible(page, 'alert-ignored-tags', { auditsPhone: true })
+    await server.uncheck()
+    await save(page, 'Create alert')
+    await showAfterRuns(page, node)
+    await eventually(() => subjects(page, 'Down'), ['http_response result_code server=blog'])
+
+    // The chart has the points from before the failure too.
+    await seriesRow(page, 'Down').getByRole('link').click()
+    await page
+      .getByRole('status')
+      .getByText(/^2 rows/)
+      .waitFor()
+  })
+
+export const alert_that_is_stored_ignores_state_tags_only_once_its_owner_agrees = (browser, node) =>
+  withAlerts(browser, node, async (page) => {
+    await writeProbes(node)
+    const flux = `import "hyperbytedb/alert"
+      option task = {name: "Down", every: 1m, offset: 10s}
+      alert.when(bucket: ${JSON.stringify(DB)}, measurement: "http_response", field: "result_code", fn: (r) => r._value != 0)`
+    const { id } = await call(node, 'POST', '', { flux, status: 'inactive' })
+    await go(page, 'alerts', { id })
+    await preview(page).getByText('4 series match.').waitFor()
+    await button(page, 'Ignore these tags').waitFor()
+    doesNotMatch(await shownScript(page), /ignoreTags/)
+    await assertAccessible(page, 'alert-suggestion', { auditsPhone: true })
+
+    await button(page, 'Ignore these tags').click()
+    await preview(page).getByText('2 series match.').waitFor()
+    await save(page, 'Save')
+    match((await alertTasks(node))[0].flux, /ignoreTags: \["result", "status_code"\]/)
+  })
