@@ -1,7 +1,14 @@
 import { deepEqual, equal, match, ok } from 'node:assert/strict'
 import { readFileSync } from 'node:fs'
 import { test } from 'node:test'
-import { type Definition, definitionProblem, fitToColumns, fitToFields, newDefinition } from '../src/alerts/definition'
+import {
+  type Definition,
+  definitionProblem,
+  fitToColumns,
+  fitToFields,
+  newDefinition,
+  summaryOf,
+} from '../src/alerts/definition'
 import type { Filter } from '../src/alerts/filters'
 import {
   groupBySubject,
@@ -73,9 +80,17 @@ test("the scripts of the previous version's form open in the form, which writes 
   }
 })
 
-test("the manual's four lines open in the form", () => {
-  const [, script = ''] = /cat >hot\.flux <<'END'\n(.*?)END/s.exec(readFileSync('../docs/alerts.md', 'utf8')) ?? []
-  deepEqual(readDefinition(script), { ...HOT, value: '30.0', atLeast: '5m', receiver: SLACK })
+test("the manual's three alerts open in the form", () => {
+  const blocks = readFileSync('../docs/alerts.md', 'utf8').matchAll(/cat >\w+\.flux <<'END'\n(.*?)END/gs)
+  const definitions = [...blocks].map(([, script = '']) => readDefinition(script))
+  deepEqual(
+    definitions.map((definition) => definition && summaryOf(definition)),
+    [
+      'freezer temperature is above -12.0 for 15m · to Slack',
+      'http_response result_code is not 0 for 3m · to Slack',
+      'freezer temperature is silent for 30m · to Slack',
+    ],
+  )
 })
 
 test('a script with anything that the form would lose has no definition', () => {

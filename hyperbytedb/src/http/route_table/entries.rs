@@ -177,7 +177,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         description: "`GET` returns the organization, and `PATCH` succeeds if it changes nothing. \
         On `ID/members` and `ID/owners`, `GET` lists the users with that \
         [role](tokens.md#users-and-logins), and `POST` gives it to the user `id`. `DELETE` on `ID/members/USER` or \
-        `ID/owners/USER` takes it away. `ID/secrets` has the [secrets](alerts.md#secrets).",
+        `ID/owners/USER` takes it away. `ID/secrets` has the [secrets](notifications.md#secrets).",
         ..Route::management("/api/v2/orgs/{id}", "GET, POST, PATCH, DELETE, OPTIONS")
     },
     Route {

@@ -23,13 +23,13 @@ pub(crate) const SECRET_PLACEHOLDER: &str = "\0";
 
 pub(super) const FUNCTIONS: &[Function] = declare! {
     Tables, call;
-    /// Sends a request from [a task](alerts.md), and returns the status of the response.
+    /// Sends a request from [a task](notifications.md), and returns the status of the response.
     "http.post"(url: Text, headers: Option<Record>, data: Option<Bytes>) => post(call, url, headers, data.unwrap_or_default());
     /// Announces the URL of an endpoint to the node, and returns it.
     "http._checkEndpoint"(url: Text) => check_endpoint(call, url);
     /// Returns the status from `send(r)`, or 0 if the script fails for this row.
     "http._sendRow"(send: Any, r: Any) => send_row(call, send, r);
-    /// The value of a [secret](alerts.md#secrets), in a task.
+    /// The value of a [secret](notifications.md#secrets), in a task.
     "influxdata/influxdb/secrets.get"(key: Text) => ask_node(call, SECRET_PLACEHOLDER.into(), |node| call.new_string(node.secret(key)?));
 };
 
