@@ -119,7 +119,7 @@ fn check_readable_if_data(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-fn with_path(path: &Path, error: &io::Error) -> io::Error {
+pub(crate) fn with_path(path: &Path, error: &io::Error) -> io::Error {
     io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 

@@ -16,6 +16,8 @@ use rustix::fs::{Mode, OFlags, fgetxattr};
 use rustix::process::geteuid;
 use tempfile::{NamedTempFile, PersistError, TempPath};
 
+use crate::node_directories::with_path;
+
 /// These lead to files that some process holds open. It would not see a file that replaces them.
 const DESCRIPTOR_PATHS: [&str; 4] = ["/dev/stdout", "/dev/stderr", "/dev/fd", "/proc"];
 /// The mode of any new file, before the umask narrows it.
@@ -224,10 +226,6 @@ fn reuse_leftover(path: &Path) -> io::Result<Option<NamedTempFile>> {
 fn open_existing(path: &Path, access: OFlags) -> io::Result<File> {
     let flags = access | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
     Ok(File::from(rustix::fs::open(path, flags, Mode::empty())?))
-}
-
-fn with_path(path: &Path, error: &io::Error) -> io::Error {
-    io::Error::new(error.kind(), format!("{}: {error}", path.display()))
 }
 
 /// Fails if another export holds the file, or has taken it away from `path` since it was opened.
