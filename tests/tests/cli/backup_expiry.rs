@@ -96,8 +96,11 @@ fn node_of_the_recovery_drill_returns_expired_points_even_after_the_hold() {
         assert!(succeeded, "{output}");
         sandbox
     };
-    let blocks = page_blocks("docs/damage.md");
-    let config = blocks.iter().find(|block| block.is_tagged("toml")).unwrap();
+    let blocks = page_blocks("docs/backup.md");
+    let config = blocks
+        .iter()
+        .find(|block| block.is_tagged("toml drill"))
+        .unwrap();
     let drill = restore(&config.text);
     let node = drill.start();
 

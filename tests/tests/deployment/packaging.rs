@@ -269,7 +269,7 @@ fn check_first_pages(root: &Path) {
     assert!(output.contains("all checksums match"), "{output}");
 }
 
-/// `docs/clustering.md`, including the load balancer in front of the nodes, `docs/membership.md` and `docs/damage.md`.
+/// `docs/clustering.md`, including the load balancer in front of the nodes, `docs/membership.md` and `docs/cluster-damage.md`.
 fn check_cluster_setup(root: &Path) {
     let machines = MachineGroup::boot(root, 4);
     let blocks = page_blocks("docs/clustering.md");
@@ -298,7 +298,7 @@ fn check_cluster_setup(root: &Path) {
     machines.run_blocks(&page_blocks("docs/membership.md"));
     machines.run_blocks(&blocks[proxy_index..]);
 
-    let blocks = page_blocks("docs/damage.md");
+    let blocks = page_blocks("docs/cluster-damage.md");
     let rebuild_index = blocks
         .iter()
         .position(|block| block.text.contains("--force-new-cluster"))

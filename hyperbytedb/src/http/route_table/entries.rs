@@ -96,7 +96,7 @@ curl "$HYPERBYTEDB_URL/query?read_only=true" --data-urlencode 'q=DROP DATABASE h
     Route {
         description: "Returns the start time and uptime of this node. It returns 503 while the node cannot store \
         writes, its [member state](clustering.md#member-states) allows no queries, or it has \
-        [a gap](damage.md#what-a-node-lacks) that a peer does not have. With `allow_unjoined=true`, a node that \
+        [a gap](cluster-damage.md#what-a-node-lacks) that a peer does not have. With `allow_unjoined=true`, a node that \
         has not joined its cluster yet counts as ready. With a duration such as `max_lag=30s`, it also returns 503 \
         while the node [may be stale](clustering.md#a-node-that-is-cut-off) by more than that.",
         example: r#"curl --fail "$HYPERBYTEDB_URL/ready""#,
@@ -645,7 +645,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         `flush=true` compares all writes up to now, also those that have not been flushed yet. To compare up to the \
         same moment again, pass the `as_of` of the response. With `will_repeat=true`, nothing is flushed or \
         compared unless all nodes respond, and overwritten points may differ for a while. `missing` says \
-        [what a node lacks](damage.md#what-a-node-lacks); a peer that is otherwise equal is then `incomplete`. \
+        [what a node lacks](cluster-damage.md#what-a-node-lacks); a peer that is otherwise equal is then `incomplete`. \
         `delivery_error` says why new writes would not reach a peer, or not leave it. With `flush=true`, \
         `raft.problems` is empty if there is a leader, and every node votes and has applied the Raft log up to \
         `raft.committed_index`, which you can pass again as `committed_index`.",
@@ -676,7 +676,7 @@ curl --fail --request DELETE "$HYPERBYTEDB_URL/api/v2/buckets/home%2Fyear""#,
         )
     },
     Route {
-        description: "[Accepts the loss](damage.md#no-node-has-the-points) of points on all members, and deletes no point there. \
+        description: "[Accepts the loss](cluster-damage.md#no-node-has-the-points) of points on all members, and deletes no point there. \
         The body is `{\"db\":\"…\",\"measurement\":\"…\"}`. `accepted` in the response lists the tables and times.",
         ..Route::for_admins(
             "/cluster/accept-loss",

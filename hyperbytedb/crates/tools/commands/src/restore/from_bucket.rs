@@ -30,7 +30,7 @@ const MAX_NAMED_TABLES: usize = 20;
 
 const CANNOT_REJOIN: &str = "warning: the recovered node cannot rejoin its cluster, and serves no clients beside it. It can \
     only form a new cluster, with members that have empty directories and another storage.s3.prefix: see \"A cluster has \
-    lost all its disks\" in docs/damage.md. If its cluster still runs, do not start this node, but empty its directories \
+    lost all its disks\" in docs/cluster-damage.md. If its cluster still runs, do not start this node, but empty its directories \
     first";
 
 /// What a recovery may give up.
@@ -109,7 +109,7 @@ fn explain_member_refusal() -> String {
         "cluster.peers names other members, and a node that is recovered from S3 cannot rejoin them. Nothing was changed. \
          If another member still has its data, start this node with empty directories instead: it then copies its peers, \
          and takes its bucket back. Only if all members have lost their data, run {} on one of them: see \"A cluster has \
-         lost all its disks\" in docs/damage.md",
+         lost all its disks\" in docs/cluster-damage.md",
         recover_command("--from s3 --force")
     )
 }
